@@ -1,7 +1,7 @@
 //! One broker: its state, its probes in flight, and when the next one is due.
 
 use super::{BrokerState, Outcome};
-use crate::{Now, cluster::topology::NodeId, config::HealthConfig};
+use crate::{Now, cluster::topology::NodeId, config::HealthConfig, limits::FIRST_ANSWER};
 use std::{sync::Arc, time::Duration};
 
 /// An unanswered probe makes its healthy broker suspect after this part of the timeout.
@@ -112,6 +112,10 @@ impl Broker {
             {
                 false
             }
+            Outcome::Failure { reason, refused: false } if self.may_begin(now) => {
+                self.reason = Some(reason);
+                false
+            }
             Outcome::Failure { reason, refused } => {
                 (self.recovery, self.denied) = (false, false);
                 self.failure(started, reason, refused, rules, now)
@@ -129,6 +133,11 @@ impl Broker {
             self.since = now;
         }
         changed
+    }
+
+    /// Whether it has never answered, and has had little time to do so.
+    fn may_begin(&self, now: Now) -> bool {
+        self.state == BrokerState::Unknown && self.last_success.is_none() && now < self.since + FIRST_ANSWER
     }
 
     fn success(&mut self, started: Now, took: Duration, rules: &HealthConfig) -> bool {

@@ -68,6 +68,17 @@ fn nothing_is_claimed_before_it_is_seen_and_nothing_is_lost_before_it_is_proven(
 }
 
 #[test]
+fn who_has_never_answered_has_time_to_begin_unless_he_refuses() {
+    let given = |refused, until: u32| {
+        let mut health = cluster(rules(), 1);
+        (0..=until).for_each(|at| round(&mut health, at * 50 * MS, |_| Some(failure(refused))));
+        health.verdict().standing
+    };
+    assert_eq!((given(false, 99), given(false, 102)), (Standing::Unknown, Standing::Lost));
+    assert_eq!(given(true, 0), Standing::Lost);
+}
+
+#[test]
 fn an_empty_source_is_a_lost_cluster() {
     let mut health = ClusterHealth::new(rules(), Now::ZERO);
     health.set_bootstrap(&[], Now::ZERO);

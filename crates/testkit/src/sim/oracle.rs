@@ -4,6 +4,7 @@ use pointsman_core::{
     Now,
     config::HealthConfig,
     health::{Outcome, Standing},
+    limits::FIRST_ANSWER,
 };
 use std::time::Duration;
 
@@ -15,6 +16,7 @@ pub(crate) struct Oracle {
     healthy_after: u32,
     edge_interval: Duration,
     needed: usize,
+    began: Now,
     /// Standing and since when.
     pub(crate) standing: (Standing, Now),
 }
@@ -36,6 +38,7 @@ impl Oracle {
             healthy_after: rules.healthy_after,
             edge_interval: rules.edge_interval,
             needed: brokers / 2 + 1,
+            began: now,
             standing: (Standing::Unknown, now),
         }
     }
@@ -51,6 +54,14 @@ impl Oracle {
             // The simulated brokers are never in recovery mode.
             Outcome::Recovery { .. } | Outcome::Denied { .. } => return,
             Outcome::Failure { .. } if seen.last_success_started.is_some_and(|s| started < s) => return,
+            // Who has never answered has time to begin.
+            Outcome::Failure { refused: false, .. }
+                if seen.healthy.is_none()
+                    && seen.last_success_started.is_none()
+                    && now < self.began + FIRST_ANSWER =>
+            {
+                return;
+            }
             Outcome::Failure { refused, .. } => {
                 let again = seen.last_counted.is_none_or(|s| started >= s + self.edge_interval);
                 if *refused {

@@ -13,6 +13,7 @@ use pointsman_core::{
     config::{Failback, FailoverConfig, HealthConfig},
     failover::{Action, Command, Input, Switch},
     health::{Outcome, Probe},
+    limits::FIRST_ANSWER,
 };
 use std::{
     cmp::Reverse,
@@ -570,7 +571,8 @@ impl World {
         let Some(active) = self.active().filter(|_| bound) else { return Ok(()) };
         let rules = &self.scenario.health;
         let limit = rules.timeout * (rules.unhealthy_after + 3) + rules.interval * 2;
-        let dead = |b: &&Broker| b.bad_since.is_some_and(|at| self.now > at.max(self.started) + limit);
+        let judged = self.started + FIRST_ANSWER;
+        let dead = |b: &&Broker| b.bad_since.is_some_and(|at| self.now > at.max(judged) + limit);
         let brokers = &self.brokers[active];
         if brokers.iter().filter(dead).count() * 2 >= brokers.len() {
             let detail = format!("at {:?}: cluster {active} is still active: {brokers:?}", self.now);
