@@ -65,7 +65,7 @@ impl Server {
         self.get_within(path, ANSWER)
     }
 
-    /// The same, from a server that is never silent for longer than this.
+    /// The body of a 200 answer, from a server that may be silent for `silence` at most.
     pub(crate) fn get_within(&self, path: &str, silence: Duration) -> Result<String, String> {
         match self.request("GET", path, "", silence)? {
             (200, body) => Ok(body),

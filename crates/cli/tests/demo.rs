@@ -11,7 +11,7 @@ use std::{
 const BINARY: &str = env!("CARGO_BIN_EXE_pointsman");
 const LIMIT: Duration = Duration::from_secs(180);
 
-/// The same over bytes that Pointsman does not read: the brokers advertise its ports.
+/// The demo in passthrough mode: the brokers advertise Pointsman's ports.
 #[test]
 fn the_demo_keeps_its_promises_behind_passthrough_too() {
     let arguments = ["demo", "--passthrough", "--headless", "--json"];

@@ -40,7 +40,7 @@ impl Clock {
         u64::try_from(since.as_millis()).unwrap_or(u64::MAX)
     }
 
-    /// The same of another moment, past or to come.
+    /// The Unix time of a past or future moment, in milliseconds.
     pub fn unix_ms_at(&self, moment: Now) -> u64 {
         let now = self.now();
         let ms = |time: Now| u64::try_from(time.as_millis()).unwrap_or(u64::MAX);

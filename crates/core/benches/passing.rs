@@ -171,7 +171,7 @@ fn pass(key: i16, version: i16, body: &Struct, stage: Stage) -> (Duration, usize
     (least / u32::try_from(PASSES).unwrap_or(1), asked)
 }
 
-/// The same without anything but the walk.
+/// The time of the cursor's walk alone.
 fn walked(key: i16, version: i16, body: &Struct) -> Duration {
     let mut rig = Rig::new();
     rig.virtual_id("orders");

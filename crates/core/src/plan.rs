@@ -57,7 +57,7 @@ pub enum Effect {
     HealthListeners(Arc<str>, Vec<SocketAddr>),
     /// Another way in: new connections use it.
     Access(Arc<str>, ClusterAccess),
-    /// The same clusters in another order.
+    /// A new order of the clusters.
     OrderClusters(Vec<Arc<str>>),
     /// A new virtual cluster, at the end. Needs a restart.
     AddVirtualCluster(Box<VirtualClusterConfig>),
@@ -89,7 +89,7 @@ pub enum Effect {
     MaxConnections(Arc<str>, Option<u32>),
     /// Other rules for clients. Needs a restart; the files that they name are read again by themselves.
     Security(Arc<str>, Security),
-    /// The same virtual clusters in another order.
+    /// A new order of the virtual clusters.
     OrderVirtualClusters(Vec<Arc<str>>),
 }
 

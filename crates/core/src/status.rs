@@ -218,7 +218,7 @@ pub struct ChainStatus {
     pub drains: BTreeMap<Ended, u64>,
     /// Switches since the state began; only grows.
     pub switches_total: u64,
-    /// The same by cause; every cause is there.
+    /// Switches since the state began, by cause. Every cause is listed.
     pub switches_by_cause: BTreeMap<Reason, u64>,
     /// The last switches, newest first.
     pub switches: Vec<SwitchStatus>,

@@ -22,7 +22,7 @@ use std::{
 /// What a table is for.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Kind {
-    /// Of a cluster: which broker coordinates a group or a transactional id.
+    /// The coordinators of a cluster's groups and transactional ids.
     Coordinators,
     /// Where groups are on each cluster.
     GroupPositions,
@@ -155,7 +155,7 @@ impl<K: Hash + Eq, V> Table<K, V> {
         }
     }
 
-    /// The same, but these entries are used now.
+    /// Sets the time, marks these entries as used, and removes expired ones.
     pub fn renew(&mut self, now: Now, used: &[K]) {
         self.now = self.now.max(now);
         for key in used {
@@ -187,7 +187,7 @@ impl<K: Hash + Eq, V> Table<K, V> {
         Some(&mut entry.value)
     }
 
-    /// The same, but it is not used.
+    /// An entry, without marking it as used.
     pub fn peek_mut<Q: Hash + Eq + ?Sized>(&mut self, key: &Q) -> Option<&mut V>
     where
         K: Borrow<Q>,

@@ -83,7 +83,7 @@ impl Entry {
         self.real.iter().find(|(name, _)| name == cluster).map(|(_, seen)| seen)
     }
 
-    /// The same, to add to them.
+    /// The real ids seen on a cluster, for adding to them.
     fn seen_mut(&mut self, cluster: &Arc<str>) -> &mut Vec<Uuid> {
         let known = self.real.iter().position(|(name, _)| name == cluster);
         let at = known.unwrap_or_else(|| {
@@ -145,7 +145,7 @@ impl TopicIds {
         self.raised.load(Ordering::Relaxed)
     }
 
-    /// The same of real ids that were seen for the first time.
+    /// The number of real ids seen for the first time since the start. When it grows, the stored state is stale.
     pub fn learned(&self) -> u64 {
         self.learned.load(Ordering::Relaxed)
     }

@@ -83,7 +83,7 @@ pub(crate) fn check_topic(key: &str, value: &str) -> Result<(), String> {
     check(key, value, *kind)
 }
 
-/// The same for brokers.
+/// Checks the key and value of a broker setting.
 pub(crate) fn check_broker(key: &str, value: &str) -> Result<(), String> {
     match BROKER.iter().find(|(name, ..)| *name == key) {
         Some((_, _, kind)) => check(key, value, *kind),

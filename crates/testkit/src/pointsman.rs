@@ -93,9 +93,9 @@ pub struct Spec<'a> {
 /// Keys of the configuration that say who gets in, and how.
 #[derive(Clone, Debug, Default)]
 pub struct Secured {
-    /// Of each cluster of the chain, with a comma before each key.
+    /// The keys for each cluster of the chain, each preceded by a comma.
     pub clusters: Vec<String>,
-    /// Of the virtual cluster, a line each.
+    /// The keys for the virtual cluster, one per line.
     pub clients: String,
 }
 

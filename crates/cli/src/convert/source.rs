@@ -13,7 +13,7 @@ pub(super) struct Fault {
 }
 
 impl Fault {
-    /// Of something that nobody has read.
+    /// The fault for a setting that the converter has not read.
     pub(super) fn of(unused: &Unused, words: &str) -> Self {
         Self { line: unused.line, words: format!("{}: {words}", unused.path) }
     }

@@ -32,7 +32,7 @@ fn converted(name: &str) -> Converted {
     convert(&read(&file).expect("a fixture"), &file, asked(name)).unwrap_or_else(|e| panic!("{e}"))
 }
 
-/// Of an Envoy file.
+/// The conversion of an Envoy file.
 fn convert(text: &str, file: &Path, advertise: Option<&str>) -> Result<Converted, String> {
     of_tree(text, file, advertise, "envoy", envoy::read, envoy::unused)
 }

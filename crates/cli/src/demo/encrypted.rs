@@ -24,7 +24,7 @@ const TRIES: usize = 20;
 pub(super) struct Encrypted {
     /// Whom clients trust.
     pub(super) tls: Tls,
-    /// The same as a file, for Pointsman's probes and for clients that join.
+    /// The CA certificate as a file, for Pointsman's probes and for clients that join.
     pub(super) ca_file: PathBuf,
     /// The port of all registries.
     pub(super) registry_port: u16,

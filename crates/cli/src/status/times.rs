@@ -19,7 +19,7 @@ pub(crate) fn duration(seconds: f64) -> String {
     }
 }
 
-/// The same in milliseconds.
+/// A duration in milliseconds, formatted for people.
 pub(crate) fn duration_ms(ms: u64) -> String {
     duration(Duration::from_millis(ms).as_secs_f64())
 }
@@ -43,7 +43,7 @@ pub(crate) fn failback_words(virtual_cluster: &Value) -> Option<String> {
     Some(format!("back to {to} in {}{at}", duration(seconds.ceil())))
 }
 
-/// Of a chain that is not on its first cluster, while no failback is due.
+/// The conditions for a failback of a chain that is not on its first cluster, while none is due.
 fn conditions(virtual_cluster: &Value) -> Option<String> {
     let (active, preferred) = virtual_cluster["active"].as_str().zip(virtual_cluster["chain"][0].as_str())?;
     // A process of before does not say.

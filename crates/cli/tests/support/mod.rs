@@ -73,12 +73,12 @@ impl Proxy {
         Self::start_prepared(ports, |admin, _| text(admin))
     }
 
-    /// The same in a directory that is prepared for it.
+    /// A process in a directory that `text` prepares.
     pub(crate) fn start_prepared(ports: Vec<u16>, text: impl FnOnce(u16, &Path) -> String) -> Self {
         Self::start_by(spawn, ports, text)
     }
 
-    /// The same with one port for everything, and this as standard error.
+    /// A process with one port for everything, and this standard error.
     pub(crate) fn start_with_stderr(stderr: Stdio, clusters: &[(&str, String)]) -> Self {
         let ports = free_ports(1).expect("a port");
         let start = |config: &Path, directory: &Path| {
@@ -89,7 +89,7 @@ impl Proxy {
         Self::start_by(start, ports.clone(), |admin, _| config_text(clusters, &ports, admin, ""))
     }
 
-    /// The same with more variables in its environment.
+    /// A process with additional environment variables.
     pub(crate) fn start_with(
         variables: &[(&str, &str)],
         ports: Vec<u16>,

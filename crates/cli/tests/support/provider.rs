@@ -29,7 +29,7 @@ struct State {
     key: EcdsaKeyPair,
     /// Number of the key.
     id: u32,
-    /// Of its tokens, in seconds.
+    /// The lifetime of its tokens, in seconds.
     lifetime: u64,
     /// It does not show its keys any more.
     hides_keys: bool,

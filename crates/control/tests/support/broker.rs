@@ -27,9 +27,9 @@ pub(crate) enum Mood {
     NoMetadataQuorum,
     /// The credentials do not allow DescribeQuorum.
     QuorumNotAllowed,
-    /// The same, and no partition has a leader.
+    /// DescribeQuorum is not allowed, and no partition has a leader.
     Leaderless,
-    /// The same, but metadata names the former leaders, as Redpanda's does; who is asked for offsets refuses.
+    /// Partitions without leaders whose metadata names the former ones, as Redpanda's does. ListOffsets is refused.
     LedInName,
     /// Answers are not Kafka's: a length of two gigabytes.
     Hostile,

@@ -17,7 +17,7 @@ pub enum Patterns {
 /// Which entries are meant; `None` means any.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Filter {
-    /// Of resources of this type.
+    /// The resource type to match.
     pub resource: Option<Resource>,
     /// With such patterns.
     pub patterns: Patterns,

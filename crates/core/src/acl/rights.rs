@@ -57,7 +57,8 @@ struct Names {
 pub(super) struct Index(HashMap<Resource, Names>);
 
 impl Index {
-    /// Of the entries that are `meant`. With `open` the names of the others count too, but not what they say.
+    /// The index of the entries that are `meant`. With `open` it also has the resource names of the others, without
+    /// their permissions.
     pub(super) fn of(entries: &BTreeSet<Entry>, meant: impl Fn(&Entry) -> bool, open: bool) -> Self {
         let mut resources: HashMap<Resource, Names> = HashMap::new();
         for (entry, meant) in entries.iter().map(|entry| (entry, meant(entry))) {
@@ -106,7 +107,7 @@ pub struct Rights {
 }
 
 impl Rights {
-    /// Of a super user, or where nothing is to be authorised.
+    /// All rights: for a super user, or where authorization is off.
     pub fn everything() -> Self {
         Self { everything: true, ..Self::default() }
     }
@@ -115,7 +116,7 @@ impl Rights {
         Self { open, common, own, ..Self::default() }
     }
 
-    /// The same with whose they are.
+    /// These rights with the client that has them.
     pub(super) fn of_client(self, client: Client) -> Self {
         Self { client, ..self }
     }

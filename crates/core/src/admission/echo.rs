@@ -27,7 +27,7 @@ pub(super) const PLAIN: Echo =
 /// The partitions of a topic by their numbers alone.
 pub(super) const NUMBERS: Echo =
     Echo { asked: "Partitions", told: "Partitions", copied: &[("", "PartitionIndex")], ..PLAIN };
-/// The same with other things beside the number.
+/// The partitions of a topic as structures with a `PartitionIndex`.
 pub(super) const PARTITIONS: Echo = Echo { copied: &[("PartitionIndex", "PartitionIndex")], ..NUMBERS };
 /// Topics with partitions.
 pub(super) const TOPICS: Echo = Echo {
@@ -77,7 +77,7 @@ impl Echo {
         Ruling::parts(self.told, refused, left)
     }
 
-    /// The same, as what is answered, and whether something is left.
+    /// Removes refused elements from the request. Returns their answers, and whether any element is left.
     pub(super) fn take(
         &self,
         request: &mut Struct,

@@ -49,7 +49,7 @@ impl Guard {
         self.rights.client()
     }
 
-    /// The same of the cluster as a whole.
+    /// Whether the operation is allowed on the cluster resource.
     pub(super) fn may_with_cluster(&mut self, operation: Operation) -> bool {
         self.may(operation, Resource::Cluster, CLUSTER)
     }

@@ -28,7 +28,7 @@ pub enum Ruling {
     },
     /// It goes nowhere: this is the answer. Fields that its version does not have are left out.
     Answer(Struct),
-    /// The same with an answer that is not there yet.
+    /// A local answer that is not ready yet.
     Later(Arc<Late>),
 }
 
@@ -102,7 +102,7 @@ impl Amendment {
         self.holds
     }
 
-    /// The same with what was taken out of a request of so many bytes.
+    /// This amendment with the memory for parts removed from a request of `request` bytes.
     #[must_use]
     pub fn out_of(self, request: usize) -> Self {
         Self { holds: PER_BYTE * request, ..self }

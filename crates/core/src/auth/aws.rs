@@ -18,7 +18,7 @@ pub struct AwsKeys {
     pub id: String,
     /// The secret of it.
     pub secret: Secret,
-    /// Of an identity that is only lent.
+    /// The session token of temporary credentials.
     pub session: Option<Secret>,
 }
 

@@ -33,7 +33,7 @@ pub enum Mechanism {
     Plain,
     /// Salted challenge and response (RFC 5802) with SHA-256 (RFC 7677).
     ScramSha256,
-    /// The same with SHA-512.
+    /// Salted challenge and response (RFC 5802) with SHA-512.
     ScramSha512,
     /// A bearer token (RFC 7628), as a rule a JWT.
     OAuthBearer,

@@ -98,7 +98,7 @@ pub fn edited(text: &str, name: &str, user: Option<&User>) -> String {
     with_line(text, name, line.as_deref())
 }
 
-/// The same of any file whose lines begin with the name of a user.
+/// The text of a file whose lines begin with user names, with one user's line replaced or removed.
 pub(super) fn with_line(text: &str, name: &str, new: Option<&str>) -> String {
     let is_theirs = |line: &str| {
         let word = line.split_whitespace().next().filter(|word| !word.starts_with('#'));

@@ -195,7 +195,7 @@ impl Holders {
         }
     }
 
-    /// The same of one of its batches, and the sequence number that the batch has there.
+    /// The identity and sequence number that a batch of another term's producer has on this term's cluster.
     pub fn batch(
         &self,
         producer: Identity,

@@ -82,7 +82,7 @@ impl ProducerIds {
         Self { kept: true, ..self }
     }
 
-    /// The same in a chain of a mesh. The home chain is 0.
+    /// These producer ids for a chain of a mesh. The home chain is 0.
     #[must_use]
     pub fn on_chain(self, chain: usize) -> Self {
         let chain = i64::try_from(chain).unwrap_or(0) & CHAIN;

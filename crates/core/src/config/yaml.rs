@@ -115,10 +115,10 @@ pub fn parse(text: &str) -> Result<Option<Node>, Malformed> {
     parse_up_to(text, MAX_NODES)
 }
 
-/// The same of a file that may have more values.
+/// The root of a document with up to `most` values; `None` for an empty file.
 ///
 /// # Errors
-/// The first place where it is no YAML of this kind.
+/// The first place that is not YAML of the supported kind.
 pub fn parse_up_to(text: &str, most: usize) -> Result<Option<Node>, Malformed> {
     let mut tree = Tree { most, ..Tree::default() };
     let text = &*join_surrogates(text);

@@ -76,7 +76,7 @@ pub enum Input {
         /// Generation of the snapshot without active cluster, or of the one in which consumers wait.
         generation: u64,
     },
-    /// Of the transactions that [`Machine::parting`] waits for none is open any more, and no other has begun.
+    /// The end of all transactions that [`Machine::parting`] waits for, with no new one begun.
     TransactionsEnded,
     /// Everything on the cluster that is drained has been fetched.
     Read {

@@ -38,7 +38,7 @@ impl<'a> Context<'a> {
         self.topology.topics.get(name).map(|topic| &**topic)
     }
 
-    /// The same for a cluster that holds a part of the chain's logs; `None`: readers are not sent there.
+    /// The context for a cluster that holds a part of the chain's logs; `None`: readers are not sent there.
     pub fn on_cluster(&self, cluster: ClusterId) -> Option<Context<'a>> {
         if self.chain.one_log.as_ref()?.clusters.home == cluster {
             return Some(*self);
@@ -47,7 +47,7 @@ impl<'a> Context<'a> {
         Some(self.views.context(ChainIndex::HOME, Role::Holds(cluster)))
     }
 
-    /// The same for another term of the chain, with what is known of its cluster.
+    /// The context for another term of the chain, with the topology of its cluster.
     #[must_use]
     pub fn in_term(self, active: &'a Term, topology: &'a Topology) -> Self {
         Self { active, topology, ..self }

@@ -67,7 +67,7 @@ enum Wanted<'a> {
     Known(&'a Topic),
     /// It may exist all the same.
     Named(&'a str),
-    /// The same by the id that a client has for it.
+    /// An unknown topic, by the id that the client has for it.
     Identified(Uuid),
 }
 
@@ -161,7 +161,7 @@ struct Observer {
     controller: Option<NodeId>,
     brokers: Vec<(NodeId, Address, Option<Arc<str>>)>,
     topics: Vec<Topic>,
-    /// Of the topic at hand.
+    /// The error code of the current topic.
     error: i16,
     name: Option<Arc<str>>,
     id: Uuid,

@@ -82,7 +82,7 @@ pub struct PartitionRef {
     pub transactional: bool,
     /// What it is answered because its transaction, or the marker for one, must not go to the active cluster now.
     pub refused: Option<NonZero<i16>>,
-    /// Of OffsetForLeaderEpoch: the epoch that is asked for, if it is of another generation.
+    /// The epoch that an OffsetForLeaderEpoch asks for, if it belongs to another generation.
     pub older: Option<i32>,
 }
 
@@ -143,21 +143,22 @@ pub struct Scan {
     pub partitions: Vec<PartitionRef>,
     /// Who leads them.
     pub leader: Leader,
-    /// Of WriteTxnMarkers.
+    /// The markers of a WriteTxnMarkers.
     pub markers: Vec<Marker>,
-    /// Of OffsetCommit and TxnOffsetCommit: the offset of each partition.
+    /// The offset of each partition in an OffsetCommit or TxnOffsetCommit.
     pub commits: Vec<i64>,
-    /// Of a Fetch from a cluster that is drained: the offset of each partition.
+    /// The offset of each partition in a Fetch from a draining cluster.
     pub fetches: Vec<i64>,
     /// What is asked of each partition, if the log of one of them lies on several clusters.
     pub asked: Vec<Asked>,
     /// Group ids or transactional ids that name a coordinator.
     pub keys: Texts,
-    /// Of OffsetCommit, JoinGroup, Heartbeat, SyncGroup and the heartbeats that join a group: the member id; empty in a first JoinGroup.
+    /// The member id in OffsetCommit, JoinGroup, Heartbeat, SyncGroup and the heartbeats that join a group; empty in a
+    /// first JoinGroup.
     pub member: Option<Box<str>>,
-    /// Of a heartbeat that joins a group: 0 to join, below 0 to leave, else the member's epoch.
+    /// The member epoch in a heartbeat that joins a group: 0 to join, below 0 to leave.
     pub member_epoch: Option<i32>,
-    /// Of a JoinGroup that is sent on: what the member claims to own was taken out of it.
+    /// Whether the member's owned partitions were removed from a forwarded JoinGroup.
     pub without_claims: bool,
     /// This JoinGroup is of a member that has no positions: it was assigned nothing.
     pub unassigned: bool,
@@ -167,21 +168,21 @@ pub struct Scan {
     pub no_response: bool,
     /// A producer id in it was given in another term, and the active cluster has given none for it: it knows nothing of its transactions.
     pub stale_producer: bool,
-    /// Of a request of a transaction: its producer, as the client knows it.
+    /// The producer of a transactional request, as the client knows it.
     pub producer: Option<Identity>,
-    /// Of an EndTxn: commit, not abort.
+    /// Whether an EndTxn commits.
     pub commits_transaction: bool,
-    /// Of an EndTxn: the producer, as the client knows it.
+    /// The producer id of an EndTxn, as the client knows it.
     pub ends_for: Option<i64>,
-    /// Of an InitProducerId: how long a transaction may take, in milliseconds.
+    /// The transaction timeout of an InitProducerId, in milliseconds.
     pub transaction_timeout: Option<i32>,
-    /// Of a Fetch: its session and how long it waits.
+    /// The session and the wait of a Fetch.
     pub fetch: FetchTerms,
-    /// Of a ShareFetch: the topics of which something is read no longer.
+    /// The topics with partitions that a ShareFetch stops reading.
     pub forgotten: Vec<TopicRef>,
-    /// Of a FindCoordinator: for share partitions, which only brokers ask.
+    /// Whether a FindCoordinator asks for share partitions, which only brokers do.
     pub share_coordinator: bool,
-    /// Of a Fetch: as a replica, which only brokers do.
+    /// Whether a Fetch comes from a replica, which only brokers are.
     pub as_replica: bool,
 }
 

@@ -74,7 +74,7 @@ impl Partitions {
         }
     }
 
-    /// The same, but that a partition of the request is its number alone.
+    /// The shape of APIs whose requests list partitions as plain numbers.
     pub const fn numbers(name: &'static str, ids: PartitionIds) -> Self {
         let partitions = "PartitionIndexes";
         Self { partitions, index: "", response_index: "PartitionIndex", ..Self::alike(name, "", ids) }

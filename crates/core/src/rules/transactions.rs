@@ -35,7 +35,7 @@ pub(crate) const TRANSACTIONAL_ID_AUTHORIZATION_FAILED: i16 = 53;
 
 /// Since this version of Produce the first batch of a transaction adds its partition to it (KIP-890).
 const PRODUCE_BEGINS: i16 = 12;
-/// The same of TxnOffsetCommit.
+/// The first version of TxnOffsetCommit that adds its group to the transaction by itself (KIP-890).
 const OFFSETS_BEGIN: i16 = 5;
 /// Since this version the answer to EndTxn carries the producer id and epoch to go on with.
 pub const END_GIVES_ID: i16 = 5;

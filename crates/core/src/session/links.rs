@@ -137,9 +137,11 @@ impl Link {
         self.spare = answer;
     }
 
-    /// The same poll, answered or under way, from a Fetch that was answered without it. Another poll's answer is given up.
+    /// An identical poll, answered or in flight, from a Fetch that was answered without it. Another poll's answer is
+    /// discarded.
     ///
-    /// One that is in flight is taken over only if the client has asked nothing else here since: a Fetch sees what was done before it.
+    /// A poll in flight is taken over only if the client has sent nothing else here since: a Fetch sees what was done
+    /// before it.
     pub(crate) fn take_poll(&mut self, poll: Poll, id: ExchangeId) -> Option<Taken> {
         if let Some((body, answer)) = self.spare.take()
             && body == poll

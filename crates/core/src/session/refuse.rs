@@ -47,7 +47,7 @@ impl Session {
         }
     }
 
-    /// The same with a body that is encoded already.
+    /// Answers locally with an encoded body.
     pub(crate) fn answer_with(&mut self, id: ExchangeId, body: &[u8], out: &mut Output) {
         let Some(exchange) = self.exchange(id) else { return };
         if exchange.scan.no_response {
@@ -142,7 +142,7 @@ pub(crate) fn response(
     }
 }
 
-/// The same for the chosen partitions or keys of a split request.
+/// The error response for the chosen partitions or keys of a split request.
 pub(crate) fn part(
     rule: &Rule,
     version: i16,

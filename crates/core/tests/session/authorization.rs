@@ -27,7 +27,7 @@ use std::{
 const TOPIC_REFUSED: i16 = 29;
 const GROUP_REFUSED: i16 = 30;
 const CLUSTER_REFUSED: i16 = 31;
-/// Of topics, groups, the cluster, transactional ids, and tokens, which nobody gets.
+/// The authorization errors for topics, groups, the cluster, transactional ids, and tokens, which nobody gets.
 const REFUSALS: [i16; 5] = [TOPIC_REFUSED, GROUP_REFUSED, CLUSTER_REFUSED, 53, 64];
 /// One topic may be used, everything else not.
 const ORDERS: &str = "- { allow: 'User:*', operations: [READ, WRITE], topic: orders }";

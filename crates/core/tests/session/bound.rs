@@ -387,9 +387,9 @@ fn a_request_that_names_too_many_things_is_refused_before_anything_is_made_of_it
     assert!(refused >= 12, "only {refused} were refused");
 }
 
-/// Of a request with as many entries as are taken in, whatever becomes of it: as the limits say.
+/// The memory that the limits allow for a request with the most entries accepted.
 const WORST: usize = 110 * limits::REQUEST_ENTRIES;
-/// The same of one that is decoded or taken apart, or whose answer is put together.
+/// The memory allowed for such a request if it is decoded or split, or its answer is merged.
 const WORST_APART: usize = 340 * limits::REQUEST_ENTRIES;
 
 #[test]

@@ -46,7 +46,7 @@ pub(crate) struct Kept {
     joined: usize,
     /// By partition of `orders`: offset and metadata.
     commits: BTreeMap<i32, (i64, String)>,
-    /// The same of an open transaction.
+    /// The offsets and metadata in an open transaction, by partition.
     pending: BTreeMap<i32, (i64, String)>,
 }
 

@@ -47,7 +47,7 @@ pub(crate) const BASE: i32 = 1000;
 #[derive(Debug, Clone)]
 pub(crate) struct Sent {
     pub(crate) to: Peer,
-    /// The same without the generation of its cluster.
+    /// The broker's node id, without the generation of its cluster.
     pub(crate) node: NodeId,
     pub(crate) key: i16,
     pub(crate) version: i16,
@@ -79,7 +79,7 @@ pub(crate) struct Rig {
     pub(crate) topic_ids: Arc<TopicIds>,
     pub(crate) groups: Arc<Groups>,
     pub(crate) commits: Arc<Commits>,
-    /// Of the drain under way.
+    /// The readers of the current drain.
     pub(crate) readers: Arc<Readers>,
     consumers: Consumers,
     /// In force from the next switch on.
@@ -92,7 +92,7 @@ pub(crate) struct Rig {
     pub(crate) now: Now,
     pub(crate) signals: Vec<Signal>,
     pub(crate) dropped: Vec<NodeId>,
-    /// The same with the generations of their clusters.
+    /// The dropped brokers, with the generations of their clusters.
     pub(crate) ended: Vec<Peer>,
     pub(crate) close: Option<Close>,
     /// The broker that is to judge a login.
@@ -127,7 +127,7 @@ impl Rig {
         Self::guarded(Some(RealmCell::new(realm, None)), None)
     }
 
-    /// The same where clients can manage users; `acls`: who may.
+    /// A rig with logins in which clients can manage users; `acls`: who may.
     pub(crate) fn keeping_users(realm: Realm, store: Box<dyn UserStore>, acls: Option<&str>) -> Self {
         let acls = acls.map(|acls| (AclsCell::new(BTreeSet::new(), false, None), acls));
         Self::guarded(Some(RealmCell::new(realm, Some(store))), acls)
@@ -139,7 +139,7 @@ impl Rig {
         Self::guarded(None, Some((cell, acls)))
     }
 
-    /// The same where clients may change the ACLs: their changes are stored when the test does it.
+    /// A rig with ACLs that clients may change. The test decides when changes are stored.
     pub(crate) fn ruled_and_changed(acls: &str) -> (Self, Changes) {
         let changes = Changes::default();
         let taken = changes.clone();
@@ -261,7 +261,7 @@ impl Rig {
         complete
     }
 
-    /// Of the next `bytes` what may be moved unseen, where there is a kernel that does; returns how many.
+    /// Moves the part of `bytes` that a kernel could splice. Returns its length.
     pub(crate) fn kernel_moves(&mut self, bytes: &[u8]) -> usize {
         let Some((to, left)) = self.session.movable().filter(|_| self.kernel) else { return 0 };
         let moved = left.min(bytes.len());
@@ -379,7 +379,7 @@ impl Rig {
         self.fail_at(self.peer(node), unsent);
     }
 
-    /// The same of any cluster.
+    /// Fails the connection to a broker of any cluster.
     pub(crate) fn fail_at(&mut self, peer: Peer, unsent: usize) {
         let mut out = Output::default();
         self.session.link_failed(peer, unsent, Failure::Refused, self.now, &mut out);

@@ -8,7 +8,7 @@ const NOT_COORDINATOR: i16 = 16;
 const UNKNOWN_MEMBER_ID: i16 = 25;
 const GROUP_ID_NOT_FOUND: i16 = 69;
 const FENCED_MEMBER_EPOCH: i16 = 110;
-/// Of consumers, share consumers and Streams.
+/// The heartbeats of consumers, share consumers and Streams, as API key and version.
 const HEARTBEATS: [(i16, i16); 4] = [(68, 0), (68, 1), (76, 1), (88, 0)];
 
 fn rig() -> Rig {

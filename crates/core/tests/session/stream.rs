@@ -75,7 +75,7 @@ fn streamed(rig: &mut Rig, peer: Peer, frame: &[u8], cuts: &[usize]) -> Vec<u8> 
     passed(rig, peer, frame, cuts, false).0
 }
 
-/// The same; with a `kernel` that moves what may be moved unseen. Says too how many bytes it moved.
+/// Streams a frame in pieces, with splicing if `kernel` is set. Also returns the number of spliced bytes.
 fn passed(rig: &mut Rig, peer: Peer, frame: &[u8], cuts: &[usize], kernel: bool) -> (Vec<u8>, usize) {
     let mut unseen = 0;
     let (mut input, mut output) = (BytesMut::new(), Vec::new());

@@ -15,7 +15,7 @@ pub(crate) fn heads(partitions: &[i32], records: usize, acks: i16) -> Vec<Vec<u8
     heads_in(9, partitions, records, acks)
 }
 
-/// The same in another version. Up to version 8 nothing follows the last records.
+/// The partition heads of a request in this version. Up to version 8 nothing follows the last records.
 pub(crate) fn heads_in(version: i16, partitions: &[i32], records: usize, acks: i16) -> Vec<Vec<u8>> {
     let partition = |i: &i32| Struct::new().with("Index", *i).with("Records", record_batch(0, -1));
     let topic = Struct::new()
@@ -63,7 +63,7 @@ pub(crate) async fn take(broker: &mut Peer, partition: i32) -> usize {
     size
 }
 
-/// The same of a request whose size and first eight bytes have been read.
+/// Reads and answers a request whose size and first eight bytes have been read.
 pub(crate) async fn take_rest(broker: &mut Peer, size: usize, head: &[u8], partition: i32) {
     broker.skip(size - 8).await;
     let correlation = i32::from_be_bytes(head[4..8].try_into().expect("four"));

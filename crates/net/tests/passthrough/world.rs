@@ -271,7 +271,7 @@ impl Peer {
         self.try_greet(other).await.expect("the connection is open");
     }
 
-    /// The same where the connection may have ended.
+    /// Exchanges a greeting on a connection that may have ended.
     pub(crate) async fn try_greet(&mut self, other: &mut Peer) -> io::Result<()> {
         let greeting = async {
             let (mut ping, mut pong) = ([0; 4], [0; 4]);

@@ -36,7 +36,7 @@ pub(crate) fn records(len: usize) -> &'static [u8] {
     &BATCH[..len]
 }
 
-/// The same as a client sees them, whose leader epochs start at `base`.
+/// Records as a client sees them, with leader epochs that start at `base`.
 fn shown(len: usize, base: i32) -> Bytes {
     let mut records = records(len).to_vec();
     if len >= HEADER_LEN {

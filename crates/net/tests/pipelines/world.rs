@@ -40,7 +40,7 @@ const ATTEMPTS: usize = 100;
 pub(crate) enum Entrance {
     /// One port, in the first term: records pass as they are.
     OnePort,
-    /// The same, and a route leads there.
+    /// One port, with a route to the cluster.
     Mesh,
     /// A port for each slot, in a later term: leader epochs and producer ids are patched in batches.
     Slots,

@@ -51,21 +51,21 @@ impl ClientConfig {
         }
     }
 
-    /// The same with another client id.
+    /// This configuration with another client id.
     #[must_use]
     pub fn client_id(mut self, id: &str) -> Self {
         id.clone_into(&mut self.client_id);
         self
     }
 
-    /// The same over TLS.
+    /// This configuration with TLS.
     #[must_use]
     pub fn tls(mut self, tls: Option<Tls>) -> Self {
         self.tls = tls;
         self
     }
 
-    /// The same as this user.
+    /// This configuration with a login.
     #[must_use]
     pub fn login(mut self, login: Option<Login>) -> Self {
         self.login = login;

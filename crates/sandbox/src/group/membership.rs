@@ -111,8 +111,8 @@ impl Group {
         Ok(())
     }
 
-    /// The same for a commit in a transaction: producers that do not say who they are may always commit, and a rebalance does
-    /// not keep anybody from it.
+    /// Checks the member of a transactional commit. Producers that name no member may always commit, and a rebalance
+    /// prevents no commit.
     pub(super) fn check_pending_commit(&mut self, turn: &Turn<'_>, request: &MemberRef) -> Result<(), i16> {
         let anonymous = request.member_id.is_empty() && request.instance_id.is_none();
         if let Some(consumers) = self.consumers.as_ref().filter(|_| request.generation >= 0 || !anonymous) {

@@ -66,8 +66,8 @@ impl Tickets {
         self.sync(ticket, || SyncReply::error(error));
     }
 
-    /// The same member asks again, on another connection. Kafka never answers the older request; here it is told to come
-    /// again, which keeps its member id.
+    /// Ends the JoinGroup of a member that has sent a new one on another connection. Kafka never answers the older
+    /// request; here it is told to retry, which keeps its member id.
     pub(super) fn supersede_join(&mut self, ticket: Option<Ticket>, member_id: &str) {
         self.join_error(ticket, member_id, codes::REBALANCE_IN_PROGRESS);
     }

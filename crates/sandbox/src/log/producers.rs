@@ -21,7 +21,7 @@ pub(super) struct Producers {
 #[derive(Debug)]
 struct Producer {
     epoch: i16,
-    /// Of the coordinator that ended its last transaction, −1 for none.
+    /// The epoch of the coordinator that ended its last transaction, −1 for none.
     coordinator_epoch: i32,
     last_timestamp: i64,
     batches: VecDeque<Known>,

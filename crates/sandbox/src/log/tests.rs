@@ -33,7 +33,7 @@ fn sign(batch: &mut [u8]) {
     batch[CRC_AT..CRC_AT + 4].copy_from_slice(&crc.to_be_bytes());
 }
 
-/// The same as part of a transaction.
+/// The bytes of a transactional batch.
 pub(crate) fn transactional_bytes(id: i64, epoch: i16, sequence: i32, records: i32) -> Vec<u8> {
     let mut bytes = raw(records, Some((id, epoch, sequence)));
     bytes[ATTRIBUTES_AT..ATTRIBUTES_AT + 2].copy_from_slice(&TRANSACTIONAL.to_be_bytes());

@@ -230,7 +230,7 @@ impl Transaction {
         self.protocol == Protocol::V2 && epoch.checked_add(1) == Some(self.epoch)
     }
 
-    /// The same, where the end brought another producer id.
+    /// Whether this retries an EndTxn that changed the producer id.
     fn is_retry_after_rotation(&self, producer: i64, epoch: i16) -> bool {
         self.protocol == Protocol::V2
             && self.producer != producer

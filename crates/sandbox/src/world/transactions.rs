@@ -17,7 +17,7 @@ pub(crate) enum Joins {
     Adds,
     /// It must be in the transaction already, and the client knows what to do if it is not.
     Abortable,
-    /// The same of an older client.
+    /// The partition must be in the transaction already, and the client is too old for abortable errors.
     Older,
 }
 

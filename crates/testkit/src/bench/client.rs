@@ -99,7 +99,7 @@ impl Client {
         connect().map_err(|e: std::io::Error| format!("connection to {address}: {e}"))
     }
 
-    /// The same connection for another thread, which may send on it. There is none over TLS.
+    /// A handle with which another thread can send on this connection. There is none over TLS.
     pub(super) fn sender(&self) -> Result<TcpStream, String> {
         match &self.stream {
             Transport::Plain(stream) => stream.try_clone().map_err(|e| format!("connection: {e}")),

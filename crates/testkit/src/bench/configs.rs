@@ -54,7 +54,7 @@ pub(super) fn pointsman(way: &Way) -> String {
     ours(way, &format!("advertise: {}", way.listen.ip()))
 }
 
-/// The same, without a look at the bytes.
+/// Pointsman's configuration for passthrough mode.
 pub(super) fn passthrough(way: &Way) -> String {
     ours(way, "mode: passthrough")
 }
@@ -193,7 +193,7 @@ pub(super) fn envoy(way: &Way) -> String {
     )
 }
 
-/// Of itself Envoy speaks TLS 1.2 with brokers.
+/// Envoy's TLS settings for one side. By default Envoy speaks TLS 1.2 with brokers.
 fn envoy_tls(indent: &str, side: &str, more: &str, context: &str) -> String {
     let version =
         "tls_params: { tls_minimum_protocol_version: TLSv1_3, tls_maximum_protocol_version: TLSv1_3 }";

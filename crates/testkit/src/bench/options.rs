@@ -69,7 +69,7 @@ pub(super) enum Workload {
     Many,
     /// Ninety-nine connections that each send something small now and then.
     Hundred,
-    /// The same, beside a consumer that has asked for much and does not read it.
+    /// Many light connections beside a consumer that has fetched much and does not read it.
     Slow,
     /// Connections that have been used and do nothing.
     Idle,
@@ -91,7 +91,7 @@ pub(super) enum Side {
     Kafka,
     /// The broker that forgets. Clients speak TLS with the proxy, and the proxy does not with the broker.
     Tls,
-    /// The same over TLS on both legs.
+    /// The broker that discards records, with TLS on both legs.
     TlsTls,
 }
 

@@ -26,11 +26,11 @@ use serde::{Deserialize, Serialize};
 pub enum ClientKind {
     /// Apache Kafka's own Java client, of the version of the brokers.
     Java,
-    /// The same, of the last version before 4.0.
+    /// The Java client 3.9, the last before 4.0.
     Java39,
-    /// The same, of 3.7.
+    /// The Java client 3.7.
     Java37,
-    /// The same, of 2.8.
+    /// The Java client 2.8.
     Java28,
     /// librdkafka, through confluent-kafka for Python.
     Librdkafka,

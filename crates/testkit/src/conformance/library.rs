@@ -9,11 +9,11 @@ use crate::clients::{ClientKind, Program};
 pub enum Library {
     /// Apache Kafka's Java client, of the version of the broker.
     Java,
-    /// The same of 3.9.
+    /// The Java client 3.9.
     Java39,
-    /// The same of 3.7, which does not take features whose lowest version is 0.
+    /// The Java client 3.7, which rejects features whose lowest version is 0.
     Java37,
-    /// The same of 2.8.
+    /// The Java client 2.8.
     Java28,
     /// librdkafka, through confluent-kafka for Python.
     Librdkafka,

@@ -23,7 +23,7 @@ const POLL: Duration = Duration::from_secs(2);
 /// A broker that has ended refuses at once; one that lives is slow on a busy machine, and for a quorum that is missed once Envoy
 /// closes every connection.
 const ASK_LIMIT: Duration = Duration::from_secs(2);
-/// Of what is asked here or of Envoy itself.
+/// The timeout for requests to this server and to Envoy.
 const ANSWER_LIMIT: Duration = Duration::from_secs(1);
 /// How long the end of the aggregator may take to be noticed.
 const SLICE: Duration = Duration::from_millis(50);

@@ -37,7 +37,7 @@ impl FromStr for Security {
 pub(super) struct Access {
     files: Files,
     clients: Method,
-    /// Of the primary and of the secondary.
+    /// The access methods of the primary and the secondary.
     clusters: [Method; 2],
 }
 
@@ -70,7 +70,7 @@ impl Access {
         Secured { clusters, clients: self.files.of_clients(&[self.clients], "") }
     }
 
-    /// The same client, as one that may come in.
+    /// The client with the settings that it needs to connect.
     pub(super) fn client(&self, spec: DriverSpec) -> DriverSpec {
         DriverSpec { credentials: self.files.credentials(self.clients), ..spec }
     }

@@ -54,7 +54,7 @@ pub struct MoveSummary {
     pub not_consumed: usize,
     /// Acknowledgements by the old cluster after the client's first by the new one, over all runs.
     pub order_violations: usize,
-    /// The same after the first by the new one to any client.
+    /// Acknowledgements by the old cluster after the new one's first to any client, over all runs.
     pub order_violations_fleet: usize,
 }
 

@@ -53,6 +53,6 @@ pub struct WindowReport {
     pub order_violations: usize,
     /// How long after that first one the last of them came.
     pub violation_span: u64,
-    /// The same over all clients: by the old cluster to this client after the first by the new one to any.
+    /// Acknowledgements by the old cluster to this client after the new one's first to any client.
     pub order_violations_fleet: usize,
 }

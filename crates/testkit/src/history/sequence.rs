@@ -186,7 +186,7 @@ fn later(places: &[Place], visit: usize) -> Vec<Place> {
     places.iter().filter(|place| place.0 > visit).copied().collect()
 }
 
-/// Of sorted places.
+/// The number of different visits in sorted places.
 fn different_visits(places: &[Place]) -> usize {
     let mut visits: Vec<usize> = places.iter().map(|place| place.0).collect();
     visits.dedup();

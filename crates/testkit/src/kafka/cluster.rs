@@ -23,7 +23,7 @@ pub struct Cluster {
     spec: ClusterSpec,
     ports: Ports,
     dir: PathBuf,
-    /// Of releases that need it.
+    /// The ZooKeeper process, for releases that need one.
     zookeeper: Option<Process>,
     brokers: Vec<Option<Process>>,
 }

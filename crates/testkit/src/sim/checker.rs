@@ -21,7 +21,7 @@ pub(crate) struct Published {
     /// The cluster that serves consumers.
     pub(crate) consumers: Option<usize>,
     pub(crate) epoch_base: i32,
-    /// Of no meaning without an active cluster.
+    /// The term number; meaningless without an active cluster.
     pub(crate) term: u32,
     /// First snapshot of a process that goes on from stored state.
     pub(crate) resumed: bool,

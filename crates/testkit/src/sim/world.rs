@@ -130,7 +130,7 @@ pub struct World {
     disk: Option<Stored>,
     writes: HashMap<u64, Stored>,
     disk_free: Now,
-    /// Of the newest fence: adopted by the data plane, stored on disk.
+    /// Whether the newest fence is adopted by the data plane, and whether it is stored on disk.
     fence: (bool, bool),
     /// Epoch base of the newest snapshot, and how much of it the newest one leaves out, to break a rule.
     last_base: i32,

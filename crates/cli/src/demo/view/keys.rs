@@ -134,7 +134,7 @@ impl Ui {
         }
     }
 
-    /// The same key goes into recovery mode and out of it.
+    /// The command that toggles recovery mode.
     fn recovery(model: &Model) -> Option<Command> {
         let mut states =
             model.clusters.iter().flat_map(|cluster| &cluster.brokers).map(|broker| broker.state);

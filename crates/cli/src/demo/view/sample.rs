@@ -102,7 +102,7 @@ fn history() -> History {
     history
 }
 
-/// The same for the same time.
+/// A pseudo-random number that depends on the time only.
 fn noise(at: u64) -> u32 {
     let mixed = (at ^ 0x9E37).wrapping_mul(0x2545_F491_4F6C_DD1D);
     let mixed = (mixed ^ (mixed >> 29)).wrapping_mul(0xBF58_476D_1CE4_E5B9);

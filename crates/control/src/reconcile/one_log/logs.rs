@@ -27,7 +27,7 @@ pub(crate) struct ChainLogs {
     clusters: Option<Clusters>,
     logs: Logs,
     passed: Arc<Passed>,
-    /// Of the present logs.
+    /// The tails of the current logs.
     tails: Arc<Tails>,
     /// When `passed` was stored, and [`Passed::changes`] at that time.
     saved_at: (Now, u64),

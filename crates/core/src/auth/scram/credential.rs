@@ -40,8 +40,9 @@ impl Credential {
         Self { hash, salt, server_key: stored_key.clone(), stored_key, iterations: SCRAM_MIN_ITERATIONS }
     }
 
-    /// The same beside two users whom the name stands between. It is the same after a restart and on other instances with these users, and
-    /// a challenge shows no other kind of salt and no other number of iterations than theirs. Neither of the two can foresee it.
+    /// A decoy credential for an unknown name, derived from the two users between whom the name sorts. It is stable
+    /// over restarts and on other instances with these users. Its kind of salt and its iterations are theirs, and
+    /// neither of the two can predict it.
     pub fn of_nobody_between(name: &str, before: &Self, after: &Self) -> Self {
         let key = [&*before.stored_key, &after.stored_key].concat();
         let mut nobody = Self::of_nobody(after.hash, name, &key);

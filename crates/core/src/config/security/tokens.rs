@@ -14,7 +14,7 @@ use crate::{
 };
 use std::path::Path;
 
-/// Of these keys a login has one.
+/// The keys that name a token source. A login has one of them.
 pub(super) const SOURCES: [&str; 3] = ["token", "token_endpoint", "aws_msk_iam"];
 const ENDPOINT: Keys =
     Keys { known: &["url", "client_id", "client_secret", "scope", "audience", "tls"], later: &[] };
@@ -52,7 +52,7 @@ pub struct TokenEndpoint {
 /// An identity of AWS that may connect to a cluster of Amazon MSK.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct AwsMskIam {
-    /// Of the cluster.
+    /// The AWS region of the cluster.
     pub region: String,
     /// A credentials file, or what a program prints as `credential_process`; `None`: the environment variables of AWS.
     pub credentials: Option<SecretSource>,

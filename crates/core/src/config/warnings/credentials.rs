@@ -57,7 +57,7 @@ fn clear_logins(v: &VirtualClusterConfig) -> Option<String> {
     })
 }
 
-/// The same of Pointsman itself at a cluster.
+/// The warning for a cluster to which Pointsman sends its secrets without TLS.
 fn clear_login(cluster: &ClusterConfig) -> Option<String> {
     let mechanism = cluster.access.sasl.as_ref().filter(|_| cluster.access.tls.is_none())?.mechanism;
     let local =

@@ -43,7 +43,7 @@ struct Committer {
     home: (ClusterId, Arc<str>),
     /// When the member joined there, if that is known.
     joined: Option<Generation>,
-    /// Of a transaction, which is on the active cluster.
+    /// The producer of a transactional commit. Its transaction is on the active cluster.
     producer: Option<Identity>,
 }
 

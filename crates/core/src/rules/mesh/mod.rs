@@ -57,9 +57,9 @@ pub(crate) enum Next {
     Ask(Vec<Call>, Then),
     /// For the client. Fields that its version does not have are left out.
     Answer(Struct),
-    /// The same, encoded already.
+    /// An encoded answer for the client.
     Encoded(Vec<u8>),
-    /// The same, and a line in the log says why.
+    /// An answer that refuses the request, with the reason for the log.
     Refuse(Struct, Box<Signal>),
 }
 
@@ -88,7 +88,7 @@ const NO_ROUTE: &str = "no route leads this topic to a cluster";
 const NO_CLUSTER: &str = "no cluster that has it is available";
 
 impl Asked {
-    /// The same request for a chain, with another body.
+    /// This request for one chain, with another body.
     fn call(&self, chain: ChainIndex, body: Struct) -> Call {
         Call { chain, key: self.key, version: Some(self.version), body }
     }
@@ -132,7 +132,7 @@ fn keep(answer: &mut Struct, array: &str, fits: impl Fn(&Struct) -> bool) {
     }
 }
 
-/// The same for an array of names.
+/// The request without the names of an array that do not fit.
 fn keep_names(mut request: Struct, array: &str, fits: impl Fn(&str) -> bool) -> Struct {
     if let Some(names) = request.array_mut(array) {
         names.retain(|name| name.as_str().is_none_or(&fits));

@@ -110,7 +110,7 @@ fn chain_of_resource(asked: &Asked, resource: &Struct, _: &'static str) -> Optio
     }
 }
 
-/// The same as [`split`] of a request that may mean all topics.
+/// A [`split`] for a request in which null means all topics.
 fn split_all(shape: Shape, asked: &Asked, request: Struct) -> Next {
     match request.get(shape.parts) {
         Value::Null => divide(shape, asked, with_all(shape, asked, request)),
@@ -156,7 +156,7 @@ fn chain_of(shape: Shape, asked: &Asked, part: &Value) -> Option<ChainIndex> {
     }
 }
 
-/// The same, also of a request that is not as the client sent it.
+/// Sends each part to its chain. The request may differ from what the client sent.
 pub(super) fn divide(shape: Shape, asked: &Asked, mut request: Struct) -> Next {
     let parts = match request.remove(shape.parts) {
         Some(Value::Array(parts)) => parts,

@@ -49,7 +49,7 @@ pub fn check_size(
     check_room(room(rule), message, version, body)
 }
 
-/// The same of a request that is taken apart to be authorised.
+/// Refuses a request with too many entries before it is decoded for authorization.
 pub(crate) fn check_entries(message: &'static Message, version: i16, body: &[u8]) -> Result<(), ScanError> {
     check_room(Room { used: 0, most: limits::RULED_ENTRIES }, message, version, body)
 }

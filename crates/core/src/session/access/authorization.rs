@@ -117,7 +117,7 @@ impl Session {
         if refused && silent { Err(Intercepted::Close(silent_refusal())) } else { Ok(()) }
     }
 
-    /// The same of the partition whose records come next in a large Produce request.
+    /// Authorizes the partition whose records come next in a large Produce request.
     pub(crate) fn authorize_batch(&mut self, body: &Body, out: &mut Output) {
         let Some(acls) = self.virtual_cluster.acls.clone() else { return };
         let mut guard = self.guard(&acls, Side::Produce);

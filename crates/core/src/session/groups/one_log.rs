@@ -253,7 +253,7 @@ impl Session {
         true
     }
 
-    /// The same for those that have waited long enough.
+    /// Answers the commits that have waited long enough for other clusters.
     pub(crate) fn tell_due(&mut self, now: Now) {
         for id in self.pipeline.ids() {
             let is_due = |exchange: &Exchange| match &exchange.state {

@@ -50,7 +50,7 @@ pub(crate) struct ShareSession {
     member: Box<str>,
     /// The id by which brokers of other slots know the member.
     alias: Box<str>,
-    /// Of the client's next request.
+    /// The epoch of the client's next request.
     epoch: i32,
     /// What the client reads, and the broker that has it in its own session.
     partitions: BTreeMap<Place, Option<Seat>>,
@@ -73,7 +73,7 @@ struct Seat {
 /// A broker's session.
 #[derive(Debug, Clone, Copy)]
 struct Known {
-    /// Of the next request.
+    /// The epoch of the next request.
     epoch: i32,
     /// It knows the member by its alias.
     by_alias: bool,

@@ -28,7 +28,7 @@ pub(crate) struct Names {
     pub(crate) index: &'static str,
 }
 
-/// The same, as the cursor calls them.
+/// The cursor's ids for the fields of a layout.
 struct Ids {
     within: u16,
     producer: u16,
@@ -128,7 +128,7 @@ struct Item {
 pub(crate) enum Key<'a> {
     Name(&'a [u8]),
     Id(Uuid),
-    /// Of a marker: its producer, and the name.
+    /// The producer id and topic name of a transaction marker.
     Marked(i64, &'a [u8]),
 }
 

@@ -241,7 +241,7 @@ mod tests {
 
     const IDENTITY: Identity = Identity { id: 7, epoch: 0 };
 
-    /// Of a producer that the broker knows.
+    /// The sequencer of a producer that the broker knows.
     fn sequencer() -> Sequencer<&'static str> {
         Sequencer { known: true, ..Sequencer::new(IDENTITY, 5) }
     }

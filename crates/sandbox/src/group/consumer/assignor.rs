@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Assignor {
-    /// Of every topic, neighbours to each member, in the members' order.
+    /// A contiguous range of each topic's partitions for each member, in the members' order.
     Range,
     /// As many partitions to each as to any other, and as few moves as that needs.
     Uniform,

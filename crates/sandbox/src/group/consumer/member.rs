@@ -101,7 +101,7 @@ impl Member {
         }
     }
 
-    /// The same static member under another id.
+    /// This static member under another id.
     pub(super) fn again_as(self, id: &str) -> Self {
         Self { id: id.to_owned(), epoch: 0, previous_epoch: 0, ..self }
     }

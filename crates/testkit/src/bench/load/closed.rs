@@ -13,7 +13,7 @@ use super::{Measured, Shape, Target, WARM_UP};
 const STACK: usize = 256 << 10;
 /// How often it is looked whether a connection has failed.
 const LOOK: Duration = Duration::from_millis(20);
-/// Of so many answers to Produce one is looked at whole.
+/// The number of Produce answers for each one that is decoded.
 const DECODED: i32 = 16;
 
 #[derive(Default)]

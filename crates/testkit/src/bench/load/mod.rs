@@ -68,7 +68,7 @@ pub(super) struct Measured {
     /// Bytes of requests (Produce) or responses (Fetch).
     pub(super) bytes: u64,
     pub(super) requests: u64,
-    /// Of the proxy, if there is one.
+    /// The resource usage of the proxy, if there is one.
     pub(super) usage: Option<Usage>,
     /// From the moment a request was due to its answer, in ns, sorted.
     pub(super) latencies: Vec<u64>,

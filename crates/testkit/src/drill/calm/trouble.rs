@@ -12,7 +12,7 @@ use crate::kafka::Cluster;
 use crate::process::Process;
 
 const STOP_LIMIT: Duration = Duration::from_secs(180);
-/// Of each cycle a slow broker runs only the rest.
+/// The part of each cycle in which a slow broker is stopped.
 const SLOW_STOPPED: Duration = Duration::from_millis(400);
 const SLOW_RUNNING: Duration = Duration::from_millis(100);
 /// Busy threads per core.

@@ -38,7 +38,7 @@ pub(super) struct MirroredSummary {
     pub report: MirroredReport,
 }
 
-/// Of those that are asked for, one in so many may be given up.
+/// The number of requested switches for each one that may be given up.
 const GIVEN_UP: usize = 5;
 
 /// Pointsman did not move clients because the mirror was behind: then they stay where they are, and the command can be repeated.

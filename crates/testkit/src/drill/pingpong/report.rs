@@ -42,7 +42,7 @@ pub struct ConsumerReport {
     pub consumed: usize,
     /// Acknowledged records, of any producer, that it did not get by the end.
     pub not_consumed: usize,
-    /// Of these, what stands only on the cluster that serves at the end.
+    /// The unconsumed records that only the finally active cluster has.
     pub served: Unread,
     /// And only on the other one.
     pub elsewhere: Unread,

@@ -41,7 +41,7 @@ pub struct TransactionReport {
     pub aborted: usize,
     /// Attempts of which it does not know.
     pub unknown: usize,
-    /// Of these, the ones that are committed.
+    /// Attempts with an unknown outcome that are committed.
     pub unknown_committed: usize,
     /// Committed for the application, and not whole on one cluster.
     pub missing: Vec<String>,

@@ -27,7 +27,7 @@ pub struct Seen<'a> {
 pub struct Verdict {
     /// Acknowledged records.
     pub acked: usize,
-    /// Of these, those that only the secondary has.
+    /// Acknowledged records that only the secondary has.
     pub moved: usize,
     /// Records in both logs: their acknowledgement was lost in a switch.
     pub on_both: usize,

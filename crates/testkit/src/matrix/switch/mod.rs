@@ -45,7 +45,8 @@ pub struct Report {
     pub too_new: Vec<String>,
     /// Switches that did not work.
     pub failed: Vec<String>,
-    /// Of Kafka Connect, if it was there: the records that its exactly-once source has committed, or the promise that did not hold.
+    /// The result of Kafka Connect, if it ran: the records that its exactly-once source committed, or the broken
+    /// promise.
     pub connect: Option<Result<usize, String>>,
 }
 

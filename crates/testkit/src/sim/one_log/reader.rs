@@ -22,7 +22,7 @@ pub(super) struct Reader {
     pub(super) reset: Reset,
     /// Records that it takes at once, at most.
     pub(super) speed: usize,
-    /// Of 100 chances to commit, those that it takes.
+    /// The probability of a commit, in percent.
     pub(super) commits: usize,
 
     /// Its position, as a client holds it.

@@ -15,7 +15,7 @@ pub(super) struct Rules {
     pub(super) drains_before_it_moves: bool,
     /// OUT_OF_ORDER_SEQUENCE_NUMBER for the oldest batch that is not acknowledged.
     pub(super) gap_at_head: Cure,
-    /// The same for a later one.
+    /// OUT_OF_ORDER_SEQUENCE_NUMBER for a batch behind the oldest unacknowledged one.
     pub(super) gap_behind: Cure,
     /// INVALID_PRODUCER_EPOCH.
     pub(super) old_epoch: Cure,
@@ -39,7 +39,7 @@ pub(super) enum Resend {
 /// What follows an error.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Cure {
-    /// The same batch again.
+    /// A retry of the unchanged batch.
     Retry,
     /// The epoch rises by one, and what is not acknowledged is numbered anew.
     NewEpoch,

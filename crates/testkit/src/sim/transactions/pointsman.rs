@@ -17,7 +17,7 @@ pub enum Broken {
     Nothing,
     /// Requests of a transaction that began elsewhere reach the active cluster.
     Passed,
-    /// The same, and their ids are the clusters' own.
+    /// Requests of a transaction that began elsewhere reach the active cluster, with the clusters' own producer ids.
     Raw,
     /// An abort of such a transaction reaches it.
     AbortPassed,

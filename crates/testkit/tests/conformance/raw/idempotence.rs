@@ -82,7 +82,7 @@ fn gap(context: &Context<'_>) -> Result<(), String> {
     same("what was missing", send(context, &topic, producer, 2, 1)?, (0, 2))
 }
 
-/// Of batches before the last five only the order is known: they are out of order (45), not duplicates (46).
+/// Retries of batches before the last five: they are out of order (45), not duplicates (46).
 fn older_than_five(context: &Context<'_>) -> Result<(), String> {
     let topic = context.topic("sequence-older", 1, 3, &[])?;
     let producer = producer(context)?;

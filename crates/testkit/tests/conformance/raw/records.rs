@@ -7,7 +7,7 @@ use pointsman_wire::batch::{BatchHeader, CRC_AT, HEADER_LEN, LOG_OVERHEAD, TRANS
 #[derive(Clone, Debug)]
 pub(crate) struct Batch {
     pub(crate) values: Vec<Vec<u8>>,
-    /// Of all records.
+    /// The timestamp of all records.
     pub(crate) timestamp: i64,
     /// Producer id, epoch and first sequence number; −1 for none.
     pub(crate) producer: (i64, i16, i32),

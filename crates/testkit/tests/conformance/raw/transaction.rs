@@ -339,7 +339,7 @@ fn fencing(context: &Context<'_>) -> Result<(), String> {
     new.finish(true)
 }
 
-/// The same for a transaction of version 2.
+/// The fencing of a producer by its successor, with transaction version 2.
 fn fencing_2(context: &Context<'_>) -> Result<(), String> {
     let topic = context.topic("txn-fencing-2", 1, 3, &[])?;
     let mut old = Producer::new(context, "txn-fencing-2")?;
@@ -374,7 +374,7 @@ fn times_out(context: &Context<'_>) -> Result<(), String> {
     same("the next epoch", (producer.id, producer.epoch), (id, epoch + 2))
 }
 
-/// The same with transaction version 2: the end that comes too late looks like a retry of the abort.
+/// A timeout with transaction version 2: an EndTxn that comes too late looks like a retry of the abort.
 fn times_out_2(context: &Context<'_>) -> Result<(), String> {
     let topic = context.topic("txn-times-out-2", 1, 3, &[])?;
     let mut producer = Producer::named(context, "txn-times-out-2")?;
