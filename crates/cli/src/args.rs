@@ -5,6 +5,7 @@ mod admin;
 mod admins;
 mod demo;
 mod offsets;
+mod reset;
 mod state;
 mod tools;
 mod users;
@@ -15,6 +16,7 @@ pub(crate) use admins::{AdminsAction, AdminsArgs, NewSecret};
 pub(crate) use demo::DemoArgs;
 use lexopt::prelude::*;
 pub(crate) use offsets::OffsetsArgs;
+pub(crate) use reset::ResetArgs;
 pub(crate) use state::{StateAction, StateArgs};
 use std::{ffi::OsString, fmt, path::PathBuf};
 pub(crate) use tools::{CertsArgs, ConvertArgs, ConvertFrom, Shell};
@@ -24,7 +26,7 @@ pub(crate) use users::{NewPassword, UsersAction, UsersArgs};
 const CONFIG: &str = "/etc/pointsman/pointsman.yaml";
 
 /// Every command, in the order of the help.
-const COMMANDS: &str = "run, check, status, switch, offsets, reload, top, users, admins, acls, state, certs, convert, demo, completions or man";
+const COMMANDS: &str = "run, check, status, switch, reset-offsets, offsets, reload, top, users, admins, acls, state, certs, convert, demo, completions or man";
 
 /// What the user wants.
 #[derive(Debug, PartialEq, Eq)]
@@ -45,6 +47,8 @@ pub(crate) enum Command {
     Status(StatusArgs),
     /// Make another cluster active in a running process.
     Switch(SwitchArgs),
+    /// Reset the offsets of a running group.
+    Reset(ResetArgs),
     /// Show which cluster holds which offsets of a topic.
     Offsets(OffsetsArgs),
     /// Have a running process read its configuration again.
@@ -137,6 +141,7 @@ pub(crate) fn parse(args: impl IntoIterator<Item = OsString>) -> Result<Command,
             Some("check") => parse_check(&mut parser).map_err(|e| usage("check", &e)),
             Some("status") => parse_status(&mut parser).map_err(|e| usage("status", &e)),
             Some("switch") => parse_switch(&mut parser).map_err(|e| usage("switch", &e)),
+            Some("reset-offsets") => reset::parse(&mut parser).map_err(|e| usage("reset-offsets", &e)),
             Some("offsets") => offsets::parse(&mut parser).map_err(|e| usage("offsets", &e)),
             Some("reload") => tools::reload(&mut parser).map_err(|e| usage("reload", &e)),
             Some("top") => tools::top(&mut parser).map_err(|e| usage("top", &e)),
@@ -283,6 +288,7 @@ Commands:
   check   Check a configuration file and, with --live, its clusters
   status  Show the state of a running process
   switch  Move clients to another cluster
+  reset-offsets  Reset the offsets of a consumer group while it runs
   offsets Show which cluster holds which offsets of a topic
   reload  Have a running process read its configuration file again
   top     Watch a running process live: clusters, slots, rates and events
@@ -466,7 +472,7 @@ mod tests {
             ("", "expected a command\nTry `pointsman --help`."),
             (
                 "rum",
-                "expected a command (run, check, status, switch, offsets, reload, top, users, admins, acls, state, certs, convert, demo, completions or man), \
+                "expected a command (run, check, status, switch, reset-offsets, offsets, reload, top, users, admins, acls, state, certs, convert, demo, completions or man), \
                  found `rum`\nTry `pointsman --help`.",
             ),
             ("run -c", "missing argument for option '-c'\nTry `pointsman run --help`."),

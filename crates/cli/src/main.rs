@@ -17,6 +17,7 @@ mod manual;
 mod offsets;
 mod output;
 mod reload;
+mod reset;
 mod run;
 mod screen;
 mod service;
@@ -38,6 +39,7 @@ fn main() -> ExitCode {
         Ok(Command::Check { config, live }) => check_file(&config, live),
         Ok(Command::Status(args)) => status::run(&args),
         Ok(Command::Switch(args)) => switch::run(&args),
+        Ok(Command::Reset(args)) => reset::run(&args),
         Ok(Command::Offsets(args)) => offsets::run(&args),
         Ok(Command::Reload(admin)) => reload::run(&admin),
         Ok(Command::Top(admin)) => top::run(&admin),

@@ -200,6 +200,7 @@ impl Running {
             audit: audit.clone(),
         };
         let control = control::start(startup).await.map_err(StartError::Control)?;
+        let resets = control::reset::Resets::new(control.snapshots(), dialer.clone(), clock);
         let data =
             DataPlane::new(control.snapshots(), generations, signals, clock.origin().into_std(), dialer)
                 .with_limits(limits);
@@ -215,7 +216,7 @@ impl Running {
             tasks.spawn(api::serve_metrics(listener, handle, metrics, tasks.clone(), stop.clone()));
         }
         let (handle, tasks_of) = (control.handle(), tasks.clone());
-        let api = Api { handle, reloader: reloader.clone(), metrics, access, tasks: tasks_of };
+        let api = Api { handle, reloader: reloader.clone(), resets, metrics, access, tasks: tasks_of };
         tasks.spawn(api::serve(admin, api, stop.clone()));
         match hangup {
             Ok(hangup) => drop(tasks.spawn(reloader.on_hangup(hangup, audit, stop.clone()))),

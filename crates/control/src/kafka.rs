@@ -32,7 +32,7 @@ const DESCRIBE_QUORUM: i16 = 55;
 const UNSUPPORTED_VERSION: i16 = 35;
 const LEADER_NOT_AVAILABLE: i16 = 5;
 const NOT_LEADER: i16 = 6;
-const CLIENT: &str = "pointsman";
+pub(crate) const CLIENT: &str = "pointsman";
 
 /// The log of a partition: topic and partition.
 pub type Log = (Arc<str>, i32);
@@ -296,6 +296,15 @@ impl Connection {
         let frame = frame.map_err(|e| CallError::Protocol(e.to_string()))?;
         self.stream.write_all(&frame).await?;
         self.read_frame().await
+    }
+
+    /// Sends a frame that a session has made, and returns the response. Both include their size.
+    pub(crate) async fn relay(&mut self, frame: &[u8]) -> Result<BytesMut, CallError> {
+        self.stream.write_all(frame).await?;
+        let body = self.read_frame().await?;
+        let mut response = BytesMut::from(&u32::try_from(body.len()).unwrap_or(u32::MAX).to_be_bytes()[..]);
+        response.extend_from_slice(&body);
+        Ok(response)
     }
 
     async fn read_frame(&mut self) -> Result<Bytes, CallError> {

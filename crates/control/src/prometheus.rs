@@ -100,6 +100,12 @@ pub const FAMILIES: &[Family] = &[
         |_, p| p.sample(&[], number(PROCESS.audit_failures.value())),
     ),
     family(
+        "pointsman_offset_resets_total",
+        "counter",
+        "Offset resets of groups that were committed.",
+        |_, p| p.sample(&[], number(PROCESS.offset_resets.value())),
+    ),
+    family(
         "pointsman_config_last_reload_success",
         "gauge",
         "0 when the last reload of the configuration applied nothing.",

@@ -34,6 +34,11 @@ impl Operated {
         let handle = control.plane.handle();
         let reloader = Reloader::new(PathBuf::new(), handle.clone());
         let api = Api {
+            resets: pointsman_control::reset::Resets::new(
+                control.plane.snapshots(),
+                Default::default(),
+                pointsman_control::clock::Clock::start(),
+            ),
             handle,
             reloader,
             metrics: Arc::new(vec![("main".into(), Arc::default())]),

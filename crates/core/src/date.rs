@@ -1,6 +1,6 @@
 //! Moments as text, always in UTC, as in the log.
 
-use time::OffsetDateTime;
+use time::{Date, Month, OffsetDateTime};
 
 /// RFC 3339 of a Unix time in milliseconds: `2026-12-19T18:06:42.123Z`.
 pub fn utc(unix_ms: u64) -> String {
@@ -11,6 +11,19 @@ pub fn utc(unix_ms: u64) -> String {
     format!("{year:04}-{month:02}-{day:02}T{hour:02}:{minute:02}:{second:02}.{:03}Z", unix_ms % 1_000)
 }
 
+/// Unix time in milliseconds of `2026-12-19`, `2026-12-19T18:06Z` or `2026-12-19T18:06:42.123Z`, without the fraction of a second.
+pub fn parse_utc(text: &str) -> Option<u64> {
+    let (date, time) = text.split_once('T').unwrap_or((text, "00:00Z"));
+    let (year, rest) = date.split_once('-')?;
+    let (month, day) = rest.split_once('-')?;
+    let month = Month::try_from(month.parse::<u8>().ok()?).ok()?;
+    let date = Date::from_calendar_date(year.parse().ok()?, month, day.parse().ok()?).ok()?;
+    let time = time.strip_suffix('Z').or(time.strip_suffix("+00:00"))?.split('.').next()?;
+    let mut parts = time.splitn(3, ':').map(|part| part.parse().ok());
+    let at = date.with_hms(parts.next()??, parts.next()??, parts.next().unwrap_or(Some(0))?).ok()?;
+    u64::try_from(at.assume_utc().unix_timestamp() * 1_000).ok()
+}
+
 #[cfg(test)]
 mod tests {
     use super::utc;
@@ -19,6 +32,7 @@ mod tests {
     fn a_moment_is_written_as_in_the_log() {
         assert_eq!(utc(0), "1970-01-01T00:00:00.000Z");
         assert_eq!(utc(1_709_210_096_007), "2024-02-29T12:34:56.007Z");
+        assert_eq!(super::parse_utc("2024-02-29T12:34:56.007Z"), Some(1_709_210_096_000));
         assert_eq!(utc(u64::MAX).len(), "1970-01-01T00:00:00.000Z".len(), "out of range, and no panic");
     }
 }

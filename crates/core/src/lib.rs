@@ -26,6 +26,7 @@ pub mod one_log;
 pub mod passthrough;
 pub mod plan;
 pub mod proxy_protocol;
+pub mod reset;
 pub mod routes;
 pub mod rules;
 pub mod secret;

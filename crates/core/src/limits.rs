@@ -239,6 +239,18 @@ pub const ADMIN_CONNECTIONS: usize = 64;
 pub const ADMIN_BODY: usize = 64 << 10;
 /// Deadline of a request's header, and of its answer; an idle connection is closed after it too.
 pub const ADMIN_TIMEOUT: Duration = Duration::from_secs(10);
+/// Time for each of the two steps of an offset reset, with its retries. Both fit into [`ADMIN_TIMEOUT`].
+pub const RESET_STEP: Duration = Duration::from_millis(4_500);
+/// Time for a broker to answer one request of a reset. It leaves time to try another broker.
+pub const OWN_REQUEST: Duration = Duration::from_secs(3);
+/// Resets that a process remembers. With [`RESET_PARTITIONS`] each and topic names of 30 bytes: 32 × 10,000 × 100 bytes = 32 MB.
+pub const RESETS: usize = 32;
+/// Partitions of one reset. The coordinator writes their offsets as one batch, which may have 1 MB by default.
+pub const RESET_PARTITIONS: usize = 10_000;
+/// Bytes of a topic name, as in Kafka, and of the id of a reset.
+pub const RESET_NAME: usize = 249;
+/// How long after its last request as a group member a connection cannot commit without a member id: ten heartbeats.
+pub const FORMER_MEMBER: Duration = Duration::from_secs(30);
 /// Bytes of a direction where they are copied: 10,000 connections that all do so in both directions hold 320 MiB.
 pub const PASSTHROUGH_COPY: usize = 16 << 10;
 /// A TLS ClientHello must be complete this long after the connection was accepted.

@@ -94,6 +94,8 @@ pub struct ProcessMetrics {
     pub admin_refused: Counter,
     /// Entries that could not be written to the audit log.
     pub audit_failures: Counter,
+    /// Offset resets that were committed.
+    pub offset_resets: Counter,
     /// Whether the last reload of the configuration failed.
     pub reload_failed: AtomicBool,
 }
@@ -104,6 +106,7 @@ pub static PROCESS: ProcessMetrics = ProcessMetrics {
     admin_connections_cut: Counter::new(),
     admin_refused: Counter::new(),
     audit_failures: Counter::new(),
+    offset_resets: Counter::new(),
     reload_failed: AtomicBool::new(false),
 };
 

@@ -89,6 +89,25 @@ impl VirtualCluster {
         self.routes.as_ref().map_or(Some(ChainIndex::HOME), |routes| routes.chain_of(topic))
     }
 
+    /// A copy that needs no login and restricts nothing, for requests of Pointsman itself.
+    #[must_use]
+    pub fn unrestricted(&self) -> Self {
+        Self {
+            name: self.name.clone(),
+            cluster_id: self.cluster_id.clone(),
+            slots: self.slots.clone(),
+            shared_port: self.shared_port,
+            chains: self.chains.clone(),
+            routes: self.routes.clone(),
+            api_versions: self.api_versions.clone(),
+            topic_ids: self.topic_ids.clone(),
+            passthrough: None,
+            realm: None,
+            acls: None,
+            branches: Branches::default(),
+        }
+    }
+
     /// The slots, as they are dealt to the brokers of the home chain.
     pub fn slots_of_chain(&self) -> Slots {
         let (chain, chains) = (self.branches.chain, self.chains.len().max(self.branches.chains));

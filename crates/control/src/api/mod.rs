@@ -9,12 +9,13 @@ mod connections;
 mod guard;
 mod offsets;
 mod pclusters;
+mod reset;
 mod routes;
 mod server;
 mod switch;
 mod watch;
 
-use crate::{handle::Handle, prometheus::AllMetrics, reload::Reloader};
+use crate::{handle::Handle, prometheus::AllMetrics, reload::Reloader, reset::Resets};
 use std::sync::Arc;
 use tokio_util::task::TaskTracker;
 
@@ -24,7 +25,7 @@ pub(crate) use server::serve_router;
 pub use watch::serve_metrics;
 
 /// All routes: method, path and purpose.
-pub const ROUTES: [(&str, &str, &str); 12] = [
+pub const ROUTES: [(&str, &str, &str); 14] = [
     ("GET", "/v1/status", "everything an operator asks first"),
     ("GET", "/healthz", "200 as long as the task that decides answers"),
     ("GET", "/readyz", "200 when every virtual cluster has an active cluster"),
@@ -44,6 +45,8 @@ pub const ROUTES: [(&str, &str, &str); 12] = [
         "/admin/pclusters/v1/pcluster/{name}/switch",
         "the same as switch, for scripts made for Conduktor Gateway",
     ),
+    ("POST", "/v1/virtual-clusters/{name}/groups/{group}/reset", "resets the offsets of a running group"),
+    ("GET", "/v1/virtual-clusters/{name}/groups/{group}/reset", "how many members have rejoined since"),
     ("GET", "/v1/openapi.json", "this API as an OpenAPI 3.1 document"),
 ];
 
@@ -54,6 +57,8 @@ pub struct Api {
     pub handle: Handle,
     /// The configuration file.
     pub reloader: Reloader,
+    /// Offset resets.
+    pub resets: Resets,
     /// The counters of the data plane.
     pub metrics: Arc<AllMetrics>,
     /// The access rules.

@@ -3,7 +3,7 @@
 use super::{
     Api, ROUTES, access,
     answer::{failure, in_time, shutting_down},
-    connections, offsets, pclusters,
+    connections, offsets, pclusters, reset,
     server::serve_router,
     switch, watch,
 };
@@ -41,6 +41,7 @@ pub fn router(api: Api) -> Router {
         .route("/v1/virtual-clusters/{name}/switch", post(switch::switch))
         .route("/v1/virtual-clusters/{name}/automatic", post(switch::automatic))
         .route("/admin/pclusters/v1/pcluster/{name}/switch", post(pclusters::switch))
+        .route("/v1/virtual-clusters/{name}/groups/{group}/reset", post(reset::reset).get(reset::progress))
         .route("/v1/openapi.json", get(openapi))
         .fallback(not_found)
         .method_not_allowed_fallback(method_not_allowed)

@@ -71,7 +71,14 @@ async fn given_for(name: &str, status: Status, applied: Applied, access: Access)
     let (tasks, stop) = (TaskTracker::new(), CancellationToken::new());
     let listener = TcpListener::bind("127.0.0.1:0").await.expect("a free port");
     let address = listener.local_addr().expect("a bound socket");
+    let empty = pointsman_core::snapshot::Snapshot {
+        generation: 1,
+        clusters: Vec::new(),
+        virtual_clusters: Vec::new(),
+    };
+    let snapshots = tokio::sync::watch::channel(Arc::new(empty)).1;
     let api = Api {
+        resets: crate::reset::Resets::new(snapshots, Default::default(), crate::clock::Clock::start()),
         reloader: Reloader::new(file.clone(), handle.clone()),
         handle,
         metrics: Arc::new(vec![("main".into(), Arc::new(VirtualClusterMetrics::default()))]),
@@ -211,6 +218,12 @@ async fn the_description_has_exactly_the_routes_that_exist() {
     assert_eq!(described, routes);
     assert_eq!(document["info"]["version"], env!("CARGO_PKG_VERSION"));
     for (method, path, _) in ROUTES {
+        if path.ends_with("/reset") {
+            // A reset needs clusters: see `cli/tests/reset.rs`.
+            let (_, body) = running.json(method, &path.replace(['{', '}'], "")).await;
+            assert_eq!(body["code"], if method == "GET" { "no_virtual_cluster" } else { "bad_body" });
+            continue;
+        }
         let query = if path.contains("pcluster") { "?to=primary" } else { "" };
         let path = path.replace("{name}", "main").replace("{topic}", "orders") + query;
         let body = "{\"to\":\"primary\"}";

@@ -15,6 +15,7 @@ use super::told::{Positions, Told};
 use crate::{
     Now, limits,
     one_log::Position,
+    reset::Holds,
     table::{self, Kind, Usage},
 };
 use parting::Holding;
@@ -29,6 +30,8 @@ use std::{
 #[derive(Debug, Default)]
 pub struct Members {
     table: Mutex<Table>,
+    /// The groups whose members an offset reset has removed.
+    pub resets: Holds,
 }
 
 #[derive(Debug)]

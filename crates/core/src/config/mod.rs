@@ -31,7 +31,7 @@ pub use env::Lookup;
 pub use error::{ConfigError, ConfigErrors};
 pub use passthrough::{Mode, OnSwitch, OutlierRules, Passthrough, Scope, SniNames};
 pub use place::{fault_at, place};
-pub use read::duration_text;
+pub use read::{duration_text, parse_duration};
 pub use routes::{ChainConfig, RouteConfig};
 pub use security::{
     AclRules, AdminConfig, Authorization, AwsMskIam, ClientAuth, ClientTls, ClusterAccess, ClusterSasl,

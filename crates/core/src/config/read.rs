@@ -260,7 +260,7 @@ impl<'a> Field<'a> {
 const UNITS: [(&str, u64); 5] = [("d", 86_400_000), ("h", 3_600_000), ("m", 60_000), ("s", 1_000), ("ms", 1)];
 
 /// Numbers with units, longer ones first, in whole milliseconds: `500ms`, `0.5s`, `1m30s`, `2d`.
-fn parse_duration(text: &str) -> Option<Duration> {
+pub fn parse_duration(text: &str) -> Option<Duration> {
     let (mut rest, mut units, mut total) = (text, &UNITS[..], 0_u64);
     loop {
         let (number, tail) = rest.split_at(rest.find(|c: char| !c.is_ascii_digit() && c != '.')?);

@@ -49,6 +49,7 @@ impl Session {
         self.authorize_partitions(id, &frame[at..])?;
         self.attend_transaction(id, frame, now, out)?;
         self.attend_member(id, frame, now)?;
+        self.guard_reset(id, now)?;
         self.attend_drain(id, frame, cx)?;
         self.attend_logs(id, &mut frame[at..], cx);
         Ok(())

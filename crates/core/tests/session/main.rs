@@ -39,6 +39,7 @@ mod produce_stream;
 mod producer_ids;
 mod rejoin;
 mod renewal;
+mod reset;
 mod settling;
 mod share;
 mod split;

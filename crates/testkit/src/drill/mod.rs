@@ -14,6 +14,7 @@ pub mod logins;
 mod options;
 pub mod pingpong;
 mod proxy;
+pub mod reset;
 mod run;
 mod security;
 mod summary;

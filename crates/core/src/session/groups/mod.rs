@@ -6,6 +6,7 @@ pub(super) mod members;
 mod one_log;
 pub(super) mod positions;
 mod rejoin;
+mod reset;
 mod same_member;
 
 use same_member::Membership;
@@ -16,4 +17,5 @@ pub(crate) struct Member {
     membership: Option<Membership>,
     /// It learned while it joined a group that it is unknown there.
     lost_in_join: bool,
+    last: Option<Box<reset::LastAsMember>>,
 }

@@ -65,7 +65,9 @@ impl Session {
             let answer = self.answer_heartbeat(exchange, frame, place, now);
             return answer.map_or(Ok(()), |answer| Err(Intercepted::Answer(answer)));
         }
-        let moved = serving.epoch_base > 0 || elsewhere > 0;
+        // With identical offsets a member goes on where it was.
+        let moved = (serving.epoch_base > 0 || elsewhere > 0)
+            && !self.virtual_cluster.home().replication.keeps_offsets();
         match place {
             Place::Elsewhere if rule.key == ApiKey::OFFSET_COMMIT && self.may_commit(group, member) => Ok(()),
             Place::Elsewhere => {
@@ -86,7 +88,7 @@ impl Session {
                 Ok(())
             }
             Place::Here(Standing::New | Standing::NewWithoutClaims)
-                if rule.key == ApiKey::JOIN_GROUP && moved =>
+                if rule.key == ApiKey::JOIN_GROUP && (moved || self.members().resets.was_reset(group)) =>
             {
                 self.without_claims(id, frame);
                 Ok(())
@@ -115,10 +117,6 @@ impl Session {
 
     /// Takes the claims out of a JoinGroup of a member that is new to the cluster.
     fn without_claims(&mut self, id: ExchangeId, frame: &mut BytesMut) {
-        if self.virtual_cluster.home().replication.keeps_offsets() {
-            // It goes on where it was.
-            return;
-        }
         let says = !(self.client.library == Library::KafkaPython && self.member.lost_in_join);
         let Some(exchange) = self.exchange(id) else { return };
         let Some(mut request) = exchange.decode(frame) else { return };

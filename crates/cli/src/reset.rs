@@ -1,0 +1,114 @@
+//! `pointsman reset-offsets`: resets the offsets of a running group, and waits until its members are back.
+
+use crate::{
+    args::ResetArgs,
+    http::Server,
+    status::{list, text},
+    switch::encoded,
+};
+use serde_json::{Value, json};
+use std::{
+    process::ExitCode,
+    thread::sleep,
+    time::{Duration, Instant},
+};
+
+/// Members notice a reset at their next heartbeat. Those that are silent for longer than a session (45 s) have most likely ended.
+const REJOIN: Duration = Duration::from_secs(45);
+const POLL: Duration = Duration::from_millis(250);
+/// The exit code if offsets may have changed.
+const UNCERTAIN: u8 = 3;
+
+pub(crate) fn run(args: &ResetArgs) -> ExitCode {
+    reset(args).unwrap_or_else(|why| crate::fail(&why))
+}
+
+/// An error means that nothing has changed.
+fn reset(args: &ResetArgs) -> Result<ExitCode, String> {
+    let path = format!(
+        "/v1/virtual-clusters/{}/groups/{}/reset",
+        encoded(&args.virtual_cluster),
+        encoded(&args.group)
+    );
+    let mut body = json!({ "topics": args.topics, "to": args.to, "dry_run": args.dry_run });
+    if let Some(id) = &args.id {
+        body["id"] = id.as_str().into();
+    }
+    let server = Server::new(&args.admin)?;
+    // Fails for a wrong address or login. So a later failure means that the reset may have begun.
+    server.get_any("/v1/config")?;
+    let (status, answer) = match server.post(&path, &body.to_string()) {
+        Ok((status, answer)) => {
+            (status, serde_json::from_str(&answer).unwrap_or_else(|_| json!({ "error": answer.trim() })))
+        }
+        Err(why) => (504, json!({ "error": why })),
+    };
+    if status != 200 {
+        let lost =
+            (status == 504 && !args.dry_run).then_some("offsets may have changed: check them with --dry-run");
+        let why: Vec<&str> =
+            [answer["error"].as_str(), answer["remedy"].as_str(), lost].into_iter().flatten().collect();
+        let failure = crate::fail(&why.join("; "));
+        return Ok(if lost.is_some() || answer["code"] == "incomplete" { UNCERTAIN.into() } else { failure });
+    }
+    if args.json {
+        return Ok(crate::say(&format!("{answer}\n")));
+    }
+    print!("{}", page(&answer));
+    if answer["outcome"] == "committed" && answer["members"] != 0 {
+        follow(&server, &path);
+    }
+    Ok(ExitCode::SUCCESS)
+}
+
+fn page(report: &Value) -> String {
+    let mut rows =
+        vec![["partition", "committed", "target", "read again", "skipped", "lag after"].map(str::to_owned)];
+    for moved in list(&report["partitions"]) {
+        let [committed, target, end] = ["committed", "target", "end"].map(|field| moved[field].as_i64());
+        let between = |from: Option<i64>, to: Option<i64>| Some((to? - from?).max(0));
+        let numbers =
+            [committed, target, between(target, committed), between(committed, target), between(target, end)];
+        let [a, b, c, d, e] = numbers.map(|number| number.map_or("-".into(), |number| number.to_string()));
+        rows.push([format!("{}:{}", text(&moved["topic"]), moved["partition"]), a, b, c, d, e]);
+    }
+    let widths: [usize; 6] =
+        std::array::from_fn(|column| rows.iter().map(|row| row[column].len()).max().unwrap_or(0));
+    let line = |row: &[String; 6]| {
+        let numbers: Vec<String> =
+            row.iter().zip(widths).skip(1).map(|(cell, width)| format!("{cell:>width$}")).collect();
+        format!("{:width$}  {}\n", row[0], numbers.join("  "), width = widths[0])
+    };
+    let outcome = match report["outcome"].as_str() {
+        Some("dry_run") => {
+            format!("dry run: nothing has changed; members that would rejoin: {}", report["members"])
+        }
+        Some("repeated") => {
+            format!("reset {} was committed earlier; nothing has changed now", text(&report["id"]))
+        }
+        _ => format!("reset {} is committed", text(&report["id"])),
+    };
+    format!("{}\n{outcome}\n", rows.iter().map(line).collect::<String>())
+}
+
+/// Prints how many members have rejoined, whenever that changes.
+fn follow(server: &Server, path: &str) {
+    let (begun, mut shown) = (Instant::now(), Value::from(0));
+    while begun.elapsed() < REJOIN {
+        let Some(progress) = server.get(path).ok().and_then(|body| serde_json::from_str::<Value>(&body).ok())
+        else {
+            break;
+        };
+        if progress["rejoined"] != shown {
+            shown = progress["rejoined"].clone();
+            println!("{shown} of {} members have rejoined", progress["members"]);
+        }
+        if progress["done"] == true {
+            return println!("the group is stable");
+        }
+        sleep(POLL);
+    }
+    println!(
+        "the group is not known to be complete yet; members continue at the new offsets when they rejoin"
+    );
+}

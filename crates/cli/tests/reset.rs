@@ -1,0 +1,127 @@
+//! `pointsman reset-offsets` with running consumers, on the sandbox. `cargo xtask drill reset` does it with real clients.
+
+mod support;
+
+use pointsman_sandbox::client::{Admin, Consumer, Event};
+use pointsman_testkit::process::wait_for;
+use serde_json::Value;
+use std::{collections::BTreeSet, process::Command};
+use support::{
+    BINARY,
+    ground::{Ground, LIMIT, PARTITIONS, TOPIC, read, settle},
+};
+use tokio::{task::block_in_place, time::timeout};
+
+/// The exit code and the output of a command. It is repeated while a busy machine makes the clusters miss a deadline.
+fn run(ground: &Ground, words: &str) -> (i32, String) {
+    let mut command = Command::new(BINARY);
+    command.args(words.split(' ')).args(["--admin", &format!("127.0.0.1:{}", ground.proxy.admin)]);
+    let attempt = || {
+        let output = command.output().expect("the binary");
+        let text = String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned();
+        let is_early =
+            ["retry when", "repeat the reset", "in progress"].iter().any(|advice| text.contains(advice));
+        if is_early { Err(text) } else { Ok((output.status.code().expect("an exit code"), text)) }
+    };
+    block_in_place(|| wait_for(LIMIT, attempt)).expect("an answer")
+}
+
+fn reset(ground: &Ground, words: &str) -> Value {
+    let (code, text) = run(ground, &format!("reset-offsets billing --json {words}"));
+    assert_eq!(code, 0, "{text}");
+    serde_json::from_str(&text).expect("JSON")
+}
+
+/// The group `billing`, which has read and committed `a-0` to `a-29`.
+async fn running(more: &str) -> (Ground, Consumer) {
+    let ground = Ground::new(more).await;
+    let mut consumer = ground.consumer("billing");
+    settle(&ground, &mut consumer, "billing").await;
+    read(&mut consumer, &ground.produce("a", 10 * PARTITIONS).await).await;
+    ground.until_committed("billing", &mut consumer).await;
+    (ground, consumer)
+}
+
+fn values(names: &[&str]) -> BTreeSet<String> {
+    names.iter().map(|name| (*name).to_owned()).collect()
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_running_group_reads_again_from_the_target_once_for_each_id() {
+    let (ground, mut consumer) = running("").await;
+
+    let report = reset(&ground, "--topic orders:1 --to -2 --id replay");
+
+    assert_eq!((&report["outcome"], &report["members"]), (&"committed".into(), &1.into()));
+    assert_eq!(read(&mut consumer, &values(&["a-28"])).await, ["a-25", "a-28"]);
+    ground.until_committed("billing", &mut consumer).await;
+    let progress = ground.proxy.get("/v1/virtual-clusters/main/groups/billing/reset").expect("progress");
+    assert!(progress.contains(r#""rejoined":1,"group_state":"Stable","done":true"#), "{progress}");
+    assert_eq!(reset(&ground, "--topic orders:1 --to -2 --id replay")["outcome"], "repeated");
+    assert_eq!(read(&mut consumer, &ground.produce("b", PARTITIONS).await).await.len(), PARTITIONS);
+    assert!(ground.proxy.get("/metrics").expect("metrics").contains("pointsman_offset_resets_total 1\n"));
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_stuck_group_skips_forwards() {
+    let (ground, mut consumer) = running("").await;
+    ground.produce("poison", 10 * PARTITIONS).await;
+
+    let report = reset(&ground, "--topic orders --to latest");
+
+    // Records that it had fetched before it lost its partitions do not count.
+    timeout(LIMIT, async {
+        while !matches!(consumer.next().await, Event::Assigned(owned) if !owned.is_empty()) {}
+    })
+    .await
+    .expect("it rejoins");
+    let lag = Admin::new(ground.client("admin")).lag("billing", TOPIC).await.expect("a lag");
+    assert!(lag.values().all(|lag| lag.records() == 0), "{lag:?} after {report}");
+    assert_eq!(read(&mut consumer, &ground.produce("b", PARTITIONS).await).await.len(), PARTITIONS);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn with_one_log_a_group_goes_back_to_the_former_cluster() {
+    let (ground, mut consumer) =
+        running("    positions: one_log\n    failover: { failback: manual }\n").await;
+    let target = reset(&ground, "--topic orders:0 --to -1 --dry-run")["partitions"][0]["target"].clone();
+    ground.until_polled(&[0, 1]);
+    assert_eq!(run(&ground, "switch --to secondary").0, 0);
+    read(&mut consumer, &ground.produce("b", 2 * PARTITIONS).await).await;
+    ground.until_committed("billing", &mut consumer).await;
+
+    reset(&ground, &format!("--topic orders:0 --to offset {target}"));
+
+    assert_eq!(read(&mut consumer, &values(&["a-27", "b-3"])).await, ["a-27", "b-0", "b-3"]);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn dry_runs_and_refusals_change_nothing() {
+    let (ground, mut consumer) = running("").await;
+
+    let (code, page) = run(&ground, "reset-offsets billing --topic orders:0 --to -4 --dry-run");
+    let row: Vec<&str> = page.lines().nth(1).unwrap_or_default().split_whitespace().collect();
+    assert_eq!((code, row[0], &row[3..]), (0, "orders:0", &["4", "0", "4"][..]), "{page}");
+    for (to, field) in [("as-group billing", "committed"), ("-1h", "end")] {
+        let plan = reset(&ground, &format!("--topic orders:0 --dry-run --to {to}"));
+        assert_eq!(plan["partitions"][0]["target"], plan["partitions"][0][field], "{to}");
+    }
+    assert_eq!(
+        reset(&ground, "--topic orders --dry-run --to time 2023-01-01T00:00:00Z")["partitions"][2]["target"],
+        0
+    );
+    for (words, code, message) in [
+        ("billing --topic orders --to offset 99999", 1, "orders:0: offset 99999 is outside of the log"),
+        ("billing --topic orders --to as-group other", 1, "group \"other\" has no committed offset"),
+        ("billing --topic orders:3 --to earliest", 1, "has no partition 3"),
+        ("billing --topic orders --topic nothing --to earliest", 1, "there is no topic \"nothing\""),
+        ("a/b?c --topic orders --to earliest", 1, "there is no consumer group \"a/b?c\""),
+        ("billing --topic orders --to earliest --virtual-cluster eu", 1, "there is no virtual cluster"),
+        ("billing --topic orders --to 5", 2, "expected a target"),
+    ] {
+        let (found, text) = run(&ground, &format!("reset-offsets {words}"));
+        assert!(found == code && text.contains(message), "{words}: {found}: {text}");
+    }
+
+    assert_eq!(read(&mut consumer, &ground.produce("b", PARTITIONS).await).await.len(), PARTITIONS);
+}

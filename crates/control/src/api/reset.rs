@@ -1,0 +1,106 @@
+//! `/v1/virtual-clusters/{name}/groups/{group}/reset`: resets the offsets of a group, and shows how far its members are.
+
+use super::{Api, answer::failure};
+use crate::{
+    audit::Change,
+    reset::{Code, Order, Outcome, Report, ResetError},
+};
+use axum::{
+    Json,
+    body::Bytes,
+    extract::{
+        Path, State,
+        rejection::{BytesRejection, PathRejection},
+    },
+    http::StatusCode,
+    response::{IntoResponse, Response},
+};
+use pointsman_core::limits;
+use serde::{Deserialize, Serialize};
+use serde_json::json;
+use uuid::Uuid;
+
+type Names = Result<Path<(String, String)>, PathRejection>;
+
+#[derive(Deserialize, Serialize)]
+#[serde(deny_unknown_fields)]
+struct Body {
+    topics: Vec<String>,
+    to: String,
+    #[serde(default)]
+    dry_run: bool,
+    #[serde(default = "new_id")]
+    id: String,
+}
+
+fn new_id() -> String {
+    Uuid::new_v4().to_string()
+}
+
+pub(super) async fn reset(
+    State(api): State<Api>,
+    names: Names,
+    body: Result<Bytes, BytesRejection>,
+) -> Response {
+    let (order, body) = match parse(names, body) {
+        Ok(parsed) => parsed,
+        Err(why) => return refusal(&Code::BadBody.because(why)),
+    };
+    let result = if body.dry_run {
+        api.resets.dry_run(order).await
+    } else {
+        // A task completes the reset even if the client disconnects.
+        let task = api.tasks.spawn(async move { api.resets.run(order).await });
+        task.await.unwrap_or_else(|error| Err(Code::Incomplete.because(error.to_string())))
+    };
+    let change = Change { asked: json!(body), ..change(&result) };
+    let mut response = result.map_or_else(|error| refusal(&error), |report| Json(report).into_response());
+    response.extensions_mut().insert(change);
+    response
+}
+
+pub(super) async fn progress(State(api): State<Api>, names: Names) -> Response {
+    let (name, group) = names.map_or_else(|_| Default::default(), |Path(names)| names);
+    match api.resets.progress(&name, &group).await {
+        Ok(progress) => Json(progress).into_response(),
+        Err(error) => refusal(&error),
+    }
+}
+
+fn parse(names: Names, body: Result<Bytes, BytesRejection>) -> Result<(Order, Body), String> {
+    let Path((virtual_cluster, group)) = names.map_err(|_| "the names in the path are not UTF-8")?;
+    let body = body.map_err(|_| "the body is too large or incomplete")?;
+    let body: Body = serde_json::from_slice(&body).map_err(|error| format!("invalid body: {error}"))?;
+    if body.topics.is_empty() {
+        return Err("expected at least one topic".into());
+    }
+    if !(1..=limits::RESET_NAME).contains(&body.id.len()) {
+        return Err(format!("expected an id of 1 to {} bytes", limits::RESET_NAME));
+    }
+    let topics = body.topics.iter().map(|topic| topic.parse()).collect::<Result<_, _>>()?;
+    Ok((Order { id: body.id.clone(), virtual_cluster, group, topics, to: body.to.parse()? }, body))
+}
+
+/// The offsets before and after, so that the audit log is enough to undo a reset.
+fn change(result: &Result<Report, ResetError>) -> Change {
+    let mut change =
+        Change { error: result.as_ref().err().map(|error| error.message.clone()), ..Change::default() };
+    let committed = result.iter().filter(|report| report.outcome == Outcome::Committed);
+    for moved in committed.flat_map(|report| &report.plan.partitions) {
+        let index = moved.partition.to_string();
+        change.before[&moved.topic][&index] = moved.committed.into();
+        change.after[&moved.topic][&index] = moved.target.into();
+    }
+    change
+}
+
+fn refusal(error: &ResetError) -> Response {
+    let status = match error.code {
+        Code::BadBody => StatusCode::BAD_REQUEST,
+        Code::NoVirtualCluster | Code::NoGroup | Code::NoReset => StatusCode::NOT_FOUND,
+        Code::NoTopic | Code::OutOfRange | Code::Unsupported => StatusCode::UNPROCESSABLE_ENTITY,
+        Code::InProgress | Code::IdInUse => StatusCode::CONFLICT,
+        Code::Unavailable | Code::RefusedByCluster | Code::Incomplete => StatusCode::BAD_GATEWAY,
+    };
+    failure(status, &error.message, json!({ "code": error.code, "remedy": error.code.remedy() }))
+}

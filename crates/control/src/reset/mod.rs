@@ -1,0 +1,211 @@
+//! Offset reset of running groups: plan, keep new members out, remove the present ones, commit, let all rejoin.
+//!
+//! Nothing is stored. Until the commit Kafka has the old offsets, and after it the new ones. See `docs/decisions/0024-offset-reset.md`.
+
+mod error;
+mod history;
+mod requests;
+mod steps;
+
+pub(crate) use error::{Code, ResetError};
+pub(crate) use steps::Plan;
+
+use crate::{clock::Clock, own_client::OwnClient};
+use history::{Entry, History, State};
+use pointsman_core::{
+    limits,
+    metrics::PROCESS,
+    reset::{Selection, Target},
+    snapshot::{Chain, Consumers, Snapshot, VirtualCluster},
+};
+use pointsman_socket::Dialer;
+use requests::Requests;
+use serde::Serialize;
+use std::{
+    future::Future,
+    sync::{Arc, Mutex, MutexGuard, PoisonError},
+    time::Duration,
+};
+use tokio::{
+    sync::watch,
+    time::{Instant, sleep, timeout_at},
+};
+
+const RETRY_PAUSE: Duration = Duration::from_millis(100);
+
+/// Resets offsets. It is cheap to clone.
+#[derive(Debug, Clone)]
+pub struct Resets {
+    snapshots: watch::Receiver<Arc<Snapshot>>,
+    dialer: Dialer,
+    clock: Clock,
+    history: Arc<Mutex<History>>,
+}
+
+/// What an operator asks for.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) struct Order {
+    pub(crate) id: String,
+    pub(crate) virtual_cluster: String,
+    pub(crate) group: String,
+    pub(crate) topics: Vec<Selection>,
+    pub(crate) to: Target,
+}
+
+/// The result of an order.
+#[derive(Debug, Serialize)]
+pub(crate) struct Report {
+    id: String,
+    pub(crate) outcome: Outcome,
+    #[serde(flatten)]
+    pub(crate) plan: Arc<Plan>,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
+#[serde(rename_all = "snake_case")]
+pub(crate) enum Outcome {
+    DryRun,
+    Committed,
+    /// An earlier order with this id has done it.
+    Repeated,
+}
+
+/// How far a group is with rejoining after its last reset.
+#[derive(Debug, Serialize)]
+pub(crate) struct Progress {
+    id: String,
+    members: usize,
+    rejoined: usize,
+    group_state: String,
+    done: bool,
+}
+
+impl Resets {
+    /// Resets for the virtual clusters of these snapshots.
+    pub fn new(snapshots: watch::Receiver<Arc<Snapshot>>, dialer: Dialer, clock: Clock) -> Self {
+        Self { snapshots, dialer, clock, history: Arc::default() }
+    }
+
+    pub(crate) async fn dry_run(&self, order: Order) -> Result<Report, ResetError> {
+        let virtual_cluster = self.settled(&order.virtual_cluster)?;
+        let plan = self.plan(&virtual_cluster, &order).await?;
+        Ok(Report { id: order.id, outcome: Outcome::DryRun, plan })
+    }
+
+    /// Resets a group. The future must not be dropped, or the reset counts as in progress for ever.
+    pub(crate) async fn run(&self, order: Order) -> Result<Report, ResetError> {
+        let mut entry = self.history().begin(&order)?;
+        if let (State::Committed, Some(plan)) = (entry.state, entry.plan.clone()) {
+            return Ok(Report { id: order.id, outcome: Outcome::Repeated, plan });
+        }
+        let result = self.plan_and_commit(&mut entry).await;
+        entry.state = if result.is_ok() { State::Committed } else { State::Failed };
+        self.history().end(entry);
+        let plan = result?;
+        PROCESS.offset_resets.add(1);
+        Ok(Report { id: order.id, outcome: Outcome::Committed, plan })
+    }
+
+    pub(crate) async fn progress(&self, virtual_cluster: &str, group: &str) -> Result<Progress, ResetError> {
+        let serving = &self.settled(virtual_cluster)?;
+        let last = self.history().of(virtual_cluster, group).find(|e| e.state == State::Committed).cloned();
+        let Some(Entry { order, plan: Some(plan), .. }) = last else {
+            return Err(Code::NoReset.because(format!("this process remembers no reset of group {group:?}")));
+        };
+        let found = retry(|| async { self.requests(serving, group).describe().await }).await?;
+        let (members, rejoined) = (plan.members, found.members.len());
+        let done = members == 0 || (rejoined >= members && found.state == "Stable");
+        Ok(Progress { id: order.id, members, rejoined, group_state: found.state, done })
+    }
+
+    async fn plan(&self, serving: &VirtualCluster, order: &Order) -> Result<Arc<Plan>, ResetError> {
+        let attempt = || async {
+            steps::plan(&mut self.requests(serving, &order.group), &order.topics, &order.to).await
+        };
+        retry(attempt).await.map(Arc::new)
+    }
+
+    async fn plan_and_commit(&self, entry: &mut Entry) -> Result<Arc<Plan>, ResetError> {
+        let order = &entry.order;
+        let serving = &self.settled(&order.virtual_cluster)?;
+        let plan = match (entry.plan.clone(), &order.to) {
+            // The failed attempt may have committed its targets, so they are not computed again.
+            (Some(plan), Target::Shift(_)) if entry.terms == terms(serving) => plan,
+            (Some(_), Target::Shift(_)) => {
+                let message = "a switch has interrupted this shift, which may have been committed: check the offsets with a dry run";
+                return Err(Code::IdInUse.because(message));
+            }
+            _ => self.plan(serving, order).await?,
+        };
+        self.check_no_switch(serving)?;
+        (entry.plan, entry.terms) = (Some(plan.clone()), terms(serving));
+        let holds = || serving.chains.iter().map(|chain| &chain.members.resets);
+        holds().for_each(|holds| holds.hold(&order.group, self.clock.now() + limits::RESET_STEP));
+        let result = retry(|| async {
+            self.check_no_switch(serving)?;
+            steps::commit(&mut self.requests(serving, &order.group), &plan).await?;
+            self.check_no_switch(serving)
+        })
+        .await;
+        holds().for_each(|holds| holds.release(&order.group));
+        result.map(|()| plan).map_err(|error| Code::Incomplete.because(error.message))
+    }
+
+    /// A virtual cluster on which no switch is in progress.
+    fn settled(&self, name: &str) -> Result<Arc<VirtualCluster>, ResetError> {
+        let found = self.snapshots.borrow().virtual_cluster(name).cloned();
+        let found = found
+            .ok_or_else(|| Code::NoVirtualCluster.because(format!("there is no virtual cluster {name:?}")))?;
+        let moves = |chain: &Chain| {
+            chain.switching || chain.settling || !matches!(chain.consumers, Consumers::Together)
+        };
+        if found.passthrough.is_some() {
+            Err(Code::Unsupported.because("Pointsman sees no groups in passthrough mode"))
+        } else if found.chains.iter().any(moves) {
+            Err(Code::InProgress.because("a switch is in progress"))
+        } else if found.chains.iter().all(|chain| chain.active.is_none()) {
+            Err(Code::Unavailable.because("no cluster is active"))
+        } else {
+            Ok(found)
+        }
+    }
+
+    fn check_no_switch(&self, before: &VirtualCluster) -> Result<(), ResetError> {
+        let now = self.settled(&before.name)?;
+        if terms(&now) == terms(before) {
+            Ok(())
+        } else {
+            Err(Code::InProgress.because("a switch has interrupted the reset"))
+        }
+    }
+
+    fn requests<'a>(&self, serving: &VirtualCluster, group: &'a str) -> Requests<'a> {
+        Requests { client: OwnClient::new(serving, self.dialer.clone(), self.clock), group }
+    }
+
+    fn history(&self) -> MutexGuard<'_, History> {
+        self.history.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+/// For each chain, the generation of the switch that made its cluster active.
+fn terms(virtual_cluster: &VirtualCluster) -> Vec<Option<u64>> {
+    virtual_cluster.chains.iter().map(|chain| chain.active.as_ref().map(|term| term.since)).collect()
+}
+
+/// Repeats a step while another attempt may succeed, for [`limits::RESET_STEP`] at most.
+async fn retry<T, F: Future<Output = Result<T, ResetError>>>(
+    attempt: impl Fn() -> F,
+) -> Result<T, ResetError> {
+    let deadline = Instant::now() + limits::RESET_STEP;
+    let mut last = Code::Unavailable.because("the clusters did not answer in time");
+    while Instant::now() < deadline {
+        match timeout_at(deadline, Box::pin(attempt())).await {
+            Ok(Err(error)) if error.code == Code::Unavailable => last = error,
+            Ok(result) => return result,
+            Err(_) => break,
+        }
+        sleep(RETRY_PAUSE).await;
+    }
+    Err(last)
+}

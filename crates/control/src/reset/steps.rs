@@ -1,0 +1,104 @@
+//! The two steps of a reset: the plan, which changes nothing, and the commit.
+
+use super::{
+    error::{Code, ResetError},
+    requests::{Offsets, Partition, Requests},
+};
+use crate::clock::Clock;
+use pointsman_core::{
+    limits,
+    reset::{Known, Selection, Target},
+};
+use serde::Serialize;
+use std::collections::BTreeSet;
+
+const LOG_START: i64 = -2;
+const LOG_END: i64 = -1;
+
+/// What a reset changes.
+#[derive(Debug, Clone, Serialize)]
+pub(crate) struct Plan {
+    /// The members that have to rejoin.
+    pub(crate) members: usize,
+    pub(crate) partitions: Vec<Move>,
+}
+
+/// The change of one partition.
+#[derive(Debug, Clone, Serialize)]
+pub(crate) struct Move {
+    pub(crate) topic: String,
+    pub(crate) partition: i32,
+    pub(crate) committed: Option<i64>,
+    pub(crate) target: i64,
+    end: i64,
+}
+
+pub(super) async fn plan(
+    requests: &mut Requests<'_>,
+    topics: &[Selection],
+    to: &Target,
+) -> Result<Plan, ResetError> {
+    let partitions = select(requests, topics).await?;
+    let group = requests.describe().await?;
+    let committed = requests.committed(requests.group).await?;
+    if group.state == "Dead" && committed.is_empty() {
+        return Err(Code::NoGroup.because(format!("there is no consumer group {:?}", requests.group)));
+    }
+    let looked_up: Offsets = match (to, to.timestamp(Clock::unix_ms())) {
+        (Target::AsGroup(other), _) => requests.committed(other).await?,
+        (_, Some(time)) => {
+            // If no record is new enough, the target is the end before the lookup. A later end would skip new records.
+            let ends = requests.offsets_at(LOG_END, &partitions).await?;
+            ends.into_iter().chain(requests.offsets_at(time, &partitions).await?).collect()
+        }
+        _ => Offsets::new(),
+    };
+    let starts = requests.offsets_at(LOG_START, &partitions).await?;
+    let ends = requests.offsets_at(LOG_END, &partitions).await?;
+    let plan = |key: Partition| {
+        let [start, end, committed, looked_up] =
+            [&starts, &ends, &committed, &looked_up].map(|of| of.get(&key).copied());
+        let (topic, partition) = key;
+        let (start, end) = start
+            .zip(end)
+            .ok_or_else(|| Code::Unavailable.because(format!("{topic}:{partition} has no offsets")))?;
+        let target = to.resolve(Known { start, end, committed, looked_up });
+        let target = target.map_err(|why| Code::OutOfRange.because(format!("{topic}:{partition}: {why}")))?;
+        Ok(Move { topic, partition, committed, target, end })
+    };
+    Ok(Plan {
+        members: group.members.len(),
+        partitions: partitions.into_iter().map(plan).collect::<Result<_, _>>()?,
+    })
+}
+
+async fn select(requests: &mut Requests<'_>, topics: &[Selection]) -> Result<Vec<Partition>, ResetError> {
+    let mut selected = BTreeSet::new();
+    for selection in topics {
+        let count = requests.partitions(&selection.topic).await?;
+        let indexes = selection.partitions(count).map_err(|why| Code::NoTopic.because(why))?;
+        selected.extend(indexes.into_iter().map(|index| (selection.topic.clone(), index)));
+        if selected.len() > limits::RESET_PARTITIONS {
+            return Err(Code::BadBody
+                .because(format!("a reset can have {} partitions at most", limits::RESET_PARTITIONS)));
+        }
+    }
+    Ok(selected.into_iter().collect())
+}
+
+/// Empties the group, and commits the targets. It can be repeated.
+pub(super) async fn commit(requests: &mut Requests<'_>, plan: &Plan) -> Result<(), ResetError> {
+    let group = requests.describe().await?;
+    if !group.members.is_empty() {
+        requests.remove_members(&group).await?;
+        // In a mesh the cluster of a topic may not be the one that knows the members, so it would accept the commit anyway.
+        if !requests.describe().await?.members.is_empty() {
+            return Err(
+                Code::Unavailable.because("members join the group again too quickly, or cannot be removed")
+            );
+        }
+    }
+    requests
+        .commit(&plan.partitions.iter().map(|m| ((m.topic.clone(), m.partition), m.target)).collect())
+        .await
+}

@@ -1,0 +1,66 @@
+//! Members cannot undo an offset reset.
+
+use crate::harness::Rig;
+use pointsman_core::{cluster::topology::CoordinatorKind::Group, limits};
+use pointsman_wire::{ApiKey, value::Struct};
+
+/// A connection that has sent a heartbeat as a member of group `g`.
+fn member() -> Rig {
+    let mut rig = Rig::new();
+    rig.primary.topology.set_coordinator(Group, "g", Some(2));
+    rig.secondary.topology.set_coordinator(Group, "g", Some(1));
+    pass(&mut rig, ApiKey::HEARTBEAT);
+    rig
+}
+
+fn pass(rig: &mut Rig, key: ApiKey) {
+    rig.ask(key.0, 1, &Struct::new().with("GroupId", "g").with("MemberId", "m"));
+    let sent = rig.sent_one();
+    rig.answer(&sent, &Struct::new());
+    rig.reply();
+}
+
+/// Whether a commit without a member id reaches the cluster.
+fn commit_passes(rig: &mut Rig) -> bool {
+    let partitions = vec![Struct::new().with("CommittedOffset", 7_i64)];
+    let topics = vec![Struct::new().with("Name", "orders").with("Partitions", partitions)];
+    rig.ask(ApiKey::OFFSET_COMMIT.0, 2, &Struct::new().with("GroupId", "g").with("Topics", topics));
+    !rig.sent().is_empty()
+}
+
+#[test]
+fn a_member_that_has_forgotten_its_id_commits_nothing_for_a_while() {
+    let mut rig = member();
+    assert!(!commit_passes(&mut rig));
+    let reply = rig.reply();
+    let codes = reply.structs("Topics").flat_map(|t| t.structs("Partitions")).map(|p| p.i16("ErrorCode"));
+    assert_eq!(codes.collect::<Vec<_>>(), [25]);
+    rig.wait(limits::FORMER_MEMBER);
+    assert!(commit_passes(&mut rig));
+}
+
+#[test]
+fn a_member_cannot_commit_offsets_of_the_former_cluster_without_its_id() {
+    let mut rig = member();
+    rig.switch();
+    assert!(!commit_passes(&mut rig));
+}
+
+#[test]
+fn a_member_that_has_left_commits_as_any_client() {
+    let mut rig = member();
+    pass(&mut rig, ApiKey::LEAVE_GROUP);
+    assert!(commit_passes(&mut rig));
+}
+
+#[test]
+fn nobody_joins_during_a_reset_and_the_hold_ends_by_itself() {
+    for key in [ApiKey::JOIN_GROUP, ApiKey::CONSUMER_GROUP_HEARTBEAT] {
+        let mut rig = member();
+        rig.seen(None, false).home().members.resets.hold("g", rig.now + limits::RESET_STEP);
+        rig.ask(key.0, 1, &Struct::new().with("GroupId", "g"));
+        assert_eq!((rig.sent().len(), rig.reply().i16("ErrorCode")), (0, 14));
+        rig.wait(limits::RESET_STEP);
+        pass(&mut rig, key);
+    }
+}
