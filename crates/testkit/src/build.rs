@@ -5,6 +5,14 @@ use std::process::Command;
 
 use crate::process::run;
 
+/// The value of `--binary`. It is made absolute, because proxies are started in directories of their own. A bare name is looked up in `PATH`.
+pub(crate) fn given(path: &str) -> PathBuf {
+    std::path::absolute(path)
+        .ok()
+        .filter(|file| path.contains('/') || file.is_file())
+        .unwrap_or_else(|| path.into())
+}
+
 /// Builds Pointsman as it is shipped, without a profile of its use, and says where it is.
 pub(crate) fn pointsman() -> Result<PathBuf, String> {
     build(&["--profile", "dist"])
@@ -29,4 +37,18 @@ fn build(profile: &[&str]) -> Result<PathBuf, String> {
         message["executable"].as_str().map(PathBuf::from)
     });
     executables.next_back().ok_or_else(|| "cargo built no binary".to_owned())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::given;
+
+    #[test]
+    fn a_relative_path_is_that_of_the_caller() {
+        assert_eq!(
+            given("target/pgo/pointsman"),
+            std::env::current_dir().unwrap().join("target/pgo/pointsman")
+        );
+        assert_eq!(given("envoy").to_str(), Some("envoy"));
+    }
 }

@@ -206,7 +206,7 @@ impl Options {
                 "--sides" => options.sides = list(name, value()?)?,
                 "--connections" => options.connections = positive(name, value()?)?,
                 "--rate" => options.rate = positive(name, value()?)?,
-                "--binary" => options.binary = Some(PathBuf::from(value()?)),
+                "--binary" => options.binary = Some(crate::build::given(value()?)),
                 "--profile" => options.profile = Some(value()?.parse()?),
                 _ => return Err(format!("unknown option {name}\n{USAGE}")),
             }

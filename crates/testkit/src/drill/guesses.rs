@@ -22,7 +22,7 @@ pub const USAGE: &str = "\
 cargo xtask drill guesses [options]
   --lasting SECONDS     how long somebody guesses, default 60; before, others are measured alone for a quarter of it
   --rate N              wrong passwords per second, default 1000
-  --binary FILE         the pointsman to test, default: cargo build --release";
+  --binary FILE         the pointsman to test, default: cargo build --profile dist";
 
 const METHOD: Method = Method { transport: Transport::Plain, login: Some(Mechanism::Plain) };
 /// Each waits for its answer, which comes after a pause, or for the end of its connection.
@@ -62,7 +62,7 @@ impl Options {
                     options.rate =
                         u32::try_from(number(name, value()?)?).map_err(|e| format!("{name}: {e}"))?;
                 }
-                "--binary" => options.binary = Some(PathBuf::from(value()?)),
+                "--binary" => options.binary = Some(crate::build::given(value()?)),
                 _ => return Err(format!("unknown option {name}\n{USAGE}")),
             }
         }

@@ -26,7 +26,7 @@ cargo xtask drill logins [options]
   --token SECONDS       how long a token is valid, default 60; it is replaced after a third of that
   --reauth SECONDS      after how long Pointsman and the brokers want a new login, default 30
   --clients a,b         of java, librdkafka, franz; default all
-  --binary FILE         the pointsman to test, default: cargo build --release";
+  --binary FILE         the pointsman to test, default: cargo build --profile dist";
 
 const METHOD: Method = Method::sasl_ssl(Mechanism::OAuthBearer);
 const BROKERS: u16 = 3;
@@ -75,7 +75,7 @@ impl Options {
                 "--token" => options.token = seconds(name, value()?)?,
                 "--reauth" => options.reauth = seconds(name, value()?)?,
                 "--clients" => options.clients = clients(value()?)?,
-                "--binary" => options.binary = Some(PathBuf::from(value()?)),
+                "--binary" => options.binary = Some(crate::build::given(value()?)),
                 _ => return Err(format!("unknown option {name}\n{USAGE}")),
             }
         }

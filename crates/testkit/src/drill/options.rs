@@ -157,7 +157,7 @@ impl Options {
                 "--reset" => options.reset = value()?.parse()?,
                 "--security" => options.security = Some(value()?.parse()?),
                 "--observe" => observe = Some(seconds(name, value()?)?),
-                "--binary" => options.binary = Some(PathBuf::from(value()?)),
+                "--binary" => options.binary = Some(crate::build::given(value()?)),
                 "--json" => options.json = true,
                 _ => return Err(format!("unknown option {name}\n{USAGE}")),
             }

@@ -50,7 +50,7 @@ impl Options {
             match (pair[0].as_str(), pair.get(1)) {
                 (name @ "--runs", Some(value)) => options.runs = number(name, value)?,
                 ("--clients", Some(value)) => options.clients = clients(value)?,
-                ("--binary", Some(value)) => options.binary = Some(value.into()),
+                ("--binary", Some(value)) => options.binary = Some(build::given(value)),
                 (name, _) => return Err(format!("{name} is unknown or has no value\n{USAGE}")),
             }
         }

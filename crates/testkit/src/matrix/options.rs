@@ -121,7 +121,7 @@ impl Options {
                     shapes = shapes.or(Some(""));
                 }
                 "--quick" => options.quick = true,
-                "--binary" => options.binary = Some(PathBuf::from(value()?)),
+                "--binary" => options.binary = Some(crate::build::given(value()?)),
                 _ => return Err(format!("unknown option {name}\n{USAGE}")),
             }
         }

@@ -54,7 +54,7 @@ impl Options {
                 "--only" => options.troubles = troubles(value()?)?,
                 "--lasting" => options.lasting = seconds(name, value()?)?,
                 "--clients" => options.clients = clients(value()?)?,
-                "--binary" => options.binary = Some(PathBuf::from(value()?)),
+                "--binary" => options.binary = Some(crate::build::given(value()?)),
                 "--json" => options.json = true,
                 _ => return Err(format!("unknown option {name}\n{USAGE}")),
             }

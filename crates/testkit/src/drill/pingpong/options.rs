@@ -101,7 +101,7 @@ impl Options {
                 "--consumer-drain" => options.consumer_drain = Some(duration(name, value()?)?),
                 "--reset" => options.reset = value()?.parse()?,
                 "--observe" => options.observe = seconds(name, value()?)?,
-                "--binary" => options.binary = Some(PathBuf::from(value()?)),
+                "--binary" => options.binary = Some(crate::build::given(value()?)),
                 "--mirror" => options.mirror = true,
                 "--without" => options.without = mechanisms(name, value()?)?,
                 "--json" => options.json = true,
