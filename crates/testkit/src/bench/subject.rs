@@ -13,7 +13,7 @@ use super::side::Broker;
 use super::sink::PRODUCE_TOPIC;
 use super::tls::Tls;
 use crate::cache;
-use crate::kafka::{free_ports, node_ids};
+use crate::kafka::{node_ids, ports::reserve_ports};
 use crate::pointsman;
 use crate::process::{Process, last_lines, run_dir, wait_for};
 use crate::proxies;
@@ -58,11 +58,15 @@ impl Prepared {
             return Ok(Running { address: upstream, tls: None, process: None });
         }
         let local = |port| SocketAddr::from(([127, 0, 0, 1], port));
-        let ports: Vec<SocketAddr> = free_ports(2)?.into_iter().map(local).collect();
+        // Reserved only until it listens: a run starts hundreds of proxies, and `idle` needs nearly all open files.
+        let (ports, _reserved) = reserve_ports(2)?;
+        let ports: Vec<SocketAddr> = ports.into_iter().map(local).collect();
         let other = broker.other().filter(|_| self.subject == Subject::Switched);
         let tls = broker.tls().cloned();
         let way = Way { listen: ports[0], admin: ports[1], upstream, other, clients, tls };
         let dir = run_dir().join(format!("{}-{}", self.subject.name(), way.listen.port()));
+        // An earlier proxy on this port may have left its state there.
+        drop(fs::remove_dir_all(&dir));
         fs::create_dir_all(&dir).map_err(|e| format!("{}: {e}", dir.display()))?;
         let log = dir.join("log");
         let output = File::create(&log).map_err(|e| format!("{}: {e}", log.display()))?;

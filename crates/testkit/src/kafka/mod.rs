@@ -9,7 +9,7 @@ mod guard;
 pub(crate) mod install;
 mod older;
 mod ping;
-mod ports;
+pub(crate) mod ports;
 mod release;
 mod spec;
 

@@ -15,6 +15,13 @@ const COUNT: u16 = 18_000;
 /// `count` consecutive free ports on 127.0.0.1, not given out before. Until a program listens on them, connections are refused.
 pub fn free_ports(count: u16) -> Result<Vec<u16>, String> {
     static HELD: Mutex<Vec<Socket>> = Mutex::new(Vec::new());
+    let (ports, sockets) = reserve_ports(count)?;
+    HELD.lock().unwrap_or_else(std::sync::PoisonError::into_inner).extend(sockets);
+    Ok(ports)
+}
+
+/// Consecutive free ports, which are reserved until their sockets are dropped. Each socket is an open file.
+pub(crate) fn reserve_ports(count: u16) -> Result<(Vec<u16>, Vec<Socket>), String> {
     let mut at = start();
     for _ in 0..COUNT {
         let range: Vec<u16> = (0..count).map(|i| FIRST + (at + i) % COUNT).collect();
@@ -22,8 +29,7 @@ pub fn free_ports(count: u16) -> Result<Vec<u16>, String> {
         if consecutive
             && let Ok(sockets) = range.iter().map(|port| hold(*port)).collect::<Result<Vec<_>, _>>()
         {
-            HELD.lock().unwrap_or_else(std::sync::PoisonError::into_inner).extend(sockets);
-            return Ok(range);
+            return Ok((range, sockets));
         }
         at = (at + count) % COUNT;
     }
