@@ -8,8 +8,7 @@ use pointsman_control::{
     state::place,
 };
 use pointsman_core::config::{
-    Bootstrap, ClusterConfig, Config, Failback, RouteConfig, Scope, StateConfig, VirtualClusterConfig,
-    duration_text,
+    Bootstrap, ClusterConfig, Config, Failback, Scope, StateConfig, VirtualClusterConfig, duration_text,
 };
 use pointsman_socket::Connector;
 use std::{fmt::Write, net::IpAddr, path::Path, process::ExitCode, sync::Arc, time::Duration};
@@ -101,6 +100,9 @@ fn summary(config: &Config) -> String {
         };
         let probe = format!("{} every {}", health.probe, duration_text(health.interval));
         let _ = writeln!(out, "  cluster {name}: {servers}, quorum {}, probe {probe}", health.quorum);
+        if let Some(produce) = &cluster.produce {
+            let _ = writeln!(out, "    produce: {produce}");
+        }
     }
     for v in &config.virtual_clusters {
         let slots = count(v.slots.into(), "slot");
@@ -111,9 +113,8 @@ fn summary(config: &Config) -> String {
             None => format!("replication {}, positions {}", v.replication.word(), v.positions.word()),
         };
         let _ = writeln!(out, "    chain {chain}, {failover}, {last}");
-        for RouteConfig { topics, chain } in &v.routes {
-            let topics: Vec<String> = topics.iter().map(ToString::to_string).collect();
-            let _ = writeln!(out, "    topics {}: {}", topics.join(", "), chain.clusters.join(" → "));
+        for route in &v.routes {
+            let _ = writeln!(out, "    {}: {}", route.patterns(), route.chain.clusters.join(" → "));
         }
     }
     let _ = writeln!(out, "  admin API on {}", config.admin.listen);

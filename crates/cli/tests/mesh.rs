@@ -66,7 +66,7 @@ async fn written(cluster: &Cluster, topic: &str) -> i64 {
 async fn topics_of_two_chains_are_behind_one_port_and_one_fails_over_alone() {
     // given
     let (first, standby) = (cluster("c1", &["apples"]).await, cluster("c1s", &["apples"]).await);
-    let second = cluster("c2", &["bananas", "cherries"]).await;
+    let second = cluster("c2", &["apples", "bananas", "cherries"]).await;
     let ports = free_ports(1).expect("a port");
     let listen = ports[0];
     let servers = |name: &str, cluster: &Cluster| {
@@ -110,6 +110,21 @@ async fn topics_of_two_chains_are_behind_one_port_and_one_fails_over_alone() {
     assert_eq!((written(&first, "apples").await, written(&second, "bananas").await), (10, 10));
     let hidden = Admin::new(client()).describe("cherries").await;
     assert!(hidden.is_err(), "no route leads to it: {hidden:?}");
+    block_in_place(|| {
+        let expected = serde_json::json!([{ "topic": "apples", "cluster": "c2", "served_by": "c1" }]);
+        wait_for(LIMIT, || match &proxy.status()["virtual_clusters"][0]["shadowed_topics"]["topics"] {
+            shadowed if *shadowed == expected => Ok(()),
+            other => Err(other.to_string()),
+        })
+        .expect("the status names the hidden topic");
+        let metrics = proxy.get("/metrics").expect("metrics");
+        for chain in ["c1", "c2"] {
+            let sample = format!(
+                "pointsman_chain_requests_total{{virtual_cluster=\"main\",chain=\"{chain}\",api=\"Produce\"}}"
+            );
+            assert!(metrics.contains(&sample), "{metrics}");
+        }
+    });
 
     // when
     (0..BROKERS).for_each(|broker| first.kill(broker));

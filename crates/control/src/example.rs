@@ -9,8 +9,8 @@ use pointsman_core::{
     status::{
         AbsentGroups, AclStatus, BrokerStatus, CertificateStatus, ChainStatus, ClusterStatus, DrainStatus,
         DrainingStatus, FailbackStatus, FurtherChainStatus, OneLogStatus, PrincipalStatus, RouteStatus,
-        SlotStatus, StandbyDifferences, Status, Stranded, StrandedTopic, SwitchPointStatus, SwitchStatus,
-        TableStatus, TokenKeysStatus, VirtualClusterStatus, WaitStatus,
+        ShadowedTopic, ShadowedTopics, SlotStatus, StandbyDifferences, Status, Stranded, StrandedTopic,
+        SwitchPointStatus, SwitchStatus, TableStatus, TokenKeysStatus, VirtualClusterStatus, WaitStatus,
     },
 };
 use std::sync::Arc;
@@ -113,6 +113,8 @@ pub(crate) fn status() -> Status {
     };
     let route = RouteStatus {
         topics: vec!["bills*".into()],
+        groups: vec!["billing".into()],
+        transactions: vec!["billing-*".into()],
         chain: "bills".into(),
         clusters: vec!["tertiary".into()],
     };
@@ -178,6 +180,14 @@ pub(crate) fn status() -> Status {
                 }],
             },
             routes: vec![route],
+            shadowed_topics: ShadowedTopics {
+                total: 1,
+                topics: vec![ShadowedTopic {
+                    topic: "bills".into(),
+                    cluster: "secondary".into(),
+                    served_by: "tertiary".into(),
+                }],
+            },
             further_chains: vec![further],
             connections: 1,
             principals: vec![PrincipalStatus {

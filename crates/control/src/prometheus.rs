@@ -204,6 +204,7 @@ pub const FAMILIES: &[Family] = &[
         "Topics that a standby lacks or has otherwise.",
         differences,
     ),
+    family("pointsman_shadowed_topics", "gauge", "Topics hidden by another chain's.", chains::shadowed),
     family(
         "pointsman_offsets_age_seconds",
         "gauge",
@@ -382,6 +383,26 @@ pub const FAMILIES: &[Family] = &[
         |i, p| {
             counters(i, p, |m| m.splits.value());
         },
+    ),
+    family(
+        "pointsman_refused_batches_total",
+        "counter",
+        "Batches that a cluster's produce settings refused.",
+        apis::refused_batches,
+    ),
+    family("pointsman_dropped_commits_total", "counter", "Commits not written.", apis::dropped_commits),
+    family("pointsman_chain_requests_total", "counter", "Requests sent to a chain.", apis::chain_requests),
+    family(
+        "pointsman_chain_request_errors_total",
+        "counter",
+        "Requests that no broker of a chain answered.",
+        apis::chain_errors,
+    ),
+    family(
+        "pointsman_chain_request_duration_seconds",
+        "histogram",
+        "From a request to a chain to its response.",
+        apis::chain_latency,
     ),
     family("pointsman_requests_total", "counter", "Requests received from clients, by api.", |i, p| {
         apis(i, p, |p, labels, api| p.sample(labels, number(api.requests.value())));

@@ -18,7 +18,12 @@ fn chain(clusters: &[&str]) -> ChainConfig {
 }
 
 fn route(topics: &str, clusters: &[&str]) -> RouteConfig {
-    RouteConfig { topics: vec![topics.parse().expect("a pattern")], chain: chain(clusters) }
+    RouteConfig {
+        topics: vec![topics.parse().expect("a pattern")],
+        groups: Vec::new(),
+        transactions: Vec::new(),
+        chain: chain(clusters),
+    }
 }
 
 /// Topics with `b` are on `third` and `fourth`, the others with a route on `primary` and `secondary`.

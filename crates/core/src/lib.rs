@@ -20,6 +20,7 @@ pub mod failover;
 pub mod foreign;
 pub mod health;
 pub mod limits;
+pub mod mesh;
 pub mod metrics;
 pub mod offsets;
 pub mod one_log;

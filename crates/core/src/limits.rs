@@ -205,6 +205,25 @@ pub const LIVE_MEMBERS: Bound = Bound { bytes: 16 << 20, unused: Duration::from_
 pub const GROUP_MEMBERS: Bound = Bound { bytes: 64 << 20, unused: Duration::from_secs(86_400) };
 /// Members of one group among them. They are looked through one by one.
 pub const MEMBERS_OF_GROUP: usize = 1_000;
+/// Members of KIP-848 groups and share groups, per mesh: about 400 bytes for a member, 350 for each of its chains and 150 for a partition, so
+/// 20,000 members with ten partitions on three chains. Sessions time out long before an entry does.
+pub const MESH_MEMBERS: Bound = Bound { bytes: 64 << 20, unused: Duration::from_secs(600) };
+/// How long such a member keeps the partitions of a chain whose coordinator does not answer: Kafka's default session timeout.
+pub const MESH_SESSION: Duration = Duration::from_secs(45);
+/// Bytes of the compiled regular expression of a subscription. It is dropped after each search.
+pub const SUBSCRIPTION_REGEX: usize = 1 << 20;
+/// How often a mesh checks the offsets that a classic group has outside its home chain. An idle one is renewed at the second check, so
+/// `offsets.retention.minutes` must be above 20; the default is 10,080.
+pub const OFFSET_RENEWAL: Duration = Duration::from_secs(600);
+/// What these checks have found, per mesh: about 150 bytes for a partition of a group, so 450,000.
+pub const IDLE_OFFSETS: Bound = Bound { bytes: 64 << 20, unused: Duration::from_secs(3_600) };
+/// How long after a client has changed the topics of a chain a list of all topics asks its cluster: [`ALL_TOPICS_INTERVAL`], and 5 s in which
+/// brokers learn of the change.
+pub const MESH_TOPIC_CHANGE: Duration = Duration::from_secs(35);
+/// How long a heartbeat or a list waits for one chain of a mesh. Two rounds end before a client gives up, which is after 30 s by default.
+pub const MESH_CALL: Duration = Duration::from_secs(10);
+/// Filters in a DeleteAcls request to a mesh. Each is a request to each chain, whose answer is held until all have come.
+pub const MESH_ACL_FILTERS: usize = 100;
 /// Batches of idempotent producers whose order is kept after a switch, per virtual cluster: about 700 bytes for a producer at a partition, so
 /// 90,000. A producer that was silent for so long has given its batches up (`delivery.timeout.ms` is two minutes by default).
 pub const ORDER_GUARD: Bound = Bound { bytes: 64 << 20, unused: Duration::from_secs(120) };

@@ -4,7 +4,11 @@ pub use crate::close_reason::{CloseReason, Refusal};
 use crate::{acl::Resource, clients::Clients, closed::ClosedList};
 use std::{
     array,
-    sync::atomic::{AtomicBool, AtomicU64, Ordering},
+    collections::BTreeMap,
+    sync::{
+        Arc, Mutex, PoisonError,
+        atomic::{AtomicBool, AtomicU64, Ordering},
+    },
     time::Duration,
 };
 
@@ -121,6 +125,26 @@ pub struct ApiMetrics {
     pub latency: Histogram,
 }
 
+/// The counters of each API on each chain of a mesh. A request for several chains counts on each of them.
+#[derive(Debug, Default)]
+pub struct ChainApis(Mutex<BTreeMap<Arc<str>, Arc<[ApiMetrics]>>>);
+
+impl ChainApis {
+    /// The counters of a chain, by API key.
+    pub fn of(&self, chain: &Arc<str>) -> Arc<[ApiMetrics]> {
+        let mut chains = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        chains
+            .entry(chain.clone())
+            .or_insert_with(|| (0..API_KEYS).map(|_| ApiMetrics::default()).collect())
+            .clone()
+    }
+
+    /// All chains that clients have used.
+    pub fn all(&self) -> BTreeMap<Arc<str>, Arc<[ApiMetrics]>> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner).clone()
+    }
+}
+
 /// The two sides of Pointsman.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Side {
@@ -157,6 +181,12 @@ pub struct PausedReads {
 pub struct VirtualClusterMetrics {
     /// By API key.
     pub apis: [ApiMetrics; API_KEYS],
+    /// By chain of a mesh, and API key.
+    pub chain_apis: ChainApis,
+    /// Record batches that `produce` of their cluster has refused.
+    pub refused_batches: Counter,
+    /// Commits of lost partitions that a mesh has acknowledged and not written.
+    pub dropped_commits: Counter,
     /// Open client connections.
     pub connections: Gauge,
     /// Client connections accepted.
@@ -195,6 +225,9 @@ impl Default for VirtualClusterMetrics {
     fn default() -> Self {
         Self {
             apis: array::from_fn(|_| ApiMetrics::default()),
+            chain_apis: ChainApis::default(),
+            refused_batches: Counter::default(),
+            dropped_commits: Counter::default(),
             connections: Gauge::default(),
             accepted: Counter::default(),
             refused: array::from_fn(|_| Counter::default()),

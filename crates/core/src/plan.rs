@@ -5,8 +5,8 @@
 
 use crate::config::{
     AdminConfig, Bootstrap, ClusterAccess, ClusterConfig, Config, Failback, FailoverConfig, HealthConfig,
-    LimitsConfig, LogConfig, MetricsConfig, Mode, Passthrough, Positions, Replication, RouteConfig, Security,
-    StateConfig, VirtualClusterConfig, duration_text,
+    LimitsConfig, LogConfig, MetricsConfig, Mode, Passthrough, Positions, ProduceConfig, Replication,
+    RouteConfig, Security, StateConfig, VirtualClusterConfig, duration_text,
 };
 use std::{
     fmt,
@@ -49,6 +49,8 @@ pub enum Effect {
     RemoveCluster(Arc<str>),
     /// Other bootstrap servers.
     Bootstrap(Arc<str>, Bootstrap),
+    /// Other demands on Produce requests.
+    Produce(Arc<str>, Option<ProduceConfig>),
     /// Another region.
     Region(Arc<str>, Option<Arc<str>>),
     /// Other rules of health.
@@ -215,6 +217,14 @@ fn plan_cluster(old: &ClusterConfig, new: &ClusterConfig, plan: &mut Plan) {
         let words = format!("cluster {name}: region {} → {}", or_none(&old.region), or_none(&new.region));
         plan.push(Effect::Region(name.clone(), new.region.clone()), words);
     }
+    if old.produce != new.produce {
+        let [before, after] =
+            [old, new].map(|of| of.produce.map_or("none".into(), |produce| produce.to_string()));
+        plan.push(
+            Effect::Produce(name.clone(), new.produce),
+            format!("cluster {name}: produce {before} → {after}"),
+        );
+    }
     if old.health != new.health {
         let words =
             format!("cluster {name}: health {}", differences(&old.health.words(), &new.health.words()));
@@ -370,6 +380,7 @@ fn apply_one(effect: &Effect, config: &mut Config) {
         Effect::AddCluster(cluster) => config.clusters.push(cluster.clone()),
         Effect::RemoveCluster(name) => config.clusters.retain(|c| c.name != *name),
         Effect::Bootstrap(name, bootstrap) => on_cluster(config, name, |c| c.bootstrap = bootstrap.clone()),
+        Effect::Produce(name, produce) => on_cluster(config, name, |c| c.produce = *produce),
         Effect::Region(name, region) => on_cluster(config, name, |c| c.region = region.clone()),
         Effect::Health(name, health) => on_cluster(config, name, |c| c.health = health.clone()),
         Effect::HealthListeners(name, all) => {

@@ -41,7 +41,8 @@ impl Seeded {
         let health_listeners = vec![([127, 0, 0, 1], 9101).into(); self.below(2)];
         let tls = self.pick(&[None, Some(ClientTls::default())]);
         let access = ClusterAccess { tls, ..ClusterAccess::default() };
-        ClusterConfig { name, bootstrap: self.bootstrap(), region, health, health_listeners, access }
+        let produce = self.pick(&[None, Some(crate::config::ProduceConfig::default())]);
+        ClusterConfig { name, bootstrap: self.bootstrap(), region, health, health_listeners, access, produce }
     }
 
     fn mode(&mut self) -> Mode {
@@ -85,7 +86,12 @@ impl Seeded {
     fn route(&mut self, topics: &str) -> RouteConfig {
         let name: Arc<str> = self.pick(&["p", "q", "r"]).into();
         let chain = ChainConfig { name: name.clone(), clusters: vec![name] };
-        RouteConfig { topics: vec![topics.parse().expect("a pattern")], chain }
+        RouteConfig {
+            topics: vec![topics.parse().expect("a pattern")],
+            groups: Vec::new(),
+            transactions: Vec::new(),
+            chain,
+        }
     }
 
     fn config(&mut self) -> Config {

@@ -8,7 +8,10 @@ mod pattern;
 pub use pattern::TopicPattern;
 
 use foldhash::fast::FixedState;
-use std::collections::{BTreeSet, HashMap};
+use std::{
+    collections::{BTreeSet, HashMap},
+    sync::Arc,
+};
 
 /// A chain of a virtual cluster: its index in `VirtualCluster::chains`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -30,6 +33,23 @@ pub struct Routes {
     lengths: Vec<usize>,
     /// Patterns that have to be tried one by one, in order.
     others: Vec<(TopicPattern, Route)>,
+    /// Home chains of groups, in order.
+    pub groups: IdRules,
+    /// Chains on which transactional ids begin, in order.
+    pub transactions: IdRules,
+    /// The name of each chain, for metrics.
+    pub chain_names: HashMap<ChainIndex, Arc<str>>,
+}
+
+/// Rules for ids of groups or transactions. They are few, and not looked at for records.
+#[derive(Debug, Clone, Default)]
+pub struct IdRules(pub Vec<(TopicPattern, ChainIndex)>);
+
+impl IdRules {
+    /// The chain of the first rule that matches, or else the home chain.
+    pub fn chain_of(&self, id: &str) -> ChainIndex {
+        self.0.iter().find(|(pattern, _)| pattern.matches(id)).map_or(ChainIndex::HOME, |(_, chain)| *chain)
+    }
 }
 
 type Literals = HashMap<Box<str>, Route, FixedState>;

@@ -39,6 +39,13 @@ pub enum Signal {
         /// What was given.
         moved: Moved,
     },
+    /// A commit in a mesh was acknowledged and not written, because its member had lost the partitions.
+    CommitDropped {
+        /// Name of the virtual cluster.
+        virtual_cluster: Arc<str>,
+        /// The group.
+        group: Box<str>,
+    },
     /// A transaction was refused, because its topics are on several chains of a mesh.
     TransactionOverChains {
         /// Name of the virtual cluster.

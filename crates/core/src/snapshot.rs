@@ -17,7 +17,8 @@ use crate::{
         api_versions::ApiVersions,
         topology::{Slots, Topology},
     },
-    config::{Address, Positions, Replication},
+    config::{Address, Positions, ProduceConfig, Replication},
+    mesh::MeshState,
     offsets::{Groups, Readers, SwitchPoint},
     passthrough::View,
     routes::Routes,
@@ -104,8 +105,25 @@ impl VirtualCluster {
             passthrough: None,
             realm: None,
             acls: None,
-            branches: Branches::default(),
+            branches: Branches::new(self.branches.state.clone()),
         }
+    }
+
+    /// Whether a topic is known on the cluster that its route leads to.
+    pub(crate) fn has_topic(&self, topic: &str) -> bool {
+        let term = self.chain_of(topic).and_then(|chain| self.chain(chain).last.as_ref());
+        term.is_some_and(|term| term.cluster.topology.load().topics.contains_key(topic))
+    }
+
+    /// Of a [branch](Self::branch): the cluster that serves another chain, or did last.
+    pub(crate) fn cluster_of_other(&self, chain: usize) -> Option<&Arc<Cluster>> {
+        self.branches.clusters.get(chain).filter(|_| chain != self.branches.chain)?.as_ref()
+    }
+
+    /// A chain for a request that any can serve: the preferred one, unless only others have a cluster.
+    pub(crate) fn live_or_other(&self, preferred: ChainIndex) -> ChainIndex {
+        let mut chains = std::iter::once(preferred).chain((0..self.chains.len()).map(ChainIndex));
+        chains.find(|chain| self.chain(*chain).is_live()).unwrap_or(preferred)
     }
 
     /// The slots, as they are dealt to the brokers of the home chain.
@@ -125,7 +143,7 @@ impl VirtualCluster {
     }
 
     /// The generation of the last switch that took the consumers of another chain to a cluster with other offsets; 0: none did. `group`: only
-    /// chains whose topics it reads count. Members join on the home chain, so only its [branch](Self::branch) knows of others.
+    /// chains whose topics it reads count. Only a [branch](Self::branch) knows of others.
     pub(crate) fn moved_elsewhere(&self, group: Option<&str>) -> u64 {
         let reads = |chain: &&Elsewhere| group.is_none_or(|group| chain.groups.knows(group));
         let others = self.branches.elsewhere.iter().filter(reads);
@@ -138,15 +156,14 @@ impl VirtualCluster {
             let cluster =
                 |chain: &Chain| Some(chain.active.as_ref().or(chain.last.as_ref())?.cluster.clone());
             let clusters: Arc<[_]> = self.chains.iter().map(cluster).collect();
-            let further = self.chains.iter().skip(1);
-            let mut elsewhere: Vec<Elsewhere> = further.filter_map(Chain::seen_from_home).collect();
             let branch = |(number, chain): (usize, &Chain)| {
+                let others = self.chains.iter().enumerate().filter(|(other, _)| *other != number);
                 let branches = Branches {
                     chain: number,
                     chains: self.chains.len(),
                     clusters: clusters.clone(),
-                    // The home chain comes first, and no other has members.
-                    elsewhere: std::mem::take(&mut elsewhere),
+                    elsewhere: others.filter_map(|(_, other)| other.seen_from_home()).collect(),
+                    state: self.branches.state.clone(),
                     each: OnceLock::new(),
                 };
                 let chain = chain.in_mesh(number, self.home());
@@ -179,9 +196,18 @@ pub struct Branches {
     chains: usize,
     /// By chain, the cluster that serves or has served last.
     clusters: Arc<[Option<Arc<Cluster>>]>,
-    /// Of the home chain: those of the others that give consumers other offsets at a switch.
+    /// Those of the other chains that give consumers other offsets at a switch.
     elsewhere: Vec<Elsewhere>,
     each: OnceLock<Vec<Arc<VirtualCluster>>>,
+    /// What the mesh remembers. Shared between snapshots.
+    pub state: Arc<MeshState>,
+}
+
+impl Branches {
+    /// The branches of a new snapshot.
+    pub fn new(state: Arc<MeshState>) -> Self {
+        Self { state, ..Self::default() }
+    }
 }
 
 /// What members of groups have to know of a chain that they have not joined, but read.
@@ -205,6 +231,8 @@ pub struct Chain {
     pub switching: bool,
     /// The active cluster still answers the produces that are in flight, and no other request begins. A planned switch follows.
     pub settling: bool,
+    /// What the active cluster demands of Produce requests, if anything.
+    pub produce: Option<ProduceConfig>,
     /// Which cluster serves consumers.
     pub consumers: Consumers,
     /// Whether the clusters of the chain hold the same logs.
@@ -262,6 +290,11 @@ impl Chain {
             (Consumers::Wait, Side::Consume) => true,
             _ => self.switching && self.serving(side).is_none(),
         }
+    }
+
+    /// Whether a cluster is active, or will be within a moment.
+    pub(crate) fn is_live(&self) -> bool {
+        self.active.is_some() || self.switching
     }
 
     fn seen_from_home(&self) -> Option<Elsewhere> {

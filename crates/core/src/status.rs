@@ -130,6 +130,8 @@ pub struct VirtualClusterStatus {
     pub home: ChainStatus,
     /// Which chain has which topics, in the order in which they are tried; none: the home chain has all of them.
     pub routes: Vec<RouteStatus>,
+    /// Topics that exist on two chains.
+    pub shadowed_topics: ShadowedTopics,
     /// The chains beside the home chain.
     pub further_chains: Vec<FurtherChainStatus>,
     /// Client connections now.
@@ -179,10 +181,34 @@ impl VirtualClusterStatus {
 pub struct RouteStatus {
     /// The patterns, as the configuration has them.
     pub topics: Vec<String>,
+    /// Patterns of groups whose home is the chain.
+    pub groups: Vec<String>,
+    /// Patterns of transactional ids that begin on the chain.
+    pub transactions: Vec<String>,
     /// The name of the chain.
     pub chain: Arc<str>,
     /// The clusters of the chain, in order of preference.
     pub clusters: Vec<Arc<str>>,
+}
+
+/// Topics that clients do not see, because their route leads to a topic of the same name on another chain.
+#[derive(Debug, Clone, Default, Serialize)]
+pub struct ShadowedTopics {
+    /// How many there are.
+    pub total: usize,
+    /// The first 100.
+    pub topics: Vec<ShadowedTopic>,
+}
+
+/// A topic that is hidden on one cluster.
+#[derive(Debug, Clone, Serialize, PartialEq, Eq, PartialOrd, Ord)]
+pub struct ShadowedTopic {
+    /// Its name.
+    pub topic: Arc<str>,
+    /// The cluster on which it is hidden.
+    pub cluster: Arc<str>,
+    /// The cluster whose topic clients see.
+    pub served_by: Arc<str>,
 }
 
 /// A chain that is not the home chain.

@@ -30,6 +30,10 @@ pub enum Kind {
     LiveMembers,
     /// Who joined which group on which cluster.
     GroupMembers,
+    /// Of a mesh: members of KIP-848 groups and share groups.
+    MeshMembers,
+    /// Of a mesh: offsets of classic groups that may need a renewal.
+    IdleOffsets,
     /// Batches of idempotent producers that a switch failed.
     OrderGuard,
     /// Offsets of groups in open transactions.
@@ -46,6 +50,8 @@ impl Kind {
             Self::GroupPositions => "group_positions",
             Self::LiveMembers => "live_members",
             Self::GroupMembers => "group_members",
+            Self::MeshMembers => "mesh_members",
+            Self::IdleOffsets => "idle_offsets",
             Self::OrderGuard => "order_guard",
             Self::PendingOffsets => "pending_offsets",
             Self::TopicIds => "topic_ids",
@@ -59,6 +65,8 @@ impl Kind {
             Self::GroupPositions => limits::GROUP_POSITIONS,
             Self::LiveMembers => limits::LIVE_MEMBERS,
             Self::GroupMembers => limits::GROUP_MEMBERS,
+            Self::MeshMembers => limits::MESH_MEMBERS,
+            Self::IdleOffsets => limits::IDLE_OFFSETS,
             Self::OrderGuard => limits::ORDER_GUARD,
             Self::PendingOffsets => limits::PENDING_OFFSETS,
             Self::TopicIds => limits::TOPIC_IDS,
@@ -74,6 +82,8 @@ impl Kind {
             Self::GroupMembers => {
                 "after a switch and back, such a member may go on at its position on the other cluster"
             }
+            Self::MeshMembers => "members of such a group release their partitions and rejoin",
+            Self::IdleOffsets => "idle offsets of such a group are renewed later, and may expire before",
             Self::OrderGuard => {
                 "such a producer may be answered OUT_OF_ORDER_SEQUENCE_NUMBER after this switch"
             }

@@ -10,11 +10,17 @@ use serde_json::Value;
 /// The routes and the chains beside the home chain.
 pub(super) fn render(virtual_cluster: &Value, now_ms: u64, table: &mut Table) {
     for route in list(&virtual_cluster["routes"]) {
-        let topics: Vec<&str> = list(&route["topics"]).iter().map(text).collect();
+        let kinds =
+            ["topics", "groups", "transactions"].into_iter().filter(|kind| !list(&route[kind]).is_empty());
+        let patterns = |kind: &str| {
+            format!("{kind} {}", list(&route[kind]).iter().map(text).collect::<Vec<_>>().join(", "))
+        };
         let clusters: Vec<&str> = list(&route["clusters"]).iter().map(text).collect();
-        let line = format!("  topics {}: {}", topics.join(", "), clusters.join(" → "));
+        let line =
+            format!("  {}: {}", kinds.map(patterns).collect::<Vec<_>>().join("; "), clusters.join(" → "));
         table.push(Line::new(line, Colour::Plain));
     }
+    render_shadowed(&virtual_cluster["shadowed_topics"], table);
     for chain in list(&virtual_cluster["further_chains"]) {
         let mut line = Line::new(format!("  chain {}   ", text(&chain["name"])), Colour::Bold);
         add_active(chain, false, &mut line);
@@ -23,6 +29,22 @@ pub(super) fn render(virtual_cluster: &Value, now_ms: u64, table: &mut Table) {
         }
         table.push(line);
         render_events(chain, now_ms, table);
+    }
+}
+
+fn render_shadowed(shadowed: &Value, table: &mut Table) {
+    for topic in list(&shadowed["topics"]).iter().take(3) {
+        let [name, hidden, shown] = ["topic", "cluster", "served_by"].map(|field| text(&topic[field]));
+        table.push(Line::new(
+            format!("  topic {name} also exists on {hidden}; clients see the one on {shown}"),
+            Colour::Warn,
+        ));
+    }
+    if let more @ 1.. = number(&shadowed["total"]).saturating_sub(3) {
+        table.push(Line::new(
+            format!("  and {more} more: see shadowed_topics in status --json"),
+            Colour::Warn,
+        ));
     }
 }
 

@@ -16,6 +16,7 @@ fn cluster(bootstrap: Bootstrap) -> ClusterConfig {
         name: "p".into(),
         bootstrap,
         region: None,
+        produce: None,
         health: HealthConfig::default(),
         health_listeners: Vec::new(),
         access: Default::default(),

@@ -10,13 +10,50 @@ pub(super) fn apis(
     sample: impl Fn(&mut Page, &[(&str, &str)], &ApiMetrics),
 ) {
     for (name, metrics) in input.metrics {
-        for (key, api) in (0_i16..).zip(&metrics.apis) {
-            if api.requests.value() > 0 {
-                let key_text = key.to_string();
-                let word = pointsman_wire::tables::api(key).map_or(&*key_text, |api| api.name);
-                sample(page, &[("virtual_cluster", name), ("api", word)], api);
-            }
+        used(&metrics.apis, &[("virtual_cluster", name)], page, &sample);
+    }
+}
+
+type Sample<'a> = &'a dyn Fn(&mut Page, &[(&str, &str)], &ApiMetrics);
+
+fn used(apis: &[ApiMetrics], labels: &[(&str, &str)], page: &mut Page, sample: Sample<'_>) {
+    for (key, api) in (0_i16..).zip(apis).filter(|(_, api)| api.requests.value() > 0) {
+        let key_text = key.to_string();
+        let word = pointsman_wire::tables::api(key).map_or(&*key_text, |api| api.name);
+        sample(page, &[labels, &[("api", word)]].concat(), api);
+    }
+}
+
+/// The APIs that clients have used on each chain of a mesh.
+fn of_chains(input: &Input<'_>, page: &mut Page, sample: Sample<'_>) {
+    for (name, metrics) in input.metrics {
+        for (chain, apis) in metrics.chain_apis.all() {
+            used(&apis, &[("virtual_cluster", name), ("chain", &chain)], page, sample);
         }
+    }
+}
+
+pub(super) fn chain_requests(input: &Input<'_>, page: &mut Page) {
+    of_chains(input, page, &|page, labels, api| page.sample(labels, number(api.requests.value())));
+}
+
+pub(super) fn chain_errors(input: &Input<'_>, page: &mut Page) {
+    of_chains(input, page, &|page, labels, api| page.sample(labels, number(api.local_errors.value())));
+}
+
+pub(super) fn chain_latency(input: &Input<'_>, page: &mut Page) {
+    of_chains(input, page, &latency);
+}
+
+pub(super) fn refused_batches(input: &Input<'_>, page: &mut Page) {
+    for (name, metrics) in input.metrics {
+        page.sample(&[("virtual_cluster", name)], number(metrics.refused_batches.value()));
+    }
+}
+
+pub(super) fn dropped_commits(input: &Input<'_>, page: &mut Page) {
+    for (name, metrics) in input.metrics {
+        page.sample(&[("virtual_cluster", name)], number(metrics.dropped_commits.value()));
     }
 }
 

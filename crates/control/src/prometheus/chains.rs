@@ -43,6 +43,12 @@ pub(super) fn differences(input: &Input<'_>, page: &mut Page) {
     });
 }
 
+pub(super) fn shadowed(input: &Input<'_>, page: &mut Page) {
+    for mesh in input.status.virtual_clusters.iter().filter(|v| !v.routes.is_empty()) {
+        page.sample(&[("virtual_cluster", &mesh.name)], count(mesh.shadowed_topics.total));
+    }
+}
+
 pub(super) fn stranded(input: &Input<'_>, page: &mut Page) {
     samples(input, page, "cluster", |chain| records(&chain.stranded));
 }

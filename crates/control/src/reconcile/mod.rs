@@ -18,6 +18,7 @@ mod publish;
 mod reconciler;
 mod reroutes;
 mod run;
+mod shadowed;
 mod slots;
 mod status;
 mod survey;

@@ -48,7 +48,7 @@ fn virtual_cluster(
         slots: config.slot_addresses(),
         shared_port: config.ports.0 == config.ports.1,
         routes: of.routes.clone(),
-        branches: Branches::default(),
+        branches: Branches::new(of.mesh.clone()),
         chains: chains.iter().map(|of| chain(of, clusters)).collect(),
         api_versions: Arc::new(with_own_apis(of, supported, &ours)),
         topic_ids: of.topic_ids.clone(),
@@ -64,13 +64,17 @@ fn members<'a>(chain: &'a Chain, clusters: &'a [ClusterMonitor]) -> impl Iterato
 
 fn chain(chain: &Chain, clusters: &[ClusterMonitor]) -> snapshot::Chain {
     let Chain { machine, handover, .. } = chain;
+    let monitors = clusters;
     let clusters: Vec<_> = members(chain, clusters).map(|c| c.shared.clone()).collect();
     let term = |name: &Arc<str>| clusters.iter().find(|c| c.name == *name).map(|c| term(chain, c));
     let (logs, serving) = (chain.one_log.as_ref(), chain.serving());
     let settling = logs.and_then(|logs| logs.settling_term(&clusters));
     let is_settling = settling.is_some();
     let active = settling.or_else(|| serving.and_then(term));
+    let is_active =
+        |of: &&ClusterMonitor| active.as_ref().is_some_and(|term| term.cluster.name == of.config.name);
     snapshot::Chain {
+        produce: monitors.iter().find(is_active).and_then(|of| of.config.produce),
         last: machine.last().and_then(term),
         switching: machine.switching() || (machine.active().is_some() && serving.is_none()),
         settling: is_settling,

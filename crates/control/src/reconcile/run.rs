@@ -173,6 +173,10 @@ impl Reconciler {
             Signal::PositionsMoved { virtual_cluster, cluster, moved } => {
                 moves::log(virtual_cluster, cluster, moved);
             }
+            Signal::CommitDropped { virtual_cluster, group } => {
+                let (virtual_cluster, group) = (&**virtual_cluster, &**group);
+                tracing::warn!(virtual_cluster, group, "a commit of lost partitions was dropped");
+            }
             Signal::TransactionOverChains { virtual_cluster, id, topic, with } => {
                 let (topic, cluster) = topic;
                 let (with, transaction_cluster) = with;

@@ -1,8 +1,8 @@
 //! The status for `GET /v1/status`.
 
 use super::{
-    chain::Chain, cluster::ClusterMonitor, passthrough::broker_of, reconciler::Reconciler, tables,
-    virtual_cluster::VirtualCluster,
+    chain::Chain, cluster::ClusterMonitor, passthrough::broker_of, reconciler::Reconciler, shadowed::Shadows,
+    tables, virtual_cluster::VirtualCluster,
 };
 use crate::{certificates, clock::Clock};
 use pointsman_core::{
@@ -18,8 +18,8 @@ use pointsman_core::{
     passthrough::{Slot, View},
     status::{
         AclStatus, BrokerStatus, ChainStatus, ClusterStatus, DrainingStatus, FailbackStatus,
-        FurtherChainStatus, OneLogStatus, PrincipalStatus, RouteStatus, SlotStatus, StandbyDifferences,
-        Status, Stranded, TokenKeysStatus, VirtualClusterStatus,
+        FurtherChainStatus, OneLogStatus, PrincipalStatus, RouteStatus, ShadowedTopics, SlotStatus,
+        StandbyDifferences, Status, Stranded, TokenKeysStatus, VirtualClusterStatus,
     },
 };
 use std::sync::Arc;
@@ -41,6 +41,7 @@ struct Rest {
     chains: Vec<ChainRest>,
     api_versions: Vec<(Arc<str>, ApiVersions)>,
     ours: ApiVersions,
+    shadows: Option<Shadows>,
 }
 
 /// What the status of a chain still needs.
@@ -77,6 +78,7 @@ impl Draft {
                 rest.finish(chain);
             }
             virtual_cluster.feature_differences = compare_offers(&rest.api_versions, &rest.ours);
+            virtual_cluster.shadowed_topics = rest.shadows.map(Shadows::find).unwrap_or_default();
         }
         self.status.certificates = certificates::statuses(&self.certificates, certificates::now());
         self.status
@@ -92,6 +94,7 @@ impl Rest {
             chains: chains.map(|chain| ChainRest::of(chain, reconciler)).collect(),
             api_versions: members.filter_map(|c| Some((c.config.name.clone(), c.api_versions()?))).collect(),
             ours: reconciler.ours.clone(),
+            shadows: Shadows::of(of, reconciler),
         }
     }
 }
@@ -174,6 +177,7 @@ fn virtual_cluster(of: &VirtualCluster, home: &Chain, reconciler: &Reconciler) -
         listen: config.listen(),
         home: chain(home, reconciler),
         routes: config.routes.iter().map(route).collect(),
+        shadowed_topics: ShadowedTopics::default(),
         further_chains: further(of, reconciler)
             .map(|(name, of)| further_chain(name, of, reconciler))
             .collect(),
@@ -196,9 +200,10 @@ fn virtual_cluster(of: &VirtualCluster, home: &Chain, reconciler: &Reconciler) -
     }
 }
 
-fn route(RouteConfig { topics, chain }: &RouteConfig) -> RouteStatus {
-    let topics = topics.iter().map(ToString::to_string).collect();
-    RouteStatus { topics, chain: chain.name.clone(), clusters: chain.clusters.clone() }
+fn route(RouteConfig { topics, groups, transactions, chain }: &RouteConfig) -> RouteStatus {
+    let [topics, groups, transactions] =
+        [topics, groups, transactions].map(|patterns| patterns.iter().map(ToString::to_string).collect());
+    RouteStatus { topics, groups, transactions, chain: chain.name.clone(), clusters: chain.clusters.clone() }
 }
 
 /// The chains of a virtual cluster beside its home chain. Those that no route leads to any more are left out.

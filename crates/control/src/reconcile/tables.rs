@@ -22,9 +22,10 @@ pub(super) fn all(
         let usage = c.shared.topology.coordinator_usage();
         Owned { of: "cluster", name: c.config.name.clone(), usage }
     });
-    let of_virtual_clusters = virtual_clusters.iter().map(|v| {
-        let usage = v.topic_ids.usage();
-        Owned { of: "virtual_cluster", name: v.config.name.clone(), usage }
+    let of_virtual_clusters = virtual_clusters.iter().flat_map(|v| {
+        let of_mesh = v.routes.iter().flat_map(|_| v.mesh.usages());
+        let usages = std::iter::once(v.topic_ids.usage()).chain(of_mesh);
+        usages.map(|usage| Owned { of: "virtual_cluster", name: v.config.name.clone(), usage })
     });
     let of_chains = chains.iter().flat_map(|Chain { id, handover, .. }| {
         // The tables of the home chain are those of the virtual cluster.

@@ -12,6 +12,7 @@ use pointsman_core::{
     acl::AclsCell,
     auth::login::RealmCell,
     config::{ChainConfig, VirtualClusterConfig},
+    mesh::MeshState,
     routes::{ChainIndex, Routes},
     topic_ids::{SavedTopics, TopicIds},
 };
@@ -32,6 +33,7 @@ pub(crate) struct VirtualCluster {
     pub(crate) acls: Option<Arc<AclsCell>>,
     /// `None`: the home chain has all topics.
     pub(crate) routes: Option<Arc<Routes>>,
+    pub(crate) mesh: Arc<MeshState>,
 }
 
 /// A copy of the topics for the state store.
@@ -70,6 +72,7 @@ impl VirtualCluster {
             realm: sasl.map(|sasl| realm::watch(name.clone(), sasl.clone(), audit, *clock, dialer, tasks)),
             acls: rules.map(|rules| acls::watch(name.clone(), rules, audit, *clock, tasks)),
             routes: None,
+            mesh: Arc::default(),
             config,
         }
     }

@@ -53,6 +53,7 @@ pub(crate) fn cluster(name: &str, brokers: &Brokers) -> ClusterConfig {
         name: name.into(),
         bootstrap: Bootstrap::Static(brokers.addresses()),
         region: None,
+        produce: None,
         health: HealthConfig {
             probe: ProbeKind::Kafka,
             interval: ms(100),

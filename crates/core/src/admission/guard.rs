@@ -3,6 +3,7 @@
 use crate::{
     acl::{AclsCell, CLUSTER, Client, Denial, Operation, Resource, Rights},
     cluster::topology::Topology,
+    snapshot::VirtualCluster,
     topic_ids::TopicIds,
 };
 use pointsman_wire::value::{Struct, Value};
@@ -20,6 +21,8 @@ pub struct Guard {
     rights: Arc<Rights>,
     topology: Arc<Topology>,
     topic_ids: Arc<TopicIds>,
+    /// In a mesh `topology` is that of the home chain only.
+    mesh: Option<Arc<VirtualCluster>>,
     denials: Vec<Denial>,
 }
 
@@ -31,7 +34,12 @@ impl Guard {
         topology: Arc<Topology>,
         topic_ids: Arc<TopicIds>,
     ) -> Self {
-        Self { acls, rights, topology, topic_ids, denials: Vec::new() }
+        Self { acls, rights, topology, topic_ids, mesh: None, denials: Vec::new() }
+    }
+
+    /// Makes it know the topics of all chains, if there are routes.
+    pub(crate) fn over_chains(self, of: &Arc<VirtualCluster>) -> Self {
+        Self { mesh: of.routes.is_some().then(|| of.clone()), ..self }
     }
 
     /// Whether the client has a right. If not, that is noted: he asked for it.
@@ -66,7 +74,9 @@ impl Guard {
 
     /// Whether a topic is there, as far as is known.
     pub(super) fn exists(&self, topic: &str) -> bool {
-        self.topology.topics.contains_key(topic)
+        self.mesh
+            .as_ref()
+            .map_or_else(|| self.topology.topics.contains_key(topic), |mesh| mesh.has_topic(topic))
     }
 
     /// The name of a topic that is named by its name or by the id that clients know; `None`: nobody was told that id.
@@ -80,7 +90,11 @@ impl Guard {
 
     /// The first topic behind this name that the client may see.
     pub(super) fn next_topic(&self, name: &str) -> Option<Arc<str>> {
-        let behind = self.topology.topics.keys().filter(|topic| &***topic > name);
+        let of_chains =
+            self.mesh.iter().flat_map(|mesh| &mesh.chains).filter_map(|chain| chain.last.as_ref());
+        let of_chains: Vec<Arc<Topology>> = of_chains.map(|term| term.cluster.topology.load()).collect();
+        let topics = of_chains.iter().chain([&self.topology]).flat_map(|topology| topology.topics.keys());
+        let behind = topics.filter(|topic| &***topic > name && self.exists(topic));
         behind.filter(|topic| self.has(Operation::Describe, Resource::Topic, topic)).min().cloned()
     }
 

@@ -44,7 +44,7 @@ pub(super) fn streams(request: &mut Struct, _: i16, guard: &mut Guard) -> Ruling
 }
 
 /// All topics of a part of a topology.
-pub(super) fn topics_of(part: &Struct) -> impl Iterator<Item = &str> {
+pub(crate) fn topics_of(part: &Struct) -> impl Iterator<Item = &str> {
     let named = ["SourceTopics", "RepartitionSinkTopics"].into_iter().flat_map(|array| part.array(array));
     named.filter_map(Value::as_str).chain(internal_topics_of(part))
 }

@@ -25,6 +25,7 @@ mod topics;
 mod transactions;
 
 pub use guard::Guard;
+pub(crate) use heartbeats::topics_of as streams_topics;
 pub use partitions::{judge_partitions, may_produce, transactional_id};
 pub(crate) use ruling::UNFINISHED;
 pub use ruling::{Amendment, Late, Ruling};

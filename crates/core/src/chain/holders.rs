@@ -221,14 +221,21 @@ impl Holders {
         self.table().producers.get(&producer)?.open.map(|open| open.term)
     }
 
-    /// The term in which the producer of a transactional id was known last: where its transaction is open, or else where it was renewed.
+    /// The transactional id that a producer holds.
+    pub(crate) fn name_of(&self, producer: i64) -> Option<Arc<str>> {
+        Some(self.table().producers.get(&producer)?.name.clone())
+    }
+
+    /// The term in which the producer of a transactional id was known last: where its transaction is open, or else where it was renewed, or
+    /// else where it got its id.
     pub fn last_in(&self, name: &str) -> Option<i64> {
         let table = self.table();
-        let holder = table.producers.get(table.names.get(name)?)?;
+        let id = table.names.get(name)?;
+        let holder = table.producers.get(id)?;
         match (holder.open, holder.renewal) {
             (Some(open), _) => Some(open.term),
             (None, Renewal::Done(term, _)) => Some(term),
-            _ => None,
+            _ => ProducerIds::term_of(*id),
         }
     }
 

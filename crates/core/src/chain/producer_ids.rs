@@ -94,6 +94,11 @@ impl ProducerIds {
         self.term
     }
 
+    /// The term in which a client got this id.
+    pub(crate) fn term_of(id: i64) -> Option<i64> {
+        born(id).map(|birth| birth.term)
+    }
+
     /// The chain of a [`term`](Self::term).
     pub fn chain_of(term: i64) -> usize {
         usize::try_from(term >> TERM_BITS).unwrap_or(0)

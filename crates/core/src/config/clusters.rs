@@ -5,13 +5,23 @@ use super::{
     error::{Mark, Problems},
     listen::{Listener, read_listen},
     probe::read_probe,
+    produce::read_produce,
     read::{Field, Keys, Table, cut},
     security::read_access,
 };
 use std::{net::SocketAddr, path::Path, sync::Arc, time::Duration};
 
 const CLUSTER: Keys = Keys {
-    known: &["bootstrap_servers", "region", "health", "health_listeners", "tls", "sasl", "credentials"],
+    known: &[
+        "bootstrap_servers",
+        "region",
+        "health",
+        "health_listeners",
+        "tls",
+        "sasl",
+        "credentials",
+        "produce",
+    ],
     later: &[],
 };
 const SOURCE: Keys = Keys { known: &["srv", "file", "refresh", "resolver"], later: &[] };
@@ -96,7 +106,8 @@ fn read_cluster(
     let health_listeners = read_health_listeners(table.get("health_listeners"), listeners, problems);
     let region = region.map(Arc::from);
     let access = read_access(&table, base_dir, problems);
-    Some(ClusterConfig { name: name.into(), bootstrap, region, health, health_listeners, access })
+    let produce = table.get("produce").and_then(|field| read_produce(field, problems));
+    Some(ClusterConfig { name: name.into(), bootstrap, region, health, health_listeners, access, produce })
 }
 
 fn read_health_listeners(

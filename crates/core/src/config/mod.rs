@@ -13,6 +13,7 @@ mod parse;
 mod passthrough;
 mod place;
 mod probe;
+mod produce;
 mod read;
 mod routes;
 mod security;
@@ -31,6 +32,7 @@ pub use env::Lookup;
 pub use error::{ConfigError, ConfigErrors};
 pub use passthrough::{Mode, OnSwitch, OutlierRules, Passthrough, Scope, SniNames};
 pub use place::{fault_at, place};
+pub use produce::ProduceConfig;
 pub use read::{duration_text, parse_duration};
 pub use routes::{ChainConfig, RouteConfig};
 pub use security::{
@@ -155,6 +157,8 @@ pub struct ClusterConfig {
     pub health_listeners: Vec<SocketAddr>,
     /// What its brokers want to see before they talk.
     pub access: ClusterAccess,
+    /// What it demands of Produce requests, if anything.
+    pub produce: Option<ProduceConfig>,
 }
 
 /// The source of bootstrap servers.

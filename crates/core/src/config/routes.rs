@@ -7,7 +7,7 @@ use super::{
     passthrough::Mode,
     read::{Field, Keys, Table, words},
 };
-use crate::routes::{ChainIndex, Routes, TopicPattern};
+use crate::routes::{ChainIndex, IdRules, Routes, TopicPattern};
 use std::sync::Arc;
 
 /// Topics of a virtual cluster, and the chain that has them.
@@ -15,6 +15,10 @@ use std::sync::Arc;
 pub struct RouteConfig {
     /// Which topics; one or more patterns.
     pub topics: Vec<TopicPattern>,
+    /// Groups whose home is this chain.
+    pub groups: Vec<TopicPattern>,
+    /// Transactional ids that begin on this chain.
+    pub transactions: Vec<TopicPattern>,
     /// The chain.
     pub chain: ChainConfig,
 }
@@ -26,6 +30,18 @@ pub struct ChainConfig {
     pub name: Arc<str>,
     /// Names of clusters; one or more, each at most once.
     pub clusters: Vec<Arc<str>>,
+}
+
+impl RouteConfig {
+    /// What it leads to its chain: `topics a*, b*; groups billing-*`.
+    pub fn patterns(&self) -> String {
+        let kinds =
+            [("topics", &self.topics), ("groups", &self.groups), ("transactions", &self.transactions)];
+        let words = kinds.iter().filter(|(_, patterns)| !patterns.is_empty()).map(|(kind, patterns)| {
+            format!("{kind} {}", patterns.iter().map(ToString::to_string).collect::<Vec<_>>().join(", "))
+        });
+        words.collect::<Vec<_>>().join("; ")
+    }
 }
 
 impl VirtualClusterConfig {
@@ -67,15 +83,22 @@ impl VirtualClusterConfig {
 
     /// What finds the chain of a topic, by the index that each chain has; `None`: the home chain has all topics.
     pub fn topic_routes(&self, index: impl Fn(&ChainConfig) -> ChainIndex) -> Option<Routes> {
-        let patterns = self.routes.iter().flat_map(|route| {
-            let chain = index(&route.chain);
-            route.topics.iter().map(move |pattern| (pattern.clone(), chain))
-        });
-        (!self.routes.is_empty()).then(|| Routes::new(patterns))
+        let rules = |patterns: fn(&RouteConfig) -> &[TopicPattern]| {
+            let mut rules = Vec::new();
+            for route in &self.routes {
+                rules.extend(patterns(route).iter().map(|pattern| (pattern.clone(), index(&route.chain))));
+            }
+            rules
+        };
+        let mut routes = Routes::new(rules(|route| &route.topics));
+        routes.groups = IdRules(rules(|route| &route.groups));
+        routes.transactions = IdRules(rules(|route| &route.transactions));
+        routes.chain_names = self.chains().into_iter().map(|chain| (index(&chain), chain.name)).collect();
+        (!self.routes.is_empty()).then_some(routes)
     }
 }
 
-const ROUTE: Keys = Keys { known: &["topics", "chain", "name"], later: &[] };
+const ROUTE: Keys = Keys { known: &["topics", "chain", "name", "groups", "transactions"], later: &["as"] };
 const CHAIN: &str = "write chain: [primary, secondary]";
 const ROUTES: &str = "write routes: [{ topics: \"orders*\", chain: [primary, secondary] }, …]";
 const TOPICS: &str =
@@ -103,7 +126,12 @@ pub(super) fn read_chains(
     for element in field.list("a list of routes", ROUTES, problems) {
         routes.extend(read_route(&element, known, &mut chains, problems));
     }
-    let rest = home.map(|chain| RouteConfig { topics: vec![TopicPattern::all()], chain });
+    let rest = home.map(|chain| RouteConfig {
+        topics: vec![TopicPattern::all()],
+        groups: Vec::new(),
+        transactions: Vec::new(),
+        chain,
+    });
     routes.extend(rest);
     (chains.into_iter().next().map(|chain| chain.clusters).unwrap_or_default(), routes)
 }
@@ -123,6 +151,7 @@ fn read_route(
     let topics = table.require("topics", TOPICS, problems).map(|field| read_topics(field, problems));
     let clusters = read_chain(table.require("chain", CHAIN, problems), known, problems);
     let name = table.get("name").and_then(|field| Some((field, read_name(field, problems)?)));
+    let [groups, transactions] = ["groups", "transactions"].map(|key| read_ids(&table, key, problems));
     if clusters.is_empty() {
         return None;
     }
@@ -153,7 +182,7 @@ fn read_route(
             chain
         }
     };
-    Some(RouteConfig { topics: topics?, chain })
+    Some(RouteConfig { topics: topics?, groups, transactions, chain })
 }
 
 fn read_name(field: &Field<'_>, problems: &mut Problems) -> Option<Arc<str>> {
@@ -166,14 +195,29 @@ fn read_name(field: &Field<'_>, problems: &mut Problems) -> Option<Arc<str>> {
     Some(name.into())
 }
 
-/// A pattern, or a list of them.
 fn read_topics(field: &Field<'_>, problems: &mut Problems) -> Vec<TopicPattern> {
-    let expected = "a topic, a pattern, or a list of them";
-    let fields = if field.is_list() { field.list(expected, TOPICS, problems) } else { vec![field.clone()] };
+    read_patterns(field, "a topic, a pattern, or a list of them", TOPICS, "names of topics", problems)
+}
+
+fn read_ids(table: &Table<'_>, key: &str, problems: &mut Problems) -> Vec<TopicPattern> {
+    let Some(field) = table.get(key) else { return Vec::new() };
+    let remedy = format!("write e.g. {key}: \"billing-*\", or for other characters {key}: \"/billing:.*/\"");
+    read_patterns(field, "an id, a pattern, or a list of them", &remedy, "patterns", problems)
+}
+
+/// A pattern, or a list of them. `what`: how a message calls them.
+fn read_patterns(
+    field: &Field<'_>,
+    expected: &str,
+    remedy: &str,
+    what: &str,
+    problems: &mut Problems,
+) -> Vec<TopicPattern> {
+    let fields = if field.is_list() { field.list(expected, remedy, problems) } else { vec![field.clone()] };
     let mut read = |field: &Field<'_>| {
-        let text = field.text(expected, TOPICS, problems)?;
-        let pattern = text.parse::<TopicPattern>();
-        pattern.map_err(|problem| problems.add(field.node.mark, &field.path, problem, TOPICS)).ok()
+        let text = field.text(expected, remedy, problems)?;
+        let pattern = TopicPattern::read(text, what);
+        pattern.map_err(|problem| problems.add(field.node.mark, &field.path, problem, remedy)).ok()
     };
     fields.iter().filter_map(&mut read).collect()
 }

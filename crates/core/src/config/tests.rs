@@ -36,6 +36,7 @@ fn the_small_example_has_the_documented_defaults() {
         name: name.into(),
         bootstrap: Bootstrap::Static(hosts.map(address).to_vec()),
         region: None,
+        produce: None,
         health: HealthConfig {
             probe: ProbeKind::Kafka,
             interval: Duration::from_millis(500),

@@ -74,8 +74,7 @@ impl fmt::Display for ClusterAccess {
 /// `topics a*, b* on [c1, c2]`.
 impl fmt::Display for RouteConfig {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let topics: Vec<String> = self.topics.iter().map(ToString::to_string).collect();
-        write!(f, "topics {} on [{}]", topics.join(", "), self.chain.clusters.join(", "))
+        write!(f, "{} on [{}]", self.patterns(), self.chain.clusters.join(", "))
     }
 }
 

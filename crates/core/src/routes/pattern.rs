@@ -40,6 +40,15 @@ impl TopicPattern {
         Self { text: "*".into(), form: Form::Prefix }
     }
 
+    /// Parses a pattern. `what`: how an error calls such texts.
+    pub(crate) fn read(text: &str, what: &str) -> Result<Self, String> {
+        let form = match text.strip_prefix('/') {
+            Some(rest) => read_regex(rest)?,
+            None => read_name(text, what)?,
+        };
+        Ok(Self { text: text.into(), form })
+    }
+
     /// Whether a topic is meant. As with file names that begin with a dot, only a pattern that begins with `__` matches topics that do.
     pub fn matches(&self, topic: &str) -> bool {
         if is_internal(topic) && !self.names_internal() {
@@ -114,11 +123,7 @@ impl FromStr for TopicPattern {
     /// # Errors
     /// What is wrong with the text, and what would be right.
     fn from_str(text: &str) -> Result<Self, String> {
-        let form = match text.strip_prefix('/') {
-            Some(rest) => read_regex(rest)?,
-            None => read_name(text)?,
-        };
-        Ok(Self { text: text.into(), form })
+        Self::read(text, "names of topics")
     }
 }
 
@@ -136,17 +141,17 @@ fn read_regex(rest: &str) -> Result<Form, String> {
     })
 }
 
-fn read_name(text: &str) -> Result<Form, String> {
+fn read_name(text: &str, what: &str) -> Result<Form, String> {
     let allowed = |c: char| c.is_ascii_alphanumeric() || "._-*?".contains(c);
     if let Some(other) = text.chars().find(|c| !allowed(*c)) {
         return Err(format!(
-            "names of topics have letters, digits, `.`, `_` and `-`, but no `{}`",
+            "{what} have letters, digits, `.`, `_` and `-`, but no `{}`",
             other.escape_debug()
         ));
     }
     let characters = text.chars().filter(|c| *c != '*').count();
     if text.is_empty() || characters > LONGEST {
-        return Err(format!("names of topics have 1 to {LONGEST} characters, and this one has {characters}"));
+        return Err(format!("{what} have 1 to {LONGEST} characters, and this one has {characters}"));
     }
     Ok(match text.find(['*', '?']) {
         None => Form::Exact,

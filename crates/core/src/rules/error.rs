@@ -22,6 +22,14 @@ pub const REBALANCE_IN_PROGRESS: i16 = 27;
 pub const UNKNOWN_MEMBER_ID: i16 = 25;
 /// A new member gets its id with this error, and joins again with it.
 pub const MEMBER_ID_REQUIRED: i16 = 79;
+/// The member has to release its partitions and rejoin (KIP-848).
+pub const FENCED_MEMBER_EPOCH: i16 = 110;
+/// Another member has this instance id.
+pub const UNRELEASED_INSTANCE_ID: i16 = 111;
+/// The member has a newer epoch.
+pub const STALE_MEMBER_EPOCH: i16 = 113;
+/// The regular expression of a subscription is invalid.
+pub const INVALID_REGULAR_EXPRESSION: i16 = 128;
 /// There is no such group.
 pub const GROUP_ID_NOT_FOUND: i16 = 69;
 /// Members of the group read the topic, so the group's offset of it cannot be deleted.

@@ -74,8 +74,7 @@ impl Session {
         now: Now,
         out: &mut Output,
     ) -> Option<(ExchangeId, &'static Rule)> {
-        let api = usize::try_from(key).ok().and_then(|k| self.metrics.apis.get(k));
-        if let Some(api) = api.filter(|_| !self.client.is_branch) {
+        if let Some(api) = self.api_metrics(key) {
             api.requests.add(1);
         }
         if let Some(why) = self.keeps_out(key, now) {

@@ -47,6 +47,7 @@ impl Session {
         self.refuse_brokers(id, frame, cx)?;
         // Before the next one, so that nothing is asked of a cluster for a transaction that is not the client's.
         self.authorize_partitions(id, &frame[at..])?;
+        self.apply_produce_settings(id, &mut frame[at..]).map_err(Intercepted::Close)?;
         self.attend_transaction(id, frame, now, out)?;
         self.attend_member(id, frame, now)?;
         self.guard_reset(id, now)?;

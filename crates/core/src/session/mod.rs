@@ -23,6 +23,7 @@ mod mesh;
 mod outage;
 mod output;
 mod pipeline;
+mod produce_settings;
 mod producers;
 mod reads;
 mod refuse;
@@ -37,7 +38,7 @@ use crate::{
     chain::members::Members,
     cluster::topology::Topology,
     config::Address,
-    metrics::{CloseReason, VirtualClusterMetrics},
+    metrics::{ApiMetrics, CloseReason, VirtualClusterMetrics},
     rules::{Side, View, Views},
     snapshot::{Chain, ChainIndex, Term, VirtualCluster},
 };
@@ -103,6 +104,8 @@ struct Client {
     authentication: Authentication,
     /// It is the session in front of those with each chain, and this is one of them.
     is_branch: bool,
+    /// Of such a session: the counters of its chain.
+    chain_apis: Option<Arc<[ApiMetrics]>>,
     /// The slot that it is connected to; none where all slots share a port.
     slot: Option<usize>,
     /// This connection's number at the order guard.
@@ -129,6 +132,7 @@ impl Session {
             client: Client {
                 authentication: Authentication::new(Ipv4Addr::UNSPECIFIED.into()),
                 is_branch: false,
+                chain_apis: None,
                 slot,
                 number,
                 library: Library::default(),
@@ -262,6 +266,7 @@ impl Session {
         let exchanges = self.pipeline.iter().filter_map(|e| match &e.state {
             State::Merging(merge) => merge.deadline,
             State::Asking(asking) => asking.until,
+            State::Calling(calling) => calling.until,
             State::Held { until, .. } | State::Waiting(Waiting { until, .. }) => Some(*until),
             _ => None,
         });
@@ -304,6 +309,7 @@ impl Session {
         if self.mesh.is_some() {
             self.refresh();
             self.on_branches(out, |branch, _, out| branch.tick(now, out));
+            self.end_late_calls(now, out);
             self.complete_due(now, out);
             self.flush(now, out);
             return self.deliver(now, out);
@@ -337,6 +343,13 @@ impl Session {
             self.leave_logs(&before, now, out);
         }
         switched
+    }
+
+    /// The counters of an API: those of the virtual cluster, or in a branch those of its chain.
+    fn api_metrics(&self, key: i16) -> Option<&ApiMetrics> {
+        let apis =
+            if self.client.is_branch { self.client.chain_apis.as_deref()? } else { &self.metrics.apis };
+        apis.get(usize::try_from(key).ok()?)
     }
 
     fn members(&self) -> &Arc<Members> {
@@ -400,8 +413,7 @@ impl Session {
     /// Hands complete answers out, in order.
     fn flush(&mut self, now: Now, out: &mut Output) {
         while let Some(mut done) = self.pipeline.pop_complete() {
-            let api = usize::try_from(done.rule.key.0).ok().and_then(|k| self.metrics.apis.get(k));
-            if let Some(api) = api.filter(|_| !self.client.is_branch) {
+            if let Some(api) = self.api_metrics(done.rule.key.0) {
                 api.latency.record(now.saturating_sub(done.received));
             }
             if let (State::Ready(frame), Some(amendment)) = (&done.state, done.amendment.take()) {

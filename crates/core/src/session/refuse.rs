@@ -72,6 +72,9 @@ impl Session {
         if let Some(api) = usize::try_from(rule.key.0).ok().and_then(|k| self.metrics.apis.get(k)) {
             api.local_errors.add(1);
         }
+        if let Some(api) = self.api_metrics(rule.key.0).filter(|_| self.client.is_branch) {
+            api.local_errors.add(1);
+        }
         self.note_failed(&scan, None, now);
         if scan.no_response {
             // Without a response only a closed connection tells the producer.

@@ -137,8 +137,9 @@ impl Session {
         }
         let all = || cx.topology.brokers.keys().copied().collect();
         let slots = cx.virtual_cluster.slots_of_chain();
-        let nodes: Vec<NodeId> =
-            self.client.slot.map_or_else(all, |slot| cx.topology.own_brokers_of(slot, slots));
+        // In a mesh the first slot lists everything: see `rules/mesh/lists.rs`.
+        let slot = self.client.slot.filter(|_| !self.client.is_branch);
+        let nodes: Vec<NodeId> = slot.map_or_else(all, |slot| cx.topology.own_brokers_of(slot, slots));
         if nodes.is_empty() {
             // More slots than brokers: each broker is asked once.
             return Target::Answer(Struct::new());

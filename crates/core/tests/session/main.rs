@@ -35,6 +35,7 @@ mod outage;
 mod peak;
 mod positions;
 mod produce_failures;
+mod produce_settings;
 mod produce_stream;
 mod producer_ids;
 mod rejoin;

@@ -6,10 +6,16 @@
 //! | 1 | `c2` | `apricots`: 1, 2 | `apples`, `cherries` |
 //! | 2 | `c3` | `bananas`: 1 | |
 
+mod acls;
 mod admin;
+mod coordinator;
 mod groups;
+mod lists;
+mod members;
 mod metadata;
 mod partitions;
+mod samples;
+mod share;
 mod switches;
 mod transactions;
 

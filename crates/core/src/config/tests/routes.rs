@@ -114,3 +114,35 @@ fn routes_are_checked() {
     let problem = "routes: `routes` cannot be combined with `mode: passthrough`: Pointsman reads no names of topics there; remove it";
     assert!(mode.contains(problem), "{mode}");
 }
+
+#[test]
+fn groups_and_transactions_have_rules_of_their_own() {
+    let v = main(
+        "    chain: [c1]\n    routes: [{ topics: 'b*', chain: [c2], groups: [bills, '/x:.*/'], transactions: 'tx-*' }]",
+    );
+    let routes = v.topic_routes(|chain| ChainIndex(usize::from(*chain.name == *"c2"))).expect("routes");
+    assert_eq!(["bills", "x:1", "b", "tx-1"].map(|id| routes.groups.chain_of(id).0), [1, 1, 0, 0]);
+    assert_eq!(["bills", "tx-1"].map(|id| routes.transactions.chain_of(id).0), [0, 1]);
+    assert_eq!(v.routes[0].to_string(), "topics b*; groups bills, /x:.*/; transactions tx-* on [c2]");
+}
+
+#[test]
+fn produce_settings_are_read_or_refused_with_their_key() {
+    let read = |settings: &str| {
+        let clusters =
+            format!("clusters: {{ a: {{ bootstrap_servers: [a:1], produce: {{ {settings} }} }} }}");
+        parse(&format!("{clusters}\nvirtual_clusters: {{ m: {{ listen: 127.0.0.1:9092, chain: [a] }} }}"))
+    };
+    let config = read("min_acks: all, max_batch_bytes: 1MiB, compression: [zstd, none]").expect("valid");
+    let words = config.clusters[0].produce.expect("settings").to_string();
+    assert_eq!(words, "min_acks all, max_batch_bytes 1048576, compression [none, zstd]");
+    let sizes = ["0", "-1MB", "1mb", "MiB", "99999999999999999MiB"].map(|size| ("max_batch_bytes", size));
+    for (key, value) in sizes.into_iter().chain([
+        ("min_acks", "2"),
+        ("compression", "[]"),
+        ("compression", "[zip]"),
+        ("linger", "5ms"),
+    ]) {
+        assert!(read(&format!("{key}: {value}")).expect_err(value).to_string().contains(key));
+    }
+}

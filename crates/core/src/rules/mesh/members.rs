@@ -1,42 +1,329 @@
-//! Members of KIP-848 and share groups. Their coordinator assigns partitions of its own cluster only, so they can read topics of the home chain.
+//! Heartbeats of KIP-848 groups and share groups. The member joins the group on every chain that has a subscribed topic, under the same ids.
+//! Each coordinator assigns its own partitions, and the client sees the union.
+//!
+//! | a coordinator answers | the client sees |
+//! | --- | --- |
+//! | nothing, or that it is loading or has moved | no change |
+//! | that the member is unknown or fenced | an assignment without this chain's partitions. When it has released them, the member joins again. If no other chain knows it either: that it is fenced |
+//! | another error | that error |
+//!
+//! Coordinators always get full requests, so a lost request or response needs no recovery.
 
-use super::{Asked, Next, Then, keep_names};
-use crate::snapshot::ChainIndex;
-use pointsman_wire::value::{Struct, Value};
+use super::{Answers, Asked, Call, Next, Then, by_topic_id, is_retriable, partitions_by_id};
+use crate::{
+    acl::Operation,
+    chain::members::Place,
+    mesh::{
+        member::{Member, Partitions},
+        subscription::Source,
+    },
+    rules::{Side, error},
+    snapshot::ChainIndex,
+};
+use pointsman_wire::{
+    ApiKey,
+    value::{Struct, Value},
+};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::Arc,
+};
+use uuid::Uuid;
 
-/// Kafka's INVALID_REQUEST: clients end with the text that comes with it.
-const INVALID_REQUEST: i16 = 42;
+const JOIN: i32 = 0;
+const LEAVE: i32 = -1;
+/// A static member leaves, and its partitions wait for it.
+const LEAVE_STATIC: i32 = -2;
+/// The heartbeat interval while a membership is missing or in doubt.
+const RETRY_MS: i32 = 500;
+/// The heartbeat interval if no coordinator gives one: Kafka's default.
+const DEFAULT_MS: i32 = 5_000;
 
-pub(super) fn heartbeat(asked: &Asked, request: Struct) -> Next {
-    let names = request.array("SubscribedTopicNames").iter().filter_map(Value::as_str);
-    let chains: Vec<(&str, Option<ChainIndex>)> =
-        names.map(|name| (name, asked.virtual_cluster.chain_of(name))).collect();
-    let foreign = chains.iter().find(|(_, chain)| chain.is_some_and(|chain| chain != ChainIndex::HOME));
-    if let Some((topic, _)) = foreign {
-        return refused(&format!(
-            "topic {topic} is not of the home chain, and only classic groups can read it: set group.protocol=classic"
-        ));
-    }
-    if !request.str("SubscribedTopicRegex").is_empty() {
-        return refused(
-            "a broker would match the expression with topics of its own cluster only: set group.protocol=classic, or name the topics",
-        );
-    }
-    if chains.iter().all(|(_, chain)| chain.is_some()) {
-        return Next::Pass(ChainIndex::HOME);
-    }
-    // The cluster may have these topics, but clients must not see them.
-    let shown = asked.clone();
-    let request = keep_names(request, "SubscribedTopicNames", |name| shown.shows(ChainIndex::HOME, name));
-    let answered = |answers: Vec<Option<Struct>>| match answers.into_iter().next().flatten() {
-        Some(answer) => Next::Answer(answer),
-        None => Next::Answer(Struct::new().with("ErrorCode", crate::rules::error::COORDINATOR_NOT_AVAILABLE)),
-    };
-    Next::Ask(vec![asked.call(ChainIndex::HOME, request)], Then::new(answered))
+/// One heartbeat of a client. The member is stored when the heartbeat is answered.
+struct Heartbeat {
+    asked: Asked,
+    request: Struct,
+    member: Member,
+    /// The client joins, or may have missed a response.
+    needs_assignment: bool,
+    interval_ms: Option<i32>,
+    throttle_ms: i64,
+    /// An error for the client.
+    failure: Option<Struct>,
 }
 
-fn refused(text: &str) -> Next {
-    Next::Answer(
-        Struct::new().with("ErrorCode", INVALID_REQUEST).with("ErrorMessage", text).with("MemberEpoch", -1),
-    )
+pub(super) fn heartbeat(asked: &Asked, mut request: Struct) -> Next {
+    let epoch = request.i32("MemberEpoch");
+    if epoch == JOIN && asked.version == 0 && request.str("MemberId").is_empty() {
+        // Before KIP-1082 each coordinator would choose another id.
+        let unique = format!("{} {}", asked.connection, asked.now.as_nanos());
+        request.set("MemberId", Uuid::new_v5(&Uuid::NAMESPACE_OID, unique.as_bytes()).to_string());
+    }
+    if request.str("GroupId").is_empty() || request.str("MemberId").is_empty() {
+        return refused(error::INVALID_REQUEST, "GroupId and MemberId must not be empty");
+    }
+    if epoch == JOIN && asked.state().idle_offsets.has_live_member(request.str("GroupId"), asked.now) {
+        return refused(
+            error::COORDINATOR_LOAD_IN_PROGRESS,
+            "the group has classic members: in a mesh they have to stop first",
+        );
+    }
+    let known = asked.state().members.get(request.str("GroupId"), request.str("MemberId"));
+    let member = match known {
+        _ if epoch < JOIN => return leave(asked, request, known.as_deref()),
+        Some(fenced) if epoch == JOIN && fenced.has_lost_all() => {
+            // It has released everything, so other members need not wait for it.
+            asked.state().members.set(request.str("GroupId"), request.str("MemberId"), None, asked.now);
+            Member::default()
+        }
+        _ if epoch == JOIN => Member::default(),
+        Some(member) if member.accepts(epoch) => Member::clone(&member),
+        _ => {
+            return refused(
+                error::FENCED_MEMBER_EPOCH,
+                "Pointsman does not know this member epoch: join again",
+            );
+        }
+    };
+    let is_full =
+        ["SubscribedTopicNames", "SubscribedTopicRegex"].iter().any(|name| !request.get(name).is_null());
+    let needs_assignment = is_full || epoch == JOIN || epoch != member.epoch;
+    let asked = asked.clone();
+    Heartbeat { asked, request, member, needs_assignment, interval_ms: None, throttle_ms: 0, failure: None }
+        .begin()
+}
+
+/// A chain that misses the request removes the member when its session times out.
+fn leave(asked: &Asked, request: Struct, member: Option<&Member>) -> Next {
+    let request = ["SubscribedTopicNames", "SubscribedTopicRegex", "TopicPartitions"]
+        .into_iter()
+        .fold(request, |request, name| request.with(name, Value::Null));
+    let chains =
+        asked.live_chains().filter(|chain| member.is_none_or(|member| member.chains.contains_key(chain)));
+    let (calls, asked) = (chains.map(|chain| asked.call(chain, request.clone())).collect(), asked.clone());
+    let then = move |answers: Answers| {
+        let is_refusal =
+            |answer: &Struct| answer.int("ErrorCode") != 0 && !is_retriable(answer.i16("ErrorCode"));
+        if let Some(refusal) = answers.into_iter().flatten().find(is_refusal) {
+            return Next::Answer(refusal);
+        }
+        let id = request.str("MemberId");
+        asked.state().members.set(request.str("GroupId"), id, None, asked.now);
+        Next::Answer(Struct::new().with("MemberId", id).with("MemberEpoch", request.i32("MemberEpoch")))
+    };
+    Next::Ask(calls, Then::new(then))
+}
+
+fn refused(code: i16, text: &str) -> Next {
+    Next::Answer(Struct::new().with("ErrorCode", code).with("ErrorMessage", text))
+}
+
+impl Heartbeat {
+    fn begin(mut self) -> Next {
+        self.read_request();
+        match self.topics() {
+            Ok(topics) => self.member.subscribe(topics),
+            Err(text) => return refused(error::INVALID_REGULAR_EXPRESSION, &text),
+        }
+        if self.member.is_overdue(self.asked.now) {
+            return refused(
+                error::FENCED_MEMBER_EPOCH,
+                "the member did not release revoked partitions in time",
+            );
+        }
+        let chains: Vec<ChainIndex> = self.member.chains.keys().copied().collect();
+        let calls = chains.into_iter().filter_map(|chain| self.plan(chain)).collect();
+        self.send(calls, true)
+    }
+
+    /// Null and -1 mean that a field is unchanged.
+    fn read_request(&mut self) {
+        let Self { asked, request, member, .. } = self;
+        (member.confirmed_epoch, member.last_heartbeat) = (request.i32("MemberEpoch"), asked.now);
+        member.rack = request.opt_str("RackId").map(Into::into).or(member.rack.take());
+        member.assignor = request.opt_str("ServerAssignor").map(Into::into).or(member.assignor.take());
+        if request.get("RebalanceTimeoutMs").as_int().is_some_and(|ms| ms != -1) {
+            member.rebalance_timeout_ms = Some(request.i32("RebalanceTimeoutMs"));
+        }
+        if let Value::Array(names) = request.get("SubscribedTopicNames") {
+            member.subscription.names = names.iter().filter_map(Value::as_str).map(Into::into).collect();
+        }
+        if let Some(regex) = request.opt_str("SubscribedTopicRegex") {
+            member.subscription.set_regex(regex);
+        }
+        // Share consumers own no partitions, and so report none.
+        if asked.key != ApiKey::CONSUMER_GROUP_HEARTBEAT || !request.get("TopicPartitions").is_null() {
+            member.report(&partitions_by_id(request, "TopicPartitions"));
+        }
+    }
+
+    /// The subscribed topics that have a route, by chain.
+    fn topics(&mut self) -> Result<BTreeMap<ChainIndex, BTreeSet<Arc<str>>>, String> {
+        let (asked, subscription) = (&self.asked, &mut self.member.subscription);
+        let mut topics: BTreeMap<ChainIndex, BTreeSet<Arc<str>>> = BTreeMap::new();
+        for name in &subscription.names {
+            if let Some(chain) = asked.virtual_cluster.chain_of(name) {
+                topics.entry(chain).or_default().insert(name.clone());
+            }
+        }
+        let source = |index: ChainIndex| {
+            let chain = asked.virtual_cluster.chain(index);
+            let term = chain.serving(Side::Consume).or(chain.last.as_ref())?;
+            Some((index, term.since, term.cluster.topology.load()))
+        };
+        let sources: Vec<Source> = asked.chains().filter_map(source).collect();
+        for (chain, name) in subscription.matches(&sources)? {
+            if asked.shows(*chain, name) && asked.may(Operation::Describe, name) {
+                topics.entry(*chain).or_default().insert(name.clone());
+            }
+        }
+        Ok(topics)
+    }
+
+    /// The request for a chain, if it gets one now.
+    fn plan(&mut self, chain: ChainIndex) -> Option<Call> {
+        let (term, now) = (self.asked.consumers_since(chain), self.asked.now);
+        let membership = self.member.chains.get_mut(&chain)?;
+        let epoch = membership.epoch();
+        if membership.unsubscribed && membership.held.is_empty() {
+            self.member.chains.remove(&chain);
+            return (epoch != JOIN).then(|| self.call(chain, LEAVE));
+        }
+        let (group, id) = (self.request.str("GroupId"), self.request.str("MemberId"));
+        let is_exclusive = self.asked.key == ApiKey::CONSUMER_GROUP_HEARTBEAT;
+        let waits = epoch == JOIN
+            && is_exclusive
+            && self.asked.state().members.holds_older(group, id, chain, term, now);
+        match term {
+            _ if waits || membership.is_lost() => {}
+            // Other chains do not wait for the end of its switch.
+            0 => membership.unanswered(now),
+            _ => return Some(self.call(chain, epoch)),
+        }
+        self.limit_interval(RETRY_MS);
+        None
+    }
+
+    fn call(&self, chain: ChainIndex, epoch: i32) -> Call {
+        let mut body = Struct::new().with("MemberEpoch", epoch);
+        for name in ["GroupId", "MemberId", "InstanceId"] {
+            body.set(name, self.request.get(name).clone());
+        }
+        if let Some(membership) = self.member.chains.get(&chain).filter(|_| epoch >= JOIN) {
+            let names: Vec<Value> = membership.topics.iter().map(|name| Value::from(&**name)).collect();
+            body = body
+                .with("RackId", self.member.rack.as_deref())
+                .with("ServerAssignor", self.member.assignor.as_deref())
+                .with("RebalanceTimeoutMs", self.member.rebalance_timeout_ms.unwrap_or(-1))
+                .with("SubscribedTopicNames", names)
+                .with("TopicPartitions", encoded(&membership.held));
+        }
+        self.asked.call(chain, body)
+    }
+
+    /// Ends a membership. A static member keeps its place.
+    fn leave_call(&self, chain: ChainIndex) -> Call {
+        self.call(chain, if self.request.get("InstanceId").is_null() { LEAVE } else { LEAVE_STATIC })
+    }
+
+    fn send(mut self, calls: Vec<Call>, may_retry: bool) -> Next {
+        let sent: Vec<(ChainIndex, i32)> =
+            calls.iter().map(|call| (call.chain, call.body.i32("MemberEpoch"))).collect();
+        let then = move |answers: Answers| {
+            let mut retries = Vec::new();
+            for ((chain, epoch), answer) in
+                sent.into_iter().zip(answers).filter(|((_, epoch), _)| *epoch >= JOIN)
+            {
+                let answer =
+                    answer.unwrap_or_else(|| Struct::new().with("ErrorCode", error::NOT_COORDINATOR));
+                match answer.i16("ErrorCode") {
+                    // The coordinator may still list this member, after a failback or a restart of Pointsman.
+                    error::FENCED_MEMBER_EPOCH | error::UNRELEASED_INSTANCE_ID
+                        if epoch == JOIN && may_retry =>
+                    {
+                        retries.extend([self.leave_call(chain), self.call(chain, JOIN)]);
+                    }
+                    _ => self.read_answer(chain, answer),
+                }
+            }
+            if retries.is_empty() { self.finish() } else { self.send(retries, false) }
+        };
+        Next::Ask(calls, Then::new(then))
+    }
+
+    fn read_answer(&mut self, chain: ChainIndex, answer: Struct) {
+        self.throttle_ms = self.throttle_ms.max(answer.int("ThrottleTimeMs"));
+        let Some(membership) = self.member.chains.get_mut(&chain) else { return };
+        match answer.i16("ErrorCode") {
+            0 => {
+                let assigned =
+                    answer.nested("Assignment").map(|new| partitions_by_id(new, "TopicPartitions"));
+                // With `positions: one_log` Pointsman itself answers a member of the former cluster, until that has committed.
+                let of = self.asked.virtual_cluster.chain(chain);
+                let (group, id) = (self.request.str("GroupId"), self.request.str("MemberId"));
+                let term = of
+                    .serving(Side::Consume)
+                    .filter(|term| of.members.place(&term.cluster.name, group, id) != Place::Elsewhere);
+                let term = term.map_or(membership.term, |term| term.since);
+                self.member.accepted(chain, term, answer.i32("MemberEpoch"), assigned);
+                return self.limit_interval(answer.i32("HeartbeatIntervalMs"));
+            }
+            error::UNKNOWN_MEMBER_ID | error::FENCED_MEMBER_EPOCH => membership.lose(self.asked.now),
+            code if is_retriable(code) => membership.unanswered(self.asked.now),
+            _ => _ = self.failure.get_or_insert(answer),
+        }
+        self.limit_interval(RETRY_MS);
+    }
+
+    fn limit_interval(&mut self, ms: i32) {
+        self.interval_ms = Some(self.interval_ms.map_or(ms, |shortest| shortest.min(ms)));
+    }
+
+    fn finish(mut self) -> Next {
+        let joins = self.request.i32("MemberEpoch") == JOIN;
+        // One chain may have missed that the static member's predecessor has left. It accepts the member when that session times out.
+        let has_joined = self.member.chains.values().any(|membership| membership.epoch() != JOIN);
+        self.failure
+            .take_if(|failure| has_joined && failure.i16("ErrorCode") == error::UNRELEASED_INSTANCE_ID);
+        let answer = match self.failure.take() {
+            // The client takes itself for no member, and will not leave the chains that have accepted it.
+            Some(failure) if joins => {
+                let joined = self.member.chains.iter().filter(|(_, membership)| membership.epoch() != JOIN);
+                let calls = joined.map(|(chain, _)| self.leave_call(*chain)).collect();
+                return Next::Ask(calls, Then::new(|_| Next::Answer(failure)));
+            }
+            // Nothing is stored, because the client may have no right to the group.
+            Some(failure) => return Next::Answer(failure),
+            None if self.member.epoch == JOIN && !self.member.chains.is_empty() => {
+                return refused(
+                    error::COORDINATOR_LOAD_IN_PROGRESS,
+                    "no coordinator has accepted the member yet",
+                );
+            }
+            None if self.member.has_lost_all() => Struct::new().with("ErrorCode", error::FENCED_MEMBER_EPOCH),
+            None => self.response(),
+        };
+        let (group, id) = (self.request.str("GroupId"), self.request.str("MemberId"));
+        let members = &self.asked.state().members;
+        // It may have left meanwhile.
+        if joins || members.get(group, id).is_some() {
+            members.set(group, id, Some(self.member), self.asked.now);
+        }
+        Next::Answer(answer)
+    }
+
+    fn response(&mut self) -> Struct {
+        let has_changed = self.member.announce();
+        let assignment = || Struct::new().with("TopicPartitions", encoded(&self.member.announced));
+        Struct::new()
+            .with("ThrottleTimeMs", self.throttle_ms)
+            .with("MemberId", self.request.str("MemberId"))
+            .with("MemberEpoch", self.member.epoch)
+            .with("HeartbeatIntervalMs", self.interval_ms.unwrap_or(DEFAULT_MS))
+            .with("Assignment", (has_changed || self.needs_assignment).then(assignment))
+    }
+}
+
+fn encoded(partitions: &Partitions) -> Vec<Struct> {
+    by_topic_id(partitions.iter().map(|(topic, index)| (*topic, Value::from(*index))).collect())
 }

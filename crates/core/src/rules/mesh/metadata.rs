@@ -1,8 +1,9 @@
 //! Metadata and DescribeTopicPartitions: topics are described by their own clusters. A list of everything is made here, of what is known of all
-//! clusters, so that it takes no request to any, and one that is down does not hold it up.
+//! clusters, so that it takes no request to any, and one that is down does not hold it up. Only a chain whose topics a client has just changed
+//! is asked.
 
 use super::{
-    Asked, Next, Then,
+    Answers, Asked, Call, Next, Then, keep,
     parts::{self, DESCRIBED},
 };
 use crate::{
@@ -15,8 +16,9 @@ use pointsman_wire::{
     schema::Field,
     tables,
     value::{Pieces, Struct, Value},
+    write::Writer,
 };
-use std::sync::Arc;
+use std::{collections::BTreeMap, sync::Arc};
 
 pub(super) fn begin(asked: &Asked, request: Struct) -> Next {
     let all = match request.get("Topics") {
@@ -25,12 +27,34 @@ pub(super) fn begin(asked: &Asked, request: Struct) -> Next {
         _ => false,
     };
     if !all {
-        return parts::split(DESCRIBED, asked, request);
+        let of = asked.clone();
+        return parts::split(DESCRIBED, asked, request).map_answer(move |answer| with_brokers(&of, answer));
     }
-    match everything(asked) {
-        Some(answer) => Next::Encoded(answer),
-        None => Next::Pass(ChainIndex::HOME),
+    let changed: Vec<ChainIndex> =
+        asked.live_chains().filter(|chain| asked.state().has_topic_change(*chain, asked.now)).collect();
+    if changed.is_empty() {
+        return everything(asked, &BTreeMap::new()).map_or(Next::Pass(ChainIndex::HOME), Next::Encoded);
     }
+    let (calls, asked) =
+        (changed.iter().map(|chain| asked.call(*chain, request.clone())).collect(), asked.clone());
+    let then = move |answers: Answers| {
+        let fresh =
+            changed.into_iter().zip(answers).filter_map(|(chain, answer)| Some((chain, answer?))).collect();
+        everything(&asked, &fresh).map_or_else(|| Next::Answer(Struct::new()), Next::Encoded)
+    };
+    Next::Ask(calls, Then::new(then))
+}
+
+/// Clients ignore metadata without brokers, and the first chain may have given none.
+fn with_brokers(asked: &Asked, answer: Struct) -> Struct {
+    let chain = asked.virtual_cluster.live_or_other(ChainIndex::HOME);
+    let view =
+        View::new(&Views::new(asked.virtual_cluster.branch(chain).clone()), ChainIndex::HOME, Side::Produce);
+    let cx = view.context();
+    answer
+        .with("Brokers", k03_metadata::slots(&cx, "NodeId").collect::<Vec<_>>())
+        .with("ClusterId", &*asked.virtual_cluster.cluster_id)
+        .with("ControllerId", cx.topology.controller.map_or(-1, |node| cx.slot(node)))
 }
 
 /// What is known of a chain.
@@ -42,7 +66,8 @@ struct Known {
     is_served: bool,
 }
 
-fn everything(asked: &Asked) -> Option<Vec<u8>> {
+/// `fresh`: responses of chains that were asked.
+fn everything(asked: &Asked, fresh: &BTreeMap<ChainIndex, Struct>) -> Option<Vec<u8>> {
     let known = |chain: ChainIndex| {
         let branch = asked.virtual_cluster.branch(chain);
         let serving = branch.home().serving(Side::Produce);
@@ -50,6 +75,12 @@ fn everything(asked: &Asked) -> Option<Vec<u8>> {
         Some(Known { chain, views: Views::new(branch.clone()), topology, is_served: serving.is_some() })
     };
     let known: Vec<Known> = asked.chains().filter_map(known).collect();
+    for Known { chain, topology, .. } in &known {
+        // The response has added new topics to the topology. Deleted ones stay there until the next poll.
+        if fresh.get(chain).is_some_and(|answer| answer.array("Topics").len() == topology.topics.size()) {
+            asked.state().confirm_topics(*chain, asked.now);
+        }
+    }
     let views: Vec<View> =
         known.iter().map(|known| View::new(&known.views, ChainIndex::HOME, Side::Produce)).collect();
     let chains: Vec<(&Known, Context<'_>)> = known
@@ -61,22 +92,24 @@ fn everything(asked: &Asked) -> Option<Vec<u8>> {
             (known, cx.in_term(term, &known.topology))
         })
         .collect();
-    let (_, home) = chains.first()?;
-    let brokers: Vec<Value> = k03_metadata::slots(home, "NodeId").map(Value::from).collect();
-    let controller = home.topology.controller.map_or(-1, |node| home.slot(node));
-    let root = Struct::new()
-        .with("Brokers", brokers)
-        .with("ClusterId", &*asked.virtual_cluster.cluster_id)
-        .with("ControllerId", controller);
+    chains.first()?;
+    let root = with_brokers(asked, Struct::new());
     let topics = || {
-        chains.iter().flat_map(|(known, cx)| {
+        chains.iter().filter(|(known, _)| !fresh.contains_key(&known.chain)).flat_map(|(known, cx)| {
             let shown = known.topology.topics.values().filter(|topic| asked.shows(known.chain, &topic.name));
             shown.map(move |topic| (topic, known.is_served, cx))
         })
     };
+    let fresh = fresh.iter().flat_map(|(chain, answer)| {
+        answer.structs("Topics").filter(|topic| asked.shows(*chain, topic.str("Name")))
+    });
+    let fresh: Vec<&Struct> = fresh.collect();
     let pieces = Pieces::new(tables::response(3, asked.version)?, asked.version);
-    let body = pieces.root(&root, ("Topics", topics().count()), &mut |fields, out| {
-        topics().try_for_each(|(topic, is_served, cx)| write(topic, is_served, &pieces, fields, cx, out))
+    let body = pieces.root(&root, ("Topics", fresh.len() + topics().count()), &mut |fields, out| {
+        fresh.iter().try_for_each(|topic| pieces.element(fields, topic, out))?;
+        topics().try_for_each(|(topic, is_served, cx)| {
+            write(topic, is_served, asked.version, &pieces, fields, cx, out)
+        })
     });
     body.ok()
 }
@@ -84,51 +117,73 @@ fn everything(asked: &Asked) -> Option<Vec<u8>> {
 fn write(
     topic: &Topic,
     is_served: bool,
+    version: i16,
     pieces: &Pieces,
     fields: &'static [Field],
     cx: &Context<'_>,
     out: &mut Vec<u8>,
 ) -> Result<(), EncodeError> {
     let head = k03_metadata::head(topic, cx);
-    pieces.structure(fields, &head, ("Partitions", topic.partitions.len()), out, &mut |fields, out| {
-        (0..).zip(&topic.partitions).try_for_each(|(index, partition): (i32, _)| {
+    pieces.structure(fields, &head, ("Partitions", topic.partitions.len()), out, &mut |_, out| {
+        for (index, partition) in (0..).zip(&topic.partitions) {
             let leader = if is_served { cx.slot(partition.leader).max(-1) } else { -1 };
-            let code = if leader < 0 { error::LEADER_NOT_AVAILABLE } else { 0 };
-            // Of replicas only the leader is known.
-            let replicas: Vec<Value> = (leader >= 0).then(|| Value::from(leader)).into_iter().collect();
-            let partition = Struct::new()
-                .with("ErrorCode", code)
-                .with("PartitionIndex", index)
-                .with("LeaderId", leader)
-                .with("LeaderEpoch", cx.virtual_epoch(partition.epoch))
-                .with("ReplicaNodes", replicas.clone())
-                .with("IsrNodes", replicas);
-            pieces.element(fields, &partition, out)
-        })
+            write_partition(version, index, leader, cx.virtual_epoch(partition.epoch), &mut Writer::new(out));
+        }
+        Ok(())
     })
+}
+
+/// Without a value in between, because a mesh may have 100,000 partitions. Of the replicas only the leader is known.
+fn write_partition(version: i16, index: i32, leader: i32, epoch: i32, out: &mut Writer<'_>) {
+    const OFFLINE_SINCE: i16 = 5;
+    const EPOCH_SINCE: i16 = 7;
+    const FLEXIBLE_SINCE: i16 = 9;
+    let flexible = version >= FLEXIBLE_SINCE;
+    out.i16(if leader < 0 { error::LEADER_NOT_AVAILABLE } else { 0 });
+    out.i32(index);
+    out.i32(leader);
+    if version >= EPOCH_SINCE {
+        out.i32(epoch);
+    }
+    for _ in ["ReplicaNodes", "IsrNodes"] {
+        out.array_len(Some(usize::from(leader >= 0)), flexible);
+        if leader >= 0 {
+            out.i32(leader);
+        }
+    }
+    if version >= OFFLINE_SINCE {
+        out.array_len(Some(0), flexible);
+    }
+    out.no_tags(flexible);
 }
 
 /// Each chain describes as much as it likes to at once. The answer ends where the first of them has stopped, and the client goes on there.
 pub(super) fn describe_partitions(asked: &Asked, request: Struct) -> Next {
-    let next = if request.array("Topics").is_empty() {
-        let all = parts::with_all(DESCRIBED, asked, request.with("Topics", Value::Null));
-        parts::divide(DESCRIBED, asked, all)
+    let means_all = request.array("Topics").is_empty();
+    let mut request = if means_all {
+        parts::with_all(DESCRIBED, asked, request.with("Topics", Value::Null))
     } else {
-        parts::split(DESCRIBED, asked, request)
+        request
     };
-    match next {
+    let from = request.nested("Cursor").map_or("", |cursor| cursor.str("TopicName")).to_owned();
+    keep(&mut request, "Topics", |topic| topic.str("Name") >= &*from);
+    // A broker refuses a cursor that is in none of the requested topics.
+    let own_cursor = |mut call: Call| {
+        if call.body.structs("Topics").all(|topic| topic.str("Name") != from) {
+            call.body.set("Cursor", Value::Null);
+        }
+        call
+    };
+    match parts::divide(DESCRIBED, asked, request) {
         Next::Ask(calls, then) => Next::Ask(
-            calls,
+            calls.into_iter().map(own_cursor).collect(),
             Then::new(|answers| {
                 let place =
                     |cursor: &Struct| (cursor.str("TopicName").to_owned(), cursor.i32("PartitionIndex"));
                 let stops =
                     answers.iter().flatten().filter_map(|answer| answer.nested("NextCursor").map(place));
                 let stop = stops.min();
-                match then.run(answers) {
-                    Next::Answer(answer) => Next::Answer(until(stop, answer)),
-                    other => other,
-                }
+                then.run(answers).map_answer(|answer| until(stop, answer))
             }),
         ),
         other => other,

@@ -3,18 +3,28 @@
 //! Everything is in virtual identifiers here: chains are asked as a client would ask them. Nothing here sends a request; see
 //! `session/mesh/calls.rs`. How each API is served is in [`table`].
 
+mod acls;
+mod coordinators;
+mod groups;
 mod lists;
 mod members;
 mod metadata;
 mod offsets;
 mod parts;
+mod renewal;
+mod share;
 mod table;
 mod transactions;
 
-pub(crate) use table::{Way, way};
+pub(crate) use share::ShareCell;
+pub(crate) use table::{Way, has_deadline, way};
 
 use crate::{
+    Now,
+    acl::{Operation, Resource, Rights},
     cluster::topology::{Slots, Topology},
+    mesh::{MeshState, member::Partitions},
+    rules::{Side, error},
     signal::Signal,
     snapshot::{ChainIndex, VirtualCluster},
 };
@@ -22,7 +32,7 @@ use pointsman_wire::{
     ApiKey,
     value::{Struct, Value},
 };
-use std::{fmt, sync::Arc};
+use std::{collections::BTreeMap, fmt, sync::Arc};
 use uuid::Uuid;
 
 /// Who asks, and what.
@@ -33,6 +43,12 @@ pub(crate) struct Asked {
     pub(crate) virtual_cluster: Arc<VirtualCluster>,
     /// The slot that the client is connected to; none where all slots share a port.
     pub(crate) slot: Option<usize>,
+    /// The number of its connection.
+    pub(crate) connection: u64,
+    /// What it may do; `None`: everything.
+    pub(crate) rights: Option<Arc<Rights>>,
+    /// When the request came.
+    pub(crate) now: Now,
 }
 
 /// A request to a chain. Fields that its version does not have are left out.
@@ -40,9 +56,10 @@ pub(crate) struct Asked {
 pub(crate) struct Call {
     pub(crate) chain: ChainIndex,
     pub(crate) key: ApiKey,
-    /// `None`: the newest one that is offered.
-    pub(crate) version: Option<i16>,
+    pub(crate) version: i16,
     pub(crate) body: Struct,
+    /// Of an OffsetCommit: the generation in which consumers came to the cluster that its offsets are of.
+    pub(crate) offsets_since: Option<u64>,
 }
 
 /// By call; `None`: no cluster of its chain could answer.
@@ -61,6 +78,19 @@ pub(crate) enum Next {
     Encoded(Vec<u8>),
     /// An answer that refuses the request, with the reason for the log.
     Refuse(Struct, Box<Signal>),
+}
+
+impl Next {
+    /// Edits the answer, if it is made here.
+    fn map_answer(self, edit: impl FnOnce(Struct) -> Struct + Send + 'static) -> Self {
+        match self {
+            Self::Answer(answer) => Self::Answer(edit(answer)),
+            Self::Ask(calls, then) => {
+                Self::Ask(calls, Then::new(|answers| then.run(answers).map_answer(edit)))
+            }
+            other => other,
+        }
+    }
 }
 
 /// What becomes of the answers.
@@ -90,11 +120,46 @@ const NO_CLUSTER: &str = "no cluster that has it is available";
 impl Asked {
     /// This request for one chain, with another body.
     fn call(&self, chain: ChainIndex, body: Struct) -> Call {
-        Call { chain, key: self.key, version: Some(self.version), body }
+        self.call_api(chain, self.key, self.version, body)
     }
 
-    fn chains(&self) -> impl Iterator<Item = ChainIndex> + use<> {
-        (0..self.virtual_cluster.chains.len()).map(ChainIndex)
+    /// A request of any API, in the newest version that is offered up to `version`.
+    fn call_api(&self, chain: ChainIndex, key: ApiKey, version: i16, body: Struct) -> Call {
+        let version = self.virtual_cluster.api_versions.newest(key).map_or(-1, |newest| newest.min(version));
+        let offsets_since = (key == ApiKey::OFFSET_COMMIT).then(|| self.consumers_since(chain));
+        Call { chain, key, version, body, offsets_since }
+    }
+
+    /// The generation in which consumers of a chain came to the cluster that serves them; 0: none does.
+    fn consumers_since(&self, chain: ChainIndex) -> u64 {
+        self.virtual_cluster.chain(chain).serving(Side::Consume).map_or(0, |term| term.since)
+    }
+
+    /// All chains, without those that a reload has removed.
+    fn chains(&self) -> impl Iterator<Item = ChainIndex> {
+        let all = (0..self.virtual_cluster.chains.len()).map(ChainIndex);
+        all.filter(|chain| !self.virtual_cluster.chain(*chain).clusters.is_empty())
+    }
+
+    fn live_chains(&self) -> impl Iterator<Item = ChainIndex> {
+        self.chains().filter(|chain| self.virtual_cluster.chain(*chain).is_live())
+    }
+
+    /// The chain that has the members of a classic group or Streams group.
+    fn home_of(&self, group: &str) -> ChainIndex {
+        self.virtual_cluster.routes.as_ref().map_or(ChainIndex::HOME, |routes| routes.groups.chain_of(group))
+    }
+
+    fn may(&self, operation: Operation, topic: &str) -> bool {
+        self.rights.as_ref().is_none_or(|rights| rights.allows(operation, Resource::Topic, topic))
+    }
+
+    fn state(&self) -> &MeshState {
+        &self.virtual_cluster.branches.state
+    }
+
+    fn chain_of_id(&self, topic: [u8; 16]) -> Option<ChainIndex> {
+        self.virtual_cluster.chain_of(&self.virtual_cluster.topic_ids.name(Uuid::from_bytes(topic))?)
     }
 
     /// The chain of a topic that is named by a field, or else by its id.
@@ -103,7 +168,7 @@ impl Asked {
     }
 
     fn name_of(&self, topic: &Struct, name: &str) -> Option<Arc<str>> {
-        match topic.opt_str(name) {
+        match topic.opt_str(name).filter(|name| !name.is_empty()) {
             Some(name) => Some(name.into()),
             None => self.virtual_cluster.topic_ids.name(Uuid::from_bytes(topic.uuid("TopicId"))),
         }
@@ -132,12 +197,39 @@ fn keep(answer: &mut Struct, array: &str, fits: impl Fn(&Struct) -> bool) {
     }
 }
 
-/// The request without the names of an array that do not fit.
-fn keep_names(mut request: Struct, array: &str, fits: impl Fn(&str) -> bool) -> Struct {
-    if let Some(names) = request.array_mut(array) {
-        names.retain(|name| name.as_str().is_none_or(&fits));
+/// Whether an error says that the coordinator cannot be used at the moment.
+fn is_retriable(code: i16) -> bool {
+    const REQUEST_TIMED_OUT: i16 = 7;
+    matches!(
+        code,
+        REQUEST_TIMED_OUT
+            | error::COORDINATOR_LOAD_IN_PROGRESS
+            | error::COORDINATOR_NOT_AVAILABLE
+            | error::NOT_COORDINATOR
+    )
+}
+
+/// The partitions in an array of topic ids with indexes.
+fn partitions_by_id(of: &Struct, array: &str) -> Partitions {
+    let mut partitions = Partitions::new();
+    for topic in of.structs(array) {
+        let indexes =
+            topic.array("Partitions").iter().filter_map(|index| i32::try_from(index.as_int()?).ok());
+        partitions.extend(indexes.map(|index| (topic.uuid("TopicId"), index)));
     }
-    request
+    partitions
+}
+
+/// Makes an array of topics from partitions with their topic ids.
+fn by_topic_id(partitions: Vec<([u8; 16], Value)>) -> Vec<Struct> {
+    let mut topics: BTreeMap<[u8; 16], Vec<Value>> = BTreeMap::new();
+    for (topic, partition) in partitions {
+        topics.entry(topic).or_default().push(partition);
+    }
+    topics
+        .into_iter()
+        .map(|(id, partitions)| Struct::new().with("TopicId", id).with("Partitions", partitions))
+        .collect()
 }
 
 /// One answer of several, which differ in an array: the longest throttle, the first error if all of them are errors.
@@ -155,6 +247,7 @@ fn join(answers: impl IntoIterator<Item = Struct>, array: &'static str) -> Struc
         }
         if so_far.int("ErrorCode") != 0 && answer.int("ErrorCode") == 0 {
             so_far.set("ErrorCode", 0);
+            so_far.remove("ErrorMessage");
         }
     }
     joined.unwrap_or_default().with(array, elements)

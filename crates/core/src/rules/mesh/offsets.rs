@@ -1,5 +1,6 @@
-//! The offsets of groups: members are the home chain's, but each topic's offsets are on its own cluster, because a broker takes none for topics
-//! that it does not have.
+//! The offsets of groups. Each topic's offsets are on its own cluster, because a broker takes none for topics that it does not have.
+//!
+//! A member of a KIP-848 group commits on each chain with its epoch there. Members of a classic group are on the group's home chain only:
 //!
 //! ```text
 //!  OffsetCommit ─▶ the home chain: its own topics, or a Heartbeat ─▶ other chains, as of nobody ─▶ a Heartbeat ─▶ answer
@@ -10,9 +11,11 @@
 //! Other chains do not know the members, so the home chain says whether a member may commit, before and after. A commit of a member that is
 //! replaced meanwhile is answered with an error, though it is written: the group can go back by that, but never skips anything.
 
-use super::{Answers, Asked, Call, Next, Then, join, keep};
+use super::{Answers, Asked, Call, Next, Then, groups::is_dead, is_retriable, join, keep, renewal};
 use crate::{
+    mesh::member::{self, Committer},
     rules::{Side, error},
+    signal::Signal,
     snapshot::ChainIndex,
 };
 use pointsman_wire::{
@@ -23,23 +26,34 @@ use std::collections::BTreeMap;
 
 /// Topics of a request by chain, and those without a route.
 struct Shares {
+    /// The home chain of the group.
+    home_chain: ChainIndex,
     home: Vec<Value>,
     others: BTreeMap<usize, Vec<Value>>,
     unknown: Vec<Value>,
 }
 
 impl Shares {
-    fn of(asked: &Asked, topics: &[Value]) -> Self {
-        let mut shares = Self { home: Vec::new(), others: BTreeMap::new(), unknown: Vec::new() };
-        for topic in topics {
+    fn of(asked: &Asked, request: &Struct) -> Self {
+        let home_chain = asked.home_of(request.str("GroupId"));
+        let mut shares = Self { home_chain, home: Vec::new(), others: BTreeMap::new(), unknown: Vec::new() };
+        for topic in request.array("Topics") {
             let chain = topic.as_struct().and_then(|topic| asked.chain_of(topic, "Name"));
             match chain {
-                Some(ChainIndex::HOME) => shares.home.push(topic.clone()),
+                Some(chain) if chain == home_chain => shares.home.push(topic.clone()),
                 Some(chain) => shares.others.entry(chain.0).or_default().push(topic.clone()),
                 None => shares.unknown.push(topic.clone()),
             }
         }
         shares
+    }
+
+    fn on(&self, chain: ChainIndex) -> &[Value] {
+        if chain == self.home_chain {
+            &self.home
+        } else {
+            self.others.get(&chain.0).map_or(&[], Vec::as_slice)
+        }
     }
 
     fn is_home(&self) -> bool {
@@ -48,7 +62,7 @@ impl Shares {
 }
 
 /// An entry with this error for each partition of these topics.
-fn failed(topics: &[Value], code: i16) -> Vec<Value> {
+pub(super) fn failed(topics: &[Value], code: i16) -> Vec<Value> {
     let index = |partition: &Value| match partition.as_struct() {
         Some(partition) => partition.i32("PartitionIndex"),
         None => partition.as_int().and_then(|index| i32::try_from(index).ok()).unwrap_or(-1),
@@ -81,8 +95,6 @@ fn is_about_member(code: i16) -> bool {
     const ILLEGAL_GENERATION: i16 = 22;
     const GROUP_AUTHORIZATION_FAILED: i16 = 30;
     const FENCED_INSTANCE_ID: i16 = 82;
-    const FENCED_MEMBER_EPOCH: i16 = 110;
-    const STALE_MEMBER_EPOCH: i16 = 113;
     matches!(
         code,
         error::COORDINATOR_LOAD_IN_PROGRESS
@@ -93,21 +105,21 @@ fn is_about_member(code: i16) -> bool {
             | error::REBALANCE_IN_PROGRESS
             | GROUP_AUTHORIZATION_FAILED
             | FENCED_INSTANCE_ID
-            | FENCED_MEMBER_EPOCH
-            | STALE_MEMBER_EPOCH
+            | error::FENCED_MEMBER_EPOCH
+            | error::STALE_MEMBER_EPOCH
             | error::GROUP_ID_NOT_FOUND
     )
 }
 
 /// What another chain says of an offset that it was given, in words that do not touch the membership.
-fn softened(mut answer: Struct) -> Struct {
+fn softened(mut answer: Struct, as_member: bool) -> Struct {
     const INCONSISTENT_GROUP_PROTOCOL: i16 = 23;
     for partition in answer.structs_mut("Topics").flat_map(|topic| topic.structs_mut("Partitions")) {
         let code = match partition.i16("ErrorCode") {
             // Clients would look for another coordinator of their group.
             error::COORDINATOR_NOT_AVAILABLE | error::NOT_COORDINATOR => error::COORDINATOR_LOAD_IN_PROGRESS,
             // Somebody has joined a group of that name on the cluster itself. To join again would change nothing.
-            error::UNKNOWN_MEMBER_ID => INCONSISTENT_GROUP_PROTOCOL,
+            error::UNKNOWN_MEMBER_ID if !as_member => INCONSISTENT_GROUP_PROTOCOL,
             code => code,
         };
         partition.set("ErrorCode", code);
@@ -117,22 +129,23 @@ fn softened(mut answer: Struct) -> Struct {
 
 /// The member of a request, to be asked for at the home chain. `None`: it is of nobody.
 #[derive(Clone)]
-pub(super) struct Member(Struct);
+pub(super) struct Member(Call);
 
 impl Member {
-    pub(super) fn of(request: &Struct, generation: &'static str) -> Option<Self> {
+    pub(super) fn of(asked: &Asked, request: &Struct, generation: &'static str) -> Option<Self> {
         let is_member = !request.str("MemberId").is_empty() || request.i32(generation) >= 0;
         let heartbeat = Struct::new()
             .with("GroupId", request.str("GroupId"))
             .with("GenerationId", request.i32(generation))
             .with("MemberId", request.str("MemberId"))
             .with("GroupInstanceId", request.get("GroupInstanceId").clone());
-        is_member.then_some(Self(heartbeat))
+        let home = asked.home_of(request.str("GroupId"));
+        is_member.then(|| Self(asked.call_api(home, ApiKey::HEARTBEAT, i16::MAX, heartbeat)))
     }
 
     /// Asks whether it is still a member of this generation.
     pub(super) fn call(&self) -> Call {
-        Call { chain: ChainIndex::HOME, key: ApiKey::HEARTBEAT, version: None, body: self.0.clone() }
+        self.0.clone()
     }
 
     /// The error of a member that may not commit. During a rebalance members still commit.
@@ -145,7 +158,7 @@ impl Member {
 /// Whether a member has read topics of another chain before their consumers were moved: its offsets are those of the former cluster.
 pub(super) fn has_moved(asked: &Asked, request: &Struct) -> bool {
     let (group, member) = (request.str("GroupId"), request.str("MemberId"));
-    let home = asked.virtual_cluster.branch(ChainIndex::HOME);
+    let home = asked.virtual_cluster.branch(asked.home_of(group));
     let since = home.moved_elsewhere(Some(group));
     let chain = home.home();
     let serving = chain.serving(Side::Consume).filter(|_| since > 0);
@@ -153,14 +166,23 @@ pub(super) fn has_moved(asked: &Asked, request: &Struct) -> bool {
 }
 
 pub(super) fn commit(asked: &Asked, request: Struct) -> Next {
-    let shares = Shares::of(asked, request.array("Topics"));
+    let shares = Shares::of(asked, &request);
+    if let Some(member) = asked.state().members.get(request.str("GroupId"), request.str("MemberId")) {
+        return commit_with_epochs(asked, &request, &shares, &member);
+    }
     // The home chain refuses all of it to a member that has to join again.
     if shares.is_home() || has_moved(asked, &request) {
-        return Next::Pass(ChainIndex::HOME);
+        return Next::Pass(shares.home_chain);
     }
-    let member = Member::of(&request, "GenerationIdOrMemberEpoch");
+    if !renewal::admits(asked, &request) {
+        return Next::Answer(
+            Struct::new()
+                .with("Topics", failed(request.array("Topics"), error::COORDINATOR_LOAD_IN_PROGRESS)),
+        );
+    }
+    let member = Member::of(asked, &request, "GenerationIdOrMemberEpoch");
     let of_home = (!shares.home.is_empty())
-        .then(|| asked.call(ChainIndex::HOME, request.clone().with("Topics", shares.home.clone())));
+        .then(|| asked.call(shares.home_chain, request.clone().with("Topics", shares.home.clone())));
     let has_home = of_home.is_some();
     let first = of_home.or_else(|| member.as_ref().filter(|_| !shares.others.is_empty()).map(Member::call));
     let asked = asked.clone();
@@ -193,6 +215,61 @@ pub(super) fn commit(asked: &Asked, request: Struct) -> Next {
     }
 }
 
+/// The commit of a member of a KIP-848 group. Each coordinator checks the epoch itself.
+fn commit_with_epochs(asked: &Asked, request: &Struct, shares: &Shares, member: &member::Member) -> Next {
+    let (mut calls, mut called, mut answered) = (Vec::new(), Vec::new(), unknown(&shares.unknown));
+    let mut dropped = None;
+    for chain in asked.chains().filter(|chain| !shares.on(*chain).is_empty()) {
+        let (topics, committer) =
+            (shares.on(chain), member.committer(chain, request.i32("GenerationIdOrMemberEpoch")));
+        match as_committer(request, committer) {
+            Ok(body) => {
+                calls.push(asked.call(chain, body.with("Topics", topics.to_vec())));
+                called.push((topics.to_vec(), committer != Committer::Outsider));
+            }
+            // These offsets are dropped. The client takes its lost partitions for revoked ones, and if the commit in its
+            // `onPartitionsRevoked` failed, the Java client would never release them.
+            Err(_) if committer == Committer::Releasing => {
+                answered.extend(failed(topics, 0));
+                let (virtual_cluster, group) =
+                    (asked.virtual_cluster.name.clone(), request.str("GroupId").into());
+                dropped = Some(Box::new(Signal::CommitDropped { virtual_cluster, group }));
+            }
+            Err(code) => answered.extend(failed(topics, code)),
+        }
+    }
+    let then = move |answers: Answers| {
+        let written = answers.into_iter().zip(called).map(|(answer, (topics, as_member))| match answer {
+            Some(answer) => softened(answer, as_member),
+            None => Struct::new().with("Topics", failed(&topics, error::COORDINATOR_LOAD_IN_PROGRESS)),
+        });
+        let answer = join(written.chain([Struct::new().with("Topics", answered)]), "Topics");
+        match dropped {
+            Some(why) => Next::Refuse(answer, why),
+            None => Next::Answer(answer),
+        }
+    };
+    Next::Ask(calls, Then::new(then))
+}
+
+/// An OffsetCommit or TxnOffsetCommit as a chain gets it, or the error for the client.
+pub(super) fn as_committer(request: &Struct, committer: Committer) -> Result<Struct, i16> {
+    match committer {
+        Committer::Member(epoch) => Ok(with_epoch(request, epoch)),
+        Committer::Outsider => Ok(without_member(request)),
+        Committer::Stale => Err(error::STALE_MEMBER_EPOCH),
+        Committer::Releasing | Committer::Unknown => Err(error::UNKNOWN_MEMBER_ID),
+    }
+}
+
+fn with_epoch(request: &Struct, epoch: i32) -> Struct {
+    request.clone().with("GenerationIdOrMemberEpoch", epoch).with("GenerationId", epoch)
+}
+
+pub(super) fn without_member(request: &Struct) -> Struct {
+    with_epoch(request, -1).with("MemberId", "").with("GroupInstanceId", Value::Null)
+}
+
 /// Commits on other chains as somebody who is no member, which they take while the group has no members there.
 fn commit_elsewhere(
     asked: &Asked,
@@ -204,11 +281,7 @@ fn commit_elsewhere(
     if others.is_empty() {
         return Next::Answer(join(done, "Topics"));
     }
-    let of_nobody = request
-        .clone()
-        .with("GenerationIdOrMemberEpoch", -1)
-        .with("MemberId", "")
-        .with("GroupInstanceId", Value::Null);
+    let of_nobody = without_member(request);
     let calls = others.iter().map(|(chain, topics)| {
         asked.call(ChainIndex(*chain), of_nobody.clone().with("Topics", topics.clone()))
     });
@@ -220,7 +293,7 @@ fn commit_elsewhere(
                 .into_iter()
                 .zip(others.values())
                 .map(|(answer, topics)| match answer {
-                    Some(answer) => softened(answer),
+                    Some(answer) => softened(answer, false),
                     None => Struct::new().with("Topics", failed(topics, error::COORDINATOR_LOAD_IN_PROGRESS)),
                 })
                 .collect();
@@ -254,29 +327,27 @@ pub(super) fn fetch(asked: &Asked, request: Struct) -> Next {
         _ => request.structs("Groups").cloned().collect(),
     };
     let is_all = |group: &Struct| group.get("Topics").is_null();
-    let shares: Vec<Shares> = groups.iter().map(|group| Shares::of(asked, group.array("Topics"))).collect();
-    if !groups.iter().any(is_all) && shares.iter().all(Shares::is_home) {
-        return Next::Pass(ChainIndex::HOME);
+    let shares: Vec<Shares> = groups.iter().map(|group| Shares::of(asked, group)).collect();
+    if let ([group], [shares]) = (&groups[..], &shares[..])
+        && shares.is_home()
+        && !is_all(group)
+        && group.str("MemberId").is_empty()
+    {
+        return Next::Pass(shares.home_chain);
     }
     let (mut calls, mut called) = (Vec::new(), Vec::new());
     for chain in asked.chains() {
         let mut wanted = Vec::new();
         for (group, shares) in groups.iter().zip(&shares) {
-            let own = match chain {
-                ChainIndex::HOME => Some(&shares.home),
-                chain => shares.others.get(&chain.0),
-            };
-            let topics = match own {
+            let topics = match shares.on(chain) {
                 _ if is_all(group) => Value::Null,
-                Some(topics) if !topics.is_empty() => Value::from(topics.clone()),
-                _ => continue,
+                [] => continue,
+                topics => Value::from(topics.to_vec()),
             };
-            let group = group.clone().with("Topics", topics);
-            wanted.push(match chain {
-                ChainIndex::HOME => group,
-                // The group has no members there.
-                _ => group.with("MemberId", Value::Null).with("MemberEpoch", -1),
-            });
+            // A virtual epoch means nothing to a coordinator, and reading needs no fence.
+            wanted.push(
+                group.clone().with("Topics", topics).with("MemberId", Value::Null).with("MemberEpoch", -1),
+            );
         }
         if wanted.is_empty() {
             continue;
@@ -314,9 +385,11 @@ fn fetched(
         let (id, all) = (group.str("GroupId"), group.get("Topics").is_null());
         let (mut topics, mut code) = (unknown(&shares.unknown), 0);
         for (chain, answer) in answers {
-            let is_asked = match *chain {
-                ChainIndex::HOME => !shares.home.is_empty(),
-                chain => shares.others.contains_key(&chain.0),
+            // A list of all offsets leaves out chains without a cluster.
+            let is_needed = if all {
+                asked.virtual_cluster.chain(*chain).is_live()
+            } else {
+                !shares.on(*chain).is_empty()
             };
             let told = answer.as_ref().and_then(|answer| match asked.version {
                 ..GROUPS_SINCE => Some(answer),
@@ -326,14 +399,14 @@ fn fetched(
                 Some(told) if told.int("ErrorCode") == 0 => topics.extend_from_slice(told.array("Topics")),
                 // The group has committed nothing there.
                 Some(told) if told.i16("ErrorCode") == error::GROUP_ID_NOT_FOUND && all => {}
-                Some(told) if *chain == ChainIndex::HOME => code = told.i16("ErrorCode"),
-                // What is known is listed.
-                _ if all || !is_asked => {}
+                _ if !is_needed => {}
+                Some(told) if !is_retriable(told.i16("ErrorCode")) => code = told.i16("ErrorCode"),
                 _ => code = error::COORDINATOR_LOAD_IN_PROGRESS,
             }
         }
         if code != 0 {
-            topics.clear();
+            // Version 1 has errors of partitions only.
+            topics = if asked.version < 2 { failed(group.array("Topics"), code) } else { Vec::new() };
         }
         Struct::new().with("GroupId", id).with("Topics", topics).with("ErrorCode", code)
     };
@@ -345,33 +418,33 @@ fn fetched(
 }
 
 pub(super) fn delete(asked: &Asked, request: Struct) -> Next {
-    let shares = Shares::of(asked, request.array("Topics"));
+    let shares = Shares::of(asked, &request);
     if shares.is_home() {
-        return Next::Pass(ChainIndex::HOME);
+        return Next::Pass(shares.home_chain);
     }
     let describe = Struct::new().with("Groups", vec![Value::from(request.str("GroupId"))]);
-    let call = Call { chain: ChainIndex::HOME, key: ApiKey(15), version: None, body: describe };
+    let call = asked.call_api(shares.home_chain, ApiKey(15), i16::MAX, describe);
     let asked = asked.clone();
     Next::Ask(vec![call], Then::new(move |answers| delete_offsets(&asked, &request, shares, &answers)))
 }
 
 fn delete_offsets(asked: &Asked, request: &Struct, shares: Shares, described: &[Option<Struct>]) -> Next {
     let group = described.first().and_then(Option::as_ref).and_then(|answer| answer.structs("Groups").next());
-    let Some(state) = group.filter(|group| group.int("ErrorCode") == 0).map(|group| group.str("GroupState"))
-    else {
-        return Next::Answer(Struct::new().with("ErrorCode", error::COORDINATOR_NOT_AVAILABLE));
+    let Some(group) = group.filter(|group| group.int("ErrorCode") == 0 || is_dead(group)) else {
+        let code = group.map_or(error::COORDINATOR_NOT_AVAILABLE, |group| group.i16("ErrorCode"));
+        return Next::Answer(Struct::new().with("ErrorCode", code));
     };
-    // Only the home chain knows what its members read.
-    let is_read = !matches!(state, "Empty" | "Dead");
+    let is_at_home = !is_dead(group);
     let mut topics = unknown(&shares.unknown);
     let mut wanted: Vec<(ChainIndex, Vec<Value>)> = Vec::new();
     if !shares.home.is_empty() {
-        wanted.push((ChainIndex::HOME, shares.home));
+        wanted.push((shares.home_chain, shares.home));
     }
     for (chain, theirs) in shares.others {
-        if is_read {
-            topics.extend(failed(&theirs, error::GROUP_SUBSCRIBED_TO_TOPIC));
-        } else {
+        let is_read = |topic: &Value| topic.as_struct().is_some_and(|topic| reads(group, topic.str("Name")));
+        let (read, theirs): (Vec<Value>, _) = theirs.into_iter().partition(is_read);
+        topics.extend(failed(&read, error::GROUP_SUBSCRIBED_TO_TOPIC));
+        if !theirs.is_empty() {
             wanted.push((ChainIndex(chain), theirs));
         }
     }
@@ -385,11 +458,12 @@ fn delete_offsets(asked: &Asked, request: &Struct, shares: Shares, described: &[
     Next::Ask(
         calls,
         Then::new(move |answers| {
-            let mut found = false;
+            let mut found = is_at_home;
             for (answer, (_, theirs)) in answers.into_iter().zip(&wanted) {
                 let code = answer.as_ref().map_or(error::COORDINATOR_NOT_AVAILABLE, |a| a.i16("ErrorCode"));
                 found |= code != error::GROUP_ID_NOT_FOUND;
                 match answer {
+                    _ if is_retriable(code) => return Next::Answer(Struct::new().with("ErrorCode", code)),
                     Some(answer) if code == 0 => topics.extend_from_slice(answer.array("Topics")),
                     // There is nothing to delete.
                     _ if code == error::GROUP_ID_NOT_FOUND => topics.extend(failed(theirs, 0)),
@@ -400,4 +474,14 @@ fn delete_offsets(asked: &Asked, request: &Struct, shares: Shares, described: &[
             Next::Answer(Struct::new().with("ErrorCode", code).with("Topics", topics))
         }),
     )
+}
+
+/// Whether a member of a described classic group may subscribe to a topic. A subscription has each name behind its length; during a
+/// rebalance none is described.
+fn reads(group: &Struct, topic: &str) -> bool {
+    let name = [&u16::try_from(topic.len()).unwrap_or(0).to_be_bytes(), topic.as_bytes()].concat();
+    group.structs("Members").any(|member| {
+        let subscription = member.bytes("MemberMetadata").filter(|bytes| !bytes.is_empty());
+        subscription.is_none_or(|bytes| bytes.windows(name.len()).any(|window| window == name))
+    })
 }

@@ -1,6 +1,6 @@
 //! Administration of topics and other resources: each part of a request goes to its chain, and what fails there fails alone.
 
-use super::{Answers, Asked, NO_CLUSTER, NO_ROUTE, Next, Then, join, keep};
+use super::{Answers, Asked, NO_CLUSTER, NO_ROUTE, Next, Then, is_retriable, join, keep, lists};
 use crate::{
     cluster::topology::Topic,
     rules::{Side, error},
@@ -27,6 +27,10 @@ pub(super) struct Shape {
     outage: i16,
     /// The chain of a part; `None`: it has none.
     chain: fn(&Asked, &Struct, &'static str) -> Option<ChainIndex>,
+    /// Whether a part goes to all chains instead.
+    everywhere: fn(&Struct) -> bool,
+    /// Whether a group coordinator answers.
+    to_coordinator: bool,
 }
 
 /// As most APIs have it.
@@ -39,22 +43,31 @@ pub(super) const TOPICS: Shape = Shape {
     result_partitions: ["", ""],
     outage: error::BROKER_NOT_AVAILABLE,
     chain: Asked::chain_of,
+    everywhere: |_| false,
+    to_coordinator: false,
 };
 /// Metadata.
 pub(super) const DESCRIBED: Shape = Shape { outage: error::LEADER_NOT_AVAILABLE, ..TOPICS };
 const RESOURCES: Shape = Shape { parts: "Resources", results: "Results", chain: chain_of_resource, ..TOPICS };
 
 pub(super) fn create_topics(asked: &Asked, request: Struct) -> Next {
-    split(TOPICS, asked, request)
+    change_topics(TOPICS, asked, request)
 }
 
 pub(super) fn delete_topics(asked: &Asked, request: Struct) -> Next {
     let parts = if request.has("Topics") { "Topics" } else { "TopicNames" };
-    split(Shape { parts, results: "Responses", ..TOPICS }, asked, request)
+    change_topics(Shape { parts, results: "Responses", ..TOPICS }, asked, request)
 }
 
 pub(super) fn create_partitions(asked: &Asked, request: Struct) -> Next {
-    split(Shape { results: "Results", ..TOPICS }, asked, request)
+    change_topics(Shape { results: "Results", ..TOPICS }, asked, request)
+}
+
+fn change_topics(shape: Shape, asked: &Asked, request: Struct) -> Next {
+    for chain in request.array(shape.parts).iter().filter_map(|part| chain_of(shape, asked, part)) {
+        asked.state().note_topic_change(chain, asked.now);
+    }
+    split(shape, asked, request)
 }
 
 pub(super) fn describe_configs(asked: &Asked, request: Struct) -> Next {
@@ -62,7 +75,31 @@ pub(super) fn describe_configs(asked: &Asked, request: Struct) -> Next {
 }
 
 pub(super) fn alter_configs(asked: &Asked, request: Struct) -> Next {
-    split(Shape { results: "Responses", ..RESOURCES }, asked, request)
+    let shape = Shape { results: "Responses", everywhere: is_group, ..RESOURCES };
+    if request.structs("Resources").any(is_group) {
+        divide(shape, asked, request)
+    } else {
+        split(shape, asked, request)
+    }
+}
+
+/// A group may have a coordinator on every chain, and each needs its configuration.
+fn is_group(resource: &Struct) -> bool {
+    resource.int("ResourceType") == GROUP
+}
+
+/// AlterShareGroupOffsets and DeleteShareGroupOffsets.
+pub(super) fn change_share_offsets(asked: &Asked, request: Struct) -> Next {
+    let shape = Shape {
+        name: "TopicName",
+        partitions: "Partitions",
+        results: "Responses",
+        result_name: "TopicName",
+        to_coordinator: true,
+        result_partitions: ["Partitions", "PartitionIndex"],
+        ..TOPICS
+    };
+    split(shape, asked, request)
 }
 
 pub(super) fn elect_leaders(asked: &Asked, request: Struct) -> Next {
@@ -97,6 +134,7 @@ pub(super) fn list_reassignments(asked: &Asked, request: Struct) -> Next {
 }
 
 const TOPIC: i64 = 2;
+const GROUP: i64 = 32;
 const BROKERS: [i64; 2] = [4, 8];
 
 fn chain_of_resource(asked: &Asked, resource: &Struct, _: &'static str) -> Option<ChainIndex> {
@@ -142,7 +180,7 @@ pub(super) fn with_all(shape: Shape, asked: &Asked, mut request: Struct) -> Stru
 /// Sends each part to its chain. What is one chain's passes as it is.
 pub(super) fn split(shape: Shape, asked: &Asked, request: Struct) -> Next {
     let mut chains = request.array(shape.parts).iter().map(|part| chain_of(shape, asked, part));
-    let first = chains.next().unwrap_or(Some(ChainIndex::HOME));
+    let first = chains.next().unwrap_or(Some(asked.virtual_cluster.live_or_other(ChainIndex::HOME)));
     match first.filter(|first| chains.all(|chain| chain == Some(*first))) {
         Some(chain) => Next::Pass(chain),
         None => divide(shape, asked, request),
@@ -166,6 +204,9 @@ pub(super) fn divide(shape: Shape, asked: &Asked, mut request: Struct) -> Next {
     let mut refused = Vec::new();
     for part in parts {
         match chain_of(shape, asked, &part) {
+            _ if part.as_struct().is_some_and(shape.everywhere) => {
+                asked.chains().for_each(|chain| by_chain.entry(chain.0).or_default().push(part.clone()));
+            }
             Some(chain) => by_chain.entry(chain.0).or_default().push(part),
             None => refused.push(result(shape, &part, None, NO_ROUTE)),
         }
@@ -183,6 +224,12 @@ pub(super) fn divide(shape: Shape, asked: &Asked, mut request: Struct) -> Next {
 
 /// What each chain has answered, with errors for the parts of those that have not.
 fn joined(shape: Shape, answers: Answers, asked_for: &[Vec<Value>], refused: Vec<Value>) -> Struct {
+    // Clients retry a coordinator's error only if it is that of the whole request.
+    if let Some(retry) =
+        answers.iter().flatten().find(|answer| shape.to_coordinator && is_retriable(answer.i16("ErrorCode")))
+    {
+        return retry.clone();
+    }
     let answers = answers.into_iter().zip(asked_for).map(|(answer, parts)| {
         let failed = |code: i16, text: &str| -> Vec<Value> {
             parts.iter().map(|part| result(shape, part, Some(code), text)).collect()
@@ -200,6 +247,10 @@ fn joined(shape: Shape, answers: Answers, asked_for: &[Vec<Value>], refused: Vec
     let mut joined = join(answers, shape.results);
     if let Some(results) = joined.array_mut(shape.results) {
         results.extend(refused);
+    }
+    if asked_for.iter().flatten().filter_map(Value::as_struct).any(shape.everywhere) {
+        lists::failures_first(&mut joined, shape.results);
+        lists::unique(&mut joined, shape.results, lists::resource_key);
     }
     joined
 }

@@ -1,16 +1,20 @@
 //! How each API is served where a virtual cluster has several chains. `docs/mesh-apis.md` has the same table.
 
-use super::{Asked, Next, lists, members, metadata, offsets, parts, transactions};
+use super::{
+    Asked, Next, acls, coordinators, groups, lists, members, metadata, offsets, parts, transactions,
+};
 use pointsman_wire::value::Struct;
 
 /// How the requests of an API are served.
 #[derive(Debug, Clone, Copy)]
 pub(crate) enum Way {
-    /// By the home chain, or by Pointsman itself, as they are.
+    /// By the first chain that has a cluster, or by Pointsman itself, as they are.
     AsIs,
     /// Each partition by the chain of its topic.
     Partitions,
-    /// By the one chain that has its transaction.
+    /// Each partition of a share session by the chain of its topic.
+    ShareSession,
+    /// By the one chain that has its transaction or the members of its group.
     OneChain(Begin),
     /// Each topic, group or other resource by its chain.
     Split(Begin),
@@ -22,7 +26,7 @@ pub(crate) enum Way {
 
 type Begin = fn(&Asked, Struct) -> Next;
 
-use Way::{AsIs, Merged, OneChain, Partitions, Refused, Split};
+use Way::{AsIs, Merged, OneChain, Partitions, Refused, ShareSession, Split};
 
 static WAYS: &[(i16, Way)] = &[
     (0, Partitions), // Produce
@@ -31,13 +35,13 @@ static WAYS: &[(i16, Way)] = &[
     (3, Split(metadata::begin)),
     (8, Split(offsets::commit)),
     (9, Split(offsets::fetch)),
-    (10, AsIs), // FindCoordinator
-    (11, AsIs), // JoinGroup
-    (12, AsIs), // Heartbeat
-    (13, AsIs), // LeaveGroup
-    (14, AsIs), // SyncGroup
-    (15, Merged(lists::describe_groups)),
-    (16, Merged(lists::groups)),
+    (10, OneChain(coordinators::find)),      // FindCoordinator
+    (11, OneChain(coordinators::join)),      // JoinGroup
+    (12, OneChain(coordinators::heartbeat)), // Heartbeat
+    (13, OneChain(coordinators::at_home)),   // LeaveGroup
+    (14, OneChain(coordinators::at_home)),   // SyncGroup
+    (15, Merged(groups::describe)),
+    (16, Merged(groups::list)),
     (17, AsIs), // SaslHandshake
     (18, AsIs), // ApiVersions
     (19, Split(parts::create_topics)),
@@ -48,11 +52,11 @@ static WAYS: &[(i16, Way)] = &[
     (24, OneChain(transactions::begin)), // AddPartitionsToTxn
     (25, OneChain(transactions::begin)), // AddOffsetsToTxn
     (26, OneChain(transactions::begin)), // EndTxn
-    (27, Refused),                       // WriteTxnMarkers
+    (27, OneChain(transactions::begin)), // WriteTxnMarkers
     (28, OneChain(transactions::begin)), // TxnOffsetCommit
-    (29, Refused),                       // DescribeAcls
-    (30, Refused),                       // CreateAcls
-    (31, Refused),                       // DeleteAcls
+    (29, Merged(acls::describe)),        // DescribeAcls
+    (30, Split(acls::create)),           // CreateAcls
+    (31, Split(acls::delete)),           // DeleteAcls
     (32, Split(parts::describe_configs)),
     (33, Split(parts::alter_configs)),
     (34, Split(lists::alter_log_dirs)),
@@ -63,44 +67,50 @@ static WAYS: &[(i16, Way)] = &[
     (39, Refused), // RenewDelegationToken
     (40, Refused), // ExpireDelegationToken
     (41, Refused), // DescribeDelegationToken
-    (42, Merged(lists::delete_groups)),
+    (42, Merged(groups::delete)),
     (43, Split(parts::elect_leaders)),
     (44, Split(parts::alter_configs)),
     (45, Split(parts::alter_reassignments)),
     (46, Split(parts::list_reassignments)),
     (47, Split(offsets::delete)),
-    (48, Refused), // DescribeClientQuotas
-    (49, Refused), // AlterClientQuotas
-    (50, Refused), // DescribeUserScramCredentials
-    (51, Refused), // AlterUserScramCredentials
-    (55, AsIs),    // DescribeQuorum
-    (57, Refused), // UpdateFeatures
-    (60, AsIs),    // DescribeCluster
+    (48, Merged(acls::describe_quotas)), // DescribeClientQuotas
+    (49, Merged(acls::alter_quotas)),    // AlterClientQuotas
+    (50, Refused),                       // DescribeUserScramCredentials
+    (51, Refused),                       // AlterUserScramCredentials
+    (55, AsIs),                          // DescribeQuorum
+    (57, Refused),                       // UpdateFeatures
+    (60, AsIs),                          // DescribeCluster
     (61, Partitions),
     (64, Refused), // UnregisterBroker
     (65, Merged(lists::describe_transactions)),
     (66, Merged(lists::transactions)),
     (68, Split(members::heartbeat)),
-    (69, AsIs), // ConsumerGroupDescribe
-    (71, AsIs), // GetTelemetrySubscriptions
-    (72, AsIs), // PushTelemetry
+    (69, Merged(groups::describe_members)), // ConsumerGroupDescribe
+    (71, AsIs),                             // GetTelemetrySubscriptions
+    (72, AsIs),                             // PushTelemetry
     (74, Merged(lists::config_resources)),
     (75, Split(metadata::describe_partitions)),
     (76, Split(members::heartbeat)),
-    (77, AsIs),    // ShareGroupDescribe
-    (78, AsIs),    // ShareFetch
-    (79, AsIs),    // ShareAcknowledge
-    (88, Refused), // StreamsGroupHeartbeat
-    (89, Refused), // StreamsGroupDescribe
-    (90, AsIs),    // DescribeShareGroupOffsets
-    (91, AsIs),    // AlterShareGroupOffsets
-    (92, AsIs),    // DeleteShareGroupOffsets
-    (93, Refused), // StreamsGroupTopologyDescriptionUpdate
+    (77, Merged(groups::describe_members)), // ShareGroupDescribe
+    (78, ShareSession),                     // ShareFetch
+    (79, ShareSession),                     // ShareAcknowledge
+    (88, OneChain(coordinators::streams_heartbeat)), // StreamsGroupHeartbeat
+    (89, Merged(groups::describe)),         // StreamsGroupDescribe
+    (90, Split(groups::share_offsets)),     // DescribeShareGroupOffsets
+    (91, Split(parts::change_share_offsets)), // AlterShareGroupOffsets
+    (92, Split(parts::change_share_offsets)), // DeleteShareGroupOffsets
+    (93, OneChain(coordinators::at_home)),  // StreamsGroupTopologyDescriptionUpdate
 ];
 
 /// How the requests of an API are served.
 pub(crate) fn way(key: i16) -> Way {
     WAYS.binary_search_by_key(&key, |(known, _)| *known).map_or(Refused, |at| WAYS[at].1)
+}
+
+/// Whether a request is answered without chains that hang: Metadata, heartbeats and lists. Other requests may rightly take long, or their
+/// outcome would be unknown.
+pub(crate) fn has_deadline(key: i16) -> bool {
+    matches!(key, 3 | 12 | 15 | 16 | 65 | 66 | 68 | 69 | 74..=77)
 }
 
 #[cfg(test)]
@@ -126,7 +136,7 @@ mod tests {
             let Some(name) = tables::api(*key).map(|api| api.name) else { continue };
             let way = match way {
                 AsIs => "as is",
-                Partitions | Split(_) => "split",
+                Partitions | ShareSession | Split(_) => "split",
                 OneChain(_) => "one chain",
                 Merged(_) => "merged",
                 Refused => "refused",

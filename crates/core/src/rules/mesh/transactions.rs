@@ -3,14 +3,10 @@
 
 use super::{
     Asked, Next, Then,
-    offsets::{Member, has_moved},
+    offsets::{Member, as_committer, failed, has_moved, without_member},
+    renewal,
 };
-use crate::{
-    chain::producer_ids::ProducerIds,
-    rules::{Side, error},
-    signal::Signal,
-    snapshot::ChainIndex,
-};
+use crate::{chain::producer_ids::ProducerIds, rules::error, signal::Signal, snapshot::ChainIndex};
 use pointsman_wire::{
     ApiKey,
     value::{Struct, Value},
@@ -18,6 +14,7 @@ use pointsman_wire::{
 use std::collections::BTreeSet;
 
 const INVALID_TXN_STATE: i16 = 48;
+const ILLEGAL_GENERATION: i16 = 22;
 const OPERATION_NOT_ATTEMPTED: i16 = 55;
 /// Versions of AddPartitionsToTxn that clients send.
 const ADDED_BY_CLIENTS: i16 = 3;
@@ -29,6 +26,7 @@ pub(super) fn begin(asked: &Asked, request: Struct) -> Next {
             Next::Answer(Struct::new().with("ErrorCode", error::CLUSTER_AUTHORIZATION_FAILED))
         }
         ApiKey::ADD_PARTITIONS_TO_TXN => add_partitions(asked, &request),
+        ApiKey::WRITE_TXN_MARKERS => write_markers(asked, &request),
         ApiKey::TXN_OFFSET_COMMIT => commit_offsets(asked, request),
         _ => {
             let open = open_on(asked, request.int("ProducerId"));
@@ -48,22 +46,17 @@ fn existing(asked: &Asked, term: i64) -> Option<ChainIndex> {
     (chain < asked.virtual_cluster.chains.len()).then_some(ChainIndex(chain))
 }
 
-/// The chain that gives a producer its id: where its transactions were last, so that one that is open there ends. Without transactions any
-/// chain can, first the home chain.
-fn of_producer(asked: &Asked, name: Option<&str>) -> ChainIndex {
+/// The chain that gives a producer its id: where its transactions were last, so that one that is open there ends, or else by the rules.
+/// Without transactions any chain can, first the home chain.
+pub(super) fn of_producer(asked: &Asked, name: Option<&str>) -> ChainIndex {
     let virtual_cluster = &asked.virtual_cluster;
     match name {
         Some(name) => {
             let last = virtual_cluster.home().commits.holders.last_in(name);
-            last.and_then(|term| existing(asked, term)).unwrap_or(ChainIndex::HOME)
+            let by_rule = || Some(virtual_cluster.routes.as_ref()?.transactions.chain_of(name));
+            last.and_then(|term| existing(asked, term)).or_else(by_rule).unwrap_or(ChainIndex::HOME)
         }
-        None => {
-            let serves = |chain: &ChainIndex| {
-                let chain = virtual_cluster.chain(*chain);
-                chain.serving(Side::Produce).is_some() || chain.waits(Side::Produce)
-            };
-            asked.chains().find(serves).unwrap_or(ChainIndex::HOME)
-        }
+        None => virtual_cluster.live_or_other(ChainIndex::HOME),
     }
 }
 
@@ -148,7 +141,20 @@ fn add_partitions(asked: &Asked, request: &Struct) -> Next {
     refusal.answer(answer)
 }
 
-/// Offsets in a transaction are written where it is. The home chain says whether the member may.
+/// An administrator aborts a hanging transaction. Its topics must be on one chain.
+fn write_markers(asked: &Asked, request: &Struct) -> Next {
+    let topics: Vec<Value> =
+        request.structs("Markers").flat_map(|marker| marker.array("Topics")).cloned().collect();
+    if let Ok(chain) = one_chain(asked, "", &topics, None) {
+        return Next::Pass(chain);
+    }
+    let refused = |marker: &Struct| {
+        marker.clone().with("Topics", failed(marker.array("Topics"), error::INVALID_REQUEST))
+    };
+    Next::Answer(Struct::new().with("Markers", request.structs("Markers").map(refused).collect::<Vec<_>>()))
+}
+
+/// Offsets in a transaction are written where it is. The home chain of a classic group says whether the member may.
 fn commit_offsets(asked: &Asked, request: Struct) -> Next {
     let answer = |codes: &[i16], request: &Struct| {
         let topics = request.structs("Topics").zip(codes).map(|(topic, code)| {
@@ -168,11 +174,27 @@ fn commit_offsets(asked: &Asked, request: Struct) -> Next {
             return refusal.answer(answer);
         }
     };
-    let member = Member::of(&request, "GenerationId");
-    let Some(member) = member.filter(|_| chain != ChainIndex::HOME) else { return Next::Pass(chain) };
     let refused = move |code: i16, request: &Struct| {
         Next::Answer(answer(&vec![code; request.array("Topics").len()], request))
     };
+    let group = request.str("GroupId");
+    if let Some(member) = asked.state().members.get(group, request.str("MemberId")) {
+        let committer = member.committer(chain, request.i32("GenerationId"));
+        // Producers do not know the errors of KIP-848.
+        let Ok(body) = as_committer(&request, committer) else {
+            return refused(ILLEGAL_GENERATION, &request);
+        };
+        let then = move |answers: Vec<Option<Struct>>| {
+            let written = answers.into_iter().flatten().next();
+            written.map_or_else(|| refused(error::COORDINATOR_LOAD_IN_PROGRESS, &request), Next::Answer)
+        };
+        return Next::Ask(vec![asked.call(chain, body)], Then::new(then));
+    }
+    if !renewal::admits(asked, &request) {
+        return refused(error::COORDINATOR_LOAD_IN_PROGRESS, &request);
+    }
+    let member = Member::of(asked, &request, "GenerationId");
+    let Some(member) = member.filter(|_| chain != asked.home_of(group)) else { return Next::Pass(chain) };
     if has_moved(asked, &request) {
         return refused(error::UNKNOWN_MEMBER_ID, &request);
     }
@@ -184,8 +206,7 @@ fn commit_offsets(asked: &Asked, request: Struct) -> Next {
             if let Some(code) = Member::refusal(answers.first().and_then(Option::as_ref)) {
                 return refused(code, &request);
             }
-            let of_nobody = request.clone().with("GenerationId", -1).with("MemberId", "");
-            let call = asked.call(chain, of_nobody.with("GroupInstanceId", Value::Null));
+            let call = asked.call(chain, without_member(&request));
             let then = move |answers: Vec<Option<Struct>>| {
                 let Some(written) = answers.into_iter().next().flatten() else {
                     return refused(error::COORDINATOR_LOAD_IN_PROGRESS, &request);

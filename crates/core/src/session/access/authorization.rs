@@ -136,9 +136,10 @@ impl Session {
     fn guard(&mut self, acls: &Arc<AclsCell>, side: Side) -> Guard {
         let (rights, topology) = (self.rights(acls), self.last_topology(side));
         Guard::new(acls.clone(), rights, topology, self.virtual_cluster.topic_ids.clone())
+            .over_chains(&self.virtual_cluster)
     }
 
-    fn rights(&mut self, acls: &AclsCell) -> Arc<Rights> {
+    pub(crate) fn rights(&mut self, acls: &AclsCell) -> Arc<Rights> {
         let revision = acls.revision();
         if let Some(granted) = self.client.granted.as_ref().filter(|granted| granted.revision == revision) {
             return granted.rights.clone();

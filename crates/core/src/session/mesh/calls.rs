@@ -3,14 +3,15 @@
 
 use super::{Request, peer_of};
 use crate::{
-    admission,
-    rules::mesh::{Asked, Call, Next, Way},
+    Now, admission, limits,
+    rules::mesh::{Asked, Call, Next, Way, has_deadline},
     session::{
         ExchangeId, Output, Session,
         access::authorization::decoded,
         links::Purpose,
         pipeline::exchange::{Calling, State},
     },
+    signal::Signal,
 };
 use bytes::{Bytes, BytesMut};
 use pointsman_wire::{
@@ -32,6 +33,7 @@ impl Session {
         way: Way,
         frame: BytesMut,
         at: usize,
+        now: Now,
         out: &mut Output,
     ) {
         let Some(exchange) = self.exchange_of(id) else { return };
@@ -41,30 +43,43 @@ impl Session {
             Ok(request) => request,
             Err(why) => return out.close_for(why),
         };
-        let asked =
-            Asked { key, version, virtual_cluster: self.virtual_cluster.clone(), slot: self.client.slot };
+        let acls = self.virtual_cluster.acls.clone();
+        let rights = acls.map(|acls| self.rights(&acls));
+        let Some(mesh) = &self.mesh else { return };
+        let asked = Asked {
+            key,
+            version,
+            virtual_cluster: self.virtual_cluster.clone(),
+            slot: self.client.slot,
+            connection: self.client.number,
+            rights,
+            now,
+        };
         let next = match way {
             Way::Split(begin) | Way::Merged(begin) | Way::OneChain(begin) => begin(&asked, request),
+            Way::ShareSession => mesh.share.begin(&asked, request),
             _ => Next::Answer(admission::refusal(key.0, &request, REFUSED, ONE_CLUSTER)),
         };
         let client = header::request_header(&frame[4..]).ok().and_then(|header| header.client_id);
         let client = client.and_then(|id| std::str::from_utf8(id).ok()).map(str::to_owned);
-        self.follow(id, next, client, Some(frame), out);
+        self.follow(id, next, client, Some(frame), (0, now), out);
     }
 
-    /// Does what comes next. `frame`: the request as it came.
+    /// Does what comes next. `frame`: the request as it came; `first`: the number of the next call.
     fn follow(
         &mut self,
         id: ExchangeId,
         mut next: Next,
         client: Option<String>,
         mut frame: Option<Bytes>,
+        (first, now): (usize, Now),
         out: &mut Output,
     ) {
         loop {
             let (calls, then) = match next {
                 Next::Answer(answer) => return self.answer(id, &answer, out),
                 Next::Refuse(answer, why) => {
+                    self.metrics.dropped_commits.add(matches!(*why, Signal::CommitDropped { .. }).into());
                     out.signals.push(*why);
                     return self.answer(id, &answer, out);
                 }
@@ -77,12 +92,14 @@ impl Session {
             };
             frame = None;
             let answers = vec![None; calls.len()];
-            let calls = calls.iter().enumerate();
+            let calls = (first..).zip(&calls);
             let due =
                 calls.filter(|(number, call)| self.call_chain(id, *number, call, client.as_deref())).count();
             if due > 0 {
                 if let Some(exchange) = self.exchange(id) {
-                    exchange.state = State::Calling(Box::new(Calling { then, answers, due, client }));
+                    let until = has_deadline(exchange.rule.key.0).then_some(now + limits::MESH_CALL);
+                    exchange.state =
+                        State::Calling(Box::new(Calling { then, first, until, answers, due, client }));
                 }
                 return;
             }
@@ -92,10 +109,8 @@ impl Session {
 
     /// Returns false if the API is not offered.
     fn call_chain(&mut self, id: ExchangeId, number: usize, call: &Call, client: Option<&str>) -> bool {
-        let version = call.version.or_else(|| self.virtual_cluster.api_versions.newest(call.key));
-        let Some((version, message)) = version.and_then(|v| Some((v, call.key.request(v).ok()?))) else {
-            return false;
-        };
+        let version = call.version;
+        let Ok(message) = call.key.request(version) else { return false };
         let Ok(body) = Pieces::new(message, version).whole(&call.body) else { return false };
         let peer = peer_of(call.chain);
         let purpose = Purpose::Call { id, number, api: (call.key, version), group: "".into() };
@@ -103,9 +118,7 @@ impl Session {
         let frame = value::request_frame(call.key.0, version, correlation, client, &body);
         if let (Ok(frame), Some(branch)) = (frame, self.branch(call.chain)) {
             let frame = BytesMut::from(Bytes::from(frame));
-            let commits = call.key == ApiKey::OFFSET_COMMIT;
-            let offsets_since = commits.then(|| branch.session.consumers_since());
-            branch.waiting.push_back(Request { frame, is_part: false, offsets_since });
+            branch.waiting.push_back(Request { frame, is_part: false, offsets_since: call.offsets_since });
         }
         true
     }
@@ -117,22 +130,39 @@ impl Session {
         number: usize,
         (key, version): (ApiKey, i16),
         frame: &Bytes,
+        now: Now,
         out: &mut Output,
     ) {
         let answer = (!frame.is_empty()).then(|| value::decode_response(key.0, version, &frame.slice(4..)));
         let answer = answer.and_then(Result::ok).map(|(_, answer)| answer);
         let Some(exchange) = self.exchange(id) else { return };
         let State::Calling(calling) = &mut exchange.state else { return };
-        if let Some(place) = calling.answers.get_mut(number) {
-            *place = answer;
-        }
-        calling.due = calling.due.saturating_sub(1);
-        if calling.due > 0 {
+        let Some(place) = number.checked_sub(calling.first).and_then(|at| calling.answers.get_mut(at)) else {
             return;
+        };
+        *place = answer;
+        calling.due = calling.due.saturating_sub(1);
+        if calling.due == 0 {
+            self.end_round(id, now, out);
         }
+    }
+
+    /// Goes on without chains that have not answered in time.
+    pub(crate) fn end_late_calls(&mut self, now: Now, out: &mut Output) {
+        for id in self.pipeline.ids() {
+            if let Some(State::Calling(calling)) = self.exchange_of(id).map(|exchange| &exchange.state)
+                && calling.until.is_some_and(|until| until <= now)
+            {
+                self.end_round(id, now, out);
+            }
+        }
+    }
+
+    fn end_round(&mut self, id: ExchangeId, now: Now, out: &mut Output) {
+        let Some(exchange) = self.exchange(id) else { return };
         if let State::Calling(calling) = std::mem::replace(&mut exchange.state, State::Routing) {
-            let next = calling.then.run(calling.answers);
-            self.follow(id, next, calling.client, None, out);
+            let first = calling.first + calling.answers.len();
+            self.follow(id, calling.then.run(calling.answers), calling.client, None, (first, now), out);
         }
     }
 }

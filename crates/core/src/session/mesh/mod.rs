@@ -28,7 +28,7 @@ use crate::{
     metrics::CloseReason,
     rules::{
         Route, Side,
-        mesh::{self, Way},
+        mesh::{self, ShareCell, Way},
         side,
     },
     snapshot::{ChainIndex, VirtualCluster},
@@ -47,6 +47,7 @@ pub(crate) struct Mesh {
     branches: Vec<Option<Box<Branch>>>,
     /// What they have answered, to be looked at.
     replies: VecDeque<(ChainIndex, Bytes)>,
+    share: ShareCell,
     /// Memory that is used again.
     effects: Output,
     sends: Vec<Outgoing>,
@@ -180,8 +181,10 @@ impl Session {
         let Some(rule) = self.exchange_of(id).map(|exchange| exchange.rule) else { return };
         match (mesh::way(rule.key.0), rule.route) {
             (Way::Partitions, Route::Leaders(shape)) => self.send_partitions(id, shape, frame, at, now, out),
-            (Way::AsIs | Way::Partitions, _) => self.send_to_chain(id, ChainIndex::HOME, frame),
-            (way, _) => self.ask_chains(id, way, frame, at, out),
+            (Way::AsIs | Way::Partitions, _) => {
+                self.send_to_chain(id, self.virtual_cluster.live_or_other(ChainIndex::HOME), frame);
+            }
+            (way, _) => self.ask_chains(id, way, frame, at, now, out),
         }
     }
 
@@ -197,6 +200,8 @@ impl Session {
             let virtual_cluster = self.virtual_cluster.branch(chain).clone();
             let mut session = Session::new(virtual_cluster, self.client.slot, self.metrics.clone());
             session.client.is_branch = true;
+            let name = self.virtual_cluster.routes.as_ref().and_then(|routes| routes.chain_names.get(&chain));
+            session.client.chain_apis = name.map(|name| self.metrics.chain_apis.of(name));
             session.client.library = self.client.library;
             session.client.authentication = self.client.authentication.of_branch();
             *place = Some(Box::new(Branch {
@@ -310,7 +315,9 @@ impl Session {
         let peer = peer_of(chain);
         let pending = self.links.get_mut(&peer).and_then(Link::answered);
         match pending.map(|Pending { purpose, .. }| purpose) {
-            Some(Purpose::Call { id, number, api, .. }) => self.chain_answered(id, number, api, &frame, out),
+            Some(Purpose::Call { id, number, api, .. }) => {
+                self.chain_answered(id, number, api, &frame, now, out);
+            }
             Some(Purpose::Exchange { id, .. }) => {
                 let Some(exchange) = self.exchange(id) else { return Ok(()) };
                 match &mut exchange.state {
@@ -370,6 +377,10 @@ impl Session {
             let Switched { produce, consume } = session.adopt(now_seen.branch(chain).clone(), now, out);
             switched = Switched { produce: switched.produce | produce, consume: switched.consume | consume };
         });
+        if switched.consume {
+            // Records that were kept for the next Fetch may be those of a former cluster.
+            self.links.values_mut().for_each(|link| link.keep(None));
+        }
         self.deliver(now, out);
         switched
     }

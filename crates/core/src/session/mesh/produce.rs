@@ -4,10 +4,12 @@
 use super::{Branch, Mesh, Request, branch_of, partitions::unknown, peer_of};
 use crate::{
     Now,
+    chain::producer_ids::ProducerIds,
     session::{
-        Output, Peer, Session,
+        ExchangeId, Output, Peer, Session,
         stream::produce::{Body, Incoming},
     },
+    signal::Signal,
 };
 use bytes::Bytes;
 use pointsman_wire::ApiKey;
@@ -80,6 +82,25 @@ impl Session {
             incoming.end_part(body, out);
         }
         true
+    }
+
+    /// Logs a refused batch if its transaction is open on another chain. Since KIP-890 no AddPartitionsToTxn comes before it.
+    pub(crate) fn report_second_chain(&self, id: ExchangeId, number: usize, producer: i64, out: &mut Output) {
+        let signal = || {
+            let chain = self.virtual_cluster.home();
+            let holders = &chain.commits.holders;
+            let other =
+                self.virtual_cluster.cluster_of_other(ProducerIds::chain_of(holders.open_in(producer)?))?;
+            let scan = &self.exchange_of(id)?.scan;
+            let topic = scan.topics.get(scan.partitions.get(number)?.topic)?.name.as_deref()?;
+            Some(Signal::TransactionOverChains {
+                virtual_cluster: self.virtual_cluster.name.clone(),
+                id: (*holders.name_of(producer)?).into(),
+                topic: (topic.into(), chain.last.as_ref()?.cluster.name.clone()),
+                with: (None, other.name.clone()),
+            })
+        };
+        out.signals.extend(signal());
     }
 
     /// How many of so many bytes for a branch go to a broker as they are, and to which.

@@ -145,6 +145,10 @@ pub(crate) struct Asking {
 #[derive(Debug)]
 pub(crate) struct Calling {
     pub(crate) then: Then,
+    /// The number of the first call of this round. Answers to earlier ones come too late.
+    pub(crate) first: usize,
+    /// When missing answers count as none.
+    pub(crate) until: Option<Now>,
     /// By call; `None`: not answered, or not yet.
     pub(crate) answers: Answers,
     /// How many are still due.

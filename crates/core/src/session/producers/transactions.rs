@@ -135,6 +135,9 @@ impl Session {
         let foreign = cx.active.producer_ids.is_of_another_term(producer.id)
             && cx.renewed(producer.id).is_none_or(|renewed| renewed.epoch != producer.epoch);
         let refused = self.next(id, producer, foreign, (ApiKey::PRODUCE, version), now, out).err();
+        if refused.is_some() {
+            self.report_second_chain(id, number, producer.id, out);
+        }
         if let Some(partition) = self.exchange(id).and_then(|e| e.scan.partitions.get_mut(number)) {
             partition.refused = refused.and_then(NonZero::new);
         }

@@ -48,6 +48,12 @@ impl Session {
             partition.note_batch(first);
         }
         self.authorize_batch(body, out);
+        if let Err(why) =
+            self.apply_produce_settings_to_batch(body.id, &mut body.prelude, first, body.cursor.blob_left())
+        {
+            out.close_for(why);
+            return false;
+        }
         self.attend_batch(body.id, self.last_partition(body.id), now, out);
         match self.decide(incoming, body, cx, now) {
             Decision::Wait => {

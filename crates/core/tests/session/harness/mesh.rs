@@ -6,7 +6,7 @@ use pointsman_core::{
     config::Address,
     routes::Routes,
     session::{Output, Session},
-    snapshot::{Chain, Term, VirtualCluster},
+    snapshot::{Branches, Chain, Term, VirtualCluster},
 };
 use std::sync::Arc;
 
@@ -33,10 +33,19 @@ impl Rig {
     pub(crate) fn change_chain(&mut self, number: usize, change: impl FnOnce(&mut Chain)) {
         let mut chains = self.view.chains.clone();
         change(&mut chains[number]);
+        self.adopt_mesh(chains, self.view.routes.clone());
+    }
+
+    pub(crate) fn change_routes(&mut self, routes: Option<Arc<Routes>>) {
+        self.adopt_mesh(self.view.chains.clone(), routes);
+    }
+
+    fn adopt_mesh(&mut self, chains: Vec<Chain>, routes: Option<Arc<Routes>>) {
         let view = VirtualCluster {
             slots: self.view.slots.clone(),
             chains,
-            routes: self.view.routes.clone(),
+            routes,
+            branches: Branches::new(self.view.branches.state.clone()),
             ..virtual_cluster(Chain::default(), &self.topic_ids, &self.offer)
         };
         self.view = Arc::new(view);

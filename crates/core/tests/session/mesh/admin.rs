@@ -134,7 +134,6 @@ fn listed(rig: &mut Rig, groups: [&[(&str, &str)]; 3]) {
     for sent in rig.sent() {
         let group =
             |(id, state): &(&str, &str)| Struct::new().with("GroupId", *id).with("GroupState", *state);
-        // A client on slot 0 asks for the groups of the first broker.
         let own = if sent.node == 1 { groups[sent.to.chain as usize] } else { &[] };
         rig.answer(&sent, &Struct::new().with("Groups", own.iter().map(group).collect::<Vec<_>>()));
     }
@@ -176,13 +175,17 @@ fn a_group_is_deleted_elsewhere_only_if_its_home_chain_deletes_it() {
 #[test]
 fn what_is_about_one_cluster_is_refused_and_says_so() {
     let mut rig = mesh();
-    rig.ask(49, 1, &Struct::new().with("Entries", vec![Struct::new()]));
     rig.ask(57, 1, &Struct::new().with("FeatureUpdates", Vec::<Value>::new()));
     assert!(rig.sent().is_empty());
-    let replies = rig.replies();
-    let entry = replies[0].body.structs("Entries").next().expect("an entry");
-    for refused in [entry, &replies[1].body] {
-        assert_eq!(refused.i16("ErrorCode"), 42);
-        assert!(refused.str("ErrorMessage").contains("one cluster"), "{refused:?}");
-    }
+    let refused = rig.reply();
+    assert_eq!(refused.i16("ErrorCode"), 42);
+    assert!(refused.str("ErrorMessage").contains("one cluster"), "{refused:?}");
+}
+
+#[test]
+fn a_group_with_members_on_one_chain_is_not_listed_as_empty() {
+    let mut rig = mesh();
+    rig.ask(16, 4, &Struct::new().with("StatesFilter", vec![Value::from("empty")]));
+    listed(&mut rig, [&[("g", "Empty")], &[("g", "Stable")], &[("h", "Empty")]]);
+    assert_eq!(results(&rig.reply(), "Groups", "GroupId"), [("h".into(), 0)]);
 }

@@ -5,7 +5,11 @@ use crate::{
     bodies::{code, errors},
     harness::{Rig, Sent, cluster, topic},
 };
-use pointsman_core::cluster::topology::CoordinatorKind::Group;
+use pointsman_core::{
+    cluster::topology::CoordinatorKind::Group,
+    limits,
+    routes::{ChainIndex, IdRules},
+};
 use pointsman_wire::value::{Struct, Value};
 
 const ILLEGAL_GENERATION: i16 = 22;
@@ -13,16 +17,22 @@ const UNKNOWN_MEMBER_ID: i16 = 25;
 const MEMBER_ID_REQUIRED: i16 = 79;
 
 /// The coordinator of the group is broker 1, 2 or 3 of the first, second or third cluster.
-fn group() -> Rig {
+pub(super) fn group() -> Rig {
+    group_with(IdRules::default())
+}
+
+fn group_with(homes: IdRules) -> Rig {
     let clusters = clusters();
     for (cluster, node) in clusters.iter().zip(1..) {
         cluster.topology.set_coordinator(Group, "g", Some(node));
         cluster.topology.set_coordinator(Group, "h", Some(node));
     }
-    Rig::mesh(&clusters, routes(&[("app*", 0), ("a*", 1), ("b*", 2)]), SLOTS)
+    let mut routes = routes(&[("app*", 0), ("a*", 1), ("b*", 2)]);
+    routes.groups = homes;
+    Rig::mesh(&clusters, routes, SLOTS)
 }
 
-fn commit(topics: &[&str]) -> Struct {
+pub(super) fn commit(topics: &[&str]) -> Struct {
     let partition = Struct::new().with("PartitionIndex", 0).with("CommittedOffset", 7);
     let topic = |name: &&str| Struct::new().with("Name", *name).with("Partitions", vec![partition.clone()]);
     Struct::new()
@@ -34,7 +44,7 @@ fn commit(topics: &[&str]) -> Struct {
 }
 
 /// Every partition with this error.
-fn committed(sent: &Sent, code: i16) -> Struct {
+pub(super) fn committed(sent: &Sent, code: i16) -> Struct {
     let partition =
         |p: &Struct| Struct::new().with("PartitionIndex", p.i32("PartitionIndex")).with("ErrorCode", code);
     let topic = |t: &Struct| {
@@ -248,27 +258,86 @@ fn offsets_of_an_empty_group_are_deleted_on_all_clusters() {
 }
 
 #[test]
-fn members_of_new_groups_read_topics_of_the_home_chain_only() {
-    let heartbeat = |names: &[&str], regex: Value| {
-        let names: Vec<Value> = names.iter().map(|name| Value::from(*name)).collect();
-        Struct::new()
-            .with("GroupId", "g")
-            .with("SubscribedTopicNames", names)
-            .with("SubscribedTopicRegex", regex)
+fn a_rule_gives_a_group_another_home() {
+    let topology = |name: &str| {
+        let part = Struct::new().with("SourceTopics", vec![Value::from(name)]);
+        Struct::new().with("GroupId", "g").with("Topology", Struct::new().with("Subtopologies", vec![part]))
     };
-    let mut rig = group();
-    rig.ask(68, 1, &heartbeat(&["apples", "cherries"], Value::Null));
-    let sent = rig.sent_one();
-    assert_eq!((sent.to.chain, sent.body.array("SubscribedTopicNames")), (0, &[Value::from("apples")][..]));
-    rig.answer(&sent, &Struct::new().with("MemberId", "m").with("MemberEpoch", 1));
-    assert_eq!(rig.reply().i32("MemberEpoch"), 1);
-    for refused in [heartbeat(&["apples", "bananas"], Value::Null), heartbeat(&[], Value::from("b.*"))] {
-        rig.ask(68, 1, &refused);
-        assert!(rig.sent().is_empty());
-        let reply = rig.reply();
-        assert_eq!(reply.i16("ErrorCode"), 42);
-        assert!(reply.str("ErrorMessage").contains("group.protocol=classic"));
+    let rig = || group_with(IdRules(vec![("g".parse().expect("a pattern"), ChainIndex(2))]));
+    for ((key, version), request, first) in [
+        ((11, 5), join("g", ""), (11, 2)),
+        ((11, 5), join("h", ""), (11, 0)),
+        ((8, 7), commit(&["bananas"]), (8, 2)),
+        ((8, 7), commit(&["apples"]), (12, 2)),
+        ((15, 5), Struct::new().with("Groups", vec![Value::from("g")]), (15, 2)),
+        ((88, 0), topology("bananas"), (88, 2)),
+    ] {
+        let mut rig = rig();
+        rig.ask(key, version, &request);
+        let sent = rig.sent_one();
+        assert_eq!((sent.key, sent.to.chain), first);
     }
+    let mut rig = rig();
+    rig.ask(88, 0, &topology("apples"));
+    assert!(rig.reply().str("ErrorMessage").starts_with("topic apples is not on the home chain"));
+}
+
+/// A heartbeat one interval later. Both other clusters have offset 7 for `apricots`; returns the commits that follow.
+fn renewals(rig: &mut Rig) -> Vec<Sent> {
+    rig.wait(limits::OFFSET_RENEWAL);
+    rig.ask(12, 4, &member("g", "m").with("GenerationId", 4));
+    heartbeat(rig, 0);
+    let partition = Struct::new().with("CommittedOffset", 7).with("Metadata", "kept");
+    let topic = Struct::new().with("Name", "apricots").with("Partitions", vec![partition]);
+    for sent in rig.sent() {
+        rig.answer(&sent, &Struct::new().with("Topics", vec![topic.clone()]));
+    }
+    rig.sent()
+}
+
+#[test]
+fn an_idle_offset_is_committed_again_and_overwrites_no_newer_one() {
+    let (mut rig, newer) =
+        (group(), commit(&["apricots"]).with("MemberId", "").with("GenerationIdOrMemberEpoch", -1));
+    assert!(renewals(&mut rig).is_empty() && renewals(&mut rig).is_empty());
+    let [renewal] = &renewals(&mut rig)[..] else { panic!("expected one commit") };
+    let partition = renewal
+        .body
+        .structs("Topics")
+        .flat_map(|topic| topic.structs("Partitions"))
+        .next()
+        .expect("a partition");
+    assert_eq!(
+        (renewal.to.chain, partition.int("CommittedOffset"), partition.str("CommittedMetadata")),
+        (1, 7, "kept")
+    );
+
+    rig.ask(8, 7, &newer);
+    rig.answer(renewal, &committed(renewal, 0));
+    assert_eq!(errors(8, &rig.replies().pop().expect("a response").body), [code("apricots", 0, 14)]);
+
+    rig.ask(8, 7, &newer);
+    let sent = rig.sent_one();
+    rig.answer(&sent, &committed(&sent, 0));
+    assert!(renewals(&mut rig).is_empty(), "it is not idle any more");
+}
+
+#[test]
+fn a_member_from_before_a_restart_rejoins_after_a_switch_of_another_chain() {
+    let mut rig = group();
+    joined(&mut rig, "g", "other", "apricots");
+    exchange(&mut rig, (12, 4), &member("g", "m"), &Struct::new());
+    switch(&mut rig);
+    assert_eq!(told(&mut rig, (12, 4), &member("g", "m")), UNKNOWN_MEMBER_ID);
+}
+
+#[test]
+fn an_offset_is_not_committed_if_its_chain_switches_while_the_member_is_checked() {
+    let mut rig = group();
+    rig.ask(8, 7, &commit(&["apricots"]));
+    switch(&mut rig);
+    heartbeat(&mut rig, 0);
+    assert!(rig.sent().iter().all(|sent| sent.key != 8));
 }
 
 /// Asks the home chain, and lets it answer.

@@ -7,6 +7,7 @@ use crate::{
 };
 use pointsman_core::{
     cluster::topology::CoordinatorKind::{Group, Transaction},
+    routes::{ChainIndex, IdRules},
     signal::Signal,
 };
 use pointsman_wire::value::{Struct, Value};
@@ -195,4 +196,15 @@ fn producers_without_transactions_get_an_id_while_any_chain_serves() {
     let sent = rig.sent_one();
     rig.answer(&sent, &good(&sent));
     assert_eq!(errors(0, &rig.reply()), [code("apricots", 0, 0)]);
+}
+
+#[test]
+fn a_producer_begins_on_the_chain_of_its_rule_and_its_successor_fences_it_there() {
+    let (mut rig, mut ruled) = (rig(), routes(&[("app*", 0)]));
+    let without_rule = rig.view.routes.clone();
+    ruled.transactions = IdRules(vec![("t*".parse().expect("a pattern"), ChainIndex(2))]);
+    rig.change_routes(Some(ruled.into()));
+    assert_eq!(init(&mut rig, 7).0, 2);
+    rig.change_routes(without_rule);
+    assert_eq!(init(&mut rig, 7).0, 2);
 }

@@ -1,0 +1,49 @@
+//! What a mesh remembers over all client connections. `rules/mesh/` has the requests that use it.
+
+pub(crate) mod idle_offsets;
+pub(crate) mod member;
+pub(crate) mod members;
+pub(crate) mod subscription;
+
+use crate::{Now, limits, routes::ChainIndex, table::Usage};
+use idle_offsets::IdleOffsets;
+use members::Members;
+use std::{
+    collections::BTreeMap,
+    sync::{Arc, Mutex, PoisonError},
+};
+
+/// The state of one virtual cluster with routes. Shared between snapshots.
+#[derive(Debug, Default)]
+pub struct MeshState {
+    pub(crate) members: Members,
+    pub(crate) idle_offsets: IdleOffsets,
+    /// When clients last created, deleted or extended a topic of each chain.
+    topic_changes: Mutex<BTreeMap<ChainIndex, Now>>,
+}
+
+impl MeshState {
+    /// How full its tables are.
+    pub fn usages(&self) -> [Arc<Usage>; 2] {
+        [self.members.usage(), self.idle_offsets.usage()]
+    }
+
+    pub(crate) fn note_topic_change(&self, chain: ChainIndex, now: Now) {
+        self.topic_changes.lock().unwrap_or_else(PoisonError::into_inner).insert(chain, now);
+    }
+
+    /// The topology of a chain has the topics that a broker has just listed. Brokers have had time to learn of older changes.
+    pub(crate) fn confirm_topics(&self, chain: ChainIndex, now: Now) {
+        let grace = limits::MESH_TOPIC_CHANGE.saturating_sub(limits::ALL_TOPICS_INTERVAL);
+        self.topic_changes
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner)
+            .retain(|of, at| *of != chain || now < *at + grace);
+    }
+
+    /// Whether the polled topology of a chain may lack such a change.
+    pub(crate) fn has_topic_change(&self, chain: ChainIndex, now: Now) -> bool {
+        let changes = self.topic_changes.lock().unwrap_or_else(PoisonError::into_inner);
+        changes.get(&chain).is_some_and(|at| now < *at + limits::MESH_TOPIC_CHANGE)
+    }
+}
