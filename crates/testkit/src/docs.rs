@@ -100,7 +100,7 @@ mod tests {
     #[test]
     fn drills_and_matrix_know_the_options_that_the_documentation_names() {
         use crate::{
-            drill::{self, calm, guesses, logins, pingpong, transactions},
+            drill::{self, calm, guesses, logins, mesh, pingpong, transactions},
             matrix,
         };
         let mut read = 0;
@@ -111,6 +111,7 @@ mod tests {
                 ("matrix", _) => matrix::Options::parse(&args[1..]).map(drop),
                 ("drill", Some("failover")) => drill::Options::parse(&args[2..]).map(drop),
                 ("drill", Some("pingpong")) => pingpong::Options::parse(&args[2..]).map(drop),
+                ("drill", Some("mesh")) => mesh::Options::parse(&args[2..]).map(drop),
                 ("drill", Some("calm")) => calm::Options::parse(&args[2..]).map(drop),
                 ("drill", Some("transactions")) => transactions::options(&args[2..]).map(drop),
                 ("drill", Some("logins")) => logins::Options::parse(&args[2..]).map(drop),

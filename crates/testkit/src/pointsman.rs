@@ -76,6 +76,8 @@ pub struct Spec<'a> {
     /// Whether it only forwards bytes: its brokers advertise its ports, and are probed by connecting to them, which is what can
     /// be done where they speak TLS.
     pub passthrough: bool,
+    /// Patterns of topics, one for each cluster, which makes it a chain of its own. Empty: the clusters are one chain.
+    pub routes: &'a [&'a str],
     /// Whether the clusters hold the same logs.
     pub mirrored: bool,
     /// Slots of one port; `None`: Pointsman's default.
@@ -107,6 +109,7 @@ impl<'a> Spec<'a> {
             hold,
             log,
             passthrough: false,
+            routes: &[],
             mirrored: false,
             slots: None,
             advertise: "127.0.0.1",
@@ -219,6 +222,13 @@ fn config_text(place: &Place, spec: &Spec<'_>) -> String {
         format!("    advertise: '{}'\n    replication: {replication}\n", spec.advertise)
     };
     let slots = spec.slots.map(|slots| format!("    slots: {slots}\n")).unwrap_or_default();
+    let route = |(topics, name)| format!("{{ topics: '{topics}', chain: [{name}] }}");
+    let routes: Vec<String> = spec.routes.iter().zip(&names).map(route).collect();
+    let chains = if routes.is_empty() {
+        format!("chain: [{}]", names.join(", "))
+    } else {
+        format!("routes: [{}]", routes.join(", "))
+    };
     let drain = spec.consumer_drain.map(|drain| format!(", consumer_drain: {}ms", drain.as_millis()));
     format!(
         "admin: {{ listen: 127.0.0.1:{} }}
@@ -227,13 +237,12 @@ clusters:
 {clusters}virtual_clusters:
   main:
     listen: 127.0.0.1:{listen}
-{slots}    chain: [{}]
+{slots}    {chains}
     failover: {{ automatic: {}, failback: automatic, hold: {}ms{} }}
 {mode}{clients}",
         place.admin_port,
-        names.join(", "),
         // Where there is no other cluster, a machine that is too busy to answer probes must not end connections.
-        names.len() > 1,
+        names.len() > 1 && routes.is_empty(),
         spec.hold.as_millis(),
         drain.unwrap_or_default(),
     )

@@ -10,6 +10,7 @@ fn every_help_is_printed_and_exits_with_0() {
         (drill, &["failover"]),
         (drill, &["pingpong"]),
         (drill, &["calm"]),
+        (drill, &["mesh"]),
         (drill, &["transactions"]),
         (drill, &["logins"]),
         (drill, &["guesses"]),

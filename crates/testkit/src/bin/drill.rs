@@ -3,7 +3,7 @@
 use std::process::ExitCode;
 
 use pointsman_testkit::{
-    drill::{self, Options, calm, guesses, logins, pingpong, reset, transactions},
+    drill::{self, Options, calm, guesses, logins, mesh, pingpong, reset, transactions},
     help,
 };
 
@@ -15,11 +15,12 @@ fn main() -> ExitCode {
         "pingpong" => pingpong::USAGE.to_owned(),
         "reset" => reset::USAGE.to_owned(),
         "calm" => calm::USAGE.to_owned(),
+        "mesh" => mesh::USAGE.to_owned(),
         "transactions" => transactions::USAGE.to_owned(),
         "logins" => logins::USAGE.to_owned(),
         "guesses" => guesses::USAGE.to_owned(),
         _ => {
-            let usages = [drill::USAGE, pingpong::USAGE, calm::USAGE, transactions::USAGE];
+            let usages = [drill::USAGE, pingpong::USAGE, calm::USAGE, mesh::USAGE, transactions::USAGE];
             [&usages[..], &[logins::USAGE, guesses::USAGE, reset::USAGE]].concat().join("\n")
         }
     };
@@ -31,14 +32,15 @@ fn main() -> ExitCode {
         "pingpong" => pingpong::Options::parse(rest).and_then(|options| pingpong::run(&options)),
         "reset" => reset::Options::parse(rest).and_then(|options| reset::run(&options)),
         "calm" => calm::Options::parse(rest).and_then(|options| calm::run(&options).map(drop)),
+        "mesh" => mesh::Options::parse(rest).and_then(|options| mesh::run(&options)),
         "transactions" => {
             transactions::options(rest).and_then(|options| transactions::run(&options).map(drop))
         }
         "logins" => logins::Options::parse(rest).and_then(|options| logins::run(&options)),
         "guesses" => guesses::Options::parse(rest).and_then(|options| guesses::run(&options)),
-        _ => {
-            Err(format!("expected failover, pingpong, reset, calm, transactions, logins or guesses\n{usage}"))
-        }
+        _ => Err(format!(
+            "expected failover, pingpong, reset, calm, mesh, transactions, logins or guesses\n{usage}"
+        )),
     };
     match outcome {
         Ok(()) => ExitCode::SUCCESS,

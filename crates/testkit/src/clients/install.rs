@@ -96,6 +96,15 @@ pub fn share_consumer() -> Result<Program, String> {
     java::program(java::CLIENTS, VERSION, "Sharer", &[SHARER, LINES])
 }
 
+/// The driver of the mesh drill that runs all members of a group: of librdkafka, or else of the newest Java client.
+pub(crate) fn group_members(kind: ClientKind) -> Result<Program, String> {
+    if kind == ClientKind::Librdkafka {
+        return python("members_librdkafka.py", include_str!("../../clients/python/members_librdkafka.py"));
+    }
+    let members = ("Members.java", include_str!("../../clients/java/members/Members.java"));
+    java::program(java::CLIENTS, VERSION, "Members", &[members, LINES])
+}
+
 /// Builds a Go program of a few files.
 pub(crate) fn go(name: &str, files: &[(&str, &str)]) -> Result<Program, String> {
     let inputs: Vec<&str> = files.iter().map(|(_, text)| *text).collect();

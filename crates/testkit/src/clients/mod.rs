@@ -11,7 +11,7 @@ pub(crate) mod java;
 
 pub use driver::{Driver, DriverSpec, Event, Mode, TxnEnd};
 pub(crate) use install::{
-    CREDENTIALS_FRANZ, CREDENTIALS_KAFKAJS, CREDENTIALS_PY, CREDENTIALS_SARAMA, go, kafkajs,
+    CREDENTIALS_FRANZ, CREDENTIALS_KAFKAJS, CREDENTIALS_PY, CREDENTIALS_SARAMA, go, group_members, kafkajs,
 };
 pub use install::{Program, install, share_consumer};
 

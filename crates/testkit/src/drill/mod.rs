@@ -11,6 +11,7 @@ mod clients;
 mod envoy;
 pub mod guesses;
 pub mod logins;
+pub mod mesh;
 mod options;
 pub mod pingpong;
 mod proxy;

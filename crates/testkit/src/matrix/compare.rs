@@ -50,7 +50,7 @@ pub fn differences(rows: &[Row]) -> Vec<String> {
 fn difference(row: &Row) -> Option<String> {
     let name = format!("{}/{} ({})", row.library.name(), row.case, row.shape.name());
     match (&row.direct, &row.proxied) {
-        (Ok(()), Err(_)) if limits::listed(row) => None,
+        (Ok(()), Err(_)) if limits::listed(row) || limits::expects_one_cluster(row) => None,
         (Ok(()), Ok(())) if limits::listed(row) => {
             Some(format!("{name}: listed as a limit, but works: remove it"))
         }

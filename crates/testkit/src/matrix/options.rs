@@ -12,7 +12,8 @@ cargo xtask matrix [options]
   --clients a,b         default all: java, java-3.9, java-3.7, java-2.8, streams, connect, tools, librdkafka,
                         kcat, franz, sarama, kafka-python, aiokafka, kafkajs; connect only over switches
   --shape a,b           of slots (a port for each slot), one (one port for everything) and switch
-                        (produce and consume while Pointsman moves everybody there and back); default all
+                        (produce and consume while Pointsman moves everybody there and back); default these three.
+                        Also mesh and mesh-one: three clusters behind a range of ports, or behind one
   --brokers A,B         releases of the two clusters of the shape switch, of 2.8, 3.9, 4.3; default 4.3,4.3.
                         With it, this shape alone is run, unless --shape says otherwise
   --secure              clients log in over TLS, to the brokers and to Pointsman, and Pointsman to the brokers
@@ -27,17 +28,25 @@ pub enum Shape {
     Slots,
     /// One port for everything.
     One,
+    /// A mesh of three clusters, with a port for each slot. Topics are on another cluster than the members of classic groups.
+    Mesh,
+    /// That mesh behind one port.
+    MeshOne,
 }
 
 impl Shape {
-    /// All of them, in the order of the table.
+    /// The shapes with one cluster, in the order of the table.
     pub const ALL: [Self; 2] = [Self::Slots, Self::One];
+    /// The shapes with three clusters.
+    pub const MESHES: [Self; 2] = [Self::Mesh, Self::MeshOne];
 
     /// The name used in the table.
     pub const fn name(self) -> &'static str {
         match self {
             Self::Slots => "slots",
             Self::One => "one port",
+            Self::Mesh => "mesh",
+            Self::MeshOne => "mesh, one port",
         }
     }
 
@@ -46,6 +55,8 @@ impl Shape {
         match self {
             Self::Slots => "slots",
             Self::One => "one",
+            Self::Mesh => "mesh",
+            Self::MeshOne => "mesh-one",
         }
     }
 }
@@ -54,8 +65,8 @@ impl FromStr for Shape {
     type Err = String;
 
     fn from_str(text: &str) -> Result<Self, String> {
-        let found = Self::ALL.into_iter().find(|shape| shape.word() == text);
-        found.ok_or_else(|| format!("--shape: expected slots, one or switch, got {text:?}"))
+        let found = Self::ALL.into_iter().chain(Self::MESHES).find(|shape| shape.word() == text);
+        found.ok_or_else(|| format!("--shape: expected slots, one, mesh, mesh-one or switch, got {text:?}"))
     }
 }
 

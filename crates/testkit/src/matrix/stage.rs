@@ -21,6 +21,8 @@ const SLOT_NAMES: &str = "b{slot}.localhost";
 #[derive(Debug)]
 pub struct Stage {
     cluster: Cluster,
+    /// The other two clusters of a mesh, the home chain first. They have one broker each, and no topics.
+    others: Vec<Cluster>,
     logins: Option<Logins>,
     proxies: Vec<(Shape, Place, Pointsman)>,
 }
@@ -39,7 +41,7 @@ impl Logins {
     fn new(binary: &Path) -> Result<Self, String> {
         let files = Files::make(binary, &run_dir().join("matrix-files"))?;
         let secured = Secured {
-            clusters: vec![files.of_cluster(SCRAM)],
+            clusters: vec![files.of_cluster(SCRAM); 3],
             clients: files.of_clients(&[SCRAM, PLAIN], ""),
         };
         Ok(Self { files, secured })
@@ -71,12 +73,26 @@ impl Stage {
         ] {
             spec.properties.push((key.to_owned(), value.to_owned()));
         }
+        let mut others = Vec::new();
+        if shapes.iter().any(|shape| Shape::MESHES.contains(shape)) {
+            for name in ["home", "third"] {
+                others.push(Cluster::spawn(
+                    &kafka,
+                    ClusterSpec { name: name.into(), brokers: 1, ..spec.clone() },
+                )?);
+            }
+        }
         let cluster = Cluster::start(&kafka, spec)?;
+        others.iter_mut().try_for_each(|other| other.wait_ready().and_then(|()| other.add_user()))?;
         cluster.add_user()?;
-        let mut stage = Self { cluster, logins, proxies: Vec::new() };
-        let chain = [("only", stage.servers(SCRAM))];
+        let mut stage = Self { cluster, others, logins, proxies: Vec::new() };
         for shape in shapes {
-            let place = Place::free(binary, if *shape == Shape::Slots { BROKERS } else { 1 })?;
+            let ports = match shape {
+                Shape::Slots => BROKERS,
+                Shape::Mesh => 3 * BROKERS,
+                Shape::One | Shape::MeshOne => 1,
+            };
+            let (place, chain) = (Place::free(binary, ports)?, stage.clusters(*shape));
             let running = Pointsman::start(&place, &stage.spec(&chain))?;
             stage.proxies.push((*shape, place, running));
         }
@@ -84,17 +100,24 @@ impl Stage {
     }
 
     /// Where the brokers are found: with logins, by this method.
-    fn servers(&self, method: Method) -> String {
+    fn servers(&self, cluster: &Cluster, method: Method) -> String {
         if self.logins.is_none() {
-            return self.cluster.bootstrap();
+            return cluster.bootstrap();
         }
-        let servers = self.cluster.guarded(method);
+        let servers = cluster.guarded(method);
         servers.iter().map(ToString::to_string).collect::<Vec<_>>().join(",")
+    }
+
+    /// The clusters behind Pointsman, with their bootstrap servers.
+    fn clusters(&self, shape: Shape) -> Vec<(&str, String)> {
+        let others = self.others.iter().filter(|_| Shape::MESHES.contains(&shape));
+        others.chain([&self.cluster]).map(|cluster| (cluster.name(), self.servers(cluster, SCRAM))).collect()
     }
 
     fn spec<'a>(&'a self, chain: &'a [(&'a str, String)]) -> Spec<'a> {
         let secured = self.logins.as_ref().map(|logins| &logins.secured);
-        Spec { secured, ..Spec::new(chain, HOLD, "log") }
+        let routes: &[&str] = if chain.len() > 1 { &["home-*", "third-*", "*"] } else { &[] };
+        Spec { secured, routes, ..Spec::new(chain, HOLD, "log") }
     }
 
     fn play(
@@ -117,10 +140,11 @@ impl Stage {
         program: &Program,
         cases: &[&'static ClientCase],
     ) -> Vec<Row> {
-        let direct = self.play(library, program, "direct", &self.servers(method(library)), cases);
+        let direct =
+            self.play(library, program, "direct", &self.servers(&self.cluster, method(library)), cases);
         let through = |(shape, place, _): &(Shape, Place, Pointsman)| {
-            let proxied = if *shape == Shape::One && library.one_port() != OnePort::OneAddress {
-                self.one_port(library, program, &place.binary, cases)
+            let proxied = if place.ports.len() == 1 && library.one_port() != OnePort::OneAddress {
+                self.one_port(*shape, library, program, &place.binary, cases)
             } else {
                 self.play(library, program, shape.word(), &place.bootstrap(), cases)
             };
@@ -140,12 +164,13 @@ impl Stage {
     /// Through one port that is set up for the client.
     fn one_port(
         &self,
+        shape: Shape,
         library: Library,
         program: &Program,
         binary: &Path,
         cases: &[&'static ClientCase],
     ) -> Vec<Finding> {
-        let chain = [("only", self.servers(SCRAM))];
+        let chain = self.clusters(shape);
         let spec = self.spec(&chain);
         let spec = match library.one_port() {
             OnePort::OneAddress => spec,
@@ -153,9 +178,7 @@ impl Stage {
             OnePort::OneSlot => Spec { slots: Some(1), ..spec },
         };
         match Place::free(binary, 1).and_then(|place| Ok((Pointsman::start(&place, &spec)?, place))) {
-            Ok((_running, place)) => {
-                self.play(library, program, Shape::One.word(), &place.bootstrap(), cases)
-            }
+            Ok((_running, place)) => self.play(library, program, shape.word(), &place.bootstrap(), cases),
             Err(why) => failed(cases, &why),
         }
     }
