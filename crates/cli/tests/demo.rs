@@ -59,6 +59,20 @@ fn the_demo_keeps_its_promises_with_tls_and_logins_too() {
     assert!(!Path::new(file).exists(), "{file} is left behind");
 }
 
+#[test]
+fn the_mesh_demo_routes_each_topic_and_one_chain_fails_over_alone() {
+    let output =
+        Command::new(BINARY).args(["demo", "--mesh", "--headless", "--json"]).output().expect("it starts");
+    assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
+    let json: serde_json::Value = serde_json::from_slice(&output.stdout).expect("one JSON object");
+    assert_eq!((&json["lost"], &json["unread"]), (&0.into(), &0.into()), "{json}");
+    for (topic, cluster) in
+        [("apples", "c1"), ("apricots", "c2"), ("apricots", "c2-standby"), ("bananas", "c3")]
+    {
+        assert!(json["topics"][topic][cluster].as_u64() > Some(0), "{topic} on {cluster}: {json}");
+    }
+}
+
 /// Passwords and keys are not left behind.
 #[test]
 fn a_demo_that_is_told_to_end_removes_its_files() {

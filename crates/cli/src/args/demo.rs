@@ -12,6 +12,8 @@ pub(crate) struct DemoArgs {
     pub(crate) passthrough: bool,
     /// Over TLS, with logins.
     pub(crate) secure: bool,
+    /// Several clusters behind one port.
+    pub(crate) mesh: bool,
     /// Without questions or a moving display.
     pub(crate) headless: bool,
     /// One JSON object at the end.
@@ -25,6 +27,7 @@ pub(super) fn parse(parser: &mut lexopt::Parser) -> Result<Command, lexopt::Erro
             Long("kafka") => args.kafka = true,
             Long("passthrough") => args.passthrough = true,
             Long("secure") => args.secure = true,
+            Long("mesh") => args.mesh = true,
             Long("headless") => args.headless = true,
             Long("json") => args.json = true,
             Short('h') | Long("help") => return Ok(Command::Help(HELP)),
@@ -37,6 +40,9 @@ pub(super) fn parse(parser: &mut lexopt::Parser) -> Result<Command, lexopt::Erro
                 .into(),
         );
     }
+    if args.mesh && (args.secure || args.passthrough) {
+        return Err("--mesh cannot be combined with --secure or --passthrough".into());
+    }
     Ok(Command::Demo(args))
 }
 
@@ -46,7 +52,7 @@ in front of them, two producers and a consumer group. In a terminal you stop bro
 Otherwise a script does: two brokers fail, then a third (failover), then all return (failback). At
 the end the demo compares the acknowledged records with the logs of both clusters.
 
-Usage: pointsman demo [--kafka] [--passthrough | --secure] [--headless] [--json]
+Usage: pointsman demo [--kafka] [--passthrough | --secure | --mesh] [--headless] [--json]
 
 Options:
       --kafka     Use Apache Kafka instead of the embedded brokers; needs Java 17 or later and, the
@@ -55,6 +61,8 @@ Options:
                   they use TLS, and the script goes on: recovery mode, then no available cluster
       --secure    Clients log in over TLS, and Pointsman logs in to each cluster with other
                   credentials. Prints the configuration, to copy
+      --mesh      Three clusters behind one port, with topics routed by name. One of them fails
+                  over to its standby and back, and the others go on
       --headless  Play the script and exit, even in a terminal
       --json      The same, and print one JSON object at the end
   -h, --help      Print this help

@@ -1,4 +1,4 @@
-//! The two clusters of the demo: sandbox brokers in this process, or Apache Kafka. What follows is the same for both.
+//! The clusters of the demo: sandbox brokers in this process, or Apache Kafka. What follows is the same for both.
 
 use super::{
     encrypted::Encrypted,
@@ -74,6 +74,23 @@ impl Ground {
             }
         }
         Ok(Self { clusters, advertised: Vec::new(), encrypted, secure })
+    }
+
+    /// Starts clusters of one size, without TLS and logins.
+    pub(super) async fn start_plain(real: bool, names: &[&str], brokers: usize) -> Result<Self, String> {
+        let mut clusters = Vec::new();
+        if real {
+            let specs = names.iter().map(|name| ClusterSpec::new(name, brokers)).collect();
+            let started = blocking(move || start_real(specs)).await?;
+            clusters.extend(started.into_iter().map(|cluster| Brokers::Real(Box::new(Mutex::new(cluster)))));
+        } else {
+            for name in names {
+                let started = sandbox::Cluster::start(sandbox::ClusterSpec::new(name, brokers)).await;
+                clusters.push(Brokers::Sandbox(Box::new(started.map_err(|e| format!("{name}: {e}"))?)));
+            }
+        }
+        let clusters = clusters.into_iter().map(Arc::new).collect();
+        Ok(Self { clusters, advertised: Vec::new(), encrypted: None, secure: None })
     }
 
     /// From now on clients are told these ports, by place.
@@ -236,7 +253,7 @@ impl Ground {
             let index = i32::try_from(partition).map_err(|e| e.to_string())?;
             let read = admin.read_partition(topic, index).await;
             let read =
-                read.map_err(|e| format!("log of {} {topic}-{partition}: {e}", CLUSTERS[cluster].0))?;
+                read.map_err(|e| format!("log of {topic}-{partition} on cluster {}: {e}", cluster + 1))?;
             records.extend(read.into_iter().map(|r| LogRecord {
                 partition,
                 offset: u64::try_from(r.offset).unwrap_or_default(),

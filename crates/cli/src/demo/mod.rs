@@ -8,6 +8,7 @@
 mod encrypted;
 mod ground;
 mod live;
+mod mesh;
 mod players;
 mod registry;
 mod report;
@@ -37,6 +38,8 @@ pub(crate) struct Options {
     pub(crate) passthrough: bool,
     /// Clients log in over TLS, and Pointsman logs in to each cluster with other credentials.
     pub(crate) secure: bool,
+    /// Three clusters behind one port, instead of one chain.
+    pub(crate) mesh: bool,
     /// Plays the story and ends, also in a terminal.
     pub(crate) headless: bool,
     /// Prints one JSON object on standard output; the narration goes to standard error. Plays the story, as without a terminal.
@@ -54,6 +57,9 @@ impl Options {
 pub(crate) fn run(options: Options) -> ExitCode {
     let live = options.live();
     let played = async {
+        if options.mesh {
+            return Box::pin(mesh::run(options)).await.map(Ended::Mesh);
+        }
         if live { show(options).await.map(Ended::Left) } else { play(options).await.map(Ended::Judged) }
     };
     let outcome =
@@ -73,6 +79,7 @@ pub(crate) fn run(options: Options) -> ExitCode {
             tell(&summary);
             ExitCode::SUCCESS
         }
+        Ok(Ended::Mesh(kept)) => ExitCode::from(u8::from(!kept)),
         Ok(Ended::Judged(outcome)) => finish(options, &outcome),
         Err(error) => {
             say(&format!("the demo could not be played: {error}"));
@@ -97,6 +104,8 @@ enum Ended {
     Left(String),
     /// The story was played to its end.
     Judged(Outcome),
+    /// The mesh demo has printed its verdict; whether the promises held.
+    Mesh(bool),
 }
 
 async fn show(options: Options) -> Result<String, String> {
