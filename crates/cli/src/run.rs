@@ -203,7 +203,10 @@ impl Running {
         let resets = control::reset::Resets::new(control.snapshots(), dialer.clone(), clock);
         let data =
             DataPlane::new(control.snapshots(), generations, signals, clock.origin().into_std(), dialer)
-                .with_limits(limits);
+                .with_limits(limits)
+                .with_permit(
+                    control.permit().map(|permit| (permit, control::clock::Clock::boot_time as fn() -> _)),
+                );
         for (listener, (_, metrics)) in listeners.into_iter().zip(&metrics) {
             data.serve(listener, metrics.clone());
         }

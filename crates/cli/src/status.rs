@@ -1,10 +1,12 @@
 //! `pointsman status`: the answer of `GET /v1/status` as a table of 80 columns, or as wide as the terminal. `top` uses its words too.
 
 mod chains;
+mod fleet;
 mod paint;
 mod times;
 
 use crate::{args::StatusArgs, http::Server};
+pub(crate) use fleet::fleet_words;
 use paint::{Colour, Line, Table};
 use serde_json::Value;
 use std::{
@@ -92,6 +94,7 @@ fn render(status: &Value, now_ms: u64) -> Table {
     let uptime = duration(status["uptime_s"].as_f64().unwrap_or(0.0));
     head.add(format!("   generation {}   up {uptime}", number(&status["generation"])), Colour::Plain);
     table.push(head);
+    fleet::render(&status["fleet"], &mut table);
     for cluster in list(&status["clusters"]) {
         table.blank();
         render_cluster(cluster, now_ms, &mut table);

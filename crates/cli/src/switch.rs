@@ -58,8 +58,12 @@ fn command(args: &SwitchArgs) -> Outcome {
     };
     let begun = Instant::now();
     let answer = server.post(&path, &body.to_string());
+    let is_unsure = answer.as_ref().is_ok_and(|(_, body)| {
+        serde_json::from_str(body).is_ok_and(|body: Value| body["code"] == "no_answer")
+    });
     let decided = match answer.and_then(|(code, body)| accepted(server.address(), code, &body)) {
         Ok(decided) => decided,
+        Err(words) if is_unsure => return Outcome::Unsure(words),
         Err(words) => return Outcome::Refused(words),
     };
     let name = &args.virtual_cluster;

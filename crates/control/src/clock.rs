@@ -4,6 +4,7 @@
 //! date the switch history.
 
 use pointsman_core::Now;
+use rustix::time::{ClockId, clock_gettime};
 use std::time::{SystemTime, UNIX_EPOCH};
 use tokio::time::Instant;
 
@@ -32,6 +33,11 @@ impl Clock {
     /// The point in time, for timers.
     pub fn instant(&self, now: Now) -> Instant {
         self.started + now
+    }
+
+    /// Time since the machine started, for leases. Unlike the monotonic clock it goes on while the machine is suspended.
+    pub fn boot_time() -> Now {
+        Now::try_from(clock_gettime(ClockId::Boottime)).unwrap_or_default()
     }
 
     /// Unix time in milliseconds.

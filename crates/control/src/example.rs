@@ -15,6 +15,30 @@ use pointsman_core::{
 };
 use std::sync::Arc;
 
+fn fleet() -> pointsman_core::status::FleetStatus {
+    use pointsman_core::{config, fleet::Lease, health::Standing, status};
+    let instance = |name: &str, confirmed| status::InstanceStatus {
+        name: name.into(),
+        version: "0.1.0".into(),
+        confirmed,
+        behind: confirmed < 7,
+        connections: 1,
+        clusters: [("primary".into(), Standing::Lost), ("secondary".into(), Standing::Quorum)].into(),
+    };
+    status::FleetStatus {
+        instance: "proxy-1".into(),
+        leader: Some("proxy-1".into()),
+        decide: config::Decide::Majority,
+        on_state_loss: config::OnStateLoss::Serve,
+        lease: Lease::Held,
+        generation: 7,
+        problem: Some("etcd cannot be reached".into()),
+        waited_out_total: 1,
+        facts_dropped_total: 0,
+        instances: vec![instance("proxy-1", 7), instance("proxy-2", 6)],
+    }
+}
+
 fn broker(address: &str, state: &'static str) -> BrokerStatus {
     let healthy = state == "healthy";
     BrokerStatus {
@@ -124,6 +148,7 @@ pub(crate) fn status() -> Status {
         generation: 7,
         uptime_s: 12.5,
         state_write_failures: 3,
+        fleet: Some(fleet()),
         clusters: vec![
             cluster("primary", vec![broker("a0:9092", "unhealthy"), broker("a1:9092", "unknown")]),
             cluster("secondary", vec![broker("b0:9092", "healthy")]),

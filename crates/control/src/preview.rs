@@ -50,6 +50,9 @@ pub struct Preview {
     pub connections: u64,
     /// Number of open transactions. The switch waits for them, for up to `failover.transaction_wait`.
     pub open_transactions: usize,
+    /// Instances of the fleet that have not confirmed the newest generation. The switch may have to wait for their leases.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub instances_behind: Vec<Arc<str>>,
     /// Notes for the operator.
     pub notes: Vec<&'static str>,
 }

@@ -5,6 +5,7 @@
 
 mod apis;
 mod chains;
+mod fleet;
 mod process;
 mod text;
 
@@ -114,6 +115,13 @@ pub const FAMILIES: &[Family] = &[
     family("pointsman_generation", "gauge", "Generation of the newest snapshot.", |i, p| {
         p.sample(&[], number(i.status.generation));
     }),
+    fleet::INSTANCES,
+    fleet::BEHIND,
+    fleet::HAS_LEASE,
+    fleet::HAS_LEADER,
+    fleet::IS_LEADER,
+    fleet::WAITED_OUT,
+    fleet::FACTS_DROPPED,
     family(
         "pointsman_cluster_quorum",
         "gauge",

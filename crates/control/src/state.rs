@@ -2,7 +2,7 @@
 //!
 //! A [`StateStore`] is a file or etcd. Both have the same text with a checksum, and replace it atomically. If it is damaged, the process does
 //! not start, because a wrong guess could move clients to the wrong cluster. If it cannot be written, traffic continues: the error is logged
-//! and counted, and the write is retried. Only one process may use it.
+//! and counted, and the write is retried. Only one process may use it, or the instances of one fleet.
 
 mod check;
 mod etcd;
@@ -15,6 +15,7 @@ mod place;
 mod text;
 mod writer;
 
+pub(crate) use etcd::fleet::{Joined, Journals, Link, News, Proposal, Reading};
 pub use etcd::{EtcdError, EtcdProblem, EtcdStore};
 pub use file::FileStore;
 use format::{Content, NEWEST};

@@ -314,6 +314,21 @@ pub const ETCD_OPERATIONS: usize = 100;
 pub const ETCD_LEASE: Duration = Duration::from_secs(2);
 /// Time between two renewals of the lease.
 pub const ETCD_RENEWAL: Duration = Duration::from_millis(500);
+/// How long an instance of a fleet serves clients after it sent a renewal: [`ETCD_LEASE`], less [`FLUSH_WAIT`] for responses that are
+/// queued, less 100 ms for clocks whose rates differ by up to 5 %.
+pub const FLEET_PERMIT: Duration = Duration::from_millis(1_700);
+/// A control plane that has not run for so long was paused.
+pub const FLEET_PAUSE: Duration = Duration::from_secs(1);
+/// Bytes of urgent facts that wait to be sent to other instances, for each chain, and again of deferred commits: 100,000 of each.
+pub const FLEET_JOURNAL: usize = 16 << 20;
+/// Bytes of facts in one value of etcd. With one more fact of 64 KiB, and every character escaped in 6 bytes, it has 768 KiB.
+pub const FLEET_BATCH: usize = 64 << 10;
+/// Such values in one answer of etcd: at most 6 MiB in base64, which leaves 2 MiB of [`ETCD_ANSWER`] for the rest.
+pub const FLEET_BATCHES: usize = 6;
+/// Commands of one instance that wait for the leader.
+pub const FLEET_COMMANDS: usize = 32;
+/// How long a command waits for the leader: longer than an election, shorter than [`ADMIN_TIMEOUT`].
+pub const FLEET_COMMAND_WAIT: Duration = Duration::from_secs(7);
 /// A password that is not checked, because too many wrong ones came from its address, ends the connection after so long. Who guesses on 200
 /// connections gets 100 guesses per second instead of 2,000, so others from there whose passwords have to be checked are sooner in turn. No longer than
 /// [`LOGIN_WAIT`], for which a connection can be kept open anyway.

@@ -1,5 +1,9 @@
 //! The status of the process as `GET /v1/status` shows it and `pointsman status` reads it.
 
+mod fleet;
+
+pub use fleet::{FleetStatus, InstanceStatus};
+
 use crate::{
     cluster::{api_versions::FeatureDifferences, topology::TopicDifference},
     config::{Positions, Replication, Scope},
@@ -23,6 +27,8 @@ pub struct Status {
     pub uptime_s: f64,
     /// Writes of the state store that failed since the process started.
     pub state_write_failures: u64,
+    /// The instances that share the state; `None`: this one is alone.
+    pub fleet: Option<FleetStatus>,
     /// All clusters.
     pub clusters: Vec<ClusterStatus>,
     /// All virtual clusters.

@@ -11,6 +11,7 @@
 
 mod moves;
 mod paused;
+mod permit;
 mod records;
 mod requests;
 
@@ -69,6 +70,8 @@ pub(crate) struct Connection {
     adopted: Option<Adopted>,
     /// Position in the output, in bytes, behind the last response to a producer.
     produces_end: u64,
+    /// The period of the instance's permit in which the current round began.
+    period: u64,
     input: BytesMut,
     output: WriteQueue,
     upstreams: Upstreams,
@@ -126,6 +129,7 @@ impl Connection {
             mark,
             adopted: None,
             produces_end: 0,
+            period: 0,
             input: BytesMut::new(),
             output: WriteQueue::default(),
             upstreams: Upstreams::default(),
@@ -169,6 +173,9 @@ impl Connection {
             // The second round rarely finds anything to do, so it uses the time of the first.
             if round != 1 {
                 self.now = self.shared.now();
+            }
+            if !self.may_begin() {
+                return self.closing.take().map_or(Poll::Pending, |close| Poll::Ready(Stop::Close(close)));
             }
             let moved = self.round(cx);
             if let Some(close) = self.closing.take() {
@@ -479,6 +486,9 @@ impl Connection {
     }
 
     fn write_client(&mut self, cx: &mut Context<'_>) -> bool {
+        if !self.output.is_empty() && !self.may_write() {
+            return true;
+        }
         let before = self.output.len;
         match self.output.poll_write(&mut self.client, cx) {
             Ok(_) => {}
@@ -505,10 +515,11 @@ impl Connection {
     }
 
     async fn flush(&mut self) {
-        let flush = poll_fn(|cx| match self.output.poll_write(&mut self.client, cx) {
-            Ok(_) if !self.output.is_empty() => Poll::Pending,
-            _ => Poll::Ready(()),
-        });
+        let flush =
+            poll_fn(|cx| match self.may_write().then(|| self.output.poll_write(&mut self.client, cx)) {
+                Some(Ok(_)) if !self.output.is_empty() => Poll::Pending,
+                _ => Poll::Ready(()),
+            });
         // A client that does not read loses these responses.
         let _ = timeout(limits::FLUSH_WAIT, flush).await;
     }

@@ -1,5 +1,6 @@
 //! The snapshots that client connections use. A switch waits until none of them uses an old one.
 
+use pointsman_core::{Now, fleet::Permit, metrics::CloseReason, session::Close};
 use std::{
     collections::BTreeMap,
     sync::{Arc, Mutex, PoisonError},
@@ -11,6 +12,14 @@ use tokio::sync::Notify;
 pub struct Generations {
     counts: Mutex<BTreeMap<(Arc<str>, u64), usize>>,
     changed: Notify,
+}
+
+/// The permit of an instance in a fleet, with the clock that it is measured by.
+pub type TimedPermit = (Arc<Permit>, fn() -> Now);
+
+/// The end of a connection whose instance has no permit.
+pub(crate) fn no_permit() -> Close {
+    Close { reason: CloseReason::NoCluster, detail: "this instance has no lease in etcd".into() }
 }
 
 /// The entry of one connection. It is removed when this is dropped.

@@ -1,8 +1,13 @@
 //! The listening sockets of virtual clusters, and the data plane that serves them.
 
 use crate::{
-    acceptor::Acceptor, fence::Generations, pipes::Pipes, shared::Shared, spread::Spread,
-    wake_list::WakeList, workers::WorkerPool,
+    acceptor::Acceptor,
+    fence::{Generations, TimedPermit},
+    pipes::Pipes,
+    shared::Shared,
+    spread::Spread,
+    wake_list::WakeList,
+    workers::WorkerPool,
 };
 use pointsman_core::{
     config::{LimitsConfig, ListenerTls, ProxyProtocol, VirtualClusterConfig},
@@ -101,6 +106,7 @@ pub struct DataPlane {
     pipes: Pipes,
     clients: Arc<Gauge>,
     max_connections: Option<u32>,
+    permit: Option<TimedPermit>,
     started: std::time::Instant,
 }
 
@@ -140,6 +146,7 @@ impl DataPlane {
             pipes,
             clients: Arc::default(),
             max_connections: None,
+            permit: None,
             started,
         }
     }
@@ -148,6 +155,12 @@ impl DataPlane {
     #[must_use]
     pub fn with_limits(self, limits: LimitsConfig) -> Self {
         Self { max_connections: limits.max_connections, ..self }
+    }
+
+    /// Serves clients only while this permit is valid.
+    #[must_use]
+    pub fn with_permit(self, permit: Option<TimedPermit>) -> Self {
+        Self { permit, ..self }
     }
 
     /// Serves a virtual cluster.
@@ -161,6 +174,7 @@ impl DataPlane {
             spread: Spread::default(),
             tls: listener.tls.map(Watched::from),
             proxy_protocol: listener.proxy_protocol,
+            permit: self.permit.clone(),
             started: Instant::from_std(self.started),
         });
         for (slot, socket) in listener.sockets {

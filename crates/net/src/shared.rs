@@ -1,9 +1,10 @@
 //! What the connections of one virtual cluster share.
 
-use crate::{pipes::Pipes, spread::Spread};
+use crate::{fence::TimedPermit, pipes::Pipes, spread::Spread};
 use pointsman_core::{
     Now,
     config::{ListenerTls, ProxyProtocol},
+    fleet::Permission,
     metrics::VirtualClusterMetrics,
     signal::Signal,
 };
@@ -22,11 +23,19 @@ pub(crate) struct Shared {
     pub(crate) tls: Option<Watched<ListenerTls>>,
     /// The load balancers that may report the addresses of clients.
     pub(crate) proxy_protocol: Option<ProxyProtocol>,
+    /// Only in a fleet.
+    pub(crate) permit: Option<TimedPermit>,
     /// The origin of [`Now`].
     pub(crate) started: Instant,
 }
 
 impl Shared {
+    /// What connections may do now.
+    #[inline]
+    pub(crate) fn permission(&self) -> Permission {
+        self.permit.as_ref().map_or(Permission::Serve(0), |(permit, clock)| permit.at(clock()))
+    }
+
     pub(crate) fn now(&self) -> Now {
         self.started.elapsed()
     }

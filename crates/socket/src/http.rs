@@ -90,13 +90,43 @@ impl HttpClient {
         patience: Duration,
         most: usize,
     ) -> Result<Answer, String> {
+        self.send_within(self.json_request(target, json, authorization)?, patience, most).await
+    }
+
+    /// The same for a response that does not end: `on_data` is called for each part, which is then dropped. The caller limits the time.
+    ///
+    /// # Errors
+    /// The connection has failed.
+    pub async fn follow(
+        &self,
+        target: &str,
+        json: Bytes,
+        authorization: Option<&Secret>,
+        on_data: &(dyn Fn() + Sync),
+    ) -> Result<(), String> {
+        let parts = |mut answer: hyper::Response<Incoming>| async move {
+            while let Some(part) = answer.frame().await {
+                part.map_err(|e| describe(&e))?;
+                on_data();
+            }
+            Ok(())
+        };
+        self.exchange(self.json_request(target, json, authorization)?, PROVIDER_TIMEOUT, parts).await
+    }
+
+    fn json_request(
+        &self,
+        target: &str,
+        json: Bytes,
+        authorization: Option<&Secret>,
+    ) -> Result<Request<Full<Bytes>>, String> {
         let mut request = self.request(Method::POST, target, json);
         let headers = request.headers_mut();
         headers.insert(CONTENT_TYPE, HeaderValue::from_static("application/json"));
         if let Some(authorization) = authorization {
             headers.insert(AUTHORIZATION, sensitive(authorization)?);
         }
-        self.send_within(request, patience, most).await
+        Ok(request)
     }
 
     fn request(&self, method: Method, target: &str, body: Bytes) -> Request<Full<Bytes>> {
@@ -123,16 +153,16 @@ impl HttpClient {
         patience: Duration,
         most: usize,
     ) -> Result<Answer, String> {
-        let answer = timeout(patience, self.exchange(request, patience, most)).await;
+        let answer = timeout(patience, self.exchange(request, patience, |answer| read(answer, most))).await;
         answer.unwrap_or_else(|_| Err(format!("no answer within {patience:?}")))
     }
 
-    async fn exchange(
+    async fn exchange<T, F: Future<Output = Result<T, String>>>(
         &self,
         request: Request<Full<Bytes>>,
         patience: Duration,
-        most: usize,
-    ) -> Result<Answer, String> {
+        read: impl FnOnce(hyper::Response<Incoming>) -> F,
+    ) -> Result<T, String> {
         let socket = self.connector.connect(&self.url.address, patience).await.map_err(|e| e.to_string())?;
         let transport = match &self.tls {
             Some(tls) => {
@@ -144,7 +174,7 @@ impl HttpClient {
             http1::handshake(TokioIo::new(transport)).await.map_err(|e| describe(&e))?;
         let answered = async move {
             let answer = sender.send_request(request).await.map_err(|e| describe(&e))?;
-            read(answer, most).await
+            read(answer).await
         };
         drive(connection, answered).await
     }

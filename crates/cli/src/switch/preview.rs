@@ -32,6 +32,9 @@ pub(super) fn words(name: &str, answer: &Value) -> (bool, String) {
         1 => lines.push("1 open transaction, which may end first".into()),
         open => lines.push(format!("{open} open transactions, which may end first")),
     }
+    let behind =
+        |name: &Value| format!("instance {} is behind: the switch may wait for its lease", text(name));
+    lines.extend(list(&preview["instances_behind"]).iter().map(behind));
     lines.extend(list(&preview["notes"]).iter().map(|note| format!("note: {}", text(note))));
     let refused = preview["refused"].as_bool() == Some(true);
     if refused {

@@ -177,6 +177,7 @@ pub(super) fn refusal(why: &CommandError) -> Response {
         CommandError::Refused(refusal) => {
             let status = match refusal {
                 Refusal::NotInChain(_) => StatusCode::UNPROCESSABLE_ENTITY,
+                Refusal::NoLeader | Refusal::NoAnswer => StatusCode::SERVICE_UNAVAILABLE,
                 _ => StatusCode::CONFLICT,
             };
             (status, refusal.word(), refusal.remedy().into())

@@ -112,6 +112,7 @@ fn survey(name: &str, command: Command) -> Result<Survey, CommandError> {
         unread_total: 1,
         connections: 1,
         open_transactions: 2,
+        instances_behind: vec!["proxy-2".into()],
         notes: vec!["beware"],
     };
     Ok(Survey { chain: None, generation, from, look: Box::new(|| preview) })

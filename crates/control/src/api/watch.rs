@@ -104,7 +104,7 @@ fn unready(status: &Status) -> Vec<String> {
         let chain: Vec<String> = v.chain.iter().map(|name| quorum_words(status, name)).collect();
         format!("virtual cluster {} has no active cluster: {}", v.name, chain.join(", "))
     };
-    without.map(reason).collect()
+    without.map(reason).chain(status.unready_in_fleet()).collect()
 }
 
 /// For example `primary has 1 of 2 needed healthy brokers`.

@@ -29,6 +29,8 @@ fn a_full_status_is_shown() {
         "pointsman_uptime_seconds 12.5",
         "pointsman_state_write_failures_total 3",
         "pointsman_generation 7",
+        "pointsman_fleet_instances_behind 1",
+        "pointsman_fleet_is_leader 1",
         "pointsman_cluster_quorum{cluster=\"primary\"} 0",
         "pointsman_cluster_quorum{cluster=\"secondary\"} 1",
         "pointsman_broker_healthy{cluster=\"primary\",broker=\"a0:9092\"} 0",

@@ -15,6 +15,10 @@ use tokio::time::timeout;
 impl Reconciler {
     /// Steps the machine of a chain for each cluster whose standing has changed.
     pub(super) fn step_standings(&mut self, at: usize) {
+        if self.fleet.is_some() {
+            // The votes of all instances count.
+            return;
+        }
         if self.slot_machines(at) > 0 {
             return self.step_slot_standings(at);
         }
@@ -37,13 +41,25 @@ impl Reconciler {
         at: usize,
         step: impl FnOnce(&mut Machine, &mut Moment<'_>) -> Vec<Action>,
     ) {
+        if self.follows() {
+            return;
+        }
         let chain = &mut self.chains[at];
+        let was_parting = chain.machine.parting().is_some();
         let members = self.clusters.iter().filter(|c| chain.clusters.contains(&c.config.name));
         let max_epoch = members.map(ClusterMonitor::max_epoch).max().unwrap_or(-1);
         let now = self.around.clock.now();
         let mut moment = Moment { now, generation: &mut self.generation, max_epoch };
         for action in step(&mut chain.machine, &mut moment) {
             self.carry_out(at, action);
+        }
+        if self.fleet.is_some() {
+            let machine = &mut self.chains[at].machine;
+            machine.hold_fence();
+            if machine.parting().is_some() != was_parting {
+                // The others have to hold transactions back too.
+                self.save();
+            }
         }
     }
 
@@ -134,6 +150,13 @@ impl Reconciler {
 
     pub(super) fn on_drain_checked(&mut self, at: usize, switch: u64, progress: Progress) {
         self.chains[at].handover.checked(self.around.clock.now());
+        match &mut self.fleet {
+            Some(fleet) => fleet.chains[at].drain = Some((switch, progress)),
+            None => self.step_drain(at, switch, progress),
+        }
+    }
+
+    pub(super) fn step_drain(&mut self, at: usize, switch: u64, progress: Progress) {
         match progress {
             Progress::Behind => {}
             Progress::Read => self.step(at, Input::Read { switch }),
@@ -157,7 +180,15 @@ impl Reconciler {
     /// Starts the second phase of a switch when no connection uses an older snapshot and the state is stored. A planned switch also waits for
     /// new end offsets, or until both clusters have the same. The wait is bounded. `generation`: that of the switch.
     pub(super) fn await_fence(&self, at: usize, generation: u64, ticket: Ticket) {
-        let (fence, events, published) = (self.around.fence.clone(), self.events.clone(), self.generation);
+        // A fleet first waits for all its instances.
+        if self.fleet.is_none() {
+            self.await_local_fence(at, generation, ticket);
+        }
+    }
+
+    pub(super) fn await_local_fence(&self, at: usize, generation: u64, ticket: Ticket) {
+        let (fence, events, published) =
+            (self.around.fence.clone(), self.events.clone(), self.snapshots.borrow().generation);
         let chain = &self.chains[at];
         let id = chain.id.clone();
         let names = chain.machine.planned().into_iter().flatten();

@@ -187,8 +187,7 @@ impl Chain {
         self.one_log.is_some() && is_up && self.clusters.contains(&left.config.name)
     }
 
-    /// Logs an entry and adds it to the history.
-    pub(crate) fn record(&mut self, entry: SwitchStatus, cause: Reason) {
+    pub(super) fn log_switch(&self, entry: &SwitchStatus) {
         let or_none = |name: &Option<String>| name.clone().unwrap_or_else(|| "none".into());
         tracing::warn!(
             virtual_cluster = self.id.name(),
@@ -200,6 +199,11 @@ impl Chain {
             "switch: {}",
             entry.reason
         );
+    }
+
+    /// Logs an entry and adds it to the history.
+    pub(crate) fn record(&mut self, entry: SwitchStatus, cause: Reason) {
+        self.log_switch(&entry);
         self.log_stranded(entry.stranded.as_ref());
         self.switches.push_front(entry);
         self.switches.truncate(SWITCH_HISTORY);

@@ -363,6 +363,17 @@ impl ClusterMonitor {
         self.shared.topology.load().max_epoch.max(self.epoch_floor)
     }
 
+    /// Clients of another instance may have seen this leader epoch.
+    pub(crate) fn raise_epoch(&mut self, epoch: i32) {
+        self.epoch_floor = self.epoch_floor.max(epoch);
+    }
+
+    /// Takes what the leader of a fleet has stored, so that a broker has the same slot on every instance.
+    pub(crate) fn adopt(&mut self, stored: &ClusterState) {
+        self.stored_epoch = self.stored_epoch.max(stored.max_epoch);
+        self.shared.topology.adopt_ordinals(&stored.ordinals);
+    }
+
     /// Whether a restart needs newer epochs or broker ordinals than the stored ones.
     pub(crate) fn has_outdated_state(&self) -> bool {
         let topology = self.shared.topology.load();

@@ -24,6 +24,10 @@ impl Reconciler {
         self.update_uses();
         self.update_virtual_clusters();
         self.drop_clusters();
+        if self.follows() {
+            // A chain may have got the active cluster only now.
+            self.adopt_decisions();
+        }
         self.publish_next();
         self.save();
         for change in plan.words() {
@@ -81,6 +85,8 @@ impl Reconciler {
             };
             if self.chains[at].configure(config, clusters.clone(), now) {
                 let rules = config.failover.clone();
+                // A follower of a fleet takes no steps.
+                self.chains[at].machine.set_rules(clusters.clone(), rules.clone());
                 self.step_with(at, |machine, moment| machine.configure(clusters, rules, moment));
                 self.configure_slots(at);
                 self.step_standings(at);

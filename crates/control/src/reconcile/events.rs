@@ -1,7 +1,7 @@
 //! What the tasks of the control plane report to the reconcile loop.
 
 use super::{handover::Progress, one_log::SwitchedLogs};
-use crate::{chain_id::ChainId, metadata::Refreshed, offsets::LeaderCheck, probe::Report};
+use crate::{chain_id::ChainId, metadata::Refreshed, offsets::LeaderCheck, probe::Report, state::News};
 use pointsman_core::config::Address;
 use std::sync::Arc;
 use tokio::sync::mpsc;
@@ -19,6 +19,10 @@ pub(crate) enum Event {
     Polled(Arc<str>, LeaderCheck),
     /// No connection uses a snapshot of the chain that is older than this generation.
     Fenced(ChainId, u64),
+    /// News of the link to the fleet.
+    Fleet(Box<News>),
+    /// In a fleet: no connection of this instance uses a snapshot that is older than this generation.
+    Passed(u64),
     /// The cluster that the fence of this generation was meant for lacks records.
     Behind(ChainId, u64),
     /// How far consumers have read on the cluster that the switch of this generation has left.

@@ -1,12 +1,15 @@
 //! Offsets and groups that outlive a switch of a chain: where the logs of the active cluster ended when it took over,
 //! on which cluster each group was seen, and which records it has not read.
 
+pub(crate) use pointsman_core::fleet::Progress;
+
 use crate::state::ChainState;
 use pointsman_core::{
     Now,
     chain::{commits::Commits, members::Members, order_guard::OrderGuard, producer_ids::ProducerIds},
     cluster::Cluster,
     failover::Term,
+    journal::{Fact, Journal},
     offsets::{Backlog, Groups, LogOffsets, Readers, SavedGroups, SwitchPoint},
     snapshot::{self, Staying},
     status::{AbsentGroups, Stranded, StrandedTopic, SwitchPointStatus},
@@ -51,17 +54,6 @@ struct Drained {
     checked: Now,
 }
 
-/// The progress of a consumer drain.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Progress {
-    /// Some records were not fetched, or that is not known yet.
-    Behind,
-    /// All records were fetched. Some group has not committed that, or still has members that must leave.
-    Read,
-    /// All records were fetched and committed, and no group has members left.
-    Committed,
-}
-
 impl Handover {
     pub(crate) fn new(state: Option<&ChainState>) -> Self {
         let mut point = state.and_then(|s| s.switch_point.clone()).unwrap_or_default();
@@ -88,6 +80,55 @@ impl Handover {
             drained: None,
             expected: (Vec::new(), Now::ZERO),
         }
+    }
+
+    /// Tells the tables that they belong to a fleet. Returns the journal in which they note what other instances need.
+    pub(crate) fn share(&self) -> Arc<Journal> {
+        let journal = Arc::<Journal>::default();
+        self.groups.share(journal.clone());
+        self.members.share(journal.clone());
+        self.commits.holders.share();
+        self.order_guard.share();
+        journal
+    }
+
+    /// Applies a fact of another instance.
+    pub(crate) fn learn(&self, fact: &Fact, now: Now) {
+        match fact {
+            Fact::InDoubt(producer) => self.commits.asked(*producer),
+            Fact::Joined((_, group, _), ..) => {
+                self.groups.heard(group, None);
+                self.members.learn(fact, now);
+            }
+            Fact::Left(_) => self.members.learn(fact, now),
+            Fact::Committed(..) | Fact::Rewound(..) | Fact::OffsetDeleted(_) | Fact::GroupDeleted(_) => {
+                self.groups.learn(fact);
+            }
+        }
+    }
+
+    /// Takes the switch point that the leader of a fleet has stored. `staying`: the term that consumers stay in, with its cluster.
+    pub(crate) fn adopt(&mut self, point: Option<&SwitchPoint>, staying: Option<(&Term, &Arc<Cluster>)>) {
+        let stored = Arc::new(point.cloned().unwrap_or_default());
+        match staying {
+            None => self.drained = None,
+            Some((on, _)) if self.drained.as_ref().is_some_and(|d| d.cluster.name == on.cluster) => {}
+            Some((on, cluster)) => {
+                // An instance that has missed the term does not know its ends. Consumers then skip nothing.
+                let (generation, epoch_base, ends) = (on.since, on.epoch_base, LogOffsets::default());
+                let unknown =
+                    || Arc::new(SwitchPoint { generation, cluster: on.cluster.clone(), epoch_base, ends });
+                let known = [&stored, &self.point].into_iter().find(|point| point.cluster == on.cluster);
+                self.point = known.cloned().unwrap_or_else(unknown);
+                self.stay(cluster.clone());
+            }
+        }
+        self.point = stored;
+    }
+
+    /// Whether [`begin_drain`](Self::begin_drain) was called for the present drain.
+    pub(crate) fn is_draining(&self) -> bool {
+        self.drained.as_ref().is_some_and(|drained| drained.begun != Now::MAX)
     }
 
     /// Freezes the end offsets of a cluster that becomes active, if another cluster was active before or none. Returns

@@ -10,7 +10,9 @@ mod cluster;
 mod command;
 mod configure;
 mod events;
+mod fleet;
 mod handover;
+mod membership;
 mod moves;
 mod one_log;
 mod passthrough;
@@ -32,11 +34,15 @@ use crate::{
     differences,
     handle::Handle,
     prometheus::AllMetrics,
-    state::{self, StateError, StateStore},
+    state::{self, Forgotten, Joined, State, StateError, StateStore},
     tasks::Tasks,
 };
 use pointsman_core::{
-    cluster::api_versions::ApiVersions, config::Config, signal::Signal, snapshot::Snapshot,
+    cluster::api_versions::ApiVersions,
+    config::{Config, FleetConfig, StateConfig},
+    fleet::Permit,
+    signal::Signal,
+    snapshot::Snapshot,
 };
 use pointsman_socket::Dialer;
 use reconciler::{Reconciler, STORE_WAIT};
@@ -96,6 +102,7 @@ pub struct ControlPlane {
     handle: Handle,
     tasks: Tasks,
     lost: watch::Receiver<Option<String>>,
+    permit: Option<Arc<Permit>>,
 }
 
 impl ControlPlane {
@@ -114,6 +121,11 @@ impl ControlPlane {
     /// The published snapshots. There is always one.
     pub fn snapshots(&self) -> watch::Receiver<Arc<Snapshot>> {
         self.snapshots.clone()
+    }
+
+    /// In a fleet: the permit without which the data plane must not serve. Its clock is [`Clock::boot_time`].
+    pub fn permit(&self) -> Option<Arc<Permit>> {
+        self.permit.clone()
     }
 
     /// Sends requests to the reconcile loop.
@@ -140,6 +152,13 @@ impl ControlPlane {
 /// # Errors
 /// The state file is damaged or cannot be read, or another process uses it.
 pub async fn start(startup: Startup) -> Result<ControlPlane, StartError> {
+    if let StateConfig::Etcd(etcd) = &startup.config.state
+        && let Some(fleet) = etcd.fleet.clone()
+    {
+        let joined = Box::pin(Joined::new(etcd, &startup.config)).await.map_err(StartError::State)?;
+        let state = joined.first.stored.state.clone();
+        return Ok(launch(startup, Arc::new(Forgotten), Some(&state), Some(Box::new((fleet, joined)))).await);
+    }
     let store = state::open(&startup.config).await.map_err(StartError::State)?;
     start_with(startup, store).await
 }
@@ -149,10 +168,21 @@ pub async fn start(startup: Startup) -> Result<ControlPlane, StartError> {
 /// # Errors
 /// As [`start`].
 pub async fn start_with(startup: Startup, store: Arc<dyn StateStore>) -> Result<ControlPlane, StartError> {
-    let (reader, lost) = (store.clone(), store.lost());
+    let reader = store.clone();
     let loaded = spawn_blocking(move || reader.load()).await;
     let state =
         loaded.unwrap_or_else(|error| resume_unwind(error.into_panic())).map_err(StartError::State)?;
+    Ok(launch(startup, store, state.as_ref(), None).await)
+}
+
+/// Starts the reconcile loop. A fleet stores its state through its link, and not in `store`.
+async fn launch(
+    startup: Startup,
+    store: Arc<dyn StateStore>,
+    state: Option<&State>,
+    fleet: Option<Box<(FleetConfig, Joined)>>,
+) -> ControlPlane {
+    let lost = fleet.as_ref().map_or_else(|| store.lost(), |fleet| fleet.1.lost.subscribe());
     let tasks = Tasks::default();
     let (handle, requests) = Handle::new();
     let (mut reconciler, events, snapshots) = Reconciler::new(
@@ -167,14 +197,15 @@ pub async fn start_with(startup: Startup, store: Arc<dyn StateStore>) -> Result<
             tasks: tasks.clone(),
         },
         store,
-        state.as_ref(),
+        state,
     );
+    let permit = fleet.map(|fleet| reconciler.join(fleet.0, fleet.1));
     reconciler.reserve_generations().await;
     // Not `tasks.spawn`: the loop ends by itself, after it has stored the state.
     tasks.tracker.spawn(reconciler.run(events, startup.signals, requests));
     tasks.spawn(certificates::remind(handle.clone()));
     tasks.spawn(differences::report(handle.clone()));
-    Ok(ControlPlane { snapshots, handle, tasks, lost })
+    ControlPlane { snapshots, handle, tasks, lost, permit }
 }
 
 /// What the reconcile loop uses.

@@ -45,7 +45,7 @@ fn virtual_cluster(
     snapshot::VirtualCluster {
         name: config.name.clone(),
         cluster_id: of.cluster_id.clone(),
-        slots: config.slot_addresses(),
+        slots: of.slots(),
         shared_port: config.ports.0 == config.ports.1,
         routes: of.routes.clone(),
         branches: Branches::new(of.mesh.clone()),

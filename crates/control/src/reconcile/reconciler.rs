@@ -5,6 +5,7 @@ use super::{
     chain::Chain,
     cluster::ClusterMonitor,
     events::{Event, Events},
+    membership::Fleet,
     passthrough::is_forwarded_only,
     publish, tables,
     virtual_cluster::VirtualCluster,
@@ -45,7 +46,9 @@ pub(crate) struct Reconciler {
     pub(super) events: Events,
     reserved: u64,
     pub(super) writer: Writer,
-    snapshots: watch::Sender<Arc<Snapshot>>,
+    pub(super) snapshots: watch::Sender<Arc<Snapshot>>,
+    /// `None`: this is the only instance.
+    pub(super) fleet: Option<Box<Fleet>>,
     pub(super) evictions: tables::EvictionLog,
 }
 
@@ -88,6 +91,7 @@ impl Reconciler {
             reserved: 0,
             writer,
             snapshots,
+            fleet: None,
             evictions: tables::EvictionLog::default(),
         };
         reconciler.update_uses();
@@ -127,22 +131,51 @@ impl Reconciler {
         self.chains.iter().position(|chain| chain.id == *id)
     }
 
+    /// Whether another instance decides.
+    pub(super) fn follows(&self) -> bool {
+        self.fleet.as_ref().is_some_and(|fleet| fleet.leading.is_none())
+    }
+
+    /// Notes that the leader of a fleet has something to propose. Returns whether this is one.
+    fn note_change(&mut self) -> bool {
+        let Some(leading) = self.fleet.as_mut().and_then(|fleet| fleet.leading.as_mut()) else {
+            return false;
+        };
+        leading.has_changes = true;
+        true
+    }
+
     pub(super) fn publish_next(&mut self) {
-        self.generation += 1;
+        // In a fleet only the leader counts generations.
+        self.generation += u64::from(!self.follows());
         self.publish(self.generation);
     }
 
     pub(super) fn publish(&mut self, generation: u64) {
         debug_assert_eq!(generation, self.generation, "actions are carried out before the next step");
-        let Self { clusters, virtual_clusters, chains, ours, .. } = self;
-        let snapshot = publish::snapshot(generation, clusters, virtual_clusters, chains, ours);
-        self.snapshots.send_replace(Arc::new(snapshot));
+        if !self.note_change() {
+            self.snapshots.send_replace(Arc::new(self.snapshot()));
+        }
+    }
+
+    pub(super) fn snapshot(&self) -> Snapshot {
+        let Self { generation, clusters, virtual_clusters, chains, ours, .. } = self;
+        publish::snapshot(*generation, clusters, virtual_clusters, chains, ours)
     }
 
     pub(super) fn save(&mut self) -> Ticket {
+        if self.note_change() || self.follows() {
+            return self.writer.ticket();
+        }
+        let state = self.state();
+        self.writer.write(state)
+    }
+
+    /// The state to store now. It reserves generations.
+    pub(super) fn state(&mut self) -> State {
         self.reserved = self.generation + RESERVE;
         let live = self.chains.iter().filter(|chain| !chain.clusters.is_empty());
-        let state = State {
+        State {
             generation: self.reserved,
             clusters: self.clusters.iter_mut().map(|c| (c.config.name.clone(), c.state())).collect(),
             chains: live.map(|chain| (chain.id.clone(), chain.state())).collect(),
@@ -151,15 +184,15 @@ impl Reconciler {
                 .iter_mut()
                 .map(|v| (v.config.name.clone(), v.state()))
                 .collect(),
-        };
-        self.writer.write(state)
+        }
     }
 
-    /// Stores the state with the newest topics and groups.
+    /// Stores the state with the newest topics and groups, because the process ends.
     pub(super) fn save_all(&mut self) -> Ticket {
         let now = self.around.clock.now();
         self.virtual_clusters.iter_mut().for_each(|v| v.refresh_state(now));
         self.chains.iter_mut().for_each(|chain| chain.refresh_state(now));
+        self.fleet.iter_mut().for_each(|fleet| fleet.prepare_leaving());
         self.save()
     }
 
@@ -173,6 +206,9 @@ impl Reconciler {
 
     /// Stores the state if it lacks something that a restart needs.
     pub(super) fn save_news(&mut self) {
+        if self.follows() {
+            return;
+        }
         let now = self.around.clock.now();
         let mut has_news = false;
         for virtual_cluster in self.virtual_clusters.iter_mut().filter(|v| v.has_news(now)) {

@@ -1,8 +1,8 @@
 //! The reconcile loop: it takes in events, signals and requests, and steps the failover machines.
 
 use super::{
-    cluster::ClusterMonitor, events::Event, handover::DRAIN_INTERVAL, moves, reconciler::Reconciler, status,
-    tables,
+    cluster::ClusterMonitor, events::Event, fleet, handover::DRAIN_INTERVAL, moves, reconciler::Reconciler,
+    status, tables,
 };
 use crate::{chain_id::ChainId, handle::Request, probe::Report};
 use pointsman_core::{
@@ -30,7 +30,10 @@ impl Reconciler {
         loop {
             let wake = self.around.clock.instant(self.next_wake());
             tokio::select! {
-                () = stop.cancelled() => return drop(self.save_all()),
+                () = stop.cancelled() => {
+                    self.save_all();
+                    return self.propose();
+                }
                 Some(event) = events.recv() => self.on_event(event),
                 Some(signal) = signals.recv() => self.on_signal(&signal),
                 Some(request) = requests.recv() => self.on_request(request),
@@ -46,11 +49,13 @@ impl Reconciler {
 
     fn next_wake(&self) -> Now {
         let probes = self.clusters.iter().filter_map(|c| c.health.next_due());
-        let machines = self.chains.iter().filter_map(|chain| chain.machine.deadline());
+        let machines =
+            self.chains.iter().filter_map(|chain| chain.machine.deadline()).filter(|_| !self.follows());
         let slots = self.chains.iter().filter_map(|chain| chain.passthrough.as_ref()?.deadline());
         let mut running = self.chains.iter().map(|chain| &chain.machine);
         let drains = running.any(|m| m.trailing() || m.parting().is_some());
-        let longest = if drains { DRAIN_INTERVAL } else { IDLE };
+        let idle = if self.fleet.is_some() { fleet::TICK } else { IDLE };
+        let longest = if drains { DRAIN_INTERVAL } else { idle };
         probes.chain(machines).chain(slots).min().unwrap_or(Now::MAX).min(self.around.clock.now() + longest)
     }
 
@@ -67,6 +72,7 @@ impl Reconciler {
             let exists = |name: &str| self.clusters.iter().any(|c| has(c, name));
             virtual_cluster.topic_ids.set_time(now, exists);
         }
+        self.begin_fleet_tick();
         for at in 0..self.chains.len() {
             self.chains[at].handover.groups.set_time(now);
             self.step_standings(at);
@@ -80,6 +86,9 @@ impl Reconciler {
         }
         self.evictions.update(now, tables::all(&self.clusters, &self.virtual_clusters, &self.chains));
         self.save_news();
+        self.end_fleet_tick();
+        let deferred = self.fleet.as_mut().map(|fleet| std::mem::take(&mut fleet.deferred));
+        deferred.into_iter().flatten().for_each(|request| self.on_request(request));
     }
 
     fn on_event(&mut self, event: Event) {
@@ -109,6 +118,8 @@ impl Reconciler {
                 this.step(at, Input::Fenced { generation });
                 this.step_slots(at, &Input::Fenced { generation });
             }),
+            Event::Fleet(news) => self.on_news(*news),
+            Event::Passed(generation) => self.on_passed(generation),
             Event::Behind(id, generation) => {
                 self.with_chain(&id, |this, at| this.step(at, Input::Behind { generation }));
             }
@@ -203,6 +214,12 @@ impl Reconciler {
             Request::Alive(reply) => {
                 let _ = reply.send(());
             }
+            // The status must not show a switch that may yet be dropped.
+            Request::Status(_) if self.has_unstored_switch() => {
+                if let Some(fleet) = &mut self.fleet {
+                    fleet.deferred.push(request);
+                }
+            }
             Request::Status(reply) => {
                 let draft = status::Draft::new(self);
                 self.around.tasks.tracker.spawn_blocking(move || drop(reply.send(draft.finish())));
@@ -215,6 +232,9 @@ impl Reconciler {
             }
             Request::Survey(chain, command, reply) => {
                 let _ = reply.send(self.survey(&chain, &command));
+            }
+            Request::Command(chain, order, reply) if self.fleet.is_some() => {
+                self.forward(&chain, order, reply);
             }
             Request::Command(chain, order, reply) => {
                 let _ = reply.send(self.command(&chain, order));

@@ -12,7 +12,7 @@ use pointsman_core::{
         api_versions::{ApiVersions, compare_offers},
         topology::{Topology, compare_topics},
     },
-    config::{Address, RouteConfig, VirtualClusterConfig},
+    config::{Address, RouteConfig},
     failover::Consumers,
     health::BrokerView,
     passthrough::{Slot, View},
@@ -59,7 +59,11 @@ impl Draft {
             version: env!("CARGO_PKG_VERSION"),
             generation: reconciler.generation,
             uptime_s: now.as_secs_f64(),
-            state_write_failures: reconciler.writer.failures(),
+            state_write_failures: reconciler
+                .fleet
+                .as_ref()
+                .map_or_else(|| reconciler.writer.failures(), |f| f.figures.write_failures),
+            fleet: reconciler.fleet.as_ref().map(|fleet| fleet.status()),
             clusters: reconciler.clusters.iter().map(|c| cluster(c, reconciler, now)).collect(),
             virtual_clusters: homes().map(|(v, home)| virtual_cluster(v, home, reconciler)).collect(),
             tables: tables::all(&reconciler.clusters, &reconciler.virtual_clusters, &reconciler.chains)
@@ -184,7 +188,7 @@ fn virtual_cluster(of: &VirtualCluster, home: &Chain, reconciler: &Reconciler) -
         connections: metrics.map_or(0, |(_, m)| m.connections.value()),
         principals_total: clients.len(),
         principals: clients.into_iter().take(LISTED).map(principal).collect(),
-        slots: slots(config, home, reconciler),
+        slots: slots(of, home, reconciler),
         replication: home.replication,
         positions: home.positions,
         feature_differences: Vec::new(),
@@ -233,7 +237,7 @@ fn chain(chain: &Chain, reconciler: &Reconciler) -> ChainStatus {
             at_ms: reconciler.around.clock.unix_ms_at(at),
         }),
         failback_after_s: chain.machine.failback_after().map(|after| after.as_secs_f64()),
-        draining: draining(chain),
+        draining: draining(chain, reconciler.fleet.is_some()),
         drains: chain.drains.clone(),
         switches_total: chain.switches_total,
         switches_by_cause: chain.switches_by_cause.clone(),
@@ -255,9 +259,13 @@ fn principal((who, connections): (Who, u64)) -> PrincipalStatus {
     PrincipalStatus { principal: who.name, mechanism: who.by, connections }
 }
 
-fn draining(chain: &Chain) -> Option<DrainingStatus> {
+fn draining(chain: &Chain, in_fleet: bool) -> Option<DrainingStatus> {
     match chain.machine.consumers() {
         Consumers::Stay { on, leaving } => Some(DrainingStatus { cluster: on.cluster.clone(), leaving }),
+        // There the last step takes long enough for a next command to meet it.
+        Consumers::Wait if in_fleet => {
+            Some(DrainingStatus { cluster: chain.switches.front()?.from.as_deref()?.into(), leaving: true })
+        }
         Consumers::Together | Consumers::Wait => None,
     }
 }
@@ -266,13 +274,14 @@ fn find<'a>(reconciler: &'a Reconciler, name: &str) -> Option<&'a ClusterMonitor
     reconciler.clusters.iter().find(|c| *c.config.name == *name)
 }
 
-fn slots(config: &VirtualClusterConfig, chain: &Chain, reconciler: &Reconciler) -> Vec<SlotStatus> {
+fn slots(of: &VirtualCluster, chain: &Chain, reconciler: &Reconciler) -> Vec<SlotStatus> {
+    let config = &of.config;
     if let Some(view) = chain.passthrough_view(config.slots, &reconciler.clusters) {
         return forwarded_slots(&config.slot_addresses(), &view, reconciler.around.clock.now());
     }
     let active = chain.machine.active().and_then(|name| find(reconciler, name));
     let topology = active.map(|c| c.shared.topology.load());
-    let slots = config.slot_addresses();
+    let slots = of.slots();
     let broker = |slot: usize| {
         let topology = topology.as_ref()?;
         let node = *topology.brokers_of(slot, slots.len()).first()?;

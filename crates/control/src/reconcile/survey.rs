@@ -38,6 +38,8 @@ impl Reconciler {
         let (active, groups) = (active.map(|c| c.shared.clone()), chain.handover.groups.clone());
         let metrics = self.around.metrics.iter().find(|(name, _)| **name == *id.virtual_cluster());
         let connections = metrics.map_or(0, |(_, m)| m.connections.value());
+        let behind = self.fleet.iter().flat_map(|fleet| fleet.member.behind(fleet.state.generation));
+        let instances_behind = behind.cloned().collect();
         let open_transactions = chain.open_transactions(self.around.clock.now());
         let resets = chain.passthrough.is_none() && !chain.replication.keeps_offsets();
         let look = move || {
@@ -58,6 +60,7 @@ impl Reconciler {
                 unread_total,
                 connections,
                 open_transactions,
+                instances_behind,
                 notes: resets.then_some(RESETS).into_iter().collect(),
             }
         };

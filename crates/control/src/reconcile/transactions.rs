@@ -42,7 +42,7 @@ impl Reconciler {
             );
         }
         chain.waits_since.get_or_insert(now);
-        if open == 0 {
+        if open == 0 && self.reports_on(at).all(|report| report.transactions_ended) {
             self.step(at, Input::TransactionsEnded);
         }
     }

@@ -11,12 +11,13 @@ use pointsman_core::{
     Now,
     acl::AclsCell,
     auth::login::RealmCell,
-    config::{ChainConfig, VirtualClusterConfig},
+    config::{Address, ChainConfig, VirtualClusterConfig},
+    fleet::deal,
     mesh::MeshState,
     routes::{ChainIndex, Routes},
     topic_ids::{SavedTopics, TopicIds},
 };
-use std::{sync::Arc, time::Duration};
+use std::{collections::BTreeSet, sync::Arc, time::Duration};
 
 /// Least time between two writes of the state because of new topics. Each write stores the whole state.
 const TOPICS_INTERVAL: Duration = Duration::from_secs(10);
@@ -24,6 +25,8 @@ const TOPICS_INTERVAL: Duration = Duration::from_secs(10);
 pub(crate) struct VirtualCluster {
     pub(crate) config: VirtualClusterConfig,
     pub(crate) cluster_id: Arc<str>,
+    /// The hosts of the instances that its slots are dealt to; none: the configuration says where slots are.
+    pub(crate) hosts: BTreeSet<Arc<str>>,
     pub(crate) topic_ids: Arc<TopicIds>,
     /// The topics in the state that is stored next.
     topics: StoredTopics,
@@ -69,12 +72,18 @@ impl VirtualCluster {
             cluster_id: cluster_id(name),
             topics: StoredTopics::of(&topic_ids, now),
             topic_ids,
+            hosts: BTreeSet::new(),
             realm: sasl.map(|sasl| realm::watch(name.clone(), sasl.clone(), audit, *clock, dialer, tasks)),
             acls: rules.map(|rules| acls::watch(name.clone(), rules, audit, *clock, tasks)),
             routes: None,
             mesh: Arc::default(),
             config,
         }
+    }
+
+    /// The advertised address of each slot.
+    pub(crate) fn slots(&self) -> Arc<[Address]> {
+        deal(&self.config.slot_addresses(), &self.hosts)
     }
 
     /// Finds the place of each chain that a route leads to. `chains`: those of all virtual clusters.

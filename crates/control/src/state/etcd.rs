@@ -13,6 +13,7 @@ mod chunks;
 mod claim;
 mod client;
 mod error;
+pub(super) mod fleet;
 mod root;
 mod space;
 mod wire;
@@ -70,6 +71,9 @@ impl EtcdStore {
             if let Some(Holder { instance, .. }) = holder.filter(|_| Instant::now() >= patience) {
                 return Err(store.error(EtcdProblem::InUse(instance)));
             }
+            if Instant::now() >= patience + CRASHED {
+                return Err(store.error(EtcdProblem::InUse("a fleet".into())));
+            }
             sleep(LOOK).await;
         }
         let (lost, receiver) = watch::channel(None);
@@ -97,14 +101,7 @@ impl EtcdStore {
 impl StateStore for EtcdStore {
     fn load(&self) -> Result<Option<State>, StateError> {
         let text = self.runtime.block_on(self.space.load()).map_err(|problem| self.error(problem))?;
-        let Some(text) = text else { return Ok(None) };
-        let state = text::decode(text.as_bytes(), MAX_STATE).map_err(|unusable| {
-            self.error(match unusable {
-                text::Unusable::Damaged(what) => EtcdProblem::Damaged(what),
-                text::Unusable::Newer(format) => EtcdProblem::Newer(format),
-            })
-        })?;
-        Ok(Some(state))
+        text.as_deref().map(decode).transpose().map_err(|problem| self.error(problem))
     }
 
     fn store(&self, state: &State) -> io::Result<()> {
@@ -119,6 +116,13 @@ impl StateStore for EtcdStore {
     fn lost(&self) -> watch::Receiver<Option<String>> {
         self.lost.clone()
     }
+}
+
+fn decode(text: &str) -> Result<State, EtcdProblem> {
+    text::decode(text.as_bytes(), MAX_STATE).map_err(|unusable| match unusable {
+        text::Unusable::Damaged(what) => EtcdProblem::Damaged(what),
+        text::Unusable::Newer(format) => EtcdProblem::Newer(format),
+    })
 }
 
 /// Keeps the lease until it is given back, or another process has the state.

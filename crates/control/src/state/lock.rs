@@ -70,9 +70,13 @@ fn introduce(file: &mut File) -> io::Result<()> {
 
 /// This process, for others: `process 12 on kafka-proxy-0`.
 pub(super) fn own_name() -> String {
+    format!("process {} on {}", std::process::id(), host())
+}
+
+/// The name of this machine.
+pub(super) fn host() -> String {
     let host = std::fs::read_to_string("/proc/sys/kernel/hostname").unwrap_or_default();
-    let host = if host.trim().is_empty() { "this host" } else { host.trim() };
-    format!("process {} on {host}", std::process::id())
+    if host.trim().is_empty() { "this host" } else { host.trim() }.to_owned()
 }
 
 /// The description that the holder has written.

@@ -64,6 +64,11 @@ impl Writer {
         Ticket { number, stored: self.stored.clone() }
     }
 
+    /// The ticket of the newest state.
+    pub fn ticket(&self) -> Ticket {
+        Ticket { number: self.wanted.borrow().0, stored: self.stored.clone() }
+    }
+
     /// Number of failed writes since the start.
     pub fn failures(&self) -> u64 {
         self.failures.load(Ordering::Relaxed)

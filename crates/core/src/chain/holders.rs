@@ -35,6 +35,8 @@ struct Table {
     bytes: usize,
     /// No transaction may begin.
     held: bool,
+    /// Requests of the same producers pass other instances too.
+    is_shared: bool,
 }
 
 /// A producer id and epoch.
@@ -122,10 +124,15 @@ impl Holders {
     /// `begins`: the request may be the first one of its transaction.
     pub fn next(&self, producer: Identity, term: i64, foreign: bool, begins: bool, now: Now) -> Next {
         let mut table = self.table();
+        let is_shared = table.is_shared;
+        if is_shared && foreign {
+            // Other instances would not know a renewed id, and may have seen a transaction begin.
+            return Next::Lost;
+        }
         // Other chains of a mesh do not wait for the home chain.
         let held = table.held && ProducerIds::chain_of(term) == 0;
         let Some(holder) = table.producers.get_mut(&producer.id).filter(|h| h.epoch == producer.epoch) else {
-            return match (foreign, held && begins) {
+            return match (foreign, held && begins && !is_shared) {
                 (true, _) => Next::Lost,
                 (false, true) => Next::Later,
                 (false, false) => Next::Pass,
@@ -237,6 +244,11 @@ impl Holders {
             (None, Renewal::Done(term, _)) => Some(term),
             _ => ProducerIds::term_of(*id),
         }
+    }
+
+    /// Other instances serve the same producers. No id is renewed then, and an unknown producer is not held: its transaction may be open.
+    pub fn share(&self) {
+        self.table().is_shared = true;
     }
 
     /// Whether transactions may begin.

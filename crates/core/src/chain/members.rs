@@ -9,11 +9,14 @@
 //! The same table says whether a member belongs to another cluster than the one it asks, and how far it is with joining this one: see
 //! `session/groups/rejoin.rs`. With `positions: one_log` it also has the positions that members of a group were told.
 
+mod fleet;
 mod parting;
 
 use super::told::{Positions, Told};
 use crate::{
-    Now, limits,
+    Now,
+    journal::Journal,
+    limits,
     one_log::Position,
     reset::Holds,
     table::{self, Kind, Usage},
@@ -43,6 +46,8 @@ struct Table {
     /// By cluster: generation of the last switch from it to another one.
     left: HashMap<Arc<str>, u64>,
     now: Now,
+    /// Only in a fleet.
+    journal: Option<Arc<Journal>>,
 }
 
 impl Default for Table {
@@ -53,7 +58,13 @@ impl Default for Table {
 
 impl Table {
     fn new(usage: Arc<Usage>) -> Self {
-        Self { groups: table::Table::new(usage), active: None, left: HashMap::new(), now: Now::ZERO }
+        Self {
+            groups: table::Table::new(usage),
+            active: None,
+            left: HashMap::new(),
+            now: Now::ZERO,
+            journal: None,
+        }
     }
 
     /// A group, as it is from now on.
@@ -199,6 +210,9 @@ impl Members {
             Join::WithoutClaims => Standing::NewWithoutClaims,
             _ => Standing::New,
         };
+        if before.is_none_or(|before| before.since != since) {
+            table.share_join(&key, id, since, standing);
+        }
         if members.len() >= limits::MEMBERS_OF_GROUP {
             // Who was silent for longest has most likely been gone for long.
             members.remove(0);
@@ -332,6 +346,7 @@ impl Members {
         let key = (cluster.clone(), group.into());
         let mut group = table.take(&key);
         group.members.retain(|m| m.id != id);
+        table.share_leave(&key, id);
         table.keep(key, group);
     }
 
@@ -381,6 +396,7 @@ impl StaleMember {
 
     /// Its cluster has no such member any more.
     pub(crate) fn forget(mut self) {
+        self.members.table().share_leave(&self.key, self.id());
         self.member = None;
     }
 }

@@ -10,6 +10,8 @@
 //! For the same reason every batch is followed for a while when a cluster begins to serve: leaders may just be moving, and a batch
 //! that went to the new leader would overtake the one before it, which the former leader does not take.
 
+mod fleet;
+
 use crate::{
     Now,
     broken::Mechanism,
@@ -21,7 +23,7 @@ use crate::{
 use pointsman_wire::batch::BatchHeader;
 use std::{
     sync::{
-        Arc, Mutex, PoisonError,
+        Arc, Mutex, OnceLock, PoisonError,
         atomic::{AtomicU64, AtomicUsize, Ordering},
     },
     time::Duration,
@@ -65,6 +67,8 @@ pub struct OrderGuard {
     term: AtomicU64,
     sessions: AtomicU64,
     table: Mutex<Table>,
+    /// Only in a fleet.
+    fleet: OnceLock<Mutex<fleet::KeptSlots>>,
 }
 
 #[derive(Debug)]
@@ -259,6 +263,9 @@ impl OrderGuard {
         }
         if producer.epoch > entry.epoch {
             *entry = Entry::new(producer.epoch);
+        }
+        if self.fleet.get().is_some() {
+            entry.forget_passed_elsewhere(producer.sequence, way, now);
         }
         let before = |b: &&Pending| precedes(b.sequence, producer.sequence);
         let passes = entry.batches.iter().filter(before).all(|earlier| earlier.way == Some(way));

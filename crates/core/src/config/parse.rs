@@ -86,11 +86,11 @@ fn read_root(root: &Table<'_>, own: &Path, problems: &mut Problems) -> Config {
     let mut listeners = Vec::new();
     let admin = read_admin(root, base_dir, &mut listeners, problems);
     let metrics = read_metrics(root, &mut listeners, problems);
-    let state = read_state(root, own, problems);
     let log = read_log(root, problems);
     let limits = read_limits(root, problems);
     let clusters = read_clusters(root, base_dir, &mut listeners, problems);
     let virtual_clusters = read_virtual_clusters(root, &clusters, base_dir, &mut listeners, problems);
+    let state = read_state(root, own, &virtual_clusters, problems);
     check_overlaps(&listeners, problems);
     Config { admin, metrics, state, log, limits, clusters, virtual_clusters }
 }

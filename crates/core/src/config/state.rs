@@ -1,15 +1,16 @@
 //! `state`: where decisions that must survive a restart are kept.
 
 use super::{
-    Address, HttpUrl, StateConfig,
+    Address, HttpUrl, StateConfig, VirtualClusterConfig,
     error::Problems,
+    fleet::{FleetConfig, read_fleet},
     read::{Field, Keys, Table},
     security::{ClientTls, Endpoint, SecretSource, read_client_tls},
     yaml,
 };
 use std::path::Path;
 
-const STATE: Keys = Keys { known: &["file", "etcd"], later: &[] };
+const STATE: Keys = Keys { known: &["file", "etcd", "fleet"], later: &[] };
 const ETCD: Keys = Keys { known: &["endpoints", "prefix", "username", "password", "tls"], later: &[] };
 
 const REMEDY: &str = "write state: { file: pointsman-state.json }, or state: none to keep none";
@@ -29,17 +30,25 @@ pub struct EtcdConfig {
     pub prefix: String,
     /// The user and its password; `None`: etcd wants no login.
     pub login: Option<(String, SecretSource)>,
+    /// `None`: one process uses the state.
+    pub fleet: Option<FleetConfig>,
 }
 
 /// The place in words, without the endpoints.
 impl std::fmt::Display for EtcdConfig {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        write!(f, "etcd under {}", self.prefix)
+        write!(f, "etcd under {}", self.prefix)?;
+        self.fleet.iter().try_for_each(|fleet| write!(f, ", shared by {fleet}"))
     }
 }
 
 /// Reads `state`. `own`: the path of the configuration file.
-pub(super) fn read_state(root: &Table<'_>, own: &Path, problems: &mut Problems) -> StateConfig {
+pub(super) fn read_state(
+    root: &Table<'_>,
+    own: &Path,
+    virtual_clusters: &[VirtualClusterConfig],
+    problems: &mut Problems,
+) -> StateConfig {
     let Some(field) = root.get("state") else { return StateConfig::Default(own.to_owned()) };
     if matches!(&field.node.value, yaml::Value::Scalar { text, .. } if text == "none") {
         return StateConfig::None;
@@ -51,7 +60,12 @@ pub(super) fn read_state(root: &Table<'_>, own: &Path, problems: &mut Problems) 
             problems.add(etcd.key, &etcd.path, problem, "keep one of them");
         }
         if let Some(etcd) = table.get("etcd") {
-            return read_etcd(etcd, base_dir, problems).map(|etcd| StateConfig::Etcd(Box::new(etcd)));
+            let fleet = table.get("fleet").and_then(|field| read_fleet(field, virtual_clusters, problems));
+            let etcd = read_etcd(etcd, base_dir, problems)?;
+            return Some(StateConfig::Etcd(Box::new(EtcdConfig { fleet, ..etcd })));
+        }
+        if let Some(fleet) = table.get("fleet") {
+            problems.add(fleet.key, &fleet.path, "a fleet needs its state in etcd", EXAMPLE);
         }
         let file = table.get("file")?.text("the path of a file", REMEDY, problems)?;
         Some(StateConfig::File(base_dir.join(file)))
@@ -74,7 +88,7 @@ fn read_etcd(field: &Field<'_>, base_dir: &Path, problems: &mut Problems) -> Opt
     }
     let prefix = table.get("prefix").map_or(Some(PREFIX), |field| read_prefix(field, problems));
     let login = read_login(&table, base_dir, problems);
-    Some(EtcdConfig { endpoints: endpoints?, prefix: prefix?.to_owned(), login })
+    Some(EtcdConfig { endpoints: endpoints?, prefix: prefix?.to_owned(), login, fleet: None })
 }
 
 /// A URL, or `host:port` as etcd's own tools take it.

@@ -3,7 +3,8 @@
 use std::sync::Arc;
 
 /// What an operator wants.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
+#[serde(rename_all = "snake_case")]
 pub enum Command {
     /// Make this cluster active, and stay there until it loses quorum: no automatic failback before
     /// [`Command::Automatic`].
@@ -34,7 +35,8 @@ impl std::fmt::Display for Command {
 }
 
 /// Why a command was refused.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
+#[serde(rename_all = "snake_case")]
 pub enum Refusal {
     /// The chain has no such cluster.
     NotInChain(Arc<str>),
@@ -57,6 +59,10 @@ pub enum Refusal {
     NotPinned,
     /// With `scope: broker` there is no cluster to switch to.
     EachSlotAlone,
+    /// No leader of the fleet can take the command.
+    NoLeader,
+    /// The leader of the fleet did not answer. It may have carried the command out.
+    NoAnswer,
 }
 
 impl Refusal {
@@ -71,6 +77,8 @@ impl Refusal {
             Self::Switching => "switching",
             Self::NotPinned => "not_pinned",
             Self::EachSlotAlone => "each_slot_alone",
+            Self::NoLeader => "no_leader",
+            Self::NoAnswer => "no_answer",
         }
     }
 
@@ -85,6 +93,8 @@ impl Refusal {
             Self::Switching => "ask again in a moment",
             Self::NotPinned => "nothing to do: the policy decides already",
             Self::EachSlotAlone => "use `scope: cluster` to switch by command",
+            Self::NoLeader => "see the fleet in the status, and check etcd",
+            Self::NoAnswer => "see in the status whether the command was carried out",
         }
     }
 }
@@ -102,6 +112,8 @@ impl std::fmt::Display for Refusal {
             Self::Switching => f.write_str("a switch is under way"),
             Self::NotPinned => f.write_str("no command holds the active cluster"),
             Self::EachSlotAlone => f.write_str("with `scope: broker` each slot follows its own brokers"),
+            Self::NoLeader => f.write_str("no leader of the fleet can take the command"),
+            Self::NoAnswer => f.write_str("the leader of the fleet did not answer"),
         }
     }
 }

@@ -17,7 +17,7 @@ use crate::{Now, health::Standing, limits::FENCE_WAIT};
 use std::{sync::Arc, time::Duration};
 
 /// One stay of the chain on a cluster.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
 pub struct Term {
     /// The cluster.
     pub cluster: Arc<str>,
@@ -111,7 +111,7 @@ pub(super) struct Drain {
     until: Now,
     /// Epoch base that is reserved for when consumers follow: a restart may come right after that.
     epoch_base: i32,
-    leaving: bool,
+    pub(super) leaving: bool,
     /// What the control plane said.
     read: bool,
     committed: bool,

@@ -23,6 +23,7 @@
 
 mod command;
 mod drain;
+mod fleet;
 mod parting;
 mod policy;
 mod saved;
@@ -31,7 +32,7 @@ mod tests;
 
 pub use command::{Command, Refusal};
 pub use drain::{Consumers, Drained, Ended, Term};
-pub use saved::Saved;
+pub use saved::{Phases, Saved};
 
 use crate::{
     Now,
@@ -244,7 +245,7 @@ enum Phase {
 }
 
 /// A switch that has begun: the old cluster is fenced off.
-#[derive(Debug, Clone)]
+#[derive(Debug, Clone, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
 struct PendingSwitch {
     from: Option<Arc<str>>,
     /// Meant to become active, if it still has quorum by then.
@@ -425,8 +426,7 @@ impl Machine {
         rules: FailoverConfig,
         moment: &mut Moment<'_>,
     ) -> Vec<Action> {
-        self.seen.retain(|name, _| chain.contains(name));
-        (self.chain, self.rules) = (chain, rules);
+        self.set_rules(chain, rules);
         match self.active() {
             Some(active) if !self.chain.contains(active) => {
                 let next = self.first_eligible();

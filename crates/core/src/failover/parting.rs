@@ -10,8 +10,8 @@ use std::sync::Arc;
 /// A planned move that has not begun.
 #[derive(Debug, Clone)]
 pub(super) struct Parting {
-    to: Arc<str>,
-    reason: Reason,
+    pub(super) to: Arc<str>,
+    pub(super) reason: Reason,
     pub(super) until: Now,
 }
 

@@ -5,7 +5,8 @@ use crate::Now;
 use std::sync::Arc;
 
 impl Machine {
-    pub(super) fn standing(&self, cluster: &str) -> Standing {
+    /// The standing of a cluster, as the machine knows it.
+    pub fn standing(&self, cluster: &str) -> Standing {
         self.seen.get(cluster).map_or(Standing::Unknown, |s| s.standing)
     }
 

@@ -1,6 +1,6 @@
 //! What of a machine survives a restart.
 
-use super::{Machine, Phase};
+use super::{Machine, PendingSwitch, Phase, Reason, Term};
 use crate::{Now, config::FailoverConfig};
 use std::sync::Arc;
 
@@ -25,6 +25,25 @@ pub struct Saved {
     /// Consumers have not followed to the active cluster yet.
     #[serde(default)]
     pub trailing: bool,
+    /// Only in a fleet: how far a switch is.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub phases: Option<Box<Phases>>,
+}
+
+/// What a follower needs beyond what a restart needs. It has no times, because instances share no clock.
+#[derive(Debug, Clone, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
+pub struct Phases {
+    pub(super) last: Option<Arc<str>>,
+    /// The epoch base in use. [`Saved`] has the one that is reserved.
+    pub(super) epoch_base: i32,
+    /// A planned switch that waits for transactions.
+    pub(super) parting: Option<(Arc<str>, Reason)>,
+    /// The switch that has begun.
+    pub(super) pending: Option<PendingSwitch>,
+    /// As [`Machine::fence`].
+    pub(super) fence: Option<u64>,
+    /// The term that consumers stay in, and whether groups are asked to leave it.
+    pub(super) drain: Option<(Term, bool)>,
 }
 
 impl Machine {
@@ -38,6 +57,7 @@ impl Machine {
             pinned: self.pinned,
             forced: self.forced,
             trailing: self.trailing(),
+            phases: None,
         }
     }
 

@@ -43,7 +43,8 @@ impl BrokerState {
 }
 
 /// Whether a cluster has quorum.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
+#[serde(rename_all = "snake_case")]
 pub enum Standing {
     /// Neither seen nor excluded yet.
     Unknown,

@@ -3,12 +3,15 @@
 //! A (group, partition) pair is seen when an OffsetCommit succeeds or an OffsetFetch finds an offset. On a cluster where such a
 //! group has committed nothing yet it begins at the switch point; a group that was never seen begins by its own policy.
 
+mod fleet;
 mod report;
 mod saved;
 
 use super::{LogOffsets, SwitchPoint};
 use crate::{
-    Now, limits,
+    Now,
+    journal::{Fact, Journal},
+    limits,
     table::{self, Kind, Usage},
 };
 use std::{
@@ -42,13 +45,15 @@ struct Table {
     /// (group, partition) pairs that were first seen in a stay of traffic on a cluster.
     sightings: u64,
     now: Now,
+    /// Only in a fleet.
+    journal: Option<Arc<Journal>>,
 }
 
 impl Default for Table {
     fn default() -> Self {
         let groups = table::Table::new(Usage::of(Kind::GroupPositions));
         let members = table::Table::new(Usage::of(Kind::LiveMembers));
-        Self { groups, members, sightings: 0, now: Now::ZERO }
+        Self { groups, members, sightings: 0, now: Now::ZERO, journal: None }
     }
 }
 
@@ -123,37 +128,9 @@ impl Groups {
 
     /// A group committed this offset on a cluster, or was found to have. `since`: generation of the switch that made it active.
     pub fn saw(&self, group: &str, topic: &str, partition: i32, cluster: &Arc<str>, since: u64, offset: i64) {
-        let Ok(index) = usize::try_from(partition) else { return };
         let mut table = self.table();
-        if index >= limits::GROUP_PARTITIONS {
-            return;
-        }
-        let now = table.now;
-        if table.groups.get(group).is_none() {
-            table.groups.insert(group.into(), Group::default(), group.len());
-        }
-        let Some(entry) = table.groups.get(group) else { return };
-        entry.seen = now;
-        if !entry.topics.contains_key(topic) {
-            entry.topics.insert(topic.into(), Vec::new());
-        }
-        let Some(clusters) = entry.topics.get_mut(topic) else { return };
-        let at = clusters.iter().position(|c| c.cluster == *cluster).unwrap_or_else(|| {
-            clusters.push(OnCluster { cluster: cluster.clone(), spots: Vec::new() });
-            clusters.len() - 1
-        });
-        let spots = &mut clusters[at].spots;
-        let grows = spots.len() <= index;
-        if grows {
-            spots.resize(index + 1, NOWHERE);
-        }
-        let noted = seconds(now).saturating_add(1);
-        let before = std::mem::replace(&mut spots[index], Spot { offset, since, noted });
-        let heap = grows.then(|| heap(group, entry));
-        table.sightings += u64::from(before.since != since);
-        if let Some(heap) = heap {
-            table.groups.weigh(group, heap);
-        }
+        table.share_commit((group, topic, partition), cluster, since, offset);
+        table.set(group, topic, partition, cluster, since, offset);
     }
 
     /// A group has an offset under way in a transaction, which may yet be aborted. The first one of a pair says no more than that the group
@@ -257,17 +234,16 @@ impl Groups {
 
     /// A group was deleted: should it come again, it is new.
     pub fn forget(&self, group: &str) {
-        self.table().groups.remove(group);
+        let mut table = self.table();
+        table.share(|| Fact::GroupDeleted(group.into()));
+        table.groups.remove(group);
     }
 
     /// A group's offset of a partition was deleted.
     pub fn forget_partition(&self, group: &str, topic: &str, partition: i32) {
-        let Ok(index) = usize::try_from(partition) else { return };
         let mut table = self.table();
-        let Some(clusters) = table.groups.peek_mut(group).and_then(|g| g.topics.get_mut(topic)) else {
-            return;
-        };
-        clusters.iter_mut().filter_map(|c| c.spots.get_mut(index)).for_each(|spot| *spot = NOWHERE);
+        table.share(|| Fact::OffsetDeleted((group.into(), topic.into(), partition)));
+        table.forget_partition(group, topic, partition);
     }
 
     /// What groups have left unread on a cluster before `ends`: by topic, of the group that has most. A group counts from its last commit
@@ -357,6 +333,47 @@ fn heap(name: &str, group: &Group) -> usize {
 }
 
 impl Table {
+    fn set(&mut self, group: &str, topic: &str, partition: i32, cluster: &Arc<str>, since: u64, offset: i64) {
+        let Ok(index) = usize::try_from(partition) else { return };
+        if index >= limits::GROUP_PARTITIONS {
+            return;
+        }
+        let now = self.now;
+        if self.groups.get(group).is_none() {
+            self.groups.insert(group.into(), Group::default(), group.len());
+        }
+        let Some(entry) = self.groups.get(group) else { return };
+        entry.seen = now;
+        if !entry.topics.contains_key(topic) {
+            entry.topics.insert(topic.into(), Vec::new());
+        }
+        let Some(clusters) = entry.topics.get_mut(topic) else { return };
+        let at = clusters.iter().position(|c| c.cluster == *cluster).unwrap_or_else(|| {
+            clusters.push(OnCluster { cluster: cluster.clone(), spots: Vec::new() });
+            clusters.len() - 1
+        });
+        let spots = &mut clusters[at].spots;
+        let grows = spots.len() <= index;
+        if grows {
+            spots.resize(index + 1, NOWHERE);
+        }
+        let noted = seconds(now).saturating_add(1);
+        let before = std::mem::replace(&mut spots[index], Spot { offset, since, noted });
+        let heap = grows.then(|| heap(group, entry));
+        self.sightings += u64::from(before.since != since);
+        if let Some(heap) = heap {
+            self.groups.weigh(group, heap);
+        }
+    }
+
+    fn forget_partition(&mut self, group: &str, topic: &str, partition: i32) {
+        let Ok(index) = usize::try_from(partition) else { return };
+        let Some(clusters) = self.groups.peek_mut(group).and_then(|g| g.topics.get_mut(topic)) else {
+            return;
+        };
+        clusters.iter_mut().filter_map(|c| c.spots.get_mut(index)).for_each(|spot| *spot = NOWHERE);
+    }
+
     fn keep(&mut self, name: &str, point: &SwitchPoint) {
         // A switch must not push out groups that nobody has seen since: what has no room begins at the newest switch point.
         let Some(known) = self.groups.peek(name).map(|group| heap(name, group)) else { return };

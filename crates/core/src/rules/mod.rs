@@ -9,6 +9,7 @@ mod context;
 pub mod error;
 pub(crate) mod error_text;
 pub(crate) mod group_offsets;
+mod kept_slots;
 pub(crate) mod numbers;
 pub mod request;
 pub mod response;

@@ -3,7 +3,7 @@
 //! Driven by the entities of the schema tables, so that a field that carries a node id, an address, a cluster id or a topic id is
 //! translated in every api and version, also in those that no rule mentions.
 
-use super::{Context, error, error_text, k03_metadata, k55_describe_quorum, rule};
+use super::{Context, error, error_text, k03_metadata, k55_describe_quorum, kept_slots::KeptLeaders, rule};
 use crate::signal::Moved;
 use pointsman_wire::{
     ApiKey,
@@ -70,6 +70,7 @@ pub fn translate(
         slot: -1,
         topic: None,
         brokers: None,
+        kept: if key == ApiKey::METADATA { KeptLeaders::of(cx) } else { None },
         done,
     };
     editor.edit(message, version, body, |event, bytes, edits| state.event(event, bytes, edits))?;
@@ -92,6 +93,7 @@ struct State<'a> {
     topic: Option<Range<usize>>,
     /// Where the brokers begin in whose place clients see the slots.
     brokers: Option<usize>,
+    kept: Option<KeptLeaders>,
     done: Translated,
 }
 
@@ -104,6 +106,9 @@ impl State<'_> {
                 self.show_slots(from, event, edits);
             }
             return;
+        }
+        if let Some(slot) = self.kept.as_mut().and_then(|kept| kept.slot(event, bytes, self.cx)) {
+            return change(event, bytes, &slot.to_be_bytes(), edits);
         }
         match event.kind {
             Kind::Scalar => self.scalar(event, bytes, edits),

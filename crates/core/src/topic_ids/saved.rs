@@ -1,10 +1,10 @@
 //! What the state store keeps of topics.
 
-use super::{Entry, TopicIds, derive};
+use super::{Entry, REMEMBERED, TopicIds, derive};
 use crate::limits;
 use serde::{Deserialize, Deserializer, Serialize, Serializer, de::Error};
 use std::{
-    collections::BTreeMap,
+    collections::{BTreeMap, BTreeSet},
     sync::{Arc, PoisonError},
 };
 use uuid::Uuid;
@@ -52,6 +52,31 @@ impl TopicIds {
             real.0.entry(cluster).or_default().insert(name, RealId(id));
         }
         SavedTopics { incarnations, real: Arc::new(real) }
+    }
+
+    /// Takes the incarnations that the leader of a fleet has stored. A higher one stays if the leader has not seen the newest topic yet.
+    pub fn adopt(&self, incarnations: &BTreeMap<Arc<str>, u32>, real: &RealIds) {
+        let names: BTreeSet<_> =
+            real.0.values().flat_map(BTreeMap::keys).chain(incarnations.keys()).collect();
+        for name in names {
+            let mut inner = self.inner.write().unwrap_or_else(PoisonError::into_inner);
+            let mut entry = inner.by_name.remove(name).unwrap_or_else(|| Entry::new(Uuid::nil(), 0));
+            let mut is_ahead = false;
+            for (cluster, RealId(id)) in real.0.iter().filter_map(|(c, topics)| Some((c, topics.get(name)?)))
+            {
+                let seen = entry.seen_mut(cluster);
+                if !seen.contains(id) {
+                    seen.push(*id);
+                    seen.drain(..seen.len().saturating_sub(REMEMBERED));
+                }
+                is_ahead |= seen.last() != Some(id);
+            }
+            let stored = incarnations.get(name).copied().unwrap_or(0);
+            entry.incarnation = if is_ahead { entry.incarnation.max(stored) } else { stored };
+            inner.by_id.remove(&entry.virtual_id);
+            entry.virtual_id = derive(self.namespace, name, entry.incarnation);
+            inner.insert(name, entry);
+        }
     }
 
     /// With the real ids that were known before a restart.

@@ -4,9 +4,10 @@ use super::{
     direction::{Direction, Failed, WaitFor},
     target::{Incoming, Target, Validity, close, reset},
 };
-use crate::{shared::Shared, wake_list::Subscription};
+use crate::{fence::no_permit, shared::Shared, wake_list::Subscription};
 use pointsman_core::{
     config::OnSwitch,
+    fleet::Permission,
     metrics::{CloseReason, VirtualClusterMetrics},
     session::Close,
     snapshot::Snapshot,
@@ -118,6 +119,12 @@ impl Pump {
     }
 
     fn advance(&mut self) -> Result<[WaitFor; 2], Close> {
+        match self.shared.permission() {
+            // After a gap in the permit the newest snapshot comes first.
+            Permission::Serve(_) if !self.snapshots.has_changed().unwrap_or(false) => {}
+            Permission::Serve(_) | Permission::Wait => return Ok([WaitFor::Done; 2]),
+            Permission::Refuse => return Err(no_permit()),
+        }
         let Self { shared, client, broker, up, down, .. } = self;
         let metrics = &shared.metrics;
         let up = up.advance(client, broker, &shared.pipes, &metrics.bytes_in);

@@ -7,7 +7,7 @@ use crate::{
         theme::Theme,
         words::{fitting, middle},
     },
-    status::{broker_words, list, number, text},
+    status::{broker_words, fleet_words, list, number, text},
     top::model::Model,
 };
 use ratatui::style::Style;
@@ -15,7 +15,18 @@ use serde_json::Value;
 
 pub(super) fn sections(model: &Model, theme: Theme, width: usize) -> Vec<Section> {
     let clusters = list(&model.status["clusters"]);
-    clusters.iter().map(|cluster| section(cluster, model, theme, width)).collect()
+    clusters.iter().map(|cluster| section(cluster, model, theme, width)).chain(fleet(model, theme)).collect()
+}
+
+fn fleet(model: &Model, theme: Theme) -> Option<Section> {
+    let (heading, lines) = fleet_words(&model.status["fleet"])?;
+    let row = |(words, warns): (String, bool)| {
+        if warns { note(&words, theme) } else { Pieces::new(format!("    {words}"), theme.plain()) }
+    };
+    Some(Section {
+        heading: Pieces::new(format!(" {heading}"), theme.bold()),
+        rows: lines.into_iter().map(row).collect(),
+    })
 }
 
 fn section(cluster: &Value, model: &Model, theme: Theme, width: usize) -> Section {

@@ -7,6 +7,7 @@ use super::{
 use pointsman_core::limits::{ETCD_LEASE, ETCD_RENEWAL};
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
+use std::time::Duration;
 use uuid::Uuid;
 
 /// Who has the key.
@@ -16,16 +17,23 @@ pub(super) struct Holder {
     id: String,
     /// For people.
     pub(super) instance: String,
+    /// It leads a fleet, and waits for the other instances at a switch.
+    #[serde(default)]
+    pub(super) in_fleet: bool,
 }
 
 impl Holder {
     pub(super) fn new(instance: String) -> Self {
-        Self { id: Uuid::new_v4().to_string(), instance }
+        Self { id: Uuid::new_v4().to_string(), instance, in_fleet: false }
     }
 
-    fn of(entry: &Entry) -> Result<Self, Fault> {
+    pub(super) fn of_fleet(name: &str) -> Self {
+        Self { in_fleet: true, ..Self::new(format!("instance {name} of a fleet")) }
+    }
+
+    pub(super) fn of(entry: &Entry) -> Result<Self, Fault> {
         // Whoever wrote this has the key, whatever it is.
-        let unknown = |_| Self { id: String::new(), instance: "a process that does not say its name".into() };
+        let unknown = |_| Self::new("a process that does not say its name".into());
         let mut holder: Self = serde_json::from_str(&entry.value()?).unwrap_or_else(unknown);
         holder.instance.retain(|c| !c.is_control());
         Ok(holder)
@@ -63,6 +71,11 @@ struct Renewed {
 }
 
 impl Claim {
+    /// The key as the leader of a fleet has it, which renews its lease itself.
+    pub(super) fn of_election(election: u64) -> Self {
+        Self { lease: String::new(), revision: election.to_string() }
+    }
+
     /// Takes the key if nobody has it, and if these conditions hold.
     pub(super) async fn take(
         client: &Client,
@@ -73,8 +86,7 @@ impl Claim {
         if let found @ (Claimed::Ours(_) | Claimed::By(Some(_))) = Self::look(client, key, own).await? {
             return Ok(found);
         }
-        let body = json!({ "TTL": ETCD_LEASE.as_secs().to_string() });
-        let Lease { id, .. } = client.call(&Request { path: "/v3/lease/grant", body }).await?;
+        let id = grant(client).await?;
         let text = serde_json::to_string(own).unwrap_or_default();
         let txn = Txn {
             conditions: [vec![created(key, ABSENT)], conditions].concat(),
@@ -101,13 +113,12 @@ impl Claim {
 
     /// Renews the lease.
     pub(super) async fn renew(&self, client: &Client, key: &str, own: &Holder) -> Result<Claimed, Fault> {
-        let request = Request { path: "/v3/lease/keepalive", body: json!({ "ID": self.lease }) };
         let (renewed, found) = tokio::join!(
-            client.call_within::<Renewed>(&request, ETCD_RENEWAL),
+            keep_alive(client, &self.lease, ETCD_RENEWAL),
             // An operator may have deleted the key.
             Self::look(client, key, own)
         );
-        let has_ended = renewed?.result.ttl.is_empty();
+        let has_ended = !renewed?;
         Ok(match found? {
             Claimed::Ours(claim) if has_ended || claim != *self => Claimed::By(None),
             found => found,
@@ -123,6 +134,18 @@ impl Claim {
     pub(super) async fn release(&self, client: &Client) {
         revoke(client, &self.lease).await;
     }
+}
+
+/// Gets a lease, and returns its id.
+pub(super) async fn grant(client: &Client) -> Result<String, Fault> {
+    let body = json!({ "TTL": ETCD_LEASE.as_secs().to_string() });
+    client.call(&Request { path: "/v3/lease/grant", body }).await.map(|Lease { id, .. }| id)
+}
+
+/// Renews a lease. Returns false if it has ended.
+pub(super) async fn keep_alive(client: &Client, lease: &str, patience: Duration) -> Result<bool, Fault> {
+    let request = Request { path: "/v3/lease/keepalive", body: json!({ "ID": lease }) };
+    client.call_within(&request, patience).await.map(|Renewed { result }| !result.ttl.is_empty())
 }
 
 /// Deletes the lease with its key. If that fails, etcd does it when the lease ends.

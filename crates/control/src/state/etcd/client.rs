@@ -74,6 +74,16 @@ impl Client {
             .map_err(|error| Fault::Refused(format!("its answer to {path} is not understood: {error}")))
     }
 
+    /// Calls a method whose answer does not end, and `on_data` for each part of it. Returns when it fails. Other calls log in, and choose
+    /// the member.
+    pub(super) async fn follow(&self, Request { path, body }: &Request, on_data: &(dyn Fn() + Sync)) {
+        let token = self.token.lock().unwrap_or_else(PoisonError::into_inner).clone();
+        let member = &self.members[self.last.load(Ordering::Relaxed)];
+        if let Err(why) = member.follow(path, body.to_string().into(), token.as_ref(), on_data).await {
+            tracing::debug!("{member}: {path}: {why}");
+        }
+    }
+
     /// Asks the members in turn. `None`: etcd wants a new login.
     async fn attempt(&self, path: &str, body: &Value, patience: Duration) -> Result<Option<Bytes>, Fault> {
         let body = Bytes::from(body.to_string());

@@ -24,6 +24,8 @@ pub enum EtcdProblem {
     OtherFleet(String),
     /// Another process uses it, as it describes itself.
     InUse(String),
+    /// Another instance of the fleet has this name.
+    NameTaken(String),
 }
 
 impl fmt::Display for EtcdError {
@@ -49,10 +51,16 @@ impl fmt::Display for EtcdError {
                 "the state in etcd under {prefix} is that of another fleet: {difference}. Give this one another \
                  `state.etcd.prefix`; or delete the keys that begin with {prefix}/, if nobody needs them"
             ),
+            EtcdProblem::NameTaken(name) => write!(
+                f,
+                "the fleet in etcd under {prefix} already has an instance with the name {name}. End that one first, or give this one \
+                 another `state.fleet.instance`"
+            ),
             EtcdProblem::InUse(holder) => write!(
                 f,
                 "the state in etcd under {prefix} is in use by {holder}: two instances that decide could serve clients from two \
-                 clusters. End the other one first, or give this one another `state.etcd.prefix`"
+                 clusters. End the other one first, or give this one another `state.etcd.prefix`. To run several instances, set \
+                 `state.fleet` on all of them"
             ),
         }
     }

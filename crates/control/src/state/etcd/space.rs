@@ -6,13 +6,16 @@ use super::{
     client::Client,
     error::EtcdProblem,
     root::{self, Owner, Root},
-    wire::{ABSENT, Entry, Fault, Found, Txn, TxnAnswer, delete, get, names_below, put, read, unchanged},
+    wire::{
+        ABSENT, Entry, Fault, Found, Txn, TxnAnswer, delete, get, names_below, none_below, put, read,
+        unchanged,
+    },
 };
 use crate::state::{State, text::digest};
 use pointsman_core::limits::{ETCD_BATCH, ETCD_CHUNK, ETCD_OPERATIONS};
 use serde_json::Value;
 use std::{
-    collections::BTreeSet,
+    collections::{BTreeMap, BTreeSet},
     mem,
     sync::{Mutex as SyncMutex, PoisonError},
 };
@@ -21,12 +24,16 @@ use tokio::sync::Mutex;
 /// How often a reader begins again because the state was replaced meanwhile.
 const READS: usize = 5;
 
+/// The texts of chunks by their names.
+pub(super) type Chunks = BTreeMap<String, String>;
+
 #[derive(Debug)]
 pub(super) struct Space {
-    client: Client,
+    pub(super) client: Client,
     pub(super) prefix: String,
     owner: Owner,
-    own: Holder,
+    last_owner: SyncMutex<Option<Owner>>,
+    pub(super) own: Holder,
     /// `None`: this process only reads.
     claim: SyncMutex<Option<Claim>>,
     known: Mutex<Known>,
@@ -62,14 +69,27 @@ impl From<root::Unusable> for EtcdProblem {
 
 impl Space {
     pub(super) fn new(client: Client, prefix: String, owner: Owner, own: Holder) -> Self {
-        Self { client, prefix, owner, own, claim: SyncMutex::default(), known: Mutex::default() }
+        Self {
+            client,
+            prefix,
+            owner,
+            last_owner: SyncMutex::default(),
+            own,
+            claim: SyncMutex::default(),
+            known: Mutex::default(),
+        }
     }
 
-    fn leader(&self) -> String {
+    /// What the keys of a fleet's instances begin with.
+    pub(super) fn instances(&self) -> String {
+        format!("{}/fleet/instances/", self.prefix)
+    }
+
+    pub(super) fn leader(&self) -> String {
         format!("{}/leader", self.prefix)
     }
 
-    fn state(&self) -> String {
+    pub(super) fn state(&self) -> String {
         format!("{}/state", self.prefix)
     }
 
@@ -82,7 +102,9 @@ impl Space {
     pub(super) async fn take(&self) -> Result<Claimed, Fault> {
         let mut known = self.known.lock().await;
         self.catch_up(&mut known).await?;
-        let conditions = known.revision.iter().map(|revision| unchanged(&self.state(), revision)).collect();
+        let conditions = known.revision.iter().map(|revision| unchanged(&self.state(), revision));
+        // A fleet may be between two leaders.
+        let conditions = conditions.chain([none_below(&self.instances())]).collect();
         let claimed = Claim::take(&self.client, &self.leader(), &self.own, conditions).await?;
         self.note(&claimed);
         Ok(claimed)
@@ -136,18 +158,9 @@ impl Space {
                 *known = Known { revision: Some(ABSENT.into()), chunks: names, ..Known::default() };
                 return Ok(None);
             };
-            let root = Root::parse(&entry.value()?)?;
-            if let Some(difference) = self.owner.difference(&root.owner) {
-                return Err(EtcdProblem::OtherFleet(difference));
-            }
-            if let Some(text) = self.chunks(&root.chunks).await? {
+            if let Some(text) = self.text(&entry, &mut Chunks::new()).await? {
                 *known = Known { revision: Some(entry.mod_revision), chunks: names, ..Known::default() };
                 return Ok(Some(text));
-            }
-            // A chunk is missing. That is no damage if the state was replaced since.
-            let again: Found = self.client.call(&read(&self.state())).await?;
-            if again.kvs.first().is_some_and(|again| again.mod_revision == entry.mod_revision) {
-                return Err(EtcdProblem::Damaged("a part of it is missing".into()));
             }
         }
         Err(EtcdProblem::Unreadable("it changed each time while it was read".into()))
@@ -161,23 +174,68 @@ impl Space {
         Ok(keys.iter().filter_map(|key| key.strip_prefix(&above)).map(str::to_owned).collect())
     }
 
-    /// The text of these chunks; `None`: one is missing.
-    async fn chunks(&self, names: &[String]) -> Result<Option<String>, EtcdProblem> {
-        let mut text = String::new();
+    /// The text that a value of `state` names; `None`: it was replaced meanwhile. Only chunks that `chunks` lacks are read.
+    pub(super) async fn text(
+        &self,
+        entry: &Entry,
+        chunks: &mut Chunks,
+    ) -> Result<Option<String>, EtcdProblem> {
+        let root = Root::parse(&entry.value()?)?;
+        if let Some(difference) = self.owner.difference(&root.owner).filter(|_| !self.is_known(&root.owner)) {
+            return Err(EtcdProblem::OtherFleet(difference));
+        }
+        *self.last_owner.lock().unwrap_or_else(PoisonError::into_inner) = Some(root.owner);
+        let named: BTreeSet<&String> = root.chunks.iter().collect();
+        chunks.retain(|name, _| named.contains(name));
+        let missing: Vec<&String> = named.into_iter().filter(|name| !chunks.contains_key(*name)).collect();
+        self.read_chunks(&missing, chunks).await?;
+        let text: Option<String> =
+            root.chunks.iter().map(|name| chunks.get(name).map(String::as_str)).collect();
+        if text.is_none() {
+            // A chunk is missing. That is no damage if the state was replaced since.
+            let again: Found = self.client.call(&read(&self.state())).await?;
+            if again.kvs.first().is_some_and(|again| again.mod_revision == entry.mod_revision) {
+                return Err(EtcdProblem::Damaged("a part of it is missing".into()));
+            }
+        }
+        Ok(text)
+    }
+
+    /// Whether this is the owner of the state that was read last. Reloads may have replaced all servers since the start.
+    fn is_known(&self, owner: &Owner) -> bool {
+        let last = self.last_owner.lock().unwrap_or_else(PoisonError::into_inner);
+        last.as_ref().is_some_and(|last| last.difference(owner).is_none())
+    }
+
+    /// Reads those of these chunks that exist.
+    async fn read_chunks(&self, names: &[&String], chunks: &mut Chunks) -> Result<(), EtcdProblem> {
         for names in names.chunks(ETCD_BATCH / ETCD_CHUNK) {
             let then = names.iter().map(|name| get(&self.chunk(name))).collect();
             let txn = Txn { then, ..Txn::default() };
             let answer: TxnAnswer = self.client.call(&(&txn).into()).await?;
             for (name, entry) in names.iter().zip(answer.found()) {
-                let Some(entry) = entry else { return Ok(None) };
+                let Some(entry) = entry else { continue };
                 let part = entry.value()?;
-                if digest(&part) != *name {
+                if digest(&part) != **name {
                     return Err(EtcdProblem::Damaged(format!("{} was changed", self.chunk(name))));
                 }
-                text += &part;
+                chunks.insert((*name).clone(), part);
             }
         }
-        Ok(Some(text))
+        Ok(())
+    }
+
+    /// Prepares a write of the leader of a fleet, which has read the state of this revision.
+    pub(super) async fn resume(&self, claim: Claim, revision: &str) -> Result<(), Fault> {
+        let mut known = self.known.lock().await;
+        if known.revision.as_deref() != Some(revision) || self.claim().as_ref() != Some(&claim) {
+            *known =
+                Known { revision: Some(revision.into()), chunks: self.names().await?, ..Known::default() };
+        }
+        // If an unanswered write has arrived, others may serve with it: this one must then fail.
+        known.sent.clear();
+        self.note(&Claimed::Ours(claim));
+        Ok(())
     }
 
     /// Replaces the state.

@@ -83,13 +83,49 @@ pub(super) fn get(key: &str) -> Value {
     json!({ "request_range": { "key": encoded(key) } })
 }
 
-/// Reads the names of all keys that begin with this one.
-pub(super) fn names_below(prefix: &str) -> Request {
+/// The key exists, and ends with this lease.
+pub(super) fn leased(key: &str, lease: &str) -> Value {
+    json!({ "key": encoded(key), "target": "LEASE", "result": "EQUAL", "lease": lease })
+}
+
+/// No key begins with this one.
+pub(super) fn none_below(prefix: &str) -> Value {
+    let mut condition = created(prefix, ABSENT);
+    condition["range_end"] = end_of(prefix).into();
+    condition
+}
+
+/// Reads all keys that begin with this one.
+pub(super) fn get_below(prefix: &str) -> Value {
+    json!({ "request_range": { "key": encoded(prefix), "range_end": end_of(prefix) } })
+}
+
+/// Reads the oldest of those that were changed in this revision or later.
+pub(super) fn get_changed(prefix: &str, revision: u64, most: usize) -> Value {
+    json!({ "request_range": {
+        "key": encoded(prefix), "range_end": end_of(prefix), "min_mod_revision": revision.to_string(),
+        "sort_target": "MOD", "sort_order": "ASCEND", "limit": most.to_string(),
+    } })
+}
+
+/// Watches the keys from `first` to `last`.
+pub(super) fn watch(first: &str, last: &str) -> Request {
+    let body = json!({ "create_request": { "key": encoded(first), "range_end": end_of(last) } });
+    Request { path: "/v3/watch", body }
+}
+
+/// The first key behind all that begin with this one.
+fn end_of(prefix: &str) -> String {
     let mut end = prefix.as_bytes().to_vec();
     if let Some(last) = end.last_mut() {
         *last += 1;
     }
-    let body = json!({ "key": encoded(prefix), "range_end": encoded(end), "keys_only": true });
+    encoded(end)
+}
+
+/// Reads the names of all keys that begin with this one.
+pub(super) fn names_below(prefix: &str) -> Request {
+    let body = json!({ "key": encoded(prefix), "range_end": end_of(prefix), "keys_only": true });
     Request { path: "/v3/kv/range", body }
 }
 
@@ -144,6 +180,11 @@ pub(super) struct Entry {
 }
 
 impl TxnAnswer {
+    /// The keys that each read found, in their order.
+    pub(super) fn ranges(self) -> impl Iterator<Item = Found> {
+        self.responses.into_iter().filter_map(|op| op.response_range)
+    }
+
     /// What each `get` found, in their order.
     pub(super) fn found(self) -> impl Iterator<Item = Option<Entry>> {
         self.responses.into_iter().map(|op| op.response_range.and_then(|range| range.kvs.into_iter().next()))

@@ -65,6 +65,7 @@ fn state() -> State {
         pinned: false,
         forced: false,
         trailing: true,
+        phases: None,
     };
     let main = ChainState {
         failover: saved,

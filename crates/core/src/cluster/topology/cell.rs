@@ -91,6 +91,16 @@ impl TopologyCell {
         self.wake();
     }
 
+    /// Takes the ordinals that the leader of a fleet has stored. Brokers that it does not know yet get free ones.
+    pub fn adopt_ordinals(&self, stored: &BrokerOrdinals) {
+        let _changing = lock(&self.doubts);
+        let (current, mut ordinals) = (self.load(), stored.clone());
+        ordinals.assign(&current.brokers.keys().copied().collect());
+        if ordinals != current.ordinals {
+            self.publish(Topology { ordinals, ..Topology::clone(&current) });
+        }
+    }
+
     fn publish(&self, mut next: Topology) {
         next.revision += 1;
         let revision = next.revision;

@@ -55,6 +55,28 @@ impl Groups {
         saved
     }
 
+    /// Adds what the leader of a fleet has stored, where a group is not known in that term or a later one.
+    pub fn merge(&self, saved: &SavedGroups) {
+        for (group, topics) in &saved.0 {
+            let mut table = self.table();
+            let seen = table.groups.peek(group).map(|known| known.seen);
+            let all = topics.iter().flat_map(|(topic, clusters)| clusters.iter().map(move |on| (topic, on)));
+            for (topic, (cluster, spots)) in all {
+                for (partition, spot) in (0..).zip(&spots.0).filter(|(_, spot)| spot.offset >= 0) {
+                    let known = table.spot(group, topic, partition, cluster);
+                    let is_earlier_point = known.since == 0 && spot.offset < known.offset;
+                    if known.offset < 0 || known.since < spot.since || is_earlier_point {
+                        table.set(group, topic, partition, cluster, spot.since, spot.offset);
+                    }
+                }
+            }
+            // A stored position is no sign of life.
+            if let Some(known) = table.groups.peek_mut(group) {
+                known.seen = seen.unwrap_or_default();
+            }
+        }
+    }
+
     /// What was kept before a restart.
     pub fn restore(saved: &SavedGroups) -> Self {
         let groups = Self::default();

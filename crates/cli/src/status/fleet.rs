@@ -1,0 +1,70 @@
+//! The fleet in words, for `status` and `top`.
+
+use super::{
+    list, number,
+    paint::{Colour, Line, Table},
+    text,
+};
+use serde_json::Value;
+
+/// A heading, and a line for each instance and problem. The flag says whether a line needs attention. `None`: there is no fleet.
+pub(crate) fn fleet_words(fleet: &Value) -> Option<(String, Vec<(String, bool)>)> {
+    let (own, instances) = (fleet["instance"].as_str()?, list(&fleet["instances"]));
+    let problem = match text(&fleet["lease"]) {
+        "expired" => Some("no lease: clients wait"),
+        "serving_without" => Some("etcd is lost: traffic continues, but no switch is possible"),
+        "fenced" => Some("etcd is lost: clients are refused"),
+        _ => fleet["leader"].is_null().then_some("no leader: no switch is possible"),
+    };
+    let problems = problem.into_iter().chain(fleet["problem"].as_str()).map(|words| (words.to_owned(), true));
+    let width = instances.iter().map(|instance| text(&instance["name"]).len()).max().unwrap_or(0).min(40);
+    let lines = problems.chain(instances.iter().map(|instance| instance_words(instance, fleet, width)));
+    Some((format!("fleet of {}   this is {own}", instances.len()), lines.collect()))
+}
+
+fn instance_words(instance: &Value, fleet: &Value, width: usize) -> (String, bool) {
+    let role = if instance["name"] == fleet["leader"] { "leader" } else { "follower" };
+    let mut words = format!(
+        "{:width$}  {role:8}  generation {}",
+        text(&instance["name"]),
+        number(&instance["confirmed"])
+    );
+    let plain = words.len();
+    if instance["behind"] == true {
+        words += ", behind";
+    }
+    for (cluster, _) in
+        instance["clusters"].as_object().into_iter().flatten().filter(|(_, vote)| *vote == "lost")
+    {
+        words += &format!(", {cluster} lost");
+    }
+    (format!("{words}, {} connections", number(&instance["connections"])), words.len() > plain)
+}
+
+pub(super) fn render(fleet: &Value, table: &mut Table) {
+    let Some((heading, lines)) = fleet_words(fleet) else { return };
+    table.blank();
+    table.push(Line::new(heading, Colour::Bold));
+    for (words, warns) in lines {
+        table.push(Line::new(format!("  {words}"), if warns { Colour::Warn } else { Colour::Plain }));
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    #[test]
+    fn instances_that_are_behind_or_miss_a_cluster_need_attention() {
+        let fleet = json!({ "instance": "a", "leader": "a", "lease": "held", "instances": [
+            { "name": "a", "confirmed": 7, "connections": 3, "clusters": { "primary": "quorum" } },
+            { "name": "bb", "confirmed": 6, "behind": true, "clusters": { "primary": "lost" } },
+        ] });
+        let lines = vec![
+            ("a   leader    generation 7, 3 connections".into(), false),
+            ("bb  follower  generation 6, behind, primary lost, 0 connections".into(), true),
+        ];
+        assert_eq!(super::fleet_words(&fleet), Some(("fleet of 2   this is a".into(), lines)));
+        assert_eq!(super::fleet_words(&json!(null)), None);
+    }
+}

@@ -1,0 +1,51 @@
+//! Metrics of the fleet. A single instance has no samples of them.
+
+use super::{Family, Input, count, family, flag, number, text::Page};
+use pointsman_core::{fleet::Lease, status::FleetStatus};
+
+pub(super) const INSTANCES: Family =
+    family("pointsman_fleet_instances", "gauge", "Instances with a lease in etcd.", |i, p| {
+        sample(i, p, |fleet| count(fleet.instances.len()));
+    });
+pub(super) const BEHIND: Family = family(
+    "pointsman_fleet_instances_behind",
+    "gauge",
+    "Instances that have not confirmed the newest generation.",
+    |i, p| {
+        sample(i, p, |fleet| count(fleet.instances.iter().filter(|instance| instance.behind).count()));
+    },
+);
+pub(super) const HAS_LEASE: Family =
+    family("pointsman_fleet_has_lease", "gauge", "1 while this instance has a lease in etcd.", |i, p| {
+        sample(i, p, |fleet| flag(fleet.lease == Lease::Held));
+    });
+pub(super) const HAS_LEADER: Family =
+    family("pointsman_fleet_has_leader", "gauge", "1 while this instance knows a leader.", |i, p| {
+        sample(i, p, |fleet| flag(fleet.leader.is_some()));
+    });
+pub(super) const IS_LEADER: Family =
+    family("pointsman_fleet_is_leader", "gauge", "1 on the leader.", |i, p| {
+        sample(i, p, |fleet| flag(fleet.leader.as_ref() == Some(&fleet.instance)));
+    });
+pub(super) const WAITED_OUT: Family = family(
+    "pointsman_fleet_waited_out_total",
+    "counter",
+    "Instances that did not confirm a fence of this leader.",
+    |i, p| {
+        sample(i, p, |fleet| number(fleet.waited_out_total));
+    },
+);
+pub(super) const FACTS_DROPPED: Family = family(
+    "pointsman_fleet_facts_dropped_total",
+    "counter",
+    "Facts about groups that other instances did not get.",
+    |i, p| {
+        sample(i, p, |fleet| number(fleet.facts_dropped_total));
+    },
+);
+
+fn sample(input: &Input<'_>, page: &mut Page, value: fn(&FleetStatus) -> f64) {
+    if let Some(fleet) = &input.status.fleet {
+        page.sample(&[], value(fleet));
+    }
+}

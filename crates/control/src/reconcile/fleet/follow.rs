@@ -1,0 +1,171 @@
+//! The stored state on each instance of a fleet: its decisions and identifiers are copied, published and confirmed.
+
+use super::super::{chain::Chain, cluster::ClusterMonitor, events::Event, reconciler::Reconciler};
+use crate::state::{ChainState, State};
+use pointsman_core::{
+    Now,
+    failover::{Consumers, Saved},
+    fleet::Lease,
+    limits::FENCE_WAIT,
+    rules::Side,
+    snapshot::{self, Snapshot},
+};
+use std::sync::Arc;
+use tokio::time::timeout;
+
+impl Reconciler {
+    /// Adopts a state that another instance has stored.
+    pub(super) fn adopt(&mut self, state: Arc<State>) {
+        let Some(fleet) = &mut self.fleet else { return };
+        let (before, state) = (std::mem::replace(&mut fleet.state, state), &fleet.state);
+        for cluster in &mut self.clusters {
+            state.clusters.get(&cluster.config.name).into_iter().for_each(|stored| cluster.adopt(stored));
+        }
+        for of in &self.virtual_clusters {
+            let [old, new] = [&before, state].map(|state| state.virtual_clusters.get(&of.config.name));
+            if let Some(new) = new.filter(|_| old != new) {
+                of.topic_ids.adopt(&new.incarnations, &new.topic_ids);
+            }
+        }
+        for chain in &self.chains {
+            let [old, new] = [&before, state].map(|state| state.chains.get(&chain.id).map(|c| &c.groups));
+            if let Some(new) = new.filter(|_| old != new) {
+                chain.handover.groups.merge(new);
+            }
+        }
+        self.adopt_decisions();
+    }
+
+    /// Sets all machines to the stored state, and publishes that.
+    pub(in super::super) fn adopt_decisions(&mut self) {
+        let Some(fleet) = &mut self.fleet else { return };
+        let (now, nothing) = (self.around.clock.now(), ChainState::default());
+        for (chain, notes) in self.chains.iter_mut().zip(&mut fleet.chains) {
+            let stored = fleet.state.chains.get(&chain.id).unwrap_or(&nothing);
+            let saved = &stored.failover;
+            // Without etcd nobody ends a drain or a wait for transactions. They end as at a restart, which all instances do alike.
+            let is_alone = fleet.member.lease() == Lease::ServingWithout && saved.active.is_some();
+            if is_alone && saved.trailing {
+                notes.ended_alone = saved.since;
+            }
+            let keeps_phases = !(is_alone || (saved.trailing && notes.ended_alone == saved.since));
+            let phases = saved.phases.clone().filter(|_| keeps_phases);
+            let point = chain.handover.point.generation;
+            chain.adopt(&Saved { phases, ..saved.clone() }, stored, &self.clusters, now);
+            if chain.handover.point.generation > point && !chain.replication.keeps_offsets() {
+                let (groups, point) = (chain.handover.groups.clone(), chain.handover.point.clone());
+                self.around.tasks.tracker.spawn_blocking(move || groups.keep(&point));
+            }
+        }
+        self.generation = fleet.state.generation;
+        self.install(self.snapshot());
+    }
+
+    /// Publishes the snapshot of a stored state, and confirms it when all connections have left older ones.
+    pub(super) fn install(&mut self, snapshot: Snapshot) {
+        let (before, now) = (self.snapshots.borrow().clone(), self.around.clock.now());
+        for new in &snapshot.virtual_clusters {
+            let old = before.virtual_cluster(&new.name).into_iter().flat_map(|old| &old.chains);
+            old.zip(&new.chains).for_each(|(old, new)| prepare_tables(old, new, now));
+        }
+        let names: Vec<_> = snapshot.virtual_clusters.iter().map(|v| v.name.clone()).collect();
+        let (fence, events, generation) =
+            (self.around.fence.clone(), self.events.clone(), snapshot.generation);
+        self.snapshots.send_replace(Arc::new(snapshot));
+        self.around.tasks.spawn(async move {
+            let all = async {
+                for name in &names {
+                    fence.passed(name, generation).await;
+                }
+            };
+            // A connection that takes longer adopts the snapshot before it moves another byte.
+            drop(timeout(FENCE_WAIT, all).await);
+            events.send(Event::Passed(generation));
+        });
+    }
+
+    /// Gives all topics of the active clusters their virtual ids: a client may have got one from another instance.
+    pub(super) fn learn_topics(&mut self) {
+        let Some(fleet) = &mut self.fleet else { return };
+        for (chain, notes) in self.chains.iter().zip(&mut fleet.chains) {
+            let active = self.clusters.iter().find(|c| Some(&c.config.name) == chain.machine.active());
+            let of = self.virtual_clusters.iter().find(|v| chain.is_of(&v.config.name));
+            let (Some(active), Some(of)) = (active, of) else { continue };
+            let topology = active.shared.topology.load();
+            let known = (chain.machine.since(), topology.revision);
+            if std::mem::replace(&mut notes.topics, known) != known {
+                for topic in topology.topics.values() {
+                    of.topic_ids.to_virtual(&active.config.name, &topic.name, topic.id);
+                }
+            }
+        }
+    }
+}
+
+/// Tells the tables of a chain about a switch before any session sees it.
+fn prepare_tables(old: &snapshot::Chain, new: &snapshot::Chain, now: Now) {
+    let since = |chain: &snapshot::Chain| chain.active.as_ref().map(|term| term.since);
+    if let Some(left) = old.last.as_ref().filter(|_| since(old) != since(new)) {
+        new.order_guard.keep_slots(left.cluster.topology.load(), now);
+    }
+    if let Some(term) = new.serving(Side::Consume).filter(|term| term.epoch_base > 0) {
+        new.members.moved(new.clusters.iter().map(|cluster| &cluster.name), term.switch_point.generation);
+    }
+}
+
+impl Chain {
+    /// The cluster that serves consumers, or did last.
+    fn consumed(&self) -> Option<Arc<str>> {
+        match self.machine.consumers() {
+            Consumers::Stay { on, .. } => Some(on.cluster.clone()),
+            Consumers::Together | Consumers::Wait => self.machine.last().cloned(),
+        }
+    }
+
+    fn adopt(&mut self, saved: &Saved, stored: &ChainState, clusters: &[ClusterMonitor], now: Now) {
+        let find = |name: &Arc<str>| clusters.iter().find(|c| c.config.name == *name);
+        let (since, was_fenced, consumed) = (self.machine.since(), self.machine.switching(), self.consumed());
+        self.machine.adopt(saved, now);
+        (self.waits_since, self.waited) = (None, None);
+        if let Some(left) = consumed.as_ref().filter(|_| consumed != self.consumed()).and_then(find) {
+            self.handover.expect_groups(now);
+            if !self.replication.keeps_offsets() {
+                self.handover.left(&left.shared);
+            }
+        }
+        let staying = match self.machine.consumers() {
+            Consumers::Stay { on, .. } => find(&on.cluster).map(|cluster| (on, cluster)),
+            Consumers::Together | Consumers::Wait => None,
+        };
+        self.handover.adopt(stored.switch_point.as_ref(), staying.map(|(on, c)| (on, &c.shared)));
+        if saved.trailing && !self.machine.trailing() {
+            self.handover.consumers_moved(saved.epoch_base);
+        }
+        if let Some((_, old)) = staying.filter(|_| self.machine.trailing() && !self.handover.is_draining()) {
+            self.handover.begin_drain(now);
+            drop(old.poller.asker().poll());
+        }
+        if self.machine.since() != since {
+            self.machine.active().and_then(find).into_iter().for_each(|active| active.refresher.refresh());
+            let ends_fence = was_fenced && self.machine.active().is_some();
+            if let Some(passthrough) = self.passthrough.as_mut().filter(|_| !ends_fence) {
+                passthrough.planned = self.machine.planned().is_some();
+            }
+        }
+        self.adopt_history(stored);
+    }
+
+    fn adopt_history(&mut self, stored: &ChainState) {
+        let known = self.switches.front().map_or(0, |newest| newest.generation);
+        stored
+            .switches
+            .iter()
+            .filter(|entry| entry.generation > known)
+            .for_each(|entry| self.log_switch(entry));
+        self.switches = stored.switches.iter().rev().cloned().collect();
+        self.switches_total = stored.switches_total;
+        for (cause, count) in &mut self.switches_by_cause {
+            *count = stored.switches_by_cause.get(cause).copied().unwrap_or(0);
+        }
+    }
+}

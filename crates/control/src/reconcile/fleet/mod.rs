@@ -1,0 +1,262 @@
+//! The reconcile loop of an instance in a fleet.
+//!
+//! The leader steps the failover machines as a single instance does, but proposes each snapshot together with its state, and publishes
+//! it only when etcd has that (`lead`). The others copy the stored state into their machines (`follow`). All of them probe, report, and pass
+//! commands to the leader (`commands`).
+
+mod commands;
+mod follow;
+mod lead;
+
+use super::{
+    cluster::ClusterMonitor,
+    events::Event,
+    membership::{ChainNotes, Commands, Figures, Fleet},
+    reconciler::Reconciler,
+};
+use crate::{
+    clock::Clock,
+    state::{Joined, Journals, News, Reading},
+};
+use pointsman_core::{
+    Now,
+    config::FleetConfig,
+    failover::Input,
+    fleet::{ChainReport, Lease, Member, Permit, Report, Vote},
+    journal::Fact,
+};
+use std::{sync::Arc, time::Duration};
+
+/// Longest time between two rounds of the loop: urgent facts wait so long.
+pub(super) const TICK: Duration = Duration::from_millis(100);
+/// Time between two reports of connections and deferred commits.
+const REFRESH: Duration = Duration::from_secs(5);
+/// Deferred commits of a chain that are sent at that time: some 40 KB, so 30 MB of etcd's history in an hour.
+const REFRESHED_COMMITS: usize = 500;
+
+impl Reconciler {
+    /// Makes this a member of the fleet, before any client is served. Returns the permit for the data plane.
+    pub(super) fn join(&mut self, config: FleetConfig, joined: Joined) -> Arc<Permit> {
+        let member =
+            Member::new(joined.name().clone(), config.decide, config.on_state_loss, Clock::boot_time());
+        let journals: Journals =
+            self.chains.iter().map(|chain| (chain.id.name().into(), chain.handover.share())).collect();
+        let events = self.events.clone();
+        let report = Arc::new(move |news| events.send(Event::Fleet(Box::new(news))));
+        let (link, first) = joined.start(journals.clone(), &self.around.tasks, report);
+        let permit = Arc::<Permit>::default();
+        self.fleet = Some(Box::new(Fleet {
+            config,
+            member,
+            link,
+            permit: permit.clone(),
+            journals,
+            state: first.stored.state.clone(),
+            revision: String::new(),
+            confirmed: 0,
+            is_leaving: false,
+            leading: None,
+            proposed: 0,
+            retry_at: Now::ZERO,
+            wake_at: Now::ZERO,
+            chains: vec![ChainNotes::default(); self.chains.len()],
+            commands: Commands::default(),
+            deferred: Vec::new(),
+            figures: Figures::default(),
+        }));
+        self.adopt_decisions();
+        self.on_reading(first);
+        permit
+    }
+
+    pub(super) fn on_news(&mut self, news: News) {
+        let Some(fleet) = &mut self.fleet else { return };
+        match news {
+            News::Read(reading) => self.on_reading(reading),
+            News::Failed(begun, why) => {
+                fleet.member.on_failure(begun, Clock::boot_time());
+                fleet.figures.problem = Some(why);
+            }
+            News::NotStored(generation, why) => self.on_not_stored(generation, &why),
+        }
+    }
+
+    fn on_reading(&mut self, Reading { view, renewed, stored, facts }: Reading) {
+        let Some(fleet) = &mut self.fleet else { return };
+        let now = self.around.clock.now();
+        for (name, fact) in &facts {
+            fleet.journals.get(name).into_iter().for_each(|journal| journal.supersede(fact));
+            let chains = self.chains.iter().filter(|chain| *chain.id.name() == **name);
+            chains.for_each(|chain| chain.handover.learn(fact, now));
+        }
+        for cluster in &mut self.clusters {
+            let votes =
+                view.instances.values().filter_map(|report| report.clusters.get(&cluster.config.name));
+            cluster.raise_epoch(votes.map(|vote| vote.max_epoch).max().unwrap_or(-1));
+        }
+        if let Some(leader) = view.leader.as_ref().filter(|_| view.leader != fleet.member.view().leader) {
+            tracing::info!(instances = view.instances.len(), "{} leads the fleet", leader.instance);
+        }
+        fleet.member.on_view(view, renewed, Clock::boot_time());
+        fleet.figures.problem = None;
+        let is_replaced = std::mem::replace(&mut fleet.revision, stored.revision) != fleet.revision;
+        if stored.state.generation > fleet.state.generation {
+            self.on_stored(stored.state);
+        } else if is_replaced && stored.state.generation < fleet.state.generation {
+            tracing::warn!(
+                "the state in etcd went back from generation {} to {}; the fleet keeps its decisions and stores them again",
+                fleet.state.generation,
+                stored.state.generation
+            );
+            self.save();
+        }
+    }
+
+    /// No connection uses a generation before this one any more. At a fence the others get what these connections have left behind.
+    pub(super) fn on_passed(&mut self, generation: u64) {
+        let Some(fleet) = &mut self.fleet else { return };
+        fleet.confirmed = fleet.confirmed.max(generation);
+        for chain in self.chains.iter().filter(|chain| chain.machine.fence().is_some()) {
+            let Some(journal) = fleet.journals.get(chain.id.name()) else { continue };
+            if chain.machine.active().is_none() {
+                chain.handover.commits.all().into_iter().for_each(|id| journal.note(Fact::InDoubt(id)));
+            }
+            journal.release(usize::MAX);
+        }
+    }
+
+    /// Begins a round of the loop: the role, the permit, and what the probes of all instances say.
+    pub(super) fn begin_fleet_tick(&mut self) {
+        let Some(fleet) = &mut self.fleet else { return };
+        fleet.member.tick(Clock::boot_time());
+        let leads = fleet.member.leads().filter(|_| self.around.clock.now() >= fleet.retry_at);
+        if fleet.leading.as_ref().is_some_and(|leading| Some(leading.election) != leads) {
+            self.step_down();
+        }
+        self.update_lease();
+        (0..self.chains.len()).for_each(|at| self.count_votes(at));
+        if let Some(election) = leads.filter(|_| self.follows()) {
+            self.step_up(election);
+        }
+        self.deal_slots();
+        self.carry_out_commands();
+    }
+
+    /// Ends it: what was decided is proposed, and the report is written.
+    pub(super) fn end_fleet_tick(&mut self) {
+        if self.fleet.is_none() {
+            return;
+        }
+        (0..self.chains.len()).for_each(|at| self.check_fleet(at));
+        self.propose();
+        self.answer_commands();
+        self.learn_topics();
+        self.release_facts();
+        self.report();
+    }
+
+    fn update_lease(&mut self) {
+        let Some(fleet) = &mut self.fleet else { return };
+        let lease = fleet.member.lease();
+        if fleet.permit.set(fleet.member.serves_until(), lease == Lease::Fenced, Clock::boot_time) {
+            self.snapshots.send_modify(|_| {});
+        }
+        let Some(before) = fleet.figures.lease.replace(lease).filter(|before| *before != lease) else {
+            return;
+        };
+        let why = fleet.figures.problem.as_deref().unwrap_or("etcd has not answered in time");
+        match lease {
+            Lease::Held => tracing::info!("this instance has a lease again"),
+            Lease::Expired => tracing::warn!("the lease has ended: {why}. Clients wait"),
+            Lease::ServingWithout => tracing::error!("{why}. Traffic continues, but no switch is possible"),
+            Lease::Fenced => tracing::error!("{why}. Clients are refused (`on_state_loss: fence`)"),
+        }
+        if lease == Lease::ServingWithout || before == Lease::ServingWithout {
+            self.adopt_decisions();
+        }
+    }
+
+    /// Gives the machine of a chain the standings that the fleet agrees on.
+    fn count_votes(&mut self, at: usize) {
+        for name in self.chains[at].clusters.clone() {
+            let cluster = self.clusters.iter().find(|c| c.config.name == name);
+            let (Some(fleet), Some(cluster)) = (&self.fleet, cluster) else { continue };
+            let (own, before) = (cluster.health.verdict(), self.chains[at].machine.standing(&name));
+            let standing = fleet.member.standing(&name, own.standing, before);
+            if self.follows() {
+                self.chains[at].machine.observe(name, standing, self.around.clock.now());
+            } else if standing != before {
+                let trouble = own.trouble.filter(|_| own.standing == standing);
+                self.step(at, Input::Standing { cluster: name, standing, trouble });
+            }
+        }
+    }
+
+    /// Deals the slots anew when an instance has come or gone.
+    fn deal_slots(&mut self) {
+        let Some(fleet) = self.fleet.as_ref().filter(|fleet| fleet.config.advertise.is_some()) else {
+            return;
+        };
+        let mut has_changed = false;
+        for of in &mut self.virtual_clusters {
+            let serving =
+                fleet.member.view().instances.values().filter(|r| r.chains.contains_key(&of.config.name));
+            let hosts = serving.filter_map(|report| report.advertise.clone()).collect();
+            has_changed |= std::mem::replace(&mut of.hosts, hosts) != of.hosts;
+        }
+        if has_changed {
+            self.publish_next();
+        }
+    }
+
+    /// Passes deferred commits on: all of them while a drain waits for commits, otherwise some from time to time.
+    fn release_facts(&mut self) {
+        let Some(fleet) = &mut self.fleet else { return };
+        let now = self.around.clock.now();
+        let is_time = now >= fleet.figures.refresh_at;
+        if is_time {
+            fleet.figures.refresh_at = now + REFRESH;
+            fleet.figures.connections = self.around.metrics.iter().map(|(_, m)| m.connections.value()).sum();
+        }
+        for chain in &self.chains {
+            chain.handover.order_guard.release_slots(now);
+            let journal = fleet.journals.get(chain.id.name()).filter(|_| fleet.member.lease() == Lease::Held);
+            let Some(journal) = journal else { continue };
+            if chain.machine.trailing() {
+                journal.release(usize::MAX);
+            } else if is_time {
+                journal.release(REFRESHED_COMMITS);
+            }
+            // Not after each reading: that would start the next round at once.
+            if now >= fleet.wake_at && journal.has_due() {
+                fleet.wake_at = now + TICK / 4;
+                fleet.link.wake();
+            }
+        }
+    }
+
+    fn report(&self) {
+        let Some(fleet) = &self.fleet else { return };
+        let now = self.around.clock.now();
+        let vote =
+            |c: &ClusterMonitor| Vote { standing: c.health.verdict().standing, max_epoch: c.max_epoch() };
+        let chains = self.chains.iter().zip(&fleet.chains).map(|(chain, notes)| {
+            let transactions_ended = chain.machine.parting().is_some() && chain.open_transactions(now) == 0;
+            (chain.id.name().into(), ChainReport { transactions_ended, drain: notes.drain })
+        });
+        let Commands { waiting, answers, .. } = &fleet.commands;
+        let addressed = waiting.iter().filter(|(_, waiting)| waiting.command.election > 0);
+        let stored = answers.iter().filter(|(_, (generation, _))| *generation <= fleet.state.generation);
+        let report = Report {
+            version: env!("CARGO_PKG_VERSION").into(),
+            confirmed: fleet.confirmed,
+            advertise: fleet.config.advertise.clone().filter(|_| !fleet.is_leaving),
+            connections: fleet.figures.connections,
+            clusters: self.clusters.iter().map(|c| (c.config.name.clone(), vote(c))).collect(),
+            chains: chains.collect(),
+            commands: addressed.map(|(id, waiting)| (id.clone(), waiting.command.clone())).collect(),
+            answers: stored.map(|(id, (_, answer))| (id.clone(), answer.clone())).collect(),
+        };
+        fleet.link.report(report, fleet.member.is_eligible());
+    }
+}

@@ -1,0 +1,132 @@
+//! What the reconcile loop keeps as a member of a fleet. `fleet/` has what it does with it.
+
+use crate::{
+    handle::{CommandError, Decision, Request},
+    state::{Journals, Link, State},
+};
+use pointsman_core::{
+    Now,
+    config::FleetConfig,
+    fleet::{Answer, Forwarded, Lease, Member, Permit, Progress},
+    snapshot::Snapshot,
+    status::{FleetStatus, InstanceStatus},
+};
+use std::{
+    collections::{BTreeMap, VecDeque},
+    sync::Arc,
+};
+use tokio::sync::oneshot;
+
+pub(super) struct Fleet {
+    pub(super) config: FleetConfig,
+    pub(super) member: Member,
+    pub(super) link: Link,
+    pub(super) permit: Arc<Permit>,
+    pub(super) journals: Journals,
+    /// The state that clients are served with.
+    pub(super) state: Arc<State>,
+    /// The revision of the state in etcd.
+    pub(super) revision: String,
+    /// No connection uses an older generation.
+    pub(super) confirmed: u64,
+    /// The process is about to end.
+    pub(super) is_leaving: bool,
+    /// `None`: this instance follows.
+    pub(super) leading: Option<Leading>,
+    /// The newest generation that this instance has proposed. None is proposed twice, so a generation identifies its proposal.
+    pub(super) proposed: u64,
+    /// After a failed write this instance decides nothing before this time.
+    pub(super) retry_at: Now,
+    /// The link is not woken for facts before this time.
+    pub(super) wake_at: Now,
+    /// By the index of the chain.
+    pub(super) chains: Vec<ChainNotes>,
+    pub(super) commands: Commands,
+    /// Requests for the status that wait until a switch is stored or dropped.
+    pub(super) deferred: Vec<Request>,
+    pub(super) figures: Figures,
+}
+
+/// The time as the leader.
+pub(super) struct Leading {
+    pub(super) election: u64,
+    /// Something has changed since the last proposal.
+    pub(super) has_changes: bool,
+    /// The snapshot of the proposal in flight. It is published when that is stored.
+    pub(super) proposal: Option<Snapshot>,
+}
+
+#[derive(Clone, Default)]
+pub(super) struct ChainNotes {
+    /// The last fence that the whole fleet has passed while this instance led.
+    pub(super) passed: u64,
+    /// The progress of this instance's consumers in the drain of a switch.
+    pub(super) drain: Option<(u64, Progress)>,
+    /// The switch whose drain this instance has ended by itself, without etcd.
+    pub(super) ended_alone: u64,
+    /// The term and the revision of the topology whose topics have virtual ids.
+    pub(super) topics: (u64, u64),
+}
+
+/// Commands by their ids.
+#[derive(Default)]
+pub(super) struct Commands {
+    /// Those that were given to this instance.
+    pub(super) waiting: BTreeMap<Arc<str>, Waiting>,
+    /// Those that it has carried out as the leader. An answer is sent when its generation is stored.
+    pub(super) answers: BTreeMap<Arc<str>, (u64, Answer)>,
+    /// The last of those whose answers are no longer asked for. An instance that was paused may ask again.
+    pub(super) done: VecDeque<Arc<str>>,
+}
+
+pub(super) struct Waiting {
+    /// Its election is 0 until there is a leader.
+    pub(super) command: Forwarded,
+    pub(super) until: Now,
+    pub(super) reply: oneshot::Sender<Result<Decision, CommandError>>,
+}
+
+/// What only operators need.
+#[derive(Default)]
+pub(super) struct Figures {
+    /// The lease that the log has reported last.
+    pub(super) lease: Option<Lease>,
+    pub(super) problem: Option<String>,
+    pub(super) waited_out: u64,
+    pub(super) write_failures: u64,
+    /// The connections in the report, and when they are counted again.
+    pub(super) connections: u64,
+    pub(super) refresh_at: Now,
+}
+
+impl Fleet {
+    /// Gives the slots of this instance and its last commits to the others.
+    pub(super) fn prepare_leaving(&mut self) {
+        self.is_leaving = true;
+        self.journals.values().for_each(|journal| journal.release(usize::MAX));
+    }
+
+    pub(super) fn status(&self) -> FleetStatus {
+        let view = self.member.view();
+        let instances = view.instances.iter().map(|(name, report)| InstanceStatus {
+            name: name.clone(),
+            version: report.version.clone(),
+            confirmed: report.confirmed,
+            behind: report.confirmed < view.generation,
+            connections: report.connections,
+            clusters: report.clusters.iter().map(|(name, vote)| (name.clone(), vote.standing)).collect(),
+        });
+        FleetStatus {
+            instance: self.member.name().clone(),
+            leader: self.member.leader().map(|leader| leader.instance.clone()),
+            decide: self.config.decide,
+            on_state_loss: self.config.on_state_loss,
+            lease: self.member.lease(),
+            generation: view.generation,
+            problem: self.figures.problem.clone(),
+            waited_out_total: self.figures.waited_out,
+            facts_dropped_total: self.journals.values().map(|journal| journal.dropped()).sum(),
+            instances: instances.collect(),
+        }
+    }
+}

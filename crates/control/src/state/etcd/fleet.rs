@@ -1,0 +1,261 @@
+//! The link of one instance to its fleet. It reads and writes etcd, and decides nothing.
+//!
+//! ```text
+//! PREFIX/leader                     the instance that may replace the state
+//! PREFIX/fleet/instances/NAME       the report of an instance
+//! PREFIX/fleet/facts/NAME/NUMBER    a batch of its facts, for some seconds
+//! ```
+//!
+//! All of these keys end with the lease of their instance. One task makes rounds: it renews the lease, and then writes the report and reads
+//! everything in one transaction. A watch only starts the next round early, so a broken watch costs time but hides nothing.
+
+mod facts;
+mod round;
+
+use super::{
+    CRASHED, EtcdError, EtcdProblem, LOOK,
+    claim::{Claim, Holder},
+    client::Client,
+    root::Owner,
+    space::Space,
+    wire,
+};
+use crate::{
+    clock::Clock,
+    state::{State, StateError, lock, text},
+    tasks::Tasks,
+};
+use pointsman_core::{
+    Now,
+    config::{Config, EtcdConfig},
+    fleet::{Report, View},
+    journal::{Fact, Journal},
+    limits::{ETCD_RENEWAL, ETCD_TIMEOUT, MAX_STATE},
+};
+use round::Rounds;
+use std::{collections::BTreeMap, sync::Arc, time::Duration};
+use tokio::{
+    sync::{Notify, watch},
+    task::spawn_blocking,
+    time::{Instant, sleep, timeout},
+};
+
+/// A watch is opened again after this time, because its member may have gone silent.
+const WATCH: Duration = Duration::from_secs(10);
+/// How long a start waits for an etcd that does not answer.
+const START: Duration = Duration::from_secs(15);
+
+/// The journal of each chain, by its name.
+pub(crate) type Journals = BTreeMap<Arc<str>, Arc<Journal>>;
+
+/// What the link reports.
+#[derive(Debug)]
+pub(crate) enum News {
+    Read(Reading),
+    /// The round that began at this boot time has failed.
+    Failed(Now, String),
+    /// The state of this generation may not have been stored.
+    NotStored(u64, String),
+}
+
+/// The result of a round.
+#[derive(Debug)]
+pub(crate) struct Reading {
+    pub(crate) view: View,
+    /// The boot time at which the last successful renewal before the read was sent.
+    pub(crate) renewed: Now,
+    pub(crate) stored: Stored,
+    /// New facts of other instances with the names of their chains, oldest first.
+    pub(crate) facts: Vec<(Arc<str>, Fact)>,
+}
+
+/// The state in etcd. Without one it is the default.
+#[derive(Debug, Clone, Default)]
+pub(crate) struct Stored {
+    pub(crate) state: Arc<State>,
+    pub(crate) revision: String,
+}
+
+/// A state that the leader wants to store. That succeeds only if it still leads, and the state of `after` is still there.
+#[derive(Debug)]
+pub(crate) struct Proposal {
+    pub(crate) state: State,
+    pub(crate) after: String,
+    pub(crate) election: u64,
+}
+
+/// What the next round writes.
+#[derive(Debug, Clone, Default, PartialEq)]
+struct Outbox {
+    report: Report,
+    /// Whether to take the leader's key if it is free, or else to give it back.
+    is_eligible: bool,
+}
+
+/// An instance that is registered, and has read the fleet once.
+pub(crate) struct Joined {
+    rounds: Rounds,
+    pub(crate) first: Reading,
+    pub(crate) lost: watch::Sender<Option<String>>,
+}
+
+/// The running link. The instance leaves the fleet when this is dropped.
+#[derive(Debug)]
+pub(crate) struct Link {
+    outbox: watch::Sender<Outbox>,
+    proposals: watch::Sender<Option<Arc<Proposal>>>,
+    wake: Arc<Notify>,
+}
+
+impl Joined {
+    /// Registers this instance. Waits for the lease of a process with the same name that may have crashed.
+    pub(crate) async fn new(etcd: &EtcdConfig, config: &Config) -> Result<Self, StateError> {
+        let name = etcd.fleet.as_ref().and_then(|fleet| fleet.instance.clone());
+        let name = name.unwrap_or_else(|| format!("{}:{}", lock::host(), config.admin.listen.port()).into());
+        tracing::info!(instance = &*name, "the state is in {etcd}");
+        let space =
+            Space::new(Client::new(etcd), etcd.prefix.clone(), Owner::of(config), Holder::of_fleet(&name));
+        let (mut rounds, begun) = (Rounds::new(Arc::new(space), name), Instant::now());
+        loop {
+            let problem = match rounds.run(&Outbox::default(), &Journals::new()).await {
+                Ok(first) => return Ok(Self { rounds, first, lost: watch::channel(None).0 }),
+                Err(problem) => problem,
+            };
+            let patience = match problem {
+                EtcdProblem::InUse(_) | EtcdProblem::NameTaken(_) => CRASHED,
+                EtcdProblem::Unreadable(_) => START,
+                _ => Duration::ZERO,
+            };
+            if begun.elapsed() >= patience {
+                rounds.leave().await;
+                return Err(StateError::Etcd(EtcdError { prefix: etcd.prefix.clone(), problem }));
+            }
+            sleep(LOOK).await;
+        }
+    }
+
+    pub(crate) fn name(&self) -> &Arc<str> {
+        &self.rounds.name
+    }
+
+    /// Starts the tasks of the link. Returns it with the first reading.
+    pub(crate) fn start(
+        self,
+        journals: Journals,
+        tasks: &Tasks,
+        report: Arc<dyn Fn(News) + Send + Sync>,
+    ) -> (Link, Reading) {
+        let Self { mut rounds, first, lost } = self;
+        let (outbox, wanted) = watch::channel(Outbox::default());
+        let (proposals, proposed) = watch::channel(None);
+        let wake = Arc::new(Notify::new());
+        tasks.spawn(watch_keys(rounds.space.clone(), wake.clone()));
+        let link = Link { outbox, proposals, wake: wake.clone() };
+        // Not ended by the token: the last state and the last facts are written before the instance leaves.
+        let writer = tasks.tracker.spawn(store(rounds.space.clone(), proposed, wake.clone(), report.clone()));
+        tasks.tracker.spawn(async move {
+            if let Some(by) = make_rounds(&mut rounds, wanted, &journals, &wake, &*report).await {
+                lost.send_replace(Some(by));
+            }
+            drop(writer.await);
+            drop(timeout(ETCD_TIMEOUT, rounds.leave()).await);
+        });
+        (link, first)
+    }
+}
+
+impl Link {
+    /// Sets what the next round writes, and starts it if that is new.
+    pub(crate) fn report(&self, report: Report, is_eligible: bool) {
+        let new = Outbox { report, is_eligible };
+        if *self.outbox.borrow() != new {
+            self.outbox.send_replace(new);
+        }
+    }
+
+    /// Starts a round, because facts wait.
+    pub(crate) fn wake(&self) {
+        self.wake.notify_one();
+    }
+
+    /// Stores a state. A later reading has it, or [`News::NotStored`] follows.
+    pub(crate) fn propose(&self, proposal: Proposal) {
+        self.proposals.send_replace(Some(Arc::new(proposal)));
+    }
+}
+
+/// Makes rounds until the link is dropped. Returns who has taken the state over, if that ends them.
+async fn make_rounds(
+    rounds: &mut Rounds,
+    mut wanted: watch::Receiver<Outbox>,
+    journals: &Journals,
+    wake: &Notify,
+    report: &(dyn Fn(News) + Send + Sync),
+) -> Option<String> {
+    let (mut contested, mut is_last) = (None, false);
+    while !is_last {
+        tokio::select! {
+            changed = wanted.changed() => is_last = changed.is_err(),
+            () = wake.notified() => {}
+            () = sleep(rounds.until_renewal()) => {}
+        }
+        let (outbox, begun) = (wanted.borrow_and_update().clone(), Clock::boot_time());
+        match rounds.run(&outbox, journals).await {
+            Ok(reading) => {
+                contested = None;
+                report(News::Read(reading));
+                continue;
+            }
+            Err(EtcdProblem::Unreadable(why)) => report(News::Failed(begun, why)),
+            Err(EtcdProblem::Damaged(what)) => {
+                report(News::Failed(begun, format!("the state is damaged: {what}")));
+            }
+            Err(EtcdProblem::Newer(format)) => return Some(format!("a newer version with format {format}")),
+            Err(EtcdProblem::OtherFleet(difference)) => return Some(format!("another fleet ({difference})")),
+            // The key may belong to a lease that is about to end. Clients wait meanwhile.
+            Err(_) if begun < *contested.get_or_insert(begun) + CRASHED => {}
+            Err(EtcdProblem::InUse(holder)) => return Some(holder),
+            Err(EtcdProblem::NameTaken(name)) => {
+                return Some(format!("another instance with the name {name}"));
+            }
+        }
+        sleep(LOOK).await;
+    }
+    None
+}
+
+/// Stores proposals, apart from the rounds: a large state must not delay a renewal.
+async fn store(
+    space: Arc<Space>,
+    mut proposed: watch::Receiver<Option<Arc<Proposal>>>,
+    wake: Arc<Notify>,
+    report: Arc<dyn Fn(News) + Send + Sync>,
+) {
+    while proposed.changed().await.is_ok() {
+        let Some(proposal) = proposed.borrow_and_update().clone() else { continue };
+        let stored = async {
+            let copy = proposal.clone();
+            let text = spawn_blocking(move || text::encode(&copy.state, MAX_STATE)).await;
+            let text = text.map_err(|error| error.to_string())?.map_err(|error| error.to_string())?;
+            space
+                .resume(Claim::of_election(proposal.election), &proposal.after)
+                .await
+                .map_err(|f| f.to_string())?;
+            space.store(&proposal.state, &text).await
+        };
+        if let Err(why) = stored.await {
+            report(News::NotStored(proposal.state.generation, why));
+        }
+        wake.notify_one();
+    }
+}
+
+/// Starts a round whenever a key changes, except for chunks.
+async fn watch_keys(space: Arc<Space>, wake: Arc<Notify>) {
+    let request = wire::watch(&format!("{}/fleet/", space.prefix), &space.state());
+    loop {
+        if timeout(WATCH, space.client.follow(&request, &|| wake.notify_one())).await.is_ok() {
+            sleep(ETCD_RENEWAL).await;
+        }
+    }
+}

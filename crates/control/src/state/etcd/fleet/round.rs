@@ -1,0 +1,205 @@
+//! One round of an instance: renew the lease, write the report, read the fleet, and take the leader's key if it is free.
+
+use super::{
+    super::{
+        EtcdProblem,
+        claim::{self, Holder},
+        decode,
+        space::{Chunks, Space},
+        wire::{
+            ABSENT, Entry, Fault, Found, Txn, TxnAnswer, created, delete, get, get_below, leased, put_leased,
+        },
+    },
+    Journals, Outbox, Reading, Stored,
+    facts::Facts,
+};
+use crate::clock::Clock;
+use pointsman_core::{
+    Now,
+    fleet::{Leader, Report, View},
+    limits::ETCD_RENEWAL,
+};
+use serde_json::Value;
+use std::{sync::Arc, time::Duration};
+use tokio::task::spawn_blocking;
+
+/// Deadline of a request to one member. The next member is asked before the permit ends.
+const PATIENCE: Duration = Duration::from_secs(1);
+/// How often a round reads again because the state was replaced meanwhile, or more facts wait.
+const READS: usize = 100;
+
+/// What an instance keeps from one round to the next.
+pub(super) struct Rounds {
+    pub(super) space: Arc<Space>,
+    pub(super) name: Arc<str>,
+    /// The id of the lease; empty: there is none.
+    lease: String,
+    /// When the last successful renewal was sent.
+    renewed: Now,
+    /// This instance's report, as etcd has it.
+    written: Report,
+    stored: Stored,
+    chunks: Chunks,
+    facts: Facts,
+}
+
+impl Rounds {
+    pub(super) fn new(space: Arc<Space>, name: Arc<str>) -> Self {
+        let facts = Facts::new(&space.prefix, &name);
+        let (lease, renewed, written, stored, chunks) = Default::default();
+        Self { space, name, lease, renewed, written, stored, chunks, facts }
+    }
+
+    fn key(&self) -> String {
+        format!("{}{}", self.space.instances(), self.name)
+    }
+
+    pub(super) fn until_renewal(&self) -> Duration {
+        (self.renewed + ETCD_RENEWAL).saturating_sub(Clock::boot_time())
+    }
+
+    async fn txn(&self, conditions: Vec<Value>, then: Vec<Value>) -> Result<TxnAnswer, Fault> {
+        self.space.client.call_within(&(&Txn { conditions, then }).into(), PATIENCE).await
+    }
+
+    pub(super) async fn run(&mut self, outbox: &Outbox, journals: &Journals) -> Result<Reading, EtcdProblem> {
+        for _ in 0..READS {
+            self.renew().await?;
+            let Some([leader, root, instances, facts]) = self.exchange(&outbox.report, journals).await?
+            else {
+                self.register().await?;
+                continue;
+            };
+            let leader = leader.kvs.first();
+            if !self.load(leader, root.kvs.first()).await? || !self.facts.receive(&facts) {
+                continue;
+            }
+            let view = self.view(leader, &instances.kvs);
+            self.written = view.instances.get(&self.name).cloned().unwrap_or_default();
+            if self.campaign(leader, outbox.is_eligible).await? {
+                continue;
+            }
+            let (renewed, stored, facts) = (self.renewed, self.stored.clone(), self.facts.take());
+            return Ok(Reading { view, renewed, stored, facts });
+        }
+        Err(EtcdProblem::Unreadable("the fleet changed each time while it was read".into()))
+    }
+
+    /// Renews the lease if that is due, or gets a new one.
+    async fn renew(&mut self) -> Result<(), Fault> {
+        if !self.lease.is_empty() && !self.until_renewal().is_zero() {
+            return Ok(());
+        }
+        let (client, sent) = (&self.space.client, Clock::boot_time());
+        if self.lease.is_empty() || !claim::keep_alive(client, &self.lease, PATIENCE).await? {
+            self.lease = claim::grant(client).await?;
+        }
+        self.renewed = sent;
+        Ok(())
+    }
+
+    /// Writes and reads in one transaction. `None`: this instance is not registered, so a leader would not wait for it.
+    async fn exchange(&mut self, report: &Report, journals: &Journals) -> Result<Option<[Found; 4]>, Fault> {
+        let (mut then, is_complete) = self.facts.writes(journals, &self.lease, *report != self.written);
+        // Whoever sees a fence confirmed must have the facts from before it.
+        let confirmed = if is_complete { report.confirmed } else { self.written.confirmed };
+        let report = Report { confirmed, ..report.clone() };
+        if report != self.written {
+            then.push(self.put(&report));
+        }
+        let space = &self.space;
+        then.extend([
+            get(&space.leader()),
+            get(&space.state()),
+            get_below(&space.instances()),
+            self.facts.read(),
+        ]);
+        let answer = self.txn(vec![leased(&self.key(), &self.lease)], then).await?;
+        if !answer.succeeded {
+            return Ok(None);
+        }
+        self.facts.written();
+        self.written = report;
+        let found = answer.ranges().collect::<Vec<_>>().try_into();
+        found.map(Some).map_err(|_| Fault::Refused("its answer lacks keys that were asked for".into()))
+    }
+
+    fn put(&self, report: &Report) -> Value {
+        put_leased(&self.key(), &serde_json::to_string(report).unwrap_or_default(), &self.lease)
+    }
+
+    /// Registers this instance, unless the state is not one that it can use.
+    async fn register(&mut self) -> Result<(), EtcdProblem> {
+        // etcd may have been restored, and use the same revisions again.
+        self.facts.rewind();
+        self.stored.revision.clear();
+        let mut found =
+            self.txn(Vec::new(), vec![get(&self.space.leader()), get(&self.space.state())]).await?.found();
+        let (leader, root) = (found.next().flatten(), found.next().flatten());
+        self.load(leader.as_ref(), root.as_ref()).await?;
+        self.renew().await?;
+        let answer = self.txn(vec![created(&self.key(), ABSENT)], vec![self.put(&self.written)]).await?;
+        if answer.succeeded { Ok(()) } else { Err(EtcdProblem::NameTaken(self.name.to_string())) }
+    }
+
+    /// Reads the state if it has changed. Returns false if it was replaced again meanwhile.
+    async fn load(&mut self, leader: Option<&Entry>, root: Option<&Entry>) -> Result<bool, EtcdProblem> {
+        if let Some(alone) = leader.map(Holder::of).transpose()?.filter(|holder| !holder.in_fleet) {
+            return Err(EtcdProblem::InUse(alone.instance));
+        }
+        let Some(root) = root else {
+            self.stored = Stored { state: Arc::default(), revision: ABSENT.into() };
+            return Ok(true);
+        };
+        if root.mod_revision != self.stored.revision {
+            let Some(text) = self.space.text(root, &mut self.chunks).await? else { return Ok(false) };
+            let state = spawn_blocking(move || decode(&text)).await;
+            let state = state.map_err(|error| EtcdProblem::Unreadable(error.to_string()))??;
+            self.stored = Stored { state: Arc::new(state), revision: root.mod_revision.clone() };
+        }
+        Ok(true)
+    }
+
+    fn view(&self, leader: Option<&Entry>, instances: &[Entry]) -> View {
+        let above = self.space.instances();
+        let mut view = View { generation: self.stored.state.generation, ..View::default() };
+        for entry in instances.iter().filter(|entry| !entry.lease.is_empty()) {
+            let key = entry.key().unwrap_or_default();
+            let name: Arc<str> =
+                key.strip_prefix(&above).unwrap_or_default().replace(char::is_control, "?").into();
+            if let Some(leader) = leader.filter(|leader| leader.lease == entry.lease) {
+                let election = leader.create_revision.parse().unwrap_or(0);
+                view.leader = Some(Leader { instance: name.clone(), election });
+            }
+            // A report that cannot be read confirms nothing, and has no vote.
+            let report = entry.value().ok().and_then(|text| serde_json::from_str(&text).ok());
+            view.instances.insert(name, report.unwrap_or_default());
+        }
+        view
+    }
+
+    /// Takes the leader's key or gives it back. Returns whether it has tried either.
+    async fn campaign(&self, leader: Option<&Entry>, is_eligible: bool) -> Result<bool, Fault> {
+        let key = self.space.leader();
+        match leader {
+            None if is_eligible => {
+                let holder = serde_json::to_string(&self.space.own).unwrap_or_default();
+                self.txn(vec![created(&key, ABSENT)], vec![put_leased(&key, &holder, &self.lease)]).await?;
+            }
+            Some(leader) if leader.lease == self.lease && !is_eligible => self.delete_own(&key).await?,
+            _ => return Ok(false),
+        }
+        Ok(true)
+    }
+
+    async fn delete_own(&self, key: &str) -> Result<(), Fault> {
+        self.txn(vec![leased(key, &self.lease)], vec![delete(key)]).await.map(drop)
+    }
+
+    /// Leaves the fleet. The lease is not revoked, so that the others can still read the last facts. If this fails, the lease ends the keys.
+    pub(super) async fn leave(&self) {
+        if !self.lease.is_empty() && self.delete_own(&self.space.leader()).await.is_ok() {
+            drop(self.delete_own(&self.key()).await);
+        }
+    }
+}

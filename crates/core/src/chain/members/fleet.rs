@@ -1,0 +1,63 @@
+//! Group members in a fleet. A member may join through one instance, and come back after a switch through another.
+
+use super::{Holding, Member, Members, Standing, Table};
+use crate::{
+    journal::{Fact, Journal},
+    limits,
+};
+use pointsman_wire::ApiKey;
+use std::sync::Arc;
+
+impl Members {
+    /// Notes all further joins and leaves in a journal.
+    pub fn share(&self, journal: Arc<Journal>) {
+        self.table().journal = Some(journal);
+    }
+
+    /// Consumers moved to another cluster in this generation: whoever joined on one of these clusters before has to join again. Sessions
+    /// note that too, but an instance may have had no session, or have missed a term.
+    pub fn moved<'a>(&self, clusters: impl Iterator<Item = &'a Arc<str>>, generation: u64) {
+        clusters.for_each(|cluster| self.recall_all(cluster, generation));
+    }
+
+    /// Applies a fact of another instance.
+    pub fn learn(&self, fact: &Fact, now: crate::Now) {
+        let (Fact::Joined((cluster, group, id), ..) | Fact::Left((cluster, group, id))) = fact else {
+            return;
+        };
+        self.set_time(now);
+        let mut table = self.table();
+        let key = (cluster.clone(), group.clone());
+        let mut of_group = table.take(&key);
+        let members = &mut of_group.members;
+        let is_known = |since: u64| members.iter().any(|m| *m.id == **id && m.since >= since);
+        match *fact {
+            Fact::Joined(_, since, _) if is_known(since) => {}
+            Fact::Joined(_, since, api) => {
+                members.retain(|m| *m.id != **id);
+                if members.len() >= limits::MEMBERS_OF_GROUP {
+                    members.remove(0);
+                }
+                let standing = api.map_or(Standing::Joined, |api| Standing::Heartbeats(ApiKey(api)));
+                let holding = Holding::default();
+                members.push(Member { id: id.to_string(), since, standing, recalled: false, holding });
+            }
+            _ => members.retain(|m| *m.id != **id),
+        }
+        table.keep(key, of_group);
+    }
+}
+
+impl Table {
+    pub(super) fn share_join(&self, (cluster, group): &super::Key, id: &str, since: u64, standing: Standing) {
+        let Some(journal) = &self.journal else { return };
+        let api = if let Standing::Heartbeats(api) = standing { Some(api.0) } else { None };
+        journal.note(Fact::Joined((cluster.clone(), group.clone(), id.into()), since, api));
+    }
+
+    pub(super) fn share_leave(&self, (cluster, group): &super::Key, id: &str) {
+        if let Some(journal) = &self.journal {
+            journal.note(Fact::Left((cluster.clone(), group.clone(), id.into())));
+        }
+    }
+}

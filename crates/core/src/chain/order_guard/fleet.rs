@@ -1,0 +1,60 @@
+//! The order guard in a fleet, where it sees only the batches of its own instance.
+//!
+//! A producer has one connection for each slot, and each may lead to another instance. So after a switch every partition keeps the slot that
+//! it had before, for as long as batches are followed: failed batches are retried on the connection on which they failed.
+//!
+//! A leader election within a cluster still moves a partition, and the retry may pass another instance. This guard must then not wait for it.
+
+use super::{DEADLINE, Entry, OrderGuard, WATCH, Way, precedes};
+use crate::{Now, cluster::topology::Topology};
+use std::{
+    sync::{Arc, Mutex, MutexGuard, PoisonError},
+    time::Duration,
+};
+
+/// A batch that was not seen for so long, while a later one is retried, has passed another instance. Clients wait at most 1 s between
+/// two attempts by default (`retry.backoff.max.ms`).
+const ELSEWHERE: Duration = Duration::from_secs(2);
+
+/// The topology whose leaders determine the slots of partitions, and until when.
+pub(super) type KeptSlots = Option<(Arc<Topology>, Now)>;
+
+impl OrderGuard {
+    /// Other instances serve the same producers.
+    pub fn share(&self) {
+        self.fleet.get_or_init(Mutex::default);
+    }
+
+    fn kept(&self) -> Option<MutexGuard<'_, KeptSlots>> {
+        self.fleet.get().map(|kept| kept.lock().unwrap_or_else(PoisonError::into_inner))
+    }
+
+    /// Producers leave the cluster with this topology. Slots that are still kept from an earlier switch stay.
+    pub fn keep_slots(&self, left: Arc<Topology>, now: Now) {
+        if let Some(mut kept) = self.kept() {
+            kept.get_or_insert((left, now)).1 = now + WATCH;
+        }
+    }
+
+    /// Gives partitions the slots of their real leaders, if it is time for that.
+    pub fn release_slots(&self, now: Now) {
+        if let Some(mut kept) = self.kept() {
+            kept.take_if(|(_, until)| *until <= now);
+        }
+    }
+
+    /// The topology whose leaders determine the slots of partitions; `None`: that of the active cluster.
+    pub fn kept_slots(&self) -> Option<Arc<Topology>> {
+        self.kept()?.as_ref().map(|(topology, _)| topology.clone())
+    }
+}
+
+impl Entry {
+    /// Producers retry in order. If a refused batch is retried and an earlier one has not come in between, that one went another way.
+    pub(super) fn forget_passed_elsewhere(&mut self, sequence: i32, way: Way, now: Now) {
+        let refused = self.batches.iter().find(|b| b.sequence == sequence && b.way.is_none());
+        let Some(refused) = refused.map(|batch| batch.until) else { return };
+        let old = refused.min(now + DEADLINE - ELSEWHERE);
+        self.batches.retain(|b| !precedes(b.sequence, sequence) || b.way == Some(way) || b.until > old);
+    }
+}

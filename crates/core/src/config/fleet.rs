@@ -1,0 +1,128 @@
+//! `state.fleet`: several instances share the state in etcd, and decide as one.
+
+use super::{
+    Address, Positions, Scope, VirtualClusterConfig,
+    error::Problems,
+    read::{Field, Keys},
+};
+use std::{net::IpAddr, sync::Arc};
+
+const FLEET: Keys = Keys { known: &["instance", "advertise", "decide", "on_state_loss"], later: &[] };
+/// Longest name of an instance: that of a host or a pod.
+const MAX_NAME: usize = 253;
+
+/// The settings of a fleet.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct FleetConfig {
+    /// The name of this instance; `None`: the host name and the port of the admin API.
+    pub instance: Option<Arc<str>>,
+    /// The host under which clients reach this very instance. Slots are dealt to the instances that have one.
+    pub advertise: Option<Arc<str>>,
+    /// Whose probes count.
+    pub decide: Decide,
+    /// What an instance does without etcd.
+    pub on_state_loss: OnStateLoss,
+}
+
+/// Whose probes decide whether a cluster has quorum.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, serde::Serialize)]
+#[serde(rename_all = "snake_case")]
+pub enum Decide {
+    /// Those of more than half of the instances.
+    #[default]
+    Majority,
+    /// Those of the leader.
+    Leader,
+}
+
+/// What an instance does when it cannot reach etcd.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, serde::Serialize)]
+#[serde(rename_all = "snake_case")]
+pub enum OnStateLoss {
+    /// It serves clients with the last decisions that it knows.
+    #[default]
+    Serve,
+    /// It closes client connections.
+    Fence,
+}
+
+impl std::fmt::Display for FleetConfig {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        let decide = if self.decide == Decide::Leader { "leader" } else { "majority" };
+        let loss = if self.on_state_loss == OnStateLoss::Fence { "fence" } else { "serve" };
+        let instance = self.instance.as_ref().map(|name| format!("instance: {name}, ")).unwrap_or_default();
+        let host = self.advertise.as_ref().map(|host| format!("advertise: {host}, ")).unwrap_or_default();
+        write!(f, "a fleet ({instance}{host}decide: {decide}, on_state_loss: {loss})")
+    }
+}
+
+/// Reads `state.fleet`, and refuses what these virtual clusters cannot do in a fleet.
+pub(super) fn read_fleet(
+    field: &Field<'_>,
+    virtual_clusters: &[VirtualClusterConfig],
+    problems: &mut Problems,
+) -> Option<FleetConfig> {
+    for (name, what) in virtual_clusters.iter().filter_map(|v| Some((&v.name, unsupported(v)?))) {
+        let problem = format!("a fleet does not support {what}, which virtual cluster {name} has");
+        problems.add(field.key, &field.path, problem, "remove that, or remove `fleet` and run one instance");
+    }
+    let table = field.table(&FLEET, "a mapping", "write fleet: {} for the defaults", problems)?;
+    let deciders = [("majority", Decide::Majority), ("leader", Decide::Leader)];
+    let losses = [("serve", OnStateLoss::Serve), ("fence", OnStateLoss::Fence)];
+    Some(FleetConfig {
+        instance: table.get("instance").and_then(|field| read_name(field, problems)),
+        advertise: table.get("advertise").and_then(|field| read_host(field, virtual_clusters, problems)),
+        decide: table.get("decide").and_then(|f| f.choice(&deciders, problems)).unwrap_or_default(),
+        on_state_loss: table
+            .get("on_state_loss")
+            .and_then(|f| f.choice(&losses, problems))
+            .unwrap_or_default(),
+    })
+}
+
+/// What needs tables that instances do not share.
+fn unsupported(config: &VirtualClusterConfig) -> Option<&'static str> {
+    let features = [
+        (config.positions == Positions::OneLog, "`positions: one_log`"),
+        (!config.routes.is_empty(), "`routes`"),
+        (config.mode.passthrough().is_some_and(|rules| rules.scope == Scope::Broker), "`scope: broker`"),
+    ];
+    features.into_iter().find_map(|(is_used, name)| is_used.then_some(name))
+}
+
+fn read_name(field: &Field<'_>, problems: &mut Problems) -> Option<Arc<str>> {
+    let expected = "a name of at most 253 letters, digits, `.`, `_`, `:` and `-`";
+    let remedy = "write e.g. proxy-1, or { env: POD_NAME }";
+    let name = field.text(expected, remedy, problems)?;
+    if name.len() > MAX_NAME || !name.chars().all(|c| c.is_ascii_alphanumeric() || "._:-".contains(c)) {
+        field.expected(expected, remedy, problems);
+        return None;
+    }
+    Some(name.into())
+}
+
+fn read_host(
+    field: &Field<'_>,
+    virtual_clusters: &[VirtualClusterConfig],
+    problems: &mut Problems,
+) -> Option<Arc<str>> {
+    let has_names = |v: &VirtualClusterConfig| v.security.tls.as_ref().is_some_and(|tls| tls.names.is_some());
+    for fixed in virtual_clusters.iter().filter(|v| v.mode.passthrough().is_some() || has_names(v)) {
+        let problem = format!(
+            "the slots of virtual cluster {} cannot be dealt: it has `mode: passthrough` or `listen.sni`",
+            fixed.name
+        );
+        problems.add(field.key, &field.path, problem, "remove this key, and give all instances one address");
+    }
+    let (expected, remedy) =
+        ("a host that clients can reach, without a port", "write e.g. proxy-1.example.com");
+    let text = field.text(expected, remedy, problems)?;
+    let host = match text.parse::<IpAddr>() {
+        Ok(ip) => (!ip.is_unspecified()).then(|| text.into()),
+        Err(_) => format!("{text}:1").parse().ok().map(|address: Address| address.host),
+    };
+    if host.is_none() {
+        field.expected(expected, remedy, problems);
+    }
+    host
+}

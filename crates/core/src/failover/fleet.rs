@@ -1,0 +1,80 @@
+//! The failover machine in a fleet. Only the leader steps it. The others copy its phase from the stored state, so each of them can go on
+//! where the leader ended, also in the middle of a switch.
+
+use super::{ConsumerPhase, Consumers, Machine, Parting, Phase, Phases, Saved};
+use crate::{Now, config::FailoverConfig, health::Standing};
+use std::sync::Arc;
+
+impl Machine {
+    /// What the leader of a fleet stores.
+    pub fn saved_for_fleet(&self) -> Saved {
+        let pending = match &self.phase {
+            Phase::Closing(left, _) | Phase::Closed(Some(left)) => Some(left.clone()),
+            Phase::Serving(_) | Phase::Closed(None) => None,
+        };
+        let drain = match self.consumers() {
+            Consumers::Stay { on, leaving } if self.trailing() => Some((on.clone(), leaving)),
+            _ => None,
+        };
+        let parting = self.parting.as_ref().map(|parting| (parting.to.clone(), parting.reason));
+        let (last, epoch_base, fence) = (self.last.clone(), self.epoch_base, self.fence());
+        let phases = Phases { last, epoch_base, parting, pending, fence, drain };
+        Saved { phases: Some(Box::new(phases)), ..self.saved() }
+    }
+
+    /// Copies what the leader has stored. The standings of clusters stay. Waits for transactions and consumers begin anew.
+    pub fn adopt(&mut self, saved: &Saved, now: Now) {
+        let activated = if saved.since == self.since { self.activated } else { now };
+        let restored = Self::restore(saved, self.chain.clone(), self.rules.clone(), activated);
+        *self = Self { seen: std::mem::take(&mut self.seen), ..restored };
+        self.forced &= saved.active.as_ref().is_none_or(|active| self.standing(active) != Standing::Quorum);
+        let Some(phases) = saved.phases.clone() else { return };
+        let Phases { last, epoch_base, parting, pending, fence, drain } = *phases;
+        (self.last, self.term, self.epoch_base) = (last, saved.term, epoch_base);
+        let until = now + self.rules.transaction_wait;
+        self.parting = parting.map(|(to, reason)| Parting { to, reason, until });
+        match (pending, fence, drain) {
+            (Some(left), Some(_), _) => self.phase = Phase::Closing(left, Now::MAX),
+            (Some(left), None, _) => self.phase = Phase::Closed(Some(left)),
+            (None, Some(generation), _) => {
+                let (deadline, epoch_base) = (Now::MAX, saved.epoch_base);
+                self.consumer_phase = ConsumerPhase::Moving { generation, deadline, epoch_base };
+            }
+            (None, None, Some((on, leaving))) => {
+                self.begin_drain(on, saved.epoch_base, now);
+                if let ConsumerPhase::Draining(drain) = &mut self.consumer_phase {
+                    drain.leaving = leaving;
+                }
+            }
+            (None, None, None) => {}
+        }
+    }
+
+    /// Notes the standing of a cluster, and decides nothing.
+    pub fn observe(&mut self, cluster: Arc<str>, standing: Standing, now: Now) {
+        self.note(cluster, standing, now);
+    }
+
+    /// Takes a changed configuration in, and decides nothing.
+    pub fn set_rules(&mut self, chain: Vec<Arc<str>>, rules: FailoverConfig) {
+        self.seen.retain(|name, _| chain.contains(name));
+        (self.chain, self.rules) = (chain, rules);
+    }
+
+    /// The generation of the fence that the machine waits for.
+    pub fn fence(&self) -> Option<u64> {
+        match (&self.phase, &self.consumer_phase) {
+            (Phase::Closing(..), _) => Some(self.since),
+            (_, ConsumerPhase::Moving { generation, .. }) => Some(*generation),
+            _ => None,
+        }
+    }
+
+    /// Takes the deadline off that fence: in a fleet only confirmations and leases end it.
+    pub fn hold_fence(&mut self) {
+        self.extend_fence(Now::MAX);
+        if let ConsumerPhase::Moving { deadline, .. } = &mut self.consumer_phase {
+            *deadline = Now::MAX;
+        }
+    }
+}

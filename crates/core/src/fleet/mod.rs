@@ -1,0 +1,233 @@
+//! The fleet protocol: how several instances on one etcd decide as one (docs/decisions/0021-fleet.md).
+//!
+//! ```text
+//!  leader      decide ─▶ store the fence ──────────▶ all have confirmed, or a lease has passed ─▶ store the activation
+//!                              │                            ▲                                            │
+//!  instances   renew the lease, read ─▶ publish ─▶ connections have left: confirm             read ─▶ publish
+//! ```
+//!
+//! No instance publishes a decision before it is stored, not even the leader. An instance serves clients only for
+//! [`FLEET_PERMIT`] after it sent a renewal, and only with a state that it read after that. So [`ETCD_LEASE`] after a state was
+//! stored, nobody serves with an older one.
+//!
+//! Times in this module are boot times, which go on while a machine is suspended.
+
+mod permit;
+mod report;
+mod slots;
+#[cfg(test)]
+mod tests;
+
+pub use permit::{Permission, Permit};
+pub use report::{Answer, ChainReport, Forwarded, Outcome, Progress, Report, Vote};
+pub use slots::deal;
+
+use crate::{
+    Now,
+    config::{Decide, OnStateLoss},
+    health::Standing,
+    limits::{ETCD_LEASE, FLEET_PAUSE, FLEET_PERMIT},
+};
+use std::{
+    collections::{BTreeMap, VecDeque},
+    sync::Arc,
+};
+
+/// Failed attempts in a row after which etcd counts as lost. One failure may be the fault of this process.
+const FAILURES: u32 = 2;
+
+/// The keys of the fleet, as one linearizable read found them.
+#[derive(Debug, Clone, Default, PartialEq)]
+pub struct View {
+    /// Who has the leader's key.
+    pub leader: Option<Leader>,
+    /// The generation of the stored state; 0: there is none.
+    pub generation: u64,
+    /// The reports of all instances whose lease has not ended, by name.
+    pub instances: BTreeMap<Arc<str>, Report>,
+}
+
+/// The holder of the leader's key.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Leader {
+    /// The name of the instance.
+    pub instance: Arc<str>,
+    /// Differs each time that somebody takes the key.
+    pub election: u64,
+}
+
+/// The lease of an instance, and what it means for clients.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, serde::Serialize)]
+#[serde(rename_all = "snake_case")]
+pub enum Lease {
+    /// Clients are served.
+    Held,
+    /// Clients wait until etcd answers or counts as lost.
+    Expired,
+    /// etcd is lost, and clients are served with the last decisions: `on_state_loss: serve`.
+    ServingWithout,
+    /// etcd is lost, and clients are refused: `on_state_loss: fence`.
+    Fenced,
+}
+
+/// One instance's side of the protocol.
+#[derive(Debug)]
+pub struct Member {
+    name: Arc<str>,
+    decide: Decide,
+    on_state_loss: OnStateLoss,
+    view: View,
+    /// The newest generation that this instance has read. A restored etcd may have an older one.
+    newest: u64,
+    /// When the permit of the last renewal ends.
+    until: Now,
+    /// Failed attempts in a row since `awake`.
+    failures: u32,
+    /// The last tick, and since when ticks have come without a pause.
+    ticked: Now,
+    awake: Now,
+    /// After a loss of etcd nothing is decided before this time: other instances may serve, and not be registered yet.
+    quiet_until: Now,
+    /// Generations with the time at which they were first read, as long as somebody may serve with an older one.
+    recent: VecDeque<(u64, Now)>,
+    /// No permit for an older generation is valid any more.
+    settled: u64,
+}
+
+impl Member {
+    /// An instance that has read nothing yet.
+    pub fn new(name: Arc<str>, decide: Decide, on_state_loss: OnStateLoss, now: Now) -> Self {
+        Self {
+            name,
+            decide,
+            on_state_loss,
+            view: View::default(),
+            newest: 0,
+            until: Now::ZERO,
+            failures: 0,
+            ticked: now,
+            awake: now,
+            quiet_until: Now::ZERO,
+            recent: VecDeque::new(),
+            settled: 0,
+        }
+    }
+
+    /// The name of this instance.
+    pub fn name(&self) -> &Arc<str> {
+        &self.name
+    }
+
+    /// The last view.
+    pub fn view(&self) -> &View {
+        &self.view
+    }
+
+    /// Notes the time. A gap of more than [`FLEET_PAUSE`] between two calls means that the process was paused: etcd may have been well
+    /// meanwhile, so earlier failures no longer count.
+    pub fn tick(&mut self, now: Now) {
+        if now > self.ticked + FLEET_PAUSE {
+            (self.awake, self.failures) = (now, 0);
+        }
+        self.ticked = now;
+        while let Some((generation, _)) = self.recent.pop_front_if(|(_, read)| *read + ETCD_LEASE <= now) {
+            self.settled = generation;
+        }
+    }
+
+    /// Takes a view in. `renewed`: when the last successful renewal before that read was sent. The caller publishes the view's state before it
+    /// passes [`serves_until`](Self::serves_until) on.
+    pub fn on_view(&mut self, view: View, renewed: Now, now: Now) {
+        if self.failures >= FAILURES && now >= self.until {
+            self.quiet_until = now + ETCD_LEASE;
+        }
+        self.tick(now);
+        if view.generation > self.newest {
+            self.newest = view.generation;
+            self.recent.push_back((view.generation, now));
+        }
+        (self.view, self.until, self.failures) = (view, renewed + FLEET_PERMIT, 0);
+    }
+
+    /// An attempt to reach etcd that began at `begun` has failed.
+    pub fn on_failure(&mut self, begun: Now, now: Now) {
+        self.tick(now);
+        if begun >= self.awake {
+            self.failures = self.failures.saturating_add(1);
+        }
+    }
+
+    /// The lease at the last tick.
+    pub fn lease(&self) -> Lease {
+        match self.on_state_loss {
+            _ if self.ticked < self.until => Lease::Held,
+            _ if self.failures < FAILURES => Lease::Expired,
+            OnStateLoss::Serve => Lease::ServingWithout,
+            OnStateLoss::Fence => Lease::Fenced,
+        }
+    }
+
+    /// Until when clients may be served if there is no further tick.
+    pub fn serves_until(&self) -> Now {
+        let serves_without = self.on_state_loss == OnStateLoss::Serve && self.failures >= FAILURES;
+        if serves_without { self.until.max(self.ticked + FLEET_PAUSE) } else { self.until }
+    }
+
+    /// The leader, as far as this instance can know.
+    pub fn leader(&self) -> Option<&Leader> {
+        self.view.leader.as_ref().filter(|_| self.lease() == Lease::Held)
+    }
+
+    /// The election by which this instance decides now; `None`: it follows.
+    pub fn leads(&self) -> Option<u64> {
+        let own = self.leader().filter(|leader| leader.instance == self.name)?;
+        (self.failures == 0 && self.ticked >= self.quiet_until && self.is_eligible()).then_some(own.election)
+    }
+
+    /// Whether this instance should lead if nobody does. It should not if another one knows a newer state than etcd, as after a restore of
+    /// etcd, or has more chains, as during the rollout of a new virtual cluster.
+    pub fn is_eligible(&self) -> bool {
+        let rank = |report: &Report| (report.confirmed.max(self.view.generation), report.chains.len());
+        let own = self.view.instances.get(&self.name).map(rank);
+        own.is_some() && own == self.view.instances.values().map(rank).max()
+    }
+
+    /// Whether no instance with a lease serves with a generation older than this one any more.
+    pub fn has_passed(&self, generation: u64) -> bool {
+        let is_stored = self.view.generation >= generation;
+        is_stored && (self.settled >= generation || self.behind(generation).next().is_none())
+    }
+
+    /// The instances that have not confirmed this generation.
+    pub fn behind(&self, generation: u64) -> impl Iterator<Item = &Arc<str>> {
+        self.view
+            .instances
+            .iter()
+            .filter(move |(_, report)| report.confirmed < generation)
+            .map(|(name, _)| name)
+    }
+
+    /// The reports of the other instances.
+    pub fn others(&self) -> impl Iterator<Item = &Report> {
+        self.view.instances.iter().filter(|(name, _)| **name != self.name).map(|(_, report)| report)
+    }
+
+    /// The standing of a cluster for the fleet. `own`: by this instance's probes. `before`: the last result, which stays without a majority.
+    pub fn standing(&self, cluster: &str, own: Standing, before: Standing) -> Standing {
+        let vote =
+            |report: &Report| report.clusters.get(cluster).map_or(Standing::Unknown, |vote| vote.standing);
+        if self.decide == Decide::Leader {
+            let other = self.view.leader.as_ref().filter(|leader| leader.instance != self.name);
+            return other.and_then(|leader| self.view.instances.get(&leader.instance)).map_or(own, vote);
+        }
+        let count = |standing| self.others().map(vote).chain([own]).filter(|vote| *vote == standing).count();
+        let (all, quorum) = (self.others().count() + 1, count(Standing::Quorum));
+        if 2 * count(Standing::Lost) > all {
+            Standing::Lost
+        } else if 2 * quorum > all || (2 * quorum == all && before == Standing::Unknown) {
+            Standing::Quorum
+        } else {
+            before
+        }
+    }
+}

@@ -1,0 +1,55 @@
+//! The permit to serve clients. The control plane extends it, and each connection checks it before it moves bytes.
+//!
+//! It ends by itself. So a process that was paused serves nobody, whichever of its threads wakes up first.
+
+use crate::Now;
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::SeqCst};
+
+/// The permit of one instance. It begins expired.
+#[derive(Debug, Default)]
+pub struct Permit {
+    /// Its end, in microseconds of boot time.
+    until: AtomicU64,
+    period: AtomicU64,
+    refuses: AtomicBool,
+}
+
+/// What a connection may do.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Permission {
+    /// Serve. The number grows after each gap in the permit: acknowledgements from before a gap must not be sent.
+    Serve(u64),
+    /// Move no bytes. A snapshot is published when that changes.
+    Wait,
+    /// Close.
+    Refuse,
+}
+
+impl Permit {
+    /// The permission at this boot time.
+    pub fn at(&self, now: Now) -> Permission {
+        if micros(now) < self.until.load(SeqCst) {
+            Permission::Serve(self.period.load(SeqCst))
+        } else if self.refuses.load(SeqCst) {
+            Permission::Refuse
+        } else {
+            Permission::Wait
+        }
+    }
+
+    /// Moves the end of the permit, and says whether clients are refused after it. Returns whether connections may wait for that.
+    pub fn set(&self, until: Now, refuses: bool, clock: impl Fn() -> Now) -> bool {
+        let (before, until) = (self.until.load(SeqCst), micros(until));
+        let has_gap = || until > before && micros(clock()) >= before;
+        if has_gap() {
+            self.period.fetch_add(1, SeqCst);
+        }
+        self.until.store(until, SeqCst);
+        // The clock is read again: the permit may have ended just before it was extended.
+        (self.refuses.swap(refuses, SeqCst) != refuses) | has_gap()
+    }
+}
+
+fn micros(time: Now) -> u64 {
+    u64::try_from(time.as_micros()).unwrap_or(u64::MAX)
+}

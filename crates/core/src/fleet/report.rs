@@ -1,0 +1,92 @@
+//! The report that each instance keeps in etcd under its lease.
+//!
+//! Unknown fields are ignored and missing ones have defaults, so that releases can differ during an upgrade.
+
+use crate::{
+    failover::{Command, Refusal},
+    health::Standing,
+};
+use serde::{Deserialize, Serialize};
+use std::{collections::BTreeMap, sync::Arc};
+
+/// What an instance tells the others.
+#[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Report {
+    /// The version of its binary.
+    pub version: String,
+    /// None of its connections uses an older generation.
+    pub confirmed: u64,
+    /// The host under which it takes slots; `None`: it takes none.
+    pub advertise: Option<Arc<str>>,
+    /// Its client connections, some seconds ago.
+    pub connections: u64,
+    /// What its probes say, by cluster.
+    pub clusters: BTreeMap<Arc<str>, Vote>,
+    /// All its chains by name.
+    pub chains: BTreeMap<Arc<str>, ChainReport>,
+    /// Commands that wait for the leader, by a unique id.
+    pub commands: BTreeMap<Arc<str>, Forwarded>,
+    /// Of the leader: its answers to those, by the same id.
+    pub answers: BTreeMap<Arc<str>, Answer>,
+}
+
+/// An instance's view of a cluster.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Vote {
+    /// Whether it has quorum.
+    pub standing: Standing,
+    /// The highest leader epoch that the instance's clients may have seen.
+    pub max_epoch: i32,
+}
+
+/// How far the clients of an instance are with a planned switch.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct ChainReport {
+    /// The instance holds new transactions back, and none is open.
+    pub transactions_ended: bool,
+    /// The generation of the switch whose consumer drain is in progress, and its progress.
+    pub drain: Option<(u64, Progress)>,
+}
+
+/// The progress of a consumer drain.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum Progress {
+    /// Some records were not fetched, or that is not known yet.
+    Behind,
+    /// All records were fetched. Some group has not committed that, or still has members that must leave.
+    Read,
+    /// All records were fetched and committed, and no group has members left.
+    Committed,
+}
+
+/// A command on its way to the leader.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Forwarded {
+    /// Only the leader of this election carries it out, so it is carried out at most once.
+    pub election: u64,
+    /// The name of the chain.
+    pub chain: Arc<str>,
+    /// The command.
+    pub command: Command,
+    /// The reason of the operator.
+    pub reason: Option<Arc<str>>,
+    /// Who gave it.
+    pub caller: Option<Arc<str>>,
+}
+
+/// The leader's answer to a command.
+pub type Answer = Result<Outcome, Refusal>;
+
+/// What the leader has decided and stored.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Outcome {
+    /// The switch has this generation or a later one.
+    pub generation: u64,
+    /// The active cluster before the command.
+    pub from: Option<Arc<str>>,
+    /// The next active cluster; `None`: it does not change.
+    pub to: Option<Arc<str>>,
+}

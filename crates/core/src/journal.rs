@@ -1,0 +1,176 @@
+//! Facts that one instance of a fleet has learned from its clients, and that the others need.
+//!
+//! Tables note their changes here, without waiting for anything. The control plane sends them through etcd in batches, and applies
+//! those of other instances. To share something new, add a [`Fact`]. Instances skip facts that they do not know.
+
+use crate::limits::FLEET_JOURNAL;
+use serde::{Deserialize, Serialize};
+use std::{
+    collections::{BTreeMap, VecDeque},
+    sync::{Arc, Mutex, MutexGuard, PoisonError},
+};
+
+/// What a fact takes beside its names, in memory and as JSON.
+const FACT_BYTES: usize = 128;
+
+/// Something that happened on a chain.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum Fact {
+    /// A group has committed this offset, or a higher one.
+    Committed(GroupPartition, Commit),
+    /// A group has committed a lower offset than before.
+    Rewound(GroupPartition, Commit),
+    /// The offset of a group was deleted.
+    OffsetDeleted(GroupPartition),
+    /// A group was deleted.
+    GroupDeleted(Box<str>),
+    /// A member has joined in this generation; by a heartbeat of this API, or else by JoinGroup.
+    Joined(GroupMember, u64, Option<i16>),
+    /// A member has left.
+    Left(GroupMember),
+    /// The commit of this producer's transaction was in flight at a fence.
+    InDoubt(i64),
+}
+
+/// Group, topic and partition.
+pub type GroupPartition = (Box<str>, Box<str>, i32);
+/// Cluster, the generation in which it became active, and offset.
+pub type Commit = (Arc<str>, u64, i64);
+/// Cluster, group and member id.
+pub type GroupMember = (Arc<str>, Box<str>, Box<str>);
+
+/// The facts of one chain that are not sent yet. Each of its two parts has at most [`FLEET_JOURNAL`] bytes.
+#[derive(Debug, Default)]
+pub struct Journal(Mutex<Unsent>);
+
+#[derive(Debug, Default)]
+struct Unsent {
+    /// To be sent as soon as possible, oldest first.
+    due: VecDeque<Fact>,
+    due_bytes: usize,
+    /// The last commits of groups that the others know already. They are too many to send each one.
+    deferred: BTreeMap<GroupPartition, Commit>,
+    deferred_bytes: usize,
+    /// Where the last release has stopped, so that all get their turn.
+    cursor: GroupPartition,
+    dropped: u64,
+}
+
+impl Journal {
+    fn unsent(&self) -> MutexGuard<'_, Unsent> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Notes a fact that is sent as soon as possible.
+    pub fn note(&self, fact: Fact) {
+        let mut unsent = self.unsent();
+        unsent.supersede(&fact);
+        unsent.push(fact);
+    }
+
+    /// Notes a commit that is sent after the next [`release`](Self::release).
+    pub fn defer(&self, key: GroupPartition, commit: Commit) {
+        let mut unsent = self.unsent();
+        if let Some(known) = unsent.deferred.get_mut(&key) {
+            *known = commit;
+        } else if unsent.deferred_bytes + key_bytes(&key) <= FLEET_JOURNAL {
+            unsent.deferred_bytes += key_bytes(&key);
+            unsent.deferred.insert(key, commit);
+        } else {
+            unsent.dropped += 1;
+        }
+    }
+
+    /// Forgets deferred commits that would undo this fact of another instance.
+    pub fn supersede(&self, fact: &Fact) {
+        self.unsent().supersede(fact);
+    }
+
+    /// Makes at most so many deferred commits due.
+    pub fn release(&self, most: usize) {
+        let unsent = &mut *self.unsent();
+        for _ in 0..most {
+            let next = unsent.deferred.range(&unsent.cursor..).chain(&unsent.deferred).next();
+            let Some((key, commit)) = next.map(|(key, commit)| (key.clone(), commit.clone())) else { return };
+            if unsent.due_bytes + key_bytes(&key) > FLEET_JOURNAL {
+                return;
+            }
+            unsent.remove(&key);
+            unsent.cursor = key.clone();
+            unsent.push(Fact::Committed(key, commit));
+        }
+    }
+
+    /// Takes due facts out until their bytes have used `room` up.
+    pub fn take(&self, room: &mut usize) -> Vec<Fact> {
+        let (mut unsent, mut facts) = (self.unsent(), Vec::new());
+        while *room > 0
+            && let Some(fact) = unsent.due.pop_front()
+        {
+            unsent.due_bytes -= fact.bytes();
+            *room = room.saturating_sub(fact.bytes());
+            facts.push(fact);
+        }
+        facts
+    }
+
+    /// Whether facts wait to be sent.
+    pub fn has_due(&self) -> bool {
+        !self.unsent().due.is_empty()
+    }
+
+    /// Number of facts for which there was no room.
+    pub fn dropped(&self) -> u64 {
+        self.unsent().dropped
+    }
+}
+
+impl Unsent {
+    fn push(&mut self, fact: Fact) {
+        self.due_bytes += fact.bytes();
+        self.due.push_back(fact);
+        while self.due_bytes > FLEET_JOURNAL
+            && let Some(oldest) = self.due.pop_front()
+        {
+            self.due_bytes -= oldest.bytes();
+            self.dropped += 1;
+        }
+    }
+
+    fn remove(&mut self, key: &GroupPartition) {
+        if self.deferred.remove(key).is_some() {
+            self.deferred_bytes -= key_bytes(key);
+        }
+    }
+
+    fn supersede(&mut self, fact: &Fact) {
+        match fact {
+            Fact::Rewound(key, _) | Fact::OffsetDeleted(key) => self.remove(key),
+            Fact::GroupDeleted(group) => {
+                let from = self.deferred.range((group.clone(), Box::default(), i32::MIN)..);
+                let keys: Vec<_> =
+                    from.map(|(key, _)| key).take_while(|key| key.0 == *group).cloned().collect();
+                keys.iter().for_each(|key| self.remove(key));
+            }
+            _ => {}
+        }
+    }
+}
+
+impl Fact {
+    fn bytes(&self) -> usize {
+        match self {
+            Self::Committed(key, _) | Self::Rewound(key, _) | Self::OffsetDeleted(key) => key_bytes(key),
+            Self::GroupDeleted(group) => FACT_BYTES + group.len(),
+            Self::Joined((_, group, id), ..) | Self::Left((_, group, id)) => {
+                FACT_BYTES + group.len() + id.len()
+            }
+            Self::InDoubt(_) => FACT_BYTES,
+        }
+    }
+}
+
+fn key_bytes((group, topic, _): &GroupPartition) -> usize {
+    FACT_BYTES + group.len() + topic.len()
+}

@@ -1,0 +1,62 @@
+//! Positions of groups in a fleet: what this instance tells the others, and what it learns from them.
+
+use super::{Groups, NOWHERE, Spot, Table};
+use crate::journal::{Fact, Journal};
+use std::sync::Arc;
+
+impl Groups {
+    /// Notes all further changes in a journal.
+    pub fn share(&self, journal: Arc<Journal>) {
+        self.table().journal = Some(journal);
+    }
+
+    /// Applies a fact of another instance.
+    pub fn learn(&self, fact: &Fact) {
+        let mut table = self.table();
+        match fact {
+            Fact::Committed(key, commit) | Fact::Rewound(key, commit) => {
+                let ((group, topic, partition), (cluster, since, offset)) = (key, commit);
+                let known = table.spot(group, topic, *partition, cluster);
+                let rewinds = matches!(fact, Fact::Rewound(..)) && *since == known.since;
+                if rewinds || (*since, *offset) >= (known.since, known.offset) {
+                    table.set(group, topic, *partition, cluster, *since, *offset);
+                }
+            }
+            Fact::OffsetDeleted((group, topic, partition)) => {
+                table.forget_partition(group, topic, *partition);
+            }
+            Fact::GroupDeleted(group) => drop(table.groups.remove(&**group)),
+            _ => {}
+        }
+    }
+}
+
+impl Table {
+    pub(super) fn spot(&self, group: &str, topic: &str, partition: i32, cluster: &str) -> Spot {
+        let clusters = self.groups.peek(group).and_then(|group| group.topics.get(topic));
+        let here = clusters.and_then(|clusters| clusters.iter().find(|c| *c.cluster == *cluster));
+        here.and_then(|here| here.spots.get(usize::try_from(partition).ok()?)).copied().unwrap_or(NOWHERE)
+    }
+
+    /// Notes a commit for the others, before the table has it. That a group is new somewhere decides where it begins after a switch, so
+    /// that is urgent.
+    pub(super) fn share_commit(&self, key: (&str, &str, i32), cluster: &Arc<str>, since: u64, offset: i64) {
+        let Some(journal) = &self.journal else { return };
+        let (group, topic, partition) = key;
+        let before = self.spot(group, topic, partition, cluster);
+        let (key, commit) = ((group.into(), topic.into(), partition), (cluster.clone(), since, offset));
+        if before.since != since {
+            journal.note(Fact::Committed(key, commit));
+        } else if offset < before.offset {
+            journal.note(Fact::Rewound(key, commit));
+        } else {
+            journal.defer(key, commit);
+        }
+    }
+
+    pub(super) fn share(&self, fact: impl FnOnce() -> Fact) {
+        if let Some(journal) = &self.journal {
+            journal.note(fact());
+        }
+    }
+}

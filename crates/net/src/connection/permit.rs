@@ -1,0 +1,38 @@
+//! A connection of an instance in a fleet. It moves bytes only while the instance has a permit, because other instances may have switched
+//! since the permit ended.
+
+use super::Connection;
+use crate::{fence::no_permit, queue::WriteQueue};
+use pointsman_core::{fleet::Permission, metrics::CloseReason};
+
+impl Connection {
+    /// Whether a round may begin. Each round adopts the newest snapshot first, and the control plane publishes that before it ends a gap.
+    pub(super) fn may_begin(&mut self) -> bool {
+        if self.may_write() {
+            return true;
+        }
+        match self.shared.permission() {
+            Permission::Serve(period) if self.closing.is_none() => {
+                self.period = period;
+                return true;
+            }
+            Permission::Wait if !self.subscription.is_stopping() => {}
+            _ => drop(self.closing.get_or_insert_with(no_permit)),
+        }
+        false
+    }
+
+    /// Whether the permit has had no gap since the round began. Otherwise queued acknowledgements are dropped with the connection.
+    pub(super) fn may_write(&mut self) -> bool {
+        if self.shared.permission() == Permission::Serve(self.period) {
+            return true;
+        }
+        if self.output.sent < self.produces_end {
+            self.output = WriteQueue::default();
+            let _ = self.client.socket().set_zero_linger();
+            let detail = "the lease of this instance ended before acknowledgements were sent";
+            self.close(CloseReason::Switched, detail.into());
+        }
+        false
+    }
+}
