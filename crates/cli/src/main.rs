@@ -59,8 +59,8 @@ fn main() -> ExitCode {
         Ok(Command::Run { config }) => run_proxy(&config),
         #[cfg(feature = "demo")]
         Ok(Command::Demo(args)) => {
-            let args::DemoArgs { kafka, passthrough, secure, mesh, headless, json } = args;
-            let options = demo::Options { kafka, passthrough, secure, mesh, headless, json };
+            let args::DemoArgs { kafka, passthrough, secure, mesh, fleet, headless, json } = args;
+            let options = demo::Options { kafka, passthrough, secure, mesh, fleet, headless, json };
             // The view has the terminal for itself, and what it shows says what the log would.
             let _log = (!options.live()).then(|| log::start("off", LogFormat::Text));
             demo::run(options)

@@ -112,6 +112,7 @@ mod tests {
                 ("drill", Some("failover")) => drill::Options::parse(&args[2..]).map(drop),
                 ("drill", Some("pingpong")) => pingpong::Options::parse(&args[2..]).map(drop),
                 ("drill", Some("mesh")) => mesh::Options::parse(&args[2..]).map(drop),
+                ("drill", Some("fleet")) => drill::fleet::Drill::parse(&args[2..]).map(drop),
                 ("drill", Some("calm")) => calm::Options::parse(&args[2..]).map(drop),
                 ("drill", Some("transactions")) => transactions::options(&args[2..]).map(drop),
                 ("drill", Some("logins")) => logins::Options::parse(&args[2..]).map(drop),

@@ -1,17 +1,15 @@
-//! A real etcd of one member on loopback, for one test.
+//! A real etcd on loopback, for one test, drill or demo.
 
 use crate::{
     kafka::free_ports,
     process::{Process, run_dir, wait_for},
-    skip::skipped,
-    tools,
 };
 use serde_json::{Value, json};
 use std::{
     fs,
     io::{Read, Write},
     net::TcpStream,
-    path::PathBuf,
+    path::{Path, PathBuf},
     process::{Command, Stdio},
     time::Duration,
 };
@@ -24,41 +22,76 @@ const STARTS_WITHIN: Duration = Duration::from_secs(60);
 pub struct Etcd {
     program: PathBuf,
     ports: [u16; 2],
+    /// All members, as `--initial-cluster` lists them.
+    peers: String,
     data: PathBuf,
     process: Option<Process>,
 }
 
 /// Starts etcd for a test; `None` after saying why not.
+#[cfg(feature = "shipped")]
 pub fn etcd_or_skip(test: &str) -> Option<Etcd> {
-    match tools::etcd() {
-        Ok(program) => Some(Etcd::start(program).expect("etcd starts")),
+    match crate::tools::etcd() {
+        Ok(program) => Etcd::cluster(&program, 1).expect("etcd starts").pop(),
         Err(reason) => {
-            skipped(test, &reason);
+            crate::skip::skipped(test, &reason);
             None
         }
     }
 }
 
 impl Etcd {
-    fn start(program: PathBuf) -> Result<Self, String> {
-        let ports = free_ports(2)?;
-        let data = run_dir().join(format!("etcd-{}", ports[0]));
-        let mut etcd = Self { program, ports: [ports[0], ports[1]], data, process: None };
-        etcd.restart()?;
-        Ok(etcd)
+    /// Starts a cluster of so many members.
+    pub fn cluster(program: &Path, members: u16) -> Result<Vec<Self>, String> {
+        let ports = free_ports(2 * members)?;
+        let peers: Vec<String> =
+            ports.chunks(2).map(|own| format!("m{}=http://127.0.0.1:{}", own[0], own[1])).collect();
+        let member = |own: &[u16]| {
+            let data = run_dir().join(format!("etcd-{}", own[0]));
+            Self {
+                program: program.to_owned(),
+                ports: [own[0], own[1]],
+                peers: peers.join(","),
+                data,
+                process: None,
+            }
+        };
+        let mut all: Vec<Self> = ports.chunks(2).map(member).collect();
+        Self::restart_all(&mut all).map(|()| all)
     }
 
     /// Starts the member again, on the same ports and with its data.
     pub fn restart(&mut self) -> Result<(), String> {
+        Self::restart_all(std::slice::from_mut(self))
+    }
+
+    /// The same for several members, which need each other for a quorum.
+    pub fn restart_all(members: &mut [Self]) -> Result<(), String> {
+        members.iter_mut().try_for_each(Self::spawn)?;
+        members.iter().try_for_each(Self::wait_ready)
+    }
+
+    fn spawn(&mut self) -> Result<(), String> {
         self.kill();
         let [client, peer] = self.ports.map(|port| format!("http://127.0.0.1:{port}"));
         let mut command = Command::new(&self.program);
         command.arg("--data-dir").arg(&self.data);
         command.args(["--listen-client-urls", &client, "--advertise-client-urls", &client]);
         command.args(["--listen-peer-urls", &peer, "--initial-advertise-peer-urls", &peer]);
-        command.args(["--initial-cluster", &format!("default={peer}"), "--log-level", "error"]);
+        command.args([
+            "--initial-cluster",
+            &self.peers,
+            "--name",
+            &format!("m{}", self.ports[0]),
+            "--log-level",
+            "error",
+        ]);
         command.stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::null());
         self.process = Some(Process::spawn("etcd", &mut command)?);
+        Ok(())
+    }
+
+    fn wait_ready(&self) -> Result<(), String> {
         // A linearizable read needs a leader. Where users log in, it is refused after that.
         wait_for(STARTS_WITHIN, || match self.call("/v3/kv/range", &json!({ "key": "YQ==" })) {
             Err(refused) if refused.contains("user name is empty") => Ok(()),

@@ -14,16 +14,16 @@ pub mod cache;
 pub mod clients;
 #[cfg(feature = "drills")]
 pub mod conformance;
-#[cfg(feature = "shipped")]
+#[cfg(any(feature = "shipped", feature = "drills"))]
 mod debian;
 #[cfg(feature = "shipped")]
 pub mod docs;
 #[cfg(feature = "drills")]
 pub mod drill;
-#[cfg(feature = "shipped")]
 pub mod etcd;
 #[cfg(feature = "mirror")]
 pub mod ferry;
+pub mod fleet;
 #[cfg(feature = "fuzz")]
 pub mod fuzz;
 pub mod help;
@@ -47,5 +47,5 @@ pub mod security;
 #[cfg(feature = "sim")]
 pub mod sim;
 pub mod skip;
-#[cfg(feature = "shipped")]
+#[cfg(any(feature = "shipped", feature = "drills"))]
 pub mod tools;

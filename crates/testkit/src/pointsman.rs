@@ -201,7 +201,7 @@ impl Pointsman {
     }
 }
 
-fn config_text(place: &Place, spec: &Spec<'_>) -> String {
+pub(crate) fn config_text(place: &Place, spec: &Spec<'_>) -> String {
     let names: Vec<&str> = spec.chain.iter().map(|(name, _)| *name).collect();
     let health = if spec.passthrough { ", health: { probe: tcp }" } else { "" };
     let access = |place: usize| spec.secured.and_then(|s| s.clusters.get(place)).map_or("", String::as_str);

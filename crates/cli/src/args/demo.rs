@@ -14,6 +14,8 @@ pub(crate) struct DemoArgs {
     pub(crate) secure: bool,
     /// Several clusters behind one port.
     pub(crate) mesh: bool,
+    /// Three instances on etcd.
+    pub(crate) fleet: bool,
     /// Without questions or a moving display.
     pub(crate) headless: bool,
     /// One JSON object at the end.
@@ -28,6 +30,7 @@ pub(super) fn parse(parser: &mut lexopt::Parser) -> Result<Command, lexopt::Erro
             Long("passthrough") => args.passthrough = true,
             Long("secure") => args.secure = true,
             Long("mesh") => args.mesh = true,
+            Long("fleet") => args.fleet = true,
             Long("headless") => args.headless = true,
             Long("json") => args.json = true,
             Short('h') | Long("help") => return Ok(Command::Help(HELP)),
@@ -43,6 +46,9 @@ pub(super) fn parse(parser: &mut lexopt::Parser) -> Result<Command, lexopt::Erro
     if args.mesh && (args.secure || args.passthrough) {
         return Err("--mesh cannot be combined with --secure or --passthrough".into());
     }
+    if args.fleet && (args.mesh || args.secure || args.passthrough) {
+        return Err("--fleet cannot be combined with --mesh, --secure or --passthrough".into());
+    }
     Ok(Command::Demo(args))
 }
 
@@ -52,7 +58,7 @@ in front of them, two producers and a consumer group. In a terminal you stop bro
 Otherwise a script does: two brokers fail, then a third (failover), then all return (failback). At
 the end the demo compares the acknowledged records with the logs of both clusters.
 
-Usage: pointsman demo [--kafka] [--passthrough | --secure | --mesh] [--headless] [--json]
+Usage: pointsman demo [--kafka] [--passthrough | --secure | --mesh | --fleet] [--headless] [--json]
 
 Options:
       --kafka     Use Apache Kafka instead of the embedded brokers; needs Java 17 or later and, the
@@ -63,6 +69,7 @@ Options:
                   credentials. Prints the configuration, to copy
       --mesh      Three clusters behind one port, with topics routed by name. One of them fails
                   over to its standby and back, and the others go on
+      --fleet     Three instances decide as one, and the script kills their leader first; needs etcd
       --headless  Play the script and exit, even in a terminal
       --json      The same, and print one JSON object at the end
   -h, --help      Print this help

@@ -6,6 +6,7 @@
 //! what the clusters' logs hold, not from Pointsman's own word.
 
 mod encrypted;
+mod fleet;
 mod ground;
 mod live;
 mod mesh;
@@ -40,6 +41,8 @@ pub(crate) struct Options {
     pub(crate) secure: bool,
     /// Three clusters behind one port, instead of one chain.
     pub(crate) mesh: bool,
+    /// Three instances on a real etcd.
+    pub(crate) fleet: bool,
     /// Plays the story and ends, also in a terminal.
     pub(crate) headless: bool,
     /// Prints one JSON object on standard output; the narration goes to standard error. Plays the story, as without a terminal.

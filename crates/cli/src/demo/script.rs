@@ -64,6 +64,13 @@ pub(super) async fn play(stage: &Stage) -> Result<Story, String> {
     scene.event(EventKind::Note, "steady traffic on every partition, served by the primary");
     sleep(SETTLE).await;
 
+    if let Some(fleet) = &stage.fleet {
+        scene.caption("The leader of the fleet dies: another instance leads, and its slots are dealt anew.");
+        scene.event(EventKind::Note, &tokio::task::block_in_place(|| fleet.replace_leader())?);
+        let replaced = now_ns();
+        wait(MOVE, || scene.traffic_since(replaced)).await?;
+    }
+
     scene.caption("Two of five brokers die: quorum holds, nothing moves; some partitions wait.");
     stage.kill(PRIMARY, &[0, 1]).await;
     sleep(MINORITY).await;

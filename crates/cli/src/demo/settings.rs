@@ -1,6 +1,7 @@
 //! The configuration of the demo's Pointsman, in the form in which users write theirs.
 
 use super::{
+    fleet::Fleet,
     ground::{CLUSTERS, Ground},
     say,
     secure::Secure,
@@ -20,6 +21,13 @@ pub(super) fn config(ground: &Ground, ports: (u16, u16), passthrough: bool) -> R
     say(&format!("Pointsman's configuration, {}:\n\n{text}", file.display()));
     let name = file.display().to_string();
     Config::parse(&text, &name, file.parent().unwrap_or(Path::new(""))).map_err(|e| e.to_string())
+}
+
+/// The same for the demo's own instance of a fleet. Starts the other instances.
+pub(super) fn in_fleet(ground: &Ground, ports: (u16, u16), fleet: &Fleet) -> Result<Config, String> {
+    let admin = free_ports(1)?[0];
+    let text = fleet.start(&text(ground, ports, admin, false), admin)?;
+    Config::parse(&text, "the demo's configuration", Path::new("")).map_err(|e| e.to_string())
 }
 
 fn text(ground: &Ground, (first, last): (u16, u16), admin: u16, passthrough: bool) -> String {

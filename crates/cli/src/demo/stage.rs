@@ -3,12 +3,13 @@
 use super::{
     Options,
     encrypted::{self, Encrypted},
+    fleet::Fleet,
     ground::{CLUSTERS, Ground},
     players::Players,
     say,
     scene::Scene,
     secure::{self, Access, Secure},
-    settings::config,
+    settings::{config, in_fleet},
     view::{BrokerState, EventKind},
 };
 use crate::run::Running;
@@ -38,6 +39,7 @@ pub(super) struct Stage {
     pub(super) first_port: u16,
     /// Where Pointsman's admin API is.
     pub(super) admin: SocketAddr,
+    pub(super) fleet: Option<Fleet>,
     players: Players,
     moves: JoinHandle<()>,
 }
@@ -45,6 +47,7 @@ pub(super) struct Stage {
 impl Stage {
     /// Starts all of it.
     pub(super) async fn set(options: Options, scene: Scene) -> Result<Self, String> {
+        let fleet = options.fleet.then(Fleet::prepare).transpose()?;
         let kind = if options.kafka { "Apache Kafka" } else { "sandbox" };
         say(&format!("starting two {kind} clusters: a primary of 5 brokers and a secondary of 3 ..."));
         let secure = options.secure.then(Secure::prepare).transpose()?;
@@ -54,7 +57,10 @@ impl Stage {
         };
         let mut ground = Ground::start(options.kafka, encrypted, secure).await?;
         ground.create_topic(TOPIC, PARTITIONS as usize).await?;
-        let Proxy { running, first_port, admin } = Proxy::start(&mut ground, options.passthrough).await?;
+        let Proxy { running, first_port, admin } = match &fleet {
+            Some(fleet) => Proxy::join(&ground, fleet).await?,
+            None => Proxy::start(&mut ground, options.passthrough).await?,
+        };
         let moves = tokio::spawn(note_moves(scene.clone(), running.snapshots()));
         let (host, tls, login, settings) = match (&ground.encrypted, &ground.secure) {
             (Some(encrypted), _) => {
@@ -79,7 +85,7 @@ impl Stage {
         say(&format!("Pointsman serves {host}:{first_port}-{last}; any Kafka client can join, for example:"));
         say(&format!("  kcat -b {host}:{first_port}{settings} -t {TOPIC} -C"));
         say(&format!("and its routing monitor: pointsman top --admin {admin}"));
-        Ok(Self { ground, scene, running, first_port, admin, players, moves })
+        Ok(Self { ground, scene, running, first_port, admin, fleet, players, moves })
     }
 
     /// Ends brokers without notice.
@@ -230,6 +236,15 @@ struct Proxy {
 }
 
 impl Proxy {
+    /// Starts as the last instance of a fleet. The others need the ports before this one opens them, so they are not the usual ones.
+    async fn join(ground: &Ground, fleet: &Fleet) -> Result<Self, String> {
+        let first_port = pointsman_testkit::kafka::free_ports(SLOTS)?[0];
+        let config =
+            tokio::task::block_in_place(|| in_fleet(ground, (first_port, first_port + SLOTS - 1), fleet))?;
+        let admin = config.admin.listen;
+        Ok(Self { running: Running::start(config).await.map_err(|e| e.to_string())?, first_port, admin })
+    }
+
     /// Starts on the first range of ports from 9092 on that nobody uses. Whether that is so, only opening them tells: another
     /// demo may be looking for ports too.
     async fn start(ground: &mut Ground, passthrough: bool) -> Result<Self, String> {

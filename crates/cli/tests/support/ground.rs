@@ -101,7 +101,7 @@ impl Ground {
     }
 }
 
-async fn start(name: &str) -> Cluster {
+pub(crate) async fn start(name: &str) -> Cluster {
     let cluster = Cluster::start(ClusterSpec::new(name, 3)).await.expect("a sandbox");
     cluster.create_topic(TOPIC, PARTITIONS, 3, &[("min.insync.replicas", "1")]).expect("a topic");
     cluster
@@ -109,7 +109,12 @@ async fn start(name: &str) -> Cluster {
 
 /// Produces `live-0`, `live-1` and so on until it is stopped, and returns how many. All are acknowledged.
 pub(crate) fn produce_until(ground: &Ground, stopped: watch::Receiver<bool>) -> JoinHandle<usize> {
-    let producer = Producer::start(ProducerConfig::new(ground.client("live"), TOPIC));
+    produce_live(ground.client("live"), stopped)
+}
+
+/// The same with any client.
+pub(crate) fn produce_live(client: ClientConfig, stopped: watch::Receiver<bool>) -> JoinHandle<usize> {
+    let producer = Producer::start(ProducerConfig::new(client, TOPIC));
     tokio::spawn(async move {
         let (mut tick, mut deliveries) = (interval(Duration::from_millis(2)), Vec::new());
         while !*stopped.borrow() {

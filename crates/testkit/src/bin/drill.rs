@@ -3,7 +3,7 @@
 use std::process::ExitCode;
 
 use pointsman_testkit::{
-    drill::{self, Options, calm, guesses, logins, mesh, pingpong, reset, transactions},
+    drill::{self, Options, calm, fleet, guesses, logins, mesh, pingpong, reset, transactions},
     help,
 };
 
@@ -14,6 +14,7 @@ fn main() -> ExitCode {
         "failover" => drill::USAGE.to_owned(),
         "pingpong" => pingpong::USAGE.to_owned(),
         "reset" => reset::USAGE.to_owned(),
+        "fleet" => fleet::USAGE.to_owned(),
         "calm" => calm::USAGE.to_owned(),
         "mesh" => mesh::USAGE.to_owned(),
         "transactions" => transactions::USAGE.to_owned(),
@@ -21,7 +22,7 @@ fn main() -> ExitCode {
         "guesses" => guesses::USAGE.to_owned(),
         _ => {
             let usages = [drill::USAGE, pingpong::USAGE, calm::USAGE, mesh::USAGE, transactions::USAGE];
-            [&usages[..], &[logins::USAGE, guesses::USAGE, reset::USAGE]].concat().join("\n")
+            [&usages[..], &[fleet::USAGE, logins::USAGE, guesses::USAGE, reset::USAGE]].concat().join("\n")
         }
     };
     if help::answered(&args, &usage) {
@@ -31,6 +32,7 @@ fn main() -> ExitCode {
         "failover" => Options::parse(rest).and_then(|options| drill::failover(&options).map(drop)),
         "pingpong" => pingpong::Options::parse(rest).and_then(|options| pingpong::run(&options)),
         "reset" => reset::Options::parse(rest).and_then(|options| reset::run(&options)),
+        "fleet" => fleet::Drill::parse(rest).and_then(|drill| drill.run()),
         "calm" => calm::Options::parse(rest).and_then(|options| calm::run(&options).map(drop)),
         "mesh" => mesh::Options::parse(rest).and_then(|options| mesh::run(&options)),
         "transactions" => {
@@ -39,7 +41,7 @@ fn main() -> ExitCode {
         "logins" => logins::Options::parse(rest).and_then(|options| logins::run(&options)),
         "guesses" => guesses::Options::parse(rest).and_then(|options| guesses::run(&options)),
         _ => Err(format!(
-            "expected failover, pingpong, reset, calm, mesh, transactions, logins or guesses\n{usage}"
+            "expected failover, pingpong, reset, calm, mesh, fleet, transactions, logins or guesses\n{usage}"
         )),
     };
     match outcome {

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::fs::{self, File, OpenOptions};
 use std::io::Write;
 use std::path::{Path, PathBuf};
+use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::{Instant, SystemTime};
 
 use serde::Serialize;
@@ -24,6 +25,8 @@ pub(super) struct Bench {
     pub(super) place: Place,
     /// How clients and Pointsman get in, where that is not by plain TCP.
     pub(super) access: Option<Access>,
+    /// With a fleet: the number of commands so far.
+    commands: Option<AtomicUsize>,
     results: PathBuf,
 }
 
@@ -55,7 +58,24 @@ impl Bench {
         let count: usize = brokers.iter().sum();
         eprintln!("{count} brokers in {:.1} s; results in {}", begun.elapsed().as_secs_f64(), dir.display());
         let results = dir.join(format!("{name}{}.jsonl", now_ns() / 1_000_000_000));
-        Ok(Self { kafka, primary, secondary, programs, place, access, results })
+        Ok(Self {
+            kafka,
+            primary,
+            secondary,
+            programs,
+            place,
+            access,
+            commands: options.fleet.map(|_| AtomicUsize::new(0)),
+            results,
+        })
+    }
+
+    /// Makes a cluster active, by command.
+    pub(super) fn switch(&self, to: &str) -> Result<(), String> {
+        match &self.commands {
+            Some(commands) => super::fleet::switch(&self.place, to, commands.fetch_add(1, Ordering::Relaxed)),
+            None => self.place.switch(to),
+        }
     }
 
     pub(super) fn write_line(&self, value: &impl Serialize) -> Result<(), String> {

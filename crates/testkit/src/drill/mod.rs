@@ -9,6 +9,7 @@ mod bench;
 pub mod calm;
 mod clients;
 mod envoy;
+pub mod fleet;
 pub mod guesses;
 pub mod logins;
 pub mod mesh;
@@ -27,6 +28,7 @@ pub use options::{Fault, Options, USAGE, Via};
 pub use run::RunRecord;
 pub use security::Security;
 pub use summary::{ClientSummary, Figure, Summary};
+pub(crate) use tcp_switch::pump;
 
 use std::io::Write;
 

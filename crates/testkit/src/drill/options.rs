@@ -109,6 +109,8 @@ pub struct Options {
     pub observe: Duration,
     /// The binary under test.
     pub binary: Option<PathBuf>,
+    /// The fleet that stands in place of one Pointsman.
+    pub fleet: Option<crate::drill::fleet::Setup>,
     /// Summary as JSON.
     pub json: bool,
     /// Pointsman is told that the clusters hold the same logs. Only the ping-pong drill sets it.
@@ -131,6 +133,7 @@ impl Default for Options {
             security: None,
             observe: Via::Pointsman.patience(),
             binary: None,
+            fleet: None,
             json: false,
             mirrored: false,
             without: Vec::new(),

@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use super::bench::Bench;
 use super::envoy::{self, Envoy};
+use super::fleet::Fleet;
 use super::security::Access;
 use super::tcp_switch::TcpSwitch;
 use super::{Options, Via};
@@ -24,6 +25,7 @@ pub(super) enum Proxy {
     Tcp(#[expect(dead_code, reason = "held for its Drop")] TcpSwitch),
     Envoy(#[expect(dead_code, reason = "held for its Drop")] Envoy),
     Pointsman(#[expect(dead_code, reason = "held for its Drop")] Pointsman),
+    Fleet(#[expect(dead_code, reason = "held for its Drop")] Fleet),
 }
 
 /// The binary to test: given, or built now.
@@ -72,7 +74,10 @@ impl Proxy {
                     secured: secured.as_ref(),
                     ..Spec::new(&chain, options.hold, &log)
                 };
-                Pointsman::start(place, &spec).map(Self::Pointsman)
+                match options.fleet {
+                    Some(setup) => Fleet::start(setup, place, &spec).map(Self::Fleet),
+                    None => Pointsman::start(place, &spec).map(Self::Pointsman),
+                }
             }
         }
     }
@@ -81,7 +86,7 @@ impl Proxy {
     pub(super) fn bootstrap(&self, place: &Place, primary: &Cluster) -> String {
         match self {
             Self::Direct => primary.bootstrap(),
-            Self::Tcp(_) | Self::Envoy(_) | Self::Pointsman(_) => place.bootstrap(),
+            Self::Tcp(_) | Self::Envoy(_) | Self::Pointsman(_) | Self::Fleet(_) => place.bootstrap(),
         }
     }
 }

@@ -169,7 +169,7 @@ impl Shared {
 }
 
 /// Copies one way until either side ends, then ends both.
-fn pump(mut from: &TcpStream, mut to: &TcpStream) {
+pub(crate) fn pump(mut from: &TcpStream, mut to: &TcpStream) {
     let _ = io::copy(&mut from, &mut to);
     let _ = from.shutdown(Shutdown::Both);
     let _ = to.shutdown(Shutdown::Both);

@@ -9,6 +9,7 @@
 mod checker;
 pub mod consumers;
 mod drain;
+pub mod fleet;
 mod history;
 mod mutation;
 pub mod one_log;

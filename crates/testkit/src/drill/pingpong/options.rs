@@ -43,6 +43,8 @@ pub struct Options {
     pub observe: Duration,
     /// The binary under test.
     pub binary: Option<PathBuf>,
+    /// The fleet that stands in place of one Pointsman.
+    pub fleet: Option<crate::drill::fleet::Setup>,
     /// Whether a mirror makes the clusters hold the same logs.
     pub mirror: bool,
     /// Mechanisms that Pointsman does without.
@@ -66,6 +68,7 @@ impl Default for Options {
             reset: Reset::default(),
             observe: Duration::from_secs(30),
             binary: None,
+            fleet: None,
             mirror: false,
             without: Vec::new(),
             json: false,

@@ -123,7 +123,7 @@ fn visit(bench: &Bench, side: Side) -> Result<Visit, String> {
 pub(super) fn switch(bench: &Bench, side: Side, pause: Duration) -> SwitchRecord {
     let to = cluster(bench, side).name().to_owned();
     let begun = Instant::now();
-    let failure = bench.place.switch(&to).err();
+    let failure = bench.switch(&to).err();
     SwitchRecord { to, pause_ms: millis(pause), took_ms: millis(begun.elapsed()), failure }
 }
 

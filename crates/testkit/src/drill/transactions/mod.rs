@@ -50,6 +50,7 @@ pub fn run(options: &Options) -> Result<Summary, String> {
     let base = super::Options {
         clients: options.clients.clone(),
         binary: options.binary.clone(),
+        fleet: options.fleet,
         consumer_drain: options.consumer_drain,
         ..Default::default()
     };

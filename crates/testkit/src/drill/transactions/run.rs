@@ -101,7 +101,7 @@ fn switches(bench: &Bench, options: &Options) -> Vec<SwitchRecord> {
         sleep(pause);
         let to = if number.is_multiple_of(2) { &bench.secondary } else { &bench.primary };
         let begun = Instant::now();
-        let failure = bench.place.switch(to.name()).err();
+        let failure = bench.switch(to.name()).err();
         let took_ms = millis(begun.elapsed());
         eprintln!("switch {number} to {}: {took_ms} ms {}", to.name(), failure.as_deref().unwrap_or(""));
         SwitchRecord { to: to.name().to_owned(), pause_ms: millis(pause), took_ms, failure }
