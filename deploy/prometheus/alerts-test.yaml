@@ -190,6 +190,48 @@ tests:
       - eval_time: 15m
         alertname: StateNotStored
         exp_alerts: []
+  - name: "FleetWithoutLeader fires"
+    interval: 1m
+    input_series:
+      - { series: 'pointsman_fleet_has_leader{instance="a"}', values: '0+0x9' }
+    alert_rule_test:
+      - eval_time: 5m
+        alertname: FleetWithoutLeader
+        exp_alerts:
+          - exp_labels: { severity: critical, instance: a }
+            exp_annotations:
+              summary: "this instance knows no leader of its fleet"
+              description: "No failover is possible for it. `pointsman status` says why: most often it cannot reach etcd."
+              runbook: "docs/runbook.md#fleetwithoutleader"
+  - name: "FleetWithoutLeader stays silent"
+    interval: 1m
+    input_series:
+      - { series: 'pointsman_fleet_has_leader{instance="a"}', values: '1+0x4 0 1' }
+    alert_rule_test:
+      - eval_time: 5m
+        alertname: FleetWithoutLeader
+        exp_alerts: []
+  - name: "FleetInstanceBehind fires"
+    interval: 1m
+    input_series:
+      - { series: 'pointsman_fleet_instances_behind{instance="a"}', values: '1+0x9' }
+    alert_rule_test:
+      - eval_time: 5m
+        alertname: FleetInstanceBehind
+        exp_alerts:
+          - exp_labels: { severity: warning, instance: a }
+            exp_annotations:
+              summary: "an instance of the fleet does not confirm new generations"
+              description: "Each switch waits 2 s for it. `pointsman status` names it."
+              runbook: "docs/runbook.md#fleetinstancebehind"
+  - name: "FleetInstanceBehind stays silent"
+    interval: 1m
+    input_series:
+      - { series: 'pointsman_fleet_instances_behind{instance="a"}', values: '0+0x4 1 0' }
+    alert_rule_test:
+      - eval_time: 5m
+        alertname: FleetInstanceBehind
+        exp_alerts: []
   - name: "AuditLogIncomplete fires"
     interval: 1m
     input_series:

@@ -65,6 +65,22 @@ groups:
           summary: "the state file cannot be written"
           description: "Traffic continues, but a restart would begin with older state. The log says why: often the disk is full or read-only."
           runbook: "docs/runbook.md#statenotstored"
+      - alert: FleetWithoutLeader
+        expr: pointsman_fleet_has_leader == 0
+        for: 1m
+        labels: { severity: critical }
+        annotations:
+          summary: "this instance knows no leader of its fleet"
+          description: "No failover is possible for it. `pointsman status` says why: most often it cannot reach etcd."
+          runbook: "docs/runbook.md#fleetwithoutleader"
+      - alert: FleetInstanceBehind
+        expr: pointsman_fleet_instances_behind > 0
+        for: 1m
+        labels: { severity: warning }
+        annotations:
+          summary: "an instance of the fleet does not confirm new generations"
+          description: "Each switch waits 2 s for it. `pointsman status` names it."
+          runbook: "docs/runbook.md#fleetinstancebehind"
       - alert: AuditLogIncomplete
         expr: increase(pointsman_audit_failures_total[5m]) > 0
         labels: { severity: warning }

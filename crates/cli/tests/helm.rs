@@ -15,7 +15,7 @@ use support::{
 };
 
 /// Sets of values, each for another way to Pointsman.
-const EXAMPLES: [&str; 5] = ["inside", "load-balancer", "node-port", "tls-route", "monitored"];
+const EXAMPLES: [&str; 6] = ["inside", "load-balancer", "node-port", "tls-route", "monitored", "fleet"];
 /// What the manifests for those without Helm are made of.
 const PLAIN: &str = "load-balancer";
 
@@ -87,6 +87,9 @@ fn kubernetes_and_pointsman_take_what_the_chart_renders() {
         check.arg("check").arg("-c").arg(configuration(&manifests, &scratch.0));
         check.env("PRIMARY_PASSWORD", "x").env("SECONDARY_PASSWORD", "y");
         let summary = run("check", &mut check).unwrap_or_else(|e| panic!("{example}: {e}"));
+        let of_fleet =
+            ["kind: Deployment", "kind: PodDisruptionBudget", "topologySpreadConstraints", "on_state_loss"];
+        assert_eq!(of_fleet.map(|words| manifests.contains(words)), [example == "fleet"; 4], "{example}");
         assert!(!summary.contains("warning"), "{example}: {summary}");
         assert!(summary.contains("metrics and probes on [::]:9902"), "{example}: {summary}");
     }
@@ -100,6 +103,7 @@ fn the_chart_refuses_what_cannot_work() {
     let Some(chart) = Chart::new("the_chart_refuses_what_cannot_work") else { return };
     for (set, expected) in [
         ("replicas=2", "replicas"),
+        ("fleet.enabled=true", "endpoints"),
         ("replica=1", "replica"),
         ("config.virtual_clusters.main.listen=127.0.0.1:9092", "cannot be reached from outside the pod"),
         ("config.virtual_clusters.main.listen=9092", "listen"),

@@ -12,8 +12,16 @@ secrets: []
 # Environment variables, for `{ env: NAME }` in the configuration.
 env: []
 
-# One instance decides. Several would decide separately, so the schema refuses more.
+# More than one needs `fleet`.
 replicas: 1
+# A Deployment whose pods decide as one, with their state in your etcd: docs/fleet.md.
+fleet:
+  enabled: false
+  etcd: {}                    # as `state.etcd`, e.g. { endpoints: [etcd-0.etcd:2379] }
+  decide: majority            # or leader
+  onStateLoss: serve          # or fence
+  maxUnavailable: 1           # of the PodDisruptionBudget
+  spreadOver: [topology.kubernetes.io/zone, kubernetes.io/hostname]
 # Replace the pod when `config` changes. With false, reload it: docs/kubernetes.md.
 restartOnChange: true
 
@@ -36,7 +44,7 @@ tlsRoute:
   gateways: []                # e.g. [{ name: kafka, namespace: gateways }]
   hostnames: []               # e.g. ["*.kafka.example.com"]
 
-# Slots, consumer groups and the active cluster survive a restart here.
+# Slots, consumer groups and the active cluster survive a restart here. A fleet has no volume.
 persistence:
   enabled: true
   size: 1Gi
@@ -54,7 +62,8 @@ dashboards:
   enabled: false
   labels: { grafana_dashboard: "1" }
 
-# Seconds until a pod that is being replaced gets SIGTERM. The next pod starts only after its end, so a wait prolongs the pause for clients.
+# Seconds until a pod that is being replaced gets SIGTERM. In a fleet set 5, so that the service stops sending it clients first.
+# Without a fleet the next pod starts only after its end, so a wait prolongs the pause for clients.
 preStopSeconds: 0
 resources:
   requests: { cpu: 250m, memory: 64Mi }

@@ -19,6 +19,9 @@ helm.sh/chart: {{ printf "%s-%s" .Chart.Name .Chart.Version | replace "+" "_" }}
 {{/* The configuration file: that of the values, with the places that the other templates rely on. */}}
 {{- define "pointsman.config" -}}
 {{- $own := dict "metrics" (dict "listen" "[::]:9902") "state" (dict "file" "/var/lib/pointsman/state.json") -}}
+{{- with .Values.fleet }}{{ if .enabled -}}
+{{- $_ := set $own "state" (dict "etcd" .etcd "fleet" (dict "decide" .decide "on_state_loss" .onStateLoss)) -}}
+{{- end }}{{ end -}}
 {{- toYaml (merge $own (omit .Values.config "metrics" "state")) -}}
 {{- end -}}
 

@@ -1,15 +1,28 @@
 {{- $name := include "pointsman.name" . }}
+{{- $fleet := .Values.fleet.enabled }}
+{{- $volume := and .Values.persistence.enabled (not $fleet) }}
+{{- if and (gt (int .Values.replicas) 1) (not $fleet) }}
+{{- fail "replicas: several pods would decide separately; set fleet.enabled and fleet.etcd" }}
+{{- end }}
 apiVersion: apps/v1
-kind: StatefulSet
+kind: {{ ternary "Deployment" "StatefulSet" $fleet }}
 metadata:
   name: {{ $name }}
   labels: {{- include "pointsman.labels" . | nindent 4 }}
 spec:
+  {{- if $fleet }}
+  replicas: {{ .Values.replicas }}
+  strategy:
+    rollingUpdate: { maxUnavailable: 0, maxSurge: 1 }
+  # Time for a new pod to get the groups that the leader stores every 10 s.
+  minReadySeconds: 15
+  {{- else }}
   # A StatefulSet never runs the old and the new pod at once: two instances would decide separately.
   replicas: {{ .Values.replicas }}
   # With the default policy Kubernetes keeps a pod that never became ready, also when its configuration is corrected.
   podManagementPolicy: Parallel
   serviceName: {{ $name }}-metrics
+  {{- end }}
   selector:
     matchLabels: {{- include "pointsman.selector" . | nindent 6 }}
   template:
@@ -97,10 +110,20 @@ spec:
         - name: secret-{{ . }}
           secret: { secretName: {{ . }}, defaultMode: 0440 }
         {{- end }}
-        {{- if not .Values.persistence.enabled }}
+        {{- if not $volume }}
         - name: state
           emptyDir: {}
         {{- end }}
+      {{- if and $fleet .Values.fleet.spreadOver }}
+      topologySpreadConstraints:
+        {{- range .Values.fleet.spreadOver }}
+        - topologyKey: {{ . }}
+          maxSkew: 1
+          whenUnsatisfiable: ScheduleAnyway
+          labelSelector:
+            matchLabels: {{- include "pointsman.selector" $ | nindent 14 }}
+        {{- end }}
+      {{- end }}
       {{- with .Values.nodeSelector }}
       nodeSelector: {{- toYaml . | nindent 8 }}
       {{- end }}
@@ -113,7 +136,7 @@ spec:
       {{- with .Values.priorityClassName }}
       priorityClassName: {{ . }}
       {{- end }}
-  {{- if .Values.persistence.enabled }}
+  {{- if $volume }}
   volumeClaimTemplates:
     - metadata:
         name: state
