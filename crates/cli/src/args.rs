@@ -8,6 +8,7 @@ mod offsets;
 mod reset;
 mod state;
 mod tools;
+mod traffic;
 mod users;
 
 pub(crate) use acls::{About, AclsArgs};
@@ -20,13 +21,14 @@ pub(crate) use reset::ResetArgs;
 pub(crate) use state::{StateAction, StateArgs};
 use std::{ffi::OsString, fmt, path::PathBuf};
 pub(crate) use tools::{CertsArgs, ConvertArgs, ConvertFrom, Shell};
+pub(crate) use traffic::{Subject, TrafficArgs};
 pub(crate) use users::{NewPassword, UsersAction, UsersArgs};
 
 /// The configuration, unless `-c` or `POINTSMAN_CONFIG` names another one.
 const CONFIG: &str = "/etc/pointsman/pointsman.yaml";
 
 /// Every command, in the order of the help.
-const COMMANDS: &str = "run, check, status, switch, reset-offsets, offsets, reload, top, users, admins, acls, state, certs, convert, demo, completions or man";
+const COMMANDS: &str = "run, check, status, switch, reset-offsets, offsets, reload, top, usage, limit, breaker, advise, users, admins, acls, state, certs, convert, demo, completions or man";
 
 /// What the user wants.
 #[derive(Debug, PartialEq, Eq)]
@@ -55,6 +57,8 @@ pub(crate) enum Command {
     Reload(AdminArgs),
     /// Watch a running process in the terminal.
     Top(AdminArgs),
+    /// Show or change usage, limits, breakers or advice.
+    Traffic(TrafficArgs),
     /// Make certificates for trials.
     Certs(CertsArgs),
     /// Change who may log in.
@@ -145,6 +149,12 @@ pub(crate) fn parse(args: impl IntoIterator<Item = OsString>) -> Result<Command,
             Some("offsets") => offsets::parse(&mut parser).map_err(|e| usage("offsets", &e)),
             Some("reload") => tools::reload(&mut parser).map_err(|e| usage("reload", &e)),
             Some("top") => tools::top(&mut parser).map_err(|e| usage("top", &e)),
+            Some("usage") => traffic::parse(Subject::Usage, &mut parser).map_err(|e| usage("usage", &e)),
+            Some("limit") => traffic::parse(Subject::Limits, &mut parser).map_err(|e| usage("limit", &e)),
+            Some("breaker") => {
+                traffic::parse(Subject::Breakers, &mut parser).map_err(|e| usage("breaker", &e))
+            }
+            Some("advise") => traffic::parse(Subject::Advice, &mut parser).map_err(|e| usage("advise", &e)),
             Some("users") => users::parse(&mut parser).map_err(|e| usage("users", &e)),
             Some("admins") => admins::parse(&mut parser).map_err(|e| usage("admins", &e)),
             Some("acls") => acls::parse(&mut parser).map_err(|e| usage("acls", &e)),
@@ -292,6 +302,10 @@ Commands:
   offsets Show which cluster holds which offsets of a topic
   reload  Have a running process read its configuration file again
   top     Watch a running process live: clusters, slots, rates and events
+  usage   Show who has produced and consumed how much
+  limit   List, set and remove limits of clients and topics
+  breaker List, open and close circuit breakers
+  advise  Show which settings clients should change
   users   Add and remove the users who may log in to a virtual cluster
   admins  Add and remove the users of the admin API
   acls    Import, list and check the ACLs of clients

@@ -113,6 +113,10 @@ fn summary(config: &Config) -> String {
             None => format!("replication {}, positions {}", v.replication.word(), v.positions.word()),
         };
         let _ = writeln!(out, "    chain {chain}, {failover}, {last}");
+        let governed = v.traffic.differing_keys(&Default::default());
+        if !governed.is_empty() {
+            let _ = writeln!(out, "    traffic: {}", governed.join(", "));
+        }
         for route in &v.routes {
             let _ = writeln!(out, "    {}: {}", route.patterns(), route.chain.clusters.join(" → "));
         }

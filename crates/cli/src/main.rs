@@ -25,6 +25,7 @@ mod state;
 mod status;
 mod switch;
 mod top;
+mod traffic;
 mod users;
 
 use args::Command;
@@ -43,6 +44,7 @@ fn main() -> ExitCode {
         Ok(Command::Offsets(args)) => offsets::run(&args),
         Ok(Command::Reload(admin)) => reload::run(&admin),
         Ok(Command::Top(admin)) => top::run(&admin),
+        Ok(Command::Traffic(args)) => traffic::run(&args),
         #[cfg(feature = "demo")]
         Ok(Command::Certs(args)) => certs::run(&args),
         #[cfg(not(feature = "demo"))]
@@ -58,8 +60,10 @@ fn main() -> ExitCode {
         Ok(Command::Man) => say(&manual::page()),
         Ok(Command::Run { config }) => run_proxy(&config),
         #[cfg(feature = "demo")]
+        Ok(Command::Demo(args)) if args.traffic => demo::traffic::run(args.json),
+        #[cfg(feature = "demo")]
         Ok(Command::Demo(args)) => {
-            let args::DemoArgs { kafka, passthrough, secure, mesh, fleet, headless, json } = args;
+            let args::DemoArgs { kafka, passthrough, secure, mesh, fleet, headless, json, .. } = args;
             let options = demo::Options { kafka, passthrough, secure, mesh, fleet, headless, json };
             // The view has the terminal for itself, and what it shows says what the log would.
             let _log = (!options.live()).then(|| log::start("off", LogFormat::Text));

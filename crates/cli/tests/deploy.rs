@@ -14,13 +14,18 @@ use support::files::{get, list, panels, read, root, text};
 
 /// The alert rules.
 fn alerts() -> Vec<Node> {
-    let file = yaml::parse(&read("deploy/prometheus/alerts.yaml")).expect("YAML").expect("a document");
+    alerts_of("alerts")
+}
+
+fn alerts_of(name: &str) -> Vec<Node> {
+    let file =
+        yaml::parse(&read(&format!("deploy/prometheus/{name}.yaml"))).expect("YAML").expect("a document");
     list(get(&list(get(&file, "groups"))[0], "rules")).to_vec()
 }
 
 #[test]
 fn every_expression_asks_for_metrics_that_exist() {
-    let alerts = alerts();
+    let alerts = [alerts(), alerts_of("traffic-alerts")].concat();
     let rules = alerts.iter().map(|a| (text(get(a, "alert")).to_owned(), text(get(a, "expr")).to_owned()));
     for (name, expression) in rules.chain(panels()) {
         let words = expression.split(|c: char| !c.is_ascii_alphanumeric() && c != '_');
@@ -77,8 +82,9 @@ fn promtool(test: &str, args: &[&str], directory: &Path) {
 
 #[test]
 fn every_alert_fires_when_it_should_and_only_then() {
-    let tests = read("deploy/prometheus/alerts-test.yaml");
-    for alert in alerts() {
+    let tests =
+        read("deploy/prometheus/alerts-test.yaml") + &read("deploy/prometheus/traffic-alerts-test.yaml");
+    for alert in [alerts(), alerts_of("traffic-alerts")].concat() {
         let name = text(get(&alert, "alert"));
         for kind in ["fires", "stays silent"] {
             assert!(tests.contains(&format!("\"{name} {kind}\"")), "no test in which {name} {kind}");
@@ -87,7 +93,7 @@ fn every_alert_fires_when_it_should_and_only_then() {
     let directory = root().join("deploy/prometheus");
     promtool(
         "every_alert_fires_when_it_should_and_only_then",
-        &["test", "rules", "alerts-test.yaml"],
+        &["test", "rules", "alerts-test.yaml", "traffic-alerts-test.yaml"],
         &directory,
     );
 }

@@ -12,8 +12,8 @@ use pointsman_testkit::{
 use serde_json::Value;
 use std::{
     fs::{self, File},
-    io::{Read, Write},
-    net::TcpStream,
+    io::{BufRead, BufReader, Read, Write},
+    net::{TcpListener, TcpStream},
     path::Path,
     process::Command,
     time::{Duration, SystemTime, UNIX_EPOCH},
@@ -36,13 +36,13 @@ struct Prometheus {
 }
 
 impl Prometheus {
-    /// Scrapes this port twice a second, with the alert rules that the project ships.
-    fn start(program: &Path, metrics: u16) -> Self {
+    /// Scrapes this port twice a second, with the alert rules that the project ships. `more`: of its configuration.
+    fn start(program: &Path, metrics: u16, more: &str) -> Self {
         let (scratch, port) = (Scratch::new(), free_ports(1).expect("a port")[0]);
-        let rules = root().join("deploy/prometheus/alerts.yaml");
+        let rules = root().join("deploy/prometheus");
         let config = format!(
             "global: {{ scrape_interval: 500ms, scrape_timeout: 500ms, evaluation_interval: 500ms }}\n\
-             rule_files: ['{}']\n\
+             rule_files: ['{}/*alerts.yaml']\n{more}\n\
              scrape_configs: [{{ job_name: pointsman, static_configs: [{{ targets: ['127.0.0.1:{metrics}'] }}] }}]\n",
             fs::canonicalize(rules).expect("the rules").display()
         );
@@ -111,7 +111,7 @@ async fn every_panel_has_data_over_a_failover_and_the_alert_for_it_fires() {
     settle(&ground, &mut consumer, "group").await;
     ground.until_committed("group", &mut consumer).await;
     ground.until_polled(&[0, 1]);
-    let prometheus = Prometheus::start(&program, metrics);
+    let prometheus = Prometheus::start(&program, metrics, "");
     block_in_place(|| prometheus.until(|| prometheus.had_data("pointsman_active_cluster_position == 0")));
 
     // when
@@ -128,4 +128,49 @@ async fn every_panel_has_data_over_a_failover_and_the_alert_for_it_fires() {
             prometheus.until(|| prometheus.had_data(&expression).map_err(|e| format!("{panel}: {e}")));
         }
     });
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn an_open_breaker_reaches_a_webhook() {
+    let (program, alertmanager) = match (tools::prometheus(), tools::alertmanager()) {
+        (Ok([program, _]), Ok(alertmanager)) => (program, alertmanager),
+        (Err(why), _) | (_, Err(why)) => return skipped("an_open_breaker_reaches_a_webhook", &why),
+    };
+    let webhook = TcpListener::bind("127.0.0.1:0").expect("a port");
+    webhook.set_nonblocking(true).expect("a socket");
+    let (scratch, port) = (Scratch::new(), free_ports(1).expect("a port")[0]);
+    let url = format!("http://{}", webhook.local_addr().expect("an address"));
+    let example = support::files::read("deploy/prometheus/alertmanager.yaml");
+    let config = example.replace("https://alerts.example.com", &url).replace("30s", "0s");
+    assert!(config.contains(&url));
+    fs::write(scratch.0.join("config.yaml"), config).expect("a writable directory");
+    let mut command = Command::new(alertmanager);
+    command.args([
+        "--config.file=config.yaml",
+        "--storage.path=data",
+        "--cluster.listen-address=",
+        "--log.level=error",
+    ]);
+    command.arg(format!("--web.listen-address=127.0.0.1:{port}")).current_dir(&scratch.0);
+    let _alertmanager = Process::spawn("alertmanager", &mut command).expect("it starts");
+    let ground =
+        Ground::new("    breakers: [{ topic: orders, for: 1h, when: { rate: 1B/s, window: 1s } }]\n").await;
+    let alerting = format!(
+        "alerting: {{ alertmanagers: [{{ static_configs: [{{ targets: ['127.0.0.1:{port}'] }}] }}] }}"
+    );
+    let prometheus = Prometheus::start(&program, ground.proxy.admin, &alerting);
+
+    ground.produce("record", 1).await;
+
+    let notified = || {
+        let (stream, _) = webhook.accept().map_err(|e| e.to_string())?;
+        stream.set_read_timeout(Some(LIMIT)).map_err(|e| e.to_string())?;
+        let body = BufReader::new(stream)
+            .lines()
+            .map_while(Result::ok)
+            .find(|line| line.starts_with('{'))
+            .unwrap_or_default();
+        if body.contains("circuit breaker orders (produce) is open") { Ok(()) } else { Err(body) }
+    };
+    block_in_place(|| prometheus.until(notified));
 }

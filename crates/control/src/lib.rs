@@ -37,6 +37,7 @@ mod statuses;
 pub mod tasks;
 pub mod text_file;
 pub mod topic_offsets;
+mod traffic;
 
 pub use audit::Audit;
 pub use reconcile::{ControlPlane, StartError, Startup, start, start_with};

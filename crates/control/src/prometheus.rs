@@ -8,6 +8,7 @@ mod chains;
 mod fleet;
 mod process;
 mod text;
+mod traffic;
 
 use apis::{apis, latency};
 use chains::{active, chains, differences, drains, last_switch, stranded, switches, unread};
@@ -384,6 +385,17 @@ pub const FAMILIES: &[Family] = &[
             counters(i, p, |m| m.ejections.value());
         },
     ),
+    traffic::TOPIC_BYTES,
+    traffic::TOPIC_RECORDS,
+    traffic::PRINCIPAL_BYTES,
+    traffic::CLIENT_BYTES,
+    traffic::GROUP_BYTES,
+    traffic::ZONE_BYTES,
+    traffic::WRITE_FAILURES,
+    traffic::THROTTLED,
+    traffic::BREAKER_OPEN,
+    traffic::BREAKER_TRIPS,
+    traffic::VIOLATIONS,
     family(
         "pointsman_split_requests_total",
         "counter",

@@ -81,6 +81,8 @@ pub enum CloseReason {
     UpstreamDenied,
     /// The client lacks a right, and the request has no response with an error.
     NotAuthorized,
+    /// A limit refuses the connection, or a circuit breaker refuses a request that has no response.
+    Limited,
     /// The PROXY protocol header of a load balancer is malformed.
     ProxyHeader,
     /// The client uses another protocol, such as TLS on a port without it.
@@ -89,7 +91,7 @@ pub enum CloseReason {
 
 impl CloseReason {
     /// All reasons, in the order of their numbers.
-    pub const ALL: [CloseReason; 24] = [
+    pub const ALL: [CloseReason; 25] = [
         Self::ClientClosed,
         Self::ClientError,
         Self::BadRequest,
@@ -112,6 +114,7 @@ impl CloseReason {
         Self::TlsFailed,
         Self::UpstreamDenied,
         Self::NotAuthorized,
+        Self::Limited,
         Self::ProxyHeader,
         Self::NotKafka,
     ];
@@ -141,6 +144,7 @@ impl CloseReason {
             Self::TlsFailed => "tls_failed",
             Self::UpstreamDenied => "upstream_denied",
             Self::NotAuthorized => "not_authorized",
+            Self::Limited => "limited",
             Self::ProxyHeader => "proxy_header",
             Self::NotKafka => "not_kafka",
         }
@@ -198,6 +202,7 @@ impl CloseReason {
             }
             Self::UpstreamDenied => "compare `credentials` of the cluster with its users",
             Self::NotAuthorized => "allow it in the ACLs: the log names what was denied",
+            Self::Limited => "see the rules in force: `pointsman limit` and `pointsman breaker`",
             Self::TlsFailed => {
                 "compare the CA that the client trusts, and its own certificate, with `tls` of the virtual cluster"
             }

@@ -42,6 +42,7 @@ pub mod status;
 pub mod table;
 pub mod text;
 pub mod topic_ids;
+pub mod traffic;
 
 /// A point in time: the monotonic duration since the process started. The caller reads the clock.
 pub type Now = std::time::Duration;

@@ -1,7 +1,7 @@
 //! Counters that the data plane writes and the control plane shows. They are atomics, so writing them needs no lock.
 
 pub use crate::close_reason::{CloseReason, Refusal};
-use crate::{acl::Resource, clients::Clients, closed::ClosedList};
+use crate::{acl::Resource, clients::Clients, closed::ClosedList, traffic::Traffic};
 use std::{
     array,
     collections::BTreeMap,
@@ -211,6 +211,8 @@ pub struct VirtualClusterMetrics {
     pub epochs_answered: Counter,
     /// Failed logins.
     pub failed_logins: Counter,
+    /// Usage, limits, circuit breakers, policies and advice.
+    pub traffic: Traffic,
     /// Denied requests by [`Resource`].
     pub denials: [Counter; Resource::ALL.len()],
     /// Connected clients.
@@ -240,6 +242,7 @@ impl Default for VirtualClusterMetrics {
             ejections: Counter::default(),
             epochs_answered: Counter::default(),
             failed_logins: Counter::default(),
+            traffic: Traffic::default(),
             denials: array::from_fn(|_| Counter::default()),
             clients: Clients::default(),
             closed: array::from_fn(|_| Counter::default()),

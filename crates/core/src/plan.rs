@@ -6,7 +6,7 @@
 use crate::config::{
     AdminConfig, Bootstrap, ClusterAccess, ClusterConfig, Config, Failback, FailoverConfig, HealthConfig,
     LimitsConfig, LogConfig, MetricsConfig, Mode, Passthrough, Positions, ProduceConfig, Replication,
-    RouteConfig, Security, StateConfig, VirtualClusterConfig, duration_text,
+    RouteConfig, Security, StateConfig, VirtualClusterConfig, duration_text, traffic::TrafficConfig,
 };
 use std::{
     fmt,
@@ -91,6 +91,8 @@ pub enum Effect {
     MaxConnections(Arc<str>, Option<u32>),
     /// Other rules for clients. Needs a restart; the files that they name are read again by themselves.
     Security(Arc<str>, Security),
+    /// Other usage, limits, breakers, policies, advice or zones.
+    Traffic(Arc<str>, TrafficConfig),
     /// A new order of the virtual clusters.
     OrderVirtualClusters(Vec<Arc<str>>),
 }
@@ -305,6 +307,13 @@ fn plan_virtual_cluster(old: &VirtualClusterConfig, new: &VirtualClusterConfig, 
         let words = format!("virtual cluster {name}: max_connections {before} → {after}");
         plan.push(Effect::MaxConnections(name.clone(), new.max_connections), words);
     }
+    if old.traffic != new.traffic {
+        let words = format!(
+            "virtual cluster {name}: changed {}",
+            old.traffic.differing_keys(&new.traffic).join(", ")
+        );
+        plan.push(Effect::Traffic(name.clone(), new.traffic.clone()), words);
+    }
     if old.security != new.security {
         let words = format!("virtual cluster {name}: another {}", changed(&old.security, &new.security));
         plan.push(Effect::Security(name.clone(), new.security.clone()), words);
@@ -408,6 +417,7 @@ fn apply_one(effect: &Effect, config: &mut Config) {
         Effect::Positions(name, positions) => on_virtual(config, name, |v| v.positions = *positions),
         Effect::MaxConnections(name, most) => on_virtual(config, name, |v| v.max_connections = *most),
         Effect::Security(name, security) => on_virtual(config, name, |v| v.security = security.clone()),
+        Effect::Traffic(name, traffic) => on_virtual(config, name, |v| v.traffic = traffic.clone()),
         Effect::OrderVirtualClusters(names) => config.virtual_clusters.sort_by_key(|v| rank(names, &v.name)),
     }
 }

@@ -79,6 +79,7 @@ impl Seeded {
             replication: self.pick(&[Replication::None, Replication::IdenticalOffsets]),
             positions: self.pick(&[Positions::SwitchPoint, Positions::Committed]),
             max_connections: self.pick(&[None, Some(7)]),
+            traffic: TrafficConfig { advice: self.pick(&[false, true]), ..TrafficConfig::default() },
             security: Security { sasl: self.pick(&[None, Some(sasl())]), ..Security::default() },
         }
     }

@@ -418,6 +418,7 @@ impl Connection {
                 if !stream.is_done() {
                     return false;
                 }
+                self.session.count_stream(stream, self.now);
                 upstream.stream = None;
                 self.session.end_stream(peer, self.now, &mut self.effects);
                 self.apply();

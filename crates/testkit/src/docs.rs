@@ -117,6 +117,7 @@ mod tests {
                 ("drill", Some("transactions")) => transactions::options(&args[2..]).map(drop),
                 ("drill", Some("logins")) => logins::Options::parse(&args[2..]).map(drop),
                 ("drill", Some("reset")) => crate::drill::reset::Options::parse(&args[2..]).map(drop),
+                ("drill", Some("traffic")) => crate::drill::traffic::Options::parse(&args[2..]).map(drop),
                 ("drill", Some("guesses")) => guesses::Options::parse(&args[2..]).map(drop),
                 ("drill", other) => Err(format!("no drill {other:?}")),
                 _ => continue,

@@ -39,6 +39,15 @@ pub fn prometheus() -> Result<[PathBuf; 2], String> {
     Ok(programs.map(|name| dir.join("usr/bin").join(name)))
 }
 
+/// Alertmanager.
+pub fn alertmanager() -> Result<PathBuf, String> {
+    const NAME: &str = "prometheus-alertmanager";
+    match run(NAME, Command::new(NAME).arg("--version")) {
+        Ok(_) => Ok(NAME.into()),
+        Err(_) => Ok(debian::unpack(NAME)?.join("usr/bin").join(NAME)),
+    }
+}
+
 /// etcd.
 pub fn etcd() -> Result<PathBuf, String> {
     if run("etcd", Command::new("etcd").arg("--version")).is_ok() {

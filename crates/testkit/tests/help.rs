@@ -13,6 +13,7 @@ fn every_help_is_printed_and_exits_with_0() {
         (drill, &["calm"]),
         (drill, &["mesh"]),
         (drill, &["transactions"]),
+        (drill, &["traffic"]),
         (drill, &["logins"]),
         (drill, &["guesses"]),
         (env!("CARGO_BIN_EXE_matrix"), &[]),

@@ -16,6 +16,8 @@ pub(crate) struct DemoArgs {
     pub(crate) mesh: bool,
     /// Three instances on etcd.
     pub(crate) fleet: bool,
+    /// Limits, a circuit breaker and usage instead of a failover.
+    pub(crate) traffic: bool,
     /// Without questions or a moving display.
     pub(crate) headless: bool,
     /// One JSON object at the end.
@@ -31,11 +33,18 @@ pub(super) fn parse(parser: &mut lexopt::Parser) -> Result<Command, lexopt::Erro
             Long("secure") => args.secure = true,
             Long("mesh") => args.mesh = true,
             Long("fleet") => args.fleet = true,
+            Long("traffic") => args.traffic = true,
             Long("headless") => args.headless = true,
             Long("json") => args.json = true,
             Short('h') | Long("help") => return Ok(Command::Help(HELP)),
             other => return Err(other.unexpected()),
         }
+    }
+    if args.traffic
+        && args
+            != (DemoArgs { traffic: true, headless: args.headless, json: args.json, ..DemoArgs::default() })
+    {
+        return Err("--traffic can only be combined with --headless and --json".into());
     }
     if args.secure && args.passthrough {
         return Err(
@@ -59,6 +68,7 @@ Otherwise a script does: two brokers fail, then a third (failover), then all ret
 the end the demo compares the acknowledged records with the logs of both clusters.
 
 Usage: pointsman demo [--kafka] [--passthrough | --secure | --mesh | --fleet] [--headless] [--json]
+       pointsman demo --traffic [--json]
 
 Options:
       --kafka     Use Apache Kafka instead of the embedded brokers; needs Java 17 or later and, the
@@ -70,6 +80,8 @@ Options:
       --mesh      Three clusters behind one port, with topics routed by name. One of them fails
                   over to its standby and back, and the others go on
       --fleet     Three instances decide as one, and the script kills their leader first; needs etcd
+      --traffic   Instead of a failover: limit a noisy client, open and close a circuit breaker,
+                  and see who used what
       --headless  Play the script and exit, even in a terminal
       --json      The same, and print one JSON object at the end
   -h, --help      Print this help

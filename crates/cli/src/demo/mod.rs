@@ -18,6 +18,7 @@ mod script;
 mod secure;
 mod settings;
 mod stage;
+pub(crate) mod traffic;
 mod view;
 
 use report::Outcome;

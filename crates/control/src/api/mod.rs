@@ -13,6 +13,7 @@ mod reset;
 mod routes;
 mod server;
 mod switch;
+mod traffic;
 mod watch;
 
 use crate::{handle::Handle, prometheus::AllMetrics, reload::Reloader, reset::Resets};
@@ -25,7 +26,7 @@ pub(crate) use server::serve_router;
 pub use watch::serve_metrics;
 
 /// All routes: method, path and purpose.
-pub const ROUTES: [(&str, &str, &str); 14] = [
+pub const ROUTES: [(&str, &str, &str); 22] = [
     ("GET", "/v1/status", "everything an operator asks first"),
     ("GET", "/healthz", "200 as long as the task that decides answers"),
     ("GET", "/readyz", "200 when every virtual cluster has an active cluster"),
@@ -40,6 +41,14 @@ pub const ROUTES: [(&str, &str, &str); 14] = [
     ("POST", "/v1/config/reload", "reads the configuration file and applies it as a whole"),
     ("POST", "/v1/virtual-clusters/{name}/switch", "makes another cluster of the chain active"),
     ("POST", "/v1/virtual-clusters/{name}/automatic", "gives the decision back to automatic failback"),
+    ("GET", "/v1/usage", "who has produced and consumed how much"),
+    ("GET", "/v1/limits", "the limits in force"),
+    ("GET", "/v1/breakers", "the circuit breakers and their states"),
+    ("GET", "/v1/advice", "settings that clients should change"),
+    ("POST", "/v1/virtual-clusters/{name}/limits/set", "sets a limit"),
+    ("POST", "/v1/virtual-clusters/{name}/limits/remove", "removes a limit that a command has set"),
+    ("POST", "/v1/virtual-clusters/{name}/breakers/open", "opens a circuit breaker"),
+    ("POST", "/v1/virtual-clusters/{name}/breakers/close", "closes a circuit breaker"),
     (
         "POST",
         "/admin/pclusters/v1/pcluster/{name}/switch",

@@ -5,7 +5,7 @@ use super::{
     answer::{failure, in_time, shutting_down},
     connections, offsets, pclusters, reset,
     server::serve_router,
-    switch, watch,
+    switch, traffic, watch,
 };
 use crate::{
     handle::ShuttingDown,
@@ -40,6 +40,7 @@ pub fn router(api: Api) -> Router {
         .route("/v1/config/reload", post(reload))
         .route("/v1/virtual-clusters/{name}/switch", post(switch::switch))
         .route("/v1/virtual-clusters/{name}/automatic", post(switch::automatic))
+        .merge(traffic::routes())
         .route("/admin/pclusters/v1/pcluster/{name}/switch", post(pclusters::switch))
         .route("/v1/virtual-clusters/{name}/groups/{group}/reset", post(reset::reset).get(reset::progress))
         .route("/v1/openapi.json", get(openapi))

@@ -29,6 +29,7 @@ use tokio::{
 use tokio_util::sync::CancellationToken;
 
 mod access;
+mod traffic;
 mod watch;
 
 const DEADLINE: Duration = Duration::from_secs(120);
@@ -206,7 +207,7 @@ fn described(document: &Value, method: &str, path: &str, code: u16) -> Value {
 
 #[tokio::test]
 async fn the_description_has_exactly_the_routes_that_exist() {
-    let running = usual("routes").await;
+    let running = traffic::in_kafka_mode("routes").await;
     let document = running.document().await;
 
     let mut described = Vec::new();
@@ -227,9 +228,10 @@ async fn the_description_has_exactly_the_routes_that_exist() {
         }
         let query = if path.contains("pcluster") { "?to=primary" } else { "" };
         let path = path.replace("{name}", "main").replace("{topic}", "orders") + query;
-        let body = "{\"to\":\"primary\"}";
+        let body = traffic::body(&path).unwrap_or("{\"to\":\"primary\"}");
         let headers = format!("Content-Length: {}\r\n\r\n{body}", body.len());
-        let headers = if path.ends_with("/switch") { &*headers } else { "" };
+        let headers =
+            if path.ends_with("/switch") || traffic::body(&path).is_some() { &*headers } else { "" };
         assert_eq!(running.ask(method, &path, headers).await.0, 200, "{method} {path}");
     }
 }

@@ -20,6 +20,7 @@ impl Reconciler {
             return Applied::Changed(Vec::new());
         }
         self.config = new;
+        crate::traffic::configure(&self.config, &self.around.metrics);
         self.update_clusters();
         self.update_uses();
         self.update_virtual_clusters();

@@ -103,6 +103,7 @@ pub(crate) fn config(primary: &Brokers, secondary: &Brokers) -> Config {
             replication: Replication::default(),
             positions: Positions::default(),
             max_connections: None,
+            traffic: Default::default(),
             security: Default::default(),
         }],
     }

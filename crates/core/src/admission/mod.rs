@@ -16,6 +16,7 @@ mod guard;
 mod heartbeats;
 mod offsets;
 mod partitions;
+pub(crate) mod policies;
 mod ruling;
 mod share;
 mod table;

@@ -88,8 +88,19 @@ pub struct Amendment {
 
 impl Amendment {
     /// This change.
-    pub(super) fn new(change: impl FnOnce(&mut Struct) + Send + Sync + 'static) -> Self {
+    pub(crate) fn new(change: impl FnOnce(&mut Struct) + Send + Sync + 'static) -> Self {
         Self { change: Box::new(change), holds: 0 }
+    }
+
+    /// This change after an earlier one.
+    pub(crate) fn after(self, earlier: Option<Self>) -> Self {
+        let Some(earlier) = earlier else { return self };
+        let holds = self.holds + earlier.holds;
+        let both = Self::new(|answer| {
+            earlier.apply(answer);
+            self.apply(answer);
+        });
+        Self { holds, ..both }
     }
 
     /// Makes the change.
@@ -129,7 +140,7 @@ impl Ruling {
     }
 
     /// Some of the request's elements were taken out, and are answered with these elements of an array; `left`: others are still there.
-    pub(super) fn parts(array: &'static str, refused: Vec<Struct>, left: bool) -> Self {
+    pub(crate) fn parts(array: &'static str, refused: Vec<Struct>, left: bool) -> Self {
         match (refused.is_empty(), left) {
             (true, _) => Self::Pass,
             (false, false) => Self::Answer(Struct::new().with(array, refused)),

@@ -22,6 +22,7 @@ mod shown;
 mod state;
 #[cfg(test)]
 mod tests;
+pub mod traffic;
 mod url;
 mod virtual_clusters;
 mod warnings;
@@ -287,6 +288,8 @@ pub struct VirtualClusterConfig {
     pub max_connections: Option<u32>,
     /// How clients prove who they are, and what they may do.
     pub security: Security,
+    /// Usage, limits, circuit breakers, policies and advice.
+    pub traffic: traffic::TrafficConfig,
 }
 
 /// What copies records between the clusters of a chain.

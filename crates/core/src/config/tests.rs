@@ -81,6 +81,7 @@ fn the_small_example_has_the_documented_defaults() {
             replication: Replication::None,
             positions: Positions::SwitchPoint,
             max_connections: None,
+            traffic: Default::default(),
             security: Security::default(),
         }],
     };

@@ -10,6 +10,7 @@ use super::{
     read::{Field, Keys, Table},
     routes::read_chains,
     security::{Security, read_proxy_protocol, read_security},
+    traffic::read_traffic,
     yaml::Value,
 };
 use crate::{
@@ -41,6 +42,14 @@ const VIRTUAL: Keys = Keys {
         "tls",
         "sasl",
         "authorization",
+        "usage",
+        "limits",
+        "breakers",
+        "policies",
+        "advice",
+        "zones",
+        "near_reads",
+        "overrides_file",
         "proxy_protocol",
         "routes",
     ],
@@ -154,6 +163,7 @@ fn read_virtual_cluster(
             Security { proxy_protocol: read_proxy_protocol(&table, problems), ..Security::default() }
         }
     };
+    let traffic = read_traffic(&table, mode.passthrough().is_some(), known, base_dir, problems);
     let nowhere = || Listen { bind: Ipv4Addr::UNSPECIFIED.into(), ports: (0, 0), names: None };
     let listen = listen.unwrap_or_else(nowhere);
     Some(VirtualClusterConfig {
@@ -170,6 +180,7 @@ fn read_virtual_cluster(
         positions,
         max_connections,
         security,
+        traffic,
     })
 }
 

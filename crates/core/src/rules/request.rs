@@ -143,6 +143,8 @@ pub struct Scan {
     pub partitions: Vec<PartitionRef>,
     /// Who leads them.
     pub leader: Leader,
+    /// Of a Fetch with `near_reads`: for each partition the follower that it is read from.
+    pub followers: Vec<Option<Peer>>,
     /// The markers of a WriteTxnMarkers.
     pub markers: Vec<Marker>,
     /// The offset of each partition in an OffsetCommit or TxnOffsetCommit.
@@ -187,6 +189,11 @@ pub struct Scan {
 }
 
 impl Scan {
+    /// The broker that a partition goes to in place of its leader.
+    pub(crate) fn follower(&self, number: usize) -> Option<Peer> {
+        self.followers.get(number).copied().flatten()
+    }
+
     /// Forgets everything, and keeps the memory for the next request.
     pub(crate) fn clear(&mut self) {
         let (mut topics, mut partitions) = (take(&mut self.topics), take(&mut self.partitions));
@@ -199,6 +206,7 @@ impl Scan {
     pub(crate) fn holds(&self) -> usize {
         size_of_val(&self.topics[..])
             + size_of_val(&self.partitions[..])
+            + size_of_val(&self.followers[..])
             + size_of_val(&self.markers[..])
             + size_of_val(&self.commits[..])
             + size_of_val(&self.fetches[..])

@@ -28,7 +28,7 @@ use pointsman_wire::{
 
 impl Session {
     /// Takes one complete response frame of a broker, size included.
-    pub fn response(&mut self, peer: Peer, frame: BytesMut, now: Now, out: &mut Output) {
+    pub fn response(&mut self, peer: Peer, mut frame: BytesMut, now: Now, out: &mut Output) {
         if self.mesh.is_some() {
             self.on_branch(peer, out, |branch, peer, out| branch.response(peer, frame, now, out));
             return self.deliver(now, out);
@@ -41,6 +41,9 @@ impl Session {
             );
             return close(CloseReason::BadResponse, detail, out);
         };
+        if self.reads.followers.is_some() {
+            self.note_redirects(peer, &purpose, &mut frame);
+        }
         let result = match purpose {
             Purpose::Exchange { id, .. } => self.exchange_response(id, peer, frame, now, out),
             Purpose::Coordinator { kind, key, version } => {

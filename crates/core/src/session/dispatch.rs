@@ -47,8 +47,11 @@ impl Session {
                 let offered = k18_api_versions::response(&self.virtual_cluster.api_versions, version, 0);
                 self.answer(id, &offered, out);
             }
+            _ if self.is_governed() && !self.meter_request(id, &frame, now, out) => return,
             _ => {
-                if let Some(frame) = self.authorize(id, frame, 4 + len, out) {
+                if let Some(frame) = self.authorize(id, frame, 4 + len, out)
+                    && let Some(frame) = self.govern(id, frame, 4 + len, now, out)
+                {
                     if self.is_about_users(key) {
                         self.manage_users(id, &frame.freeze(), 4 + len, out);
                     } else if self.mesh.is_some() {
@@ -157,6 +160,7 @@ impl Session {
             return self.dispatch_nowhere(id, frame, body_at, now, out);
         };
         let cx = view.context();
+        let rack = if self.is_governed() { self.near_rack(id, &frame, body_at) } else { None };
         let Some(exchange) = self.exchange(id) else { return };
         let (rule, version) = (exchange.rule, exchange.version);
         exchange.since = Some(cx.active.since);
@@ -174,6 +178,9 @@ impl Session {
             // Before its answer takes memory.
             drop(frame);
             return self.intercepted(id, what, out);
+        }
+        if self.reads.followers.is_some() {
+            self.read_near(id, rack, &mut frame, &cx, now);
         }
         let until = now + limits::LOOKUP_WAIT;
         self.route(id, Waiting { frame, until, asked: Asked::Nothing }, &cx, now, out);

@@ -31,6 +31,7 @@ mod route;
 mod send;
 mod split;
 pub mod stream;
+mod traffic;
 
 pub use crate::chain::Peer;
 use crate::{
@@ -115,6 +116,8 @@ struct Client {
     home: Option<Peer>,
     /// What the client may do, where there are rules for it.
     granted: Option<Granted>,
+    /// Its usage and limits, where traffic is governed.
+    meter: Option<Box<traffic::Meter>>,
 }
 
 impl Session {
@@ -138,6 +141,7 @@ impl Session {
                 library: Library::default(),
                 home: None,
                 granted: None,
+                meter: None,
             },
             pipeline: Pipeline::default(),
             incoming: None,
@@ -155,6 +159,9 @@ impl Session {
 
     /// Whether another request may be fed: the newest does not wait to be routed, not too many wait for an answer, and those do not hold too much.
     pub fn accepts(&self) -> bool {
+        if self.is_muted() {
+            return false;
+        }
         if let Some(mesh) = &self.mesh {
             let busy =
                 self.incoming.is_some() || self.pipeline.is_full() || self.client.authentication.is_paused();
@@ -257,10 +264,10 @@ impl Session {
 
     /// When [`tick`](Self::tick) wants to be called.
     pub fn deadline(&self) -> Option<Now> {
-        let login = self.client.authentication.deadline();
+        let paused = self.client.authentication.deadline().into_iter().chain(self.muted_until()).min();
         if self.is_switching() {
             // Nothing else is answered before the switch is over, and that is an event of its own.
-            return login;
+            return paused;
         }
         let incoming = self.incoming.as_ref().and_then(Incoming::until);
         let exchanges = self.pipeline.iter().filter_map(|e| match &e.state {
@@ -271,7 +278,7 @@ impl Session {
             _ => None,
         });
         let branches = self.mesh.iter().flat_map(|mesh| mesh.sessions()).filter_map(Self::deadline);
-        [incoming, exchanges.min(), login].into_iter().flatten().chain(branches).min()
+        [incoming, exchanges.min(), paused].into_iter().flatten().chain(branches).min()
     }
 
     /// Whether the observed topology has moved on since the session last looked.
@@ -304,6 +311,7 @@ impl Session {
 
     /// Takes the newest topology, routes what waited for one, and answers what is due.
     pub fn tick(&mut self, now: Now, out: &mut Output) {
+        self.unmute(now);
         self.complete_login(now, out);
         self.complete_late(out);
         if self.mesh.is_some() {
@@ -415,6 +423,9 @@ impl Session {
         while let Some(mut done) = self.pipeline.pop_complete() {
             if let Some(api) = self.api_metrics(done.rule.key.0) {
                 api.latency.record(now.saturating_sub(done.received));
+            }
+            if self.client.meter.is_some() {
+                self.meter_response(&mut done, now);
             }
             if let (State::Ready(frame), Some(amendment)) = (&done.state, done.amendment.take()) {
                 let Some(frame) = authorization::amended(&done, amendment, frame) else {

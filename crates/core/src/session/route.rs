@@ -290,7 +290,7 @@ fn leaders(
             answered.push(number);
             continue;
         }
-        groups.entry(known.unwrap_or(any)).or_default().push(number);
+        groups.entry(scan.follower(number).or(known).unwrap_or(any)).or_default().push(number);
     }
     Target::of_split(Split { shape, groups, refused, answered }, scan)
 }

@@ -10,6 +10,7 @@ use super::{
 use crate::{
     Now,
     cluster::topology::CoordinatorKind,
+    limits,
     rules::{Context, request::Leader},
 };
 use bytes::BytesMut;
@@ -43,11 +44,20 @@ impl Session {
     pub(crate) fn route(
         &mut self,
         id: ExchangeId,
-        waiting: Waiting,
+        mut waiting: Waiting,
         cx: &Context<'_>,
         now: Now,
         out: &mut Output,
     ) {
+        if self.is_governed()
+            && let Some(until) = self.govern_produce(id, &waiting.frame, now, out)
+        {
+            return self.wait(id, Waiting { until, asked: Asked::Admission, ..waiting });
+        }
+        if waiting.asked == Asked::Admission {
+            (waiting.until, waiting.asked) = (now + limits::LOOKUP_WAIT, Asked::Nothing);
+            self.complete_ids(id, &mut waiting.frame, cx);
+        }
         let last_chance = now >= waiting.until;
         let target = self.target(id, &waiting.frame, cx, last_chance);
         let target = self.keep_order(id, target, now);

@@ -49,7 +49,7 @@ const TAIL: &str = "
 - DescribeQuorum numbers controllers that are not brokers above the slots, and hides their listeners.
 - In configurations addresses are null, `node.id` and `broker.id` are the slot, and brokers in
   `leader.` and `follower.replication.throttled.replicas` are translated in both directions.
-- Fetch hides the consumer's rack, so that the leader answers. Any slot leads to the leader.
+- Fetch hides the consumer's rack, so that the leader answers, unless `near_reads` is on.
 - Endpoints (KIP-951, KIP-932) in responses that are too large to be collected are removed. Clients then request metadata.
 
 ### Topics and records

@@ -148,3 +148,16 @@ fn what_acls_allow_takes_no_memory() {
     assert_eq!(allocations_of(ruled(), 0, 9, &body, good), [0; 7]);
     assert_eq!(allocations_of(ruled(), 1, 12, &fetch(places), good), [0; 7]);
 }
+
+#[test]
+fn governed_traffic_takes_no_memory() {
+    let keys = "usage: true, advice: true, limits: [{ produce: 1GB/s }, { topic: '*', fetch: 1GB/s }], \
+                breakers: [{ topic: '*', when: { errors: 5% } }]";
+    let governed = || crate::traffic::Governed::new(keys).rig;
+    let places: &[(&str, &[i32])] = &[("orders", &[0, 2])];
+    assert_eq!(allocations_of(governed(), 0, 9, &produce(places, -1, Some((7, 0, 3))), good), [0; 7]);
+    assert_eq!(
+        allocations_of(governed(), 1, 12, &fetch(places), |sent| crate::bodies::with_data(sent, 3)),
+        [0; 7]
+    );
+}

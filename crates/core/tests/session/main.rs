@@ -46,5 +46,6 @@ mod share;
 mod split;
 mod stream;
 mod switch;
+mod traffic;
 mod transaction_offsets;
 mod transactions;

@@ -76,7 +76,13 @@ fn streamed(rig: &mut Rig, peer: Peer, frame: &[u8], cuts: &[usize]) -> Vec<u8> 
 }
 
 /// Streams a frame in pieces, with splicing if `kernel` is set. Also returns the number of spliced bytes.
-fn passed(rig: &mut Rig, peer: Peer, frame: &[u8], cuts: &[usize], kernel: bool) -> (Vec<u8>, usize) {
+pub(crate) fn passed(
+    rig: &mut Rig,
+    peer: Peer,
+    frame: &[u8],
+    cuts: &[usize],
+    kernel: bool,
+) -> (Vec<u8>, usize) {
     let mut unseen = 0;
     let (mut input, mut output) = (BytesMut::new(), Vec::new());
     let mut stream = None;
@@ -101,7 +107,9 @@ fn passed(rig: &mut Rig, peer: Peer, frame: &[u8], cuts: &[usize], kernel: bool)
             output.extend_from_slice(&input.split_to(passed));
         }
     }
-    assert!(stream.is_some_and(|s| s.is_done()) && input.is_empty());
+    let stream = stream.expect("it has begun");
+    assert!(stream.is_done() && input.is_empty());
+    rig.session.count_stream(&stream, rig.now);
     let mut out = Output::default();
     rig.session.end_stream(peer, rig.now, &mut out);
     (output, unseen)

@@ -112,6 +112,7 @@ impl World {
             replication: Replication::default(),
             positions: Positions::default(),
             max_connections: None,
+            traffic: Default::default(),
             security: Default::default(),
         });
         let listener = listener.expect("a port");

@@ -207,6 +207,7 @@ fn listen(slots: u16, rules: Passthrough) -> (VirtualClusterConfig, VirtualListe
         replication: Replication::default(),
         positions: Positions::default(),
         max_connections: None,
+        traffic: Default::default(),
         security: Default::default(),
     };
     for _ in 0..500 {

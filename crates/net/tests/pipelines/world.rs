@@ -170,6 +170,7 @@ fn listen(first: u16, last: u16) -> Option<VirtualListener> {
         replication: Replication::default(),
         positions: Positions::default(),
         max_connections: None,
+        traffic: Default::default(),
         security: Default::default(),
     };
     VirtualListener::bind(&config).ok()

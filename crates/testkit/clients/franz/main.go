@@ -4,6 +4,7 @@ package main
 import (
 	"bufio"
 	"context"
+	"crypto/rand"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -24,6 +25,8 @@ type spec struct {
 	Topic       string            `json:"topic"`
 	Partitions  int64             `json:"partitions"`
 	Rate        int64             `json:"rate"`
+	KeyBytes    int               `json:"key_bytes"`
+	OtherTopic  string            `json:"other_topic"`
 	Group       string            `json:"group"`
 	Settings    map[string]string `json:"settings"`
 	FlushMs     int64             `json:"flush_ms"`
@@ -108,6 +111,12 @@ func produce(stop context.Context, s spec, opts []kgo.Opt) error {
 	defer ticker.Stop()
 	for seq := int64(0); stop.Err() == nil; seq++ {
 		record := &kgo.Record{Topic: s.Topic, Partition: int32(seq % s.Partitions), Value: fmt.Appendf(nil, "%s-%d", s.Client, seq)}
+		if s.OtherTopic != "" && seq%2 == 1 {
+			record.Topic = s.OtherTopic
+		} else if s.KeyBytes > 0 {
+			record.Key = make([]byte, s.KeyBytes)
+			rand.Read(record.Key)
+		}
 		client.TryProduce(context.Background(), record, func(r *kgo.Record, err error) {
 			if err != nil {
 				fail(err, errors.Is(err, kerr.InvalidProducerEpoch) || errors.Is(err, kerr.ProducerFenced))

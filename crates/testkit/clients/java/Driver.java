@@ -4,6 +4,7 @@ import java.util.List;
 import java.util.Properties;
 import java.util.concurrent.CountDownLatch;
 import java.util.concurrent.ExecutionException;
+import java.util.concurrent.ThreadLocalRandom;
 import java.util.concurrent.TimeUnit;
 import java.util.concurrent.TimeoutException;
 import org.apache.kafka.clients.admin.AdminClient;
@@ -17,6 +18,7 @@ import org.apache.kafka.common.errors.AuthenticationException;
 import org.apache.kafka.common.errors.AuthorizationException;
 import org.apache.kafka.common.errors.InvalidProducerEpochException;
 import org.apache.kafka.common.errors.ProducerFencedException;
+import org.apache.kafka.common.serialization.ByteArraySerializer;
 import org.apache.kafka.common.serialization.StringDeserializer;
 import org.apache.kafka.common.serialization.StringSerializer;
 
@@ -59,21 +61,31 @@ public final class Driver {
         p.putIfAbsent("acks", "all");
         String topic = spec.get("topic").asText();
         String client = spec.get("client").asText();
+        String other = spec.path("other_topic").asText();
         int partitions = spec.get("partitions").asInt();
         long everyNs = 1_000_000_000L / Math.max(1, spec.get("rate").asLong());
-        KafkaProducer<String, String> producer =
-                new KafkaProducer<>(p, new StringSerializer(), new StringSerializer());
+        KafkaProducer<byte[], String> producer =
+                new KafkaProducer<>(p, new ByteArraySerializer(), new StringSerializer());
         long next = System.nanoTime();
         for (long seq = 0; !stop.await(Math.max(0, next - System.nanoTime()), TimeUnit.NANOSECONDS); seq++) {
             next += everyNs;
             int partition = (int) (seq % partitions);
+            boolean isOther = !other.isEmpty() && seq % 2 == 1;
+            String to = isOther ? other : topic;
+            byte[] key = isOther ? null : randomKey();
             try {
-                producer.send(new ProducerRecord<>(topic, partition, null, client + "-" + seq), acknowledged(seq));
+                producer.send(new ProducerRecord<>(to, partition, key, client + "-" + seq), acknowledged(seq));
             } catch (RuntimeException e) {
                 Lines.error(e, fatal(e));
             }
         }
         producer.close(Duration.ofMillis(spec.path("flush_ms").asLong(5000)));
+    }
+
+    private byte[] randomKey() {
+        byte[] key = new byte[spec.path("key_bytes").asInt()];
+        ThreadLocalRandom.current().nextBytes(key);
+        return key.length == 0 ? null : key;
     }
 
     private void transact() throws InterruptedException {

@@ -3,6 +3,7 @@
 
 const { Kafka, logLevel } = require('kafkajs')
 const { setTimeout: sleep } = require('node:timers/promises')
+const { randomBytes } = require('node:crypto')
 const readline = require('node:readline')
 const credentials = require('./credentials.js')
 
@@ -38,8 +39,10 @@ async function produce() {
   const begun = performance.now()
   for (let seq = 0; !stopped; seq++) {
     const partition = seq % spec.partitions
+    const topic = (seq % 2 === 1 && spec.other_topic) || spec.topic
+    const key = topic === spec.topic && spec.key_bytes ? randomBytes(spec.key_bytes) : null
     const one = producer
-      .send({ topic: spec.topic, acks: -1, messages: [{ partition, value: `${spec.client}-${seq}` }] })
+      .send({ topic, acks: -1, messages: [{ partition, key, value: `${spec.client}-${seq}` }] })
       .then(([{ baseOffset }]) => emit('ack', { p: partition, o: Number(baseOffset ?? -1), seq }))
       .catch((e) => error(e, false))
       .finally(() => sending.delete(one))

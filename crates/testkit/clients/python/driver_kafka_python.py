@@ -25,7 +25,7 @@ def produce(spec, stop):
     producer = KafkaProducer(**{"acks": "all", **config(spec)})
     for seq in spec.numbered(stop):
         try:
-            future = producer.send(spec.topic, spec.value(seq), partition=seq % spec.partitions)
+            future = producer.send(*spec.record(seq), partition=seq % spec.partitions)
         except KafkaError as e:
             error(e)
             continue

@@ -42,9 +42,7 @@ def produce(spec, stop):
     producer = Producer({"acks": "all", **config(spec)})
     for seq in spec.numbered(stop, producer.poll):
         try:
-            producer.produce(
-                spec.topic, spec.value(seq), partition=seq % spec.partitions, on_delivery=delivered(seq)
-            )
+            producer.produce(*spec.record(seq), partition=seq % spec.partitions, on_delivery=delivered(seq))
         except (KafkaException, BufferError) as e:
             error(e)
     producer.flush(spec.flush)

@@ -47,6 +47,8 @@ class Spec:
         self.bootstrap = spec["bootstrap"]
         self.topic = spec["topic"]
         self.partitions = spec["partitions"]
+        self.key_bytes: int = spec.get("key_bytes", 0)
+        self.other_topic: str = spec.get("other_topic", "")
         self.interval = 1.0 / max(1, spec["rate"])
         self.group = spec["group"]
         self.settings = spec.get("settings", {})
@@ -66,6 +68,12 @@ class Spec:
 
     def value(self, seq):
         return f"{self.client}-{seq}".encode()
+
+    def record(self, seq: int) -> tuple[str, bytes, bytes | None]:
+        """Topic, value and key."""
+        if self.other_topic and seq % 2 == 1:
+            return self.other_topic, self.value(seq), None
+        return self.topic, self.value(seq), os.urandom(self.key_bytes) or None
 
 
 def finish():

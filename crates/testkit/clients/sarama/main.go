@@ -4,6 +4,7 @@ package main
 import (
 	"bufio"
 	"context"
+	"crypto/rand"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -22,6 +23,8 @@ type spec struct {
 	Topic       string            `json:"topic"`
 	Partitions  int64             `json:"partitions"`
 	Rate        int64             `json:"rate"`
+	KeyBytes    int               `json:"key_bytes"`
+	OtherTopic  string            `json:"other_topic"`
 	Group       string            `json:"group"`
 	Settings    map[string]string `json:"settings"`
 	FlushMs     int64             `json:"flush_ms"`
@@ -105,10 +108,18 @@ func produce(stop context.Context, s spec, c *sarama.Config) error {
 	ticker := time.NewTicker(time.Second / time.Duration(max(1, s.Rate)))
 	defer ticker.Stop()
 	for seq := int64(0); stop.Err() == nil; seq++ {
-		producer.Input() <- &sarama.ProducerMessage{
+		message := &sarama.ProducerMessage{
 			Topic: s.Topic, Partition: int32(seq % s.Partitions), Metadata: seq,
 			Value: sarama.StringEncoder(fmt.Sprintf("%s-%d", s.Client, seq)),
 		}
+		if s.OtherTopic != "" && seq%2 == 1 {
+			message.Topic = s.OtherTopic
+		} else if s.KeyBytes > 0 {
+			key := make(sarama.ByteEncoder, s.KeyBytes)
+			rand.Read(key)
+			message.Key = key
+		}
+		producer.Input() <- message
 		select {
 		case <-ticker.C:
 		case <-stop.Done():

@@ -3,7 +3,7 @@
 use std::process::ExitCode;
 
 use pointsman_testkit::{
-    drill::{self, Options, calm, fleet, guesses, logins, mesh, pingpong, reset, transactions},
+    drill::{self, Options, calm, fleet, guesses, logins, mesh, pingpong, reset, traffic, transactions},
     help,
 };
 
@@ -18,11 +18,14 @@ fn main() -> ExitCode {
         "calm" => calm::USAGE.to_owned(),
         "mesh" => mesh::USAGE.to_owned(),
         "transactions" => transactions::USAGE.to_owned(),
+        "traffic" => traffic::USAGE.to_owned(),
         "logins" => logins::USAGE.to_owned(),
         "guesses" => guesses::USAGE.to_owned(),
         _ => {
             let usages = [drill::USAGE, pingpong::USAGE, calm::USAGE, mesh::USAGE, transactions::USAGE];
-            [&usages[..], &[fleet::USAGE, logins::USAGE, guesses::USAGE, reset::USAGE]].concat().join("\n")
+            [&usages[..], &[fleet::USAGE, traffic::USAGE, logins::USAGE, guesses::USAGE, reset::USAGE]]
+                .concat()
+                .join("\n")
         }
     };
     if help::answered(&args, &usage) {
@@ -38,10 +41,11 @@ fn main() -> ExitCode {
         "transactions" => {
             transactions::options(rest).and_then(|options| transactions::run(&options).map(drop))
         }
+        "traffic" => traffic::Options::parse(rest).and_then(|options| traffic::run(&options)),
         "logins" => logins::Options::parse(rest).and_then(|options| logins::run(&options)),
         "guesses" => guesses::Options::parse(rest).and_then(|options| guesses::run(&options)),
         _ => Err(format!(
-            "expected failover, pingpong, reset, calm, mesh, fleet, transactions, logins or guesses\n{usage}"
+            "expected failover, pingpong, reset, calm, mesh, fleet, transactions, traffic, logins or guesses\n{usage}"
         )),
     };
     match outcome {

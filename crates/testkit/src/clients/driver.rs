@@ -44,6 +44,10 @@ pub struct DriverSpec {
     pub partitions: u32,
     /// Records per second.
     pub rate: u32,
+    /// Random bytes in the key of each record for `topic`; 0: no key.
+    pub key_bytes: u32,
+    /// Where records with odd numbers go; empty: to `topic` too. The driver of aiokafka has neither this nor keys.
+    pub other_topic: String,
     /// Consumer group.
     pub group: String,
     /// Further settings, in the library's own words.
@@ -64,6 +68,8 @@ impl DriverSpec {
             topic: topic.to_owned(),
             partitions: 6,
             rate: 50,
+            key_bytes: 0,
+            other_topic: String::new(),
             group: format!("{topic}-{client}"),
             settings: BTreeMap::new(),
             credentials: None,

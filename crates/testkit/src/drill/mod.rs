@@ -22,6 +22,7 @@ mod security;
 mod summary;
 mod table;
 mod tcp_switch;
+pub mod traffic;
 pub mod transactions;
 
 pub use options::{Fault, Options, USAGE, Via};

@@ -12,7 +12,9 @@ use super::{
 use crate::rng::Rng;
 use bytes::{Bytes, BytesMut};
 use pointsman_core::{
+    config::{Config, traffic::BreakerRule},
     limits,
+    metrics::VirtualClusterMetrics,
     session::{
         Output, Peer, Session,
         stream::{Intake, STREAM_HEAD},
@@ -22,6 +24,8 @@ use pointsman_core::{
 use pointsman_wire::{decode_request, decode_response, tables};
 use std::{
     collections::{BTreeMap, VecDeque},
+    path::Path,
+    sync::{Arc, LazyLock},
     time::Duration,
 };
 
@@ -62,6 +66,26 @@ pub(super) fn make(rng: &mut Rng) -> Vec<u8> {
     input
 }
 
+/// Counters with every kind of traffic governance, and perhaps an open breaker.
+fn governed(breaker: u8) -> Arc<VirtualClusterMetrics> {
+    const TEXT: &str = "clusters: { a: { bootstrap_servers: [a:1] } }\nvirtual_clusters: { main: { listen: 127.0.0.1:1, \
+        chain: [a], near_reads: true, zones: { z: [0.0.0.0/0] }, \
+        usage: true, advice: true, limits: [{ fetch: 1kB/s }, { topic: '*', produce: 200B/s, fetch: 100B/s }], \
+        policies: [{ name: p, topic_names: 'a*', partitions: 1, group_ids: 'g*' }] } }";
+    static CONFIG: LazyLock<Config> =
+        LazyLock::new(|| Config::parse(TEXT, "", Path::new("")).expect("valid"));
+    let metrics = VirtualClusterMetrics::default();
+    metrics.traffic.configure(&CONFIG.virtual_clusters[0].traffic, BTreeMap::new());
+    // A hold of producers would keep a request with acks=0 for ever.
+    if let Some(keys) =
+        ["side: consume", "side: consume, mode: refuse", "mode: refuse"].get(usize::from(breaker % 6))
+    {
+        let rule = BreakerRule::parse(&format!("{{ topic: orders, {keys} }}"), &[]);
+        rule.and_then(|rule| metrics.traffic.open_breaker(rule)).expect("valid");
+    }
+    Arc::new(metrics)
+}
+
 /// A request of which a broker owes the answer.
 #[derive(Debug, Clone, Copy)]
 struct Owed {
@@ -85,7 +109,11 @@ struct Play {
 impl Play {
     fn new(state: u8) -> Self {
         let mut world = World::new();
-        let session = world.session([Some(0), Some(1), Some(2), None][usize::from(state % 4)]);
+        let slot = [Some(0), Some(1), Some(2), None][usize::from(state % 4)];
+        let session = match state & 4 {
+            0 => world.session(slot),
+            _ => Session::new(world.view(Stand::Active(0)), slot, governed(state / 8)),
+        };
         let (asked, owed, partial) = (VecDeque::new(), BTreeMap::new(), BTreeMap::new());
         Self { world, session, asked, owed, partial, next: 0, closed: false }
     }
@@ -186,6 +214,7 @@ impl Play {
         match stream.advance(&mut frame) {
             Ok(passed) if stream.is_done() => {
                 assert_eq!(passed, frame.len(), "all of a complete response passes");
+                self.session.count_stream(&stream, self.world.now);
                 self.session.end_stream(node, self.world.now, out);
             }
             _ => self.closed = true,

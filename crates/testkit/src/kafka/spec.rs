@@ -35,6 +35,7 @@ pub struct ClusterSpec {
     /// `min.insync.replicas` of topics that do not say otherwise, never more than there are brokers.
     pub min_isr: usize,
     /// Further lines of `server.properties`; they win over those set here.
+    /// In a value, `{broker}` stands for the index of the broker.
     pub properties: Vec<(String, String)>,
     /// Further options of the JVM.
     pub jvm_args: Vec<String>,
@@ -122,7 +123,7 @@ impl ClusterSpec {
             self.methods.iter().flat_map(|method| guard.properties(*method)).chain(guard.common())
         });
         for (key, value) in guarded.chain(self.properties.iter().cloned()) {
-            let _ = writeln!(text, "{key}={value}");
+            let _ = writeln!(text, "{key}={}", value.replace("{broker}", &broker.to_string()));
         }
         text
     }

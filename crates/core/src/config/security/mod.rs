@@ -33,6 +33,6 @@ pub use listener::{JwksSource, ListenerSasl, ListenerTls, OAuthRules, Security};
 pub use login::{ClusterSasl, Login};
 pub use principal::ClientAuth;
 pub use proxy::ProxyProtocol;
-pub(super) use proxy::read_proxy_protocol;
+pub(super) use proxy::{read_network, read_proxy_protocol};
 pub use source::SecretSource;
 pub use tokens::{AwsMskIam, TokenEndpoint, TokenSource};

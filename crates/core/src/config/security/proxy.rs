@@ -35,7 +35,7 @@ pub(crate) fn read_proxy_protocol(table: &Table<'_>, problems: &mut Problems) ->
 }
 
 /// A network, or one address.
-fn read_network(field: &Field<'_>, problems: &mut Problems) -> Option<IpNet> {
+pub(crate) fn read_network(field: &Field<'_>, problems: &mut Problems) -> Option<IpNet> {
     let (expected, remedy) = ("an address or a network", "write e.g. 10.0.0.7 or 10.0.0.0/24");
     let text = field.text(expected, remedy, problems)?;
     let network = text.parse::<IpNet>().ok().or_else(|| text.parse::<IpAddr>().ok().map(IpNet::from));

@@ -50,6 +50,24 @@ impl Session {
         if admission::passes_unread(key, self.rights(&acls).is_everything()) {
             return Some(frame);
         }
+        self.apply_ruling(id, frame, at, out, &mut |session, body| {
+            let mut guard = session.guard(&acls, side);
+            let ruling = admission::judge(key, version, body, &mut guard);
+            session.note_denials(&acls, &mut guard);
+            ruling
+        })
+    }
+
+    /// Decodes a request, and carries out what `judge` rules. Returns what is left of it; `None`: it is answered.
+    pub(crate) fn apply_ruling(
+        &mut self,
+        id: ExchangeId,
+        frame: BytesMut,
+        at: usize,
+        out: &mut Output,
+        judge: &mut dyn FnMut(&mut Self, &mut Struct) -> Ruling,
+    ) -> Option<BytesMut> {
+        let (key, version) = self.exchange_of(id).map(|exchange| (exchange.rule.key.0, exchange.version))?;
         let frame = frame.freeze();
         let mut body = match decoded(key, version, &frame, at) {
             Ok(body) => body,
@@ -58,10 +76,7 @@ impl Session {
                 return None;
             }
         };
-        let mut guard = self.guard(&acls, side);
-        let ruling = admission::judge(key, version, &mut body, &mut guard);
-        self.note_denials(&acls, &mut guard);
-        let (edited, amendment) = match ruling {
+        let (edited, amendment) = match judge(self, &mut body) {
             Ruling::Pass => (false, None),
             Ruling::Change { edited: true, amendment } => (true, Some(amendment.out_of(frame.len()))),
             Ruling::Change { edited: false, amendment } => (false, Some(amendment)),
@@ -75,8 +90,8 @@ impl Session {
                 return None;
             }
         };
-        if let Some(exchange) = self.exchange(id) {
-            exchange.amendment = amendment;
+        if let Some((exchange, amendment)) = self.exchange(id).zip(amendment) {
+            exchange.amendment = Some(amendment.after(exchange.amendment.take()));
         }
         if !edited {
             drop(body);
@@ -154,7 +169,7 @@ impl Session {
     }
 
     /// Who the client is to the rules.
-    fn principal(&self) -> String {
+    pub(crate) fn principal(&self) -> String {
         format!("{USER}{}", self.identity().map_or(ANONYMOUS, |identity| &identity.name))
     }
 

@@ -4,6 +4,7 @@
 //! | --- | --- | --- |
 //! | franz-go | it reports a lost membership to its application, a rebalance not | [`softened`](Session::softened) |
 //! | kafka-python | it keeps its positions if it learns while it joins that it is unknown | `rejoin.rs` |
+//! | sarama | it fails a batch after three quick retries, so limits make it wait instead | `traffic/produce.rs` |
 
 use crate::{rules::error, session::Session};
 use pointsman_wire::{ApiKey, value};
@@ -15,6 +16,7 @@ pub(crate) enum Library {
     Other,
     FranzGo,
     KafkaPython,
+    Sarama,
 }
 
 impl Library {
@@ -23,6 +25,7 @@ impl Library {
         match name {
             "kgo" => Self::FranzGo,
             "kafka-python" => Self::KafkaPython,
+            "sarama" => Self::Sarama,
             _ => Self::Other,
         }
     }

@@ -125,6 +125,8 @@ pub(crate) enum Asked {
     Coordinators,
     /// The answer to an earlier JoinGroup.
     EarlierJoin,
+    /// A limit or a circuit breaker holds it.
+    Admission,
 }
 
 /// What Pointsman asks itself in the place of a client's request.

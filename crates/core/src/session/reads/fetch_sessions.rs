@@ -49,10 +49,10 @@ impl Session {
             return gone();
         };
         let scan = &exchange.scan;
-        let elsewhere = scan.partitions.iter().any(|p| {
+        let elsewhere = scan.partitions.iter().enumerate().any(|(number, p)| {
             let topic = &scan.topics[p.topic];
             let leader = topic.name.as_deref().and_then(|name| cx.leader(name, p.index));
-            p.fenced || p.refused.is_some() || leader != Some(broker)
+            p.fenced || p.refused.is_some() || scan.follower(number).or(leader) != Some(broker)
         });
         if elsewhere { gone() } else { Target::Whole(broker) }
     }

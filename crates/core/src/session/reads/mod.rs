@@ -6,7 +6,7 @@ pub(crate) mod logs;
 mod share;
 mod topic_ids;
 
-use super::Peer;
+use super::{Peer, traffic::followers::Followers};
 use crate::{offsets::Reading, rules::numbers::request::Finished};
 use share::ShareSession;
 use std::collections::VecDeque;
@@ -17,6 +17,8 @@ pub(crate) struct Reads {
     /// Fetch sessions, and the broker that has each.
     fetch_sessions: VecDeque<(i32, Peer)>,
     share: Option<ShareSession>,
+    /// `None`: it has only ever read from leaders.
+    pub(super) followers: Option<Followers>,
     /// Its part in the drain under way.
     drain: Option<Reading>,
     /// Positions behind which no record of their span is left.
@@ -24,6 +26,10 @@ pub(crate) struct Reads {
 }
 
 impl Reads {
+    pub(crate) fn end_fetch_sessions(&mut self) {
+        self.fetch_sessions.clear();
+    }
+
     /// All sessions end: clients name what they read anew.
     pub(crate) fn end_sessions(&mut self) {
         self.fetch_sessions.clear();
@@ -34,5 +40,6 @@ impl Reads {
     pub(crate) fn forget(&mut self, peer: Peer) {
         self.fetch_sessions.retain(|(_, of)| *of != peer);
         self.share.iter_mut().for_each(|share| share.leave(peer));
+        self.followers.iter().for_each(|followers| followers.lose(peer));
     }
 }

@@ -15,6 +15,7 @@ use crate::{
         Output, Peer, Session,
         links::{Link, Purpose},
         pipeline::exchange::{Exchange, State},
+        traffic::{followers::Redirects, tally::Tally},
     },
 };
 use pointsman_wire::{
@@ -85,9 +86,15 @@ impl Session {
     /// Starts to pass the response of a broker through. `frame` holds its first bytes, size included, and gets the client's correlation
     /// id. The bytes before [`Stream::body_at`] can go to the client at once.
     pub fn begin_stream(&mut self, peer: Peer, frame: &mut [u8]) -> Result<Stream, DecodeError> {
-        if self.mesh.is_some() {
-            return self.begin_stream_of_branch(peer, frame);
-        }
+        let mut stream = match self.mesh {
+            Some(_) => self.begin_stream_of_branch(peer, frame)?,
+            None => self.begin_own_stream(peer, frame)?,
+        };
+        stream.tally = self.begin_tally(&mut frame[stream.body_at..], stream.len);
+        Ok(stream)
+    }
+
+    fn begin_own_stream(&mut self, peer: Peer, frame: &mut [u8]) -> Result<Stream, DecodeError> {
         let gone = DecodeError::Truncated { needed: STREAM_HEAD, left: frame.len() };
         let view = View::of(&self.views, peer).ok_or(gone)?;
         let due = self.links.get(&peer).and_then(|link| link.due().next());
@@ -109,6 +116,7 @@ impl Session {
             // Nothing else looks at it any more.
             Numbered { numbers: Numbers::default(), scan: std::mem::take(&mut exchange.scan) }
         });
+        let followers = self.reads.followers.as_ref().filter(|_| key == ApiKey::FETCH);
         let mask = Vec::new().into_iter();
         Ok(Stream {
             body_at,
@@ -118,10 +126,19 @@ impl Session {
             foreign,
             numbers,
             batches: None,
+            tally: None,
+            redirects: followers.map(|followers| Box::new(followers.redirects(peer))),
             hidden: false,
             mask,
             done: false,
         })
+    }
+
+    /// Counts a complete stream for usage and limits. [`end_stream`](Self::end_stream) follows.
+    pub fn count_stream(&mut self, stream: &Stream, now: Now) {
+        if let Some(tally) = &stream.tally {
+            self.end_tally(tally, now);
+        }
     }
 
     /// The stream of a broker is complete.
@@ -151,6 +168,9 @@ pub struct Stream {
     /// Offsets are replaced too.
     numbers: Option<Numbered>,
     batches: Option<Batches>,
+    /// What has passed, where traffic is governed.
+    tally: Option<Box<Tally>>,
+    redirects: Option<Box<Redirects>>,
     /// Endpoints are passing.
     hidden: bool,
     /// What is written in their place; zeros follow.
@@ -188,9 +208,15 @@ impl Stream {
                 return Ok(self.cursor.position() - start);
             }
             let bytes = &mut bytes[event.at - start..event.at - start + event.len];
+            if let Some(redirects) = &mut self.redirects {
+                redirects.event(&event, bytes, &self.view.context());
+            }
             self.patch(&event, bytes);
             if let Some(Numbered { numbers, scan }) = &mut self.numbers {
                 numbers.event(ApiKey::FETCH, &event, bytes, scan, &self.view.context());
+            }
+            if let Some(tally) = &mut self.tally {
+                tally.event(&event, bytes);
             }
         }
     }
@@ -214,7 +240,10 @@ impl Stream {
         let Some(batches) = &mut self.batches else { return Ok(Some(bytes.len())) };
         match batches.next(bytes)? {
             None => Ok(None),
-            Some(BatchEvent::Header { len, header, .. }) => {
+            Some(event @ BatchEvent::Header { len, header, .. }) => {
+                if let Some(tally) = &mut self.tally {
+                    tally.batch(&event);
+                }
                 if let Some(header) = header {
                     let epoch = self.view.context().virtual_epoch(header.partition_leader_epoch);
                     bytes[PARTITION_LEADER_EPOCH_AT..PARTITION_LEADER_EPOCH_AT + 4]
@@ -239,7 +268,8 @@ impl Stream {
                 let is_numbered = |n: &Numbered| n.numbers.has_section(&n.scan);
                 let patched = self.view.context().active.epoch_base != 0
                     || self.numbers.as_ref().is_some_and(is_numbered);
-                self.batches = patched.then(|| Batches::new(len as usize));
+                let counted = self.tally.as_ref().is_some_and(|tally| tally.is_exact);
+                self.batches = (patched || counted).then(|| Batches::new(len as usize));
             }
             Kind::TagStart { .. } if event.field.name == "NodeEndpoints" => {
                 bytes[0] = UNKNOWN_TAG;

@@ -46,7 +46,7 @@ pub(crate) struct Incoming {
     pub(crate) expired: bool,
     /// The broker that gets the records that come next, while its frame is incomplete.
     pub(crate) to: Option<Peer>,
-    /// Its leader is not known: how long to wait for a topology that knows it.
+    /// How long to wait for a topology that knows its leader, or until a limit is asked again.
     pub(crate) until: Option<Now>,
 }
 
@@ -68,6 +68,8 @@ pub(crate) struct Body {
     pub(crate) length: Bytes,
     /// Records of this partition have begun, and where they go is not decided.
     pub(crate) undecided: bool,
+    /// A limit or a circuit breaker holds them.
+    pub(crate) held: bool,
     /// What comes next is of a partition's records.
     pub(crate) amid_records: bool,
     /// How many there are; none until the request has said so.
@@ -231,6 +233,9 @@ impl Session {
         let Some((id, rule)) = self.admit(key, version, Side::Produce, correlation, now, out) else {
             return Ok(None);
         };
+        if self.is_governed() && !self.client.is_branch && !self.meter_request(id, input, now, out) {
+            return Ok(None);
+        }
         let Route::Leaders(shape) = rule.route else { return Err("not a Produce request".into()) };
         let since = self.serving(Side::Produce).map(|a| a.since).filter(|_| self.mesh.is_none());
         if let Some(since) = since {
@@ -254,6 +259,7 @@ impl Session {
             index: Bytes::new(),
             length: Bytes::new(),
             undecided: false,
+            held: false,
             amid_records: false,
             topics: None,
             partitions: 0,

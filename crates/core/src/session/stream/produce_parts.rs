@@ -55,6 +55,16 @@ impl Session {
             return false;
         }
         self.attend_batch(body.id, self.last_partition(body.id), now, out);
+        if self.is_governed()
+            && !incoming.expired
+            && let Some(until) = self.govern_batch(body, first, now, out)
+        {
+            (incoming.until, body.held) = (Some(until), true);
+            return false;
+        }
+        if std::mem::take(&mut body.held) {
+            incoming.until = None;
+        }
         match self.decide(incoming, body, cx, now) {
             Decision::Wait => {
                 if incoming.until.is_none() {

@@ -1,0 +1,222 @@
+//! The routes of traffic governance: usage, limits, circuit breakers and advice.
+
+use super::{Api, answer::failure};
+use crate::{audit::Change, clock::Clock, prometheus::AllMetrics, traffic::query::Query};
+use axum::{
+    Json, Router,
+    body::Bytes,
+    extract::{
+        Path, State,
+        rejection::{BytesRejection, PathRejection},
+    },
+    http::{StatusCode, Uri, header},
+    response::{IntoResponse, Response},
+    routing::{get, post},
+};
+use pointsman_core::{
+    config::traffic::{BreakerRule, Flow, Limit, Selector},
+    limits,
+    traffic::{Traffic, advice::Advice},
+};
+use serde_json::{Value, json};
+use tokio::{sync::Semaphore, task::spawn_blocking};
+
+/// One usage query runs at a time, which bounds their memory and threads.
+static QUERIES: Semaphore = Semaphore::const_new(1);
+
+type Done = Result<(), (StatusCode, String)>;
+type List = fn(&AllMetrics) -> Value;
+
+pub(super) fn routes() -> Router<Api> {
+    let listing = |list: List| get(async move |State(api): State<Api>| Json(list(&api.metrics)));
+    let changing = |apply: fn(&Traffic, &Value) -> Done, list: List| {
+        post(move |State(api): State<Api>, name, body| command(api, name, body, apply, list))
+    };
+    Router::new()
+        .route("/v1/usage", get(usage))
+        .route("/v1/limits", listing(list_limits))
+        .route("/v1/breakers", listing(list_breakers))
+        .route("/v1/advice", listing(list_advice))
+        .route("/v1/virtual-clusters/{name}/limits/set", changing(set_limit, list_limits))
+        .route("/v1/virtual-clusters/{name}/limits/remove", changing(remove_limit, list_limits))
+        .route("/v1/virtual-clusters/{name}/breakers/open", changing(open_breaker, list_breakers))
+        .route("/v1/virtual-clusters/{name}/breakers/close", changing(close_breaker, list_breakers))
+}
+
+async fn usage(State(api): State<Api>, uri: Uri) -> Response {
+    let query = match Query::parse(uri.query().unwrap_or_default(), Clock::unix_ms()) {
+        Ok(query) => query,
+        Err(why) => return failure(StatusCode::BAD_REQUEST, &why, Value::Null),
+    };
+    let turn = QUERIES.acquire().await;
+    let answer = spawn_blocking(move || {
+        let _turn = turn;
+        let sums = query.run(&api.metrics)?;
+        Ok(if sums.is_too_large() {
+            let why = format!(
+                "more than {} rows; use fewer dimensions, a longer step or a filter",
+                limits::USAGE_ROWS
+            );
+            failure(StatusCode::BAD_REQUEST, &why, Value::Null)
+        } else if query.is_csv {
+            ([(header::CONTENT_TYPE, "text/csv; charset=utf-8")], query.csv(&sums)).into_response()
+        } else {
+            Json(query.json(&sums)).into_response()
+        })
+    });
+    answer.await.unwrap_or_else(|error| Err(error.into())).unwrap_or_else(|error: std::io::Error| {
+        failure(StatusCode::INTERNAL_SERVER_ERROR, &format!("usage cannot be read: {error}"), Value::Null)
+    })
+}
+
+/// Carries out a command, and answers with the rules that are in force after it.
+async fn command(
+    api: Api,
+    name: Result<Path<String>, PathRejection>,
+    body: Result<Bytes, BytesRejection>,
+    apply: fn(&Traffic, &Value) -> Done,
+    list: List,
+) -> Response {
+    let name = name.map(|Path(name)| name).unwrap_or_default();
+    let asked = body.map_err(|rejection| (rejection.status(), "the body is too large or incomplete".into()));
+    let asked = asked.and_then(|body| {
+        let text = pointsman_core::text::decode(&body).map_err(|error| bad(error.to_string()))?;
+        serde_json::from_str::<Value>(&text).map_err(|error| bad(format!("expected a JSON object: {error}")))
+    });
+    let is_passthrough = |status: pointsman_core::status::Status| {
+        status.virtual_clusters.iter().any(|v| *v.name == *name && v.mode == "passthrough")
+    };
+    let done = match api.metrics.iter().find(|(known, _)| **known == *name) {
+        None => Err((StatusCode::NOT_FOUND, format!("there is no virtual cluster {name:?}"))),
+        Some(_) if api.handle.status().await.is_ok_and(is_passthrough) => {
+            Err((StatusCode::CONFLICT, "with `mode: passthrough` Pointsman does not see requests".into()))
+        }
+        Some((_, metrics)) => asked.clone().and_then(|asked| apply(&metrics.traffic, &asked)),
+    };
+    let (mut response, change) = match done {
+        Ok(()) => (
+            Json(list(&api.metrics)).into_response(),
+            Change { asked: asked.unwrap_or_default(), ..Change::default() },
+        ),
+        Err((status, why)) => {
+            (failure(status, &why, Value::Null), Change { error: Some(why), ..Change::default() })
+        }
+    };
+    response.extensions_mut().insert(change);
+    response
+}
+
+fn bad(why: String) -> (StatusCode, String) {
+    (StatusCode::BAD_REQUEST, why)
+}
+
+/// What the command does not name stays as it is.
+fn set_limit(traffic: &Traffic, asked: &Value) -> Done {
+    let new = Limit::parse(&asked.to_string()).map_err(bad)?;
+    let edited = traffic.edit_limit(&new.selector, |limit| {
+        new.quantities().for_each(|(quantity, value)| limit.values[quantity as usize] = Some(value));
+        limit.burst = asked.get("burst").map_or(limit.burst, |_| new.burst);
+        limit.shared = asked.get("shared").map_or(limit.shared, |_| new.shared);
+    });
+    edited.map_err(|why| (StatusCode::CONFLICT, why))
+}
+
+fn remove_limit(traffic: &Traffic, asked: &Value) -> Done {
+    let selector = Selector::parse(&asked.to_string()).map_err(bad)?;
+    if !traffic.rules().limits.iter().any(|active| active.by_command && active.limit.selector == selector) {
+        let why =
+            format!("no command has set a limit {selector}; remove a limit of the configuration in its file");
+        return Err((StatusCode::NOT_FOUND, why));
+    }
+    traffic.edit_limit(&selector, |limit| limit.values.fill(None)).map_err(bad)
+}
+
+fn open_breaker(traffic: &Traffic, asked: &Value) -> Done {
+    let rule = BreakerRule::parse(&asked.to_string(), &traffic.rules().cluster_names()).map_err(bad)?;
+    traffic.open_breaker(rule).map_err(|why| (StatusCode::CONFLICT, why))
+}
+
+fn close_breaker(traffic: &Traffic, asked: &Value) -> Done {
+    let flow = [Flow::Produce, Flow::Consume].into_iter().find(|flow| asked["side"] == flow.word());
+    let is_all = asked.as_object().is_some_and(|keys| keys.len() == 1 + usize::from(flow.is_some()));
+    let name = asked["name"].as_str().filter(|_| is_all);
+    let name =
+        name.ok_or_else(|| bad("expected `name`, and optionally `side` with produce or consume".into()))?;
+    if !traffic.close_breakers(name, flow) {
+        return Err((
+            StatusCode::NOT_FOUND,
+            format!("there is no such breaker {name:?}; `pointsman breaker` lists them"),
+        ));
+    }
+    Ok(())
+}
+
+fn source(by_command: bool) -> &'static str {
+    if by_command { "command" } else { "file" }
+}
+
+/// The fields of both objects, without those that are null.
+fn joined(first: Value, second: Value) -> Value {
+    let (Value::Object(first), Value::Object(second)) = (first, second) else { return Value::Null };
+    first.into_iter().chain(second).filter(|(_, value)| !value.is_null()).collect()
+}
+
+fn list_limits(all: &AllMetrics) -> Value {
+    let mut limits = Vec::new();
+    for (name, metrics) in all {
+        for active in &metrics.traffic.rules().limits {
+            let limit = &active.limit;
+            let mut about = json!({
+                "virtual_cluster": name,
+                "name": active.name,
+                "source": source(active.by_command),
+                "burst_ms": limit.burst.as_millis(),
+                "shared": limit.shared,
+                "throttled": active.throttled(),
+            });
+            limit.quantities().for_each(|(quantity, value)| about[quantity.word()] = value.into());
+            limits.push(joined(about, limit.selector.json()));
+        }
+    }
+    json!({ "limits": limits })
+}
+
+fn list_breakers(all: &AllMetrics) -> Value {
+    let mut breakers = Vec::new();
+    for (name, metrics) in all {
+        for breaker in &metrics.traffic.rules().breakers {
+            let status = breaker.status();
+            let about = json!({
+                "virtual_cluster": name,
+                "source": source(breaker.by_command()),
+                "state": breaker.state().word(),
+                "reason": status.reason,
+                "limit": breaker.rule.limit,
+                "remaining_ms": breaker.remaining(metrics.traffic.now()).map(|left| left.as_millis()),
+                "trips": status.trips,
+            });
+            breakers.push(joined(breaker.rule.json(), about));
+        }
+    }
+    json!({ "breakers": breakers })
+}
+
+fn list_advice(all: &AllMetrics) -> Value {
+    let (mut observed, mut findings) = (Vec::new(), Vec::new());
+    for (name, metrics) in all.iter().filter(|(_, metrics)| metrics.traffic.rules().config.advice) {
+        observed.push(name);
+        for Advice { principal, client_id, host, finding } in metrics.traffic.advice() {
+            findings.push(json!({
+                "virtual_cluster": name,
+                "principal": principal,
+                "client_id": client_id,
+                "host": host,
+                "kind": finding.kind,
+                "evidence": finding.evidence,
+                "change": finding.change,
+                "benefit": finding.benefit,
+            }));
+        }
+    }
+    json!({ "observed": observed, "findings": findings })
+}

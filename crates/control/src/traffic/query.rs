@@ -1,0 +1,201 @@
+//! Usage queries: their parameters, the sums over files and memory, and the answer as JSON or CSV.
+
+use super::journal::{Journal, MINUTE_MS};
+use crate::prometheus::AllMetrics;
+use pointsman_core::{
+    config::parse_duration,
+    date, limits,
+    traffic::usage::{Counts, DIMENSIONS, MEASURES, add},
+};
+use serde_json::{Value, json};
+use std::{cmp::Reverse, collections::HashMap, io, ops::Range, sync::Arc};
+
+/// The parameters of `GET /v1/usage`. Columns are indices into [`DIMENSIONS`]; the one behind them is the virtual cluster.
+#[derive(Debug)]
+pub(crate) struct Query {
+    /// Minutes since the Unix epoch.
+    range: Range<u64>,
+    now: u64,
+    by: Vec<usize>,
+    filters: Vec<(usize, String)>,
+    /// Minutes per row; `None`: one row for the whole range.
+    step: Option<u64>,
+    pub(crate) is_csv: bool,
+}
+
+/// The sums of a query.
+#[derive(Debug, Default)]
+pub(crate) struct Sums {
+    /// By the first minute of the step, and the values of the columns, each followed by a tab.
+    rows: HashMap<(u64, String), Counts>,
+    recorded: Vec<Arc<str>>,
+    damaged: u64,
+}
+
+impl Query {
+    pub(crate) fn parse(text: &str, now_ms: u64) -> Result<Self, String> {
+        let now = now_ms / MINUTE_MS;
+        let by = vec![column("principal")?, column("topic")?];
+        let mut query = Self { range: 0..now + 1, now, by, filters: Vec::new(), step: None, is_csv: false };
+        let mut from = None;
+        for pair in text.split('&').filter(|pair| !pair.is_empty()) {
+            let (key, value) = pair.split_once('=').unwrap_or((pair, ""));
+            let value = decoded(value).ok_or_else(|| format!("`{key}` is not percent-encoded UTF-8"))?;
+            match (key, &*value) {
+                ("from" | "to", "") => {}
+                ("from", time) => from = Some(minute(time, now_ms)?),
+                ("to", time) => query.range.end = minute(time, now_ms)?,
+                ("by", names) => query.by = columns(names)?,
+                ("step", "minute") => query.step = Some(1),
+                ("step", "hour") => query.step = Some(60),
+                ("step", "day") => query.step = Some(24 * 60),
+                ("step", _) => return Err("`step` must be minute, hour or day".into()),
+                ("format", "json" | "csv") => query.is_csv = value == "csv",
+                ("format", _) => return Err("`format` must be json or csv".into()),
+                ("principal", name) if !name.starts_with("User:") => {
+                    query.filters.push((column(key)?, format!("User:{name}")));
+                }
+                _ => query.filters.push((column(key)?, value)),
+            }
+        }
+        query.range.start = from.unwrap_or(query.range.end.saturating_sub(60));
+        if query.range.is_empty() {
+            return Err("`from` must be in an earlier minute than `to`".into());
+        }
+        Ok(query)
+    }
+
+    /// Reads files, so it blocks.
+    pub(crate) fn run(&self, metrics: &AllMetrics) -> io::Result<Sums> {
+        let (mut sums, mut id) = (Sums::default(), (0, String::new()));
+        for (name, metrics) in metrics {
+            let Some(usage) = metrics.traffic.rules().config.usage.clone() else { continue };
+            let mut visit = |minute: u64, key: [&str; DIMENSIONS.len()], counts: &Counts| {
+                let value = |column: usize| key.get(column).copied().unwrap_or(name);
+                if !self.range.contains(&minute)
+                    || self.filters.iter().any(|(at, wanted)| value(*at) != wanted)
+                {
+                    return;
+                }
+                id.0 = self.step.map_or(0, |step| minute - minute % step);
+                id.1.clear();
+                id.1.extend(self.by.iter().flat_map(|column| [value(*column), "\t"]));
+                if let Some(sum) = sums.rows.get_mut(&id) {
+                    add(sum, counts);
+                } else if sums.rows.len() <= limits::USAGE_ROWS {
+                    sums.rows.insert(id.clone(), *counts);
+                }
+            };
+            let backlog = metrics.traffic.usage.backlog();
+            for row in backlog.iter().chain(&metrics.traffic.usage.peek(self.now)) {
+                visit(row.minute, row.key.each_ref().map(|value| &**value), &row.counts);
+            }
+            if let Some(directory) = &usage.directory {
+                sums.damaged +=
+                    Journal::new(directory, name).read(&self.range, self.step == Some(1), &mut visit)?;
+            }
+            sums.recorded.push(name.clone());
+        }
+        Ok(sums)
+    }
+
+    pub(crate) fn json(&self, sums: &Sums) -> Value {
+        let rows = sums.sorted().into_iter().map(|((minute, values), counts)| {
+            let at = self.step.map(|_| ("at_ms", Value::from(minute * MINUTE_MS)));
+            let names = self.names().zip(values.split('\t').map(Value::from));
+            at.into_iter()
+                .chain(names)
+                .chain(MEASURES.into_iter().zip(counts.map(Value::from)))
+                .collect::<Value>()
+        });
+        let mut answer = json!({
+            "from_ms": self.range.start * MINUTE_MS,
+            "to_ms": self.range.end * MINUTE_MS,
+            "by": self.names().collect::<Value>(),
+            "recorded": sums.recorded,
+            "damaged_lines": sums.damaged,
+        });
+        answer["rows"] = rows.collect();
+        answer
+    }
+
+    /// RFC 4180.
+    pub(crate) fn csv(&self, sums: &Sums) -> String {
+        let head: Vec<&str> =
+            self.step.map(|_| "at").into_iter().chain(self.names()).chain(MEASURES).collect();
+        let lines = sums.sorted().into_iter().map(|((minute, values), counts)| {
+            let at = self.step.map(|_| date::utc(minute * MINUTE_MS));
+            let cells = at.into_iter().chain(values.split_terminator('\t').map(cell));
+            cells.chain(counts.map(|count| count.to_string())).collect::<Vec<_>>().join(",")
+        });
+        [head.join(",")].into_iter().chain(lines).map(|line| line + "\r\n").collect()
+    }
+
+    fn names(&self) -> impl Iterator<Item = &'static str> {
+        self.by.iter().map(|column| name(*column))
+    }
+}
+
+impl Sums {
+    pub(crate) fn is_too_large(&self) -> bool {
+        self.rows.len() > limits::USAGE_ROWS
+    }
+
+    /// By time, then with the most bytes first.
+    fn sorted(&self) -> Vec<(&(u64, String), &Counts)> {
+        let mut rows: Vec<_> = self.rows.iter().collect();
+        rows.sort_by_key(|&((minute, values), counts)| {
+            (minute, Reverse(counts[0].saturating_add(counts[1])), values)
+        });
+        rows
+    }
+}
+
+fn name(column: usize) -> &'static str {
+    DIMENSIONS.get(column).copied().unwrap_or("virtual_cluster")
+}
+
+fn column(wanted: &str) -> Result<usize, String> {
+    let found = (0..=DIMENSIONS.len()).find(|column| name(*column) == wanted);
+    found.ok_or_else(|| {
+        format!("unknown dimension `{wanted}`; there are virtual_cluster, {}", DIMENSIONS.join(", "))
+    })
+}
+
+fn columns(names: &str) -> Result<Vec<usize>, String> {
+    let mut columns = Vec::new();
+    for name in names.split_terminator(',') {
+        let column = column(name.trim())?;
+        if !columns.contains(&column) {
+            columns.push(column);
+        }
+    }
+    Ok(columns)
+}
+
+fn minute(text: &str, now_ms: u64) -> Result<u64, String> {
+    let ago = || Some(now_ms.saturating_sub(u64::try_from(parse_duration(text)?.as_millis()).ok()?));
+    let ms = text.parse().ok().or_else(|| date::parse_utc(text)).or_else(ago);
+    let forms = "2026-12-01, 2026-12-01T08:00Z, a duration before now such as 24h, or Unix milliseconds";
+    ms.map(|ms| ms / MINUTE_MS).ok_or_else(|| format!("`{text}` is not a time; write {forms}"))
+}
+
+/// A value of a query string.
+fn decoded(text: &str) -> Option<String> {
+    let text = text.replace('+', " ");
+    let mut parts = text.split('%');
+    let mut bytes = parts.next()?.as_bytes().to_vec();
+    for part in parts {
+        let (code, rest) = part.split_at_checked(2)?;
+        bytes.push(u8::from_str_radix(code, 16).ok()?);
+        bytes.extend(rest.bytes());
+    }
+    String::from_utf8(bytes).ok()
+}
+
+/// Clients choose their names. A spreadsheet may take one that does not begin with a letter for a formula, a number or a date, unless an
+/// apostrophe precedes it.
+fn cell(text: &str) -> String {
+    let is_plain = text.chars().next().is_none_or(|first| first.is_alphabetic() || first == '_');
+    format!("\"{}{}\"", if is_plain { "" } else { "'" }, text.replace('"', "\"\""))
+}

@@ -1,0 +1,180 @@
+//! Traffic governance on one connection: it counts usage, and applies limits, breakers and policies.
+//!
+//! In a mesh, produced batches are judged by the session of their chain, which has the order guard. Everything else is judged by the session
+//! that the client sees, because a chain may fetch records that never reach the client.
+
+mod fetch;
+pub(super) mod followers;
+mod meter;
+mod near;
+mod produce;
+mod requests;
+pub(super) mod tally;
+mod topics;
+
+pub(super) use meter::Meter;
+
+use super::{
+    ExchangeId, Output, Session,
+    complete::body_at,
+    output::close,
+    pipeline::{
+        Pipeline,
+        exchange::{Exchange, State},
+    },
+};
+use crate::{Now, metrics::CloseReason, traffic::client_quotas};
+use bytes::BytesMut;
+use pointsman_wire::{ApiKey, edit::walk_mut, header};
+use std::time::Duration;
+use topics::{Binding, Scope};
+
+impl Session {
+    /// Whether traffic is governed, or was at the last request.
+    #[inline]
+    pub(crate) fn is_governed(&self) -> bool {
+        self.client.meter.is_some() || self.metrics.traffic.revision() != 0
+    }
+
+    /// Whether a limit has stopped the reading of requests.
+    #[inline]
+    pub(crate) fn is_muted(&self) -> bool {
+        let in_branch =
+            || self.mesh.iter().flat_map(|mesh| mesh.sessions()).any(|s| s.muted_until().is_some());
+        self.client.meter.is_some() && (self.muted_until().is_some() || in_branch())
+    }
+
+    #[inline]
+    pub(crate) fn muted_until(&self) -> Option<Now> {
+        self.client.meter.as_ref()?.state.mute.until
+    }
+
+    pub(crate) fn unmute(&mut self, now: Now) {
+        if let Some(meter) = &mut self.client.meter {
+            meter.state.mute.until.take_if(|until| *until <= now);
+        }
+    }
+
+    /// Counts a request of the client; `frame` has at least its header. Returns false if the connection is refused.
+    pub(crate) fn meter_request(&mut self, id: ExchangeId, frame: &[u8], now: Now, out: &mut Output) -> bool {
+        let is_new = self.bind(frame);
+        let Some((scope, state, exchange)) = self.metered(id) else { return true };
+        if is_new && let Err(detail) = state.connect(&scope, now) {
+            close(CloseReason::Limited, detail, out);
+            return false;
+        }
+        state.request(&scope, exchange.rule.key, exchange.version, now);
+        true
+    }
+
+    /// Takes an authorised request in the client's identifiers, whose body starts `at`. Returns what is left of it; `None`: it is answered.
+    #[inline]
+    pub(crate) fn govern(
+        &mut self,
+        id: ExchangeId,
+        frame: BytesMut,
+        at: usize,
+        now: Now,
+        out: &mut Output,
+    ) -> Option<BytesMut> {
+        if self.client.meter.is_none() {
+            return Some(frame);
+        }
+        match self.exchange_of(id)?.rule.key {
+            ApiKey::PRODUCE => Some(frame),
+            ApiKey::FETCH => self.govern_fetch(id, frame, at, now, out),
+            ApiKey(client_quotas::DESCRIBE | client_quotas::ALTER) => self.serve_quotas(id, frame, at, out),
+            _ => {
+                let frame = self.apply_policies(id, frame, at, out)?;
+                self.note_groups(id, &frame[at..]);
+                Some(frame)
+            }
+        }
+    }
+
+    /// Counts a response that is about to leave, and reports throttling in it.
+    pub(crate) fn meter_response(&mut self, done: &mut Exchange, now: Now) {
+        let (id, is_branch) = (self.pipeline.ids().start - 1, self.client.is_branch);
+        let Some((scope, state)) = self.meter() else { return };
+        match done.rule.key {
+            ApiKey::PRODUCE => state.count_produced(&scope, id, done, now),
+            ApiKey::FETCH | ApiKey::SHARE_FETCH if !is_branch => {
+                let mut tally = std::mem::take(&mut state.tally);
+                if tally.read(done) {
+                    state.count_fetched(&scope, &tally, now);
+                }
+                state.tally = tally;
+            }
+            _ => {}
+        }
+        if state.mute.throttled_until > now {
+            report_throttle(done, state.mute.throttled_until - now);
+        }
+    }
+
+    /// Brings the meter up to date with the rules and with the client id of a request. Returns whether the client is new to it.
+    fn bind(&mut self, frame: &[u8]) -> bool {
+        let traffic = &self.metrics.traffic;
+        let revision = traffic.revision();
+        if revision == 0 {
+            self.client.meter = None;
+            return false;
+        }
+        let client_id = header::request_header(&frame[4..]).ok().and_then(|header| header.client_id);
+        let client_id = client_id.unwrap_or_default();
+        let known = self.client.meter.as_mut().filter(|meter| meter.binding.is_for(client_id));
+        let is_new = known.is_none();
+        if let Some(meter) = known.filter(|meter| meter.binding.rules.revision == revision) {
+            meter.binding.refresh(&self.views);
+            return false;
+        }
+        let host = self.client.authentication.host();
+        let mut binding =
+            Binding::new(traffic, self.principal().as_bytes(), client_id, host, self.client.is_branch);
+        binding.refresh(&self.views);
+        self.client.meter = Some(Meter::new(binding, self.client.meter.take()));
+        is_new
+    }
+
+    fn meter(&mut self) -> Option<(Scope<'_>, &mut meter::State)> {
+        self.meter_and_pipeline().map(|(scope, state, _)| (scope, state))
+    }
+
+    fn metered(&mut self, id: ExchangeId) -> Option<(Scope<'_>, &mut meter::State, &mut Exchange)> {
+        let (scope, state, pipeline) = self.meter_and_pipeline()?;
+        Some((scope, state, pipeline.get_mut(id)?))
+    }
+
+    fn meter_and_pipeline(&mut self) -> Option<(Scope<'_>, &mut meter::State, &mut Pipeline)> {
+        let Self { client, metrics, virtual_cluster, views, reads, mesh, pipeline, .. } = self;
+        let Meter { binding, state } = client.meter.as_deref_mut()?;
+        let (traffic, followers, mesh) = (&metrics.traffic, reads.followers.as_ref(), mesh.as_deref());
+        Some((Scope { binding, traffic, virtual_cluster, views, followers, mesh }, state, pipeline))
+    }
+}
+
+/// Sets `ThrottleTimeMs` where the response has it (KIP-219).
+fn report_throttle(exchange: &mut Exchange, time: Duration) {
+    let (key, version) = exchange.stands_for.unwrap_or((exchange.rule.key, exchange.version));
+    let State::Ready(ready) = &mut exchange.state else { return };
+    let (Ok(message), Ok(at)) = (key.response(version), body_at(key, version, ready)) else { return };
+    let mut frame = BytesMut::from(std::mem::take(ready));
+    // A response that cannot be walked leaves as it is.
+    let _ = walk_mut(message, version, &mut frame[at..], |event, bytes| {
+        if event.field.name == "ThrottleTimeMs" {
+            raise_throttle(bytes, time);
+        }
+    });
+    *ready = frame.freeze();
+}
+
+/// The broker's own throttle time stays if it is longer.
+fn raise_throttle(field: &mut [u8], time: Duration) {
+    if let Some(field) = field.first_chunk_mut() {
+        *field = i32::from_be_bytes(*field).max(millis(time)).to_be_bytes();
+    }
+}
+
+fn millis(time: Duration) -> i32 {
+    i32::try_from(time.as_millis()).unwrap_or(i32::MAX)
+}

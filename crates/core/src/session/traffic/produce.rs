@@ -1,0 +1,299 @@
+//! Limits, breakers and usage for produced batches.
+//!
+//! An idempotent producer gets NOT_ENOUGH_REPLICAS for a batch above the limit of its topic. It resends the batch in order, and its other
+//! topics go on. Other producers would reorder, duplicate or drop records after an error, so their connection waits instead.
+
+use super::{
+    meter::{self, Batch, Sent},
+    topics::{Gate, Partition, Refused, Scope},
+};
+use crate::{
+    Now,
+    admission::{Amendment, error::POLICY_VIOLATION},
+    chain::order_guard::Producer,
+    config::traffic::{Flow, Quantity},
+    limits,
+    metrics::CloseReason,
+    rules::request::Scan,
+    session::{
+        ExchangeId, Output, Session,
+        groups::library::Library,
+        output::close,
+        pipeline::exchange::{Exchange, State},
+        stream::produce::Body,
+    },
+    traffic::usage::Measure,
+};
+use pointsman_wire::{ApiKey, batch::BatchHeader, cursor::Kind, edit::walk, header, tables::produce_request};
+use std::{collections::BTreeMap, num::NonZero, sync::Arc, time::Duration};
+use uuid::Uuid;
+
+/// Every library retries after it, knows that nothing was written, and needs no new metadata.
+const NOT_ENOUGH_REPLICAS: i16 = 19;
+/// Libraries resend a batch within about a second. After this time it has probably taken another connection.
+const RESEND: Duration = Duration::from_secs(3);
+/// Batches whose memory is kept for the next request.
+const KEPT: usize = 64;
+
+/// The judgement of one request.
+struct Judge<'a> {
+    scope: Scope<'a>,
+    state: &'a mut meter::State,
+    scan: &'a mut Scan,
+    request: ExchangeId,
+    /// Whether the client retries for long enough.
+    retries: bool,
+    now: Now,
+}
+
+impl Session {
+    /// Judges a request before it is routed. Returns when to try again, if it is a Produce that has to wait.
+    pub(crate) fn govern_produce(
+        &mut self,
+        id: ExchangeId,
+        frame: &[u8],
+        now: Now,
+        out: &mut Output,
+    ) -> Option<Now> {
+        let version = self.exchange_of(id).filter(|exchange| exchange.rule.key == ApiKey::PRODUCE)?.version;
+        self.bind(frame);
+        let body = &frame[4 + header::request_header(&frame[4..]).ok()?.len..];
+        let (mut batches, mut acks) = (std::mem::take(&mut self.meter()?.1.batches), -1);
+        let walked = walk(ApiKey::PRODUCE.request(version).ok()?, version, body, |event, bytes| match event
+            .kind
+        {
+            Kind::Scalar if event.field.id == produce_request::ACKS => acks = read_acks(bytes),
+            Kind::Blob { len } => {
+                let len = len.unwrap_or(0);
+                let header = body[event.at + event.len..].get(..len as usize).and_then(BatchHeader::parse);
+                batches.push(Batch { number: batches.len(), bytes: len.into(), header, acks });
+            }
+            _ => {}
+        });
+        debug_assert!(walked.is_ok(), "it was walked before");
+        let until = self.judge_batches(id, &batches, now, out);
+        batches.clear();
+        batches.shrink_to(KEPT);
+        self.meter()?.1.batches = batches;
+        until
+    }
+
+    /// The same for the next records of a streamed request, which begin with `first`.
+    pub(crate) fn govern_batch(
+        &mut self,
+        body: &Body,
+        first: &[u8],
+        now: Now,
+        out: &mut Output,
+    ) -> Option<Now> {
+        self.bind(&body.header);
+        // The prelude ends with the acks and the time-out.
+        let acks = read_acks(&body.prelude[body.prelude.len().saturating_sub(6)..]);
+        let (number, bytes) = (self.last_partition(body.id), body.cursor.blob_left() as u64);
+        self.judge_batches(
+            body.id,
+            &[Batch { number, bytes, header: BatchHeader::parse(first), acks }],
+            now,
+            out,
+        )
+    }
+
+    fn judge_batches(
+        &mut self,
+        id: ExchangeId,
+        batches: &[Batch],
+        now: Now,
+        out: &mut Output,
+    ) -> Option<Now> {
+        let gives_up = self.client.library == Library::Sarama;
+        let (scope, state, exchange) = self.metered(id)?;
+        let last = Some((id, batches.last()?.number));
+        if state.judged == last {
+            return None;
+        }
+        let retries = !gives_up && !exchange.scan.no_response;
+        let mut judge = Judge { scope, state, scan: &mut exchange.scan, request: id, retries, now };
+        let is_blocked = batches.iter().any(|batch| judge.blocks(batch));
+        if is_blocked && judge.may_wait() {
+            return Some(now + limits::HOLD_POLL);
+        }
+        (judge.state.judged, judge.state.held_since) = (last, None);
+        for batch in batches {
+            let refusal = if is_blocked && judge.blocks(batch) {
+                Some(NOT_ENOUGH_REPLICAS)
+            } else {
+                judge.admit(batch)
+            };
+            let Some(code) = refusal else { continue };
+            judge.scan.partitions[batch.number].refused = NonZero::new(code);
+            if judge.scan.no_response {
+                close(
+                    CloseReason::Limited,
+                    "a circuit breaker refuses a Produce request with acks=0".into(),
+                    out,
+                );
+            }
+        }
+        None
+    }
+}
+
+fn read_acks(bytes: &[u8]) -> i16 {
+    bytes.first_chunk().map_or(-1, |acks| i16::from_be_bytes(*acks))
+}
+
+/// Topic, partition and producer of a batch that nothing else has refused.
+fn place<'a>(scan: &'a Scan, batch: &Batch) -> Option<(&'a Arc<str>, i32, Option<Producer>)> {
+    let partition = scan.partitions.get(batch.number).filter(|partition| partition.refused.is_none())?;
+    Some((scan.topics.get(partition.topic)?.name.as_ref()?, partition.index, partition.producer))
+}
+
+impl Judge<'_> {
+    /// Whether the connection has to wait before this batch.
+    fn blocks(&mut self, batch: &Batch) -> bool {
+        let Some((name, _, producer)) = place(self.scan, batch) else { return false };
+        if self.scope.binding.debt(Quantity::Produce, self.now) > limits::PRODUCE_MUTE {
+            return true;
+        }
+        if self.retries && producer.is_some() {
+            return false;
+        }
+        let gate = self.state.written.topic(&self.scope, Flow::Produce, name).gate.as_ref();
+        gate.is_some_and(|gate| {
+            gate.refusing().is_none() && (gate.holds(self.now) || gate.debt(self.now) > limits::PRODUCE_MUTE)
+        })
+    }
+
+    /// A request is refused before its client times out: the client would resend it, and both copies would be written.
+    fn may_wait(&mut self) -> bool {
+        if self.now >= *self.state.held_since.get_or_insert(self.now) + limits::HOLD_WAIT {
+            self.state.expired_until = self.now + limits::MUTE;
+        }
+        self.scan.no_response || self.now >= self.state.expired_until
+    }
+
+    /// Charges a batch, or returns its error.
+    fn admit(&mut self, batch: &Batch) -> Option<i16> {
+        let (scope, now, bytes) = (&self.scope, self.now, batch.bytes);
+        let (name, index, producer) = place(self.scan, batch)?;
+        let producer = producer.filter(|_| self.retries);
+        let (topic, partition) = self.state.written.partition(scope, Flow::Produce, name, index);
+        if let Some(gate) = &topic.gate {
+            if gate.refusing().is_some() {
+                return Some(POLICY_VIOLATION);
+            }
+            if producer.is_some_and(|batch| must_resend(gate, partition, batch, now)) {
+                return Some(NOT_ENOUGH_REPLICAS);
+            }
+            gate.charge(bytes, now);
+            if producer.is_none() {
+                self.state.mute.throttle(gate.debt(now).min(limits::PRODUCE_MUTE), now);
+            }
+        }
+        let debt = scope.binding.charge(Quantity::Produce, bytes, now);
+        self.state.mute.throttle(debt.min(limits::PRODUCE_MUTE), now);
+        if let Some((header, mut observed)) = batch.header.as_ref().zip(scope.binding.observed()) {
+            let window = observed.window(now);
+            window.note_batch(header, bytes, batch.acks);
+            window.note_partition(&topic.name, index, topic.partitions, bytes);
+        }
+        let series = scope.series(Flow::Produce, &topic.name, index, partition).cloned();
+        let gate = topic.gate.as_ref().filter(|gate| !gate.breakers.is_empty()).cloned();
+        if series.is_some() || gate.is_some() {
+            let records =
+                batch.header.and_then(|header| u64::try_from(header.records_count).ok()).unwrap_or(0);
+            let (request, topic) = (self.request, name.clone());
+            self.state.sent.push_back(Sent {
+                request,
+                topic,
+                partition: index,
+                bytes,
+                records,
+                at: now,
+                series,
+                gate,
+            });
+        }
+        None
+    }
+}
+
+/// Whether a batch of an idempotent producer is refused for now.
+fn must_resend(gate: &Gate, partition: &mut Partition, batch: Producer, now: Now) -> bool {
+    let first = partition.refused.as_deref().filter(|first| {
+        (first.batch.id, first.batch.epoch) == (batch.id, batch.epoch) && now < first.last + RESEND
+    });
+    if first.is_some_and(|first| batch.sequence > first.batch.sequence) {
+        // The order guard would refuse it after it has taken tokens.
+        return true;
+    }
+    let holds = gate.holds(now);
+    let since = first.map(|first| first.since).filter(|_| !holds);
+    let waits = holds || !gate.wait(since, now).is_zero();
+    partition.refused = waits.then(|| Box::new(Refused { batch, since: since.unwrap_or(now), last: now }));
+    waits
+}
+
+impl meter::State {
+    /// Counts the batches that a response acknowledges. With `acks=0` they count when they are sent.
+    pub(super) fn count_produced(
+        &mut self,
+        scope: &Scope<'_>,
+        id: ExchangeId,
+        done: &mut Exchange,
+        now: Now,
+    ) {
+        if self.sent.is_empty() && !self.written.is_restricted() {
+            return;
+        }
+        let is_answered = self.tally.read(done);
+        let mut errors: BTreeMap<Box<str>, BTreeMap<i32, i16>> = BTreeMap::new();
+        self.tally.each(&scope.virtual_cluster.topic_ids, |topic, entry| {
+            errors.entry(topic.into()).or_default().insert(entry.partition, entry.error);
+        });
+        while let Some(sent) = self.sent.pop_front_if(|sent| sent.request <= id) {
+            let error =
+                errors.get(&*sent.topic).and_then(|topic| topic.get(&sent.partition)).map_or(0, |code| *code);
+            let is_written = if is_answered { error == 0 } else { matches!(done.state, State::Silent) };
+            if let Some(series) = sent.series.filter(|_| is_written) {
+                series.add(Measure::BytesIn, sent.bytes);
+                series.add(Measure::RecordsIn, sent.records);
+            }
+            for breaker in sent.gate.iter().filter(|_| is_answered).flat_map(|gate| &gate.breakers) {
+                breaker.note_response(error, now.saturating_sub(sent.at));
+            }
+        }
+        if errors.values().flat_map(BTreeMap::values).any(|code| *code == POLICY_VIOLATION) {
+            self.explain_refusals(scope, done);
+        }
+    }
+
+    /// Names the breaker in the error message of each partition that it refuses.
+    fn explain_refusals(&mut self, scope: &Scope<'_>, done: &mut Exchange) {
+        let mut messages = BTreeMap::new();
+        for topic in &done.scan.topics {
+            let Some(name) = topic.name.as_deref() else { continue };
+            let gate = self.written.topic(scope, Flow::Produce, name).gate.as_ref();
+            let Some(breaker) = gate.and_then(|gate| gate.refusing()) else { continue };
+            let (rule, reason) = (&breaker.rule.name, breaker.status().reason);
+            let key = (topic.virtual_id, if topic.virtual_id.is_nil() { name } else { "" }.to_owned());
+            messages.insert(
+                key,
+                format!("circuit breaker {rule} refuses records for topic {name:.249}: {reason}"),
+            );
+        }
+        let explain = Amendment::new(move |response| {
+            let mut room = limits::EXPLAINED_PARTITIONS;
+            for topic in response.structs_mut("Responses") {
+                let key = (Uuid::from_bytes(topic.uuid("TopicId")), topic.str("Name").to_owned());
+                let Some(message) = messages.get(&key) else { continue };
+                let partitions = topic.structs_mut("PartitionResponses");
+                for partition in partitions.filter(|p| p.i16("ErrorCode") == POLICY_VIOLATION).take(room) {
+                    partition.set("ErrorMessage", &**message);
+                    room -= 1;
+                }
+            }
+        });
+        done.amendment = Some(explain.after(done.amendment.take()));
+    }
+}

@@ -1,0 +1,137 @@
+//! Governance of requests without records: policies, client quotas, and which groups a client is in.
+
+use super::topics::Scope;
+use crate::{
+    admission::{
+        self, Ruling,
+        policies::{Policies, concerns},
+    },
+    config::traffic::Policy,
+    rules::error,
+    session::{ExchangeId, Output, Session},
+    traffic::{client_quotas, label},
+};
+use bytes::BytesMut;
+use pointsman_wire::{ApiKey, cursor::Kind, edit::walk, schema::Entity};
+use uuid::Uuid;
+
+impl Session {
+    pub(super) fn apply_policies(
+        &mut self,
+        id: ExchangeId,
+        frame: BytesMut,
+        at: usize,
+        out: &mut Output,
+    ) -> Option<BytesMut> {
+        let (scope, _, exchange) = self.metered(id)?;
+        let key = exchange.rule.key.0;
+        if policies(&scope, key).is_empty() {
+            return Some(frame);
+        }
+        self.apply_ruling(id, frame, at, out, &mut |session, request| {
+            let Some((scope, _)) = session.meter() else { return Ruling::Pass };
+            let [principal, client_id] = scope.binding.application.names();
+            let report = |policy: &Policy, message: &str| {
+                let outcome = if policy.enforced { "refused" } else { "only reported" };
+                let line = format!("{message} ({outcome}; {principal}, client id {client_id})");
+                scope.traffic.note_violation(policy, line);
+            };
+            let topic_exists = |name: &str| scope.known_topic(name).is_some();
+            Policies { policies: policies(&scope, key), topic_exists: &topic_exists, report: &report }
+                .judge(key, request)
+        })
+    }
+
+    /// Serves the quota APIs where Pointsman knows the client and can keep the changes. ACLs, if there are any, have allowed the request.
+    pub(super) fn serve_quotas(
+        &mut self,
+        id: ExchangeId,
+        frame: BytesMut,
+        at: usize,
+        out: &mut Output,
+    ) -> Option<BytesMut> {
+        let is_kept = self.meter()?.0.binding.rules.config.overrides_file.is_some();
+        let is_forwarded = self.client.authentication.credentials.is_some();
+        let Some(identity) = self.identity().filter(|_| is_kept && !is_forwarded) else { return Some(frame) };
+        let is_admin = self
+            .virtual_cluster
+            .realm
+            .as_ref()
+            .is_some_and(|realm| realm.load().admins.contains(&identity.name));
+        let may_alter = is_admin || self.virtual_cluster.acls.is_some();
+        let key = self.exchange_of(id)?.rule.key.0;
+        self.apply_ruling(id, frame, at, out, &mut |session, request| {
+            let traffic = &session.metrics.traffic;
+            Ruling::Answer(match key {
+                client_quotas::DESCRIBE => client_quotas::describe(traffic, request),
+                _ if may_alter => {
+                    client_quotas::alter(traffic, request, &label(session.principal().as_bytes()))
+                }
+                _ => admission::refusal(
+                    key,
+                    request,
+                    error::CLUSTER_AUTHORIZATION_FAILED,
+                    "only `sasl.user_admins` may change quotas",
+                ),
+            })
+        })
+    }
+
+    /// Learns from offsets which group reads a topic, and from joins what a member subscribes to.
+    pub(super) fn note_groups(&mut self, id: ExchangeId, body: &[u8]) {
+        let Some((scope, state, exchange)) = self.metered(id) else { return };
+        let (key, version, config) = (exchange.rule.key, exchange.version, &scope.binding.rules.config);
+        let reads = matches!(key, ApiKey::OFFSET_FETCH | ApiKey::OFFSET_COMMIT | ApiKey::SHARE_FETCH)
+            && config.usage.is_some();
+        let joins = matches!(key, ApiKey::JOIN_GROUP | ApiKey::CONSUMER_GROUP_HEARTBEAT) && config.advice;
+        let Some(message) = key.request(version).ok().filter(|_| reads || joins) else { return };
+        let (mut group, mut subscribed) = (&body[..0], std::collections::BTreeSet::new());
+        let application = &scope.binding.application;
+        let mut note = |group: &[u8], topic: &[u8]| match str::from_utf8(topic)
+            .ok()
+            .and_then(|t| scope.known_topic(t))
+        {
+            Some(topic) if reads => {
+                scope.traffic.applications.note_reader(application, &topic, group, &state.alive);
+            }
+            topic => subscribed.extend(topic),
+        };
+        // A request that cannot be read is refused when it is translated.
+        let _ = walk(message, version, body, |event, bytes| match (event.kind, event.field.entity) {
+            (Kind::Text { prefix, .. }, Entity::GroupId) => {
+                group = &body[event.at + usize::from(prefix)..event.at + event.len];
+            }
+            (Kind::Text { prefix, .. }, Entity::TopicName) => note(group, &bytes[usize::from(prefix)..]),
+            (Kind::Scalar, Entity::TopicId) if reads => {
+                let name =
+                    Uuid::from_slice(bytes).ok().and_then(|id| scope.virtual_cluster.topic_ids.name(id));
+                note(group, name.as_deref().unwrap_or_default().as_bytes());
+            }
+            (Kind::Chunk { .. }, _) if joins => subscription(bytes).for_each(|topic| note(group, topic)),
+            _ => {}
+        });
+        if joins {
+            application.observed().subscribe(label(group), subscribed.into_iter());
+        }
+    }
+}
+
+/// The policies of the client that concern an API.
+fn policies<'a>(scope: &Scope<'a>, key: i16) -> Vec<&'a Policy> {
+    let [principal, client_id] = scope.binding.application.names();
+    let all = scope.binding.rules.config.policies.iter();
+    all.filter(|policy| concerns(policy, key) && policy.selector.matches_client(principal, client_id))
+        .collect()
+}
+
+/// The topics of a `ConsumerProtocolSubscription`, which begins with its version and their number.
+fn subscription(bytes: &[u8]) -> impl Iterator<Item = &[u8]> {
+    let count = bytes.get(2..).and_then(<[u8]>::first_chunk).map_or(0, |count| u32::from_be_bytes(*count));
+    let mut rest = bytes.get(6..).unwrap_or_default();
+    (0..count).map_while(move |_| {
+        let (len, behind) = rest.split_first_chunk()?;
+        let (topic, behind) = behind.split_at_checked(u16::from_be_bytes(*len).into())?;
+        rest = behind;
+        Some(topic)
+    })
+}

@@ -1,0 +1,133 @@
+//! Quotas: the budgets that limits give to clients and topics. All connections of a client share them.
+
+use super::{bucket::Bucket, lock};
+use crate::{
+    Now,
+    config::traffic::{Limit, Quantity, Selector},
+    limits,
+};
+use std::{
+    collections::HashMap,
+    sync::{
+        Arc, Mutex,
+        atomic::{AtomicU64, Ordering::Relaxed},
+    },
+    time::Duration,
+};
+
+/// A limit in force.
+#[derive(Debug, Clone)]
+pub struct ActiveLimit {
+    /// Its selector as text.
+    pub name: Arc<str>,
+    /// Its values.
+    pub limit: Limit,
+    /// Whether a command has set it.
+    pub by_command: bool,
+    pub(super) throttled: Arc<AtomicU64>,
+}
+
+/// A connection's share in one budget.
+#[derive(Debug)]
+pub(crate) struct Quota {
+    pub(crate) name: Arc<str>,
+    pub(crate) value: u64,
+    pub(crate) bucket: Arc<Bucket>,
+    throttled: Arc<AtomicU64>,
+}
+
+/// The budgets that are in use or not full.
+#[derive(Debug, Default)]
+pub(crate) struct Quotas(Mutex<HashMap<Key, Arc<Bucket>>>);
+
+#[derive(Debug, PartialEq, Eq, Hash)]
+struct Key {
+    limit: Arc<str>,
+    quantity: Quantity,
+    /// Another rate starts with a new bucket. Open connections stay counted when their limit changes.
+    rate: Option<(u64, Duration)>,
+    /// Principal, client id and topic, as far as each has its own budget.
+    owner: [Option<Arc<str>>; 3],
+}
+
+impl ActiveLimit {
+    /// How often it has delayed or refused something.
+    pub fn throttled(&self) -> u64 {
+        self.throttled.load(Relaxed)
+    }
+}
+
+impl Quota {
+    pub(crate) fn note_throttled(&self) {
+        self.throttled.fetch_add(1, Relaxed);
+    }
+
+    /// The connections that share this budget.
+    pub(crate) fn holders(&self) -> u64 {
+        // One reference is the table's.
+        Arc::strong_count(&self.bucket) as u64 - 1
+    }
+}
+
+impl Quotas {
+    /// The client's own quota, and that of the whole virtual cluster. `limits` are in order of precedence.
+    pub(crate) fn of_client(
+        &self,
+        limits: &[ActiveLimit],
+        quantity: Quantity,
+        client: [&Arc<str>; 2],
+    ) -> Vec<Quota> {
+        let first = |is_total: bool| {
+            let fits = |s: &Selector| s.topic.is_none() && (*s == Selector::default()) == is_total;
+            let mut fitting = limits.iter().filter(|active| fits(&active.limit.selector));
+            fitting.find_map(|active| self.quota(active, quantity, client, None))
+        };
+        first(false).into_iter().chain(first(true)).collect()
+    }
+
+    pub(crate) fn of_topic(
+        &self,
+        limits: &[ActiveLimit],
+        quantity: Quantity,
+        client: [&Arc<str>; 2],
+        topic: &Arc<str>,
+    ) -> Option<Quota> {
+        let fits = |selector: &Selector| selector.topic.is_some() && selector.matches_topic(topic);
+        let mut fitting = limits.iter().filter(|active| fits(&active.limit.selector));
+        fitting.find_map(|active| self.quota(active, quantity, client, Some(topic)))
+    }
+
+    fn quota(
+        &self,
+        active: &ActiveLimit,
+        quantity: Quantity,
+        [principal, client_id]: [&Arc<str>; 2],
+        topic: Option<&Arc<str>>,
+    ) -> Option<Quota> {
+        let Limit { selector, values, burst, shared } = &active.limit;
+        let value = values[quantity as usize].filter(|_| selector.matches_client(principal, client_id))?;
+        let owner = [
+            selector.principal.as_ref().map(|_| principal),
+            selector.client_id.as_ref().map(|_| client_id),
+            topic,
+        ];
+        let mut key = Key {
+            limit: active.name.clone(),
+            quantity,
+            rate: (quantity != Quantity::Connections).then_some((value, *burst)),
+            owner: owner.map(|name| name.filter(|_| !shared).cloned()),
+        };
+        let mut buckets = lock(&self.0);
+        if buckets.len() >= limits::QUOTAS && !buckets.contains_key(&key) {
+            // Clients can make up client ids and topics, but not principals.
+            key.owner[1..].fill(None);
+        }
+        let bucket = buckets.entry(key).or_insert_with(|| Arc::new(Bucket::new(value, *burst))).clone();
+        Some(Quota { name: active.name.clone(), value, bucket, throttled: active.throttled.clone() })
+    }
+
+    /// A client that reconnects finds its debt, so only full buckets are forgotten.
+    pub(super) fn sweep(&self, now: Now) {
+        lock(&self.0).retain(|_, bucket| Arc::strong_count(bucket) > 1 || !bucket.is_full(now));
+    }
+}
