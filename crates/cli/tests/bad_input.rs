@@ -56,9 +56,8 @@ fn a_port_in_use_is_named_and_ends_the_start() {
 #[test]
 fn a_second_instance_with_the_same_state_file_is_told_who_has_it() {
     let proxy = Proxy::start(&[("a", nobody())], &Listen::One, "");
-    let log = proxy.log();
-    let (_, state) = log.split_once("the state is in ").expect("the log names it");
-    let state = state.lines().next().unwrap_or_default();
+    let line = proxy.until_logged(&["the state is in "]);
+    let (_, state) = line.split_once("the state is in ").expect("the log names it");
     let ports = free_ports(2).expect("ports");
     let config = format!(
         "admin: {{ listen: 127.0.0.1:{} }}\nstate: {{ file: {} }}\nclusters: {{ a: {} }}\nvirtual_clusters: {{ main: {{ listen: \
@@ -111,13 +110,8 @@ fn hostile_frames_close_their_own_connection_only() {
         };
         assert!(closed, "{what}");
     }
-    wait_for(LIMIT, || {
-        let metrics = proxy.get("/metrics")?;
-        let line =
-            metrics.lines().find(|l| l.contains("reason=\"bad_request\"")).unwrap_or_default().to_owned();
-        if line.ends_with(" 5") { Ok(()) } else { Err(line) }
-    })
-    .expect("each close is counted");
+    proxy
+        .until_metric(r#"pointsman_connections_closed_total{virtual_cluster="main",reason="bad_request"} 5"#);
     wait_for(LIMIT, || match proxy.log() {
         log if log.matches("bad_request").count() == 5 => Ok(()),
         log => Err(log),

@@ -20,6 +20,7 @@ use support::{BINARY, Listen, Proxy, Scratch, ground, security::pointsman, serve
 use tokio::{
     io::{AsyncReadExt, AsyncWriteExt},
     net::TcpStream,
+    runtime::Handle,
     task::block_in_place,
 };
 
@@ -135,8 +136,10 @@ async fn a_principal_reaches_the_cluster_with_its_own_credentials() {
     let checked = String::from_utf8_lossy(&check.stdout).into_owned();
     assert!(!check.status.success() && checked.contains("credentials of User:audit: SASL: "), "{checked}");
     assert!(!checked.contains("credentials of User:billing"), "{checked}");
-    let shown =
-        outer.log() + &outer.status().to_string() + &outer.get("/metrics").expect("metrics") + &checked;
+    let shown = outer.flushed_log()
+        + &outer.status().to_string()
+        + &outer.get("/metrics").expect("metrics")
+        + &checked;
     assert!(!shown.contains("-secret"), "{shown}");
 }
 
@@ -153,9 +156,8 @@ async fn a_cluster_judges_passwords_that_are_forwarded() {
         assert!(refused.contains("the broker refuses the PLAIN credentials"), "{refused}\n{}", outer.log());
     }
     let told = "cluster inner does not let the client in: SASL: the broker refuses the PLAIN credentials";
-    let logged = || if outer.log().contains(told) { Ok(()) } else { Err(outer.log()) };
-    block_in_place(|| wait_for(LIMIT, logged)).expect("a line in the log");
-    assert!(!outer.log().contains("-secret"), "{}", outer.log());
+    outer.until_logged(&[told]);
+    assert!(!outer.flushed_log().contains("-secret"), "{}", outer.log());
 }
 
 /// Runs `kafka-configs.sh` for users. Returns what it prints.
@@ -202,19 +204,10 @@ async fn kafka_configs_manages_the_users_of_pointsman() {
     assert!(done.contains("Completed updating config for user carol"), "{done}\n{}", outer.log());
     let shown = run("audit", &[&["--describe"][..], &carol].concat());
     assert!(shown.contains("SCRAM-SHA-512=iterations=8192"), "{shown}\n{}", outer.log());
-    let mut entered = Err("not tried".to_owned());
-    for _ in 0..50 {
-        entered = log_in(&address, Mechanism::ScramSha512, "carol", "carols").await;
-        if entered.is_ok() {
-            break;
-        }
-    }
-    entered.expect("let in within a second");
+    outer.until(|| Handle::current().block_on(log_in(&address, Mechanism::ScramSha512, "carol", "carols")));
     let gone = run("audit", &[&["--alter", "--delete-config", "SCRAM-SHA-512"][..], &carol].concat());
     assert!(gone.contains("Completed updating config for user carol"), "{gone}\n{}", outer.log());
-    let (log, entry) =
-        (outer.log(), "admin: users of virtual cluster main by User:audit from 127.0.0.1: 200");
-    assert!(log.contains(entry), "{log}");
+    outer.until_logged(&["admin: users of virtual cluster main by User:audit from 127.0.0.1: 200"]);
     let file = fs::read_to_string(files.0.join("clients.scram")).expect("the file");
     assert!(file.contains("billing ") && !file.contains("carol"), "{file}");
 }

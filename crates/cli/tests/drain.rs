@@ -11,7 +11,7 @@ use support::{
     BINARY,
     ground::{Ground, LIMIT, PARTITIONS, TOPIC, produce, produce_until, settle},
 };
-use tokio::{sync::watch, task::block_in_place, time::timeout};
+use tokio::{sync::watch, time::timeout};
 
 /// Values by partition, in order.
 type Logs = BTreeMap<i32, Vec<String>>;
@@ -97,7 +97,7 @@ async fn a_switch_by_command_under_live_traffic_strands_nothing_and_a_group_read
     let written = before.values().chain(after.values()).map(Vec::len).sum();
     read_live(&mut consumer, &mut came, written).await;
     assert!(said.contains("(complete)"), "{said}\n{}", ground.proxy.log());
-    let status = block_in_place(|| ground.proxy.status());
+    let status = ground.until("the drain", |s| !s["virtual_clusters"][0]["switches"][0]["drain"].is_null());
     let switch = &status["virtual_clusters"][0]["switches"][0];
     let told = (&switch["to"], &switch["stranded"]["records"], &switch["drain"]["ended"]);
     assert_eq!(told, (&"secondary".into(), &0.into(), &"complete".into()), "{switch:#}");
@@ -106,7 +106,6 @@ async fn a_switch_by_command_under_live_traffic_strands_nothing_and_a_group_read
         let log: Vec<String> = [values, after[&partition].clone()].concat();
         assert_eq!(came[&partition], log, "partition {partition}: once each, log after log");
     }
-    let metrics = ground.proxy.get("/metrics").expect("metrics");
     let line = r#"pointsman_consumer_drains_total{virtual_cluster="main",ended="complete"} 1"#;
-    assert!(metrics.contains(line), "{metrics}");
+    ground.proxy.until_metric(line);
 }

@@ -7,7 +7,6 @@ use pointsman_sandbox::{Cluster, ClusterSpec};
 use pointsman_testkit::{
     clients::{ClientKind, Driver, DriverSpec, Event, Mode, Program, install},
     kafka::free_ports,
-    process::wait_for,
     skip::kafka_or_skip,
 };
 use pointsman_wire::value::{Struct, Value, decode_response, encode_request};
@@ -114,13 +113,6 @@ impl Stage {
         StreamOwned::new(ClientConnection::new(Arc::new(config), name).expect("a session"), stream)
     }
 
-    /// Waits for a line of the log with all of these words.
-    fn until_logged(&self, words: &[&str]) {
-        let has_line = |log: &str| log.lines().any(|line| words.iter().all(|word| line.contains(word)));
-        let look = || if has_line(&self.proxy.log()) { Ok(()) } else { Err(format!("{words:?}")) };
-        block_in_place(|| wait_for(LIMIT, look)).unwrap_or_else(|e| panic!("{e}\n{}", self.proxy.log()));
-    }
-
     /// Sends this, and reads until the connection ends.
     fn send(&self, door: usize, bytes: &[u8]) -> Vec<u8> {
         let (mut stream, mut answer) = (self.connect(door), Vec::new());
@@ -161,7 +153,7 @@ async fn one_port_has_a_name_for_each_slot_and_refuses_others() {
             Some(&rustls::Error::AlertReceived(AlertDescription::UnrecognisedName)),
             "{refused}"
         );
-        stage.until_logged(&["WARN", "virtual_cluster=names", &format!("{host:?}"), "unknown_host"]);
+        stage.proxy.until_logged(&["WARN", "virtual_cluster=names", &format!("{host:?}"), "unknown_host"]);
     }
 }
 
@@ -181,7 +173,7 @@ async fn what_a_port_does_not_speak_is_closed_with_a_line_that_says_just_that() 
     ];
     for (door, bytes, name, expected) in cases {
         assert_eq!(stage.send(door, bytes), b"", "{expected}");
-        stage.until_logged(&["WARN", &format!("virtual_cluster={name}"), expected]);
+        stage.proxy.until_logged(&["WARN", &format!("virtual_cluster={name}"), expected]);
     }
 }
 
@@ -198,18 +190,19 @@ async fn a_trusted_load_balancer_says_where_clients_come_from_on_every_kind_of_p
     // The log has the client's own address.
     let wrong = [FAR, b"\x7f\xff\xff\xff"].concat();
     assert_eq!(stage.send(PLAIN, &wrong), b"");
-    stage.until_logged(&["peer=192.0.2.1:56324", "via=127.0.0.1:", "bad_request"]);
+    stage.proxy.until_logged(&["peer=192.0.2.1:56324", "via=127.0.0.1:", "bad_request"]);
     // A broken header ends the connection, and is counted.
     for door in [NAMES, PLAIN, THROUGH] {
         assert_eq!(stage.send(door, b"PROXY TCP4 somewhere 127.0.0.1 1 2\r\n"), b"");
     }
-    stage.until_logged(&["virtual_cluster=through", "a load balancer sends a broken PROXY protocol header"]);
-    let metrics = stage.proxy.get("/metrics").expect("metrics");
+    stage
+        .proxy
+        .until_logged(&["virtual_cluster=through", "a load balancer sends a broken PROXY protocol header"]);
     for name in ["names", "plain", "through"] {
         let counted = format!(
             "pointsman_connections_closed_total{{virtual_cluster=\"{name}\",reason=\"proxy_header\"}} 1"
         );
-        assert!(metrics.contains(&counted), "{counted}\n{metrics}");
+        stage.proxy.until_metric(&counted);
     }
 }
 
@@ -225,7 +218,7 @@ async fn status_and_log_say_who_a_client_with_a_certificate_is() {
         serde_json::json!([{ "principal": "billing", "mechanism": "certificate", "connections": 1 }]);
     assert_eq!(certified["principals"], expected);
     client.write_all(&[0x7f, 0xff, 0xff, 0xff]).expect("written");
-    stage.until_logged(&[
+    stage.proxy.until_logged(&[
         "virtual_cluster=certified",
         "principal=\"billing\"",
         "mechanism=\"certificate\"",
@@ -233,7 +226,7 @@ async fn status_and_log_say_who_a_client_with_a_certificate_is() {
     ]);
     // Without a certificate there is no handshake.
     ask(&mut stage.secured(stage.connect(CERTIFIED), "kafka.test", None)).expect_err("refused");
-    stage.until_logged(&["virtual_cluster=certified", "tls_failed"]);
+    stage.proxy.until_logged(&["virtual_cluster=certified", "tls_failed"]);
 }
 
 /// Java, with its own table of hosts: the names lead nowhere else.

@@ -2,7 +2,7 @@
 
 mod support;
 
-use pointsman_testkit::{kafka::free_ports, process::wait_for};
+use pointsman_testkit::kafka::free_ports;
 use std::{
     io::{Read, Write},
     net::TcpStream,
@@ -42,7 +42,9 @@ fn a_full_pipe_as_standard_error_holds_nobody_up() {
     let mut proxy = Proxy::start_with_stderr(Stdio::from(writer), &nobody());
     send_nonsense(&proxy);
 
-    assert!(proxy.get("/metrics").expect("an answer").contains("reason=\"bad_request\"} 300"));
+    proxy.until_metric(
+        r#"pointsman_connections_closed_total{virtual_cluster="main",reason="bad_request"} 300"#,
+    );
     let closed = proxy.get("/v1/connections?state=closed").expect("an answer");
     let closed: serde_json::Value = serde_json::from_str(&closed).expect("JSON");
     let [one] = &closed["connections"].as_array().expect("a list")[..] else { panic!("{closed}") };
@@ -60,10 +62,8 @@ fn a_full_pipe_as_standard_error_holds_nobody_up() {
 fn what_hundreds_of_clients_do_wrong_has_a_few_lines_and_a_count() {
     let mut proxy = Proxy::start(&nobody(), &Listen::One, "");
     send_nonsense(&proxy);
-    proxy.process.terminate();
-    proxy.process.wait_exit(LIMIT).expect("it ends");
 
-    let log = wait_for(LIMIT, || Ok::<_, String>(proxy.log())).expect("a log");
+    let log = proxy.final_log();
     let lines: Vec<&str> = log.lines().filter(|line| line.contains("expected a frame")).collect();
     assert!(lines.len() < 10, "{} lines:\n{log}", lines.len());
     let counted: usize = lines.iter().filter_map(|l| l.split_once(" more lines like this")).map(before).sum();
@@ -87,10 +87,8 @@ fn a_json_log_has_an_object_in_each_line() {
         )
     });
     send_nonsense(&proxy);
-    proxy.process.terminate();
-    proxy.process.wait_exit(LIMIT).expect("it ends");
 
-    let log = proxy.log();
+    let log = proxy.final_log();
     let lines: Vec<serde_json::Value> = log
         .lines()
         .map(|line| serde_json::from_str(line).unwrap_or_else(|e| panic!("{e}: {line}")))

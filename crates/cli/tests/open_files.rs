@@ -67,7 +67,7 @@ fn clients_beyond_the_limit_of_open_files_are_refused_and_nothing_switches() {
         .unwrap_or_else(|e| panic!("{e}\n{}", proxy.log()));
     assert_eq!([state(1), state(2)], ["healthy", "healthy"], "{}", proxy.log());
     assert_eq!(proxy.switches(), 1, "the start only");
-    let lines = proxy.log().lines().filter(|line| line.contains("connection refused:")).count();
+    let lines = proxy.flushed_log().lines().filter(|line| line.contains("connection refused:")).count();
     assert!((1..=10).contains(&lines), "{lines} lines\n{}", proxy.log());
     drop(clients);
 }
@@ -86,9 +86,8 @@ fn a_client_above_max_connections_is_disconnected_at_once() {
         third.set_read_timeout(Some(LIMIT)).expect("a socket");
         let end = third.read(&mut [0; 1]);
         assert!(!end.is_err_and(|e| e.kind() == ErrorKind::WouldBlock), "{reason}: still open");
-        let page = proxy.get("/metrics").expect("metrics");
         let refused =
             format!("pointsman_connections_refused_total{{virtual_cluster=\"main\",reason=\"{reason}\"}} 1");
-        assert!(page.contains(&refused), "{reason}: {page}");
+        proxy.until_metric(&refused);
     }
 }

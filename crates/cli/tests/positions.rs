@@ -49,9 +49,8 @@ async fn a_group_that_begins_at_the_latest_skips_nothing_over_a_failover_and_bac
     assert_eq!((&stranded["cluster"], &stranded["records"]), (&"primary".into(), &20.into()), "{stranded:#}");
     assert_eq!(stranded["topics"][0]["group"], "away");
     assert_eq!(stranded_on(&status, "primary"), Some(20));
-    let metrics = ground.proxy.get("/metrics").expect("metrics");
     let line = r#"pointsman_stranded_records{virtual_cluster="main",cluster="primary"} 20"#;
-    assert!(metrics.contains(line), "{metrics}");
+    ground.proxy.until_metric(line);
     ground.until_committed("live", &mut live).await;
     ground.until_committed("away", &mut away).await;
     ground.until_polled(&[1]);
@@ -69,6 +68,5 @@ async fn a_group_that_begins_at_the_latest_skips_nothing_over_a_failover_and_bac
     read(&mut live, &after).await;
     ground.until_committed("live", &mut live).await;
     ground.until_committed("away", &mut away).await;
-    let status = ground.proxy.status();
-    assert_eq!((stranded_on(&status, "primary"), stranded_on(&status, "secondary")), (Some(0), Some(0)));
+    ground.until("nothing stranded", |s| ["primary", "secondary"].map(|c| stranded_on(s, c)) == [Some(0); 2]);
 }

@@ -48,14 +48,14 @@ fn get(admin: u16, path: &str) -> String {
     answer
 }
 
-/// What anybody may read of a process.
-fn everything(proxy: &Proxy) -> String {
-    let mut all = proxy.log();
+/// What anybody may read of a process. It stops the process, so that the log is complete.
+fn everything(mut proxy: Proxy) -> String {
+    let mut all = String::new();
     for path in ["/v1/status", "/v1/config", "/v1/connections?state=closed", "/metrics"] {
         all += &get(proxy.admin, path);
     }
     let arguments = fs::read(format!("/proc/{}/cmdline", proxy.process.id())).expect("its arguments");
-    all + &String::from_utf8_lossy(&arguments)
+    all + &String::from_utf8_lossy(&arguments) + &proxy.final_log()
 }
 
 /// Fails when the word is there, with its surroundings.
@@ -168,8 +168,7 @@ fn look_everywhere(bootstrap: &str) {
     }
 
     assert!(get(outer.admin, "/v1/config").contains("[secret]"));
-    for (name, proxy) in [("the outer process", &outer), ("the inner process", &inner)] {
-        assert_silent(name, &everything(proxy));
-    }
     assert_silent("the audit log", &fs::read_to_string(dir.join("audit.log")).expect("an audit log"));
+    assert_silent("the outer process", &everything(outer));
+    assert_silent("the inner process", &everything(inner));
 }

@@ -8,7 +8,7 @@ mod support;
 
 use pointsman_sandbox::{
     Cluster, ClusterSpec,
-    client::{Admin, ClientConfig, Consumer, ConsumerConfig, Reset},
+    client::{ClientConfig, Consumer, ConsumerConfig, Reset},
 };
 use pointsman_testkit::{kafka::free_ports, process::wait_for};
 use std::{
@@ -18,6 +18,7 @@ use std::{
 };
 use support::{
     Listen, Proxy, Scratch, ground,
+    raw::Raw,
     security::{closed, pointsman},
 };
 use tokio::task::block_in_place;
@@ -80,7 +81,7 @@ async fn records_pass_over_tls_and_a_login_on_both_sides() {
         let mut reader = ConsumerConfig::new(client("reader"), mechanism, ground::TOPIC);
         reader.reset = Reset::Earliest;
         ground::read(&mut Consumer::start(reader), &sent).await;
-        let log = outer.log() + &stage.inner.log();
+        let log = outer.flushed_log() + &stage.inner.flushed_log();
         assert!(!log.contains("secret"), "{log}");
     }
     drop(stage.cluster);
@@ -127,23 +128,18 @@ async fn a_cluster_that_refuses_the_credentials_is_unhealthy_for_that_reason() {
         if status.contains(expected) { Ok(()) } else { Err(status) }
     };
     block_in_place(|| wait_for(LIMIT, found)).unwrap_or_else(|e| panic!("{e}\n{}", stage.inner.log()));
-    let closed = stage.inner.get("/v1/connections?state=closed").expect("an answer");
-    let closed: serde_json::Value = serde_json::from_str(&closed).expect("JSON");
-    let guess =
-        closed["connections"].as_array().into_iter().flatten().find(|c| c["reason"] == "not_authenticated");
-    let remedy = guess.and_then(|guess| guess["remedy"].as_str()).unwrap_or_default();
-    assert!(remedy.starts_with("compare the client's mechanism, user and password"), "{closed:#}");
-    // A client that does not speak TLS is told apart in the log.
-    let plain = ClientConfig::new([stage.inner.bootstrap()]).client_id("plain");
-    let admin = Admin::new(plain);
-    assert!(
-        tokio::time::timeout(Duration::from_secs(1), admin.brokers())
-            .await
-            .map_or(true, |answer| answer.is_err())
-    );
-    let told =
-        || if stage.inner.log().contains("security.protocol=SSL") { Ok(()) } else { Err(stage.inner.log()) };
-    block_in_place(|| wait_for(LIMIT, told)).expect("a line in the log");
+    let guess = stage.inner.until(|| {
+        let text = stage.inner.get("/v1/connections?state=closed")?;
+        let closed: serde_json::Value = serde_json::from_str(&text).expect("JSON");
+        let mut connections = closed["connections"].as_array().into_iter().flatten();
+        connections.find(|c| c["reason"] == "not_authenticated").cloned().ok_or(text)
+    });
+    let remedy = guess["remedy"].as_str().unwrap_or_default();
+    assert!(remedy.starts_with("compare the client's mechanism, user and password"), "{guess:#}");
+    // The log names a client that does not speak TLS.
+    let mut plain = Raw::new(stage.inner.bootstrap().parse().expect("an address"), None);
+    block_in_place(|| plain.offered()).expect_err("no answer");
+    stage.inner.until_logged(&["security.protocol=SSL"]);
 }
 
 /// Whoever has not logged in cannot make the process hold memory for requests that never end.
@@ -166,7 +162,6 @@ async fn a_large_request_before_a_login_is_refused_by_its_size() {
         client.write_all(&start).expect("an open connection");
 
         assert_eq!(client.read(&mut [0; 1]).expect("an end"), 0);
-        let told = || if proxy.log().contains("before a login") { Ok(()) } else { Err(proxy.log()) };
-        wait_for(LIMIT, told).expect("the reason in the log");
+        proxy.until_logged(&["before a login"]);
     });
 }

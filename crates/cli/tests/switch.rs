@@ -149,8 +149,7 @@ async fn clients_are_not_moved_to_a_cluster_that_lacks_their_topics_without_a_wo
     assert_eq!(switch["reason"], "an operator's command: rack 3 is moved");
     assert!(switch["caller"].as_str().is_some_and(|caller| caller.starts_with("pointsman (")), "{switch}");
     assert!(!switch["drain"].is_null(), "consumers stayed as ever: {switch}");
-    let log = stage.proxy.log();
-    assert!(log.contains("rack 3 is moved") && log.contains("caller=\"pointsman ("), "{log}");
+    stage.proxy.until_logged(&["rack 3 is moved", "caller=\"pointsman ("]);
 }
 
 #[tokio::test(flavor = "multi_thread")]

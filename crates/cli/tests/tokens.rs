@@ -108,7 +108,7 @@ async fn renew_tokens(lifetime: Duration) -> Result<(), String> {
     // One for each four fifths of a life, and those that probes and polls asked for at the same moment share one.
     let most = 2 * (1 + begun.elapsed().as_secs() / (lifetime * 4 / 5).as_secs());
     assert!((3..=most).contains(&given), "{given} tokens, at most {most} are needed");
-    let shown = outer.log() + &outer.status().to_string() + &stage.inner.log();
+    let shown = outer.flushed_log() + &outer.status().to_string() + &stage.inner.flushed_log();
     assert!(!shown.contains(SECRET) && !shown.contains("eyJ"), "{shown}");
     none_closed(&[(&stage.inner, "not_authenticated"), (&outer, "upstream_failed")])
 }
@@ -146,7 +146,7 @@ async fn a_provider_that_refuses_is_the_reason_why_the_cluster_is_unhealthy() {
         if status.contains(&expected) && counted { Ok(()) } else { Err(status) }
     };
     block_in_place(|| wait_for(LIMIT, told)).unwrap_or_else(|e| panic!("{e}\n{}", outer.log()));
-    assert!(!(outer.log() + &outer.status().to_string()).contains("hunter2"));
+    assert!(!(outer.flushed_log() + &outer.status().to_string()).contains("hunter2"));
 }
 
 #[tokio::test(flavor = "multi_thread")]

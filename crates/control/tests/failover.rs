@@ -189,7 +189,7 @@ async fn a_state_that_cannot_be_written_stops_nothing() {
     let (primary, secondary) = (Brokers::start("a", 3).await, Brokers::start("b", 3).await);
     let mut control = Control::start_with(config(&primary, &secondary), Arc::new(FullDisk)).await;
     control.until_active("primary").await;
-    assert!(control.status().await.state_write_failures > 0);
+    control.until_status("a failed write", |s| s.state_write_failures > 0).await;
     (0..2).for_each(|node| primary.kill(node));
     control.until_active("secondary").await;
     control.stop().await;
@@ -201,11 +201,11 @@ async fn a_fence_that_never_passes_delays_a_switch_by_its_bound_only() {
     let mut control = Control::try_start(config(&primary, &secondary), TestFence(false)).await.unwrap();
     control.until_active("primary").await;
     control.until_brokers(1, "healthy", 3).await;
+    let killed = Instant::now();
     (0..2).for_each(|node| primary.kill(node));
     control.until("nothing active for a moment", |s| s.virtual_clusters[0].home().switching).await;
-    let fenced = Instant::now();
     control.until_active("secondary").await;
-    assert!(fenced.elapsed() >= FENCE_WAIT - ms(50), "{:?}", fenced.elapsed());
+    assert!(killed.elapsed() >= FENCE_WAIT, "{:?}", killed.elapsed());
     control.stop().await;
 }
 
@@ -253,6 +253,7 @@ async fn a_cluster_whose_leaders_are_so_in_name_only_is_left() {
     primary.set_mood(Mood::LedInName);
     control.until_active("secondary").await;
     // then
+    control.until_brokers(0, "unhealthy", 3).await;
     let status = control.status().await;
     let reason = status.clusters[0].brokers[0].reason.clone().unwrap_or_default();
     assert_eq!(reason, "6 of 6 partitions have no leader");
@@ -270,6 +271,7 @@ async fn a_signal_starts_probes_at_once_and_decides_nothing() {
     let mut control = Control::start(config).await;
     control.until_active("primary").await;
     control.until_brokers(1, "healthy", 3).await;
+    control.until_brokers(0, "healthy", 3).await;
     let failed = |node: usize| Signal::BrokerFailed {
         cluster: "primary".into(),
         broker: primary.addresses()[node].clone(),

@@ -2,7 +2,7 @@
 
 mod support;
 
-use pointsman_core::config::ProbeKind;
+use pointsman_core::{config::ProbeKind, snapshot::Snapshot};
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 use std::{fs::File, os::fd::AsRawFd};
 use support::{Brokers, Control, config, ms};
@@ -23,8 +23,10 @@ async fn a_process_without_descriptors_does_not_leave_a_healthy_cluster() {
     let before = getrlimit(Resource::Nofile);
     let none = Rlimit { current: Some(u64::try_from(next).expect("a number")), ..before };
     setrlimit(Resource::Nofile, none).expect("a lower limit");
-    let generation = control.snapshots.borrow().generation;
-    let changed = timeout(ms(2_000), control.snapshots.wait_for(|s| s.generation > generation)).await.is_ok();
+    // Not the generation: it also grows when the API versions of a cluster arrive late.
+    let term = |s: &Snapshot| s.virtual_clusters[0].home().active.as_ref().map(|active| active.since);
+    let first = term(&control.snapshots.borrow());
+    let changed = timeout(ms(2_000), control.snapshots.wait_for(|s| term(s) != first)).await.is_ok();
     let status = control.status().await;
     setrlimit(Resource::Nofile, before).expect("the limit of before");
     // then

@@ -151,7 +151,6 @@ impl Acceptor {
             let (metrics, name) = (&acceptor.shared.metrics, &acceptor.shared.name);
             metrics.connections.dec();
             acceptor.clients.dec();
-            metrics.closed[close.reason as usize].add(1);
             let Client { peer, via, slot, who, .. } = client;
             let visitor =
                 Visitor { client: peer.ip(), principal: who.as_ref().map(|w| w.name.clone()), slot };
@@ -160,6 +159,8 @@ impl Acceptor {
                 (via.map(display), who.as_ref().map(|w| &*w.name), who.as_ref().map(|w| w.by));
             let span = info_span!(parent: &listener, "connection", virtual_cluster = %name, slot, %peer, via, principal, mechanism);
             span.in_scope(|| log_close(&close, acceptor.passthrough));
+            // Counted last, so that a connection in this counter is also in the list and in the log's queue.
+            metrics.closed[close.reason as usize].add(1);
         };
         self.tasks.spawn_on(connection, &thread);
     }

@@ -196,6 +196,13 @@ impl DataPlane {
         }
     }
 
+    /// Runs connections on the current runtime, for tests that advance its clock.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn on_current_runtime(self) -> Self {
+        Self { workers: Arc::new(WorkerPool::on_current_runtime()), ..self }
+    }
+
     /// Makes connections change their thread after each round of work, for tests.
     #[doc(hidden)]
     pub fn move_always(&self) {

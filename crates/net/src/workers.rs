@@ -93,6 +93,12 @@ impl WorkerPool {
         Self { pool: Arc::new(Pool { workers, ..Pool::default() }), _ends: end.drop_guard() }
     }
 
+    /// A pool without threads of its own: connections use the current runtime.
+    pub(crate) fn on_current_runtime() -> Self {
+        let pool = Pool { workers: vec![Worker::new(runtime::Handle::current())], ..Pool::default() };
+        Self { pool: Arc::new(pool), _ends: CancellationToken::new().drop_guard() }
+    }
+
     /// Assigns a thread to a connection that can move later: the first one with few connections, else the one with the
     /// fewest.
     pub(crate) fn assign(&self) -> WorkerSlot {

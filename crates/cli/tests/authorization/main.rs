@@ -230,8 +230,7 @@ async fn acls_change_under_open_connections() {
         );
 
         let audited = "admin: ACLs of virtual cluster main by User:admin from 127.0.0.1: 200";
-        let logged = |text| if proxy.log().contains(text) { Ok(()) } else { Err(proxy.log()) };
-        wait_for(LIMIT, || logged(audited)).expect("a line");
+        proxy.until_logged(&[audited]);
 
         // A broken file changes nothing, and the status says so.
         fs::write(&file, "- { allow: billing }\n").expect("a writable file");
@@ -242,13 +241,13 @@ async fn acls_change_under_open_connections() {
         assert_eq!(error_of(&mut billing, "orders"), 0);
         fs::write(&file, "[]\n").expect("a writable file");
         until(&mut billing, 29);
-        assert_eq!(fault(), serde_json::Value::Null);
+        proxy.until(|| if fault().is_null() { Ok(()) } else { Err(fault().to_string()) });
 
         let metrics = proxy.get("/metrics").expect("metrics");
         let line = "pointsman_denials_total{virtual_cluster=\"main\",resource=\"topic\"} ";
         assert!(metrics.lines().any(|l| l.strip_prefix(line).is_some_and(|count| count != "0")), "{metrics}");
         let denied = "User:billing from 127.0.0.1 has no right to DESCRIBE on TOPIC orders";
-        wait_for(LIMIT, || logged(denied)).expect("a line");
+        proxy.until_logged(&[denied]);
         // Everybody may ask for nothing at all.
         let none = billing.call(3, 9, &Struct::new().with("Topics", Value::Null)).expect("an answer");
         assert_eq!(none.structs("Topics").count(), 0);

@@ -75,9 +75,12 @@ async fn certificates_are_swapped_under_200_connections() {
 async fn a_removed_user_is_out_within_one_lifetime() {
     const LIFETIME: Duration = Duration::from_secs(2);
     let stage = Stage::start(", max_reauth: 2s").await;
-    let renewing = connect(&stage, &stage.files).await.expect("a login");
-    log_in_again(&renewing).await.expect("the user exists");
-    let working = connect(&stage, &stage.files).await.expect("a login");
+    // On a busy machine a login can expire before the next step.
+    let renewing = eventually(async || {
+        let connection = connect(&stage, &stage.files).await.map_err(|e| e.to_string())?;
+        log_in_again(&connection).await.map(|()| connection)
+    });
+    let working = eventually(async || connect(&stage, &stage.files).await);
     let entered = Instant::now();
     pointsman(&stage.files, &["users", "remove", "billing", "-f", "users.scram"], "");
     eventually(async || match log_in_again(&renewing).await {

@@ -6,6 +6,7 @@ pub(crate) mod ground;
 pub(crate) mod provider;
 pub(crate) mod raw;
 pub(crate) mod security;
+mod waits;
 
 use pointsman_testkit::{
     kafka::{Cluster, free_ports},
@@ -143,6 +144,7 @@ impl Proxy {
         request(self.admin, "POST", path)
     }
 
+    /// The part of the log that is written, for failure messages. Assertions use the methods in `waits.rs`.
     pub(crate) fn log(&self) -> String {
         fs::read_to_string(self.scratch.0.join("log")).unwrap_or_default()
     }

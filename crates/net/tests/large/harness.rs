@@ -82,6 +82,15 @@ fn cluster(name: &str, brokers: &[TcpListener]) -> Arc<Cluster> {
 
 impl World {
     pub(crate) async fn new() -> Self {
+        Self::with(|plane| plane).await
+    }
+
+    /// A world whose clock [`advance`] can move. It needs a single-threaded runtime.
+    pub(crate) async fn with_test_clock() -> Self {
+        Self::with(DataPlane::on_current_runtime).await
+    }
+
+    async fn with(change: fn(DataPlane) -> DataPlane) -> Self {
         let measure = Measure::begin().await;
         let (mut brokers, mut reserved) = (Vec::new(), Vec::new());
         for _ in 0..4 {
@@ -98,6 +107,7 @@ impl World {
         let generations = Arc::<Generations>::default();
         let dialer = Dialer::default();
         let plane = DataPlane::new(seen, generations.clone(), sender, Instant::now(), dialer.clone());
+        let plane = change(plane);
         let loopback = IpAddr::V4(Ipv4Addr::LOCALHOST);
         let listener = VirtualListener::bind(&VirtualClusterConfig {
             name: "main".into(),
@@ -214,6 +224,13 @@ fn snapshot(generation: u64, chain: &Chain, active: usize, topic_ids: &Arc<Topic
     Arc::new(Snapshot { generation, clusters: chain.clusters.clone(), virtual_clusters })
 }
 
+/// Moves the clock forward. It is not left paused, because it would then jump whenever a test waits for a socket.
+pub(crate) async fn advance(time: Duration) {
+    tokio::time::pause();
+    tokio::time::advance(time).await;
+    tokio::time::resume();
+}
+
 /// One end of a connection.
 pub(crate) struct Peer(pub(crate) TcpStream);
 
@@ -273,6 +290,11 @@ impl Peer {
                 Ok(n) => all += n,
             }
         }
+    }
+
+    /// Whether the connection stays open and silent while the proxy gets a moment to act.
+    pub(crate) async fn is_quiet(&self) -> bool {
+        timeout(Duration::from_millis(20), self.0.peek(&mut [0])).await.is_err()
     }
 
     /// Size of the next frame.

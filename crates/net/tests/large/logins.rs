@@ -1,7 +1,7 @@
 //! A broker that wants to see the credentials again and again, under large requests that follow each other.
 
 use crate::{
-    harness::{DEADLINE, MIB, Peer, World},
+    harness::{MIB, Peer, World, advance},
     produce::{heads, results, send, take_rest},
 };
 use bytes::Bytes;
@@ -12,7 +12,6 @@ use pointsman_core::{
 };
 use pointsman_wire::value::{self, Struct, Value};
 use std::time::Duration;
-use tokio::time::timeout;
 
 const RECORDS: usize = 2 * MIB;
 const SMALL: usize = 1000;
@@ -46,8 +45,7 @@ async fn serve(broker: &mut Peer, lifetime: Duration) -> i16 {
 }
 
 /// Brokers that want a login.
-async fn world() -> World {
-    let world = World::new().await;
+fn with_logins(world: World) -> World {
     let login = Login::Password {
         username: "pointsman".into(),
         password: SecretSource::Text(Secret::new("secret".into())),
@@ -58,23 +56,23 @@ async fn world() -> World {
 }
 
 /// Kafka closes a connection on which a request comes after the end of its login.
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test]
 async fn a_request_after_a_long_pause_waits_for_a_new_login() {
-    const LIFETIME: Duration = Duration::from_secs(2);
-    let world = world().await;
+    const LIFETIME: Duration = Duration::from_secs(600);
+    let world = with_logins(World::with_test_clock().await);
     let mut client = world.client().await;
     let pieces = heads(&[1], SMALL, -1);
     let (mut broker, ()) = tokio::join!(world.broker(1), send(&mut client, &pieces, SMALL));
     while serve(&mut broker, LIFETIME).await != PRODUCE {}
     assert_eq!(results(&client.reply(0, 9).await.1), [(1, 0, 101)]);
-    timeout(LIFETIME / 2, broker.size()).await.expect_err("nobody asks for anything");
+    advance(LIFETIME / 2).await;
+    assert!(broker.is_quiet().await, "an idle connection renews no login");
     // when
     send(&mut client, &pieces, SMALL).await;
     // then
     let mut keys = Vec::new();
     while keys.last() != Some(&PRODUCE) {
-        // On a slow machine a short login would be over before the request comes.
-        keys.push(serve(&mut broker, DEADLINE).await);
+        keys.push(serve(&mut broker, LIFETIME).await);
     }
     assert_eq!(keys, [HANDSHAKE, AUTHENTICATE, PRODUCE]);
 }
@@ -91,7 +89,7 @@ async fn a_login_is_renewed_between_small_requests() {
 
 /// A client sends requests with so many bytes of records, and does not wait for answers.
 async fn renews_between(requests: usize, records: usize) {
-    let world = world().await;
+    let world = with_logins(World::new().await);
     let mut client = world.client().await;
     let pieces = heads(&[1], records, -1);
     // when

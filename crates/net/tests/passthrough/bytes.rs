@@ -1,6 +1,6 @@
 //! What goes in comes out: any sizes, both directions at once, and nothing is buffered without bound.
 
-use crate::world::{DEADLINE, PRIMARY, World};
+use crate::world::{DEADLINE, PRIMARY, World, wait_for};
 use pointsman_core::config::Passthrough;
 use tokio::{
     io::{AsyncReadExt, AsyncWriteExt},
@@ -77,7 +77,9 @@ async fn bytes_arrive_unchanged_in_any_sizes_and_both_directions_at_once() {
         both_directions(client.0, broker.0, seed, 1 << (11 + seed)).await;
     }
     let up: u64 = (1..=12).map(|seed| 1_u64 << (11 + seed)).sum();
-    assert_eq!((world.metrics.bytes_in.value(), world.metrics.bytes_out.value()), (up, up / 2));
+    let counted = || (world.metrics.bytes_in.value(), world.metrics.bytes_out.value());
+    wait_for(|| counted() == (up, up / 2), || format!("{:?} bytes of {up} and half of that", counted()))
+        .await;
 }
 
 #[tokio::test]

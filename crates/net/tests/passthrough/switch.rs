@@ -36,7 +36,8 @@ async fn old_connections_to_healthy_brokers_too_are_closed_before_a_new_one_is_a
     assert_eq!(broker.take(19).await, b"for the new cluster");
     broker.send(b"welcome").await;
     assert_eq!(new.take(7).await, b"welcome");
-    assert_eq!(world.metrics.connections.value(), 1);
+    let open = || world.metrics.connections.value();
+    wait_for(|| open() == 1, || format!("{} connections", open())).await;
 }
 
 #[tokio::test]
