@@ -157,9 +157,9 @@ pub const TRANSACTION_WAIT_MAX: Duration = Duration::from_secs(30);
 pub const TRANSACTIONAL_IDS: usize = 8 << 20;
 /// Added to the epoch base at each switch on top of the highest epoch seen: what may pass unseen until the fence has.
 pub const EPOCH_MARGIN: i32 = 1024;
-/// How long a broker that has never answered may take to do so. The first TLS handshake of a JVM on a busy machine takes over a second,
-/// and a process that has just started must not take the cluster behind it for lost.
-pub const FIRST_ANSWER: Duration = Duration::from_secs(5);
+/// Grace period in which failed probes of a new broker do not count, unless it refuses the connection or the login. The
+/// first TLS handshake of a JVM can take over a second on a busy machine, and must not cause a failover at startup.
+pub const FIRST_ANSWER_GRACE: Duration = Duration::from_secs(5);
 /// A broker that has not reached a metadata quorum for so long is unhealthy. KRaft needs up to 2 s to notice a dead
 /// controller (`controller.quorum.fetch.timeout.ms`) and 1 to 2 s to elect one, twice if the first election is split.
 pub const METADATA_QUORUM_GRACE: Duration = Duration::from_secs(6);

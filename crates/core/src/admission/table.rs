@@ -8,7 +8,25 @@ use super::{
     error, groups, heartbeats, offsets, share, topics, transactions,
 };
 use crate::acl::Operation::{self, Alter, AlterConfigs, Delete, Describe, DescribeConfigs, Read, Write};
-use pointsman_wire::value::Struct;
+use pointsman_wire::{ApiKey, value::Struct};
+
+const DESCRIBE_ACLS: ApiKey = ApiKey(29);
+const CREATE_ACLS: ApiKey = ApiKey(30);
+const DELETE_ACLS: ApiKey = ApiKey(31);
+const CREATE_DELEGATION_TOKEN: ApiKey = ApiKey(38);
+const RENEW_DELEGATION_TOKEN: ApiKey = ApiKey(39);
+const EXPIRE_DELEGATION_TOKEN: ApiKey = ApiKey(40);
+const DESCRIBE_DELEGATION_TOKEN: ApiKey = ApiKey(41);
+/// The APIs that never reach a cluster, even from a super user.
+const ANSWERED_LOCALLY: [ApiKey; 7] = [
+    DESCRIBE_ACLS,
+    CREATE_ACLS,
+    DELETE_ACLS,
+    CREATE_DELEGATION_TOKEN,
+    RENEW_DELEGATION_TOKEN,
+    EXPIRE_DELEGATION_TOKEN,
+    DESCRIBE_DELEGATION_TOKEN,
+];
 
 /// What an api asks.
 #[derive(Clone, Copy)]
@@ -108,7 +126,7 @@ pub(super) fn check(key: i16) -> Option<Check> {
 pub(crate) fn passes_unread(key: i16, everything: bool) -> bool {
     match check(key) {
         Some(Open | Topics(_)) => true,
-        Some(_) => everything && !matches!(key, 29..=31 | 38..=41),
+        Some(_) => everything && !ANSWERED_LOCALLY.contains(&ApiKey(key)),
         None => false,
     }
 }
@@ -117,9 +135,9 @@ pub(crate) fn passes_unread(key: i16, everything: bool) -> bool {
 pub(crate) fn refusal(key: i16, request: &Struct, code: i16, text: &str) -> Struct {
     const ACLS: Echo = Echo { asked: "Creations", told: "Results", ..PLAIN };
     const FILTERS: Echo = Echo { asked: "Filters", told: "FilterResults", ..PLAIN };
-    let echo = match (key, check(key)) {
-        (30, _) => &ACLS,
-        (31, _) => &FILTERS,
+    let echo = match (ApiKey(key), check(key)) {
+        (CREATE_ACLS, _) => &ACLS,
+        (DELETE_ACLS, _) => &FILTERS,
         (_, Some(Cluster(_, echo))) => echo,
         _ => &PLAIN,
     };

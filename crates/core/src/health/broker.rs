@@ -1,7 +1,7 @@
 //! One broker: its state, its probes in flight, and when the next one is due.
 
 use super::{BrokerState, Outcome};
-use crate::{Now, cluster::topology::NodeId, config::HealthConfig, limits::FIRST_ANSWER};
+use crate::{Now, cluster::topology::NodeId, config::HealthConfig, limits::FIRST_ANSWER_GRACE};
 use std::{sync::Arc, time::Duration};
 
 /// An unanswered probe makes its healthy broker suspect after this part of the timeout.
@@ -112,7 +112,7 @@ impl Broker {
             {
                 false
             }
-            Outcome::Failure { reason, refused: false } if self.may_begin(now) => {
+            Outcome::Failure { reason, refused: false } if self.in_grace_period(now) => {
                 self.reason = Some(reason);
                 false
             }
@@ -135,9 +135,11 @@ impl Broker {
         changed
     }
 
-    /// Whether it has never answered, and has had little time to do so.
-    fn may_begin(&self, now: Now) -> bool {
-        self.state == BrokerState::Unknown && self.last_success.is_none() && now < self.since + FIRST_ANSWER
+    /// Whether the broker is new and still has time for its first answer.
+    fn in_grace_period(&self, now: Now) -> bool {
+        self.state == BrokerState::Unknown
+            && self.last_success.is_none()
+            && now < self.since + FIRST_ANSWER_GRACE
     }
 
     fn success(&mut self, started: Now, took: Duration, rules: &HealthConfig) -> bool {

@@ -68,14 +68,14 @@ fn nothing_is_claimed_before_it_is_seen_and_nothing_is_lost_before_it_is_proven(
 }
 
 #[test]
-fn who_has_never_answered_has_time_to_begin_unless_he_refuses() {
-    let given = |refused, until: u32| {
+fn a_new_broker_has_a_grace_period_unless_it_refuses_connections() {
+    let standing = |refused, until: u32| {
         let mut health = cluster(rules(), 1);
         (0..=until).for_each(|at| round(&mut health, at * 50 * MS, |_| Some(failure(refused))));
         health.verdict().standing
     };
-    assert_eq!((given(false, 99), given(false, 102)), (Standing::Unknown, Standing::Lost));
-    assert_eq!(given(true, 0), Standing::Lost);
+    assert_eq!((standing(false, 99), standing(false, 102)), (Standing::Unknown, Standing::Lost));
+    assert_eq!(standing(true, 0), Standing::Lost);
 }
 
 #[test]

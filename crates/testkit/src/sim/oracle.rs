@@ -4,7 +4,7 @@ use pointsman_core::{
     Now,
     config::HealthConfig,
     health::{Outcome, Standing},
-    limits::FIRST_ANSWER,
+    limits::FIRST_ANSWER_GRACE,
 };
 use std::time::Duration;
 
@@ -16,7 +16,7 @@ pub(crate) struct Oracle {
     healthy_after: u32,
     edge_interval: Duration,
     needed: usize,
-    began: Now,
+    grace_ends: Now,
     /// Standing and since when.
     pub(crate) standing: (Standing, Now),
 }
@@ -38,7 +38,7 @@ impl Oracle {
             healthy_after: rules.healthy_after,
             edge_interval: rules.edge_interval,
             needed: brokers / 2 + 1,
-            began: now,
+            grace_ends: now + FIRST_ANSWER_GRACE,
             standing: (Standing::Unknown, now),
         }
     }
@@ -54,11 +54,9 @@ impl Oracle {
             // The simulated brokers are never in recovery mode.
             Outcome::Recovery { .. } | Outcome::Denied { .. } => return,
             Outcome::Failure { .. } if seen.last_success_started.is_some_and(|s| started < s) => return,
-            // Who has never answered has time to begin.
+            // Failures of a new broker do not count during its grace period.
             Outcome::Failure { refused: false, .. }
-                if seen.healthy.is_none()
-                    && seen.last_success_started.is_none()
-                    && now < self.began + FIRST_ANSWER =>
+                if seen.healthy.is_none() && seen.last_success_started.is_none() && now < self.grace_ends =>
             {
                 return;
             }

@@ -13,7 +13,7 @@ use pointsman_core::{
     config::{Failback, FailoverConfig, HealthConfig},
     failover::{Action, Command, Input, Switch},
     health::{Outcome, Probe},
-    limits::FIRST_ANSWER,
+    limits::FIRST_ANSWER_GRACE,
 };
 use std::{
     cmp::Reverse,
@@ -571,8 +571,8 @@ impl World {
         let Some(active) = self.active().filter(|_| bound) else { return Ok(()) };
         let rules = &self.scenario.health;
         let limit = rules.timeout * (rules.unhealthy_after + 3) + rules.interval * 2;
-        let judged = self.started + FIRST_ANSWER;
-        let dead = |b: &&Broker| b.bad_since.is_some_and(|at| self.now > at.max(judged) + limit);
+        let grace_ends = self.started + FIRST_ANSWER_GRACE;
+        let dead = |b: &&Broker| b.bad_since.is_some_and(|at| self.now > at.max(grace_ends) + limit);
         let brokers = &self.brokers[active];
         if brokers.iter().filter(dead).count() * 2 >= brokers.len() {
             let detail = format!("at {:?}: cluster {active} is still active: {brokers:?}", self.now);
