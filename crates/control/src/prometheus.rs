@@ -424,6 +424,12 @@ pub const FAMILIES: &[Family] = &[
         "From a request to a chain to its response.",
         apis::chain_latency,
     ),
+    family(
+        "pointsman_fetch_sessions_evicted_total",
+        "counter",
+        "Fetch sessions evicted because their connection had too many.",
+        |i, p| counters(i, p, |m| m.fetch_sessions_evicted.value()),
+    ),
     family("pointsman_requests_total", "counter", "Requests received from clients, by api.", |i, p| {
         apis(i, p, |p, labels, api| p.sample(labels, number(api.requests.value())));
     }),

@@ -203,6 +203,8 @@ pub struct VirtualClusterMetrics {
     pub paused: [PausedReads; Side::ALL.len()],
     /// Requests that were split over several brokers.
     pub splits: Counter,
+    /// Fetch sessions that were evicted because their connection had too many.
+    pub fetch_sessions_evicted: Counter,
     /// Partitions for which Pointsman answered a group with a position that the active cluster does not have.
     pub positions_given: Counter,
     /// Passthrough: how often a broker became an outlier.
@@ -238,6 +240,7 @@ impl Default for VirtualClusterMetrics {
             bytes_out: Counter::default(),
             paused: array::from_fn(|_| PausedReads::default()),
             splits: Counter::default(),
+            fetch_sessions_evicted: Counter::default(),
             positions_given: Counter::default(),
             ejections: Counter::default(),
             epochs_answered: Counter::default(),

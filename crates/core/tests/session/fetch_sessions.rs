@@ -4,7 +4,9 @@ use crate::{
     bodies::{Places, errors, fetch, good},
     harness::{Rig, Sent},
 };
+use pointsman_core::{limits::FETCH_SESSIONS, metrics::VirtualClusterMetrics, session::Session};
 use pointsman_wire::value::Struct;
+use std::sync::Arc;
 
 const GONE: i16 = 70;
 const ON_ONE: Places<'static> = &[("orders", &[0, 2])];
@@ -37,6 +39,22 @@ fn a_session_on_one_broker_passes_through() {
     rig.answer(&sent, &Struct::new().with("SessionId", 77));
     assert_eq!(rig.reply().i32("SessionId"), 77);
     passes(&mut rig, &[("orders", &[0])]);
+}
+
+#[test]
+fn the_oldest_of_too_many_sessions_is_evicted_and_counted() {
+    let (mut rig, metrics) = (Rig::new(), Arc::<VirtualClusterMetrics>::default());
+    rig.session = Session::new(rig.view.clone(), Some(0), metrics.clone());
+    for session in (76..).take(FETCH_SESSIONS + 1) {
+        rig.ask(1, 12, &in_session(ON_ONE, 0, 0));
+        let sent = rig.sent_one();
+        rig.answer(&sent, &good(&sent).with("SessionId", session));
+        assert_eq!(rig.reply().i32("SessionId"), session);
+    }
+    assert_eq!(metrics.fetch_sessions_evicted.value(), 1);
+    rig.ask(1, 12, &in_session(ON_ONE, 76, 1));
+    assert_eq!(rig.reply().i16("ErrorCode"), GONE);
+    passes(&mut rig, ON_ONE);
 }
 
 #[test]

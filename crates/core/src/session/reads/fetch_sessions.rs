@@ -30,6 +30,7 @@ impl Session {
         self.reads.fetch_sessions.retain(|(known, _)| *known != session);
         if self.reads.fetch_sessions.len() >= limits::FETCH_SESSIONS {
             self.reads.fetch_sessions.pop_front();
+            self.metrics.fetch_sessions_evicted.add(1);
         }
         self.reads.fetch_sessions.push_back((session, peer));
     }
