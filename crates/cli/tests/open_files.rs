@@ -1,19 +1,21 @@
-//! More clients than the process may open files for: some are refused, and no broker is taken for dead.
+//! More clients than the limits of open files, connections or memory allow: some are refused, and no broker is taken for dead.
 
 mod support;
 
+use pointsman_sandbox::{Cluster, ClusterSpec};
 use pointsman_testkit::{
     kafka::free_ports,
+    metrics::Metrics,
     process::{Process, wait_for},
 };
 use std::{
     fs::{self, File},
-    io::{ErrorKind, Read},
+    io::{ErrorKind, Read, Write},
     net::{TcpListener, TcpStream},
     process::{Command, Stdio},
     time::Duration,
 };
-use support::{BINARY, Listen, Proxy, Scratch};
+use support::{BINARY, Listen, Proxy, Scratch, raw::Raw};
 
 const LIMIT: Duration = Duration::from_secs(180);
 
@@ -90,4 +92,39 @@ fn a_client_above_max_connections_is_disconnected_at_once() {
             format!("pointsman_connections_refused_total{{virtual_cluster=\"main\",reason=\"{reason}\"}} 1");
         proxy.until_metric(&refused);
     }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn new_clients_are_refused_above_the_memory_limit_until_memory_is_free_again() {
+    // given a limit of 20 MB more than an idle process needs
+    let cluster = Cluster::start(ClusterSpec::new("a", 1)).await.expect("a cluster");
+    let clusters = [("a", format!("{{ bootstrap_servers: [{}] }}", cluster.bootstrap()))];
+    let start = |limit: &str| {
+        let proxy = Proxy::start(&clusters, &Listen::One, &format!("limits: {{ memory: {limit} }}\n"));
+        proxy.wait_active("a", LIMIT);
+        proxy
+    };
+    let metric = |proxy: &Proxy, name| Metrics::read(proxy.admin).expect("metrics").sum(name);
+    let limit = (metric(&start("none"), "process_resident_memory_bytes") / 1e6).ceil() + 20.0;
+    let proxy = start(&format!("{limit}MB"));
+    proxy.until_metric(&format!("pointsman_memory_limit_bytes {limit}000000"));
+    let client = || Raw::new(proxy.bootstrap().parse().expect("an address"), None);
+    let mut connected = client();
+    connected.offered().expect("served");
+
+    // when clients hold 40 MB in incomplete requests, in buffers so small that the allocator keeps them when freed
+    let connect = |_| TcpStream::connect(proxy.bootstrap()).expect("the port is open");
+    let mut holders: Vec<TcpStream> = (0..400).map(connect).collect();
+    proxy.until_metric(r#"pointsman_connections{virtual_cluster="main"} 401"#);
+    let request = [&100_001_u32.to_be_bytes()[..], &vec![0; 100_000]].concat();
+    holders.iter_mut().for_each(|holder| holder.write_all(&request).expect("sent"));
+
+    // then
+    proxy.until(|| client().offered().err().ok_or_else(|| "new clients are served".into()));
+    proxy.until_logged(&["client connection refused", "reason=\"limits.memory\""]);
+    assert!(metric(&proxy, "pointsman_connections_refused_total") >= 1.0);
+    connected.offered().expect("an open connection is still served");
+    // The buffers of those that stay lie between the free ones.
+    let _staying: Vec<TcpStream> = holders.into_iter().rev().step_by(19).collect();
+    proxy.until(|| client().offered());
 }

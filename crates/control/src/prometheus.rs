@@ -332,6 +332,12 @@ pub const FAMILIES: &[Family] = &[
         counters(i, p, |m| m.accepted.value());
     }),
     family(
+        "pointsman_memory_limit_bytes",
+        "gauge",
+        "Resident memory above which new clients are refused; 0: no limit.",
+        |_, p| p.sample(&[], number(PROCESS.memory_limit.value())),
+    ),
+    family(
         "pointsman_connections_refused_total",
         "counter",
         "Client connections refused at once, by reason.",

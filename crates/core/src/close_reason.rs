@@ -9,11 +9,13 @@ pub enum Refusal {
     VirtualCluster,
     /// The process has reached its `limits.max_connections`.
     Process,
+    /// The process uses more than its `limits.memory`.
+    Memory,
 }
 
 impl Refusal {
     /// All reasons, in the order of their numbers.
-    pub const ALL: [Refusal; 3] = [Self::OpenFiles, Self::VirtualCluster, Self::Process];
+    pub const ALL: [Refusal; 4] = [Self::OpenFiles, Self::VirtualCluster, Self::Process, Self::Memory];
 
     /// The word in metrics, logs and documentation.
     pub fn word(self) -> &'static str {
@@ -21,6 +23,7 @@ impl Refusal {
             Self::OpenFiles => "open_files",
             Self::VirtualCluster => "max_connections",
             Self::Process => "limits.max_connections",
+            Self::Memory => "limits.memory",
         }
     }
 
@@ -30,6 +33,7 @@ impl Refusal {
             Self::OpenFiles => "let the process open more files (LimitNOFILE, ulimit -Hn)",
             Self::VirtualCluster => "raise `max_connections` of the virtual cluster",
             Self::Process => "raise `limits.max_connections`",
+            Self::Memory => "give the process more memory, or raise `limits.memory`",
         }
     }
 }

@@ -12,8 +12,8 @@
 //! and 56 times its bytes while one is decoded because text in it must change (configurations) or positions are put in (offsets of
 //! groups).
 //!
-//! N connections take N times that, if all do so at once: nothing limits their number, nor their sum.
-//! Where clients are not trusted, limit the process (a memory cgroup) and the connections of an address (a firewall).
+//! N connections can take N times that. `max_connections` limits their number, and above `limits.memory` (by default
+//! [`MEMORY_PERCENT`] of the cgroup's limit) new clients are refused. Open connections can still grow beyond it.
 
 use std::{num::NonZeroU32, time::Duration};
 
@@ -88,6 +88,13 @@ pub const ENTRY_TIMEOUT: Duration = LOGIN_WAIT;
 /// Descriptors that traffic leaves free for probes (some six for each broker), the state file and [`ADMIN_CONNECTIONS`]; a quarter of them
 /// where the process may have fewer than 1,024.
 pub const RESERVED_DESCRIPTORS: u64 = 256;
+/// The default of `limits.memory`, in percent of the cgroup's limit. The rest is for socket buffers, pipes and the growth
+/// of open connections: 205 MiB of 1 GiB.
+pub const MEMORY_PERCENT: u64 = 80;
+/// The lowest `limits.memory`. With less, an idle process might refuse every client.
+pub const MIN_MEMORY: u64 = 32 << 20;
+/// Least time between two attempts to return free memory to the system, while clients are refused for lack of it.
+pub const MEMORY_TRIM_GAP: Duration = Duration::from_secs(1);
 /// Host names of brokers whose last addresses are remembered: some 200 bytes each, so 2 MB. Of more, the one that was asked for longest
 /// ago is forgotten.
 pub const HOST_NAMES: usize = 10_000;

@@ -94,6 +94,8 @@ pub struct ProcessMetrics {
     pub log_lines_dropped: Counter,
     /// Connections to the admin API or a health listener that were closed to make room for newer ones.
     pub admin_connections_cut: Counter,
+    /// The effective `limits.memory` in bytes; 0: none.
+    pub memory_limit: Gauge,
     /// Requests to the admin API that were refused.
     pub admin_refused: Counter,
     /// Entries that could not be written to the audit log.
@@ -108,6 +110,7 @@ pub struct ProcessMetrics {
 pub static PROCESS: ProcessMetrics = ProcessMetrics {
     log_lines_dropped: Counter::new(),
     admin_connections_cut: Counter::new(),
+    memory_limit: Gauge(AtomicU64::new(0)),
     admin_refused: Counter::new(),
     audit_failures: Counter::new(),
     offset_resets: Counter::new(),

@@ -170,7 +170,11 @@ pub fn plan(old: &Config, new: &Config) -> Plan {
     if old.log != new.log {
         plan.push(Effect::Log(new.log), "log: another format".into());
     }
-    if old.limits != new.limits {
+    if old.limits.memory != new.limits.memory {
+        let (before, after) = (old.limits.memory, new.limits.memory);
+        plan.push(Effect::Limits(new.limits), format!("limits: memory {before} → {after}"));
+    }
+    if old.limits.max_connections != new.limits.max_connections {
         let (before, after) = (most(old.limits.max_connections), most(new.limits.max_connections));
         plan.push(Effect::Limits(new.limits), format!("limits: max_connections {before} → {after}"));
     }

@@ -3,8 +3,8 @@
 use super::*;
 use crate::{
     config::{
-        Address, ChainConfig, ClientTls, ListenerSasl, LogFormat, OnSwitch, ProbeKind, Quorum, Scope,
-        SniNames,
+        Address, ChainConfig, ClientTls, ListenerSasl, LogFormat, MemoryLimit, OnSwitch, ProbeKind, Quorum,
+        Scope, SniNames,
     },
     seeded::Seeded,
 };
@@ -108,7 +108,10 @@ impl Seeded {
                 .map(|listen| MetricsConfig { listen: listen.parse().expect("an address") }),
             state: StateConfig::File(self.pick(&["s1", "s2"]).into()),
             log: LogConfig { format: self.pick(&[LogFormat::Text, LogFormat::Json]) },
-            limits: LimitsConfig { max_connections: self.pick(&[None, Some(9)]) },
+            limits: LimitsConfig {
+                max_connections: self.pick(&[None, Some(9)]),
+                memory: self.pick(&[MemoryLimit::Auto, MemoryLimit::Bytes(1 << 30)]),
+            },
             clusters: clusters.into_iter().map(|name| self.cluster(name)).collect(),
             virtual_clusters: virtuals.into_iter().map(|name| self.virtual_cluster(name)).collect(),
         }

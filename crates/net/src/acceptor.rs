@@ -10,6 +10,7 @@ use crate::{
     connection::Connection,
     fence::Generations,
     hello,
+    memory::MemoryGuard,
     passthrough::{self, Incoming},
     proxy_header,
     shared::Shared,
@@ -57,6 +58,7 @@ pub(crate) struct Acceptor {
     pub(crate) clients: Arc<Gauge>,
     /// `max_connections` of the virtual cluster and of the process.
     pub(crate) max_connections: [Option<u32>; 2],
+    pub(crate) memory: Arc<MemoryGuard>,
     pub(crate) tasks: TaskTracker,
     pub(crate) workers: Arc<WorkerPool>,
     pub(crate) stop: CancellationToken,
@@ -122,12 +124,16 @@ impl Acceptor {
             _ if !leaves_reserve(stream, to_come) => Some(Refusal::OpenFiles),
             [own, _] if full(own, open) => Some(Refusal::VirtualCluster),
             [_, all] if full(all, self.clients.value()) => Some(Refusal::Process),
+            _ if self.memory.is_exceeded() => Some(Refusal::Memory),
             _ => None,
         }
     }
 
     fn refuse(&self, why: Refusal, from: Option<SocketAddr>) {
         self.shared.metrics.refused[why as usize].add(1);
+        if why == Refusal::Memory {
+            self.memory.trim(self.shared.now(), &self.tasks);
+        }
         if let Some(from) = from {
             let visitor = Visitor { client: from.ip(), principal: None, slot: self.slot };
             self.shared.metrics.closed_list.refused(visitor, why, unix_ms());

@@ -3,6 +3,7 @@
 use crate::{
     acceptor::Acceptor,
     fence::{Generations, TimedPermit},
+    memory::MemoryGuard,
     pipes::Pipes,
     shared::Shared,
     spread::Spread,
@@ -107,6 +108,7 @@ pub struct DataPlane {
     clients: Arc<Gauge>,
     max_connections: Option<u32>,
     permit: Option<TimedPermit>,
+    memory: Arc<MemoryGuard>,
     started: std::time::Instant,
 }
 
@@ -147,14 +149,19 @@ impl DataPlane {
             clients: Arc::default(),
             max_connections: None,
             permit: None,
+            memory: Arc::default(),
             started,
         }
     }
 
-    /// Limits the number of clients over all virtual clusters.
+    /// Sets the limits for new clients of all virtual clusters.
     #[must_use]
     pub fn with_limits(self, limits: LimitsConfig) -> Self {
-        Self { max_connections: limits.max_connections, ..self }
+        Self {
+            max_connections: limits.max_connections,
+            memory: Arc::new(MemoryGuard::new(limits.memory)),
+            ..self
+        }
     }
 
     /// Serves clients only while this permit is valid.
@@ -184,6 +191,7 @@ impl DataPlane {
                 passthrough: listener.passthrough,
                 clients: self.clients.clone(),
                 max_connections: [listener.max_connections, self.max_connections],
+                memory: self.memory.clone(),
                 tasks: self.tasks.clone(),
                 workers: self.workers.clone(),
                 stop: self.stop.clone(),

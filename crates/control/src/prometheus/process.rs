@@ -2,7 +2,6 @@
 
 use super::{Input, count, number, text::Page};
 use rustix::{
-    param::page_size,
     process::{Resource, getrlimit},
     time::{ClockId, clock_gettime},
 };
@@ -38,10 +37,8 @@ pub(super) fn most_files(_: &Input<'_>, page: &mut Page) {
 }
 
 pub(super) fn resident(_: &Input<'_>, page: &mut Page) {
-    let pages = fs::read_to_string("/proc/self/statm").ok();
-    let resident = pages.as_deref().and_then(|text| text.split(' ').nth(1)?.parse::<u64>().ok());
-    if let Some(pages) = resident {
-        page.sample(&[], number(pages) * count(page_size()));
+    if let Some(bytes) = pointsman_socket::resident_memory() {
+        page.sample(&[], number(bytes));
     }
 }
 

@@ -10,6 +10,7 @@ mod env;
 mod error;
 mod fleet;
 mod listen;
+mod memory;
 mod parse;
 mod passthrough;
 mod place;
@@ -33,6 +34,7 @@ pub use address::AddressError;
 pub use env::Lookup;
 pub use error::{ConfigError, ConfigErrors};
 pub use fleet::{Decide, FleetConfig, OnStateLoss};
+pub use memory::MemoryLimit;
 pub use passthrough::{Mode, OnSwitch, OutlierRules, Passthrough, Scope, SniNames};
 pub use place::{fault_at, place};
 pub use produce::ProduceConfig;
@@ -96,6 +98,8 @@ pub enum LogFormat {
 pub struct LimitsConfig {
     /// Client connections of all virtual clusters. Default: as many as open files allow.
     pub max_connections: Option<u32>,
+    /// Resident memory above which new clients are refused.
+    pub memory: MemoryLimit,
 }
 
 /// The read-only listener: metrics, liveness and readiness, and nothing else.

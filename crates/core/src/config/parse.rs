@@ -4,7 +4,7 @@
 //! all faults. A configuration with such a part is never returned.
 
 use super::{
-    Config, ConfigErrors, LimitsConfig, LogConfig, LogFormat, MetricsConfig,
+    Config, ConfigErrors, LimitsConfig, LogConfig, LogFormat, MemoryLimit, MetricsConfig,
     clusters::read_clusters,
     env::{self, Lookup},
     error::{Mark, Problems},
@@ -23,7 +23,7 @@ const ROOT: Keys = Keys {
     later: &[],
 };
 const LOG: Keys = Keys { known: &["format"], later: &[] };
-const LIMITS: Keys = Keys { known: &["max_connections"], later: &[] };
+const LIMITS: Keys = Keys { known: &["max_connections", "memory"], later: &[] };
 const METRICS: Keys = Keys { known: &["listen"], later: &[] };
 
 impl Config {
@@ -108,7 +108,11 @@ fn read_limits(root: &Table<'_>, problems: &mut Problems) -> LimitsConfig {
     let remedy = "write limits: { max_connections: 20000 }";
     let table = root.get("limits").and_then(|field| field.table(&LIMITS, "a mapping", remedy, problems));
     let most = table.as_ref().and_then(|table| table.get("max_connections"));
-    LimitsConfig { max_connections: most.and_then(|field| field.integer(1..=u32::MAX, problems)) }
+    let memory = table.as_ref().and_then(|table| table.get("memory"));
+    LimitsConfig {
+        max_connections: most.and_then(|field| field.integer(1..=u32::MAX, problems)),
+        memory: memory.and_then(|field| MemoryLimit::read(field, problems)).unwrap_or_default(),
+    }
 }
 
 fn read_metrics(
