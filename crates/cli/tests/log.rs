@@ -2,14 +2,16 @@
 
 mod support;
 
+use pointsman_core::limits::LOG_INTERVAL;
 use pointsman_testkit::kafka::free_ports;
+use pointsman_wire::Struct;
 use std::{
     io::{Read, Write},
     net::TcpStream,
     process::Stdio,
-    time::Duration,
+    time::{Duration, Instant},
 };
-use support::{Listen, Proxy};
+use support::{Listen, Proxy, ground::Ground, raw::Raw};
 
 const LIMIT: Duration = Duration::from_secs(180);
 const CLIENTS: usize = 300;
@@ -69,6 +71,35 @@ fn what_hundreds_of_clients_do_wrong_has_a_few_lines_and_a_count() {
     let counted: usize = lines.iter().filter_map(|l| l.split_once(" more lines like this")).map(before).sum();
     let said = lines.iter().filter(|line| !line.contains("more lines like this")).count();
     assert_eq!(said + counted, CLIENTS, "{log}");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_total_outage_with_hundreds_of_clients_has_few_lines() {
+    let mut ground = Ground::new("").await;
+    let address = ground.proxy.bootstrap().parse().expect("an address");
+    let mut clients: Vec<Raw> = (0..CLIENTS / 2).map(|_| Raw::new(address, None)).collect();
+    for client in &mut clients {
+        client.call(3, 1, &Struct::new()).expect("metadata");
+    }
+    let (before, begun) = (ground.proxy.flushed_log().lines().count(), Instant::now());
+
+    for cluster in [&ground.secondary, &ground.primary] {
+        (0..3).for_each(|broker| cluster.kill(broker));
+    }
+    ground.proxy.until_logged(&["no quorum", "primary"]);
+    clients.resize_with(CLIENTS, || Raw::new(address, None));
+    for client in &mut clients {
+        // Metadata, FindCoordinator, ListGroups and DescribeConfigs: each is answered or closes the connection.
+        for key in [3, 10, 16, 32] {
+            let _ = client.call(key, 1, &Struct::new());
+        }
+    }
+
+    let log = ground.proxy.final_log();
+    let lines = (log.lines().count() - before) as u64;
+    println!("{lines} {log}");
+    let summaries = 4 * (begun.elapsed().as_secs() / LOG_INTERVAL.as_secs());
+    assert!(lines <= 50 + summaries, "{lines} lines:\n{log}");
 }
 
 /// The number before the rest of a line.

@@ -9,8 +9,9 @@ use pointsman_core::{
     snapshot::{Consumers, Snapshot},
     status::{Status, SwitchStatus},
 };
-use std::time::Duration;
-use support::{Brokers, Control, config, ms, stored};
+use std::{pin::pin, sync::mpsc, time::Duration};
+use support::{Brokers, Control, DEADLINE, config, ms, stored};
+use tokio::{runtime, sync::oneshot, task::spawn_blocking, time::timeout};
 
 /// No group needs so long.
 const LONG: Duration = Duration::from_secs(600);
@@ -196,4 +197,38 @@ async fn a_restart_amid_a_drain_moves_consumers_to_higher_epochs() {
     assert!(now.epoch_base > before.epoch_base);
     assert_eq!(now.switch_point.epoch_base, now.epoch_base);
     control.stop().await;
+}
+
+/// Occupies a blocking thread until the result is dropped.
+async fn occupy_blocking_thread() -> mpsc::Sender<()> {
+    let ((release, released), (start, started)) = (mpsc::channel(), oneshot::channel());
+    spawn_blocking(move || (start.send(()), released.recv_timeout(DEADLINE)));
+    started.await.expect("it runs");
+    release
+}
+
+/// Both run on blocking threads. While the only one is occupied, they take as long as the test wants.
+#[test]
+fn neither_a_slow_status_nor_a_slow_scan_of_groups_delays_a_failover() {
+    let runtime = runtime::Builder::new_current_thread().enable_all().max_blocking_threads(1).build();
+    runtime.expect("a runtime").block_on(async {
+        // given a drain that the next scan would end, and a request for the status
+        let (_primary, secondary, _, mut control) = serving(LONG).await;
+        let (groups, handle) = (control.main().home().groups.clone(), control.plane.handle());
+        groups.member_lives("g", "member");
+        switch(&control, "secondary").await;
+        control.until("a drain", |s| staying(s) == Some(("primary", true))).await;
+        let occupied = occupy_blocking_thread().await;
+        groups.member_gone("g", "member");
+        let mut status = pin!(handle.status());
+        assert!(timeout(ms(250), &mut status).await.is_err(), "the deciding task built the status");
+        assert!(staying(&control.snapshots.borrow()).is_some(), "the deciding task scanned the groups");
+        // when
+        (0..3).for_each(|node| secondary.kill(node));
+        // then
+        control.until_active("primary").await;
+        occupied.send(()).expect("the thread was occupied all the time");
+        status.await.expect("a status");
+        control.stop().await;
+    });
 }

@@ -53,7 +53,7 @@ pub(crate) struct World {
     pub(crate) dialer: Dialer,
     snapshots: watch::Sender<Arc<Snapshot>>,
     topic_ids: Arc<TopicIds>,
-    metrics: Arc<VirtualClusterMetrics>,
+    pub(crate) metrics: Arc<VirtualClusterMetrics>,
     plane: DataPlane,
     /// Keep the ports of brokers that are gone.
     _reserved: Vec<TcpSocket>,

@@ -13,6 +13,7 @@ mod logins;
 mod memory;
 mod moves;
 mod produce;
+mod timeouts;
 
 #[global_allocator]
 static ALLOCATOR: memory::Counting = memory::Counting;

@@ -1,4 +1,4 @@
-//! Client certificates: their principals, and revocation.
+//! Client certificates: their principals, resumption and revocation.
 
 use super::*;
 use pointsman_core::{
@@ -12,9 +12,10 @@ use rcgen::{
     date_time_ymd,
 };
 use rustls::{
-    ClientConfig, RootCertStore,
+    ClientConfig, RootCertStore, SupportedProtocolVersion,
     crypto::aws_lc_rs::default_provider,
     pki_types::{CertificateDer, PrivateKeyDer},
+    version::{TLS12, TLS13},
 };
 use std::{fs, path::PathBuf, sync::Arc, time::Duration};
 use tokio::{
@@ -56,6 +57,10 @@ impl Authority {
 
     /// The configuration of a client whose certificate has this serial number.
     fn client(&self, serial: u64) -> Arc<ClientConfig> {
+        self.client_of(serial, &TLS13)
+    }
+
+    fn client_of(&self, serial: u64, version: &'static SupportedProtocolVersion) -> Arc<ClientConfig> {
         let mut params = CertificateParams::default();
         params.distinguished_name = DistinguishedName::new();
         params.distinguished_name.push(DnType::OrganizationName, "Example");
@@ -70,7 +75,7 @@ impl Authority {
         let key = PrivateKeyDer::try_from(key.serialize_der()).expect("a key");
         let config = ClientConfig::builder_with_provider(Arc::new(default_provider()));
         let config =
-            config.with_safe_default_protocol_versions().expect("versions").with_root_certificates(roots);
+            config.with_protocol_versions(&[version]).expect("versions").with_root_certificates(roots);
         Arc::new(config.with_client_auth_cert(vec![certificate.der().clone()], key).expect("a pair"))
     }
 
@@ -131,12 +136,36 @@ async fn connected(
     )
 }
 
+/// In TLS 1.3 a client gets its session tickets after the handshake, when it reads.
+async fn receive_tickets(client: &mut TlsStream, server: &mut TlsStream) {
+    server.write_u8(7).await.expect("written");
+    assert_eq!(client.read_u8().await.expect("read"), 7);
+}
+
+#[tokio::test]
+async fn a_second_connection_resumes_the_session_and_keeps_its_principal() {
+    let authority = Authority::new("resumed");
+    let rules = PrincipalRules { from: CertificateName::Subject, mapping: "DEFAULT".parse().expect("rules") };
+    for version in [&TLS13, &TLS12] {
+        let (listener, client) = (authority.listener(), authority.client_of(7, version));
+        for resumed in [false, true] {
+            let (near, far) = connected(&listener, &client).await;
+            let (mut near, mut far) = (near.expect("a client"), far.expect("a server"));
+            receive_tickets(&mut near, &mut far).await;
+            assert_eq!([near.is_resumed(), far.is_resumed()], [resumed; 2], "{version:?}");
+            let certificate = &far.peer_certificates().expect("certificates")[0];
+            assert_eq!(principal(certificate, &rules).as_deref(), Ok("CN=Billing,O=Example"));
+        }
+    }
+}
+
 #[tokio::test(start_paused = true)]
 async fn a_revoked_certificate_ends_at_the_next_handshake_and_open_connections_stay() {
     let authority = Authority::new("revoked");
     let (listener, billing, other) = (authority.listener(), authority.client(7), authority.client(8));
     let (near, far) = connected(&listener, &billing).await;
     let (mut near, mut far) = (near.expect("a client"), far.expect("a server"));
+    receive_tickets(&mut near, &mut far).await;
     authority.revoke(&[7]);
     tokio::time::advance(Duration::from_secs(1)).await;
 

@@ -24,3 +24,5 @@ pub use x509::Validity;
 mod client_certificate_tests;
 #[cfg(test)]
 mod tests;
+#[cfg(test)]
+mod x509_tests;

@@ -49,6 +49,11 @@ impl TlsStream {
         self.session.common().peer_certificates()
     }
 
+    #[cfg(test)]
+    pub(super) fn is_resumed(&self) -> bool {
+        self.session.common().handshake_kind() == Some(rustls::HandshakeKind::Resumed)
+    }
+
     /// The underlying socket. Reading or writing it would break the connection.
     pub fn socket(&self) -> &TcpStream {
         &self.socket

@@ -46,7 +46,7 @@ async fn streams(versions: &[&'static rustls::SupportedProtocolVersion]) -> (Tls
 }
 
 /// Pseudo-random bytes.
-fn bytes(len: usize, mut seed: u64) -> Vec<u8> {
+pub(super) fn bytes(len: usize, mut seed: u64) -> Vec<u8> {
     let mut next = || {
         seed = seed.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1_442_695_040_888_963_407);
         seed.to_be_bytes()[0]
