@@ -7,7 +7,7 @@ COPY . .
 # For `pointsman --version`: --build-arg POINTSMAN_COMMIT=$(git rev-parse HEAD)
 ARG POINTSMAN_COMMIT
 # A profile-guided build (README.md, "Build a release"). `cargo build --profile dist --locked` is quicker.
-RUN cargo xtask release && strip --strip-debug target/pgo/pointsman
+RUN cargo xtask release
 
 FROM debian:bookworm-slim
 # The authorities that sign certificates of hosted clusters.

@@ -1,8 +1,7 @@
 //! `cargo xtask deb`: the Debian package of a binary, made with `dpkg-deb` and `gzip`.
 //!
 //! The package has what `deploy/systemd` and `deploy/debian` hold, and what the binary prints: its manual page and its completions. A
-//! configuration is the operator's, so none is installed, and the service starts when there is one. The binary keeps its symbols, for
-//! the traces in the log, and loses what only a debugger reads.
+//! configuration is the operator's, so none is installed, and the service starts when there is one. The binary is stripped.
 
 use crate::tidy;
 use std::{
@@ -45,7 +44,7 @@ pub(crate) fn run(args: &[String]) -> Result<(), String> {
 fn build(binary: &Path, version: &str, workspace: &Path, root: &Path) -> Result<PathBuf, String> {
     let deploy = workspace.join("deploy");
     put(root, "usr/bin/pointsman", &read(binary)?, 0o755)?;
-    output(Command::new("strip").arg("--strip-debug").arg(root.join("usr/bin/pointsman")))?;
+    output(Command::new("strip").arg("--strip-all").arg(root.join("usr/bin/pointsman")))?;
     put(
         root,
         "lib/systemd/system/pointsman.service",

@@ -1,12 +1,11 @@
-//! `cargo xtask release`: the binary as it is shipped, led by a profile.
+//! `cargo xtask release`: the profile-guided build (PGO) that is shipped.
 //!
 //! ```text
-//!  build that counts ─▶ its use: benchmark and demonstrations ─▶ counts, merged ─▶ build that is led by them ─▶ target/pgo/pointsman
+//!  instrumented build ─▶ training: benchmark and demos ─▶ merged profile ─▶ optimized build ─▶ strip ─▶ target/pgo/pointsman
 //! ```
 //!
-//! What is often passed then stands together, and what is not stands apart. What the training leaves out becomes slower, so it has
-//! to be what is passed often: produces and fetches before and after a switch, in both modes, and groups that are moved. Requests of
-//! transactions and of administrators are not in it.
+//! Code that the training leaves out becomes slower. So it covers the hot paths: produces and fetches before and after a
+//! switch, in both modes, and groups that are moved. It has no transactional or admin requests.
 
 use std::{
     env, fs,
@@ -33,19 +32,21 @@ pub(crate) fn run(args: &[String]) -> Result<(), String> {
     for old in [&counts, &led] {
         let _ = fs::remove_dir_all(old);
     }
-    println!("==> a build that counts");
+    println!("==> instrumented build");
     let counting =
         compiler.build(&dir.join("counting"), &format!("-Cprofile-generate={}", counts.display()))?;
-    println!("==> its use");
+    println!("==> training");
     call(Command::new("cargo").args(BENCH.split(' ')).arg(&counting).current_dir(workspace()))?;
     for demo in DEMOS {
         call(Command::new(&counting).args(demo.split(' ')))?;
     }
     call(Command::new(merge).arg("merge").arg("-o").arg(&merged).arg(&counts))?;
-    println!("==> the build that is led by it");
+    println!("==> optimized build");
     let built = compiler.build(&led, &format!("-Cprofile-use={}", merged.display()))?;
     let shipped = dir.join(BINARY);
-    fs::copy(&built, &shipped).map_err(|e| format!("release: {}: {e}", shipped.display()))?;
+    let unstripped = shipped.with_extension("debug");
+    fs::copy(&built, &unstripped).map_err(|e| format!("release: {}: {e}", unstripped.display()))?;
+    call(Command::new("strip").args(["--strip-all", "-o"]).arg(&shipped).arg(&unstripped))?;
     call(Command::new(&shipped).arg("--version"))?;
     println!("{}", shipped.display());
     Ok(())
