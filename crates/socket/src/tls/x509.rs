@@ -137,6 +137,10 @@ fn extension(reader: BERReader<'_, '_>) -> ASN1Result<(ObjectIdentifier, Vec<u8>
 
 /// Either form of a time; before 1970 counts as 1970.
 fn time(der: &[u8]) -> Option<Duration> {
+    // RFC 5280 allows only digits and `Z`. With an offset, yasna panics if the time moves beyond the year 9999.
+    if !matches!(der, [_tag, _length, digits @ .., b'Z'] if digits.iter().all(u8::is_ascii_digit)) {
+        return None;
+    }
     let time = parse_ber(der, |reader| {
         Ok(match reader.lookahead_tag()? {
             TAG_UTCTIME => *reader.read_utctime()?.datetime(),

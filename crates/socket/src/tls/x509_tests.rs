@@ -83,3 +83,11 @@ fn truncated_and_deeply_nested_input_is_refused() {
     }
     assert!(!is_readable(&[[0x30, 0x80].repeat(30_000), vec![0; 60_000]].concat()));
 }
+
+#[test]
+fn a_time_with_an_offset_is_refused() {
+    let list = |time: &[u8; 15]| [&b"\x30\x17\x30\x15\x30\x00\x30\x00\x18\x0f"[..], time].concat();
+    assert!(is_readable(&list(b"99991231235959Z")));
+    assert!(!is_readable(&list(b"9999123123-0200")));
+    assert!(!is_readable(&list(b"9999123123-020Z")));
+}
