@@ -3,7 +3,7 @@
 mod support;
 
 use pointsman_core::limits::LOG_INTERVAL;
-use pointsman_testkit::kafka::free_ports;
+use pointsman_testkit::{kafka::free_ports, metrics::Metrics};
 use pointsman_wire::Struct;
 use std::{
     io::{Read, Write},
@@ -95,10 +95,12 @@ async fn a_total_outage_with_hundreds_of_clients_has_few_lines() {
         }
     }
 
+    let errors = Metrics::read(ground.proxy.admin).expect("metrics").sum("pointsman_request_errors_total");
+    assert!(errors >= CLIENTS as f64, "only {errors} requests met the outage");
     let log = ground.proxy.final_log();
     let lines = (log.lines().count() - before) as u64;
-    println!("{lines} {log}");
     let summaries = 4 * (begun.elapsed().as_secs() / LOG_INTERVAL.as_secs());
+    println!("{lines} lines for {errors} failed requests");
     assert!(lines <= 50 + summaries, "{lines} lines:\n{log}");
 }
 

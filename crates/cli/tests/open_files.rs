@@ -105,7 +105,7 @@ async fn new_clients_are_refused_above_the_memory_limit_until_memory_is_free_aga
         proxy
     };
     let metric = |proxy: &Proxy, name| Metrics::read(proxy.admin).expect("metrics").sum(name);
-    let limit = (metric(&start("none"), "process_resident_memory_bytes") / 1e6).ceil() + 20.0;
+    let limit = (metric(&start("none"), "process_resident_memory_bytes") / 1e6).ceil().max(14.0) + 20.0;
     let proxy = start(&format!("{limit}MB"));
     proxy.until_metric(&format!("pointsman_memory_limit_bytes {limit}000000"));
     let client = || Raw::new(proxy.bootstrap().parse().expect("an address"), None);

@@ -5,6 +5,7 @@ mod support;
 use pointsman_control::state::{State, StateError, StateStore};
 use pointsman_core::{
     config::{Failback, ProbeKind},
+    failover::Command,
     limits::{EPOCH_MARGIN, FENCE_WAIT},
     signal::{Failure, Signal},
     snapshot::Snapshot,
@@ -201,11 +202,12 @@ async fn a_fence_that_never_passes_delays_a_switch_by_its_bound_only() {
     let mut control = Control::try_start(config(&primary, &secondary), TestFence(false)).await.unwrap();
     control.until_active("primary").await;
     control.until_brokers(1, "healthy", 3).await;
-    let killed = Instant::now();
-    (0..2).for_each(|node| primary.kill(node));
-    control.until("nothing active for a moment", |s| s.virtual_clusters[0].home().switching).await;
+    let (begun, command) =
+        (Instant::now(), Command::Switch { to: "secondary".into(), seen: None, force: false });
+    control.plane.handle().command("main".into(), command).await.unwrap().unwrap();
+    assert!(control.main().home().switching || begun.elapsed() >= FENCE_WAIT, "no fence");
     control.until_active("secondary").await;
-    assert!(killed.elapsed() >= FENCE_WAIT, "{:?}", killed.elapsed());
+    assert!(begun.elapsed() >= FENCE_WAIT, "{:?}", begun.elapsed());
     control.stop().await;
 }
 

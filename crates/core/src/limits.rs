@@ -93,8 +93,9 @@ pub const RESERVED_DESCRIPTORS: u64 = 256;
 pub const MEMORY_PERCENT: u64 = 80;
 /// The lowest `limits.memory`. With less, an idle process might refuse every client.
 pub const MIN_MEMORY: u64 = 32 << 20;
-/// Least time between two attempts to return free memory to the system, while clients are refused for lack of it.
-pub const MEMORY_TRIM_GAP: Duration = Duration::from_secs(1);
+/// Least time between two attempts to return free memory to the system, while clients are refused for lack of it. Each
+/// attempt locks the heap.
+pub const MEMORY_TRIM_GAP: Duration = Duration::from_secs(5);
 /// Host names of brokers whose last addresses are remembered: some 200 bytes each, so 2 MB. Of more, the one that was asked for longest
 /// ago is forgotten.
 pub const HOST_NAMES: usize = 10_000;

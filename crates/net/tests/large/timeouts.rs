@@ -3,7 +3,7 @@
 //! Real time passes too, so connections that must stay open get seven minutes.
 
 use crate::harness::{Peer, World, advance};
-use pointsman_core::metrics::CloseReason;
+use pointsman_core::{limits, metrics::CloseReason};
 use pointsman_wire::value::{Struct, encode_request};
 use std::time::Duration;
 
@@ -27,6 +27,7 @@ async fn assert_closed(world: World, mut client: Peer, reason: CloseReason) {
 
 #[tokio::test]
 async fn a_connection_is_closed_ten_minutes_after_its_last_byte() {
+    assert_eq!(limits::IDLE_TIMEOUT, 10 * MINUTE);
     let world = World::with_test_clock().await;
     let mut client = world.client().await;
     for _ in 0..3 {
@@ -40,6 +41,7 @@ async fn a_connection_is_closed_ten_minutes_after_its_last_byte() {
 
 #[tokio::test]
 async fn each_request_has_ten_minutes_to_arrive() {
+    assert_eq!(limits::FRAME_TIMEOUT, 10 * MINUTE);
     let world = World::with_test_clock().await;
     let mut client = world.client().await;
     client.0.set_nodelay(true).expect("a socket");
