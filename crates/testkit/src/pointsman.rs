@@ -35,6 +35,11 @@ impl Place {
         Ok(Self { binary: binary.to_owned(), ports, admin_port, dir })
     }
 
+    /// Its state file.
+    pub fn state_file(&self) -> PathBuf {
+        self.dir.join("pointsman-state.json")
+    }
+
     /// The addresses for clients.
     pub fn addresses(&self) -> Vec<SocketAddr> {
         self.ports.iter().map(|port| SocketAddr::from((Ipv4Addr::LOCALHOST, *port))).collect()
@@ -80,6 +85,8 @@ pub struct Spec<'a> {
     pub routes: &'a [&'a str],
     /// Whether the clusters hold the same logs.
     pub mirrored: bool,
+    /// The value of `positions`; `None`: the default.
+    pub positions: Option<&'a str>,
     /// Slots of one port; `None`: Pointsman's default.
     pub slots: Option<u16>,
     /// The host that clients are told, with `{slot}` for names of their own.
@@ -111,6 +118,7 @@ impl<'a> Spec<'a> {
             passthrough: false,
             routes: &[],
             mirrored: false,
+            positions: None,
             slots: None,
             advertise: "127.0.0.1",
             consumer_drain: None,
@@ -149,9 +157,28 @@ impl Pointsman {
     fn launch(place: &Place, text: &str, log: &str, without: &[String]) -> Result<Self, String> {
         let config = place.dir.join("pointsman.yaml");
         cache::write(&config, text)?;
-        let _ = fs::remove_file(place.dir.join("pointsman-state.json"));
+        let _ = fs::remove_file(place.state_file());
         let log = place.dir.join(log);
         let output = fs::File::create(&log).map_err(|e| format!("{}: {e}", log.display()))?;
+        Self::spawn(place, (output, log), without)
+    }
+
+    /// Ends it by SIGKILL, does something with its state file, and starts it again.
+    pub fn crash(
+        &mut self,
+        place: &Place,
+        meanwhile: impl FnOnce(&Path) -> std::io::Result<()>,
+    ) -> Result<(), String> {
+        self.process.kill();
+        meanwhile(&place.state_file()).map_err(|e| format!("the state file: {e}"))?;
+        let output = fs::File::options().append(true).open(&self.log);
+        let output = output.map_err(|e| format!("{}: {e}", self.log.display()))?;
+        *self = Self::spawn(place, (output, self.log.clone()), &[])?.ready(place)?;
+        Ok(())
+    }
+
+    fn spawn(place: &Place, (output, log): (fs::File, PathBuf), without: &[String]) -> Result<Self, String> {
+        let config = place.dir.join("pointsman.yaml");
         let errors = output.try_clone().map_err(|e| format!("{}: {e}", log.display()))?;
         let mut command = Command::new(&place.binary);
         command.args(["run", "-c"]).arg(&config).current_dir(&place.dir);
@@ -229,6 +256,8 @@ pub(crate) fn config_text(place: &Place, spec: &Spec<'_>) -> String {
     } else {
         format!("routes: [{}]", routes.join(", "))
     };
+    let positions =
+        spec.positions.map(|positions| format!("    positions: {positions}\n")).unwrap_or_default();
     let drain = spec.consumer_drain.map(|drain| format!(", consumer_drain: {}ms", drain.as_millis()));
     format!(
         "admin: {{ listen: 127.0.0.1:{} }}
@@ -239,7 +268,7 @@ clusters:
     listen: 127.0.0.1:{listen}
 {slots}    {chains}
     failover: {{ automatic: {}, failback: automatic, hold: {}ms{} }}
-{mode}{clients}",
+{mode}{positions}{clients}",
         place.admin_port,
         // Where there is no other cluster, a machine that is too busy to answer probes must not end connections.
         names.len() > 1 && routes.is_empty(),

@@ -137,8 +137,11 @@ func produce(stop context.Context, s spec, opts []kgo.Opt) error {
 
 func consume(stop context.Context, s spec, opts []kgo.Opt) error {
 	reset := kgo.NewOffset().AtStart()
-	if s.Settings["auto.offset.reset"] == "latest" {
+	switch s.Settings["auto.offset.reset"] {
+	case "latest":
 		reset = kgo.NewOffset().AtEnd()
+	case "none":
+		reset = kgo.NoResetOffset()
 	}
 	client, err := kgo.NewClient(append(opts,
 		kgo.ConsumeTopics(s.Topic), kgo.ConsumerGroup(s.Group), kgo.ConsumeResetOffset(reset))...)

@@ -56,7 +56,8 @@ async function consume() {
   const consumer = kafka.consumer({ groupId: spec.group, allowAutoTopicCreation: false })
   consumer.on(consumer.events.CRASH, ({ payload }) => error(payload.error, !payload.restart))
   await consumer.connect()
-  await consumer.subscribe({ topics: [spec.topic], fromBeginning: true })
+  const fromBeginning = spec.settings['auto.offset.reset'] !== 'latest'
+  await consumer.subscribe({ topics: [spec.topic], fromBeginning })
   await consumer.run({
     eachMessage: async ({ partition, message }) => {
       emit('rec', { p: partition, o: Number(message.offset), v: message.value.toString() })

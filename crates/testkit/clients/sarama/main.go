@@ -82,6 +82,10 @@ func config(s spec) (*sarama.Config, error) {
 				c.Producer.Idempotent = true
 				c.Net.MaxOpenRequests = 1
 			}
+		case "auto.offset.reset":
+			if value == "latest" {
+				c.Consumer.Offsets.Initial = sarama.OffsetNewest
+			}
 		default:
 			return nil, fmt.Errorf("unknown setting %q", key)
 		}

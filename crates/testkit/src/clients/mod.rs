@@ -89,6 +89,8 @@ pub enum Reset {
     Earliest,
     /// At the end, which is the default of most libraries.
     Latest,
+    /// Nowhere: the application gets an error. sarama and kafkajs lack this, and use `latest`.
+    None,
 }
 
 impl Reset {
@@ -98,10 +100,13 @@ impl Reset {
             ClientKind::KafkaPython | ClientKind::Aiokafka => "auto_offset_reset",
             _ => "auto.offset.reset",
         };
-        match self {
-            Self::Earliest => BTreeMap::new(),
-            Self::Latest => BTreeMap::from([(name.to_owned(), "latest".to_owned())]),
-        }
+        let value = match (self, kind) {
+            (Self::Earliest, _) => return BTreeMap::new(),
+            (Self::Latest, _) | (Self::None, ClientKind::Sarama | ClientKind::Kafkajs) => "latest",
+            (Self::None, ClientKind::Librdkafka) => "error",
+            (Self::None, _) => "none",
+        };
+        BTreeMap::from([(name.to_owned(), value.to_owned())])
     }
 }
 
@@ -112,7 +117,8 @@ impl FromStr for Reset {
         match text {
             "earliest" => Ok(Self::Earliest),
             "latest" => Ok(Self::Latest),
-            _ => Err(format!("--reset: expected earliest or latest, got {text:?}")),
+            "none" => Ok(Self::None),
+            _ => Err(format!("--reset: expected earliest, latest or none, got {text:?}")),
         }
     }
 }

@@ -12,7 +12,7 @@ use serde::Serialize;
 use super::proxy::binary;
 use super::security::Access;
 use super::{Options, Via};
-use crate::clients::{ClientKind, Program, install};
+use crate::clients::{ClientKind, Program, Reset, install};
 use crate::kafka::{Cluster, ClusterSpec, Kafka, free_ports};
 use crate::pointsman::Place;
 
@@ -76,6 +76,20 @@ impl Bench {
             Some(commands) => super::fleet::switch(&self.place, to, commands.fetch_add(1, Ordering::Relaxed)),
             None => self.place.switch(to),
         }
+    }
+
+    /// Gives the group of each client a committed offset at the start of a topic, if it could not begin without one.
+    pub(super) fn prepare_groups(&self, topic: &str, reset: Reset) -> Result<(), String> {
+        if reset != Reset::None {
+            return Ok(());
+        }
+        let mut tool = self.kafka.tool("org.apache.kafka.tools.consumer.group.ConsumerGroupCommand");
+        tool.args(["--bootstrap-server", &self.primary.bootstrap(), "--topic", topic, "--timeout", "120000"]);
+        tool.args(["--reset-offsets", "--to-earliest", "--execute"]);
+        for kind in self.programs.keys() {
+            tool.args(["--group", &format!("{topic}-{}", kind.name())]);
+        }
+        crate::process::run("kafka-consumer-groups", &mut tool).map(drop)
     }
 
     pub(super) fn write_line(&self, value: &impl Serialize) -> Result<(), String> {

@@ -22,7 +22,8 @@ cargo xtask drill failover [options]    (another one: cargo xtask drill pingpong
   --minority            first take down two of five and see that nothing switches, then the third
   --hold SECONDS        how long the primary must be well before the failback, default 5
   --consumer-drain TIME how long consumers may stay at the failback, such as 4s; default: Pointsman's own
-  --reset WHERE         where consumers begin without a position: earliest (default) or latest, as most libraries do by default
+  --reset WHERE         where consumers begin without a position: earliest (default), latest or none
+  --one-log             with positions: one_log; every consumer must get every acknowledged record
   --security WHAT       the clusters let Pointsman in by different methods: sasl (over TLS, one by SCRAM, the other by PLAIN) or
                         tls (one speaks TLS, the other does not); clients use one method throughout
   --observe SECONDS     longest wait for each move, default 20, with Envoy 90
@@ -103,6 +104,8 @@ pub struct Options {
     pub consumer_drain: Option<Duration>,
     /// Where consumers begin that have no position.
     pub reset: Reset,
+    /// Whether Pointsman has `positions: one_log`.
+    pub one_log: bool,
     /// What differs in how the clusters let Pointsman in; `None`: everybody gets in by plain TCP.
     pub security: Option<Security>,
     /// Longest wait for each move.
@@ -130,6 +133,7 @@ impl Default for Options {
             hold: Duration::from_secs(5),
             consumer_drain: None,
             reset: Reset::default(),
+            one_log: false,
             security: None,
             observe: Via::Pointsman.patience(),
             binary: None,
@@ -158,6 +162,7 @@ impl Options {
                 "--hold" => options.hold = seconds(name, value()?)?,
                 "--consumer-drain" => options.consumer_drain = Some(duration(name, value()?)?),
                 "--reset" => options.reset = value()?.parse()?,
+                "--one-log" => options.one_log = true,
                 "--security" => options.security = Some(value()?.parse()?),
                 "--observe" => observe = Some(seconds(name, value()?)?),
                 "--binary" => options.binary = Some(crate::build::given(value()?)),
@@ -170,6 +175,9 @@ impl Options {
         }
         if options.security.is_some() && options.via != Via::Pointsman {
             return Err(format!("--security goes with --via pointsman only\n{USAGE}"));
+        }
+        if options.one_log && options.via != Via::Pointsman {
+            return Err(format!("--one-log goes with --via pointsman only\n{USAGE}"));
         }
         options.clients = given.unwrap_or(options.clients);
         options.observe = observe.unwrap_or(options.via.patience());
@@ -252,7 +260,8 @@ mod tests {
         for wrong in [
             "--security x",
             "--security tls --via tcp",
-            "--reset none",
+            "--reset never",
+            "--one-log --via tcp",
             "--runs 0",
             "--via x",
             "--clients perl",

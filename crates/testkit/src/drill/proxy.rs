@@ -24,8 +24,8 @@ pub(super) enum Proxy {
     Direct,
     Tcp(#[expect(dead_code, reason = "held for its Drop")] TcpSwitch),
     Envoy(#[expect(dead_code, reason = "held for its Drop")] Envoy),
-    Pointsman(#[expect(dead_code, reason = "held for its Drop")] Pointsman),
     Fleet(#[expect(dead_code, reason = "held for its Drop")] Fleet),
+    Pointsman(Pointsman),
 }
 
 /// The binary to test: given, or built now.
@@ -69,6 +69,7 @@ impl Proxy {
                 let spec = Spec {
                     passthrough,
                     mirrored: options.mirrored,
+                    positions: options.one_log.then_some("one_log"),
                     consumer_drain: options.consumer_drain,
                     without: &options.without,
                     secured: secured.as_ref(),

@@ -12,7 +12,7 @@ use super::clients::{self, Client};
 use super::proxy::Proxy;
 use super::{Fault, Options, PRIMARY_BROKERS, Via};
 use crate::clients::{DriverSpec, Event, Mode};
-use crate::history::{ClientHistory, Input, Report, Side, Window, check};
+use crate::history::{ClientHistory, Input, Report, Side, Window, check, missing};
 use crate::kafka::Cluster;
 use crate::log::ClusterLog;
 use crate::process::wait_for;
@@ -46,6 +46,9 @@ pub struct RunRecord {
     /// The verdict. The windows are the failover, from the fault, and the failback, from the restart: it holds
     /// the recovery of the brokers too, so that the silence is what tells how a client fared.
     pub report: Report,
+    /// With one log: for each consumer, the acknowledged records that it had not got when both clusters were back.
+    #[serde(default)]
+    pub unread: Vec<(String, usize)>,
 }
 
 /// Notes how long each part takes.
@@ -76,6 +79,7 @@ pub(super) fn run(bench: &mut Bench, options: &Options, number: usize) -> Result
     let mut phases = Phases::new();
     let topic = format!("drill-{number}");
     make_topics(bench, &topic)?;
+    bench.prepare_groups(&topic, options.reset)?;
     phases.end("topics");
     let proxy = Proxy::start(options, bench, number)?;
     let bootstrap = proxy.bootstrap(&bench.place, &bench.primary);
@@ -84,6 +88,7 @@ pub(super) fn run(bench: &mut Bench, options: &Options, number: usize) -> Result
         _ => DriverSpec { flush_ms: 2000, ..spec },
     })?;
     clients::wait_steady(&clients, PARTITIONS)?;
+    let steady_at = now_ns();
     sleep(SETTLE);
     phases.end("steady");
 
@@ -110,7 +115,10 @@ pub(super) fn run(bench: &mut Bench, options: &Options, number: usize) -> Result
     let ended_at = phases.end("failback");
 
     let catch_up = if options.via.is_pointsman() { MUST_CATCH_UP } else { MAY_CATCH_UP };
-    let mut histories = finish(clients, recovered_at, catch_up);
+    let mut histories = finish(clients, if options.one_log { steady_at } else { recovered_at }, catch_up);
+    let unread =
+        |consumer: &ClientHistory| (consumer.client.clone(), missing(consumer, &histories, steady_at));
+    let unread = histories.iter().filter(|_| options.one_log).map(unread).collect();
     for history in &mut histories {
         // What a client gives up because it was told to stop is no error of an application.
         history.errors.retain(|error| error.at < ended_at);
@@ -127,7 +135,7 @@ pub(super) fn run(bench: &mut Bench, options: &Options, number: usize) -> Result
     delete_topics(bench, &topic)?;
     phases.end("verdict");
     let recovery_ms = millis(restarted_at, recovered_at);
-    Ok(RunRecord { run: number, victims, recovery_ms, phases: phases.done, report })
+    Ok(RunRecord { run: number, victims, recovery_ms, phases: phases.done, report, unread })
 }
 
 fn make_topics(bench: &Bench, topic: &str) -> Result<(), String> {
@@ -222,6 +230,9 @@ fn finish(mut clients: Vec<Client>, since: u64, catch_up: Duration) -> Vec<Clien
     for client in &mut clients {
         client.producer.stop();
     }
+    // Acknowledgements come until a producer has flushed.
+    let is_done = |events: &[Event]| events.iter().any(|event| matches!(event, Event::Done { .. }));
+    clients.iter().for_each(|client| drop(client.producer.wait(CLOSE_LIMIT, is_done)));
     // A consumer that does not catch up is a result too.
     let _ = wait_for(catch_up, || caught_up(&clients, since));
     for client in &mut clients {

@@ -91,6 +91,8 @@ pub struct ClientSummary {
     pub consumed_again: usize,
     /// Errors given to the application, all runs.
     pub app_errors: usize,
+    /// With one log: acknowledged records that its consumer never got, all runs.
+    pub unread: usize,
     /// The move to the secondary.
     pub failover: MoveSummary,
     /// The move back.
@@ -98,7 +100,7 @@ pub struct ClientSummary {
 }
 
 impl ClientSummary {
-    fn of(reports: &[&ClientReport]) -> Self {
+    fn of(reports: &[&ClientReport], unread: usize) -> Self {
         let sum = |of: fn(&ClientReport) -> usize| reports.iter().map(|r| of(r)).sum();
         let windows =
             |i: usize| -> Vec<&WindowReport> { reports.iter().filter_map(|r| r.windows.get(i)).collect() };
@@ -110,6 +112,7 @@ impl ClientSummary {
             duplicated_within: sum(|r| r.duplicated_within),
             consumed_again: sum(|r| r.consumed_again),
             app_errors: sum(|r| r.app_errors),
+            unread,
             failover: MoveSummary::of(&windows(0)),
             failback: MoveSummary::of(&windows(1)),
         }
@@ -141,13 +144,15 @@ impl Summary {
         let reports = |client: usize| -> Vec<&ClientReport> {
             runs.iter().filter_map(|r| r.report.clients.get(client)).collect()
         };
+        let unread =
+            |client: usize| runs.iter().filter_map(|r| r.unread.get(client)).map(|(_, count)| count).sum();
         Self {
             via: options.via,
             security: options.security,
             fault: options.fault,
             runs: runs.len(),
             switched_early: runs.iter().filter(|r| r.report.switched_early > 0).count(),
-            clients: (0..clients).map(|c| ClientSummary::of(&reports(c))).collect(),
+            clients: (0..clients).map(|c| ClientSummary::of(&reports(c), unread(c))).collect(),
         }
     }
 
@@ -172,6 +177,9 @@ impl Summary {
 
 fn broken_promises(client: &ClientSummary) -> Vec<String> {
     let mut broken = Vec::new();
+    if client.unread > 0 {
+        broken.push(format!("{}: {} acknowledged records not consumed", client.client, client.unread));
+    }
     for (name, moved) in [("failover", &client.failover), ("failback", &client.failback)] {
         if moved.every_partition.worst.is_none() {
             broken.push(format!("{}: no {name} of every partition", client.client));
@@ -209,7 +217,8 @@ mod tests {
         };
         change(&mut client);
         let report = Report { clients: vec![client], switched_early: 0 };
-        let run = RunRecord { run: 0, victims: vec![], recovery_ms: 0, phases: vec![], report };
+        let run =
+            RunRecord { run: 0, victims: vec![], recovery_ms: 0, phases: vec![], report, unread: vec![] };
         Summary::of(options, &[run]).verdict(options)
     }
 

@@ -6,6 +6,8 @@
 
 mod check;
 #[cfg(feature = "drills")]
+mod delivery;
+#[cfg(feature = "drills")]
 mod events;
 #[cfg(feature = "drills")]
 mod mirrored;
@@ -18,6 +20,8 @@ mod tests;
 mod unread;
 
 pub use check::check;
+#[cfg(feature = "drills")]
+pub use delivery::{missing, out_of_order, silences};
 #[cfg(feature = "drills")]
 pub use mirrored::{
     MirroredConsumer, MirroredInput, MirroredProducer, MirroredReport, Moved, check_mirrored,

@@ -7,6 +7,7 @@
 
 #[cfg(feature = "mirror")]
 mod mirrored;
+mod one_log;
 mod options;
 mod report;
 mod run;
@@ -14,7 +15,7 @@ mod run;
 use std::collections::BTreeMap;
 use std::io::Write;
 
-pub use options::{Options, USAGE};
+pub use options::{Options, StateFile, USAGE};
 pub use report::{ConsumerReport, ProducerReport, Summary, SwitchRecord};
 
 use serde::Serialize;
@@ -31,18 +32,19 @@ pub fn run(options: &Options) -> Result<(), String> {
         binary: options.binary.clone(),
         fleet: options.fleet,
         consumer_drain: options.consumer_drain,
+        one_log: options.one_log,
         mirrored: options.mirror,
         without: options.without.clone(),
         ..Default::default()
     };
     let name = if options.mirror { "mirrored-" } else { "pingpong-" };
-    let bench = Bench::start(&base, name, [3, 3])?;
+    let bench = Bench::start(&base, name, [options.brokers; 2])?;
     let verdict = if options.mirror {
         mirrored(&bench, &base, options)?
     } else {
         let summary = run::run(&bench, &base, options)?;
         print(&bench, options, &summary, report::table)?;
-        summary.verdict()
+        if options.one_log { one_log::verdict(&summary, options) } else { summary.verdict() }
     };
     match verdict {
         verdict if options.without.is_empty() => verdict,

@@ -12,10 +12,16 @@ cargo xtask drill pingpong [options]
   --switches N          switches by command, to and fro, default 50
   --seed N              of the pauses between them, default 1
   --pause MIN-MAX       bounds of the pauses in milliseconds, default 200-3000
-  --clients a,b         of java, librdkafka, franz, kafka-python, aiokafka; default all
+  --clients a,b         of java, librdkafka, franz, kafka-python, aiokafka (the default), sarama, kafkajs
   --rate N              records per second and producer, default 100
   --consumer-drain TIME how long consumers may stay at each switch, such as 4s; default: Pointsman's own
-  --reset WHERE         where consumers begin without a position: earliest (default) or latest, as most libraries do by default
+  --reset WHERE         where consumers begin without a position: earliest (default), latest or none
+  --one-log             with positions: one_log; every consumer must get every record once and in order
+  --goals               with --one-log: also judge how long clients are silent, on a quiet machine
+  --crash STATE         with --one-log: kill -9 Pointsman during each switch; its state file is kept, removed or old.
+                        No record may be lost or skipped
+  --kip-848             java and librdkafka use group.protocol=consumer
+  --brokers N           of each cluster, default 3
   --observe SECONDS     longest wait for every producer after the last switch, default 30
   --binary FILE         the pointsman to test, default: cargo build --profile dist
   --mirror              a mirror copies from the cluster that serves to the other one: identical offsets
@@ -39,6 +45,16 @@ pub struct Options {
     pub consumer_drain: Option<Duration>,
     /// Where consumers begin that have no position.
     pub reset: Reset,
+    /// Whether Pointsman has `positions: one_log`.
+    pub one_log: bool,
+    /// Whether silences are judged.
+    pub goals: bool,
+    /// Pointsman is killed during each switch, and starts again with this state file.
+    pub crash: Option<StateFile>,
+    /// Whether consumers use the group protocol of KIP-848 if their library has it.
+    pub kip_848: bool,
+    /// Brokers of each cluster.
+    pub brokers: usize,
     /// Longest wait for every producer after the last switch.
     pub observe: Duration,
     /// The binary under test.
@@ -51,6 +67,17 @@ pub struct Options {
     pub without: Vec<String>,
     /// Summary as JSON.
     pub json: bool,
+}
+
+/// What a crash does to the state file.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum StateFile {
+    /// Nothing.
+    Kept,
+    /// It is gone.
+    Removed,
+    /// It is the one of before the first switch.
+    Old,
 }
 
 /// What Pointsman can do without, for the proof that it cannot.
@@ -66,6 +93,11 @@ impl Default for Options {
             rate: 100,
             consumer_drain: None,
             reset: Reset::default(),
+            one_log: false,
+            goals: false,
+            crash: None,
+            kip_848: false,
+            brokers: 3,
             observe: Duration::from_secs(30),
             binary: None,
             fleet: None,
@@ -103,6 +135,11 @@ impl Options {
                 }
                 "--consumer-drain" => options.consumer_drain = Some(duration(name, value()?)?),
                 "--reset" => options.reset = value()?.parse()?,
+                "--one-log" => options.one_log = true,
+                "--goals" => options.goals = true,
+                "--crash" => options.crash = Some(state_file(name, value()?)?),
+                "--kip-848" => options.kip_848 = true,
+                "--brokers" => options.brokers = number(name, value()?)?,
                 "--observe" => options.observe = seconds(name, value()?)?,
                 "--binary" => options.binary = Some(crate::build::given(value()?)),
                 "--mirror" => options.mirror = true,
@@ -111,7 +148,22 @@ impl Options {
                 _ => return Err(format!("unknown option {name}\n{usage}")),
             }
         }
+        if (options.goals || options.crash.is_some()) && !options.one_log {
+            return Err(format!("--goals and --crash need --one-log\n{usage}"));
+        }
+        if options.one_log && options.mirror {
+            return Err(format!("--one-log cannot be combined with --mirror\n{usage}"));
+        }
         Ok(options)
+    }
+}
+
+fn state_file(name: &str, text: &str) -> Result<StateFile, String> {
+    match text {
+        "kept" => Ok(StateFile::Kept),
+        "removed" => Ok(StateFile::Removed),
+        "old" => Ok(StateFile::Old),
+        _ => Err(format!("{name}: expected kept, removed or old, got {text:?}")),
     }
 }
 
@@ -156,6 +208,9 @@ mod tests {
         for wrong in [
             "--switches 0",
             "--pause 3",
+            "--crash kept",
+            "--one-log --crash x",
+            "--one-log --mirror",
             "--consumer-drain 4",
             "--pause 9-3",
             "--seed x",

@@ -28,6 +28,8 @@ pub struct ProducerReport {
     pub sequence: SequenceReport,
     /// Longest time that one partition went without an acknowledgement, in milliseconds.
     pub silence_ms: u64,
+    /// The same for each switch.
+    pub silences: Figure,
     /// Whether every partition was acknowledged by the last cluster after the last switch.
     pub recovered: bool,
 }
@@ -48,6 +50,12 @@ pub struct ConsumerReport {
     pub elsewhere: Unread,
     /// Records that it got more than once.
     pub consumed_again: usize,
+    /// Records that it got after a later one of the same producer and partition.
+    pub out_of_order: usize,
+    /// For each switch, the longest time in which one partition brought no record.
+    pub silences: Figure,
+    /// The first error that the application was given.
+    pub first_error: Option<String>,
     /// Errors that the application was given.
     pub app_errors: usize,
     /// Those after which the client object is dead.
@@ -148,6 +156,16 @@ pub(super) fn table(summary: &Summary) -> String {
             c.fatal_errors
         );
     }
+    text.push_str(
+        "\n| client | producer silent at a switch, p50 / worst | consumer | consumed out of order |\n| --- | --- | --- | --- |\n",
+    );
+    for (p, c) in summary.producers.iter().zip(&summary.consumers) {
+        let _ = writeln!(text, "| {} | {} | {} | {} |", c.client, p.silences, c.silences, c.out_of_order);
+    }
+    for (client, error) in summary.consumers.iter().filter_map(|c| Some((&c.client, c.first_error.as_ref()?)))
+    {
+        let _ = write!(text, "\n{client}: first error of the consumer: {error}");
+    }
     for producer in &summary.producers {
         for (error, count) in &producer.sequence.errors {
             let _ = write!(text, "\n{}: {count} × {error}", producer.sequence.client);
@@ -172,13 +190,21 @@ mod tests {
             served: Unread::default(),
             elsewhere: Unread { left: 3, passed_over: 0 },
             consumed_again: 2,
+            out_of_order: 0,
+            silences: Figure::of([Some(1_200)]),
+            first_error: None,
             app_errors: 1,
             fatal_errors: 0,
         };
         Summary {
             seed: 1,
             switches: vec![switch],
-            producers: vec![ProducerReport { sequence, silence_ms: 40, recovered: true }],
+            producers: vec![ProducerReport {
+                sequence,
+                silence_ms: 40,
+                silences: Figure::of([Some(40)]),
+                recovered: true,
+            }],
             consumers: vec![consumer],
         }
     }
@@ -207,6 +233,17 @@ mod tests {
             let error = summary.verdict().expect_err(words);
             assert!(error.starts_with(words), "{error}");
         }
+    }
+
+    #[test]
+    fn one_log_promises_more_and_after_a_crash_only_that_nothing_is_skipped() {
+        use super::super::{Options, StateFile, one_log::verdict};
+        let planned = Options { one_log: true, goals: true, ..Options::default() };
+        let expected = "java: 3 records not consumed; java: 2 records consumed again; java: 1 application errors of the consumer; \
+                        java: silent for 1.20 / 1.20 s, the goal is 1.00 / 4.00";
+        assert_eq!(verdict(&good(), &planned), Err(expected.to_owned()));
+        let crash = Options { crash: Some(StateFile::Old), ..planned };
+        assert_eq!(verdict(&good(), &crash), Err("java: 3 records not consumed".to_owned()));
     }
 
     #[test]

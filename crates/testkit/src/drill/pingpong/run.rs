@@ -8,17 +8,22 @@ use std::time::{Duration, Instant};
 use super::super::Options as Base;
 use super::super::bench::{Bench, now_ns, write_json};
 use super::super::proxy::Proxy;
+use super::super::summary::Figure;
 use serde::Serialize;
 
-use super::{ConsumerReport, Options, ProducerReport, Summary, SwitchRecord, idempotent};
+use super::{ConsumerReport, Options, ProducerReport, Summary, SwitchRecord, idempotent, one_log};
 use crate::clients::{ClientKind, Driver, DriverSpec, Event, Mode, Reset};
-use crate::history::{ClientHistory, SequenceInput, Side, Visit, check_sequence, unread};
+use crate::history::{
+    ClientHistory, SequenceInput, Side, Visit, check_sequence, out_of_order, silences, unread,
+};
 use crate::kafka::Cluster;
 use crate::log::ClusterLog;
 use crate::process::wait_for;
 use crate::rng::Rng;
 
 pub(super) const TOPIC: &str = "pingpong";
+/// How long the command for a switch usually takes, in milliseconds.
+const SWITCH_MS: usize = 150;
 const PARTITIONS: u32 = 6;
 const STEADY_LIMIT: Duration = Duration::from_secs(180);
 const SYNC_LIMIT: Duration = Duration::from_secs(180);
@@ -35,12 +40,13 @@ pub(super) struct Client {
 
 pub(super) fn run(bench: &Bench, base: &Base, options: &Options) -> Result<Summary, String> {
     create_topics(bench)?;
-    let proxy = Proxy::start(base, bench, 0)?;
+    let mut proxy = Proxy::start(base, bench, 0)?;
     let clients = start_clients(bench, &proxy.bootstrap(&bench.place, &bench.primary), options)?;
     wait_steady(&clients)?;
     let steady_at = now_ns();
     let mut visits = vec![visit(bench, Side::Primary)?];
     (visits[0].begun, visits[0].starts) = (0, vec![0; PARTITIONS as usize]);
+    let old_state = std::fs::read(bench.place.state_file()).map_err(|e| format!("the state file: {e}"))?;
     let mut switches = Vec::new();
     let mut rng = Rng::new(options.seed);
     for number in 0..options.switches {
@@ -48,7 +54,13 @@ pub(super) fn run(bench: &Bench, base: &Base, options: &Options) -> Result<Summa
         sleep(pause);
         let side = if number % 2 == 0 { Side::Secondary } else { Side::Primary };
         visits.push(visit(bench, side)?);
-        let switch = switch(bench, side, pause);
+        if let (Some(state), Proxy::Pointsman(pointsman)) = (options.crash, &mut proxy) {
+            let to = cluster(bench, side).name();
+            one_log::crash((pointsman, &bench.place), to, rng.ms(0, SWITCH_MS), (state, &old_state))?;
+        }
+        let mut switch = switch(bench, side, pause);
+        // The switch may have ended before the crash.
+        switch.failure.take_if(|why| options.crash.is_some() && why.contains("already"));
         tell(number, &switch);
         if switch.failure.is_some() {
             // Nothing moved: what follows still belongs to the visit before.
@@ -74,6 +86,7 @@ pub(super) fn run(bench: &Bench, base: &Base, options: &Options) -> Result<Summa
     let producer = |((sequence, history), end): ((_, &ClientHistory), &Ended)| ProducerReport {
         sequence,
         silence_ms: silence(history),
+        silences: per_switch(history, &visits),
         recovered: is_back(history, end.closed, switched_at),
     };
     let producer_reports = sequences.map(producer).collect();
@@ -84,13 +97,13 @@ pub(super) fn run(bench: &Bench, base: &Base, options: &Options) -> Result<Summa
         // A new group begins at the end: what was there before it is not for it.
         expected.iter_mut().for_each(|producer| producer.acks.retain(|ack| ack.at >= steady_at));
     }
-    let consumers = end.iter().map(|e| consumer_report(&e.consumer, &expected, logs)).collect();
+    let consumers = end.iter().map(|e| consumer_report(&e.consumer, &expected, logs, &visits)).collect();
     Ok(Summary { seed: options.seed, switches, producers: producer_reports, consumers })
 }
 
 pub(super) fn create_topics(bench: &Bench) -> Result<(), String> {
     for cluster in [&bench.primary, &bench.secondary] {
-        cluster.create_topic(TOPIC, PARTITIONS as usize, 3, &[("min.insync.replicas", "2")])?;
+        cluster.create_topic(TOPIC, PARTITIONS as usize, cluster.size().min(3), &[])?;
         cluster.wait_in_sync(TOPIC, SYNC_LIMIT)?;
     }
     Ok(())
@@ -136,8 +149,16 @@ pub(super) fn start_clients(
     bootstrap: &str,
     options: &Options,
 ) -> Result<Vec<Client>, String> {
+    bench.prepare_groups(TOPIC, options.reset)?;
     let start = |kind: &ClientKind, mode| {
-        let settings = if mode == Mode::Produce { idempotent(*kind) } else { options.reset.settings(*kind) };
+        let mut settings =
+            if mode == Mode::Produce { idempotent(*kind) } else { options.reset.settings(*kind) };
+        if options.kip_848
+            && mode == Mode::Consume
+            && matches!(kind, ClientKind::Java | ClientKind::Librdkafka)
+        {
+            settings.insert("group.protocol".to_owned(), "consumer".to_owned());
+        }
         let spec = DriverSpec {
             rate: options.rate,
             settings,
@@ -252,11 +273,17 @@ fn silence(history: &ClientHistory) -> u64 {
     (0..PARTITIONS).map(longest).max().unwrap_or(0) / 1_000_000
 }
 
+fn per_switch(history: &ClientHistory, visits: &[Visit]) -> Figure {
+    let begun: Vec<u64> = visits[1..].iter().map(|visit| visit.begun).collect();
+    Figure::of(silences(history, &begun).into_iter().map(Some))
+}
+
 /// `logs`: of the cluster that serves at the end, and of the other one.
 fn consumer_report(
     consumer: &ClientHistory,
     producers: &[ClientHistory],
     [serving, other]: [&ClusterLog; 2],
+    visits: &[Visit],
 ) -> ConsumerReport {
     let got: HashSet<&str> = consumer.consumed.iter().map(|c| c.value.as_str()).collect();
     let acks = producers.iter().flat_map(|p| &p.acks);
@@ -267,6 +294,9 @@ fn consumer_report(
         served: unread(consumer, producers, serving, other),
         elsewhere: unread(consumer, producers, other, serving),
         consumed_again: consumer.consumed.len() - got.len(),
+        out_of_order: out_of_order(consumer),
+        silences: per_switch(consumer, visits),
+        first_error: consumer.errors.first().map(|error| error.message.clone()),
         app_errors: consumer.errors.len(),
         fatal_errors: consumer.errors.iter().filter(|e| e.fatal).count(),
     }

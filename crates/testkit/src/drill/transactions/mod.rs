@@ -23,7 +23,7 @@ cargo xtask drill transactions [options]
   --switches N          switches by command, to and fro, default 12
   --clients a,b         of java, java-3.9, librdkafka, franz; default all of these
   --rate N              transactions per second and producer, default 20
-  --seed, --pause, --consumer-drain, --observe, --binary, --json    as of pingpong";
+  --seed, --pause, --consumer-drain, --one-log, --brokers, --observe, --binary, --json    as of pingpong";
 
 /// The libraries whose drivers have transactions.
 pub const CLIENTS: [ClientKind; 4] =
@@ -52,9 +52,10 @@ pub fn run(options: &Options) -> Result<Summary, String> {
         binary: options.binary.clone(),
         fleet: options.fleet,
         consumer_drain: options.consumer_drain,
+        one_log: options.one_log,
         ..Default::default()
     };
-    let bench = Bench::start(&base, "transactions-", [3, 3])?;
+    let bench = Bench::start(&base, "transactions-", [options.brokers; 2])?;
     let summary = run::run(&bench, &base, options)?;
     bench.write_line(&summary)?;
     let text = if options.json {

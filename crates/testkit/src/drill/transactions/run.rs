@@ -34,7 +34,7 @@ struct Client {
 
 pub(super) fn run(bench: &Bench, base: &Base, options: &Options) -> Result<Summary, String> {
     for cluster in [&bench.primary, &bench.secondary] {
-        cluster.create_topic(TOPIC, PARTITIONS as usize, 3, &[("min.insync.replicas", "2")])?;
+        cluster.create_topic(TOPIC, PARTITIONS as usize, cluster.size().min(3), &[])?;
         cluster.wait_in_sync(TOPIC, SYNC_LIMIT)?;
     }
     let proxy = Proxy::start(base, bench, 0)?;

@@ -1,0 +1,70 @@
+//! The promises of `positions: one_log`, and crashes of Pointsman during a switch.
+
+use std::fs;
+use std::thread::{scope, sleep};
+use std::time::Duration;
+
+use super::super::summary::Figure;
+use super::{Options, StateFile, Summary};
+use crate::pointsman::{Place, Pointsman};
+
+/// Longest silence of a producer at a switch, in milliseconds: median and worst.
+const PRODUCER_GOAL: [u64; 2] = [300, 1_000];
+/// The same of a consumer.
+const CONSUMER_GOAL: [u64; 2] = [1_000, 4_000];
+/// The same of any client at a crash.
+const CRASH_GOAL: [u64; 2] = [5_000, 5_000];
+
+/// Begins a switch, kills Pointsman after a `delay`, and starts it again. `old`: an earlier state file.
+pub(super) fn crash(
+    (pointsman, place): (&mut Pointsman, &Place),
+    to: &str,
+    delay: Duration,
+    (state, old): (StateFile, &[u8]),
+) -> Result<(), String> {
+    scope(|threads| {
+        // The command fails if the crash comes before its end.
+        threads.spawn(|| drop(place.switch(to)));
+        sleep(delay);
+        pointsman.crash(place, |file| match state {
+            StateFile::Kept => Ok(()),
+            StateFile::Removed => fs::remove_file(file),
+            StateFile::Old => fs::write(file, old),
+        })
+    })
+}
+
+/// Whether every promise held; an error names those that did not. A crash loses answers, so records may come twice after one.
+pub(super) fn verdict(summary: &Summary, options: &Options) -> Result<(), String> {
+    let is_exact = options.crash.is_none();
+    let mut broken = Vec::from_iter(summary.verdict().err().filter(|_| is_exact));
+    let mut judge = |client: &str, counts: &[(bool, usize, &str)], silence: Figure, goal: [u64; 2]| {
+        let found = counts.iter().filter(|(applies, count, _)| *applies && *count > 0);
+        broken.extend(found.map(|(_, count, what)| format!("{client}: {count} {what}")));
+        let [p50, worst] = if is_exact { goal } else { CRASH_GOAL }.map(Some);
+        if options.goals && (silence.p50 > p50 || silence.worst > worst) {
+            broken.push(format!("{client}: silent for {silence} s, the goal is {}", Figure { p50, worst }));
+        }
+    };
+    for producer in &summary.producers {
+        let sequence = &producer.sequence;
+        let counts = [
+            (is_exact, sequence.again_later, "records written on both clusters"),
+            (!is_exact, sequence.lost, "acknowledged records in no log"),
+            (!is_exact, sequence.fatal_errors, "fatal errors of the producer"),
+            (!is_exact, usize::from(!producer.recovered), "producer did not come back"),
+        ];
+        judge(&sequence.client, &counts, producer.silences, PRODUCER_GOAL);
+    }
+    for consumer in &summary.consumers {
+        let counts = [
+            (true, consumer.not_consumed, "records not consumed"),
+            (is_exact, consumer.consumed_again, "records consumed again"),
+            (is_exact, consumer.out_of_order, "records consumed out of order"),
+            (is_exact, consumer.app_errors, "application errors of the consumer"),
+        ];
+        judge(&consumer.client, &counts, consumer.silences, CONSUMER_GOAL);
+    }
+    broken.extend(super::report::failed_switches(&summary.switches).into_iter().filter(|_| !is_exact));
+    if broken.is_empty() { Ok(()) } else { Err(broken.join("; ")) }
+}
