@@ -191,6 +191,10 @@ pub(crate) fn status() -> Status {
                 switches: vec![switch],
                 one_log: Some(OneLogStatus {
                     topics: 3,
+                    copy_faults: vec![pointsman_core::status::CopyFault {
+                        cluster: "tertiary".into(),
+                        error: "timed out".into(),
+                    }],
                     left_out: vec!["primary".into()],
                     unread: vec![Stranded { cluster: "tertiary".into(), records: 5, ..stranded.clone() }],
                 }),

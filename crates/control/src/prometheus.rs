@@ -252,6 +252,12 @@ pub const FAMILIES: &[Family] = &[
         },
     ),
     family(
+        "pointsman_state_copies_failing",
+        "gauge",
+        "Live clusters to which the state of one log cannot be copied.",
+        |i, p| chains(i, p, |chain| chain.one_log.as_ref().map(|logs| count(logs.copy_faults.len()))),
+    ),
+    family(
         "pointsman_stranded_records",
         "gauge",
         "Records that groups have not read on a cluster that traffic left, estimated.",

@@ -8,11 +8,11 @@ mod check;
 mod etcd;
 mod file;
 mod format;
-mod lock;
+pub(crate) mod lock;
 mod open;
 mod paths;
 mod place;
-mod text;
+pub(crate) mod text;
 mod writer;
 
 pub(crate) use etcd::fleet::{Joined, Journals, Link, News, Proposal, Reading};

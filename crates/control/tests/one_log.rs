@@ -2,7 +2,10 @@
 
 mod support;
 
-use pointsman_control::state::{FileStore, StateStore};
+use pointsman_control::{
+    handle::Applied,
+    state::{FileStore, StateStore},
+};
 use pointsman_core::{
     config::{Config, Failback, Positions},
     failover::Command,
@@ -11,7 +14,7 @@ use pointsman_core::{
     status::Status,
 };
 use std::sync::Arc;
-use support::{Brokers, Control, config, state_file, stored};
+use support::{Brokers, Control, TestFence, config, state_file, stored};
 
 /// Two clusters with 200 and 70 records in each partition, with the first one active.
 async fn started(change: impl Fn(&mut Config)) -> (Brokers, Brokers, Config, Control) {
@@ -272,4 +275,59 @@ async fn a_silent_broker_does_not_keep_the_ends_of_the_others_from_a_planned_swi
     // The last partition has another leader.
     assert_eq!(spans(&control.snapshots.borrow()).as_deref(), Some("0:0:0:210;211:1:70:"));
     control.stop().await;
+}
+
+/// Producers have gone to the secondary.
+async fn switched() -> (Brokers, Brokers, Config, Control) {
+    let (primary, secondary, config, mut control) = started(|_| {}).await;
+    until_polled(&control, 0, 200).await;
+    until_polled(&control, 1, 70).await;
+    switch(&mut control, "secondary").await;
+    (primary, secondary, config, control)
+}
+
+#[tokio::test]
+async fn records_that_appear_on_the_old_cluster_after_a_switch_get_a_span() {
+    let (primary, _secondary, _, mut control) = switched().await;
+    primary.set_end(203);
+    control.until("the late records", |s| spans(s).is_some_and(|spans| spans.contains(":0:200:203;"))).await;
+    assert_eq!(control.active().as_deref(), Some("secondary"));
+    control.stop().await;
+}
+
+#[tokio::test]
+async fn nobody_waits_for_the_records_of_a_topic_that_the_old_cluster_has_deleted() {
+    let (primary, _secondary, _, mut control) = switched().await;
+    control.status().await;
+    primary.set_topics(&[("other", 1)]);
+    control
+        .signals
+        .send(Signal::TopologyStale { cluster: "primary".into(), topics: Vec::new() })
+        .await
+        .unwrap();
+    control.until("an empty span", |s| spans(s).is_some_and(|spans| spans.contains(":0:0:0:"))).await;
+    control.stop().await;
+}
+
+#[tokio::test]
+async fn a_topic_that_was_made_again_between_two_starts_begins_at_0() {
+    let (_primary, secondary, config, control) = switched().await;
+    control.status().await;
+    control.stop().await;
+    secondary.make_topics_again();
+    let mut control = Control::start(config).await;
+    control.until("offsets of the new topic", |s| spans(s).is_none()).await;
+    control.stop().await;
+}
+
+#[tokio::test]
+async fn neither_a_reload_nor_a_start_drops_the_logs() {
+    let (_primary, _secondary, mut config, control) = switched().await;
+    config.virtual_clusters[0].positions = Positions::SwitchPoint;
+    let applied = control.plane.handle().apply(config.clone()).await.expect("it runs");
+    let Applied::Refused(why) = applied else { panic!("{applied:?}") };
+    assert!(why[0].contains("keep positions: one_log"), "{why:?}");
+    control.stop().await;
+    let refused = Control::try_start(config, TestFence(true)).await.err().expect("no start");
+    assert_eq!(refused.to_string(), why[0]);
 }

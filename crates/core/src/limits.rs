@@ -144,18 +144,34 @@ pub const ALL_TOPICS_INTERVAL: Duration = Duration::from_secs(30);
 pub const FENCE_WAIT: Duration = Duration::from_millis(250);
 /// With `positions: one_log`, how long a planned switch waits for the old cluster's answers to produces. Brokers answer within milliseconds, unless
 /// a follower is slow; clients give up after 30 s. A produce that is not answered by then is retried on the new cluster.
-pub const SETTLE_WAIT: Duration = Duration::from_millis(500);
+pub const SETTLE_WAIT: Duration = Duration::from_secs(2);
 /// How long a switch waits for the final end offsets of the old cluster: two polls of 20,000 partitions of each broker take about 200 ms.
 /// A partition without one leaves more room in its log.
-pub const ENDS_WAIT: Duration = Duration::from_millis(500);
+pub const ENDS_WAIT: Duration = Duration::from_secs(1);
 /// How long a switch waits until the logs that come of it are stored. With 60,000 partitions they are some megabytes. After a crash
 /// without them an older state would give numbers a second meaning.
 pub const LOGS_WAIT: Duration = Duration::from_secs(1);
 /// A cluster without quorum for so long is left out: readers pass over what it holds, and get it when the cluster is taken in again.
 /// Elections and restarts of single brokers take less.
 pub const LEAVE_OUT_AFTER: Duration = Duration::from_secs(10);
-/// How long readers wait before they read on into the records of a cluster that was taken in, while groups join again: three heartbeats of
-/// 3 s, the default.
+/// How long a group waits for its coordinator on a standby cluster. With [`LOOKUP_WAIT`] a silent standby delays a request by 2 s.
+pub const STANDBY_WAIT: Duration = Duration::from_millis(1_500);
+/// The same where the request fails without that answer: brokers give a commit up after 5 s (`offsets.commit.timeout.ms`).
+pub const STANDBY_TIMEOUT: Duration = Duration::from_secs(6);
+/// A standby with quorum is left out when groups have waited for it for so long. Kafka replaces a hung coordinator after 9 s
+/// (`broker.session.timeout.ms`), and the new one has to load its groups.
+pub const GROUPS_BLOCKED: Duration = Duration::from_secs(20);
+/// How often between two switches a topic gets spans for records that appear on a standby. Each time takes two of [`LOG_SPANS`].
+pub const LATE_ROUNDS: u8 = 3;
+/// Bytes of one record of a copy of the state: half of what brokers accept by default (`message.max.bytes`).
+pub const COPY_CHUNK: usize = 512 << 10;
+/// Bytes of copies that a cluster keeps: a complete one, and one whose writer was interrupted.
+pub const COPY_RETENTION: usize = 2 * MAX_STATE;
+/// Deadline of one request for a copy of the state. A silent cluster delays a start by this.
+pub const COPY_TIMEOUT: Duration = Duration::from_secs(3);
+/// How long a start without a state file waits until a cluster says whether it has a copy.
+pub const COPY_START_WAIT: Duration = Duration::from_secs(60);
+/// Longest wait of readers before the records of a cluster that was taken in, while groups join again: three heartbeats of 3 s, the default.
 pub const JOIN_WAIT: Duration = Duration::from_secs(9);
 /// Longest `consumer_drain`. Groups that were asked to leave send no heartbeats: this is well below their session timeout of 45 s.
 pub const CONSUMER_DRAIN_MAX: Duration = Duration::from_secs(30);

@@ -22,6 +22,11 @@ pub enum Signal {
         /// The topics that are in question; none: it may be any.
         topics: Vec<Arc<str>>,
     },
+    /// With `positions: one_log`: a group cannot get its offsets, because its coordinator on a standby cluster does not answer.
+    GroupBlocked {
+        /// Name of the cluster.
+        cluster: Arc<str>,
+    },
     /// A broker handed out a producer id that is too large to be translated; its client did not get it. Nothing but the log can
     /// help: such ids come from another proxy, or from a broker that is not Kafka.
     ProducerIdTooLarge {

@@ -278,6 +278,17 @@ pub struct OneLogStatus {
     pub left_out: Vec<Arc<str>>,
     /// What groups still have to read on each live cluster that producers have left. They read it there.
     pub unread: Vec<Stranded>,
+    /// Live clusters to which the state cannot be copied.
+    pub copy_faults: Vec<CopyFault>,
+}
+
+/// A cluster whose copy of the state is not up to date.
+#[derive(Debug, Clone, Serialize)]
+pub struct CopyFault {
+    /// Its name.
+    pub cluster: Arc<str>,
+    /// Why the last write failed.
+    pub error: String,
 }
 
 /// Keys of an issuer of tokens.

@@ -13,6 +13,7 @@ pub mod error;
 pub mod frame;
 pub mod header;
 mod other_protocol;
+pub mod record;
 pub mod sample;
 pub mod schema;
 pub mod tables;

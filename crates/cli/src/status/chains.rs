@@ -57,6 +57,11 @@ pub(super) fn render_events(chain: &Value, now_ms: u64, table: &mut Table) {
         let words = format!("  consumers pass over what is on {} until it is back", text(cluster));
         table.push(Line::new(words, Colour::Warn));
     }
+    for fault in list(&chain["one_log"]["copy_faults"]) {
+        let words =
+            format!("  no copy of the state on {}: {}", text(&fault["cluster"]), text(&fault["error"]));
+        table.push(Line::new(words, Colour::Warn));
+    }
     for left in list(&chain["one_log"]["unread"]) {
         if number(&left["records"]) > 0 {
             table.push(Line::new(unread_words(left), Colour::Plain));

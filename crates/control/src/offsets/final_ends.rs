@@ -19,7 +19,7 @@ const PAUSE: Duration = Duration::from_millis(10);
 
 impl Task {
     /// Polls until two results in a row are equal: the high watermark follows the last write after a moment. If others write to the cluster, the
-    /// last result before the deadline counts. Partitions whose leader does not answer are left out.
+    /// last result before the deadline counts. Partitions whose leader does not answer are left out: their logs get room behind the last known end.
     pub(super) async fn final_ends(&mut self) -> LogOffsets {
         self.refresh();
         let deadline = Instant::now() + ENDS_WAIT;

@@ -13,6 +13,7 @@ impl Reconciler {
         let plan = plan(&self.config, &new);
         let mut refused = plan.refused();
         refused.extend(self.reroutes(&new));
+        refused.extend(self.dropped_logs(&new));
         if !refused.is_empty() {
             return Applied::Refused(refused);
         }

@@ -83,12 +83,15 @@ pub struct Startup {
 pub enum StartError {
     /// The state file cannot be used.
     State(StateError),
+    /// Offsets that clients hold could get another meaning. The message says what to do.
+    OneLog(String),
 }
 
 impl fmt::Display for StartError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::State(error) => error.fmt(f),
+            Self::OneLog(why) => f.write_str(why),
         }
     }
 }
@@ -172,6 +175,8 @@ pub async fn start_with(startup: Startup, store: Arc<dyn StateStore>) -> Result<
     let loaded = spawn_blocking(move || reader.load()).await;
     let state =
         loaded.unwrap_or_else(|error| resume_unwind(error.into_panic())).map_err(StartError::State)?;
+    let state =
+        one_log::restore(&startup.config, state, &startup.dialer).await.map_err(StartError::OneLog)?;
     Ok(launch(startup, store, state.as_ref(), None).await)
 }
 

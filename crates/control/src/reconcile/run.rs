@@ -173,6 +173,7 @@ impl Reconciler {
                     cluster.refresher.look_up(topics);
                 }
             }
+            Signal::GroupBlocked { cluster } => self.on_group_blocked(cluster, now),
             Signal::ProducerIdTooLarge { cluster, id } => {
                 tracing::error!(
                     cluster = &**cluster,

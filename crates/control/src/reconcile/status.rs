@@ -246,6 +246,7 @@ fn chain(chain: &Chain, reconciler: &Reconciler) -> ChainStatus {
             topics: logs.logs().iter().count(),
             left_out: chain.clusters.iter().filter(|name| !logs.is_live(name)).cloned().collect(),
             unread: Vec::new(),
+            copy_faults: logs.copies.faults(),
         }),
         groups_seen: chain.handover.groups.len(),
         absent_groups: chain.handover.absent_groups(),

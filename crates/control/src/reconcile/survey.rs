@@ -41,7 +41,8 @@ impl Reconciler {
         let behind = self.fleet.iter().flat_map(|fleet| fleet.member.behind(fleet.state.generation));
         let instances_behind = behind.cloned().collect();
         let open_transactions = chain.open_transactions(self.around.clock.now());
-        let resets = chain.passthrough.is_none() && !chain.replication.keeps_offsets();
+        let resets =
+            chain.passthrough.is_none() && chain.one_log.is_none() && !chain.replication.keeps_offsets();
         let look = move || {
             let mut differences =
                 compared.map(|clusters| differences(&clusters, &groups)).unwrap_or_default();

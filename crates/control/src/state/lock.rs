@@ -69,7 +69,7 @@ fn introduce(file: &mut File) -> io::Result<()> {
 }
 
 /// This process, for others: `process 12 on kafka-proxy-0`.
-pub(super) fn own_name() -> String {
+pub(crate) fn own_name() -> String {
     format!("process {} on {}", std::process::id(), host())
 }
 

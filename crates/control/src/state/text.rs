@@ -16,7 +16,7 @@ struct Envelope {
 
 /// Why a text is no state.
 #[derive(Debug, PartialEq, Eq)]
-pub(super) enum Unusable {
+pub(crate) enum Unusable {
     /// It is damaged, or no process can have written it.
     Damaged(String),
     /// A newer version has written this format.
@@ -24,7 +24,7 @@ pub(super) enum Unusable {
 }
 
 /// The state of a text.
-pub(super) fn decode(bytes: &[u8], limit: usize) -> Result<State, Unusable> {
+pub(crate) fn decode(bytes: &[u8], limit: usize) -> Result<State, Unusable> {
     let damaged = Unusable::Damaged;
     if bytes.len() > limit {
         return Err(damaged(format!("expected at most {limit} bytes")));
@@ -58,7 +58,7 @@ impl State {
 ///
 /// # Errors
 /// It is too long without them.
-pub(super) fn encode(state: &State, limit: usize) -> io::Result<String> {
+pub(crate) fn encode(state: &State, limit: usize) -> io::Result<String> {
     let mut text = text(state)?;
     if text.len() > limit {
         tracing::error!(

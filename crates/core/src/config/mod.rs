@@ -333,7 +333,7 @@ pub enum Positions {
     Committed,
     /// At the beginning of the logs.
     Earliest,
-    /// Where it was: clients see one log per partition, whichever clusters hold it. Incomplete.
+    /// Where it was: clients see one log per partition, whichever clusters hold it.
     OneLog,
 }
 

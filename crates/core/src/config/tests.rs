@@ -230,7 +230,7 @@ fn slots_at_one_address_are_warned_of() {
 fn what_one_log_does_not_do_yet_is_warned_of() {
     let config = parse(&format!("{SMALL}    positions: one_log\n")).expect("a valid configuration");
     assert_eq!(config.virtual_clusters[0].positions, Positions::OneLog);
-    let expected = "virtual_clusters.main.positions: one_log is incomplete and only for trying: ";
+    let expected = "virtual_clusters.main.positions: one_log is not tested with ";
     assert!(config.warnings()[0].starts_with(expected), "{:?}", config.warnings());
 }
 

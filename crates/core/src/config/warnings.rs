@@ -12,9 +12,10 @@ const NO_STATE: &str = "state: none: after a restart Pointsman does not know whi
 impl Config {
     /// One line each: what, what comes of it, and what to write instead.
     pub fn warnings(&self) -> Vec<String> {
-        let of =
-            |v| [one_address(v), short_names(v), trusts_everybody(v), incomplete(v)].into_iter().flatten();
-        let state = (self.state == StateConfig::None).then(|| NO_STATE.to_owned());
+        let of = |v| [one_address(v), short_names(v), trusts_everybody(v), one_log(v)].into_iter().flatten();
+        // With one log the clusters have copies of the state.
+        let needs_state = self.virtual_clusters.iter().any(|v| v.positions != Positions::OneLog);
+        let state = (self.state == StateConfig::None && needs_state).then(|| NO_STATE.to_owned());
         let clusters = clusters::warnings(self);
         let own = self
             .admin
@@ -54,11 +55,11 @@ fn trusts_everybody(v: &VirtualClusterConfig) -> Option<String> {
     })
 }
 
-fn incomplete(v: &VirtualClusterConfig) -> Option<String> {
+fn one_log(v: &VirtualClusterConfig) -> Option<String> {
     (v.positions == Positions::OneLog).then(|| {
         format!(
-            "virtual_clusters.{}.positions: one_log is incomplete and only for trying: what offsets mean after a switch is kept in the \
-             state file alone, and without it consumers skip records or get them again; write positions: switch_point",
+            "virtual_clusters.{}.positions: one_log is not tested with Kafka Streams, Connect, Spark or Flink, does not cover share \
+             groups, and after a switch it can be turned off only with all clients stopped; see the limits in docs/one-log.md",
             v.name
         )
     })

@@ -2,7 +2,10 @@
 
 use super::{ClusterId, Generation, Log, Logs, Rest, Returned, Switch};
 use crate::{limits::LOG_SPANS, offsets::LogOffsets};
-use std::{collections::BTreeMap, sync::Arc};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::Arc,
+};
 
 /// What is known when producers go to another cluster, or when clusters are taken in.
 #[derive(Debug, Clone, Default)]
@@ -23,6 +26,8 @@ pub struct ChainSwitch {
     pub polled: LogOffsets,
     /// The clusters that are live after the switch.
     pub live: BTreeMap<ClusterId, Holding>,
+    /// Clusters that could not be asked for their copy when the state was restored. They may have spans that nobody else knows.
+    pub in_doubt: BTreeSet<ClusterId>,
     /// For [`Log::in_doubt`].
     pub seconds: u32,
 }
@@ -34,6 +39,8 @@ pub struct Holding {
     pub starts: LogOffsets,
     /// Where they end.
     pub ends: LogOffsets,
+    /// Topics that it has deleted since its spans were written.
+    pub deleted: BTreeSet<Arc<str>>,
     /// For a cluster that the switch takes in.
     pub returned: Option<Back>,
 }
@@ -59,7 +66,7 @@ impl Logs {
         let mut after = self.clone();
         for (topic, partitions) in topics {
             // Nothing was left behind in a log that has always been on the cluster where producers stay.
-            if by.to == by.from && self.get(&topic, 0).is_none() {
+            if by.is_in_place() && self.get(&topic, 0).is_none() {
                 continue;
             }
             let log = |partition| match self.get(&topic, partition) {
@@ -74,12 +81,24 @@ impl Logs {
 }
 
 impl ChainSwitch {
+    /// Whether a log may stay as it is, if other clusters add nothing to it.
+    fn is_in_place(&self) -> bool {
+        self.to == self.from && self.in_doubt.is_empty()
+    }
+
     fn log(&self, log: &Log, topic: &str, partition: i32) -> Log {
         let start = |cluster| {
             let holding = self.live.get(&cluster);
             holding.and_then(|holding| holding.starts.get(topic, partition)).unwrap_or(0)
         };
-        log.switched(&self.switch(log, topic, partition)).without_deleted(start, LOG_SPANS)
+        let switch = self.switch(log, topic, partition);
+        let adds = |rest: &Rest| {
+            rest.cluster != self.from && (rest.from < rest.end || rest.since == self.generation)
+        };
+        if self.is_in_place() && !switch.rest.iter().any(adds) {
+            return log.clone();
+        }
+        log.switched(&switch).without_deleted(start, LOG_SPANS)
     }
 
     fn switch(&self, log: &Log, topic: &str, partition: i32) -> Switch {
@@ -96,11 +115,26 @@ impl ChainSwitch {
             (None, Some(end)) => (end, log.with_room(end)),
             (None, None) => (begin, log.in_doubt(begin, self.seconds)),
         };
-        let rest = self.live.iter().flat_map(|(cluster, holding)| {
-            let end = if *cluster == self.from { Some(end) } else { holding.ends.get(topic, partition) };
-            end.map(|end| self.rest(log, (*cluster, holding), end, topic, partition)).unwrap_or_default()
-        });
-        Switch { to: self.to, end, first, rest: rest.collect() }
+        let first = if self.in_doubt.is_empty() { first } else { log.in_doubt(end, self.seconds) };
+        let is_unknown =
+            |cluster: &ClusterId| self.in_doubt.contains(cluster) && log.end_on(*cluster).is_none();
+        // All records of such a cluster may belong to the log. Its `since` keeps the empty span.
+        let unknown = self.in_doubt.iter().copied().filter(is_unknown);
+        let unknown = unknown.map(|cluster| Rest { cluster, from: 0, end: 0, since: 1 });
+        let rest =
+            self.live.iter().filter(|(cluster, _)| !is_unknown(cluster)).flat_map(|(cluster, holding)| {
+                if holding.deleted.contains(topic) && log.end_on(*cluster).is_some() {
+                    // The polled end may still be that of the former topic.
+                    return log.late(
+                        *cluster,
+                        &Returned { end: 0, passed: None, kept: Some(0) },
+                        self.generation,
+                    );
+                }
+                let end = if *cluster == self.from { Some(end) } else { holding.ends.get(topic, partition) };
+                end.map(|end| self.rest(log, (*cluster, holding), end, topic, partition)).unwrap_or_default()
+            });
+        Switch { to: self.to, end, first, rest: unknown.chain(rest).collect() }
     }
 
     fn rest(
@@ -111,12 +145,16 @@ impl ChainSwitch {
         topic: &str,
         partition: i32,
     ) -> Vec<Rest> {
-        let was_used = log.spans().iter().any(|span| span.cluster == cluster);
+        let known = log.end_on(cluster);
         match &holding.returned {
-            Some(back) if was_used => {
+            Some(back) if known.is_some() => {
                 let passed = back.passed.get(topic, partition);
                 let kept = back.kept.get(topic, partition).unwrap_or(end);
                 log.late(cluster, &Returned { end, passed, kept: Some(kept) }, self.generation)
+            }
+            // It has lost records, and will give their offsets to others.
+            None if cluster != self.from && known > Some(end) => {
+                log.late(cluster, &Returned { end, passed: None, kept: Some(end) }, self.generation)
             }
             _ => vec![log.rest(cluster, end)],
         }
@@ -224,6 +262,43 @@ mod tests {
                 "0:0:0:30;2000000:1:0:0;2000001:0:30::5"
             ]
         );
+    }
+
+    /// After a planned switch producers stay on B, and A has this.
+    fn in_place(a: Holding) -> Vec<String> {
+        let b = offsets(&[("orders", &[90, 4])]);
+        let switch = ChainSwitch {
+            generation: 5,
+            from: B,
+            to: B,
+            topics: topics(&[("orders", 2)]),
+            live: [(A, a), (B, holding(&b))].into(),
+            exact: b,
+            ..ChainSwitch::default()
+        };
+        texts(&Logs::default().switched(&to_b(true)).switched(&switch), "orders")
+    }
+
+    #[test]
+    fn late_records_get_a_span_and_other_logs_stay_as_they_are() {
+        let logs = in_place(holding(&offsets(&[("orders", &[213, 30])])));
+        assert_eq!(logs, ["0:0:0:210;211:1:70:90;232:0:210:213;236:1:90:", "0:0:0:30;31:1:0:"]);
+    }
+
+    #[test]
+    fn offsets_that_a_standby_has_lost_or_deleted_begin_anew() {
+        let shorter = in_place(holding(&offsets(&[("orders", &[205, 30])])));
+        assert_eq!(shorter[0], "0:0:0:205;211:1:70:90;232:0:205:205:5;233:1:90:");
+        let deleted = in_place(Holding { deleted: ["orders".into()].into(), ..Holding::default() });
+        assert_eq!(deleted[0], "211:1:70:90;232:0:0:0:5;233:1:90:");
+    }
+
+    #[test]
+    fn in_doubt_a_log_goes_on_above_all_numbers_and_may_have_all_records_of_the_silent_cluster() {
+        let mut doubt = ChainSwitch { to: A, in_doubt: [B].into(), seconds: 9, ..to_b(true) };
+        doubt.live.remove(&B);
+        let logs = Logs::default().switched(&doubt);
+        assert_eq!(texts(&logs, "orders")[0], "0:0:0:210;9000000:1:0:0:1;9000001:0:210:");
     }
 
     #[test]

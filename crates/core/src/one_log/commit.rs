@@ -25,8 +25,7 @@ pub struct Member {
 ///
 /// `home` goes first, in the member's own request, so that its coordinator checks the member; in a transaction it is all that
 /// TxnOffsetCommit writes. `others` follow as commits without a member, after the transaction if there is one; the client is answered when
-/// they are done. If one of them fails, a plain commit is answered with an error that clients retry; after a transaction, `home` says
-/// the same as they do.
+/// they are done. `home` says the same as they do, so a cluster that does not answer fails no commit.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Commit {
     /// The entry on the member's coordinator.

@@ -44,6 +44,11 @@ impl Log {
         &self.spans[self.spans.len() - 1]
     }
 
+    /// Where the last span of a cluster ends; `None`: it has none.
+    pub fn end_on(&self, cluster: ClusterId) -> Option<i64> {
+        self.spans.iter().rfind(|span| span.cluster == cluster).map(|span| span.end)
+    }
+
     /// Whether numbers are offsets, so that nothing has to be translated.
     pub fn is_identity(&self) -> bool {
         self.spans.len() == 1 && self.open().first == self.open().real

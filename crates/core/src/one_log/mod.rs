@@ -40,6 +40,7 @@ mod span;
 mod standing;
 mod switch;
 mod tails;
+mod topics;
 
 pub use chain_switch::{Back, ChainSwitch, Holding};
 pub use clusters::{ClusterId, Clusters, Generation};
@@ -56,6 +57,7 @@ pub use span::{OPEN, Span};
 pub use standing::Standing;
 pub use switch::{Rest, Returned, Switch};
 pub use tails::Tails;
+pub use topics::Topics;
 
 #[cfg(test)]
 mod tests;

@@ -1,10 +1,10 @@
 //! What the state store keeps of the logs of a chain.
 
-use super::{ClusterId, Clusters, Log, Logs};
+use super::{ClusterId, Clusters, Log, Logs, Topics};
 use crate::offsets::LogOffsets;
 use serde::{Deserialize, Deserializer, Serialize, Serializer, de::Error};
 use std::{
-    collections::BTreeMap,
+    collections::{BTreeMap, BTreeSet},
     fmt::{self, Display},
     sync::Arc,
 };
@@ -22,6 +22,12 @@ pub struct SavedLogs {
     pub passed: BTreeMap<ClusterId, LogOffsets>,
     /// The logs that a switch has changed.
     pub logs: Logs,
+    /// Which topics their spans refer to.
+    #[serde(default, skip_serializing_if = "Topics::is_empty")]
+    pub topics: Arc<Topics>,
+    /// See [`ChainSwitch::in_doubt`](super::ChainSwitch::in_doubt). No cluster serves before a switch has emptied this.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub in_doubt: BTreeSet<ClusterId>,
 }
 
 /// As a map from topics to texts: the logs by partition, with a comma between them. A line for each span would make a state file of
@@ -70,8 +76,13 @@ mod tests {
         let moved: Log = "0:0:0:200;201:1:70:".parse().expect("a log");
         logs.set("orders".into(), [moved, Log::new(ClusterId(1))].into());
         let ids = [("a".into(), ClusterId(0)), ("b".into(), ClusterId(1))].into();
-        let saved =
-            SavedLogs { ids, clusters: Some(clusters), passed: [(ClusterId(2), passed)].into(), logs };
+        let saved = SavedLogs {
+            ids,
+            clusters: Some(clusters),
+            passed: [(ClusterId(2), passed)].into(),
+            logs,
+            ..SavedLogs::default()
+        };
         let text = serde_json::to_string(&saved).expect("it is JSON");
         let expected = r#"{"ids":{"a":0,"b":1},"clusters":{"home":1,"joining":7,"live":{"0":7,"1":0}},"passed":{"2":{"orders":",190"}},"logs":{"orders":"0:0:0:200;201:1:70:,0:1:0:"}}"#;
         assert_eq!(text, expected);

@@ -52,6 +52,11 @@ impl Log {
         (!entries.is_empty()).then(|| Standing { read: clusters.live().filter_map(read_of).collect(), began })
     }
 
+    /// Whether the entry on the active cluster says all that others could: it was committed in the present `generation`, and on no siding.
+    pub fn is_conclusive(entry: &Entry, generation: Generation) -> bool {
+        entry.stamp.is_some_and(|stamp| stamp.home && stamp.generation >= generation && !stamp.at.siding)
+    }
+
     /// What a group has read that no live cluster knows, but that began at this number: nothing since. So it is with one that has never
     /// committed and joins again because of a switch.
     pub fn standing_since(&self, clusters: &Clusters, began: i64) -> Standing {

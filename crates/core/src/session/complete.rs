@@ -53,6 +53,7 @@ impl Session {
             Purpose::Call { id, number, api, group } => {
                 self.call_response(peer, (id, number), api, &group, frame, now, out)
             }
+            Purpose::Expired => Ok(()),
             Purpose::Leave { member, version } => members::left(member, version, frame),
             Purpose::Renew(renewal) => self.identity_response(peer, &renewal, frame),
         };

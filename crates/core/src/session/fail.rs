@@ -56,7 +56,7 @@ impl Session {
                     self.call_answered(*id, *number, None, now, out);
                 }
                 Purpose::Coordinator { .. } => self.lookup_lost(peer),
-                Purpose::Spare { .. } | Purpose::Leave { .. } | Purpose::Renew(_) => {}
+                Purpose::Spare { .. } | Purpose::Leave { .. } | Purpose::Renew(_) | Purpose::Expired => {}
             }
         }
         // What Pointsman asked for itself is taken back before anything is routed anew.

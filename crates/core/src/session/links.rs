@@ -57,6 +57,8 @@ pub(crate) enum Purpose {
     Renew(Renewal),
     /// A call in the place of a client's request: its number, what was asked, and the group whose coordinator was.
     Call { id: ExchangeId, number: usize, api: (ApiKey, i16), group: Box<str> },
+    /// A call whose deadline has passed.
+    Expired,
     /// Pointsman's own question for a coordinator.
     ///
     /// `key`: what was asked for where answers do not repeat it.
@@ -130,6 +132,20 @@ impl Link {
                 pending.purpose = Purpose::Spare { version, poll };
             }
         }
+    }
+
+    /// Stops waiting for the calls of a request. Returns their numbers and groups.
+    pub(crate) fn expire_calls(&mut self, of: ExchangeId) -> Vec<(usize, Box<str>)> {
+        let mut expired = Vec::new();
+        for pending in &mut self.pending {
+            if let Purpose::Call { id, number, group, .. } = &mut pending.purpose
+                && *id == of
+            {
+                expired.push((*number, std::mem::take(group)));
+                pending.purpose = Purpose::Expired;
+            }
+        }
+        expired
     }
 
     /// Such a part is answered. `None`: with nothing that the next Fetch could use.

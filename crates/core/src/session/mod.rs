@@ -329,7 +329,7 @@ impl Session {
         self.route_waiting(now, out);
         self.complete_held(now, out);
         self.complete_due(now, out);
-        self.tell_due(now);
+        self.expire_calls(now, out);
         self.flush(now, out);
     }
 

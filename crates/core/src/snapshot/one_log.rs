@@ -1,7 +1,11 @@
 //! What sessions need of a chain with `positions: one_log`: its logs, and the clusters that hold them.
 
 use super::Term;
-use crate::one_log::{ClusterId, Clusters, Generation, Log, Logs, Passed, Position, Tails};
+use crate::{
+    limits::MAX_GENERATION,
+    offsets::Groups,
+    one_log::{ClusterId, Clusters, Generation, Log, Logs, Passed, Position, Tails, Topics},
+};
 use std::sync::Arc;
 
 /// One log per partition over the clusters of a chain, at one moment. The rules are in [`one_log`](crate::one_log).
@@ -11,6 +15,8 @@ pub struct OneLog {
     pub clusters: Clusters,
     /// The logs that a switch has changed. All others are on [`Clusters::home`], and their numbers are its offsets.
     pub logs: Logs,
+    /// Which topics their spans refer to.
+    pub topics: Arc<Topics>,
     /// What readers leave behind on clusters that cannot be read. Shared between snapshots.
     pub passed: Arc<Passed>,
     /// Ends of spans without a record for clients. Shared between snapshots with the same logs.
@@ -42,6 +48,21 @@ impl OneLog {
         self.clusters.live().filter_map(|cluster| self.clusters.since(cluster)).fold(active, Generation::max)
     }
 
+    /// Notes the offset that a group has committed on a cluster.
+    pub fn note(
+        &self,
+        groups: &Groups,
+        group: &str,
+        (topic, partition): (&str, i32),
+        on: ClusterId,
+        offset: i64,
+    ) {
+        let Some(term) = self.term(on) else { return };
+        // A cluster that this process has not activated has a placeholder, which must not get into the stored state.
+        let since = if term.since > MAX_GENERATION { 0 } else { term.since };
+        groups.saw(group, topic, partition, &term.cluster.name, since, offset);
+    }
+
     /// Where a cluster's log of a partition begins, as last polled.
     pub fn start(&self, cluster: ClusterId, topic: &str, partition: i32) -> i64 {
         self.term(cluster).and_then(|term| term.cluster.ends.start(topic, partition)).unwrap_or(0)
@@ -64,6 +85,15 @@ impl OneLog {
 mod tests {
     use super::*;
     use crate::cluster::Cluster;
+
+    #[test]
+    fn the_placeholder_of_a_term_is_not_stored_as_a_generation() {
+        let terms = vec![(ClusterId(0), Term { since: u64::MAX, ..Term::default() })];
+        let groups = Groups::default();
+        OneLog { terms, ..OneLog::default() }.note(&groups, "g", ("orders", 0), ClusterId(0), 7);
+        assert!(groups.knows("g"));
+        assert_eq!(groups.saved().newest_generation(), 0, "a start refuses a state with a later generation");
+    }
 
     #[test]
     fn a_cluster_is_found_by_its_id_its_name_and_its_connections() {

@@ -20,7 +20,7 @@ use pointsman_wire::{
 use std::{collections::BTreeMap, sync::Arc};
 
 pub(crate) const OFFSET_COMMIT: i16 = 8;
-const OFFSET_FETCH: i16 = 9;
+pub(crate) const OFFSET_FETCH: i16 = 9;
 const JOIN_GROUP: i16 = 11;
 const HEARTBEAT: i16 = 12;
 pub(crate) const LEAVE_GROUP: i16 = 13;
@@ -28,7 +28,7 @@ const SYNC_GROUP: i16 = 14;
 const DELETE_GROUPS: i16 = 42;
 pub(crate) const CONSUMER_GROUP_HEARTBEAT: i16 = 68;
 const OFFSET_DELETE: i16 = 47;
-const NOT_COORDINATOR: i16 = 16;
+pub(crate) const NOT_COORDINATOR: i16 = 16;
 pub(crate) const UNKNOWN_MEMBER_ID: i16 = 25;
 const REBALANCE_IN_PROGRESS: i16 = 27;
 const NON_EMPTY_GROUP: i16 = 68;
@@ -45,13 +45,13 @@ pub(crate) struct Kept {
     /// How many have joined.
     joined: usize,
     /// By partition of `orders`: offset and metadata.
-    commits: BTreeMap<i32, (i64, String)>,
+    pub(crate) commits: BTreeMap<i32, (i64, String)>,
     /// The offsets and metadata in an open transaction, by partition.
     pending: BTreeMap<i32, (i64, String)>,
 }
 
 impl Kept {
-    fn answer(&mut self, sent: &Sent) -> Struct {
+    pub(crate) fn answer(&mut self, sent: &Sent) -> Struct {
         let (body, id) = (&sent.body, sent.body.str("MemberId"));
         let knows = |id: &str| self.members.iter().any(|member| member == id);
         let unknown = Struct::new().with("ErrorCode", UNKNOWN_MEMBER_ID);

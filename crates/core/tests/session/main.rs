@@ -44,6 +44,7 @@ mod reset;
 mod settling;
 mod share;
 mod split;
+mod standby;
 mod stream;
 mod switch;
 mod traffic;

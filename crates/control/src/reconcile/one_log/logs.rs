@@ -1,23 +1,29 @@
 //! The logs of a chain with `positions: one_log`: which cluster holds which part of them, and which clusters clients are sent to.
 
+use super::{copies::Copies, late::LateRecords};
 use pointsman_core::{
     Now,
+    chain::members::Members,
     cluster::Cluster,
-    limits::JOIN_WAIT,
+    limits::{JOIN_WAIT, STANDBY_TIMEOUT},
     offsets::{LogEndOffsets, LogOffsets},
-    one_log::{Back, ClusterId, Clusters, Log, Logs, Passed, SavedLogs, Tails},
+    one_log::{Back, ClusterId, Clusters, Log, Logs, Passed, SavedLogs, Tails, Topics},
     snapshot::{OneLog, Term},
 };
 use std::{
-    collections::{BTreeMap, HashMap},
+    collections::{BTreeMap, BTreeSet},
     sync::Arc,
     time::Duration,
 };
-use uuid::Uuid;
 
 /// Least time between two writes of the state because readers have left records behind. After a crash, what they left since then is not
 /// offered again.
 const PASSED_INTERVAL: Duration = Duration::from_secs(1);
+
+/// Time after a switch in which the topic ids of the new cluster may still be older than the switch.
+const REFRESH_WAIT: Duration = Duration::from_secs(5);
+/// Time between two checks whether groups have joined again.
+const JOINED_INTERVAL: Duration = Duration::from_millis(100);
 
 pub(crate) struct ChainLogs {
     ids: BTreeMap<Arc<str>, ClusterId>,
@@ -33,17 +39,30 @@ pub(crate) struct ChainLogs {
     saved_at: (Now, u64),
     /// The last term of each cluster that was active. The cluster of a term is not kept up to date.
     terms: BTreeMap<ClusterId, Term>,
-    topics: SeenTopics,
+    pub(super) topics: Arc<Topics>,
+    /// The revision of each cluster's topology that `topics` was compared with.
+    compared: BTreeMap<ClusterId, u64>,
+    pub(super) started: Now,
+    /// When this process last opened the logs on another cluster.
+    moved_at: Option<Now>,
+    /// See [`SavedLogs::in_doubt`].
+    pub(super) in_doubt: BTreeSet<ClusterId>,
+    pub(super) late: LateRecords,
+    pub(crate) copies: Copies,
+    /// For each standby: the first and the last time in a row at which a group could not get its offsets there.
+    blocked: BTreeMap<ClusterId, (Now, Now)>,
     /// For each cluster that came back and is not live yet.
     kept: BTreeMap<ClusterId, Kept>,
     /// When clusters that are back may be taken in, if that was tried in vain before.
     pub(super) retry_at: Now,
     /// When readers no longer wait for groups to join again.
     joined_by: Option<Now>,
+    /// When to check next whether they have.
+    joined_check: Now,
     /// Until the produces in flight are answered, no other begins: generation of the snapshot that says so.
     pub(super) settling: Option<u64>,
-    /// All produces were answered before the fence of the present switch, so that the ends of the old logs can be known exactly.
-    pub(super) is_settled: bool,
+    /// Whether all produces were answered before the fence, so that the ends of the old logs can be known exactly; `None`: the switch did not wait.
+    pub(super) settled: Option<bool>,
     /// Generation of the switch whose logs are being made or stored.
     pub(super) pending: Option<u64>,
     next: Option<SwitchedLogs>,
@@ -58,21 +77,13 @@ struct Kept {
     ends: Option<LogOffsets>,
 }
 
-/// The topics whose logs are open on a cluster, with their ids there.
-#[derive(Debug, Default)]
-struct SeenTopics {
-    cluster: Arc<str>,
-    /// Revision of the topology that they were compared with.
-    revision: u64,
-    ids: HashMap<Arc<str>, Uuid>,
-}
-
 /// What comes of a switch.
 #[derive(Debug, Clone)]
 pub(crate) struct SwitchedLogs {
     pub(crate) generation: u64,
     pub(crate) clusters: Clusters,
     pub(crate) logs: Logs,
+    pub(crate) topics: Arc<Topics>,
     /// The clusters that it takes in.
     pub(crate) returned: Vec<ClusterId>,
 }
@@ -85,6 +96,8 @@ impl ChainLogs {
         chain: &[Arc<str>],
         now: Now,
     ) -> Self {
+        // Members of a former process are known only after their first heartbeat.
+        let joined_check = if saved.is_some() { now + JOIN_WAIT / 2 } else { now };
         let saved = saved.cloned().unwrap_or_default();
         let mut logs = Self {
             ids: saved.ids,
@@ -96,11 +109,19 @@ impl ChainLogs {
             tails: Arc::default(),
             saved_at: (now, 0),
             terms: BTreeMap::new(),
-            topics: SeenTopics::default(),
+            topics: saved.topics,
+            compared: BTreeMap::new(),
+            moved_at: None,
+            in_doubt: saved.in_doubt,
+            late: LateRecords::new(now),
+            copies: Copies::default(),
+            blocked: BTreeMap::new(),
+            joined_check,
+            started: now,
             kept: BTreeMap::new(),
             retry_at: Now::ZERO,
             settling: None,
-            is_settled: false,
+            settled: None,
             pending: None,
             next: None,
         };
@@ -170,6 +191,11 @@ impl ChainLogs {
 
     /// Whether the logs are open on this cluster, so that producers may go there.
     pub(crate) fn is_on(&self, cluster: &str) -> bool {
+        self.in_doubt.is_empty() && self.is_home(cluster)
+    }
+
+    /// Whether the last spans that are known lie on this cluster.
+    pub(super) fn is_home(&self, cluster: &str) -> bool {
         self.clusters.as_ref().is_some_and(|clusters| Some(clusters.home) == self.id(cluster))
     }
 
@@ -186,7 +212,7 @@ impl ChainLogs {
 
     /// A new switch begins: nothing comes of the one before it.
     pub(super) fn interrupt(&mut self) {
-        (self.settling, self.is_settled, self.pending, self.next) = (None, false, None, None);
+        (self.settling, self.settled, self.pending, self.next) = (None, None, None, None);
     }
 
     /// Takes note of the term in which a cluster serves. Readers use its connections also when producers have left it.
@@ -219,7 +245,13 @@ impl ChainLogs {
         if next.clusters.joining.is_some() {
             self.joined_by = Some(now + JOIN_WAIT);
         }
-        (self.clusters, self.logs) = (Some(next.clusters), next.logs);
+        if self.clusters.as_ref().is_none_or(|before| before.home != next.clusters.home) {
+            (self.moved_at, self.late) = (Some(now), LateRecords::new(now));
+        }
+        (self.clusters, self.logs, self.topics) = (Some(next.clusters), next.logs, next.topics);
+        self.late.check_soon(now);
+        self.compared.clear();
+        self.in_doubt.clear();
         self.tails = Arc::default();
         self.leave_out_removed();
         self.interrupt();
@@ -228,7 +260,7 @@ impl ChainLogs {
 
     /// Takes a cluster in that holds no part of any log. Returns false if it does hold one.
     pub(super) fn take_in_empty(&mut self, cluster: ClusterId, generation: u64) -> bool {
-        let holds = |log: &Log| log.spans().iter().any(|span| span.cluster == cluster);
+        let holds = |log: &Log| log.end_on(cluster).is_some();
         if self.logs.iter().any(|(_, logs)| logs.iter().any(holds)) {
             return false;
         }
@@ -250,38 +282,66 @@ impl ChainLogs {
         true
     }
 
-    /// Forgets the logs of topics that were deleted and made again on the active cluster: they begin at number 0 there, as they would without
-    /// Pointsman. Returns these topics.
-    pub(super) fn forget_made_again(&mut self, active: &Cluster) -> Vec<Arc<str>> {
-        let topology = active.topology.load();
-        if self.topics.cluster != active.name {
-            self.topics = SeenTopics { cluster: active.name.clone(), ..SeenTopics::default() };
-        }
-        if self.topics.revision == topology.revision {
-            return Vec::new();
-        }
-        self.topics.revision = topology.revision;
-        let mut made_again = Vec::new();
-        for (topic, _) in self.logs.iter() {
-            // Clusters before 2.8 have no ids.
-            let Some(found) = topology.topics.get(topic).filter(|found| !found.id.is_nil()) else { continue };
-            let before = self.topics.ids.insert(topic.clone(), found.id);
-            if before.is_some_and(|before| before != found.id) {
-                made_again.push(topic.clone());
-            }
-        }
-        if !made_again.is_empty() {
-            self.tails = Arc::default();
-        }
-        made_again.iter().for_each(|topic| self.logs.remove(topic));
-        made_again
+    /// A group could not get its offsets on a standby.
+    pub(super) fn note_blocked(&mut self, cluster: ClusterId, now: Now) {
+        let first = now.saturating_sub(self.blocked_for(cluster, now).unwrap_or_default());
+        self.blocked.insert(cluster, (first, now));
     }
 
-    /// Ends the wait for groups that join again, if it is time. Returns whether it ended now.
-    pub(super) fn end_joining(&mut self, now: Now) -> bool {
-        let is_over = self.joined_by.take_if(|by| *by <= now).is_some();
-        if let Some(clusters) = self.clusters.as_mut().filter(|_| is_over) {
-            clusters.joining = None;
+    /// For how long groups have been waiting for a standby; `None`: none does.
+    pub(super) fn blocked_for(&self, cluster: ClusterId, now: Now) -> Option<Duration> {
+        let (first, last) = self.blocked.get(&cluster)?;
+        (now < *last + STANDBY_TIMEOUT).then(|| now.saturating_sub(*first))
+    }
+
+    /// Compares the topics of a cluster with those that the spans refer to. Returns whether anything has changed. `generation`: the next one.
+    pub(super) fn compare_topics(&mut self, cluster: &Cluster, generation: u64, now: Now) -> bool {
+        let topology = cluster.topology.load();
+        let Some(id) = self.id(&cluster.name) else { return false };
+        if self.compared.insert(id, topology.revision) == Some(topology.revision) {
+            return false;
+        }
+        let mut changed = false;
+        for topic in self.topics.deleted(id, &topology) {
+            if !self.is_home(&cluster.name) {
+                self.late.check_soon(now);
+            } else if topology.topics.contains_key(&topic) {
+                self.created_again(&topic, (id, &cluster.name), generation, now);
+                changed = true;
+            }
+        }
+        self.topics.learn(id, &topology, &self.logs) || changed
+    }
+
+    /// A topic that was created again on the active cluster begins at number 0, as it would without Pointsman.
+    fn created_again(
+        &mut self,
+        topic: &Arc<str>,
+        (id, cluster): (ClusterId, &str),
+        generation: u64,
+        now: Now,
+    ) {
+        let was_empty = (0..).map_while(|index| self.logs.get(topic, index)).all(|log| log.open().real == 0);
+        if was_empty && self.moved_at.is_some_and(|at| now < at + REFRESH_WAIT) {
+            // That was before the switch, so the records on other clusters still count.
+            return Arc::make_mut(&mut self.topics).forget_id(id, topic);
+        }
+        tracing::warn!(cluster, "topic {topic} was created again: its offsets begin at 0");
+        Arc::make_mut(&mut self.topics).restart(topic, id, generation);
+        self.logs.remove(topic);
+        self.tails = Arc::default();
+    }
+
+    /// Ends the wait for groups when they have joined again, or at its deadline. Returns whether it ended now.
+    pub(super) fn end_joining(&mut self, members: &Members, now: Now) -> bool {
+        let (Some(clusters), Some(deadline)) = (&mut self.clusters, self.joined_by) else { return false };
+        if now < self.joined_check {
+            return false;
+        }
+        self.joined_check = now + JOINED_INTERVAL;
+        let is_over = now >= deadline || members.have_rejoined(clusters.newest(), now);
+        if is_over {
+            (clusters.joining, self.joined_by) = (None, None);
         }
         is_over
     }
@@ -299,6 +359,7 @@ impl ChainLogs {
         OneLog {
             clusters: self.clusters.clone().unwrap_or_default(),
             logs: self.logs.clone(),
+            topics: self.topics.clone(),
             passed: self.passed.clone(),
             tails: self.tails.clone(),
             terms: members.iter().filter_map(term).collect(),
@@ -319,13 +380,14 @@ impl ChainLogs {
     /// For the state store: the logs of a switch that has not taken effect, if there is one.
     pub(crate) fn saved(&self) -> SavedLogs {
         let mut passed = self.passed.all();
-        let (clusters, logs) = match &self.next {
+        let (clusters, logs, topics, in_doubt) = match &self.next {
             Some(next) => {
                 passed.retain(|cluster, _| !next.returned.contains(cluster));
-                (Some(&next.clusters), &next.logs)
+                (Some(&next.clusters), &next.logs, &next.topics, BTreeSet::new())
             }
-            None => (self.clusters.as_ref(), &self.logs),
+            None => (self.clusters.as_ref(), &self.logs, &self.topics, self.in_doubt.clone()),
         };
-        SavedLogs { ids: self.ids.clone(), clusters: clusters.cloned(), passed, logs: logs.clone() }
+        let (clusters, logs, topics) = (clusters.cloned(), logs.clone(), topics.clone());
+        SavedLogs { ids: self.ids.clone(), clusters, passed, logs, topics, in_doubt }
     }
 }

@@ -3,8 +3,13 @@
 use super::{
     super::{chain::Chain, cluster::ClusterMonitor, reconciler::Reconciler},
     logs::ChainLogs,
+    plan::{deleted, topics},
 };
-use pointsman_core::{Now, health::Standing, limits::LEAVE_OUT_AFTER};
+use pointsman_core::{
+    Now,
+    health::Standing,
+    limits::{GROUPS_BLOCKED, LEAVE_OUT_AFTER},
+};
 use std::time::Duration;
 
 /// After a start, how long the end offsets of both clusters are waited for if the logs have to be opened on another one.
@@ -16,14 +21,24 @@ enum Change {
     Nothing,
     /// It is live or left out from now on.
     Published,
-    /// It can be taken in by a switch.
+    /// A switch in place takes it in, or corrects its spans.
     Returned,
 }
 
 impl Reconciler {
+    /// A group could not get its offsets on a standby.
+    pub(in super::super) fn on_group_blocked(&mut self, cluster: &str, now: Now) {
+        for logs in self.chains.iter_mut().filter_map(|chain| chain.one_log.as_mut()) {
+            if let Some(id) = logs.id(cluster) {
+                logs.note_blocked(id, now);
+            }
+        }
+    }
+
     /// Leaves out clusters that are down, and takes them in again when they have been back for `hold`. Producers stay where they are.
     pub(in super::super) fn check_logs(&mut self, at: usize, now: Now) {
-        let Chain { id, machine, one_log: Some(logs), clusters, rules, .. } = &mut self.chains[at] else {
+        let Chain { handover, machine, one_log: Some(logs), clusters, rules, .. } = &mut self.chains[at]
+        else {
             return;
         };
         let Some(active) = machine.active().cloned() else { return };
@@ -37,26 +52,25 @@ impl Reconciler {
             }
             return;
         }
-        let mut changes = vec![if logs.end_joining(now) { Change::Published } else { Change::Nothing }];
-        for cluster in &self.clusters {
+        let (next, is_parting) = (self.generation + 1, machine.parting().is_some());
+        let mut changes =
+            Vec::from_iter(logs.end_joining(&handover.members, now).then_some(Change::Published));
+        let checks_ends = !is_parting && now >= logs.retry_at && logs.late.is_due(now);
+        for cluster in self.clusters.iter().filter(|cluster| clusters.contains(&cluster.config.name)) {
             let name = &cluster.config.name;
-            if *name == active {
-                for topic in logs.forget_made_again(&cluster.shared) {
-                    tracing::warn!(
-                        virtual_cluster = id.name(),
-                        "topic {topic} was made again on {name}: its offsets begin at 0"
-                    );
-                    changes.push(Change::Published);
-                }
-                continue;
+            if cluster.has_topics && logs.compare_topics(&cluster.shared, next, now) {
+                changes.push(Change::Published);
             }
             // A failback takes it in.
-            let fails_back = machine.failback().is_some_and(|(_, to)| to == *name);
-            if clusters.contains(name) && !fails_back {
-                changes.push(check(logs, cluster, rules.hold, self.generation + 1, now));
+            let fails_back = !logs.is_live(name) && machine.failback().is_some_and(|(_, to)| to == *name);
+            if *name == active || fails_back {
+                continue;
+            }
+            changes.push(check(logs, cluster, rules.hold, next, now));
+            if checks_ends && has_changed(logs, cluster) {
+                changes.push(Change::Returned);
             }
         }
-        let is_parting = machine.parting().is_some();
         if changes.contains(&Change::Published) {
             self.publish_next();
             self.save();
@@ -70,14 +84,24 @@ impl Reconciler {
 
 /// Whether enough is known of the cluster that the logs are open on, and of the active one.
 pub(super) fn can_switch(logs: &ChainLogs, clusters: &[ClusterMonitor], active: &str, now: Now) -> bool {
-    let is_polled = |c: &ClusterMonitor| c.shared.ends.polled().is_some();
+    let is_polled =
+        |c: &ClusterMonitor| c.shared.ends.polled().is_some() || (c.has_topics && topics(c).is_empty());
     let is_lost = |c: &ClusterMonitor| c.health.verdict().standing == Standing::Lost;
     let are_known = clusters.iter().all(|cluster| {
         let name = &*cluster.config.name;
-        (!logs.is_on(name) || is_polled(cluster) || is_lost(cluster))
+        (!logs.is_home(name) || is_polled(cluster) || is_lost(cluster))
             && (name != active || is_polled(cluster))
     });
-    are_known || now >= START_WAIT
+    are_known || now >= logs.started + START_WAIT
+}
+
+/// Whether a live standby has other records than its spans say.
+fn has_changed(logs: &mut ChainLogs, standby: &ClusterMonitor) -> bool {
+    let name = &standby.config.name;
+    let is_up = standby.health.verdict().standing == Standing::Quorum && logs.is_live(name);
+    let Some(id) = logs.id(name).filter(|_| is_up) else { return false };
+    let spans = logs.logs().clone();
+    logs.late.found(&spans, id, &standby.shared) || !deleted(logs, id, standby).is_empty()
 }
 
 /// Checks a cluster that is not active. `generation`: the next one.
@@ -92,8 +116,20 @@ fn check(
     let Some(id) = logs.id(&cluster.config.name) else { return Change::Nothing };
     let is_live = logs.clusters().is_some_and(|clusters| clusters.is_live(id));
     if is_live {
-        let is_gone = verdict.standing == Standing::Lost && now >= verdict.since + LEAVE_OUT_AFTER;
-        return if is_gone && logs.leave_out(id) { Change::Published } else { Change::Nothing };
+        let (is_lost, blocked) = (verdict.standing == Standing::Lost, logs.blocked_for(id, now));
+        let why = if is_lost && (blocked.is_some() || now >= verdict.since + LEAVE_OUT_AFTER) {
+            "it has no quorum"
+        } else if blocked.is_some_and(|time| time >= GROUPS_BLOCKED) {
+            logs.retry_at = now + hold.max(GROUPS_BLOCKED);
+            "its group coordinators do not answer"
+        } else {
+            return Change::Nothing;
+        };
+        tracing::warn!(
+            cluster = &*cluster.config.name,
+            "consumers pass over this standby until it is back: {why}"
+        );
+        return if logs.leave_out(id) { Change::Published } else { Change::Nothing };
     }
     let is_back =
         verdict.standing == Standing::Quorum && logs.note_return(id, verdict.since, &cluster.shared.ends);

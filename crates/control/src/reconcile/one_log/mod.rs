@@ -1,16 +1,32 @@
 //! Chains with `positions: one_log`: their logs, and what switches make of them. The rules are in [`pointsman_core::one_log`].
 
+mod copies;
+mod late;
 mod logs;
 mod members;
 mod plan;
+mod start;
 mod switch;
 
 use super::{publish, reconciler::Reconciler};
 use crate::{chain_id::ChainId, topic_offsets::NoLogs};
 pub(crate) use logs::{ChainLogs, SwitchedLogs};
-use pointsman_core::snapshot::OneLog;
+use pointsman_core::{
+    config::{Config, Positions},
+    snapshot::OneLog,
+};
+pub(super) use start::restore;
 
 impl Reconciler {
+    /// A line for each chain whose logs a new configuration would drop.
+    pub(super) fn dropped_logs(&self, new: &Config) -> Vec<String> {
+        let others = new.virtual_clusters.iter().filter(|v| v.positions != Positions::OneLog);
+        let chains = others.flat_map(|v| self.chains.iter().filter(|chain| chain.is_of(&v.name)));
+        let has_spans = |logs: &ChainLogs| !logs.logs().is_empty() || logs.is_switching();
+        let dropped = chains.filter(|chain| chain.one_log.as_ref().is_some_and(has_spans));
+        dropped.map(|chain| start::needs_one_log(&chain.id)).collect()
+    }
+
     /// The logs of a chain, for operators.
     pub(super) fn logs(&self, id: &ChainId) -> Result<OneLog, NoLogs> {
         let known = || self.virtual_clusters.iter().map(|v| v.config.name.clone()).collect();

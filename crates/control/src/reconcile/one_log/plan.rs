@@ -4,9 +4,12 @@ use super::{super::cluster::ClusterMonitor, logs::ChainLogs};
 use crate::clock::Clock;
 use pointsman_core::{
     health::Standing,
-    one_log::{ChainSwitch, ClusterId, Clusters, Holding},
+    one_log::{ChainSwitch, ClusterId, Clusters, Holding, Topics},
 };
-use std::{collections::BTreeMap, sync::Arc};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::Arc,
+};
 
 /// The fixed day of [`ChainSwitch::seconds`]: 1 January 2020, in seconds of Unix time.
 const FIXED_DAY: u64 = 1_577_836_800;
@@ -20,6 +23,8 @@ pub(super) struct Plan {
     pub(super) returned: Vec<ClusterId>,
     /// Topics with a log that no cluster of the chain has any more.
     pub(super) gone: Vec<Arc<str>>,
+    /// Which topics the spans refer to afterwards.
+    pub(super) topics: Topics,
 }
 
 impl Plan {
@@ -36,11 +41,13 @@ impl Plan {
             generation,
             from: before.home,
             to,
+            in_doubt: logs.in_doubt.clone(),
             seconds: u32::try_from(seconds).unwrap_or(u32::MAX),
             ..ChainSwitch::default()
         };
         let (mut after, mut returned) = (before.clone(), Vec::new());
         after.home = to;
+        let mut known = Topics::clone(&logs.topics);
         for cluster in clusters {
             let Some(id) = logs.id(&cluster.config.name) else { continue };
             let (offsets, is_back) = (&cluster.shared.ends, !before.is_live(id));
@@ -54,37 +61,50 @@ impl Plan {
             }
             let serves = match cluster.health.verdict().standing {
                 Standing::Quorum => true,
-                Standing::Unknown => !is_back,
+                Standing::Unknown => !is_back && !logs.in_doubt.contains(&id),
                 Standing::Lost => false,
             };
             if id != to && !(serves && chain.contains(&cluster.config.name)) {
                 after.leave_out(id);
                 continue;
             }
-            if is_back {
+            // In doubt, commits may have numbers of unknown spans. They must say nothing about other clusters than their own.
+            if is_back || !logs.in_doubt.is_empty() {
                 after.take_in(id, generation);
-                returned.push(id);
             }
+            returned.extend(is_back.then_some(id));
+            let deleted = if id == before.home { BTreeSet::new() } else { deleted(logs, id, cluster) };
+            deleted.iter().for_each(|topic| known.forget_id(id, topic));
             let back = is_back.then(|| logs.back(id, &ends));
-            switch.live.insert(id, Holding { starts: offsets.starts(), ends, returned: back });
+            switch.live.insert(id, Holding { starts: offsets.starts(), ends, deleted, returned: back });
         }
         let members: Vec<_> = clusters.iter().filter(|c| chain.contains(&c.config.name)).collect();
-        Some(Self { switch, clusters: after, returned, gone: gone(logs, &members) })
+        let exists = exists(&members);
+        known.retain(&exists);
+        let gone =
+            logs.logs().iter().map(|(topic, _)| topic).filter(|topic| !exists(topic)).cloned().collect();
+        Some(Self { switch, clusters: after, returned, gone, topics: known })
     }
 }
 
-/// Nothing is gone as long as a cluster has not said which topics it has.
-fn gone(logs: &ChainLogs, members: &[&ClusterMonitor]) -> Vec<Arc<str>> {
-    if !members.iter().all(|cluster| cluster.has_topics) {
-        return Vec::new();
-    }
+/// Whether some cluster has a topic. All do as long as a cluster has not said which it has.
+fn exists(members: &[&ClusterMonitor]) -> impl Fn(&str) -> bool + use<> {
+    let is_known = members.iter().all(|cluster| cluster.has_topics);
     let known: Vec<_> = members.iter().map(|cluster| cluster.shared.topology.load()).collect();
-    let topics = logs.logs().iter().map(|(topic, _)| topic);
-    topics.filter(|topic| !known.iter().any(|k| k.topics.contains_key(*topic))).cloned().collect()
+    move |topic| !is_known || known.iter().any(|topology| topology.topics.contains_key(topic))
+}
+
+/// The topics that a cluster has deleted since its spans were written.
+pub(super) fn deleted(logs: &ChainLogs, id: ClusterId, cluster: &ClusterMonitor) -> BTreeSet<Arc<str>> {
+    if cluster.has_topics {
+        logs.topics.deleted(id, &cluster.shared.topology.load())
+    } else {
+        BTreeSet::new()
+    }
 }
 
 /// The topics of a cluster with their numbers of partitions, without Kafka's own.
-fn topics(cluster: &ClusterMonitor) -> BTreeMap<Arc<str>, usize> {
+pub(super) fn topics(cluster: &ClusterMonitor) -> BTreeMap<Arc<str>, usize> {
     let topology = cluster.shared.topology.load();
     let topics = topology.topics.values().filter(|topic| !topic.name.starts_with("__"));
     topics.map(|topic| (topic.name.clone(), topic.partitions.len())).collect()

@@ -3,7 +3,7 @@
 //! ```text
 //!  planned: settle ─▶ fence ─▶ make logs ─▶ store them ─▶ publish the new cluster
 //!  failover:          fence ─▶ make logs ─▶ store them ─▶ publish the new cluster
-//!  a cluster is back: settle ─▶ make logs ─▶ store them ─▶ publish the same cluster
+//!  in place: settle ─▶ make logs ─▶ store them ─▶ publish the same cluster
 //! ```
 //!
 //! To *settle* is to let the active cluster answer the produces in flight while no other request begins. Only then are the final end offsets
@@ -11,7 +11,7 @@
 //! log gets more room.
 
 use super::{
-    super::{chain::Chain, cluster::ClusterMonitor, events::Event, publish, reconciler::Reconciler},
+    super::{chain::Chain, events::Event, publish, reconciler::Reconciler},
     logs::SwitchedLogs,
     members::can_switch,
     plan::Plan,
@@ -65,7 +65,7 @@ impl Reconciler {
         let Some(logs) = chain.one_log.as_mut().filter(|logs| logs.settling == Some(generation)) else {
             return;
         };
-        logs.is_settled = answered;
+        logs.settled = Some(answered);
         if let (Some(active), true) = (chain.machine.active().cloned(), answered) {
             return self.make_logs(at, &active, generation);
         }
@@ -74,6 +74,7 @@ impl Reconciler {
         if chain.machine.active().is_some() {
             // Another time: nothing urges.
             logs.retry_at = now + hold;
+            logs.late.cancel();
             return self.publish_next();
         }
         self.publish_next();
@@ -88,11 +89,9 @@ impl Reconciler {
         let Some(active) = machine.active().cloned() else { return };
         logs.settling = None;
         logs.begin(&active);
-        // Only a start can leave so little known that it is worth waiting for.
-        let has_answered = |c: &ClusterMonitor| c.has_topics && logs.is_on(&c.config.name);
         if logs.is_on(&active) {
             self.note_term(at);
-        } else if self.clusters.iter().any(has_answered) || can_switch(logs, &self.clusters, &active, now) {
+        } else if logs.settled.is_some() || can_switch(logs, &self.clusters, &active, now) {
             self.make_logs(at, &active, self.generation);
         }
         // Otherwise `check_logs` does it as soon as enough is known.
@@ -114,15 +113,19 @@ impl Reconciler {
         let chain = &self.chains[at];
         let Some(logs) = &chain.one_log else { return };
         let plan = Plan::new(logs, &self.clusters, &chain.clusters, to, generation);
-        let Some(Plan { mut switch, clusters, returned, gone }) = plan else { return };
+        let Some(Plan { mut switch, clusters, returned, gone, topics }) = plan else { return };
         let old = self.clusters.iter().find(|c| logs.id(&c.config.name) == Some(switch.from));
-        let ends = old.filter(|_| logs.is_settled).map(|old| old.poller.asker().final_ends());
+        let ends = old
+            .zip(logs.settled)
+            .map(|(old, is_exact)| (old.poller.asker().final_ends(), old.shared.ends.clone(), is_exact));
         let (mut before, id, events) = (logs.logs().clone(), chain.id.clone(), self.events.clone());
         gone.iter().for_each(|topic| before.remove(topic));
         self.around.tasks.spawn(async move {
-            if let Some(ends) = ends {
+            if let Some((ends, polled, is_exact)) = ends {
                 // The poller may have to end another poll first.
-                switch.exact = timeout(2 * ENDS_WAIT, ends).await.unwrap_or_default();
+                let ends = timeout(2 * ENDS_WAIT, ends).await;
+                switch.exact = ends.ok().filter(|_| is_exact).unwrap_or_default();
+                switch.polled = polled.all();
             }
             let logs = tokio::task::spawn_blocking(move || before.switched(&switch)).await;
             let logs = logs.unwrap_or_else(|error| {
@@ -133,7 +136,7 @@ impl Reconciler {
                 );
                 Logs::default()
             });
-            let made = SwitchedLogs { generation, clusters, logs, returned };
+            let made = SwitchedLogs { generation, clusters, logs, topics: topics.into(), returned };
             events.send(Event::LogsMade(id, Box::new(made)));
         });
         if let Some(logs) = &mut self.chains[at].one_log {
@@ -149,8 +152,21 @@ impl Reconciler {
         };
         logs.prepare(made);
         let (ticket, events) = (self.save(), self.events.clone());
+        let copied = self.chains[at].one_log.as_ref().map(|logs| logs.copies.written());
+        let copied = async move {
+            if let Some(copied) = copied {
+                copied.await;
+            }
+        };
         self.around.tasks.spawn(async move {
-            if timeout(LOGS_WAIT, ticket.stored()).await.is_err() {
+            let (stored, copied) = tokio::join!(timeout(LOGS_WAIT, ticket.stored()), timeout(LOGS_WAIT, copied));
+            if copied.is_err() {
+                tracing::warn!(
+                    virtual_cluster = id.name(),
+                    "the logs of the switch were not copied to all clusters within {LOGS_WAIT:?}; the switch goes on"
+                );
+            }
+            if stored.is_err() {
                 tracing::error!(
                     virtual_cluster = id.name(),
                     "the logs of the switch could not be stored within {LOGS_WAIT:?}; the switch goes on. If Pointsman crashes before \
@@ -169,6 +185,8 @@ impl Reconciler {
         }
         self.note_term(at);
         self.publish_next();
+        // With a higher generation than every state that lacks these logs.
+        self.save();
         let Chain { id, machine, one_log: Some(logs), .. } = &self.chains[at] else { return };
         tracing::info!(
             virtual_cluster = id.name(),

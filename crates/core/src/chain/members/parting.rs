@@ -3,7 +3,7 @@
 //! A coordinator gives partitions to those who have joined, without waiting for others. So nobody joins again before all have given up what
 //! they had, for a limited time.
 
-use super::{Join, Member, Members};
+use super::{Join, Member, Members, Standing};
 use crate::Now;
 use std::{sync::Arc, time::Duration};
 
@@ -12,7 +12,7 @@ const LIMIT: Duration = Duration::from_secs(15);
 /// Who was silent for so long is not waited for: members send a heartbeat every 5 s by default.
 const LIVES: Duration = Duration::from_secs(10);
 
-/// The partitions of a member that joined by a heartbeat.
+/// The partitions of a member.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub(super) struct Holding {
     /// Whether it has some.
@@ -24,9 +24,9 @@ pub(super) struct Holding {
 }
 
 impl Holding {
-    /// After the cluster has accepted a heartbeat.
+    /// After the cluster has accepted a heartbeat or a JoinGroup.
     pub(super) fn heard(before: Option<&Member>, join: Join, now: Now) -> Self {
-        let Join::Heartbeat { owns, .. } = join else { return Self::default() };
+        let owns = if let Join::Heartbeat { owns, .. } = join { owns } else { Some(true) };
         let owned = before.is_none_or(|before| before.holding.owns);
         Self { owns: owns.unwrap_or(owned), heard: now, asked: None }
     }
@@ -49,6 +49,36 @@ pub(crate) enum Parting {
 }
 
 impl Members {
+    /// A cluster has accepted the heartbeat of a classic member. If it joined through a former process, it counts as one of generation `since`.
+    pub(crate) fn heard(&self, cluster: &Arc<str>, group: &str, id: &str, since: u64) {
+        let mut table = self.table();
+        let now = table.now;
+        if let Some(member) = table.find(cluster, group, id) {
+            member.holding.heard = now;
+            return;
+        }
+        drop(table);
+        self.joined(cluster, group, id, since, Join::WithId);
+    }
+
+    /// A classic member that has to join again has committed, and begins to join.
+    pub(crate) fn gave_up(&self, serving: &Arc<str>, group: &str, id: &str) {
+        let Some((cluster, _)) = self.joined_on(serving, group, id) else { return };
+        if let Some(member) = self.table().find(&cluster, group, id) {
+            member.holding.owns = false;
+        }
+    }
+
+    /// Whether no living member still reads at a position that it got before this generation.
+    pub fn have_rejoined(&self, generation: u64, now: Now) -> bool {
+        let is_awaited = |member: &Member| {
+            // A cooperative member keeps its partitions until it has got an empty assignment.
+            let keeps = matches!(member.standing, Standing::NewWithoutClaims | Standing::Unassigned);
+            member.holding.owns && member.holding.heard + LIVES > now && (keeps || member.since < generation)
+        };
+        !self.table().groups.iter().any(|(_, group)| group.members.iter().any(is_awaited))
+    }
+
     /// A member that has to join again sends a heartbeat. `serving`: the cluster that serves its group; `owns`: whether it has partitions, if it
     /// says so.
     pub(crate) fn part(
@@ -114,6 +144,19 @@ mod tests {
         assert_eq!(part("two", None), Parting::GivesUp { again: false });
         assert_eq!(part("two", Some(false)), Parting::Joins);
         assert_eq!((part("one", None), part("idle", None)), (Parting::Joins, Parting::Joins));
+    }
+
+    #[test]
+    fn readers_wait_until_the_last_living_member_has_given_up_its_partitions() {
+        let (members, b) = after_switch();
+        members.heard(&"a".into(), "classic", "of a former process", 1);
+        for id in ["one", "two"] {
+            members.part(&b, "g", id, Some(false), 101 * S);
+        }
+        assert!(!members.have_rejoined(3, 101 * S));
+        assert!(members.have_rejoined(3, 110 * S), "it is silent");
+        members.gave_up(&b, "classic", "of a former process");
+        assert!(members.have_rejoined(3, 101 * S));
     }
 
     #[test]

@@ -3,7 +3,7 @@
 //!
 //! After a planned switch a member commits on the cluster that it comes from, until it has joined on the new one. So what it has read counts.
 
-use super::{Call, Next, answered, changed, entries, generation, name_of};
+use super::{Call, Next, answered, changed, entries, generation, is_unavailable, name_of};
 use crate::{
     Now,
     chain::{
@@ -200,13 +200,9 @@ impl Commit {
                 }
                 match codes.get(&(&*part.name, part.index)) {
                     Some(0) => {}
-                    // The cluster lists members who have left it without a word, or does not have the topic. The entry on the member's
-                    // cluster says the same as this one would, and the next commit tries again.
-                    Some(&(error::UNKNOWN_MEMBER_ID | error::UNKNOWN_TOPIC_OR_PARTITION)) => {
-                        plan.is_whole = false;
-                    }
-                    Some(code) => part.code = *code,
-                    None => part.code = error::NOT_COORDINATOR,
+                    Some(code) if !is_transient(*code) => part.code = *code,
+                    // The entry on the member's cluster says the same as this one would, and the next commit tries again.
+                    _ => plan.is_whole = false,
                 }
             }
         }
@@ -217,12 +213,8 @@ impl Commit {
         let (group, (home, name)) = (&*self.by.group, &self.by.home);
         let mut finished = false;
         for part in self.accepted() {
-            let saw = |cluster: ClusterId, offset| {
-                if let Some(term) = self.one_log.term(cluster) {
-                    let (cluster, since) = (&term.cluster.name, term.since);
-                    cx.chain.groups.saw(group, &part.name, part.index, cluster, since, offset);
-                }
-            };
+            let saw =
+                |on, offset| self.one_log.note(&cx.chain.groups, group, (&part.name, part.index), on, offset);
             saw(*home, part.home.int("CommittedOffset"));
             let Some(Plan { commit, told, is_whole }) = &part.plan else { continue };
             commit.others.iter().for_each(|(cluster, entry)| saw(*cluster, entry.offset));
@@ -253,6 +245,11 @@ impl Commit {
         });
         Struct::new().with("Topics", topics.collect::<Vec<_>>())
     }
+}
+
+/// Whether a cluster has no coordinator now, still lists members that have left it, or lacks the topic.
+fn is_transient(code: i16) -> bool {
+    is_unavailable(code) || matches!(code, error::UNKNOWN_MEMBER_ID | error::UNKNOWN_TOPIC_OR_PARTITION)
 }
 
 impl Committer {

@@ -3,7 +3,7 @@
 //! Members are told their next place, perhaps on a siding, and that is remembered for their commits. A request is a member's if it names
 //! partitions and its group has members. Others are told what was committed last: tools, and consumers that never join.
 
-use super::{Call, Next, answered, changed, entries, generation, name_of};
+use super::{Call, Next, answered, changed, entries, generation, is_unavailable, name_of};
 use crate::{
     Now,
     chain::told::Told,
@@ -37,6 +37,8 @@ pub(crate) struct Fetch {
     require_stable: Value,
     /// The answer, while missing entries are written.
     answer: Option<Struct>,
+    /// A standby cluster without which a group could not be answered.
+    pub(super) blocked_by: Option<ClusterId>,
 }
 
 /// The partitions that clusters told of, each with the clusters that did.
@@ -47,6 +49,9 @@ struct Taking<'a> {
     cx: &'a Context<'a>,
     now: Now,
     missing: Vec<Missing<'a>>,
+    /// Clusters whose coordinators are not available.
+    silent: Vec<ClusterId>,
+    blocked_by: Option<ClusterId>,
 }
 
 /// An entry that a cluster lacks.
@@ -72,7 +77,15 @@ impl Fetch {
             topic.set("Name", name);
         }
         let require_stable = Value::Bool(request.bool("RequireStable"));
-        Self { version, one_log: one_log.clone(), clusters, groups, require_stable, answer: None }
+        Self {
+            version,
+            one_log: one_log.clone(),
+            clusters,
+            groups,
+            require_stable,
+            answer: None,
+            blocked_by: None,
+        }
     }
 
     /// All clusters are asked about all groups.
@@ -101,11 +114,13 @@ impl Fetch {
             // An entry that could not be written is written with the first commit.
             return Next::Answer(answer);
         }
-        let mut taking = Taking { cx, now, missing: Vec::new() };
+        let mut taking = Taking { cx, now, missing: Vec::new(), silent: Vec::new(), blocked_by: None };
         let each = self.groups.iter().zip(answers.chunks(self.clusters.len()));
         let told: Vec<Struct> =
             each.map(|(group, answers)| self.group(group, answers, &mut taking)).collect();
-        let calls = writes(&taking.missing);
+        taking.missing.retain(|missing| !taking.silent.contains(&missing.cluster));
+        let (calls, blocked_by) = (writes(&taking.missing), taking.blocked_by);
+        self.blocked_by = blocked_by;
         let first = told.first().cloned().unwrap_or_default();
         let answer = first.with("Groups", told);
         if calls.is_empty() {
@@ -121,15 +136,25 @@ impl Fetch {
         let mut found = Found::new();
         for (cluster, answer) in self.clusters.iter().zip(answers) {
             let told = answer.as_ref().map(|answer| answer.structs("Groups").next().unwrap_or(answer));
-            // Without one of them the group could be sent past what it has not read there.
             let code = told.map_or(error::NOT_COORDINATOR, |told| told.i16("ErrorCode"));
+            if is_unavailable(code) && *cluster != self.one_log.clusters.home {
+                taking.silent.push(*cluster);
+                if !asked.get("Topics").is_null() && self.is_conclusive(&found) {
+                    continue;
+                }
+                // The group could be sent past what it has not read there.
+                taking.blocked_by = Some(*cluster);
+            }
             if code != 0 {
                 return self.refused(asked, code, cx);
             }
             for topic in told.into_iter().flat_map(|told| told.structs("Topics")) {
                 for partition in topic.structs("Partitions") {
                     let place = (topic.str("Name"), partition.i32("PartitionIndex"));
-                    found.entry(place).or_default().push((*cluster, partition));
+                    let is_stale = |(entry, _)| self.one_log.topics.is_stale(place.0, *cluster, &entry);
+                    if !entries::read(partition).is_some_and(is_stale) {
+                        found.entry(place).or_default().push((*cluster, partition));
+                    }
                 }
             }
         }
@@ -141,6 +166,16 @@ impl Fetch {
             asked.structs("Topics").map(|topic| self.named((id, is_member), topic, &found, taking)).collect()
         };
         Struct::new().with("GroupId", id).with("Topics", topics)
+    }
+
+    /// Whether the answer of the active cluster is enough for all partitions.
+    fn is_conclusive(&self, found: &Found<'_>) -> bool {
+        found.iter().all(|((topic, index), on)| {
+            let Some(log) = changed(&self.one_log, topic, *index) else { return true };
+            let own = on.iter().find(|(cluster, _)| *cluster == self.one_log.clusters.home);
+            let own = own.and_then(|(_, partition)| entries::read(partition));
+            own.is_some_and(|(entry, _)| Log::is_conclusive(&entry, generation(&self.one_log, log)))
+        })
     }
 
     fn refused(&self, asked: &Struct, code: i16, cx: &Context<'_>) -> Struct {
@@ -320,8 +355,8 @@ impl Fetch {
     ) {
         for (cluster, partition) in found {
             let offset = partition.int("CommittedOffset");
-            if let Some(term) = self.one_log.term(*cluster).filter(|_| offset >= 0) {
-                cx.chain.groups.saw(group, topic, index, &term.cluster.name, term.since, offset);
+            if offset >= 0 {
+                self.one_log.note(&cx.chain.groups, group, (topic, index), *cluster, offset);
             }
         }
     }

@@ -22,12 +22,14 @@ mod commit;
 mod delete;
 mod entries;
 mod fetch;
+mod recover;
 mod transaction;
 
-use super::Context;
+use super::{Context, error};
 use crate::{
     Now,
     chain::{holders::Identity, pending::Pending},
+    limits::{STANDBY_TIMEOUT, STANDBY_WAIT},
     one_log::{ClusterId, Generation, Log},
     snapshot::OneLog,
 };
@@ -39,7 +41,8 @@ use pointsman_wire::{
     ApiKey,
     value::{Struct, Value},
 };
-use std::sync::Arc;
+use recover::Recover;
+use std::{sync::Arc, time::Duration};
 use transaction::Committed;
 use uuid::Uuid;
 
@@ -87,6 +90,7 @@ pub(crate) enum Next {
 #[derive(Debug)]
 pub(crate) enum Work {
     Fetch(Fetch),
+    Recover(Recover),
     Commit(Commit),
     Delete(Delete),
     Committed(Committed),
@@ -109,7 +113,11 @@ impl Work {
                 (Self::Fetch(fetch), Next::Ask(calls))
             }
             ApiKey::OFFSET_COMMIT | ApiKey::TXN_OFFSET_COMMIT => {
-                let (commit, next) = Commit::begin((request, version), producer, one_log, cx, now);
+                let mut recover = Recover { request, version, producer, one_log: one_log.clone() };
+                if let Some(call) = recover.call(cx) {
+                    return (Self::Recover(recover), Next::Ask(vec![call]));
+                }
+                let (commit, next) = recover.commit(None, cx, now);
                 (Self::Commit(commit), next)
             }
             _ => {
@@ -135,15 +143,42 @@ impl Work {
         if let Self::Committed(committed) = self { Some(committed.reply()) } else { None }
     }
 
+    /// How long the calls of this round wait for standby clusters.
+    pub(crate) fn standby_wait(&self) -> Duration {
+        match self {
+            Self::Commit(commit) if commit.calls() == 0 => STANDBY_TIMEOUT,
+            Self::Delete(_) => STANDBY_TIMEOUT,
+            _ => STANDBY_WAIT,
+        }
+    }
+
+    /// The standby cluster without which a group could not get its offsets.
+    pub(crate) fn blocked_by(&self) -> Option<ClusterId> {
+        if let Self::Fetch(fetch) = self { fetch.blocked_by } else { None }
+    }
+
     /// Takes the answers to all calls of a round, in their order; `None`: there was none.
     pub(crate) fn next(&mut self, answers: &[Option<Struct>], cx: &Context<'_>, now: Now) -> Next {
         match self {
             Self::Fetch(fetch) => fetch.next(answers, cx, now),
+            Self::Recover(recover) => {
+                let (commit, next) = recover.commit(answers.first().and_then(Option::as_ref), cx, now);
+                *self = Self::Commit(commit);
+                next
+            }
             Self::Commit(commit) => commit.next(answers, cx, now),
             Self::Delete(delete) => delete.next(answers, cx),
             Self::Committed(committed) => committed.next(answers, cx, now),
         }
     }
+}
+
+/// Whether an error says that a group has no coordinator at the moment.
+fn is_unavailable(code: i16) -> bool {
+    matches!(
+        code,
+        error::NOT_COORDINATOR | error::COORDINATOR_NOT_AVAILABLE | error::COORDINATOR_LOAD_IN_PROGRESS
+    )
 }
 
 /// A log that a switch has changed; `None`: its numbers are the offsets of the active cluster.

@@ -18,6 +18,7 @@ use crate::{
         pipeline::exchange::{Asking, Exchange, State},
         refuse::Cause,
     },
+    signal::Signal,
 };
 use bytes::{Bytes, BytesMut};
 use pointsman_wire::{
@@ -44,6 +45,16 @@ impl Session {
                 one_log.named(&cluster).is_some_and(|cluster| one_log.clusters.is_live(cluster))
             },
         )
+    }
+
+    /// A coordinator has accepted the heartbeat of a classic member. `joined`: the generation of those that join now.
+    pub(crate) fn note_alive(&self, cluster: &Arc<str>, group: &str, member: &str, joined: u64) {
+        let home = self.virtual_cluster.home();
+        if let Some(one_log) = &home.one_log {
+            // A member of a former process may not have joined again since a cluster was taken in.
+            let joined = if one_log.clusters.joining.is_some() { 0 } else { joined };
+            home.members.heard(cluster, group, member, joined);
+        }
     }
 
     /// Members that wait on a siding with nothing left to commit join again.
@@ -92,11 +103,21 @@ impl Session {
     ) {
         loop {
             let calls = match next {
-                Next::Answer(answer) => return self.answer(id, &answer, out),
+                Next::Answer(answer) => {
+                    if let Some(on) = asking.work.blocked_by().and_then(|cluster| cx.on_cluster(cluster)) {
+                        out.signals.push(Signal::GroupBlocked { cluster: on.active.cluster.name.clone() });
+                    }
+                    return self.answer(id, &answer, out);
+                }
                 Next::Reply(reply) => return self.tell_committed(id, reply),
                 Next::Ask(calls) => calls,
             };
             asking.answers = vec![None; calls.len()];
+            if asking.work.reply().is_none() {
+                let home = cx.chain.one_log.as_ref().map(|one_log| one_log.clusters.home);
+                let asks_standby = calls.iter().any(|call| Some(call.cluster) != home);
+                asking.until = asks_standby.then(|| now + asking.work.standby_wait());
+            }
             let client = asking.client.as_deref();
             let calls = calls.into_iter().enumerate();
             asking.due = calls.filter(|(number, call)| self.call(id, *number, call, client, cx, out)).count();
@@ -253,15 +274,23 @@ impl Session {
         true
     }
 
-    /// Answers the commits that have waited long enough for other clusters.
-    pub(crate) fn tell_due(&mut self, now: Now) {
+    /// Goes on without the answers of standby clusters that are overdue.
+    pub(crate) fn expire_calls(&mut self, now: Now, out: &mut Output) {
         for id in self.pipeline.ids() {
-            let is_due = |exchange: &Exchange| match &exchange.state {
-                State::Asking(asking) => asking.until.is_some_and(|until| until <= now),
-                _ => false,
+            let Some(State::Asking(asking)) = self.exchange(id).map(|exchange| &mut exchange.state) else {
+                continue;
             };
-            if self.exchange_of(id).is_some_and(is_due) {
-                self.tell_early(id);
+            if asking.until.take_if(|until| *until <= now).is_none() || self.tell_early(id) {
+                continue;
+            }
+            let active = self.serving(Side::Consume).map(|term| term.since);
+            let mut expired = Vec::new();
+            for (peer, link) in self.links.iter_mut().filter(|(peer, _)| Some(peer.since) != active) {
+                expired.extend(link.expire_calls(id).into_iter().map(|call| (*peer, call)));
+            }
+            for (peer, (number, group)) in expired {
+                self.forget_coordinator(peer, &group);
+                self.call_answered(id, number, None, now, out);
             }
         }
     }

@@ -71,6 +71,9 @@ impl Session {
         match place {
             Place::Elsewhere if rule.key == ApiKey::OFFSET_COMMIT && self.may_commit(group, member) => Ok(()),
             Place::Elsewhere => {
+                if rule.key == ApiKey::JOIN_GROUP {
+                    self.members().gave_up(&serving.cluster.name, group, member);
+                }
                 // From its commits too franz-go concludes that the membership is lost.
                 let commits = rule.key == ApiKey::OFFSET_COMMIT && self.client.library == Library::FranzGo;
                 let code = if commits { error::REBALANCE_IN_PROGRESS } else { error::UNKNOWN_MEMBER_ID };

@@ -1,0 +1,203 @@
+//! Tasks that copy the state of a chain to its live clusters whenever it is stored.
+
+use super::super::reconciler::Reconciler;
+use crate::{
+    chain_id::ChainId,
+    copies::{Partition, topic},
+    kafka::CallError,
+    state::{State, lock::own_name, text},
+};
+use pointsman_core::{
+    config::{Address, Config, StateConfig},
+    limits::MAX_STATE,
+    rules::error,
+    status::CopyFault,
+};
+use pointsman_socket::Dialer;
+use std::{collections::BTreeMap, sync::Arc, time::Duration};
+use tokio::{sync::watch, task::spawn_blocking, time::timeout};
+
+/// First pause after a failed write. It doubles with each failure.
+const RETRY: Duration = Duration::from_millis(50);
+/// Failures in a row that are not reported: a new topic needs a moment until it has a leader.
+const TOLERATED: u32 = 5;
+/// Time after which an unchanged state is written again, in case its topic was deleted or has a retention time.
+const REFRESH: Duration = Duration::from_secs(3_600);
+
+/// Whether chains with `positions: one_log` copy their state. etcd has replicas of its own.
+pub(super) fn are_kept(config: &Config) -> bool {
+    !matches!(config.state, StateConfig::Etcd(_))
+}
+
+/// A writer for each cluster of a chain. Dropping this ends them.
+#[derive(Debug, Default)]
+pub(crate) struct Copies {
+    /// Of the newest state.
+    number: u64,
+    writers: BTreeMap<Arc<str>, (watch::Sender<Wanted>, watch::Receiver<Progress>)>,
+}
+
+#[derive(Debug, Clone, Default)]
+struct Wanted {
+    number: u64,
+    /// `None`: the cluster is left out.
+    state: Option<Arc<State>>,
+    servers: Vec<Address>,
+}
+
+#[derive(Debug, Default)]
+struct Progress {
+    /// The number of the last state that was written, or could not be.
+    tried: u64,
+    fault: Option<String>,
+}
+
+impl Copies {
+    /// Waits until each live cluster has the newest state, or has failed to take it. The caller limits the wait.
+    pub(super) fn written(&self) -> impl Future<Output = ()> + use<> {
+        let live = self.writers.values().filter(|(wanted, _)| wanted.borrow().state.is_some());
+        let (all, number): (Vec<_>, _) = (live.map(|(_, progress)| progress.clone()).collect(), self.number);
+        async move {
+            for mut progress in all {
+                // A writer that has ended has reported why.
+                let _ = progress.wait_for(|progress| progress.tried >= number).await;
+            }
+        }
+    }
+
+    /// The live clusters whose copy is not up to date.
+    pub(crate) fn faults(&self) -> Vec<CopyFault> {
+        let faults = self.writers.iter().filter_map(|(cluster, (_, progress))| {
+            Some(CopyFault { cluster: cluster.clone(), error: progress.borrow().fault.clone()? })
+        });
+        faults.collect()
+    }
+}
+
+impl Reconciler {
+    /// Hands each chain's part of a state to its writers.
+    pub(in super::super) fn copy_state(&mut self, state: &State) {
+        for chain in self.chains.iter_mut().filter(|_| are_kept(&self.config)) {
+            let Some(copies) = chain.one_log.as_mut().map(|logs| &mut logs.copies) else { continue };
+            copies.writers.retain(|name, _| chain.clusters.contains(name));
+            let Some(saved) = state.chains.get(&chain.id).and_then(|chain| chain.one_log.as_ref()) else {
+                continue;
+            };
+            let Some(live) = &saved.clusters else { continue };
+            let part = Arc::new(part(state, &chain.id, &chain.clusters));
+            copies.number += 1;
+            for cluster in
+                self.clusters.iter().filter(|cluster| chain.clusters.contains(&cluster.config.name))
+            {
+                let name = &cluster.config.name;
+                let (wanted, _) = copies.writers.entry(name.clone()).or_insert_with(|| {
+                    let ((wanted, states), (report, progress)) =
+                        (watch::channel(Wanted::default()), watch::channel(Progress::default()));
+                    let (topic, dialer) = (topic(&chain.id), self.around.dialer.of(name));
+                    let writer =
+                        Writer { cluster: name.clone(), topic, dialer, partition: None, end: None, report };
+                    self.around.tasks.spawn(writer.run(states));
+                    (wanted, progress)
+                });
+                let is_live = saved.ids.get(name).is_some_and(|id| live.is_live(*id));
+                let (state, servers) = (is_live.then(|| part.clone()), cluster.shared.bootstrap.clone());
+                wanted.send_replace(Wanted { number: copies.number, state, servers });
+            }
+        }
+    }
+}
+
+/// What a state has of one chain.
+fn part(state: &State, id: &ChainId, clusters: &[Arc<str>]) -> State {
+    let mut part = state.clone();
+    part.clusters.retain(|name, _| clusters.contains(name));
+    part.virtual_clusters.retain(|name, _| **name == *id.virtual_cluster());
+    part.chains.retain(|chain, _| chain == id);
+    part
+}
+
+struct Writer {
+    cluster: Arc<str>,
+    topic: Arc<str>,
+    dialer: Dialer,
+    partition: Option<Partition>,
+    /// The end offset after the last copy of this process.
+    end: Option<i64>,
+    report: watch::Sender<Progress>,
+}
+
+impl Writer {
+    async fn run(mut self, mut states: watch::Receiver<Wanted>) {
+        let mut failures = 0_u32;
+        loop {
+            let Wanted { number, state, servers } = states.borrow_and_update().clone();
+            let written = match state {
+                Some(state) => self.write(state, &servers).await,
+                None => Ok(None),
+            };
+            failures = if written.is_ok() { 0 } else { failures.saturating_add(1) };
+            match written {
+                Ok(None) => self.report(number, None),
+                Ok(Some(other)) => {
+                    let fault = format!(
+                        "{other} writes to {} too: stop it or rename its virtual cluster, then restart this process",
+                        self.topic
+                    );
+                    return self.report(number, Some(fault));
+                }
+                Err(error) if failures > TOLERATED || is_lasting(&error) => {
+                    self.report(number, Some(self.explain(&error)))
+                }
+                Err(error) => tracing::debug!(cluster = &*self.cluster, "no copy of the state yet: {error}"),
+            }
+            let pause = if failures == 0 { REFRESH } else { RETRY * (1 << (failures - 1).min(8)) };
+            if let Ok(Err(_)) = timeout(pause, states.changed()).await {
+                return;
+            }
+        }
+    }
+
+    /// Writes a copy, unless another process has written one since the last: then it returns the name of that process.
+    async fn write(&mut self, state: Arc<State>, servers: &[Address]) -> Result<Option<String>, CallError> {
+        let mut partition = match self.partition.take() {
+            Some(partition) => partition,
+            None => Partition::create(&self.dialer, servers, &self.topic).await?,
+        };
+        let name = own_name();
+        match self.end {
+            None => partition.prepare_groups().await?,
+            Some(end) => {
+                if let Some(other) = partition.writer_since(end).await?.filter(|writer| *writer != name) {
+                    return Ok(Some(other));
+                }
+            }
+        }
+        let text = spawn_blocking(move || text::encode(&state, MAX_STATE))
+            .await
+            .map_err(std::io::Error::other)??;
+        self.end = Some(partition.write_copy(text.as_bytes(), &name).await?);
+        self.partition = Some(partition);
+        Ok(None)
+    }
+
+    fn explain(&self, error: &CallError) -> String {
+        match error {
+            CallError::Code(error::TOPIC_AUTHORIZATION_FAILED) => {
+                format!("Pointsman's user needs Create, Read and Write on the topic {}", self.topic)
+            }
+            _ => format!("topic {}: {error}", self.topic),
+        }
+    }
+
+    fn report(&self, tried: u64, fault: Option<String>) {
+        if let Some(fault) = fault.as_ref().filter(|_| self.report.borrow().fault != fault) {
+            tracing::warn!(cluster = &*self.cluster, "the state cannot be copied to this cluster: {fault}");
+        }
+        self.report.send_replace(Progress { tried, fault });
+    }
+}
+
+/// Whether a retry will not help, so that no switch should wait for one.
+fn is_lasting(error: &CallError) -> bool {
+    matches!(error, CallError::Protocol(_) | CallError::Code(error::TOPIC_AUTHORIZATION_FAILED))
+}

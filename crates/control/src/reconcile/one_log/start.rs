@@ -1,0 +1,195 @@
+//! The state that chains with `positions: one_log` start from: the newest of the stored one and its copies on the clusters.
+
+use super::copies::are_kept;
+use crate::{
+    chain_id::ChainId,
+    clock::Clock,
+    copies::{Partition, topic},
+    discovery,
+    kafka::CallError,
+    state::{
+        ChainState, State,
+        text::{self, Unusable},
+    },
+    tasks::Tasks,
+};
+use pointsman_core::{
+    config::{ChainConfig, ClusterConfig, Config, Positions},
+    limits::{COPY_START_WAIT, COPY_TIMEOUT, EPOCH_MARGIN, MAX_STATE},
+    rules::error,
+};
+use pointsman_socket::Dialer;
+use std::{sync::Arc, time::Duration};
+use tokio::{
+    task::JoinSet,
+    time::{Instant, sleep, timeout},
+};
+
+/// Switches that only a silent cluster may know of. Terms and leader epochs go on above theirs.
+const UNKNOWN_SWITCHES: u8 = 16;
+/// Pause before clusters are asked again.
+const RETRY: Duration = Duration::from_millis(500);
+
+/// What the clusters of a chain have.
+#[derive(Default)]
+struct Found {
+    /// The newest copy, and its cluster.
+    newest: Option<(State, Arc<str>)>,
+    /// The clusters that could not be asked, with the reason.
+    silent: Vec<(Arc<str>, String)>,
+}
+
+/// Why a chain cannot go on without `positions: one_log`.
+pub(super) fn needs_one_log(chain: &ChainId) -> String {
+    format!(
+        "virtual cluster {chain}: positions: its logs lie on several clusters, and without one_log the offsets that consumers hold would \
+         mean other records; keep positions: one_log, or see \"Leaving one log\" in docs/one-log.md"
+    )
+}
+
+/// The stored state, with what the clusters know better.
+///
+/// # Errors
+/// A chain with spans has another `positions` now, or it has no stored state and none of its clusters answers.
+pub(in super::super) async fn restore(
+    config: &Config,
+    stored: Option<State>,
+    dialer: &Dialer,
+) -> Result<Option<State>, String> {
+    let mut state = stored.clone();
+    for of in &config.virtual_clusters {
+        for (place, chain) in of.chains().into_iter().enumerate() {
+            let id =
+                if place == 0 { ChainId::home(&of.name) } else { ChainId::further(&of.name, &chain.name) };
+            let own = stored.as_ref().and_then(|state| state.chain(&id, &chain.name, &chain.clusters));
+            let has_spans =
+                own.and_then(|own| own.one_log.as_ref()).is_some_and(|saved| !saved.logs.is_empty());
+            if of.positions != Positions::OneLog && has_spans {
+                return Err(needs_one_log(&id));
+            }
+            if of.positions != Positions::OneLog || !are_kept(config) {
+                continue;
+            }
+            let Found { newest, silent } = find(config, (&id, &chain), own.is_some(), dialer).await?;
+            let generation = own.and(stored.as_ref()).map_or(0, |stored| stored.generation);
+            let Some((mut copy, cluster)) = newest.filter(|(copy, _)| copy.generation > generation) else {
+                continue;
+            };
+            let what = if own.is_some() { "older than its copy" } else { "missing" };
+            tracing::warn!(
+                virtual_cluster = id.name(),
+                "the stored state is {what}: restored from {cluster}"
+            );
+            doubt(&mut copy, &id, &silent);
+            adopt(state.get_or_insert_default(), copy, &id);
+        }
+    }
+    Ok(state)
+}
+
+/// Asks all clusters of a chain. Without a stored state at least one of them has to answer.
+async fn find(
+    config: &Config,
+    (id, chain): (&ChainId, &ChainConfig),
+    is_stored: bool,
+    dialer: &Dialer,
+) -> Result<Found, String> {
+    let deadline = Instant::now() + COPY_START_WAIT;
+    loop {
+        let mut reads = JoinSet::new();
+        for cluster in config.clusters.iter().filter(|cluster| chain.clusters.contains(&cluster.name)) {
+            let (cluster, id, dialer) = (cluster.clone(), id.clone(), dialer.clone());
+            reads.spawn(async move { (read(&cluster, &id, &dialer).await, cluster.name) });
+        }
+        let mut found = Found::default();
+        for (copy, cluster) in reads.join_all().await {
+            let newest = found.newest.as_ref().map_or(0, |(copy, _)| copy.generation);
+            match copy {
+                Ok(Some(copy)) if copy.generation > newest => found.newest = Some((copy, cluster)),
+                Ok(_) => {}
+                Err(why) => found.silent.push((cluster, why)),
+            }
+        }
+        if is_stored || found.silent.len() < chain.clusters.len() {
+            return Ok(found);
+        }
+        let reasons: Vec<_> = found.silent.iter().map(|(cluster, why)| format!("{cluster}: {why}")).collect();
+        let what = format!(
+            "virtual cluster {id} has no stored state, and no copy of it can be read ({})",
+            reasons.join("; ")
+        );
+        if Instant::now() >= deadline {
+            return Err(format!("{what}. Restore the state file, or start again when a cluster answers"));
+        }
+        tracing::warn!("{what}; waiting");
+        sleep(RETRY).await;
+    }
+}
+
+/// The copy on one cluster.
+async fn read(cluster: &ClusterConfig, id: &ChainId, dialer: &Dialer) -> Result<Option<State>, String> {
+    let tasks = Tasks::default();
+    let mut source = discovery::watch(cluster, &tasks.tracker, &tasks.stop);
+    // An empty list is reported below.
+    let _ = timeout(COPY_TIMEOUT, source.wait_for(|servers| !servers.is_empty())).await;
+    let servers = source.borrow().clone();
+    tasks.stop.cancel();
+    let (dialer, topic) = (dialer.of(&cluster.name), topic(id));
+    dialer.set_access(cluster.name.clone(), &cluster.access);
+    let text = match Partition::open(&dialer, &servers, &topic).await {
+        Ok(Some(mut partition)) => partition.read_copy().await,
+        // Without any right no copy was written. The writer reports that.
+        Ok(None) | Err(CallError::Code(error::TOPIC_AUTHORIZATION_FAILED)) => Ok(None),
+        Err(error) => Err(error),
+    };
+    let Some(text) = text.map_err(|error| error.to_string())? else { return Ok(None) };
+    let names_it =
+        |chain: &ChainState| chain.one_log.as_ref().is_some_and(|logs| logs.ids.contains_key(&cluster.name));
+    match text::decode(&text, MAX_STATE) {
+        Ok(copy) if copy.chains.get(id).is_some_and(names_it) => Ok(Some(copy)),
+        Ok(_) => Err(format!("{topic} has the state of a chain whose clusters have other names")),
+        Err(Unusable::Damaged(what)) => Err(format!("the copy in {topic} is damaged: {what}")),
+        Err(Unusable::Newer(format)) => {
+            Err(format!("a newer version has written format {format} to {topic}"))
+        }
+    }
+}
+
+/// A silent cluster may have a newer copy. So everything that clients hold goes on above what that copy can have.
+fn doubt(copy: &mut State, id: &ChainId, silent: &[(Arc<str>, String)]) {
+    let Some(ChainState { failover, one_log: Some(logs), .. }) = copy.chains.get_mut(id) else { return };
+    let logs = Arc::make_mut(logs);
+    for (cluster, why) in silent {
+        let Some(number) = logs.ids.get(cluster) else { continue };
+        logs.in_doubt.insert(*number);
+        tracing::warn!(
+            virtual_cluster = id.name(),
+            "{cluster} may have a newer copy of the state, and cannot be asked: {why}. Offsets jump above all that clients can hold"
+        );
+    }
+    if logs.in_doubt.is_empty() {
+        return;
+    }
+    let epochs = copy.clusters.values().map(|cluster| cluster.max_epoch).max().unwrap_or(0);
+    let epochs = epochs.saturating_add(2 * EPOCH_MARGIN).saturating_mul(UNKNOWN_SWITCHES.into());
+    failover.epoch_base = failover.epoch_base.saturating_add(epochs);
+    failover.term = failover.term.saturating_add(UNKNOWN_SWITCHES.into());
+    copy.generation = copy.generation.max(Clock::unix_ms());
+}
+
+/// Puts the copy of a chain into the state.
+fn adopt(state: &mut State, mut copy: State, id: &ChainId) {
+    state.chains.extend(copy.chains.remove_entry(id));
+    if copy.generation > state.generation {
+        state.generation = copy.generation;
+        std::mem::swap(&mut state.clusters, &mut copy.clusters);
+        std::mem::swap(&mut state.virtual_clusters, &mut copy.virtual_clusters);
+    }
+    // Chains share these, and the older state only adds what the newer one lacks.
+    for (name, cluster) in copy.clusters {
+        state.clusters.entry(name).or_insert(cluster);
+    }
+    for (name, virtual_cluster) in copy.virtual_clusters {
+        state.virtual_clusters.entry(name).or_insert(virtual_cluster);
+    }
+}

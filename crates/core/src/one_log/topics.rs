@@ -1,0 +1,76 @@
+//! Topics that are deleted and created again, which gives their offsets a second meaning.
+
+use super::{ClusterId, Entry, Generation, Logs};
+use crate::cluster::topology::Topology;
+use serde::{Deserialize, Serialize};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::Arc,
+};
+use uuid::Uuid;
+
+/// Which topic of each cluster the spans refer to.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct Topics {
+    /// The id of each topic that has a log. Kafka before 2.8 reports the nil id.
+    ids: BTreeMap<ClusterId, BTreeMap<Arc<str>, String>>,
+    /// Topics whose logs began again at 0: on which cluster, and when.
+    restarted: BTreeMap<Arc<str>, (ClusterId, Generation)>,
+}
+
+impl Topics {
+    /// Whether nothing is known.
+    pub fn is_empty(&self) -> bool {
+        self.ids.is_empty() && self.restarted.is_empty()
+    }
+
+    /// Adds the ids that are not known yet. Returns whether there were any.
+    pub fn learn(self: &mut Arc<Self>, cluster: ClusterId, topology: &Topology, logs: &Logs) -> bool {
+        let mut is_new = false;
+        for topic in logs.iter().filter_map(|(topic, _)| topology.topics.get(topic)) {
+            if self.ids.get(&cluster).is_none_or(|ids| !ids.contains_key(&topic.name)) {
+                let ids = Arc::make_mut(self).ids.entry(cluster).or_default();
+                ids.insert(topic.name.clone(), topic.id.simple().to_string());
+                is_new = true;
+            }
+        }
+        is_new
+    }
+
+    /// The topics that a cluster has deleted, and perhaps created again. `topology` must list all its topics.
+    pub fn deleted(&self, cluster: ClusterId, topology: &Topology) -> BTreeSet<Arc<str>> {
+        let is_other = |known: &str, id: Uuid| {
+            Uuid::try_parse(known).is_ok_and(|known| known != id && !known.is_nil() && !id.is_nil())
+        };
+        let known = self.ids.get(&cluster).into_iter().flatten();
+        let deleted =
+            known.filter(|(topic, id)| topology.topics.get(*topic).is_none_or(|t| is_other(id, t.id)));
+        deleted.map(|(topic, _)| topic.clone()).collect()
+    }
+
+    /// No span refers to the former topic of a cluster any more.
+    pub fn forget_id(&mut self, cluster: ClusterId, topic: &str) {
+        if let Some(ids) = self.ids.get_mut(&cluster) {
+            ids.remove(topic);
+        }
+    }
+
+    /// Forgets the topics that are not among these.
+    pub fn retain(&mut self, keep: impl Fn(&str) -> bool) {
+        self.ids.values_mut().for_each(|ids| ids.retain(|topic, _| keep(topic)));
+        self.restarted.retain(|topic, _| keep(topic));
+    }
+
+    /// The logs of a topic begin again at 0, on the active cluster.
+    pub fn restart(&mut self, topic: &Arc<str>, cluster: ClusterId, generation: Generation) {
+        self.ids.values_mut().for_each(|ids| drop(ids.remove(topic)));
+        self.restarted.insert(topic.clone(), (cluster, generation));
+    }
+
+    /// Whether a committed offset refers to the former topic of this name. Only the cluster that deleted the topic has deleted its offsets.
+    pub fn is_stale(&self, topic: &str, cluster: ClusterId, entry: &Entry) -> bool {
+        let generation = entry.stamp.map_or(0, |stamp| stamp.generation);
+        self.restarted.get(topic).is_some_and(|(on, since)| *on != cluster && generation < *since)
+    }
+}
