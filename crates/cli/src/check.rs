@@ -1,6 +1,7 @@
 //! `pointsman check`: a configuration file, and with `--live` the clusters that it names.
 
 mod chains;
+mod replication;
 
 use pointsman_control::{
     live::{self, Report},
@@ -59,6 +60,7 @@ async fn ask_live(
     }
     for virtual_cluster in &config.virtual_clusters {
         good &= chains::lines(virtual_cluster, &reports, &mut out);
+        good &= replication::lines(config, virtual_cluster, &reports, &mut out).await;
         for (name, why) in unresolved(virtual_cluster, &resolve).await {
             let of = &virtual_cluster.name;
             let _ = writeln!(

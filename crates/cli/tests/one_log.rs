@@ -5,6 +5,8 @@
 mod crashes;
 #[path = "one_log/exactly_once.rs"]
 mod exactly_once;
+#[path = "one_log/replicated.rs"]
+mod replicated;
 mod support;
 
 use bytes::Bytes;

@@ -191,6 +191,12 @@ pub(crate) fn status() -> Status {
                 switches: vec![switch],
                 one_log: Some(OneLogStatus {
                     topics: 3,
+                    uncopied: vec![pointsman_core::status::Uncopied {
+                        from: "secondary".into(),
+                        to: "tertiary".into(),
+                        records: 9,
+                        at_ms: 1,
+                    }],
                     copy_faults: vec![pointsman_core::status::CopyFault {
                         cluster: "tertiary".into(),
                         error: "timed out".into(),

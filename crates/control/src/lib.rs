@@ -31,6 +31,7 @@ mod realm;
 mod reconcile;
 pub mod reload;
 pub mod reset;
+pub mod replication;
 mod rights;
 mod security_files;
 pub mod state;

@@ -1,12 +1,14 @@
 //! The checks of `pointsman check --live`: all bootstrap servers of a cluster, its topics, and the addresses that its
 //! brokers advertise.
 
+mod schemas;
 mod settings;
 
 use crate::{
     cluster_id::cluster_id,
     discovery,
     kafka::{CallError, Connection},
+    replication::{Lag, Leaders, lag},
     rights,
     tasks::Tasks,
 };
@@ -22,6 +24,7 @@ use pointsman_core::{
     limits::SOURCE_WAIT,
 };
 use pointsman_socket::{Dialer, tls};
+pub use schemas::{Schemas, schemas_apart};
 pub use settings::Settings;
 use std::{sync::Arc, time::Duration};
 use tokio::{task::JoinSet, time::timeout};
@@ -44,6 +47,8 @@ pub struct Report {
     pub unreachable: Vec<(i32, Address, String)>,
     /// The settings of its topics, if there is another cluster to compare them with.
     pub settings: Settings,
+    /// The schemas of the registry that its probe asks, if there is another cluster to compare them with.
+    pub schemas: Option<Schemas>,
     /// Notes for the operator.
     pub notes: Vec<String>,
     /// Principals whose own credentials the cluster refuses, with the error.
@@ -120,8 +125,30 @@ pub async fn ask(cluster: &ClusterConfig, config: &Config) -> Report {
     if role.is_read && role.has_standby {
         report.topic_settings(&dialer).await;
     }
+    if let Some((server, _)) = report.servers.iter().find(|(_, answer)| answer.is_ok() && role.has_standby) {
+        match schemas::ask(&cluster.health.probe, &server.host).await {
+            Ok(schemas) => report.schemas = schemas,
+            Err(why) => report.notes.push(format!("its schema registry cannot be read: {why}")),
+        }
+    }
     report.denied = denied(cluster, &dialer, &report.servers).await;
     report
+}
+
+/// How far the second cluster's copy of the first one is behind.
+///
+/// # Errors
+/// A leader is missing, or does not answer.
+pub async fn replication_lag(clusters: [(&ClusterConfig, &Arc<Topology>); 2]) -> Result<Lag, String> {
+    let [mut source, mut target] = clusters.map(|(cluster, topology)| {
+        let dialer = Dialer::default().of(&cluster.name);
+        dialer.set_access(cluster.name.clone(), &cluster.access);
+        Leaders::new(topology.clone(), dialer)
+    });
+    timeout(DEADLINE, lag(&mut source, &mut target))
+        .await
+        .map_err(|_| no_answer())?
+        .map_err(|error| error.to_string())
 }
 
 /// The principals of `credentials` that the cluster refuses. Only one server is asked.

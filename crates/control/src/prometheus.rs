@@ -258,6 +258,12 @@ pub const FAMILIES: &[Family] = &[
         |i, p| chains(i, p, |chain| chain.one_log.as_ref().map(|logs| count(logs.copy_faults.len()))),
     ),
     family(
+        "pointsman_uncopied_records",
+        "gauge",
+        "Records that a replication has not copied, estimated.",
+        chains::uncopied,
+    ),
+    family(
         "pointsman_stranded_records",
         "gauge",
         "Records that groups have not read on a cluster that traffic left, estimated.",

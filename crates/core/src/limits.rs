@@ -163,6 +163,13 @@ pub const STANDBY_TIMEOUT: Duration = Duration::from_secs(6);
 pub const GROUPS_BLOCKED: Duration = Duration::from_secs(20);
 /// How often between two switches a topic gets spans for records that appear on a standby. Each time takes two of [`LOG_SPANS`].
 pub const LATE_ROUNDS: u8 = 3;
+/// With `replication: mirrormaker2`, offsets of one partition that may lack on the target when `catch_up` ends. Markers of transactions
+/// take offsets and are never copied.
+pub const UNCOPIED_BOUND: u64 = 5;
+/// Time between two measurements of a replication's lag. Brokers search the time index of each partition for one.
+pub const UNCOPIED_INTERVAL: Duration = Duration::from_secs(10);
+/// Subjects of a schema registry that `check --live` compares, with one request each.
+pub const COMPARED_SUBJECTS: usize = 1_000;
 /// Bytes of one record of a copy of the state: half of what brokers accept by default (`message.max.bytes`).
 pub const COPY_CHUNK: usize = 512 << 10;
 /// Bytes of copies that a cluster keeps: a complete one, and one whose writer was interrupted.

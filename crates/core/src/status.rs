@@ -280,6 +280,21 @@ pub struct OneLogStatus {
     pub unread: Vec<Stranded>,
     /// Live clusters to which the state cannot be copied.
     pub copy_faults: Vec<CopyFault>,
+    /// With `replication: mirrormaker2`: how far the copies are behind.
+    pub uncopied: Vec<Uncopied>,
+}
+
+/// Records that a replication has not copied, estimated by their timestamps.
+#[derive(Debug, Clone, Serialize)]
+pub struct Uncopied {
+    /// The cluster that has them: the active one, or one that was lost while it was active.
+    pub from: Arc<str>,
+    /// The cluster that lacks them.
+    pub to: Arc<str>,
+    /// How many there are.
+    pub records: u64,
+    /// When that was measured, in milliseconds of Unix time.
+    pub at_ms: u64,
 }
 
 /// A cluster whose copy of the state is not up to date.

@@ -85,6 +85,8 @@ pub struct Spec<'a> {
     pub routes: &'a [&'a str],
     /// Whether the clusters hold the same logs.
     pub mirrored: bool,
+    /// Whether MirrorMaker 2 copies the records.
+    pub mirrormaker: bool,
     /// The value of `positions`; `None`: the default.
     pub positions: Option<&'a str>,
     /// Slots of one port; `None`: Pointsman's default.
@@ -118,6 +120,7 @@ impl<'a> Spec<'a> {
             passthrough: false,
             routes: &[],
             mirrored: false,
+            mirrormaker: false,
             positions: None,
             slots: None,
             advertise: "127.0.0.1",
@@ -245,7 +248,13 @@ pub(crate) fn config_text(place: &Place, spec: &Spec<'_>) -> String {
     let mode = if spec.passthrough {
         "    mode: passthrough\n".to_owned()
     } else {
-        let replication = if spec.mirrored { "identical_offsets" } else { "none" };
+        let replication = if spec.mirrored {
+            "identical_offsets"
+        } else if spec.mirrormaker {
+            "mirrormaker2"
+        } else {
+            "none"
+        };
         format!("    advertise: '{}'\n    replication: {replication}\n", spec.advertise)
     };
     let slots = spec.slots.map(|slots| format!("    slots: {slots}\n")).unwrap_or_default();

@@ -1,7 +1,7 @@
 //! Comparison of the clusters of a chain: what clients would miss after a switch.
 
 use super::count;
-use pointsman_control::live::{Report, Settings};
+use pointsman_control::live::{Report, Settings, schemas_apart};
 use pointsman_core::{
     cluster::{
         api_versions::{FeatureDifferences, compare_offers},
@@ -70,6 +70,16 @@ fn standby_lines(
     if !settings.is_empty() {
         let title = format!("{name} has {} with other settings than {first}", count(settings.len(), "topic"));
         listed(v, &title, &settings, out);
+    }
+    if let Some((expected, found)) = preferred.schemas.as_ref().zip(standby.schemas.as_ref()) {
+        let apart = schemas_apart(expected, found);
+        let (differing, all) = (apart.len(), count(expected.len(), "subject"));
+        listed(
+            v,
+            &format!("the schema registry of {name} differs from that of {first} in {differing} of {all}"),
+            &apart,
+            out,
+        );
     }
     topics.is_empty()
 }

@@ -57,6 +57,12 @@ pub(super) fn render_events(chain: &Value, now_ms: u64, table: &mut Table) {
         let words = format!("  consumers pass over what is on {} until it is back", text(cluster));
         table.push(Line::new(words, Colour::Warn));
     }
+    for lag in list(&chain["one_log"]["uncopied"]) {
+        let (from, to, records) = (text(&lag["from"]), text(&lag["to"]), number(&lag["records"]));
+        let age = now_ms.saturating_sub(number(&lag["at_ms"])) / 1000;
+        let colour = if lag["from"] == chain["active"] { Colour::Plain } else { Colour::Warn };
+        table.push(Line::new(format!("  {to} lacked about {records} records of {from} {age} s ago"), colour));
+    }
     for fault in list(&chain["one_log"]["copy_faults"]) {
         let words =
             format!("  no copy of the state on {}: {}", text(&fault["cluster"]), text(&fault["error"]));

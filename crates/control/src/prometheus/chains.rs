@@ -59,6 +59,14 @@ pub(super) fn unread(input: &Input<'_>, page: &mut Page) {
     });
 }
 
+pub(super) fn uncopied(input: &Input<'_>, page: &mut Page) {
+    each(input, |labels, chain| {
+        for lag in chain.one_log.iter().flat_map(|one_log| &one_log.uncopied) {
+            page.sample(&[labels, &[("from", &*lag.from), ("to", &*lag.to)]].concat(), number(lag.records));
+        }
+    });
+}
+
 fn records(left: &[Stranded]) -> Vec<(&str, f64)> {
     left.iter().map(|left| (&*left.cluster, number(left.records))).collect()
 }

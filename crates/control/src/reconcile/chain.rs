@@ -148,7 +148,7 @@ impl Chain {
             .and_then(|from| clusters.iter().find(|c| c.config.name == *from));
         // `Behind` ends a switch by command too.
         let unread = left
-            .filter(|_| !self.replication.keeps_offsets())
+            .filter(|_| self.replication == Replication::None)
             .map(|cluster| (self.handover.left(&cluster.shared), self.is_read_on(cluster)));
         let by_command = matches!(switch.reason, Reason::Command | Reason::Behind);
         let order = self.order.take().filter(|_| by_command);

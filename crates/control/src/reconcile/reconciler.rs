@@ -168,6 +168,7 @@ impl Reconciler {
             return self.writer.ticket();
         }
         let state = self.state();
+        self.copy_state(&state);
         self.writer.write(state)
     }
 

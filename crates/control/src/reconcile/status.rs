@@ -244,8 +244,14 @@ fn chain(chain: &Chain, reconciler: &Reconciler) -> ChainStatus {
         switches: chain.switches.iter().cloned().collect(),
         one_log: chain.one_log.as_ref().map(|logs| OneLogStatus {
             topics: logs.logs().iter().count(),
-            left_out: chain.clusters.iter().filter(|name| !logs.is_live(name)).cloned().collect(),
+            left_out: chain
+                .clusters
+                .iter()
+                .filter(|name| !logs.is_live(name) && !chain.is_replicated())
+                .cloned()
+                .collect(),
             unread: Vec::new(),
+            uncopied: logs.measured.all(),
             copy_faults: logs.copies.faults(),
         }),
         groups_seen: chain.handover.groups.len(),

@@ -214,10 +214,16 @@ impl TopicDifference {
     }
 }
 
-/// The topics of `preferred` that `standby` lacks or has with another partition count; internal topics (`__…`) apart.
+/// Whether a topic belongs to one cluster alone: those of Kafka itself, and those in which MirrorMaker 2 keeps its state.
+pub fn is_internal(topic: &str) -> bool {
+    let of_mirror = |name: &str| name.starts_with("mm2-") || name.ends_with(".checkpoints");
+    topic.starts_with("__") || topic.strip_suffix(".internal").is_some_and(of_mirror)
+}
+
+/// The topics of `preferred` that `standby` lacks or has with another partition count; internal topics apart.
 pub fn compare_topics(preferred: &Topology, standby: &Topology) -> Vec<TopicDifference> {
     let mut differences = Vec::new();
-    let mut names: Vec<_> = preferred.topics.keys().filter(|n| !n.starts_with("__")).collect();
+    let mut names: Vec<_> = preferred.topics.keys().filter(|n| !is_internal(n)).collect();
     names.sort();
     for name in names {
         let expected = preferred.topics[name].partitions.len();

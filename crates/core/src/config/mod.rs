@@ -300,11 +300,14 @@ pub struct VirtualClusterConfig {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default, serde::Serialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Replication {
-    /// Nothing, or something that keeps no offsets: an offset on one cluster means nothing on another.
+    /// Nothing: an offset on one cluster means nothing on another.
     #[default]
     None,
     /// Something that copies batches as they are: the same offsets, and the same producers with the same sequences.
     IdenticalOffsets,
+    /// MirrorMaker 2 or its like: the same records under the same topic names, at other offsets.
+    #[serde(rename = "mirrormaker2")]
+    MirrorMaker2,
 }
 
 impl Replication {
@@ -313,6 +316,7 @@ impl Replication {
         match self {
             Self::None => "none",
             Self::IdenticalOffsets => "identical_offsets",
+            Self::MirrorMaker2 => "mirrormaker2",
         }
     }
 

@@ -131,7 +131,8 @@ fn read_virtual_cluster(
         Mode::Kafka => read_advertise(&table, listen.as_ref(), slots, problems),
         Mode::Passthrough(_) => listen.as_ref().map_or("".into(), |l| l.bind.to_string().into()),
     };
-    let words = [Replication::None, Replication::IdenticalOffsets].map(|r| (r.word(), r));
+    let words =
+        [Replication::None, Replication::IdenticalOffsets, Replication::MirrorMaker2].map(|r| (r.word(), r));
     let replication = table.get("replication").and_then(|field| field.choice(&words, problems));
     let replication = replication.unwrap_or_default();
     let mut failover = read_failover(table.get("failover"), replication, &mut mode, problems);
@@ -202,18 +203,21 @@ fn read_positions(field: Option<&Field<'_>>, replication: Replication, problems:
     let all = [Positions::SwitchPoint, Positions::Committed, Positions::Earliest, Positions::OneLog];
     let words = all.map(|p| (p.word(), p));
     let chosen = field.and_then(|field| field.choice(&words, problems).map(|chosen| (field, chosen)));
-    match chosen {
-        Some((field, chosen)) if replication.keeps_offsets() && chosen != Positions::Committed => {
-            let problem =
-                format!("`{}` cannot be combined with `replication: identical_offsets`", chosen.word());
-            let remedy = "remove `positions`: a committed offset is right on every cluster of the chain";
-            problems.add(field.node.mark, &field.path, problem, remedy);
-            Positions::Committed
+    let (implied, why) = match replication {
+        Replication::None => return chosen.map(|(_, chosen)| chosen).unwrap_or_default(),
+        Replication::IdenticalOffsets => {
+            (Positions::Committed, "a committed offset is right on every cluster of the chain")
         }
-        Some((_, chosen)) => chosen,
-        None if replication.keeps_offsets() => Positions::Committed,
-        None => Positions::default(),
+        Replication::MirrorMaker2 => {
+            (Positions::OneLog, "groups continue at the offsets that the replication has synced")
+        }
+    };
+    if let Some((field, chosen)) = chosen.filter(|(_, chosen)| *chosen != implied) {
+        let problem =
+            format!("`{}` cannot be combined with `replication: {}`", chosen.word(), replication.word());
+        problems.add(field.node.mark, &field.path, problem, format!("remove `positions`: {why}"));
     }
+    implied
 }
 
 fn read_listen(field: &Field<'_>, mode: &Mode, problems: &mut Problems) -> Option<Listen> {
@@ -332,8 +336,12 @@ fn read_failover(
     problems: &mut Problems,
 ) -> FailoverConfig {
     let mut failover = FailoverConfig::default();
-    if replication.keeps_offsets() {
+    if replication != Replication::None {
         failover.catch_up = CATCH_UP;
+    }
+    if replication == Replication::MirrorMaker2 {
+        // An operator has to turn the replication round first.
+        failover.failback = Failback::Manual;
     }
     if replication.keeps_offsets() || mode.passthrough().is_some() {
         (failover.consumer_drain, failover.transaction_wait) = (Duration::ZERO, Duration::ZERO);
@@ -353,10 +361,10 @@ fn read_failover(
     failover.hold = hold.unwrap_or(failover.hold);
     if let Some(field) = table.get("catch_up") {
         let catch_up = field.duration(Duration::ZERO..=LONGEST_CATCH_UP, problems);
-        if replication.keeps_offsets() {
+        if replication != Replication::None {
             failover.catch_up = catch_up.unwrap_or(failover.catch_up);
         } else if catch_up.is_some_and(|wait| !wait.is_zero()) {
-            let problem = "this key needs `replication: identical_offsets`";
+            let problem = "this key needs `replication: identical_offsets` or `mirrormaker2`";
             problems.add(field.key, &field.path, problem, "remove it, or say what copies the records");
         }
     }

@@ -4,7 +4,7 @@ mod clusters;
 mod credentials;
 mod routes;
 
-use super::{Config, Positions, StateConfig, VirtualClusterConfig};
+use super::{Config, Failback, Positions, Replication, StateConfig, VirtualClusterConfig};
 
 const NO_STATE: &str = "state: none: after a restart Pointsman does not know which cluster was active, and begins with the first one \
                         that has quorum; clients that were connected must be restarted; write state: { file: FILE }";
@@ -12,7 +12,11 @@ const NO_STATE: &str = "state: none: after a restart Pointsman does not know whi
 impl Config {
     /// One line each: what, what comes of it, and what to write instead.
     pub fn warnings(&self) -> Vec<String> {
-        let of = |v| [one_address(v), short_names(v), trusts_everybody(v), one_log(v)].into_iter().flatten();
+        let of = |v| {
+            [one_address(v), short_names(v), trusts_everybody(v), one_log(v), fails_back_to_copy(v)]
+                .into_iter()
+                .flatten()
+        };
         // With one log the clusters have copies of the state.
         let needs_state = self.virtual_clusters.iter().any(|v| v.positions != Positions::OneLog);
         let state = (self.state == StateConfig::None && needs_state).then(|| NO_STATE.to_owned());
@@ -60,6 +64,16 @@ fn one_log(v: &VirtualClusterConfig) -> Option<String> {
         format!(
             "virtual_clusters.{}.positions: one_log is not tested with Kafka Streams, Connect, Spark or Flink, does not cover share \
              groups, and after a switch it can be turned off only with all clients stopped; see the limits in docs/one-log.md",
+            v.name
+        )
+    })
+}
+
+fn fails_back_to_copy(v: &VirtualClusterConfig) -> Option<String> {
+    (v.replication == Replication::MirrorMaker2 && v.failover.failback == Failback::Automatic).then(|| {
+        format!(
+            "virtual_clusters.{}.failover.failback: until records are copied back, each automatic failback holds traffic for \
+             `catch_up` and is aborted; write failback: manual",
             v.name
         )
     })

@@ -28,6 +28,8 @@ pub struct ChainSwitch {
     pub live: BTreeMap<ClusterId, Holding>,
     /// Clusters that could not be asked for their copy when the state was restored. They may have spans that nobody else knows.
     pub in_doubt: BTreeSet<ClusterId>,
+    /// Whether `to` has copies of all records, at other offsets.
+    pub is_replicated: bool,
     /// For [`Log::in_doubt`].
     pub seconds: u32,
 }
@@ -92,6 +94,10 @@ impl ChainSwitch {
             holding.and_then(|holding| holding.starts.get(topic, partition)).unwrap_or(0)
         };
         let switch = self.switch(log, topic, partition);
+        if self.is_replicated {
+            let is_new = self.live.get(&self.to).is_some_and(|holding| holding.deleted.contains(topic));
+            return Log::replica(self.to, switch.first, if is_new { 0 } else { start(self.to) });
+        }
         let adds = |rest: &Rest| {
             rest.cluster != self.from && (rest.from < rest.end || rest.since == self.generation)
         };
@@ -299,6 +305,13 @@ mod tests {
         doubt.live.remove(&B);
         let logs = Logs::default().switched(&doubt);
         assert_eq!(texts(&logs, "orders")[0], "0:0:0:210;9000000:1:0:0:1;9000001:0:210:");
+    }
+
+    #[test]
+    fn a_replica_has_the_whole_log_above_all_former_numbers() {
+        let mut switch = ChainSwitch { is_replicated: true, ..to_b(true) };
+        switch.live.insert(B, Holding { starts: offsets(&[("orders", &[40, 31])]), ..Holding::default() });
+        assert_eq!(texts(&Logs::default().switched(&switch), "orders"), ["211:1:40:", "32:1:31:"]);
     }
 
     #[test]

@@ -25,6 +25,13 @@ impl Log {
         Self { spans: Arc::new([Span { first: 0, cluster, real: 0, end: OPEN, since: 0 }]) }
     }
 
+    /// The log on a cluster that has copies of all records, from offset `start` on. Numbers below `first` lead to its first record.
+    pub(super) fn replica(cluster: ClusterId, first: i64, start: i64) -> Self {
+        // It must not look like a log that needs no translation.
+        let first = first.saturating_add(i64::from(first == start));
+        Self { spans: Arc::new([Span { first, cluster, real: start, end: OPEN, since: 0 }]) }
+    }
+
     /// `None`: these are not the spans of a log.
     pub(super) fn of(spans: Vec<Span>) -> Option<Self> {
         let sound = spans.iter().all(|span| span.first >= 0 && (0..=span.end).contains(&span.real));

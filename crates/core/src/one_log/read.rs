@@ -36,8 +36,8 @@ impl Log {
             }
             offset = offset.max(span.real);
             if clusters.is_live(span.cluster) {
-                // Below the start of the open span the cluster answers OFFSET_OUT_OF_RANGE, as without Pointsman.
-                let from = if span.end == OPEN { offset } else { offset.max(start(span.cluster)) };
+                // To a position below the start in the open span the cluster answers OFFSET_OUT_OF_RANGE, as without Pointsman.
+                let from = if span.end == OPEN && !enters { offset } else { offset.max(start(span.cluster)) };
                 if from < span.end && enters && clusters.waits_for_groups(span.cluster) {
                     break;
                 }

@@ -93,7 +93,11 @@ impl Log {
     pub fn resume(&self, standing: &Standing, latest: i64, start: impl Fn(ClusterId) -> i64) -> Position {
         let unread = |span: &Span| {
             let read = standing.on(span.cluster)?;
-            let left = read.max(span.real).max(if span.end == OPEN { 0 } else { start(span.cluster) });
+            let left = read.max(span.real).max(if span.end == OPEN && read > span.real {
+                0
+            } else {
+                start(span.cluster)
+            });
             (left < span.end).then_some(left)
         };
         let mut left = self.spans().iter().filter_map(|span| Some((span, unread(span)?)));

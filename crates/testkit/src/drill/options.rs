@@ -118,6 +118,8 @@ pub struct Options {
     pub json: bool,
     /// Pointsman is told that the clusters hold the same logs. Only the ping-pong drill sets it.
     pub mirrored: bool,
+    /// Pointsman is told that MirrorMaker 2 copies the records. Only the ping-pong drill sets it.
+    pub mirrormaker: bool,
     /// Mechanisms that Pointsman must do without, in the words of its feature `broken`. Only the ping-pong drill sets it.
     pub without: Vec<String>,
 }
@@ -140,6 +142,7 @@ impl Default for Options {
             fleet: None,
             json: false,
             mirrored: false,
+            mirrormaker: false,
             without: Vec::new(),
         }
     }

@@ -69,6 +69,7 @@ impl Proxy {
                 let spec = Spec {
                     passthrough,
                     mirrored: options.mirrored,
+                    mirrormaker: options.mirrormaker,
                     positions: options.one_log.then_some("one_log"),
                     consumer_drain: options.consumer_drain,
                     without: &options.without,

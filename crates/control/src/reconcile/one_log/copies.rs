@@ -9,6 +9,7 @@ use crate::{
 };
 use pointsman_core::{
     config::{Address, Config, StateConfig},
+    health::Standing,
     limits::MAX_STATE,
     rules::error,
     status::CopyFault,
@@ -78,6 +79,7 @@ impl Reconciler {
     /// Hands each chain's part of a state to its writers.
     pub(in super::super) fn copy_state(&mut self, state: &State) {
         for chain in self.chains.iter_mut().filter(|_| are_kept(&self.config)) {
+            let is_replicated = chain.is_replicated();
             let Some(copies) = chain.one_log.as_mut().map(|logs| &mut logs.copies) else { continue };
             copies.writers.retain(|name, _| chain.clusters.contains(name));
             let Some(saved) = state.chains.get(&chain.id).and_then(|chain| chain.one_log.as_ref()) else {
@@ -99,7 +101,8 @@ impl Reconciler {
                     self.around.tasks.spawn(writer.run(states));
                     (wanted, progress)
                 });
-                let is_live = saved.ids.get(name).is_some_and(|id| live.is_live(*id));
+                let is_live = saved.ids.get(name).is_some_and(|id| live.is_live(*id))
+                    || (is_replicated && cluster.health.verdict().standing != Standing::Lost);
                 let (state, servers) = (is_live.then(|| part.clone()), cluster.shared.bootstrap.clone());
                 wanted.send_replace(Wanted { number: copies.number, state, servers });
             }

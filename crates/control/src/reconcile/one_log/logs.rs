@@ -1,6 +1,6 @@
 //! The logs of a chain with `positions: one_log`: which cluster holds which part of them, and which clusters clients are sent to.
 
-use super::{copies::Copies, late::LateRecords};
+use super::{copies::Copies, late::LateRecords, replica::Measured};
 use pointsman_core::{
     Now,
     chain::members::Members,
@@ -49,6 +49,7 @@ pub(crate) struct ChainLogs {
     pub(super) in_doubt: BTreeSet<ClusterId>,
     pub(super) late: LateRecords,
     pub(crate) copies: Copies,
+    pub(crate) measured: Measured,
     /// For each standby: the first and the last time in a row at which a group could not get its offsets there.
     blocked: BTreeMap<ClusterId, (Now, Now)>,
     /// For each cluster that came back and is not live yet.
@@ -115,6 +116,7 @@ impl ChainLogs {
             in_doubt: saved.in_doubt,
             late: LateRecords::new(now),
             copies: Copies::default(),
+            measured: Measured::default(),
             blocked: BTreeMap::new(),
             joined_check,
             started: now,

@@ -37,6 +37,10 @@ impl Reconciler {
 
     /// Leaves out clusters that are down, and takes them in again when they have been back for `hold`. Producers stay where they are.
     pub(in super::super) fn check_logs(&mut self, at: usize, now: Now) {
+        let is_replicated = self.chains[at].is_replicated();
+        if is_replicated {
+            self.measure_lag(at, now);
+        }
         let Chain { handover, machine, one_log: Some(logs), clusters, rules, .. } = &mut self.chains[at]
         else {
             return;
@@ -60,6 +64,10 @@ impl Reconciler {
             let name = &cluster.config.name;
             if cluster.has_topics && logs.compare_topics(&cluster.shared, next, now) {
                 changes.push(Change::Published);
+            }
+            if is_replicated && *name != active {
+                changes.extend(logs.id(name).filter(|id| logs.leave_out(*id)).map(|_| Change::Published));
+                continue;
             }
             // A failback takes it in.
             let fails_back = !logs.is_live(name) && machine.failback().is_some_and(|(_, to)| to == *name);

@@ -5,6 +5,7 @@ mod late;
 mod logs;
 mod members;
 mod plan;
+mod replica;
 mod start;
 mod switch;
 

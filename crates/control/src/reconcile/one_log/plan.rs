@@ -1,6 +1,9 @@
 //! What a switch of the logs needs to know of the clusters, apart from the final end offsets.
 
-use super::{super::cluster::ClusterMonitor, logs::ChainLogs};
+use super::{
+    super::{chain::Chain, cluster::ClusterMonitor},
+    logs::ChainLogs,
+};
 use crate::clock::Clock;
 use pointsman_core::{
     health::Standing,
@@ -31,16 +34,18 @@ impl Plan {
     pub(super) fn new(
         logs: &ChainLogs,
         clusters: &[ClusterMonitor],
-        chain: &[Arc<str>],
+        chain: &Chain,
         to: &str,
         generation: u64,
     ) -> Option<Self> {
         let (before, to) = (logs.clusters()?, logs.id(to)?);
+        let (is_replicated, chain) = (chain.is_replicated(), &chain.clusters);
         let seconds = (Clock::unix_ms() / 1000).saturating_sub(FIXED_DAY);
         let mut switch = ChainSwitch {
             generation,
             from: before.home,
             to,
+            is_replicated,
             in_doubt: logs.in_doubt.clone(),
             seconds: u32::try_from(seconds).unwrap_or(u32::MAX),
             ..ChainSwitch::default()
@@ -50,7 +55,7 @@ impl Plan {
         let mut known = Topics::clone(&logs.topics);
         for cluster in clusters {
             let Some(id) = logs.id(&cluster.config.name) else { continue };
-            let (offsets, is_back) = (&cluster.shared.ends, !before.is_live(id));
+            let (offsets, is_back) = (&cluster.shared.ends, is_replicated || !before.is_live(id));
             let ends = offsets.all();
             if id == before.home {
                 switch.topics = cluster.has_topics.then(|| topics(cluster));
@@ -64,7 +69,7 @@ impl Plan {
                 Standing::Unknown => !is_back && !logs.in_doubt.contains(&id),
                 Standing::Lost => false,
             };
-            if id != to && !(serves && chain.contains(&cluster.config.name)) {
+            if id != to && (is_replicated || !serves || !chain.contains(&cluster.config.name)) {
                 after.leave_out(id);
                 continue;
             }

@@ -79,7 +79,7 @@ impl Reconciler {
         }
         self.publish_next();
         let ticket = self.save();
-        self.await_fence(at, generation, ticket);
+        self.await_target(at, generation, ticket);
     }
 
     /// Opens the logs on the cluster that has just become active, if they are open on another one. Until that is stored, no cluster serves.
@@ -112,7 +112,7 @@ impl Reconciler {
     fn make_logs(&mut self, at: usize, to: &str, generation: u64) {
         let chain = &self.chains[at];
         let Some(logs) = &chain.one_log else { return };
-        let plan = Plan::new(logs, &self.clusters, &chain.clusters, to, generation);
+        let plan = Plan::new(logs, &self.clusters, chain, to, generation);
         let Some(Plan { mut switch, clusters, returned, gone, topics }) = plan else { return };
         let old = self.clusters.iter().find(|c| logs.id(&c.config.name) == Some(switch.from));
         let ends = old

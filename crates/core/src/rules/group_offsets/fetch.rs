@@ -7,6 +7,7 @@ use super::{Call, Next, answered, changed, entries, generation, is_unavailable, 
 use crate::{
     Now,
     chain::told::Told,
+    config::Replication,
     offsets::Place,
     one_log::{ClusterId, Entry, Log, Member, Position, Standing},
     rules::{Context, error},
@@ -262,7 +263,7 @@ impl Fetch {
             let epoch = cx.virtual_epoch(epoch.unwrap_or(-1));
             return told(index, entry.offset, &metadata).with("CommittedLeaderEpoch", epoch);
         };
-        let (entries, metadata) = entries_of(found);
+        let (entries, metadata) = entries_of(found, cx);
         let last = log.last_commit(&entries).map(|number| self.shown(log, (topic, index), number));
         let last = last.or_else(|| {
             let standing = self.standing(group, (topic, index), log, &entries, cx)?;
@@ -291,7 +292,7 @@ impl Fetch {
         let (one_log, cx) = (&*self.one_log, taking.cx);
         let clusters = &one_log.clusters;
         self.note(group, (topic, index), found, cx);
-        let (entries, metadata) = entries_of(found);
+        let (entries, metadata) = entries_of(found, cx);
         let standing = self.standing(group, (topic, index), log, &entries, cx);
         let member = Member {
             generation: generation(one_log, log),
@@ -376,11 +377,15 @@ fn told(index: i32, offset: i64, metadata: &str) -> Struct {
 }
 
 /// The entries of all clusters, and what the client wrote with the newest.
-fn entries_of(found: &[(ClusterId, &Struct)]) -> (Vec<(ClusterId, Entry)>, String) {
+fn entries_of(found: &[(ClusterId, &Struct)], cx: &Context<'_>) -> (Vec<(ClusterId, Entry)>, String) {
     let mut read: Vec<_> = found
         .iter()
         .filter_map(|(cluster, p)| entries::read(p).map(|(e, text)| (*cluster, e, text)))
         .collect();
+    if cx.chain.replication == Replication::MirrorMaker2 {
+        // The replication translates the offset of a commit, and copies its stamp unchanged.
+        read.iter_mut().for_each(|(_, entry, _)| entry.stamp = None);
+    }
     read.sort_by_key(|(_, entry, _)| entry.stamp.map(|stamp| (stamp.generation, stamp.home)));
     let metadata = read.last().map(|(.., text)| text.clone()).unwrap_or_default();
     (read.into_iter().map(|(cluster, entry, _)| (cluster, entry)).collect(), metadata)

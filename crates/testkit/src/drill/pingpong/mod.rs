@@ -7,6 +7,7 @@
 
 #[cfg(feature = "mirror")]
 mod mirrored;
+mod mirrormaker;
 mod one_log;
 mod options;
 mod report;
@@ -15,7 +16,7 @@ mod run;
 use std::collections::BTreeMap;
 use std::io::Write;
 
-pub use options::{Options, StateFile, USAGE};
+pub use options::{Move, Options, StateFile, USAGE};
 pub use report::{ConsumerReport, ProducerReport, Summary, SwitchRecord};
 
 use serde::Serialize;
@@ -33,14 +34,19 @@ pub fn run(options: &Options) -> Result<(), String> {
         fleet: options.fleet,
         consumer_drain: options.consumer_drain,
         one_log: options.one_log,
+        mirrormaker: options.mirrormaker.is_some(),
         mirrored: options.mirror,
         without: options.without.clone(),
         ..Default::default()
     };
     let name = if options.mirror { "mirrored-" } else { "pingpong-" };
-    let bench = Bench::start(&base, name, [options.brokers; 2])?;
+    let mut bench = Bench::start(&base, name, [options.brokers; 2])?;
     let verdict = if options.mirror {
         mirrored(&bench, &base, options)?
+    } else if let Some(how) = options.mirrormaker {
+        let summary = mirrormaker::run(&mut bench, &base, options, how)?;
+        print(&bench, options, &summary, mirrormaker::Summary::table)?;
+        summary.verdict(how)
     } else {
         let summary = run::run(&bench, &base, options)?;
         print(&bench, options, &summary, report::table)?;

@@ -25,6 +25,7 @@ cargo xtask drill pingpong [options]
   --observe SECONDS     longest wait for every producer after the last switch, default 30
   --binary FILE         the pointsman to test, default: cargo build --profile dist
   --mirror              a mirror copies from the cluster that serves to the other one: identical offsets
+  --mirrormaker HOW     MirrorMaker 2 copies to the secondary, and clients move there once: planned or failover
   --without a,b         of gate, generation: Pointsman does without them, and the drill must find it out
   --json                print the summary as JSON";
 
@@ -63,10 +64,21 @@ pub struct Options {
     pub fleet: Option<crate::drill::fleet::Setup>,
     /// Whether a mirror makes the clusters hold the same logs.
     pub mirror: bool,
+    /// MirrorMaker 2 copies to the secondary, and clients move there in this way.
+    pub mirrormaker: Option<Move>,
     /// Mechanisms that Pointsman does without.
     pub without: Vec<String>,
     /// Summary as JSON.
     pub json: bool,
+}
+
+/// How clients get to the secondary.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Move {
+    /// By command.
+    Planned,
+    /// All brokers of the primary are killed.
+    Failover,
 }
 
 /// What a crash does to the state file.
@@ -102,6 +114,7 @@ impl Default for Options {
             binary: None,
             fleet: None,
             mirror: false,
+            mirrormaker: None,
             without: Vec::new(),
             json: false,
         }
@@ -143,6 +156,13 @@ impl Options {
                 "--observe" => options.observe = seconds(name, value()?)?,
                 "--binary" => options.binary = Some(crate::build::given(value()?)),
                 "--mirror" => options.mirror = true,
+                "--mirrormaker" => {
+                    options.mirrormaker = Some(match value()?.as_str() {
+                        "planned" => Move::Planned,
+                        "failover" => Move::Failover,
+                        other => return Err(format!("{name}: expected planned or failover, got {other:?}")),
+                    })
+                }
                 "--without" => options.without = mechanisms(name, value()?)?,
                 "--json" => options.json = true,
                 _ => return Err(format!("unknown option {name}\n{usage}")),
@@ -151,8 +171,9 @@ impl Options {
         if (options.goals || options.crash.is_some()) && !options.one_log {
             return Err(format!("--goals and --crash need --one-log\n{usage}"));
         }
-        if options.one_log && options.mirror {
-            return Err(format!("--one-log cannot be combined with --mirror\n{usage}"));
+        if u8::from(options.one_log) + u8::from(options.mirror) + u8::from(options.mirrormaker.is_some()) > 1
+        {
+            return Err(format!("--one-log, --mirror and --mirrormaker exclude each other\n{usage}"));
         }
         Ok(options)
     }
