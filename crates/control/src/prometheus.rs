@@ -11,7 +11,7 @@ mod text;
 mod traffic;
 
 use apis::{apis, latency};
-use chains::{active, chains, differences, drains, last_switch, stranded, switches, unread};
+use chains::{active, chains, differences, drains, last_switch, stranded, switches, uncopied, unread};
 use pointsman_core::{
     acl::Resource,
     metrics::{CloseReason, PROCESS, PausedReads, Refusal, Side, VirtualClusterMetrics},
@@ -261,7 +261,7 @@ pub const FAMILIES: &[Family] = &[
         "pointsman_uncopied_records",
         "gauge",
         "Records that a replication has not copied, estimated.",
-        chains::uncopied,
+        uncopied,
     ),
     family(
         "pointsman_stranded_records",

@@ -156,7 +156,7 @@ pub const LOGS_WAIT: Duration = Duration::from_secs(1);
 pub const LEAVE_OUT_AFTER: Duration = Duration::from_secs(10);
 /// How long a group waits for its coordinator on a standby cluster. With [`LOOKUP_WAIT`] a silent standby delays a request by 2 s.
 pub const STANDBY_WAIT: Duration = Duration::from_millis(1_500);
-/// The same where the request fails without that answer: brokers give a commit up after 5 s (`offsets.commit.timeout.ms`).
+/// How long it waits there if the request fails without the answer: brokers give a commit up after 5 s (`offsets.commit.timeout.ms`).
 pub const STANDBY_TIMEOUT: Duration = Duration::from_secs(6);
 /// A standby with quorum is left out when groups have waited for it for so long. Kafka replaces a hung coordinator after 9 s
 /// (`broker.session.timeout.ms`), and the new one has to load its groups.

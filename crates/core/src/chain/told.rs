@@ -62,6 +62,17 @@ impl Positions {
         }
     }
 
+    pub(super) fn has_sidings(&self) -> bool {
+        !self.1.is_empty()
+    }
+
+    pub(super) fn forget_before(&mut self, generation: u64) {
+        self.0.retain(|_, partitions| {
+            partitions.retain(|_, told| told.member.generation >= generation);
+            !partitions.is_empty()
+        });
+    }
+
     pub(super) fn is_empty(&self) -> bool {
         self.0.is_empty()
     }

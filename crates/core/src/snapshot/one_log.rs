@@ -48,6 +48,11 @@ impl OneLog {
         self.clusters.live().filter_map(|cluster| self.clusters.since(cluster)).fold(active, Generation::max)
     }
 
+    /// Whether no cluster of the chain is left out.
+    pub fn is_whole(&self) -> bool {
+        self.terms.iter().all(|(cluster, _)| self.clusters.is_live(*cluster))
+    }
+
     /// Notes the offset that a group has committed on a cluster.
     pub fn note(
         &self,

@@ -1,6 +1,9 @@
 //! Members of groups over a switch: each library joins again at once, and says nothing of it to its application.
 
-use crate::harness::{Rig, Sent};
+use crate::{
+    harness::{Rig, Sent},
+    one_log::{PRIMARY, SPANS, one_log},
+};
 use pointsman_core::cluster::topology::CoordinatorKind::Group;
 use pointsman_wire::value::{Struct, Value};
 
@@ -244,6 +247,23 @@ fn claims_are_left_alone_before_the_first_switch_and_with_identical_offsets() {
     rig.switch();
     let sent = exchange(&mut rig, JOIN_GROUP, &join("", true), &given("m", 0));
     assert_eq!(subscribed(&sent), subscription(true));
+}
+
+#[test]
+fn with_one_log_claims_outlive_a_planned_switch_but_no_failover() {
+    for is_planned in [true, false] {
+        let mut rig = franz_go();
+        joined(&mut rig, "old");
+        let mut logs = one_log(&rig, SPANS);
+        if !is_planned {
+            logs.clusters.leave_out(PRIMARY);
+        }
+        rig.one_log = Some(logs.into());
+        rig.switch();
+        assert_eq!(told(&mut rig, JOIN_GROUP, &join("old", true)), UNKNOWN_MEMBER_ID);
+        let sent = exchange(&mut rig, JOIN_GROUP, &join("", true), &given("new", 0));
+        assert_eq!(subscribed(&sent) == subscription(true), is_planned);
+    }
 }
 
 /// Libraries join again without a pause when they are told that they are unknown.

@@ -61,12 +61,24 @@ impl Members {
         self.joined(cluster, group, id, since, Join::WithId);
     }
 
-    /// A classic member that has to join again has committed, and begins to join.
-    pub(crate) fn gave_up(&self, serving: &Arc<str>, group: &str, id: &str) {
-        let Some((cluster, _)) = self.joined_on(serving, group, id) else { return };
-        if let Some(member) = self.table().find(&cluster, group, id) {
-            member.holding.owns = false;
-        }
+    /// A classic member that has to join again has committed, and begins to join. Returns the generation in which it had joined, unless it has
+    /// to give its positions up anyway.
+    pub(crate) fn gave_up(&self, serving: &Arc<str>, group: &str, id: &str) -> Option<u64> {
+        let (cluster, since) = self.joined_on(serving, group, id)?;
+        let mut table = self.table();
+        let group = table.groups.get(&(cluster, group.into()))?;
+        let member = group.members.iter_mut().find(|member| member.id == id)?;
+        member.holding.owns = false;
+        let is_plain = matches!(member.standing, Standing::New | Standing::Joined) && !member.recalled;
+        (is_plain && !group.told.has_sidings()).then_some(since)
+    }
+
+    /// Forgets the positions that members of a cluster's group got before this generation.
+    pub(crate) fn forget_told_before(&self, cluster: &Arc<str>, group: &str, generation: u64) {
+        let (mut table, key) = (self.table(), (cluster.clone(), group.into()));
+        let mut group = table.take(&key);
+        group.told.forget_before(generation);
+        table.keep(key, group);
     }
 
     /// Whether no living member still reads at a position that it got before this generation.

@@ -33,7 +33,7 @@ impl Recover {
             (&self.one_log.clusters, &cx.chain.members, &cx.active.cluster.name);
         let (group, member) = (self.request.str("GroupId"), self.request.str("MemberId"));
         if member.is_empty()
-            || self.one_log.terms.iter().all(|(cluster, _)| clusters.is_live(*cluster))
+            || self.one_log.is_whole()
             || members.joined_on(active, group, member).is_some_and(|(on, _)| on != *active)
         {
             return None;

@@ -18,4 +18,6 @@ pub(crate) struct Member {
     /// It learned while it joined a group that it is unknown there.
     lost_in_join: bool,
     last: Option<Box<reset::LastAsMember>>,
+    /// With one log: the generation in which it may join again with the positions that it has; 0: none.
+    keeps_positions: u64,
 }

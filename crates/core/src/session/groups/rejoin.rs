@@ -67,12 +67,14 @@ impl Session {
         }
         // With identical offsets a member goes on where it was.
         let moved = (serving.epoch_base > 0 || elsewhere > 0)
+            && !self.keeps_positions()
             && !self.virtual_cluster.home().replication.keeps_offsets();
         match place {
             Place::Elsewhere if rule.key == ApiKey::OFFSET_COMMIT && self.may_commit(group, member) => Ok(()),
             Place::Elsewhere => {
                 if rule.key == ApiKey::JOIN_GROUP {
-                    self.members().gave_up(&serving.cluster.name, group, member);
+                    self.member.keeps_positions =
+                        self.begin_rejoin(group, member).filter(|_| elsewhere == 0).unwrap_or(0);
                 }
                 // From its commits too franz-go concludes that the membership is lost.
                 let commits = rule.key == ApiKey::OFFSET_COMMIT && self.client.library == Library::FranzGo;

@@ -10,9 +10,9 @@ use crate::pointsman::{Place, Pointsman};
 
 /// Longest silence of a producer at a switch, in milliseconds: median and worst.
 const PRODUCER_GOAL: [u64; 2] = [300, 1_000];
-/// The same of a consumer.
+/// Longest silence of a consumer at a switch.
 const CONSUMER_GOAL: [u64; 2] = [1_000, 4_000];
-/// The same of any client at a crash.
+/// Longest silence of any client at a crash.
 const CRASH_GOAL: [u64; 2] = [5_000, 5_000];
 
 /// Begins a switch, kills Pointsman after a `delay`, and starts it again. `old`: an earlier state file.

@@ -28,7 +28,7 @@ pub struct ProducerReport {
     pub sequence: SequenceReport,
     /// Longest time that one partition went without an acknowledgement, in milliseconds.
     pub silence_ms: u64,
-    /// The same for each switch.
+    /// Its longest silence at each switch.
     pub silences: Figure,
     /// Whether every partition was acknowledged by the last cluster after the last switch.
     pub recovered: bool,
