@@ -145,7 +145,10 @@ fn outcome(status: &str, name: &str, decided: &Value, begun: Instant) -> Option<
     let chain = chain_of(virtual_cluster, decided)?;
     let of_decision = |s: &&Value| s["generation"].as_u64() >= decided["generation"].as_u64();
     let switch = chain["switches"].as_array()?.iter().rev().find(of_decision)?;
-    if !chain["draining"].is_null() {
+    // With one log the new cluster serves only when the spans are stored.
+    let opens_logs =
+        chain["one_log"].is_object() && chain["active"].is_null() && !chain["switches"][0]["to"].is_null();
+    if opens_logs || !chain["draining"].is_null() {
         return None;
     }
     let cluster = |key: &str| switch[key].as_str().unwrap_or("none").to_owned();

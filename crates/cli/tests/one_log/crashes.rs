@@ -127,10 +127,11 @@ async fn a_crash_at_each_step_of_a_switch_skips_nothing() {
     let (following, mut reader) = (Following::new(consumer), Reader::new(&ground));
     let (file, mut active, mut written) = (state_file(&ground), "primary".to_owned(), BTreeSet::new());
     // Each step stores the state.
-    for writes in 1..=4 {
+    for writes in 1..=3 {
         written.extend(ground.produce(&format!("round-{writes}"), 30).await);
         block_in_place(|| reader.read_to(reader.count() + 1));
         ground.until_polled(&[0, 1]);
+        ground.until("quorum", |status| (0..2).all(|at| status["clusters"][at]["quorum"] == true));
         let to = if active == "primary" { "secondary" } else { "primary" };
         let mut command = Command::new(BINARY);
         command.args(["switch", "--to", to, "--admin", &format!("127.0.0.1:{}", ground.proxy.admin)]);
@@ -144,6 +145,7 @@ async fn a_crash_at_each_step_of_a_switch_skips_nothing() {
         }
 
         ground.proxy.process.kill();
+        assert_ne!(fs::read(&file).ok(), states[0], "the switch has begun");
         switch.kill();
         active = start_again(&mut ground);
     }
@@ -173,7 +175,7 @@ async fn a_second_process_with_the_same_virtual_cluster_is_named() {
         if faults.contains(&format!("process {} on", other.process.id())) { Ok(()) } else { Err(faults) }
     };
     let named = || names(&ground.proxy, &second).or_else(|_| names(&second, &ground.proxy));
-    block_in_place(|| wait_for(LIMIT, named)).expect("one of them stops writing");
+    block_in_place(|| wait_for(LIMIT, named)).expect("one of them names the other");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

@@ -16,12 +16,18 @@ use pointsman_core::{
 };
 use pointsman_socket::Dialer;
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
-use tokio::{sync::watch, task::spawn_blocking, time::timeout};
+use tokio::{
+    sync::watch,
+    task::spawn_blocking,
+    time::{Instant, timeout},
+};
 
 /// First pause after a failed write. It doubles with each failure.
 const RETRY: Duration = Duration::from_millis(50);
 /// Failures in a row that are not reported: a new topic needs a moment until it has a leader.
 const TOLERATED: u32 = 5;
+/// Time after which the state is written again while another process writes too. The one that stays then has the last copy.
+const CONTESTED: Duration = Duration::from_secs(10);
 /// Time after which an unchanged state is written again, in case its topic was deleted or has a retention time.
 const REFRESH: Duration = Duration::from_secs(3_600);
 
@@ -60,7 +66,7 @@ impl Copies {
         let (all, number): (Vec<_>, _) = (live.map(|(_, progress)| progress.clone()).collect(), self.number);
         async move {
             for mut progress in all {
-                // A writer that has ended has reported why.
+                // A writer ends when its cluster leaves the chain.
                 let _ = progress.wait_for(|progress| progress.tried >= number).await;
             }
         }
@@ -96,8 +102,15 @@ impl Reconciler {
                     let ((wanted, states), (report, progress)) =
                         (watch::channel(Wanted::default()), watch::channel(Progress::default()));
                     let (topic, dialer) = (topic(&chain.id), self.around.dialer.of(name));
-                    let writer =
-                        Writer { cluster: name.clone(), topic, dialer, partition: None, end: None, report };
+                    let writer = Writer {
+                        cluster: name.clone(),
+                        topic,
+                        dialer,
+                        partition: None,
+                        end: None,
+                        other: None,
+                        report,
+                    };
                     self.around.tasks.spawn(writer.run(states));
                     (wanted, progress)
                 });
@@ -126,6 +139,8 @@ struct Writer {
     partition: Option<Partition>,
     /// The end offset after the last copy of this process.
     end: Option<i64>,
+    /// Another process that writes too, and when that was last seen.
+    other: Option<(String, Instant)>,
     report: watch::Sender<Progress>,
 }
 
@@ -143,44 +158,46 @@ impl Writer {
                 Ok(None) => self.report(number, None),
                 Ok(Some(other)) => {
                     let fault = format!(
-                        "{other} writes to {} too: stop it or rename its virtual cluster, then restart this process",
+                        "{other} writes to {} too: stop it, or rename its virtual cluster",
                         self.topic
                     );
-                    return self.report(number, Some(fault));
+                    self.report(number, Some(fault));
                 }
                 Err(error) if failures > TOLERATED || is_lasting(&error) => {
-                    self.report(number, Some(self.explain(&error)))
+                    self.report(number, Some(self.explain(&error)));
                 }
                 Err(error) => tracing::debug!(cluster = &*self.cluster, "no copy of the state yet: {error}"),
             }
-            let pause = if failures == 0 { REFRESH } else { RETRY * (1 << (failures - 1).min(8)) };
+            let pause = match failures {
+                0 if self.report.borrow().fault.is_some() => CONTESTED,
+                0 => REFRESH,
+                _ => RETRY * (1 << (failures - 1).min(8)),
+            };
             if let Ok(Err(_)) = timeout(pause, states.changed()).await {
                 return;
             }
         }
     }
 
-    /// Writes a copy, unless another process has written one since the last: then it returns the name of that process.
+    /// Writes a copy. Returns the name of another process that has written one lately.
     async fn write(&mut self, state: Arc<State>, servers: &[Address]) -> Result<Option<String>, CallError> {
         let mut partition = match self.partition.take() {
             Some(partition) => partition,
             None => Partition::create(&self.dialer, servers, &self.topic).await?,
         };
         let name = own_name();
-        match self.end {
-            None => partition.prepare_groups().await?,
-            Some(end) => {
-                if let Some(other) = partition.writer_since(end).await?.filter(|writer| *writer != name) {
-                    return Ok(Some(other));
-                }
-            }
-        }
+        let other = match self.end {
+            None => partition.prepare_groups().await.map(|()| None)?,
+            Some(end) => partition.writer_since(end).await?.filter(|writer| *writer != name),
+        };
         let text = spawn_blocking(move || text::encode(&state, MAX_STATE))
             .await
             .map_err(std::io::Error::other)??;
         self.end = Some(partition.write_copy(text.as_bytes(), &name).await?);
         self.partition = Some(partition);
-        Ok(None)
+        let recent = self.other.take().filter(|(_, seen)| seen.elapsed() < 2 * CONTESTED);
+        self.other = other.map(|name| (name, Instant::now())).or(recent);
+        Ok(self.other.as_ref().map(|(name, _)| name.clone()))
     }
 
     fn explain(&self, error: &CallError) -> String {

@@ -323,8 +323,11 @@ impl ChainLogs {
         generation: u64,
         now: Now,
     ) {
-        let was_empty = (0..).map_while(|index| self.logs.get(topic, index)).all(|log| log.open().real == 0);
-        if was_empty && self.moved_at.is_some_and(|at| now < at + REFRESH_WAIT) {
+        // The switch has seen the new topic if it found it empty, or shorter than before.
+        let was_seen = (0..)
+            .map_while(|index| self.logs.get(topic, index))
+            .all(|log| log.open().real == 0 || log.open().since > 0);
+        if was_seen && self.moved_at.is_some_and(|at| now < at + REFRESH_WAIT) {
             // That was before the switch, so the records on other clusters still count.
             return Arc::make_mut(&mut self.topics).forget_id(id, topic);
         }

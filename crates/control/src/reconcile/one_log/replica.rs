@@ -23,6 +23,9 @@ use tokio::{
 /// Time between two measurements while a planned switch waits.
 const INTERVAL: Duration = Duration::from_millis(50);
 
+/// Equal measurements in a row after which a small lag counts as markers of transactions.
+const STEADY: u32 = 20;
+
 /// The last measurements of a chain.
 #[derive(Debug, Default)]
 pub(crate) struct Measured {
@@ -76,10 +79,10 @@ impl Reconciler {
                         all.push(Uncopied { from, to, records, at_ms: Clock::unix_ms() });
                     }),
                     Ok(Err(error)) => {
-                        tracing::warn!(cluster = &*to, "the lag of its copy is unknown: {error}")
+                        tracing::warn!(cluster = &*to, "the lag of its copy is unknown: {error}");
                     }
                     Err(_) => {
-                        tracing::warn!(cluster = &*to, "the lag of its copy is unknown: no answer in time")
+                        tracing::warn!(cluster = &*to, "the lag of its copy is unknown: no answer in time");
                     }
                 }
             });
@@ -112,18 +115,24 @@ impl Reconciler {
     }
 }
 
-/// Waits until the target lacks nothing. At the deadline it may lack [`UNCOPIED_BOUND`].
+/// Waits until the target lacks nothing. A lag up to [`UNCOPIED_BOUND`] is accepted if it stays.
 async fn caught_up([mut source, mut target]: [Leaders; 2], patience: Duration) -> Result<(), String> {
     let mut last = Err("no answer in time".to_owned());
     let measure = async {
-        while !matches!(last, Ok(Lag { records: 0, .. })) {
+        let mut unchanged = 0;
+        while unchanged < STEADY && !matches!(last, Ok(Lag { records: 0, .. })) {
             sleep(INTERVAL).await;
-            last = lag(&mut source, &mut target).await.map_err(|error| error.to_string());
+            let now = lag(&mut source, &mut target).await.map_err(|error| error.to_string());
+            let is_steady = now == last && now.as_ref().is_ok_and(|lag| lag.worst.0 <= UNCOPIED_BOUND);
+            (unchanged, last) = (if is_steady { unchanged + 1 } else { 0 }, now);
         }
     };
     let _ = timeout(patience, measure).await;
     let Lag { records, worst: (most, topic) } =
         last.map_err(|why| format!("the lag of the copy is unknown: {why}"))?;
+    if (1..=UNCOPIED_BOUND).contains(&most) {
+        tracing::warn!("the switch goes on although {records} offsets are not copied, most of {topic}");
+    }
     if most <= UNCOPIED_BOUND {
         Ok(())
     } else {

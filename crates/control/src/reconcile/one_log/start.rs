@@ -14,7 +14,7 @@ use crate::{
     tasks::Tasks,
 };
 use pointsman_core::{
-    config::{ChainConfig, ClusterConfig, Config, Positions},
+    config::{ChainConfig, ClusterConfig, Config, Positions, Replication},
     limits::{COPY_START_WAIT, COPY_TIMEOUT, EPOCH_MARGIN, MAX_STATE},
     rules::error,
 };
@@ -50,7 +50,7 @@ pub(super) fn needs_one_log(chain: &ChainId) -> String {
 /// The stored state, with what the clusters know better.
 ///
 /// # Errors
-/// A chain with spans has another `positions` now, or it has no stored state and none of its clusters answers.
+/// A chain with spans has another `positions` now, or it has no stored state and a silent cluster may have the only copy.
 pub(in super::super) async fn restore(
     config: &Config,
     stored: Option<State>,
@@ -66,6 +66,12 @@ pub(in super::super) async fn restore(
                 own.and_then(|own| own.one_log.as_ref()).is_some_and(|saved| !saved.logs.is_empty());
             if of.positions != Positions::OneLog && has_spans {
                 return Err(needs_one_log(&id));
+            }
+            if of.replication == Replication::MirrorMaker2 && own.is_some_and(has_closed_spans) {
+                return Err(format!(
+                    "virtual cluster {id}: replication: its logs lie on several clusters, and with mirrormaker2 only the active one is \
+                     read; keep replication: none, or see \"Leaving one log\" in docs/one-log.md"
+                ));
             }
             if of.positions != Positions::OneLog || !are_kept(config) {
                 continue;
@@ -87,7 +93,12 @@ pub(in super::super) async fn restore(
     Ok(state)
 }
 
-/// Asks all clusters of a chain. Without a stored state at least one of them has to answer.
+fn has_closed_spans(chain: &ChainState) -> bool {
+    let mut topics = chain.one_log.iter().flat_map(|saved| saved.logs.iter());
+    topics.any(|(_, logs)| logs.iter().any(|log| log.spans().len() > 1))
+}
+
+/// Asks all clusters of a chain. Without a stored state one of them must have a copy, or all must say that they have none.
 async fn find(
     config: &Config,
     (id, chain): (&ChainId, &ChainConfig),
@@ -110,7 +121,7 @@ async fn find(
                 Err(why) => found.silent.push((cluster, why)),
             }
         }
-        if is_stored || found.silent.len() < chain.clusters.len() {
+        if is_stored || found.newest.is_some() || found.silent.is_empty() {
             return Ok(found);
         }
         let reasons: Vec<_> = found.silent.iter().map(|(cluster, why)| format!("{cluster}: {why}")).collect();
@@ -119,7 +130,9 @@ async fn find(
             reasons.join("; ")
         );
         if Instant::now() >= deadline {
-            return Err(format!("{what}. Restore the state file, or start again when a cluster answers"));
+            return Err(format!(
+                "{what}. Restore the state file, or start again when these clusters answer; at the very first start, leave them out of `chain`"
+            ));
         }
         tracing::warn!("{what}; waiting");
         sleep(RETRY).await;

@@ -140,11 +140,13 @@ impl Fetch {
             let code = told.map_or(error::NOT_COORDINATOR, |told| told.i16("ErrorCode"));
             if is_unavailable(code) && *cluster != self.one_log.clusters.home {
                 taking.silent.push(*cluster);
-                if !asked.get("Topics").is_null() && self.is_conclusive(&found) {
+                // Only tools ask for all topics, and no cluster is left out for them.
+                let is_consumer = !asked.get("Topics").is_null();
+                if is_consumer && self.is_conclusive(&found) {
                     continue;
                 }
                 // The group could be sent past what it has not read there.
-                taking.blocked_by = Some(*cluster);
+                taking.blocked_by = taking.blocked_by.or(is_consumer.then_some(*cluster));
             }
             if code != 0 {
                 return self.refused(asked, code, cx);

@@ -82,7 +82,10 @@ impl Session {
         match key {
             ApiKey::JOIN_GROUP => self.members().joined(&cluster, &group, body.str("MemberId"), joined, join),
             ApiKey::HEARTBEAT => self.note_alive(&cluster, &group, &member, joined),
-            ApiKey::SYNC_GROUP => self.members().assigned(&cluster, &group, &member),
+            ApiKey::SYNC_GROUP => {
+                self.member.keeps_positions = 0;
+                self.members().assigned(&cluster, &group, &member);
+            }
             ApiKey::LEAVE_GROUP => {
                 body.structs("Members")
                     .for_each(|m| self.members().left(&cluster, &group, m.str("MemberId")));

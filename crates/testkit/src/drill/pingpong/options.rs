@@ -161,7 +161,7 @@ impl Options {
                         "planned" => Move::Planned,
                         "failover" => Move::Failover,
                         other => return Err(format!("{name}: expected planned or failover, got {other:?}")),
-                    })
+                    });
                 }
                 "--without" => options.without = mechanisms(name, value()?)?,
                 "--json" => options.json = true,
