@@ -173,7 +173,7 @@ async fn a_reader_that_is_behind_gets_each_record_once_and_in_order_over_two_swi
     block_in_place(|| {
         reader.read_until(&written.values().flatten().map(|(_, value)| value.clone()).collect());
         // On a busy machine the old cluster may not answer in time: then the producer has sent records again.
-        if !ground.proxy.log().contains("produces are still in flight") {
+        if !ground.proxy.flushed_log().contains("produces are still in flight") {
             assert_eq!(reader.read, written, "{}", ground.proxy.log());
             let ends = reader.positions.clone();
             assert_eq!((reader.offsets(-2), reader.offsets(-1)), (vec![0; PARTITIONS], ends));
@@ -288,7 +288,7 @@ async fn a_group_gets_each_record_once_over_two_planned_switches() {
     no_lag(&ground, "readers").await;
     written.sort();
     read.sort();
-    if !ground.proxy.log().contains("produces are still in flight") {
+    if !ground.proxy.flushed_log().contains("produces are still in flight") {
         assert_eq!(read, written, "{}", ground.proxy.log());
     }
 }
@@ -353,7 +353,7 @@ async fn an_exactly_once_application_does_everything_once_over_two_planned_switc
     let mut done = application.done;
     written.sort();
     done.sort();
-    if !ground.proxy.log().contains("produces are still in flight") {
+    if !ground.proxy.flushed_log().contains("produces are still in flight") {
         assert_eq!(done, written, "{}", ground.proxy.log());
     }
 }

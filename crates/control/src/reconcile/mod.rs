@@ -159,7 +159,13 @@ pub async fn start(startup: Startup) -> Result<ControlPlane, StartError> {
         && let Some(fleet) = etcd.fleet.clone()
     {
         let joined = Box::pin(Joined::new(etcd, &startup.config)).await.map_err(StartError::State)?;
-        let state = joined.first.stored.state.clone();
+        let state = one_log::restore(
+            &startup.config,
+            Some(State::clone(&joined.first.stored.state)),
+            &startup.dialer,
+        )
+        .await;
+        let state = state.map_err(StartError::OneLog)?.unwrap_or_default();
         return Ok(launch(startup, Arc::new(Forgotten), Some(&state), Some(Box::new((fleet, joined)))).await);
     }
     let store = state::open(&startup.config).await.map_err(StartError::State)?;
