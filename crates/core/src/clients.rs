@@ -1,5 +1,10 @@
 //! Who is connected to a virtual cluster: its principals, each with the number of its connections.
 
+mod open;
+
+pub(crate) use open::Tracker;
+pub use open::{Activity, OpenConnections, TopicUse};
+
 use crate::auth::login::Identity;
 use std::{
     collections::BTreeMap,

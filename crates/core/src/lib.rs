@@ -39,6 +39,7 @@ pub mod session;
 pub mod signal;
 pub mod snapshot;
 pub mod status;
+pub mod switch_marks;
 pub mod table;
 pub mod text;
 pub mod topic_ids;

@@ -283,6 +283,38 @@ pub const LOG_REPEATS: u32 = 5;
 pub const LOG_LINES: u32 = 100;
 /// Switches that the state store remembers per virtual cluster.
 pub const SWITCH_HISTORY: usize = 100;
+/// Time lines of switches. Each has 500 samples of 48 bytes: 50 × 24 kB = 1.2 MB.
+pub const TIMELINES: usize = 50;
+/// A time line begins so long before its switch: silent brokers take seconds to be noticed.
+pub const TIMELINE_BEFORE: Duration = Duration::from_secs(15);
+/// It ends so long after it: the longest consumer drain takes 30 s.
+pub const TIMELINE_AFTER: Duration = Duration::from_secs(35);
+/// Partitions whose first acknowledgement after a switch is recorded: a set of hashes, 1.2 MB for a chain.
+pub const TIMELINE_PARTITIONS: usize = 100_000;
+/// Hashes in the cache before that set: 16,384 × 8 bytes = 128 KiB, from the first switch on.
+pub const TIMELINE_CACHE: u64 = 16_384;
+/// Bytes of the file with time lines: 50 × 500 samples × 128 bytes = 3.2 MB, and the entries of the history.
+pub const TIMELINE_FILE: usize = 16 << 20;
+/// Time between two samples of traffic. A failover takes a few of them.
+pub const TRAFFIC_INTERVAL: Duration = Duration::from_millis(100);
+/// Samples of a virtual cluster: 3 minutes, 1,800 × 48 bytes = 86 kB.
+pub const TRAFFIC_SAMPLES: usize = 1_800;
+/// Lifetime of an event stream of the admin API. Its client then has to log in again.
+pub const EVENT_STREAM: Duration = Duration::from_secs(60);
+/// Rows of a list of the admin API, by default.
+pub const LIST_PAGE: usize = 100;
+/// The same at most.
+pub const LIST_PAGE_MAX: usize = 1_000;
+/// Names of topics or groups in one row.
+pub const LIST_NAMES: usize = 20;
+/// Positions that are shown of one group: 2,000 × 120 bytes = 240 kB.
+pub const LIST_POSITIONS: usize = 2_000;
+/// Topics that are recorded of a connection. Their names are shared, so the table has 256 × 25 bytes = 6.4 kB at most.
+pub const CONNECTION_TOPICS: usize = 200;
+/// Groups that are recorded of a connection: 8 × [`SHOWN_NAME`] = 2 KiB.
+pub const CONNECTION_GROUPS: usize = 8;
+/// Bytes that are recorded of a client id, a library's name, a principal or a group.
+pub const SHOWN_NAME: usize = 256;
 /// Connections to the admin API: a dashboard, a scraper, an operator, and some to spare.
 pub const ADMIN_CONNECTIONS: usize = 64;
 /// Bytes of a request to the admin API, header and body each; with all connections, 64 × 128 KiB = 8 MiB.

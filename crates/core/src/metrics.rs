@@ -1,7 +1,13 @@
 //! Counters that the data plane writes and the control plane shows. They are atomics, so writing them needs no lock.
 
 pub use crate::close_reason::{CloseReason, Refusal};
-use crate::{acl::Resource, clients::Clients, closed::ClosedList, traffic::Traffic};
+use crate::{
+    acl::Resource,
+    clients::{Clients, OpenConnections},
+    closed::ClosedList,
+    switch_marks::SwitchMarks,
+    traffic::Traffic,
+};
 use std::{
     array,
     collections::BTreeMap,
@@ -222,6 +228,10 @@ pub struct VirtualClusterMetrics {
     pub denials: [Counter; Resource::ALL.len()],
     /// Connected clients.
     pub clients: Clients,
+    /// What each open connection does.
+    pub open: OpenConnections,
+    /// The moments of recent switches.
+    pub switch_marks: SwitchMarks,
     /// Closed client connections, by reason.
     pub closed: [Counter; CloseReason::ALL.len()],
     /// The latest closed and refused connections.
@@ -251,6 +261,8 @@ impl Default for VirtualClusterMetrics {
             traffic: Traffic::default(),
             denials: array::from_fn(|_| Counter::default()),
             clients: Clients::default(),
+            open: OpenConnections::default(),
+            switch_marks: SwitchMarks::default(),
             closed: array::from_fn(|_| Counter::default()),
             closed_list: ClosedList::default(),
         }

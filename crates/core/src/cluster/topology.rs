@@ -223,10 +223,8 @@ pub fn is_internal(topic: &str) -> bool {
 /// The topics of `preferred` that `standby` lacks or has with another partition count; internal topics apart.
 pub fn compare_topics(preferred: &Topology, standby: &Topology) -> Vec<TopicDifference> {
     let mut differences = Vec::new();
-    let mut names: Vec<_> = preferred.topics.keys().filter(|n| !is_internal(n)).collect();
-    names.sort();
-    for name in names {
-        let expected = preferred.topics[name].partitions.len();
+    for (name, topic) in preferred.topics.iter().filter(|(name, _)| !is_internal(name)) {
+        let expected = topic.partitions.len();
         match standby.topics.get(name) {
             None => differences.push(TopicDifference::Missing { topic: name.clone() }),
             Some(other) if other.partitions.len() != expected => {
@@ -236,5 +234,6 @@ pub fn compare_topics(preferred: &Topology, standby: &Topology) -> Vec<TopicDiff
             Some(_) => {}
         }
     }
+    differences.sort_unstable_by(|a, b| a.topic().cmp(b.topic()));
     differences
 }

@@ -4,6 +4,7 @@
 //! group has committed nothing yet it begins at the switch point; a group that was never seen begins by its own policy.
 
 mod fleet;
+mod positions;
 mod report;
 mod saved;
 
@@ -20,6 +21,7 @@ use std::{
     time::Duration,
 };
 
+pub use positions::GroupPosition;
 pub use report::Unread;
 pub use saved::SavedGroups;
 

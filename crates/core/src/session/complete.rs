@@ -74,6 +74,7 @@ impl Session {
         now: Now,
         out: &mut Output,
     ) -> Result<(), DecodeError> {
+        self.mark_answer(id, peer, &frame, now);
         if self.has_lost_share(id, peer, &frame)? {
             self.lost(id, peer, true, now, out);
             return Ok(());

@@ -28,7 +28,7 @@ use std::mem::take;
 impl Session {
     /// Takes one complete request frame, size included.
     pub fn request(&mut self, frame: BytesMut, now: Now, out: &mut Output) {
-        let header = match header::request_header(&frame[4..]) {
+        let header = match header::request_header(&frame[4..]).inspect(|header| self.track_header(header)) {
             Ok(header) => (header.key, header.version, header.correlation_id, header.len),
             Err(error) => return self.bad_header(&frame, &error.to_string(), now, out),
         };
@@ -182,6 +182,7 @@ impl Session {
         if self.reads.followers.is_some() {
             self.read_near(id, rack, &mut frame, &cx, now);
         }
+        self.track_consumer(id, &cx);
         let until = now + limits::LOOKUP_WAIT;
         self.route(id, Waiting { frame, until, asked: Asked::Nothing }, &cx, now, out);
     }

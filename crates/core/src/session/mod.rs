@@ -12,6 +12,7 @@
 //! ```
 
 mod access;
+mod activity;
 mod complete;
 mod dispatch;
 mod fail;
@@ -37,6 +38,7 @@ pub use crate::chain::Peer;
 use crate::{
     Now,
     chain::members::Members,
+    clients::Tracker,
     cluster::topology::Topology,
     config::Address,
     metrics::{ApiMetrics, CloseReason, VirtualClusterMetrics},
@@ -112,6 +114,8 @@ struct Client {
     /// This connection's number at the order guard.
     number: u64,
     library: Library,
+    /// Its record among the open connections.
+    tracker: Tracker,
     /// The broker that serves what any broker can serve.
     home: Option<Peer>,
     /// What the client may do, where there are rules for it.
@@ -139,6 +143,7 @@ impl Session {
                 slot,
                 number,
                 library: Library::default(),
+                tracker: Tracker::default(),
                 home: None,
                 granted: None,
                 meter: None,
@@ -434,6 +439,7 @@ impl Session {
                 };
                 done.state = State::Ready(frame);
             }
+            self.track_producer(&done);
             self.pipeline.spares.give(done.scan);
             if let State::Ready(frame) = done.state {
                 out.of_produces |= done.side == Side::Produce;

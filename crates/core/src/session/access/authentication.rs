@@ -140,6 +140,7 @@ impl Session {
         if self.client.authentication.presence.is_none() {
             self.client.authentication.presence = Some(self.metrics.clients.enter((&identity).into()));
         }
+        self.client.tracker.principal(&identity.name);
         self.client.authentication.identity = Some(identity);
     }
 

@@ -35,6 +35,9 @@ impl Session {
     /// Takes note of the library that the client uses, from an ApiVersions request.
     pub(crate) fn note_software(&mut self, frame: &[u8]) {
         let request = value::decode_request(&bytes::Bytes::copy_from_slice(&frame[4..]));
+        if let Ok((.., body)) = &request {
+            self.client.tracker.software(body.str("ClientSoftwareName"), body.str("ClientSoftwareVersion"));
+        }
         self.client.library =
             request.map(|(.., body)| Library::named(body.str("ClientSoftwareName"))).unwrap_or_default();
     }

@@ -151,6 +151,7 @@ impl Session {
             && let Some(exchange) = self.exchange(id)
         {
             exchange.state = State::Silent;
+            self.mark_answer(id, peer, &[], now);
         }
         self.flush(now, out);
     }

@@ -226,6 +226,7 @@ impl Session {
             let message = || format!("a request header of more than {} bytes", limits::STREAMED_HEADER);
             return if too_long { Err(message()) } else { Ok(None) };
         };
+        self.track_header(&header);
         let (key, version, correlation, len) =
             (header.key, header.version, header.correlation_id, header.len);
         let message: &'static Message =

@@ -1,0 +1,137 @@
+//! What a session reports for operators: the APIs, topics and groups that its client uses, and the first answers after a switch.
+
+use super::{ExchangeId, Peer, Session, complete::body_at, pipeline::exchange::Exchange};
+use crate::{
+    Now,
+    clients::{TopicUse, Tracker},
+    cluster::topology::Topology,
+    rules::Context,
+    snapshot::ChainIndex,
+};
+use foldhash::quality::FixedState;
+use pointsman_wire::{
+    ApiKey, cursor::Kind, edit::walk, error::DecodeError, header::RequestHeader,
+    tables::produce_response as ids,
+};
+use std::hash::BuildHasher;
+use uuid::Uuid;
+
+impl Session {
+    /// Records the client and the version at the first request of each API.
+    #[inline]
+    pub(super) fn track_header(&mut self, header: &RequestHeader<'_>) {
+        if self.client.tracker.is_new(header.key) && !self.client.is_branch {
+            self.track_api(header);
+        }
+    }
+
+    #[cold]
+    fn track_api(&mut self, header: &RequestHeader<'_>) {
+        let (address, id) = (self.client.authentication.host(), header.client_id.unwrap_or_default());
+        self.client.tracker.api(&self.metrics.open, address, id, (header.key, header.version));
+        if let Some(identity) = self.identity() {
+            self.client.tracker.principal(&identity.name);
+        }
+    }
+
+    /// Records the topics or the group of a consumer's translated request.
+    #[inline]
+    pub(super) fn track_consumer(&mut self, id: ExchangeId, cx: &Context<'_>) {
+        let Some(exchange) = self.pipeline.get(id) else { return };
+        if is_fetch(exchange.rule.key) {
+            track_topics(&mut self.client.tracker, exchange, TopicUse::CONSUME, cx.topology);
+        } else if exchange.scan.member.is_some()
+            && let Some(group) = exchange.scan.keys.first()
+        {
+            self.client.tracker.group(group);
+        }
+    }
+
+    /// Records the topics of a complete Produce request. Those of a large one are not known earlier.
+    #[inline]
+    pub(super) fn track_producer(&mut self, done: &Exchange) {
+        if done.rule.key == ApiKey::PRODUCE && self.mesh.is_none() {
+            let topology = self.views.topology(ChainIndex::HOME, done.side);
+            track_topics(&mut self.client.tracker, done, TopicUse::PRODUCE, topology);
+        }
+    }
+
+    /// Reports a broker's answer to the time line of a recent switch. `frame` is empty if its records were streamed.
+    #[inline]
+    pub(super) fn mark_answer(&self, id: ExchangeId, peer: Peer, frame: &[u8], now: Now) {
+        if !self.metrics.switch_marks.is_recording(peer.since, now) {
+            return;
+        }
+        let Some(exchange) = self.exchange_of(id) else { return };
+        if is_fetch(exchange.rule.key) {
+            let marks = &self.metrics.switch_marks;
+            if marks.awaits_fetch(peer.since)
+                && (frame.is_empty() || serves_partition(exchange, frame).unwrap_or(false))
+            {
+                marks.fetched(peer.since, now);
+            }
+        } else if exchange.rule.key == ApiKey::PRODUCE {
+            // The translation reports a malformed answer.
+            let _ = self.mark_acknowledged(exchange, peer, frame, now);
+        }
+    }
+
+    #[cold]
+    fn mark_acknowledged(
+        &self,
+        exchange: &Exchange,
+        peer: Peer,
+        frame: &[u8],
+        now: Now,
+    ) -> Result<(), DecodeError> {
+        let Some(cx) = self.views.of(peer) else { return Ok(()) };
+        let body = frame.get(body_at(ApiKey::PRODUCE, exchange.version, frame)?..).unwrap_or_default();
+        let (hasher, mut topic, mut partition) = (FixedState::default(), 0, 0);
+        walk(exchange.response()?, exchange.version, body, |event, bytes| {
+            match (event.field.id, &event.kind) {
+                (ids::RESPONSES_NAME, Kind::Text { prefix, .. }) => {
+                    topic = hasher.hash_one(bytes.get(usize::from(*prefix)..).unwrap_or_default());
+                }
+                (ids::RESPONSES_TOPIC_ID, Kind::Scalar) => {
+                    let name = Uuid::from_slice(bytes).ok().and_then(|id| cx.topology.topic_names.get(&id));
+                    topic = hasher.hash_one(name.map_or(bytes, |name| name.as_bytes()));
+                }
+                (ids::RESPONSES_PARTITION_RESPONSES_INDEX, Kind::Scalar) => {
+                    partition = hasher.hash_one((topic, bytes));
+                }
+                (ids::RESPONSES_PARTITION_RESPONSES_ERROR_CODE, Kind::Scalar) if bytes == [0, 0] => {
+                    self.metrics.switch_marks.acknowledged(peer.since, partition, now);
+                }
+                _ => {}
+            }
+        })
+    }
+}
+
+fn is_fetch(key: ApiKey) -> bool {
+    matches!(key, ApiKey::FETCH | ApiKey::SHARE_FETCH)
+}
+
+/// Whether a Fetch or ShareFetch response has a partition without an error.
+fn serves_partition(exchange: &Exchange, frame: &[u8]) -> Result<bool, DecodeError> {
+    let body = frame.get(body_at(exchange.rule.key, exchange.version, frame)?..).unwrap_or_default();
+    let (mut in_partition, mut serves) = (false, false);
+    walk(exchange.response()?, exchange.version, body, |event, bytes| {
+        in_partition |= event.field.name == "PartitionIndex";
+        serves |= in_partition && event.field.name == "ErrorCode" && bytes == [0, 0];
+    })?;
+    Ok(serves)
+}
+
+fn track_topics(tracker: &mut Tracker, exchange: &Exchange, used: TopicUse, topology: &Topology) {
+    let partitions = &exchange.scan.partitions;
+    for (number, topic) in exchange.scan.topics.iter().enumerate() {
+        let Some(name) = &topic.name else { continue };
+        tracker.topic(name, used, || {
+            // ACLs refuse all partitions of a topic.
+            let first = partitions.get(partitions.partition_point(|partition| partition.topic < number));
+            first.is_some_and(|first| first.topic == number && first.refused.is_none())
+                && topology.topics.contains_key(name)
+        });
+    }
+}
