@@ -52,6 +52,8 @@ fn build(binary: &Path, version: &str, workspace: &Path, root: &Path) -> Result<
         0o644,
     )?;
     put(root, "usr/share/doc/pointsman/copyright", &read(&workspace.join("LICENSE"))?, 0o644)?;
+    let licences = read(&workspace.join("crates/control/console/src/vendor/LICENSES.txt"))?;
+    put(root, "usr/share/doc/pointsman/copyright.console", &licences, 0o644)?;
     put(root, "usr/share/man/man1/pointsman.1", &output(Command::new(binary).arg("man"))?, 0o644)?;
     output(Command::new("gzip").arg("-9n").arg(root.join("usr/share/man/man1/pointsman.1")))?;
     for (shell, path) in COMPLETIONS {

@@ -4,6 +4,7 @@ use crate::service;
 use pointsman_control::{
     self as control, ControlPlane, Fence, Startup,
     api::{self, Access, Api, AuditError},
+    console::Console,
     health_listeners::{HealthListeners, ListenError},
     reload::Reloader,
 };
@@ -152,6 +153,7 @@ impl fmt::Display for StartError {
 pub(crate) struct Running {
     control: ControlPlane,
     data: DataPlane,
+    pub(crate) console: Console,
     tasks: TaskTracker,
     stop: CancellationToken,
 }
@@ -189,6 +191,7 @@ impl Running {
         let dialer = Dialer::default();
         let limits = config.limits;
         let audit = access.audit();
+        let state = config.state.clone();
         let startup = Startup {
             config,
             ours: rules::ours(),
@@ -218,14 +221,24 @@ impl Running {
             let (handle, metrics) = (control.handle(), metrics.clone());
             tasks.spawn(api::serve_metrics(listener, handle, metrics, tasks.clone(), stop.clone()));
         }
+        let console = Console::new(control.snapshots(), clock, stop.clone());
+        tasks.spawn(console.record(control.handle(), metrics.clone(), &state));
         let (handle, tasks_of) = (control.handle(), tasks.clone());
-        let api = Api { handle, reloader: reloader.clone(), resets, metrics, access, tasks: tasks_of };
+        let api = Api {
+            handle,
+            reloader: reloader.clone(),
+            resets,
+            metrics,
+            console: console.clone(),
+            access,
+            tasks: tasks_of,
+        };
         tasks.spawn(api::serve(admin, api, stop.clone()));
         match hangup {
             Ok(hangup) => drop(tasks.spawn(reloader.on_hangup(hangup, audit, stop.clone()))),
             Err(error) => error!(%error, "SIGHUP cannot be handled; reload by POST /v1/config/reload"),
         }
-        Ok(Self { control, data, tasks, stop })
+        Ok(Self { control, data, console, tasks, stop })
     }
 
     /// The snapshots as they are published.

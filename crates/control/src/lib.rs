@@ -11,6 +11,7 @@ mod certificates;
 pub mod chain_id;
 pub mod clock;
 mod cluster_id;
+pub mod console;
 mod copies;
 mod differences;
 pub mod discovery;

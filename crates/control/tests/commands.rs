@@ -42,6 +42,7 @@ impl Operated {
             handle,
             reloader,
             metrics: Arc::new(vec![("main".into(), Arc::default())]),
+            console: pointsman_control::console::Console::default(),
             access: Arc::default(),
             tasks: tasks.clone(),
         };

@@ -4,23 +4,51 @@ use super::{
     fleet::Fleet,
     ground::{CLUSTERS, Ground},
     say,
+    scene::now_ns,
     secure::Secure,
 };
-use pointsman_core::config::Config;
+use pointsman_core::config::{Config, Shown, shown};
 use pointsman_testkit::kafka::free_ports;
-use std::{fs, path::Path};
+use std::{
+    env,
+    fs::{self, File},
+    io::Write,
+    path::{Path, PathBuf},
+    process,
+};
+
+/// The configuration file, which users may edit and reload. Dropping this removes it.
+pub(super) struct Settings {
+    pub(super) file: PathBuf,
+    pub(super) shown: Shown,
+}
+
+impl Drop for Settings {
+    fn drop(&mut self) {
+        let _ = fs::remove_file(&self.file);
+    }
+}
 
 /// For these ports, from the first to the last.
-pub(super) fn config(ground: &Ground, ports: (u16, u16), passthrough: bool) -> Result<Config, String> {
+pub(super) fn config(
+    ground: &Ground,
+    ports: (u16, u16),
+    passthrough: bool,
+) -> Result<(Config, Settings), String> {
     let text = text(ground, ports, free_ports(1)?[0], passthrough);
-    let Some(secure) = &ground.secure else {
-        return Config::parse(&text, "the demo's configuration", Path::new("")).map_err(|e| e.to_string());
+    let file = match &ground.secure {
+        Some(secure) => secure.path("pointsman.yaml"),
+        None => env::temp_dir().join(format!("pointsman-demo-{}-{}.yaml", process::id(), now_ns())),
     };
-    let file = secure.path("pointsman.yaml");
-    fs::write(&file, &text).map_err(|e| format!("{}: {e}", file.display()))?;
-    say(&format!("Pointsman's configuration, {}:\n\n{text}", file.display()));
     let name = file.display().to_string();
-    Config::parse(&text, &name, file.parent().unwrap_or(Path::new(""))).map_err(|e| e.to_string())
+    let config =
+        Config::parse(&text, &name, file.parent().unwrap_or(Path::new(""))).map_err(|e| e.to_string())?;
+    // The demo also runs on a read-only file system.
+    let written = File::create_new(&file).and_then(|mut new| new.write_all(text.as_bytes()));
+    if ground.secure.is_some() {
+        say(&format!("Pointsman's configuration, {name}:\n\n{text}"));
+    }
+    Ok((config, Settings { file: written.map(|()| file).unwrap_or_default(), shown: shown(&text) }))
 }
 
 /// The same for the demo's own instance of a fleet. Starts the other instances.

@@ -9,7 +9,7 @@ use super::{
     say,
     scene::Scene,
     secure::{self, Access, Secure},
-    settings::{config, in_fleet},
+    settings::{Settings, config, in_fleet},
     view::{BrokerState, EventKind},
 };
 use crate::run::Running;
@@ -41,6 +41,7 @@ pub(super) struct Stage {
     pub(super) admin: SocketAddr,
     pub(super) fleet: Option<Fleet>,
     players: Players,
+    _settings: Option<Settings>,
     moves: JoinHandle<()>,
 }
 
@@ -57,7 +58,7 @@ impl Stage {
         };
         let mut ground = Ground::start(options.kafka, encrypted, secure).await?;
         ground.create_topic(TOPIC, PARTITIONS as usize).await?;
-        let Proxy { running, first_port, admin } = match &fleet {
+        let Proxy { running, first_port, admin, settings: _settings } = match &fleet {
             Some(fleet) => Proxy::join(&ground, fleet).await?,
             None => Proxy::start(&mut ground, options.passthrough).await?,
         };
@@ -85,7 +86,13 @@ impl Stage {
         say(&format!("Pointsman serves {host}:{first_port}-{last}; any Kafka client can join, for example:"));
         say(&format!("  kcat -b {host}:{first_port}{settings} -t {TOPIC} -C"));
         say(&format!("and its routing monitor: pointsman top --admin {admin}"));
-        Ok(Self { ground, scene, running, first_port, admin, fleet, players, moves })
+        running.console.offer_commands();
+        let console = format!("the web console is at http://{admin}/console/");
+        if options.live() {
+            say(&console);
+        }
+        scene.event(EventKind::Note, &console);
+        Ok(Self { ground, scene, running, first_port, admin, fleet, players, _settings, moves })
     }
 
     /// Ends brokers without notice.
@@ -233,6 +240,7 @@ struct Proxy {
     running: Running,
     first_port: u16,
     admin: SocketAddr,
+    settings: Option<Settings>,
 }
 
 impl Proxy {
@@ -242,7 +250,12 @@ impl Proxy {
         let config =
             tokio::task::block_in_place(|| in_fleet(ground, (first_port, first_port + SLOTS - 1), fleet))?;
         let admin = config.admin.listen;
-        Ok(Self { running: Running::start(config).await.map_err(|e| e.to_string())?, first_port, admin })
+        Ok(Self {
+            running: Running::start(config).await.map_err(|e| e.to_string())?,
+            first_port,
+            admin,
+            settings: None,
+        })
     }
 
     /// Starts on the first range of ports from 9092 on that nobody uses. Whether that is so, only opening them tells: another
@@ -255,10 +268,10 @@ impl Proxy {
             if passthrough {
                 ground.advertise((first_port..first_port + SLOTS).collect());
             }
-            let config = config(ground, (first_port, first_port + SLOTS - 1), passthrough)?;
+            let (config, settings) = config(ground, (first_port, first_port + SLOTS - 1), passthrough)?;
             let admin = config.admin.listen;
-            match Running::start(config).await {
-                Ok(running) => return Ok(Self { running, first_port, admin }),
+            match Running::start_from(config, settings.file.clone(), settings.shown.clone()).await {
+                Ok(running) => return Ok(Self { running, first_port, admin, settings: Some(settings) }),
                 Err(error) if error.port_is_taken() => {}
                 Err(error) => return Err(error.to_string()),
             }

@@ -47,7 +47,7 @@ pub(super) struct Peer(pub(super) SocketAddr);
 pub(super) struct Caller {
     /// The user; `None`: the API has no users.
     pub(super) user: Option<Arc<str>>,
-    role: Role,
+    pub(super) role: Role,
     from: Option<IpAddr>,
     /// The User-Agent header.
     agent: Option<Arc<str>>,
@@ -281,7 +281,10 @@ impl Access {
         match refused {
             Refused::Anonymous | Refused::Unknown(_) => {
                 let realm = HeaderValue::from_static("Basic realm=\"pointsman\", charset=\"UTF-8\"");
-                headers.append(header::WWW_AUTHENTICATE, realm);
+                // A browser would cover the console's login form with its own.
+                if console(&info.headers).is_none() {
+                    headers.append(header::WWW_AUTHENTICATE, realm);
+                }
                 headers.append(header::WWW_AUTHENTICATE, HeaderValue::from_static("Bearer"));
             }
             Refused::TooOften => {
@@ -315,9 +318,14 @@ impl Refused {
     }
 }
 
+/// The header by which the console names itself. A page cannot set its User-Agent.
+fn console(headers: &HeaderMap) -> Option<&HeaderValue> {
+    headers.get("x-requested-with").filter(|value| *value == "web console")
+}
+
 /// The User-Agent header, shortened.
 fn agent(headers: &HeaderMap) -> Option<Arc<str>> {
-    let text = headers.get(header::USER_AGENT)?.to_str().ok()?;
+    let text = console(headers).or(headers.get(header::USER_AGENT))?.to_str().ok()?;
     let shown = shortened(text.trim());
     (!shown.is_empty()).then(|| shown.into())
 }

@@ -5,8 +5,11 @@
 
 mod access;
 mod answer;
+mod assets;
 mod connections;
+mod events;
 mod guard;
+mod lists;
 mod offsets;
 mod pclusters;
 mod reset;
@@ -16,7 +19,7 @@ mod switch;
 mod traffic;
 mod watch;
 
-use crate::{handle::Handle, prometheus::AllMetrics, reload::Reloader, reset::Resets};
+use crate::{console::Console, handle::Handle, prometheus::AllMetrics, reload::Reloader, reset::Resets};
 use std::sync::Arc;
 use tokio_util::task::TaskTracker;
 
@@ -26,13 +29,19 @@ pub(crate) use server::serve_router;
 pub use watch::serve_metrics;
 
 /// All routes: method, path and purpose.
-pub const ROUTES: [(&str, &str, &str); 22] = [
+pub const ROUTES: [(&str, &str, &str); 28] = [
     ("GET", "/v1/status", "everything an operator asks first"),
     ("GET", "/healthz", "200 as long as the task that decides answers"),
     ("GET", "/readyz", "200 when every virtual cluster has an active cluster"),
     ("GET", "/metrics", "Prometheus text"),
     ("GET", "/v1/config", "the configuration in force, without its secrets, and the last reload"),
     ("GET", "/v1/connections", "why client connections ended or were refused"),
+    ("GET", "/v1/topics", "topics: where each is, its rate, how many clients use it"),
+    ("GET", "/v1/groups", "groups with their lag and positions"),
+    ("GET", "/v1/clients", "connected clients with their protocol versions, topics and groups"),
+    ("GET", "/v1/timelines", "the steps of the last switches, and the traffic around them"),
+    ("GET", "/v1/events", "status and traffic as server-sent events"),
+    ("GET", "/v1/session", "the caller's user and role"),
     (
         "GET",
         "/v1/virtual-clusters/{name}/offsets/{topic}",
@@ -70,6 +79,8 @@ pub struct Api {
     pub resets: Resets,
     /// The counters of the data plane.
     pub metrics: Arc<AllMetrics>,
+    /// The data of the web console.
+    pub console: Console,
     /// The access rules.
     pub access: Arc<Access>,
     /// The tasks of connections, and of commands, which are completed even if the client disconnects.

@@ -1,9 +1,9 @@
-//! The routes of the admin API. All responses except `/metrics` are JSON.
+//! The routes of the admin API. All responses except `/metrics`, `/v1/events` and the console's files are JSON.
 
 use super::{
     Api, ROUTES, access,
     answer::{failure, in_time, shutting_down},
-    connections, offsets, pclusters, reset,
+    assets, connections, events, lists, offsets, pclusters, reset,
     server::serve_router,
     switch, traffic, watch,
 };
@@ -36,6 +36,8 @@ pub fn router(api: Api) -> Router {
         .merge(watch::routes(api.handle.clone(), api.metrics.clone(), Duration::ZERO))
         .route("/v1/config", get(config))
         .route("/v1/connections", get(connections::connections))
+        .merge(lists::routes())
+        .route("/v1/events", get(events::events))
         .route("/v1/virtual-clusters/{name}/offsets/{topic}", get(offsets::offsets))
         .route("/v1/config/reload", post(reload))
         .route("/v1/virtual-clusters/{name}/switch", post(switch::switch))
@@ -48,6 +50,7 @@ pub fn router(api: Api) -> Router {
         .method_not_allowed_fallback(method_not_allowed)
         .layer(DefaultBodyLimit::max(limits::ADMIN_BODY))
         .layer(from_fn_with_state(api.clone(), access::admit))
+        .layer(from_fn(assets::serve))
         .layer(from_fn(in_time))
         .with_state(api)
 }

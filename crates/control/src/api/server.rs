@@ -122,7 +122,8 @@ async fn exchange(
         ended = &mut served => ended,
         () = stop.cancelled() => {
             served.as_mut().graceful_shutdown();
-            served.await
+            // The reader of an event stream may have stopped reading.
+            timeout(2 * limits::ADMIN_TIMEOUT, served).await.unwrap_or(Ok(()))
         }
     };
     if let Err(error) = ended {

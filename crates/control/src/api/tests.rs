@@ -83,6 +83,7 @@ async fn given_for(name: &str, status: Status, applied: Applied, access: Access)
         reloader: Reloader::new(file.clone(), handle.clone()),
         handle,
         metrics: Arc::new(vec![("main".into(), Arc::new(VirtualClusterMetrics::default()))]),
+        console: Console::default(),
         access: Arc::new(access),
         tasks: tasks.clone(),
     };
@@ -219,7 +220,8 @@ async fn the_description_has_exactly_the_routes_that_exist() {
     let routes: Vec<_> = ROUTES.iter().map(|(m, p, _)| ((*m).to_owned(), (*p).to_owned())).collect();
     assert_eq!(described, routes);
     assert_eq!(document["info"]["version"], env!("CARGO_PKG_VERSION"));
-    for (method, path, _) in ROUTES {
+    // The event stream does not end: the tests of the console read it.
+    for (method, path, _) in ROUTES.into_iter().filter(|(_, path, _)| *path != "/v1/events") {
         if path.ends_with("/reset") {
             // A reset needs clusters: see `cli/tests/reset.rs`.
             let (_, body) = running.json(method, &path.replace(['{', '}'], "")).await;

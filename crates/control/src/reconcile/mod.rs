@@ -12,6 +12,7 @@ mod configure;
 mod events;
 mod fleet;
 mod handover;
+mod marks;
 mod membership;
 mod moves;
 mod one_log;

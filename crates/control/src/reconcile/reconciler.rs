@@ -154,8 +154,14 @@ impl Reconciler {
     pub(super) fn publish(&mut self, generation: u64) {
         debug_assert_eq!(generation, self.generation, "actions are carried out before the next step");
         if !self.note_change() {
-            self.snapshots.send_replace(Arc::new(self.snapshot()));
+            self.send_snapshot(self.snapshot());
         }
+    }
+
+    /// Hands a snapshot to the data plane.
+    pub(super) fn send_snapshot(&self, snapshot: Snapshot) {
+        super::marks::observe(&snapshot, &self.around.metrics, self.around.clock.now());
+        self.snapshots.send_replace(Arc::new(snapshot));
     }
 
     pub(super) fn snapshot(&self) -> Snapshot {

@@ -71,7 +71,7 @@ impl Reconciler {
         let names: Vec<_> = snapshot.virtual_clusters.iter().map(|v| v.name.clone()).collect();
         let (fence, events, generation) =
             (self.around.fence.clone(), self.events.clone(), snapshot.generation);
-        self.snapshots.send_replace(Arc::new(snapshot));
+        self.send_snapshot(snapshot);
         self.around.tasks.spawn(async move {
             let all = async {
                 for name in &names {

@@ -27,7 +27,7 @@ fn lines(model: &Model, theme: Theme) -> Vec<Pieces> {
     for command in [
         format!("kcat -b {join} -t {topic} -C"),
         format!("kafka-console-producer.sh --bootstrap-server {join} --topic {topic}"),
-        format!("pointsman top --admin {}", model.admin),
+        format!("pointsman top --admin {0}  # or open http://{0}", model.admin),
     ] {
         lines.push(Pieces::new(command, theme.strong()));
     }

@@ -1,0 +1,80 @@
+// Groups with their lag, and one group with its positions.
+
+import { useApi, withQuery } from "../api.js";
+import { count, duration, number } from "../format.js";
+import { ownerColumn, useList, whyEmpty } from "../list.js";
+import { badge, card, empty, facts, heading, html, link, loaded, name, some, table } from "../ui.js";
+import { ClientList } from "./clients.js";
+
+/** @param {Api.Group} group */
+function activity({ idle_s }) {
+  if (idle_s === null) return badge("plain", "not seen since the start");
+  return idle_s < 20 ? badge("good", "active") : badge("plain", `idle for ${duration(idle_s * 1000)}`);
+}
+
+/** @param {Api.Group[]} groups @param {import("../ui.js").Page} page */
+export const groupTable = (groups, page) =>
+  table(
+    groups,
+    [
+      ["Group", (g) => link("group", g.virtual_cluster, g.group)],
+      ownerColumn(page.status),
+      ["State", activity],
+      !page.params.topic && [
+        "Topics",
+        (g) =>
+          some(
+            g.topics.map((topic) => link("topic", g.virtual_cluster, topic)),
+            g.topics_total,
+          ),
+      ],
+      ["Lag", (g) => number(g.lag), "figure"],
+      ["Unread on other clusters", (g) => (g.unread_elsewhere ? badge("warn", number(g.unread_elsewhere)) : "0"), "figure"],
+    ],
+    whyEmpty(page, "No group has committed an offset through this instance."),
+  );
+
+/** @param {import("../ui.js").Page} page */
+export function Groups(page) {
+  const list = useList(page.params, { lag: "Most unread", name: "By name" });
+  /** @type {import("../api.js").Loaded<Api.Groups>} */
+  const answer = useApi(withQuery("groups", list.query), { version: page.status.generation });
+  const body = loaded(answer, (data) => [groupTable(data.groups, page), list.pager(data.total)]);
+  return html`${heading("Groups", "Lag in records, by the commits that passed through this instance")}
+    ${card(answer.data ? count(answer.data.total, "group") : "Groups", body, list.controls)}`;
+}
+
+/** @param {import("../ui.js").Page} page */
+export function Group(page) {
+  const { virtual_cluster, group = "" } = page.params;
+  /** @type {import("../api.js").Loaded<Api.Groups>} */
+  const answer = useApi(withQuery("groups", { virtual_cluster, group }), { version: page.status.generation });
+  return html`${heading(name(group), `Group of ${virtual_cluster}`, answer.data?.groups.map(activity))}
+    ${loaded(answer, ({ groups: [found] }) => (found ? positions(found) : empty("No commit of this group is known.")))}
+    <${ClientList} ...${page} />`;
+}
+
+/** @param {Api.Group} group */
+function positions(group) {
+  const figures = {
+    Lag: number(group.lag),
+    "Unread on other clusters": number(group.unread_elsewhere),
+    Topics: number(group.topics_total),
+  };
+  const rows = table(
+    group.positions.toSorted((a, b) => a.topic.localeCompare(b.topic) || a.partition - b.partition),
+    [
+      ["Topic", (p) => link("topic", group.virtual_cluster, p.topic)],
+      ["Partition", (p) => p.partition],
+      ["Cluster", (p) => badge(p.serving ? "good" : "plain", p.serving ? `${p.cluster}, serving` : p.cluster)],
+      ["Position", (p) => number(p.offset), "figure"],
+      ["End offset", (p) => number(p.end), "figure"],
+      ["Unread", (p) => number(p.lag), "figure"],
+    ],
+  );
+  const cut = group.positions_total > group.positions.length;
+  return [
+    facts(figures, "stats"),
+    card("Positions", rows, cut && `The ${number(group.positions.length)} with most lag, of ${number(group.positions_total)}`),
+  ];
+}

@@ -1,0 +1,47 @@
+// The first page: problems, chains, traffic and brokers.
+
+import { brokerTone, chainCard, chainsOf, serving, slots } from "../chain.js";
+import { BYTES, Chart, REQUESTS } from "../chart.js";
+import { count, duration } from "../format.js";
+import { problems } from "../problems.js";
+import { badge, card, heading, html, notice, table, twoLines, when } from "../ui.js";
+
+/** @param {import("../ui.js").Page} page */
+export function Overview(page) {
+  const { status, live } = page;
+  const chains = status.virtual_clusters.flatMap(chainsOf);
+  const served = chains.map((of) => `${of.label} is served by ${serving(of).join(" and ") || "no cluster"}`);
+  const found = problems(status).map(([tone, text, link]) => notice(tone, link ? html`<a href=${link}>${text}</a>` : text));
+  return html`
+    ${heading("Overview", chains.length > 3 ? count(chains.length, "chain") : served.join(" · "))}
+    <div class="problems" role="status">${found.length ? found : notice("good", "No problems found")}</div>
+    ${status.virtual_clusters.map((owner) => [chainsOf(owner).map((of) => chainCard(of, page)), traffic(owner, live)])}
+    <div class="columns">${status.clusters.map(cluster)}</div>
+    <div class="columns">${status.virtual_clusters.map((owner) => card(`Slots of ${owner.name}`, slots(owner)))}</div>`;
+}
+
+/** @param {Api.VirtualCluster} owner @param {import("../live.js").Live} live */
+function traffic(owner, live) {
+  const charts = (owner.mode === "kafka" ? [REQUESTS, BYTES] : [BYTES]).map(
+    (measure) =>
+      html`<${Chart} key=${measure.unit} measure=${measure} samples=${live.traffic.get(owner.name) ?? []} origin=${live.origin} />`,
+  );
+  return card(`Traffic of ${owner.name}`, html`<div class="body columns">${charts}</div>`);
+}
+
+/** @param {Api.Cluster} cluster */
+function cluster({ name, brokers, notes, quorum, topics }) {
+  const rows = table(
+    brokers,
+    [
+      ["Node", (b) => b.node ?? "–"],
+      ["Broker", (b) => twoLines(html`<code>${b.address}</code>`, b.state !== "healthy" && b.reason), "prose"],
+      ["State", (b) => badge(brokerTone(b), b.state)],
+      ["Since", (b) => when(b.since_ms)],
+      ["Probe", (b) => (b.state === "healthy" && b.probe_ms !== null ? duration(Math.ceil(b.probe_ms)) : "–"), "figure"],
+    ],
+    "No broker is known yet.",
+  );
+  const state = html`<small>${count(topics, "topic")}</small>${quorum ? badge("good", "quorum") : badge("bad", "no quorum")}`;
+  return card(`Cluster ${name}`, [rows, notes.map((note) => notice("info", note))], state);
+}

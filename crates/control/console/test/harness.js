@@ -1,0 +1,90 @@
+// A browser on the console. It notes script errors, violations of the content security policy, and foreign requests.
+
+import assert from "node:assert/strict";
+import axe from "axe-core";
+import { chromium } from "playwright-core";
+
+/** @typedef {import("playwright-core").Page} Page */
+/** @typedef {import("playwright-core").Locator} Locator */
+
+export const ODD_NAMES = ["<img src=x onerror=alert(1)>", "=cmd()"];
+export const DESKTOP = { width: 1280, height: 860 };
+export const PHONE = { width: 390, height: 844 };
+
+/** @type {string[]} */
+export const incidents = [];
+
+export const browser = await chromium.launch({
+  executablePath: process.env.POINTSMAN_CHROMIUM,
+  args: [
+    "--disable-gpu",
+    "--disable-quic",
+    "--disable-lcd-text",
+    "--font-render-hinting=none",
+    "--no-proxy-server",
+    "--host-resolver-rules=MAP * ~NOTFOUND, EXCLUDE 127.0.0.1",
+  ],
+});
+
+/** @param {string} address */
+export async function open(address) {
+  const page = await browser.newPage({ viewport: DESKTOP });
+  page.setDefaultTimeout(Number(process.env.WAIT_MS ?? 120_000));
+  page.on("pageerror", (error) => incidents.push(error.stack ?? error.message));
+  page.on(
+    "console",
+    (line) => line.type() === "error" && !line.text().startsWith("Failed to load") && incidents.push(line.text()),
+  );
+  page.on("request", (request) => request.url().startsWith(address) || incidents.push(`request for ${request.url()}`));
+  await page.goto(address);
+  return page;
+}
+
+/** Waits until the page has loaded all that it shows. @param {Page} page */
+export const settled = (page) => page.locator("main:has(h1):not(:has([aria-busy]))").waitFor();
+
+/** @param {Page} page @param {string} path what follows `#/` */
+export async function visit(page, path) {
+  await page.evaluate(async (hash) => {
+    if (location.hash === hash) return;
+    location.hash = hash;
+    await new Promise((changed) => addEventListener("hashchange", () => setTimeout(changed), { once: true }));
+  }, `#/${path}`);
+  await settled(page);
+}
+
+/** Waits until one of these elements has all texts. @param {Locator} elements @param {(string | RegExp)[]} texts */
+export const shows = (elements, ...texts) =>
+  texts
+    .reduce((found, hasText) => found.filter({ hasText }), elements)
+    .first()
+    .waitFor();
+
+/** @param {Page} page @param {string | RegExp} name */
+export const control = (page, name) =>
+  page
+    .getByRole("link", { name, exact: true })
+    .or(page.getByRole("button", { name, exact: true }))
+    .first();
+
+/** Moves the focus to an element with the keyboard. @param {Locator} element */
+export async function tabTo(element, key = "Tab") {
+  for (let presses = 0; presses < 40; presses++) {
+    if (await element.evaluate((node) => node.matches(":focus-visible"))) return;
+    await element.page().keyboard.press(key);
+  }
+  assert.fail(`${key} does not reach ${element}`);
+}
+
+/** Fails at a serious or critical finding of axe. @param {Page} page @param {import("axe-core").RunOptions} [options] */
+export async function audit(page, options) {
+  if (!(await page.evaluate("'axe' in window"))) await page.evaluate(axe.source);
+  const all = JSON.stringify({ resultTypes: ["violations"], preload: false, ...options });
+  /** @type {import("axe-core").Result[]} */
+  const violations = await page.evaluate(`axe.run(${all}).then((results) => results.violations)`);
+  const serious = violations.filter(({ impact }) => impact === "serious" || impact === "critical");
+  assert.deepEqual(
+    serious.map(({ id, nodes }) => `${page.url()}: ${id}: ${nodes[0].html} ${nodes[0].failureSummary}`),
+    [],
+  );
+}

@@ -1,0 +1,67 @@
+//! The lists of topics, groups, clients and time lines, and `GET /v1/session`.
+
+use super::{Api, access::Caller, answer::failure};
+use crate::console::{
+    clients, groups,
+    query::{Accepted, Query, Source},
+    timelines, topics,
+};
+use axum::{
+    Extension, Json, Router,
+    extract::State,
+    http::{StatusCode, Uri},
+    response::{IntoResponse, Response},
+    routing::{MethodRouter, get},
+};
+use pointsman_core::auth::admins::Role;
+use serde_json::{Value, json};
+use tokio::{sync::Semaphore, task::spawn_blocking};
+
+/// Lists are made one at a time, so that readers take at most one core from clients.
+static TURN: Semaphore = Semaphore::const_new(1);
+
+type List = fn(&Api, &[Source<'_>], &Query) -> Value;
+
+pub(super) fn routes() -> Router<Api> {
+    let topics: List =
+        |api, sources, query| topics::list(sources, &api.console.rates, query, api.console.clock.now());
+    Router::new()
+        .route("/v1/topics", route(&topics::ACCEPTED, topics))
+        .route("/v1/groups", route(&groups::ACCEPTED, |_, sources, query| groups::list(sources, query)))
+        .route("/v1/clients", route(&clients::ACCEPTED, |_, sources, query| clients::list(sources, query)))
+        .route(
+            "/v1/timelines",
+            route(&timelines::ACCEPTED, |api, _, query| api.console.timelines.list(query)),
+        )
+        .route("/v1/session", get(session))
+}
+
+fn route(accepted: &'static Accepted, list: List) -> MethodRouter<Api> {
+    get(move |State(api): State<Api>, uri: Uri| answer(api, uri, accepted, list))
+}
+
+async fn answer(api: Api, uri: Uri, accepted: &Accepted, list: List) -> Response {
+    let query = match Query::parse(uri.query().unwrap_or_default(), accepted) {
+        Ok(query) => query,
+        Err(error) => return failure(StatusCode::BAD_REQUEST, &error, Value::Null),
+    };
+    let known: Vec<&str> = api.metrics.iter().map(|(name, _)| &**name).collect();
+    if let Some(name) = query.virtual_cluster.as_deref().filter(|name| !known.contains(name)) {
+        let error = format!("there is no virtual cluster {name:?}; name one of {}", known.join(", "));
+        return failure(StatusCode::NOT_FOUND, &error, Value::Null);
+    }
+    let turn = TURN.acquire().await;
+    let made = spawn_blocking(move || {
+        let (_turn, snapshot) = (turn, api.console.snapshots.borrow().clone());
+        Json(list(&api, &query.sources(&snapshot, &api.metrics), &query)).into_response()
+    });
+    made.await.unwrap_or_else(|_| {
+        failure(StatusCode::INTERNAL_SERVER_ERROR, "the list failed; see the log", Value::Null)
+    })
+}
+
+async fn session(State(api): State<Api>, Extension(caller): Extension<Caller>) -> Response {
+    let role = caller.user.as_ref().map(|_| caller.role);
+    let commands = role.map_or(api.console.offers_commands(), |role| role == Role::Operator);
+    Json(json!({ "user": caller.user, "role": role.map(Role::word), "commands": commands })).into_response()
+}

@@ -1,0 +1,139 @@
+//! The list of groups with their lag: polled end offsets, less the commits that passed through this instance.
+
+use super::query::{Accepted, Query, Source, passes};
+use pointsman_core::{
+    limits::{LIST_NAMES, LIST_POSITIONS},
+    offsets::GroupPosition,
+    rules::Side,
+    snapshot::Chain,
+};
+use serde_json::{Value, json};
+use std::{
+    collections::{BTreeSet, HashMap},
+    sync::Arc,
+    time::Duration,
+};
+
+pub(crate) const ACCEPTED: Accepted =
+    Accepted { parameters: &["search", "topic", "group", "sort"], orders: &["name", "lag"] };
+
+#[derive(Default)]
+struct Group {
+    idle: Option<Duration>,
+    /// `None`: no end offset is known.
+    lag: Option<u64>,
+    unread_elsewhere: u64,
+    topics: BTreeSet<Arc<str>>,
+    /// Only if the query names the group.
+    positions: Vec<Position>,
+}
+
+struct Position {
+    at: GroupPosition,
+    serving: bool,
+    end: Option<i64>,
+    lag: Option<u64>,
+}
+
+/// Name, virtual cluster and figures.
+type Row<'a> = (String, &'a str, Group);
+
+pub(crate) fn list(sources: &[Source<'_>], query: &Query) -> Value {
+    let mut rows: Vec<Row<'_>> = Vec::new();
+    for (virtual_cluster, _) in sources {
+        let mut groups: HashMap<String, Group> = HashMap::new();
+        for chain in &virtual_cluster.chains {
+            let wanted = |name: &str| passes(query.group.as_deref(), name) && query.finds(name);
+            chain.groups.visit(wanted, |name, idle, mut positions| {
+                positions.retain(|position| passes(query.topic.as_deref(), &position.topic));
+                let group = groups.entry(name.into()).or_default();
+                group.idle = group.idle.into_iter().chain(idle).min();
+                positions.iter().for_each(|position| group.add(chain, position, query.group.is_some()));
+            });
+        }
+        groups.retain(|_, group| !group.topics.is_empty());
+        rows.extend(groups.into_iter().map(|(name, group)| (name, &*virtual_cluster.name, group)));
+    }
+    let rank = |group: &Group| {
+        (query.sort == "lag").then(|| group.unread_elsewhere.saturating_add(group.lag.unwrap_or(0)))
+    };
+    query.page("groups", rows, |a, b| (rank(&b.2), &a.0, a.1).cmp(&(rank(&a.2), &b.0, b.1)), show)
+}
+
+impl Group {
+    fn add(&mut self, chain: &Chain, position: &GroupPosition, detailed: bool) {
+        let GroupPosition { topic, partition, cluster, offset } = position;
+        let Some(ends) = chain.clusters.iter().find(|c| c.name == *cluster).map(|c| &c.ends) else { return };
+        let end = ends.end(topic, *partition);
+        // Nobody can read what retention has deleted. A commit may be newer than the last poll.
+        let next = ends.start(topic, *partition).unwrap_or(0).max(*offset);
+        let lag = end.map(|end| u64::try_from(end - next).unwrap_or(0));
+        let term = chain.serving(Side::Consume).or(chain.last.as_ref());
+        let serving = term.is_some_and(|term| term.cluster.name == *cluster);
+        self.topics.insert(topic.clone());
+        if serving {
+            self.lag = self.lag.into_iter().chain(lag).reduce(u64::saturating_add);
+        } else if chain.replication.keeps_offsets() {
+            // A replica has the same records.
+            return;
+        } else {
+            self.unread_elsewhere = self.unread_elsewhere.saturating_add(lag.unwrap_or(0));
+        }
+        if detailed {
+            self.positions.push(Position { at: position.clone(), serving, end, lag });
+        }
+    }
+}
+
+fn show((name, virtual_cluster, group): &Row<'_>) -> Value {
+    let mut positions: Vec<&Position> = group.positions.iter().collect();
+    positions.sort_by_key(|position| std::cmp::Reverse(position.lag));
+    let position = |Position { at, serving, end, lag }: &Position| {
+        json!({
+            "topic": at.topic, "partition": at.partition, "cluster": at.cluster, "serving": serving,
+            "offset": at.offset, "end": end, "lag": lag,
+        })
+    };
+    json!({
+        "virtual_cluster": virtual_cluster,
+        "group": name,
+        "idle_s": group.idle.map(|idle| idle.as_secs()),
+        "lag": group.lag,
+        "unread_elsewhere": group.unread_elsewhere,
+        "topics": group.topics.iter().take(LIST_NAMES).collect::<Vec<_>>(),
+        "topics_total": group.topics.len(),
+        "positions_total": positions.len(),
+        "positions": positions.into_iter().take(LIST_POSITIONS).map(position).collect::<Value>(),
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use pointsman_core::{cluster::Cluster, config::Replication, snapshot::Term};
+
+    /// The lag and the unread records of a group at these offsets of an old and of the active cluster. Both logs hold 10 to 100.
+    fn figures(replication: Replication, offsets: [i64; 2]) -> (Option<u64>, u64) {
+        let topic: Arc<str> = "orders".into();
+        let clusters =
+            ["old", "new"].map(|name| Arc::new(Cluster { name: name.into(), ..Cluster::default() }));
+        let active = Some(Term { cluster: clusters[1].clone(), ..Term::default() });
+        let chain = Chain { clusters: clusters.to_vec(), active, replication, ..Chain::default() };
+        let mut group = Group::default();
+        for (cluster, offset) in clusters.iter().zip(offsets) {
+            cluster.ends.take_starts([(&topic, 0, 10)].into_iter());
+            cluster.ends.take_ends([(&topic, 0, 100)].into_iter());
+            let position =
+                GroupPosition { topic: topic.clone(), partition: 0, cluster: cluster.name.clone(), offset };
+            group.add(&chain, &position, false);
+        }
+        (group.lag, group.unread_elsewhere)
+    }
+
+    #[test]
+    fn lag_counts_records_that_can_be_read_once() {
+        assert_eq!(figures(Replication::None, [70, 95]), (Some(5), 30));
+        assert_eq!(figures(Replication::None, [0, 120]), (Some(0), 90));
+        assert_eq!(figures(Replication::IdenticalOffsets, [70, 95]), (Some(5), 0));
+    }
+}

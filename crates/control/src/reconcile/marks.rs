@@ -1,0 +1,24 @@
+//! Reports snapshots to the time lines of switches.
+
+use crate::prometheus::AllMetrics;
+use pointsman_core::{
+    Now,
+    snapshot::{Chain, Snapshot},
+    switch_marks::Phase,
+};
+
+/// Call this before the snapshot is published, so that no acknowledgement is missed.
+pub(super) fn observe(snapshot: &Snapshot, metrics: &AllMetrics, now: Now) {
+    for (name, metrics) in metrics {
+        let chains = snapshot.virtual_cluster(name).into_iter().flat_map(|v| &v.chains);
+        metrics.switch_marks.observe(&chains.map(phase).collect::<Vec<_>>(), now);
+    }
+}
+
+fn phase(chain: &Chain) -> Phase {
+    match &chain.active {
+        Some(term) if !chain.settling => Phase::Serving(term.since),
+        None if !chain.switching => Phase::Down,
+        _ => Phase::Fenced,
+    }
+}
