@@ -35,7 +35,12 @@ fn the_demo_plays_by_itself_and_keeps_its_promises() {
         serde_json::from_slice(&output.stdout).expect("one JSON object, and nothing else");
     assert_eq!((&json["lost"], &json["minority_loss_switched"]), (&0.into(), &false.into()), "{json}");
     assert!(json["failover_ms"].is_u64() && json["failback_ms"].is_u64(), "{json}");
-    for words in ["any Kafka client can join", "primary brokers 1 and 2 killed", "0 lost"] {
+    for words in [
+        "any Kafka client can join",
+        "the web console is at http://127.0.0.1:",
+        "primary brokers 1 and 2 killed",
+        "0 lost",
+    ] {
         assert!(told.contains(words), "expected {words:?} in\n{told}");
     }
 }

@@ -40,7 +40,7 @@ pub(crate) fn program(name: &str) -> Result<Command, String> {
 }
 
 /// Such as `usr/lib/x86_64-linux-gnu`.
-fn libraries(dir: &Path) -> Vec<PathBuf> {
+pub(crate) fn libraries(dir: &Path) -> Vec<PathBuf> {
     let of_machine = |path: &PathBuf| path.to_string_lossy().contains("-linux-");
     let entries = ["usr/lib", "lib"].into_iter().filter_map(|place| fs::read_dir(dir.join(place)).ok());
     entries.flatten().filter_map(|entry| Some(entry.ok()?.path())).filter(of_machine).collect()

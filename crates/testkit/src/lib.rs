@@ -7,6 +7,8 @@
 
 #[cfg(feature = "bench")]
 pub mod bench;
+#[cfg(feature = "shipped")]
+pub mod browser;
 #[cfg(feature = "launch")]
 mod build;
 pub mod cache;

@@ -20,13 +20,25 @@ pub fn helm() -> Result<PathBuf, String> {
     if run("helm", Command::new("helm").arg("version")).is_ok() {
         return Ok("helm".into());
     }
-    let dir = cache::ensure("helm", &[], |dir| {
+    conda_forge("helm", "kubernetes-helm")
+}
+
+/// mdBook.
+pub fn mdbook() -> Result<PathBuf, String> {
+    match run("mdbook", Command::new("mdbook").arg("--version")) {
+        Ok(_) => Ok("mdbook".into()),
+        Err(_) => conda_forge("mdbook", "mdbook=0.5"),
+    }
+}
+
+fn conda_forge(program: &str, package: &str) -> Result<PathBuf, String> {
+    let dir = cache::ensure(program, &[], |dir| {
         let mut create = Command::new("micromamba");
-        create.args(["create", "--quiet", "--yes", "--no-rc", "--channel", "conda-forge", "kubernetes-helm"]);
+        create.args(["create", "--quiet", "--yes", "--no-rc", "--channel", "conda-forge", package]);
         create.arg("--root-prefix").arg(dir.join("packages")).arg("--prefix").arg(dir.join("env"));
         run("micromamba create", &mut create).map(drop)
     })?;
-    Ok(dir.join("env/bin/helm"))
+    Ok(dir.join("env/bin").join(program))
 }
 
 /// Prometheus and promtool.

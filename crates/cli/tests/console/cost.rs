@@ -1,0 +1,37 @@
+//! The CPU time that an open console costs a process with 10,000 topics and 1,000 clients.
+
+use crate::{
+    stage::{cluster, old_consumer, servers},
+    support::BINARY,
+    workbench::Workbench,
+};
+use pointsman_testkit::{
+    browser,
+    pointsman::{Place, Pointsman},
+};
+use std::path::PathBuf;
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "a measurement: set POINTSMAN_BINARY to a build with --profile dist"]
+async fn cost_of_an_open_console() {
+    pointsman_socket::raise_limit().expect("open files");
+    let clusters = [cluster("a", 1).await, cluster("b", 1).await];
+    for cluster in &clusters {
+        (0..10_000).for_each(|n| cluster.create_topic(&format!("topic-{n}"), 1, 1, &[]).expect("a topic"));
+    }
+    let binary = std::env::var_os("POINTSMAN_BINARY").map_or(BINARY.into(), PathBuf::from);
+    let place = Place::free(&binary, 1).expect("ports");
+    let (admin, port, [a, b]) = (place.admin_port, place.ports[0], clusters.each_ref().map(servers));
+    let config = format!(
+        "admin: {{ listen: 127.0.0.1:{admin} }}\nstate: none\nclusters: {{ a: {a}, b: {b} }}\n\
+         virtual_clusters: {{ main: {{ listen: 127.0.0.1:{port}, chain: [a, b] }} }}\n"
+    );
+    let proxy = Pointsman::start_with(&place, &config, "console").expect("it starts");
+    let _clients: Vec<_> =
+        (0..1_000).map(|n| old_consumer(port, &format!("client-{n}"), &format!("topic-{n}"))).collect();
+
+    let bench = Workbench::new().expect("npm");
+    let mut node = bench.command("node");
+    node.envs(browser::chromium().expect("Chromium"));
+    bench.run(node.args(["test/cost.js", &admin.to_string(), &proxy.pid().to_string()]));
+}

@@ -1,0 +1,62 @@
+//! The web console: its routes, its pages in a browser, its lint and type check, and the documentation site with its screenshots.
+
+mod cost;
+mod routes;
+#[path = "../../../control/src/api/schema.rs"]
+mod schema;
+mod stage;
+#[path = "../support/mod.rs"]
+mod support;
+mod workbench;
+
+use pointsman_testkit::{browser, process::run, skip::skipped, tools};
+use stage::Stage;
+use std::path::Path;
+use support::{BINARY, Listen, Proxy, Scratch, files::root};
+use tokio::task::block_in_place;
+use workbench::Workbench;
+
+#[test]
+fn the_console_passes_lint_and_type_check_and_its_libraries_are_those_of_npm() {
+    match Workbench::new() {
+        Ok(bench) => drop(
+            run("npm run check", bench.command("npm").args(["run", "check"]))
+                .unwrap_or_else(|e| panic!("{e}")),
+        ),
+        Err(why) => skipped("the console's lint and type check", &why),
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn after_a_failover_the_api_and_the_console_answer_and_the_site_shows_it() {
+    let (bench, chromium, screenshots) = (Workbench::new(), browser::chromium(), Scratch::new());
+    let mut stage = Stage::after_failover().await;
+    block_in_place(|| {
+        routes::check(&stage);
+        match (&bench, &chromium) {
+            (Ok(bench), Ok(chromium)) => {
+                let without_users =
+                    Proxy::start(&[("a", stage.servers(0)), ("b", stage.servers(1))], &Listen::One, "");
+                let mut node = bench.command("node");
+                node.arg("test/console.js").envs(chromium.clone()).env("SCREENSHOTS", &screenshots.0);
+                node.env("ADMIN_PORT", stage.proxy.admin.to_string()).env("FILES", &stage.proxy.scratch.0);
+                bench.run(node.env("OPEN_PORT", without_users.admin.to_string()));
+            }
+            (Err(why), _) | (_, Err(why)) => skipped("the console in a browser", why),
+        }
+        routes::check_restart(&mut stage);
+    });
+    drop(stage);
+    match (bench, tools::mdbook()) {
+        (Ok(bench), Ok(mdbook)) => {
+            let site = Path::new(BINARY).ancestors().nth(2).expect("the target directory").join("site");
+            bench.run(bench.command("node").arg("tools/site.js").args([
+                &mdbook,
+                &root(),
+                &screenshots.0,
+                &site,
+            ]));
+        }
+        (Err(why), _) | (_, Err(why)) => skipped("the documentation site", &why),
+    }
+}
