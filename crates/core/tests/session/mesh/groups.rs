@@ -197,8 +197,7 @@ fn offsets_are_fetched_from_the_clusters_of_their_topics() {
         for sent in &sent {
             let group = sent.body.structs("Groups").next();
             let member = group.map(|group| group.get("MemberId").clone());
-            let expected = if sent.to.chain == 0 { Value::from("m") } else { Value::Null };
-            assert!(member.is_none_or(|member| member == expected), "others do not know it");
+            assert!(member.is_none_or(|member| member.is_null()), "no coordinator knows a virtual epoch");
             rig.answer(sent, &fetched(sent, 10 + i64::from(sent.to.chain)));
         }
         let told = [("apples".to_owned(), 10), ("bananas".into(), 12), ("cherries".into(), -1)];
@@ -236,8 +235,13 @@ fn offsets_that_cannot_be_had_now_are_asked_for_again() {
 }
 
 #[test]
-fn offsets_of_an_empty_group_are_deleted_on_all_clusters() {
-    for (state, deleted) in [("Empty", 0), ("Stable", 86)] {
+fn offsets_are_deleted_on_all_clusters_unless_a_member_subscribes_to_their_topic() {
+    for (state, subscription, deleted) in [
+        ("Empty", None, 0),
+        ("Stable", Some("\0\0\0\0\0\x01\0\x08apricots"), 86),
+        ("Stable", Some("\0\0\0\0\0\x01\0\x09apricots2"), 0),
+        ("PreparingRebalance", Some(""), 86),
+    ] {
         let mut rig = group();
         let topic = |name: &str| {
             Struct::new().with("Name", name).with("Partitions", vec![Struct::new().with("PartitionIndex", 0)])
@@ -246,7 +250,12 @@ fn offsets_of_an_empty_group_are_deleted_on_all_clusters() {
         rig.ask(47, 0, &Struct::new().with("GroupId", "g").with("Topics", wanted));
         let sent = rig.sent_one();
         assert_eq!((sent.key, sent.to.chain), (15, 0));
-        let described = Struct::new().with("GroupId", "g").with("GroupState", state);
+        let member =
+            subscription.map(|bytes| Struct::new().with("MemberMetadata", bytes::Bytes::from(bytes)));
+        let described = Struct::new()
+            .with("GroupId", "g")
+            .with("GroupState", state)
+            .with("Members", Vec::from_iter(member));
         rig.answer(&sent, &Struct::new().with("Groups", vec![described]));
         for sent in rig.sent() {
             rig.answer(&sent, &committed(&sent, 0));
