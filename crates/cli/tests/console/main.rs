@@ -9,7 +9,13 @@ mod stage;
 mod support;
 mod workbench;
 
-use pointsman_testkit::{browser, process::run, skip::skipped, tools};
+use pointsman_testkit::{
+    browser,
+    etcd::{Etcd, etcd_or_skip},
+    process::run,
+    skip::skipped,
+    tools,
+};
 use stage::Stage;
 use std::path::Path;
 use support::{BINARY, Listen, Proxy, Scratch, files::root};
@@ -35,12 +41,20 @@ async fn after_a_failover_the_api_and_the_console_answer_and_the_site_shows_it()
         routes::check(&stage);
         match (&bench, &chromium) {
             (Ok(bench), Ok(chromium)) => {
+                let etcd = etcd_or_skip("the console's page of a fleet");
+                let fleet = |etcd: &Etcd| {
+                    format!(
+                        "state: {{ etcd: {{ endpoints: ['http://{}'] }}, fleet: {{}} }}\n",
+                        etcd.address()
+                    )
+                };
+                let state = etcd.as_ref().map(fleet).unwrap_or_default();
                 let without_users =
-                    Proxy::start(&[("a", stage.servers(0)), ("b", stage.servers(1))], &Listen::One, "");
+                    Proxy::start(&[("a", stage.servers(0)), ("b", stage.servers(1))], &Listen::One, &state);
                 let mut node = bench.command("node");
                 node.arg("test/console.js").envs(chromium.clone()).env("SCREENSHOTS", &screenshots.0);
                 node.env("ADMIN_PORT", stage.proxy.admin.to_string()).env("FILES", &stage.proxy.scratch.0);
-                bench.run(node.env("OPEN_PORT", without_users.admin.to_string()));
+                bench.run(node.env("FLEET", state).env("OPEN_PORT", without_users.admin.to_string()));
             }
             (Err(why), _) | (_, Err(why)) => skipped("the console in a browser", why),
         }

@@ -4,7 +4,10 @@ use crate::support::{Proxy, ground::LIMIT};
 use pointsman_core::auth::admins::{Admin, Admins, Password, Role, token_hash};
 use pointsman_sandbox::{
     Cluster, ClusterSpec,
-    client::{ClientConfig, Consumer, ConsumerConfig, Producer, ProducerConfig, batch::Record},
+    client::{
+        ClientConfig, Consumer, ConsumerConfig, Producer, ProducerConfig,
+        batch::{self, Record, Stamp},
+    },
 };
 use pointsman_testkit::{kafka::free_ports, process::wait_for};
 use pointsman_wire::{Struct, decode_response, encode_request};
@@ -55,6 +58,9 @@ impl Stage {
         }
         stage.until("/v1/status", |status| status["clusters"][0]["healthy"] == 3);
         stage.old_clients = ODD_NAMES.map(|name| old_consumer(stage.proxy.ports[0], name, name)).into();
+        for (stream, name) in stage.old_clients.iter_mut().zip(ODD_NAMES) {
+            produce_with_weak_acks(stream, name);
+        }
         // A client without TLS on a port with TLS.
         let plain = encode_request(18, 0, 1, Some("plain"), &Struct::new()).expect("a request");
         connect(stage.proxy.ports[3]).write_all(&plain).expect("an open connection");
@@ -189,6 +195,10 @@ virtual_clusters:
     listen: 127.0.0.1:{first}-{last}
     chain: [primary, secondary]
     failover: {{ failback: manual }}
+    usage: true
+    advice: true
+    limits: [{{ topic: orders, produce: 5MB/s }}]
+    breakers: [{{ topic: 'pay*', when: {{ rate: 50MB/s }} }}]
   telemetry:
     listen: 127.0.0.1:{telemetry}
     chain: [archive]
@@ -229,6 +239,14 @@ pub(crate) fn old_consumer(port: u16, client_id: &str, topic: &str) -> TcpStream
     let mut stream = connect(port);
     call(&mut stream, client_id, (1, 4), &Struct::new().with("ReplicaId", -1).with("Topics", vec![topic]));
     stream
+}
+
+/// Gives the advice something to find.
+fn produce_with_weak_acks(stream: &mut TcpStream, client_id: &str) {
+    let partition = Struct::new().with("Index", 0).with("Records", batch::encode(&[record()], Stamp::NONE));
+    let topic = Struct::new().with("Name", "payments").with("PartitionData", vec![partition]);
+    let body = Struct::new().with("Acks", 1).with("TimeoutMs", 30_000).with("TopicData", vec![topic]);
+    call(stream, client_id, (0, 8), &body);
 }
 
 fn connect(port: u16) -> TcpStream {

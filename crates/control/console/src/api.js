@@ -58,11 +58,11 @@ export const post = async (path, body) => (await request(path, { method: "POST",
  * Loads a route, and again and again while the page is visible. The last answer stays until the next one comes.
  * @template T
  * @param {string | null} path
- * @param {{ version?: unknown, soon?: (data: T, round: number) => boolean }} [options]
+ * @param {{ version?: unknown, once?: boolean, soon?: (data: T, round: number) => boolean }} [options]
  *   A new `version` loads it at once; `soon` says that the answer is about to change.
  * @returns {Loaded<T>}
  */
-export function useApi(path, { version, soon } = {}) {
+export function useApi(path, { version, once, soon } = {}) {
   const [loaded, setLoaded] = useState(/** @type {Loaded<T>} */ ({}));
   useEffect(() => {
     let ended = false;
@@ -76,6 +76,7 @@ export function useApi(path, { version, soon } = {}) {
             (error) => ({ error }),
           );
           if (!ended) setLoaded((last) => ({ data: last.data, ...next }));
+          if (once) return;
           if (!next.data || !soon?.(next.data, round)) pause = REFRESH_MS;
         }
         await new Promise((resume) => setTimeout(resume, pause));

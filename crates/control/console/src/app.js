@@ -57,7 +57,7 @@ function Frame({ session, onLoggedOut }) {
     document.querySelector("main")?.focus();
     scrollTo(0, 0);
   }, [key]);
-  const entries = ROUTES.filter((entry) => entry.icon).map(
+  const entries = ROUTES.filter((entry) => entry.icon && (entry.path !== "fleet" || live.status?.fleet)).map(
     ({
       path,
       title,

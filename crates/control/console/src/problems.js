@@ -6,8 +6,24 @@ import { href } from "./ui.js";
 
 /** @typedef {[tone: "bad" | "warn", text: string, link?: string]} Problem */
 
+/** What each state of an instance's lease means for clients. */
+export const LEASES = {
+  held: null,
+  expired: "The lease of this instance has expired: its clients wait",
+  serving_without: "etcd is lost: traffic goes on, but no switch is possible",
+  fenced: "etcd is lost: this instance refuses clients",
+};
+
+/** @param {NonNullable<Api.Status["fleet"]>} fleet @returns {Generator<Problem>} */
+function* ofFleet({ lease, leader, instances }) {
+  const trouble = LEASES[lease] ?? (!leader && "The fleet has no leader");
+  if (trouble) yield ["bad", trouble, href("fleet")];
+  for (const { name, behind } of instances) if (behind) yield ["warn", `Instance ${name} is behind`, href("fleet")];
+}
+
 /** @param {Api.Status} status @returns {Generator<Problem>} */
 function* find(status) {
+  if (status.fleet) yield* ofFleet(status.fleet);
   for (const owner of status.virtual_clusters) {
     const link = href("virtual-cluster", { virtual_cluster: owner.name });
     for (const of of chainsOf(owner)) {
@@ -31,5 +47,13 @@ function* find(status) {
     yield ["warn", `${count(status.state_write_failures, "write")} of the state failed: see the log`];
 }
 
-/** The worst first. @param {Api.Status} status */
-export const problems = (status) => [...find(status)].sort(([a], [b]) => Number(b === "bad") - Number(a === "bad"));
+/** @param {Api.Breakers["breakers"]} breakers @returns {Generator<Problem>} */
+function* ofBreakers(breakers) {
+  for (const { name, state, side } of breakers) {
+    if (state !== "closed") yield ["warn", `Circuit breaker ${name} is open: ${side}, ${state}`, href("traffic")];
+  }
+}
+
+/** The worst first. @param {Api.Status} status @param {Api.Breakers["breakers"]} breakers */
+export const problems = (status, breakers) =>
+  [...find(status), ...ofBreakers(breakers)].sort(([a], [b]) => Number(b === "bad") - Number(a === "bad"));

@@ -3,10 +3,12 @@
 import { Clients } from "./pages/clients.js";
 import { Configuration } from "./pages/configuration.js";
 import { Connections } from "./pages/connections.js";
+import { Fleet } from "./pages/fleet.js";
 import { Group, Groups } from "./pages/groups.js";
 import { Overview } from "./pages/overview.js";
 import { Switch, Switches } from "./pages/switches.js";
 import { Topic, Topics } from "./pages/topics.js";
+import { Traffic } from "./pages/traffic.js";
 import { VirtualCluster } from "./pages/virtual-cluster.js";
 import { heading } from "./ui.js";
 
@@ -26,7 +28,9 @@ export const ROUTES = [
   { path: "topics", title: "Topics", view: Topics, icon: "M2 3h12v4H2zM2 10h12v4H2z" },
   { path: "groups", title: "Groups", view: Groups, icon: "M6 2h4v4H6zM1 10h4v4H1zM11 10h4v4h-4zM8 6v2M3 10V8h10v2" },
   { path: "clients", title: "Clients", view: Clients, icon: "M2 3h12v8H2zM5 14h6" },
+  { path: "traffic", title: "Traffic", view: Traffic, icon: "M3 14V9M8 14V2M13 14V6" },
   { path: "connections", title: "Closed connections", view: Connections, icon: "M1 8h2M13 8h2M5 5l6 6M11 5l-6 6" },
+  { path: "fleet", title: "Fleet", view: Fleet, icon: "M8 2l6 3-6 3-6-3zM2 8l6 3 6-3M2 11l6 3 6-3" },
   { path: "configuration", title: "Configuration", view: Configuration, icon: "M2 5h12M2 11h12M6 3v4M10 9v4" },
   { path: "virtual-cluster", title: "Virtual cluster", view: VirtualCluster, under: "" },
   { path: "switch", title: "Switch", view: Switch, under: "switches" },

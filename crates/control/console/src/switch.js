@@ -107,5 +107,6 @@ function consequences(preview, to) {
     [`On ${to}`, difference],
     ["In use", (row) => (row.in_use ? "yes" : "no")],
   ]);
-  return [facts(figures, "stats"), unread, differences, preview.notes.map((note) => notice("warn", note))];
+  const behind = (preview.instances_behind ?? []).map((instance) => `Instance ${instance} is behind, and may delay the switch`);
+  return [facts(figures, "stats"), unread, differences, [...behind, ...preview.notes].map((note) => notice("warn", note))];
 }

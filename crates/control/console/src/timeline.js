@@ -63,7 +63,7 @@ function plot({ steps }, samples, measure) {
 /** @param {Api.Timeline} line @param {boolean} whole all samples, or only those near the steps */
 function plots(line, whole) {
   const [first, last] = [line.steps[0].ms, line.steps[line.steps.length - 1].ms];
-  const samples = line.samples.filter(([ms]) => whole || (ms >= first - 2500 && ms <= last + 3000));
+  const samples = line.samples.filter(([ms]) => whole || (ms >= first - 1200 && ms <= last + 1700));
   // Passthrough mode counts no requests.
   const measure = samples.some(([, produces, fetches]) => produces + fetches > 0) ? REQUESTS : BYTES;
   const title = whole ? "The whole recording" : "Traffic around the switch";
@@ -103,7 +103,7 @@ export function report(owner, entry, line, actions) {
   };
   const { drain, transactions } = entry;
   const why = facts({
-    Reason: entry.reason,
+    Why: html`${cause(entry)} ${entry.reason}`,
     "Ordered by": entry.caller,
     Drain: drain && `${duration(drain.took_ms)}, ${words(drain.ended)}`,
     Transactions: transactions && `waited ${duration(transactions.took_ms)}, aborted ${transactions.aborted}`,
@@ -116,7 +116,7 @@ export function report(owner, entry, line, actions) {
   return html`
     ${heading(move(entry), `${owner}${line?.chain ? `/${line.chain}` : ""} · ${date(entry.at_ms)} · generation ${entry.generation}`, actions)}
     ${facts(figures, "stats")}
-    ${card("Why it switched", html`<div class="body">${why}</div>`, cause(entry))}
+    <div class="card body">${why}</div>
     ${line && [plots(line, false), card("Time line", waterfall(line)), plots(line, true)]}
     ${stranded && card(`Stranded on ${entry.stranded?.cluster}`, stranded)}`;
 }

@@ -7,9 +7,12 @@ import { pathToFileURL } from "node:url";
 import { gzipSync } from "node:zlib";
 import { audit, browser, control, DESKTOP, incidents, ODD_NAMES, open, PHONE, settled, shows, tabTo, visit } from "./harness.js";
 
-const { ADMIN_PORT, OPEN_PORT, FILES, SCREENSHOTS } = process.env;
+const { ADMIN_PORT, OPEN_PORT, FLEET, FILES, SCREENSHOTS } = process.env;
 const ADDRESS = `http://127.0.0.1:${ADMIN_PORT}/`;
 const page = await open(ADDRESS);
+const withoutUsers = await open(`http://127.0.0.1:${OPEN_PORT}/`);
+await settled(withoutUsers);
+await visit(withoutUsers, "switches");
 const rows = page.locator("tbody tr");
 const dialog = page.getByRole("dialog");
 
@@ -65,7 +68,7 @@ for (const [question, clicks, place, ...words] of QUESTIONS) {
 
 test("names stay text on every page that has them", async () => {
   for (const name of ODD_NAMES) {
-    const lists = ["topics", "groups", "clients", "virtual-cluster?virtual_cluster=main"];
+    const lists = ["topics", "groups", "clients", "traffic", "virtual-cluster?virtual_cluster=main"];
     for (const path of [...lists, TIMELINE, detail("topic", name), detail("group", name)]) {
       await visit(page, path);
       await rows.getByText(name, { exact: true }).first().waitFor();
@@ -111,6 +114,7 @@ const PAGES = {
   groups: "groups",
   group: detail("group", "billing"),
   clients: "clients",
+  traffic: "traffic",
   connections: "connections",
   configuration: "configuration",
   overview: "",
@@ -141,13 +145,15 @@ test("a viewer cannot command, nor can anybody without users", async () => {
   const viewer = await open(ADDRESS);
   await viewer.getByLabel("Password or token").fill("viewer-token");
   await control(viewer, "Log in").click();
-  for (const other of [viewer, await open(`http://127.0.0.1:${OPEN_PORT}/`)]) {
+  for (const other of [viewer, withoutUsers]) {
+    await settled(other);
+    await visit(other, "");
     await shows(other.getByRole("contentinfo"), "read-only");
     assert(await control(other, "Switch…").isDisabled());
     await visit(other, "configuration");
     assert(await control(other, "Reload…").isDisabled());
-    await other.close();
   }
+  await viewer.close();
 });
 
 test("an operator switches by keyboard, and only the confirmation does it", async () => {
@@ -179,6 +185,47 @@ test("an operator switches by keyboard, and only the confirmation does it", asyn
   await page.keyboard.press("Escape");
 });
 
+test("limits, breakers and advice are shown, and the export of usage has no formula", async () => {
+  await visit(page, detail("topic", "orders"));
+  await shows(rows, "topic=orders", "produce 5 MB/s");
+  assert.equal(await rows.filter({ hasText: "topic pay*" }).count(), 0);
+  await visit(page, "clients");
+  await shows(page.getByRole("region", { name: "Advice" }), "set acks=all", ...ODD_NAMES);
+  await visit(page, "traffic");
+  await shows(rows, "topic pay*", "closed");
+  const [download] = await Promise.all([page.waitForEvent("download"), control(page, "Export as CSV").click()]);
+  const csv = readFileSync(await download.path(), "utf8");
+  assert(
+    ODD_NAMES.every((name) => csv.includes(name)),
+    csv,
+  );
+  assert.doesNotMatch(csv, /(^|,)"?=/m);
+});
+
+test("a reset needs a dry run of the same target", async () => {
+  await visit(page, detail("group", "=cmd()"));
+  await control(page, "Reset offsets…").click();
+  for (const target of ["earliest", "latest"]) {
+    await page.getByLabel("Continue at").fill(target);
+    await dialog.getByRole("button", { name: "Reset", disabled: true }).waitFor();
+    await page.keyboard.press("Enter");
+    await shows(dialog, "Skipped");
+  }
+  await shows(dialog.locator("[data-label=Skipped]"), "40");
+  await audit(page);
+  await screenshot("reset");
+  await control(page, "Reset").click();
+  await shows(page.getByRole("status"), "reset committed");
+  await shows(page.locator("[data-label=Position]"), "40");
+});
+
+test("the fleet has its leader and its votes", { skip: !FLEET }, async () => {
+  await control(withoutUsers, "Fleet").click();
+  await shows(withoutUsers.locator("tr"), "serves this page", "leader", "a: quorum", "b: quorum");
+  await audit(withoutUsers);
+  await withoutUsers.screenshot({ path: `${SCREENSHOTS}/fleet.png`, caret: "initial" });
+});
+
 test("a reload shows the faults of the file with their lines", async () => {
   const file = `${FILES}/pointsman.yaml`;
   const valid = readFileSync(file, "utf8");
@@ -195,13 +242,12 @@ test("a reload shows the faults of the file with their lines", async () => {
 });
 
 test("it says when Pointsman does not answer, and recovers", async () => {
-  const other = await open(`http://127.0.0.1:${OPEN_PORT}/`);
-  await other.route("**/v1/events", (route) => route.abort());
-  await other.reload();
-  await shows(other.getByRole("alert"), "does not answer");
-  await other.unrouteAll();
-  await settled(other);
-  await other.getByRole("alert").waitFor({ state: "detached" });
+  await withoutUsers.route("**/v1/events", (route) => route.abort());
+  await withoutUsers.reload();
+  await shows(withoutUsers.getByRole("alert"), "does not answer");
+  await withoutUsers.unrouteAll();
+  await settled(withoutUsers);
+  await withoutUsers.getByRole("alert").waitFor({ state: "detached" });
 });
 
 test("the binary serves every file under a strict policy, in at most 150 kB gzipped", async (t) => {

@@ -86,6 +86,8 @@ async fn start_proxy(ground: &Ground) -> Result<(Running, String), String> {
                 say(&format!("Pointsman's configuration:\n\n{text}"));
                 say(&format!("Any Kafka client can join: kcat -b {address} -L"));
                 say(&format!("The routing monitor: pointsman top --admin {admin}"));
+                say(&format!("The web console: http://{admin}/console/"));
+                running.console.offer_commands();
                 return Ok((running, address));
             }
             Err(error) if error.port_is_taken() => {}

@@ -2,7 +2,7 @@
 
 import { useApi, withQuery } from "../api.js";
 import { count, number } from "../format.js";
-import { ownerColumn, useList, whyEmpty } from "../list.js";
+import { ownerColumn, PAGE, useList, whyEmpty } from "../list.js";
 import { badge, card, heading, html, link, loaded, name, some, table, twoLines } from "../ui.js";
 
 /** @param {import("../ui.js").Page} page */
@@ -18,6 +18,7 @@ export function Clients(page) {
   );
   return html`${heading("Clients", "Who is connected to this instance now")}
     <${ClientList} ...${page} />
+    <${Advice} ...${page} />
     ${principals && card("Principals", principals)}`;
 }
 
@@ -69,4 +70,26 @@ function versions({ apis, old }) {
     <summary>${old ? badge("warn", `old: ${text}`) : text}</summary>
     ${apis.map((api) => html`<small>${api.api} v${api.version}, newest ${api.newest ?? "not offered"}${api.old && " (old)"}</small>`)}
   </details>`;
+}
+
+/** @param {import("../ui.js").Page} page */
+function Advice({ status, params: { search = "" } }) {
+  /** @type {import("../api.js").Loaded<Api.Advice>} */
+  const answer = useApi("advice");
+  /** @type {(import("../ui.js").Column<Api.Advice["findings"][number]> | false)[]} */
+  const columns = [
+    ["Client id", (f) => twoLines(name(f.client_id), `${f.host} ${f.principal}`)],
+    ownerColumn(status),
+    ["Finding", (f) => twoLines(badge("warn", f.kind), f.evidence), "prose"],
+    ["What to change", (f) => twoLines(f.change, f.benefit), "prose"],
+  ];
+  const body = loaded(answer, ({ findings, observed }) => {
+    const rows = findings.filter((f) => `${f.client_id} ${f.principal} ${f.host}`.toLowerCase().includes(search.toLowerCase()));
+    const none = observed.length
+      ? "No findings."
+      : html`Set <code>advice: true</code> in a virtual cluster to get advice on client settings.`;
+    const more = html`<footer class="muted">${PAGE} of ${number(rows.length)}. Search for a client to see its findings.</footer>`;
+    return [table(rows.slice(0, PAGE), columns, none), rows.length > PAGE && more];
+  });
+  return card("Advice", body);
 }

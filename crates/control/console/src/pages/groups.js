@@ -3,7 +3,9 @@
 import { useApi, withQuery } from "../api.js";
 import { count, duration, number } from "../format.js";
 import { ownerColumn, useList, whyEmpty } from "../list.js";
+import { ResetCommand } from "../reset.js";
 import { badge, card, empty, facts, heading, html, link, loaded, name, some, table } from "../ui.js";
+import { useState } from "../vendor/hooks.js";
 import { ClientList } from "./clients.js";
 
 /** @param {Api.Group} group */
@@ -47,9 +49,13 @@ export function Groups(page) {
 /** @param {import("../ui.js").Page} page */
 export function Group(page) {
   const { virtual_cluster, group = "" } = page.params;
+  const [reset, setReset] = useState("");
   /** @type {import("../api.js").Loaded<Api.Groups>} */
-  const answer = useApi(withQuery("groups", { virtual_cluster, group }), { version: page.status.generation });
-  return html`${heading(name(group), `Group of ${virtual_cluster}`, answer.data?.groups.map(activity))}
+  const answer = useApi(withQuery("groups", { virtual_cluster, group }), { version: `${page.status.generation} ${reset}` });
+  const actions = answer.data?.groups.map(
+    (found) => html`${activity(found)}<${ResetCommand} group=${found} session=${page.session} id=${reset} onReset=${setReset} />`,
+  );
+  return html`${heading(name(group), `Group of ${virtual_cluster}`, actions)}
     ${loaded(answer, ({ groups: [found] }) => (found ? positions(found) : empty("No commit of this group is known.")))}
     <${ClientList} ...${page} />`;
 }

@@ -1,5 +1,6 @@
 // The first page: problems, chains, traffic and brokers.
 
+import { useApi } from "../api.js";
 import { brokerTone, chainCard, chainsOf, serving, slots } from "../chain.js";
 import { BYTES, Chart, REQUESTS } from "../chart.js";
 import { count, duration } from "../format.js";
@@ -11,7 +12,11 @@ export function Overview(page) {
   const { status, live } = page;
   const chains = status.virtual_clusters.flatMap(chainsOf);
   const served = chains.map((of) => `${of.label} is served by ${serving(of).join(" and ") || "no cluster"}`);
-  const found = problems(status).map(([tone, text, link]) => notice(tone, link ? html`<a href=${link}>${text}</a>` : text));
+  /** @type {import("../api.js").Loaded<Api.Breakers>} */
+  const { data } = useApi("breakers");
+  const found = problems(status, data?.breakers ?? []).map(([tone, text, link]) =>
+    notice(tone, link ? html`<a href=${link}>${text}</a>` : text),
+  );
   return html`
     ${heading("Overview", chains.length > 3 ? count(chains.length, "chain") : served.join(" · "))}
     <div class="problems" role="status">${found.length ? found : notice("good", "No problems found")}</div>

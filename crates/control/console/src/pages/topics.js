@@ -6,6 +6,7 @@ import { ownerColumn, useList, whyEmpty } from "../list.js";
 import { badge, card, empty, facts, heading, html, link, loaded, name, table } from "../ui.js";
 import { ClientList } from "./clients.js";
 import { groupTable } from "./groups.js";
+import { Rules, Usage } from "./traffic.js";
 
 /** A rate needs two requests. @param {Api.Status} status @param {import("../api.js").Params} query
  * @returns {import("../api.js").Loaded<Api.Topics>} */
@@ -65,7 +66,9 @@ export function Topic(page) {
       loaded(groups, (data) => groupTable(data.groups, page)),
     )}
     ${answer.data?.topics.map(clusters)}
-    ${oneLog && card("Spans", loaded(offsets, spans))}`;
+    ${oneLog && card("Spans", loaded(offsets, spans))}
+    <${Usage} ...${page} />
+    <${Rules} ...${page} />`;
 }
 
 /** @param {Api.Topic} topic */

@@ -1,0 +1,66 @@
+// The reset of a group's offsets: a dry run, the confirmation, and how far the members are.
+
+import { post, useApi } from "./api.js";
+import { Confirmation } from "./dialog.js";
+import { count, number } from "./format.js";
+import { badge, command, failure, html, notice, table, withControl } from "./ui.js";
+import { useState } from "./vendor/hooks.js";
+
+/** @param {Api.Group} of */
+const path = (of) => ["virtual-clusters", of.virtual_cluster, "groups", of.group, "reset"].map(encodeURIComponent).join("/");
+
+/** @param {{ group: Api.Group, session: Api.Session, onReset: (id: string) => void, id: string }} props `id`: of the last reset */
+export function ResetCommand({ group, session, onReset, id }) {
+  const [open, setOpen] = useState(false);
+  /** @type {import("./api.js").Loaded<Api.ResetProgress>} */
+  const { data } = useApi(id ? path(group) : null, { version: id, soon: (progress) => !progress.done });
+  const members = data?.id === id && data.members > 0 ? `: ${data.rejoined} of ${count(data.members, "member")} rejoined` : "";
+  return html`<span role="status">${id && badge("info", `reset committed${members}`)}</span>
+    ${command(session, "Reset offsets…", () => setOpen(true))}
+    ${open && html`<${ResetDialog} group=${group} onReset=${onReset} onClose=${() => setOpen(false)} />`}`;
+}
+
+/** @param {{ group: Api.Group, onReset: (id: string) => void, onClose: () => void }} props */
+function ResetDialog({ group, onReset, onClose }) {
+  const topics = [...new Set([...group.topics, ...group.positions.map((position) => position.topic)])].sort();
+  const [order, setOrder] = useState({ topics: topics.slice(0, 1), to: "" });
+  const [answer, setAnswer] = useState(/** @type {import("./api.js").Loaded<Api.Reset> & { order?: object }} */ ({}));
+  const { data: plan, error } = answer.order === order ? answer : {};
+  /** @param {SubmitEvent} event */
+  function dryRun(event) {
+    event.preventDefault();
+    post(path(group), { ...order, dry_run: true }).then(
+      (data) => setAnswer({ data, order }),
+      (error) => setAnswer({ error, order }),
+    );
+  }
+  // With the id of the dry run, a repeated confirmation does not shift twice.
+  const act = () => post(path(group), { ...order, id: plan?.id }).then((done) => onReset(done.id));
+  return html`<${Confirmation} title="Reset offsets of ${group.group}" confirm="Reset" ready=${Boolean(plan)} act=${act} onClose=${onClose}>
+    <label class="field">Topic
+      <select value=${order.topics[0]} onChange=${withControl(({ value }) => setOrder({ ...order, topics: [value] }))}>
+        ${topics.map((topic) => html`<option value=${topic}>${topic}</option>`)}
+      </select>
+    </label>
+    <form class="field" onSubmit=${dryRun}>
+      <label class="field">Continue at
+        <input required value=${order.to} onInput=${withControl(({ value }) => setOrder({ ...order, to: value }))} />
+        <small>earliest · latest · -10m · -1000 · +1 · offset 42 · time 2026-12-24T18:00:00Z · as-group audit</small>
+      </label>
+      <button>Dry run</button>
+    </form>
+    ${failure(error)}${plan && consequences(plan)}
+  <//>`;
+}
+
+/** @param {Api.Reset} plan */
+const consequences = ({ partitions, members }) => [
+  table(partitions, [
+    ["Partition", (p) => p.partition],
+    ["Committed", (p) => number(p.committed), "figure"],
+    ["Target", (p) => number(p.target), "figure"],
+    ["Read again", (p) => number(p.committed === null ? null : Math.max(0, p.committed - p.target)), "figure"],
+    ["Skipped", (p) => number(p.committed === null ? null : Math.max(0, p.target - p.committed)), "figure"],
+  ]),
+  notice("warn", `${count(members, "member")} will have to rejoin. The targets are computed again when you confirm.`),
+];
