@@ -136,7 +136,7 @@ async fn switches_behind_one_address_lose_skip_and_reorder_nothing() {
     else {
         return;
     };
-    world.add(3, "", "    advertise: 127.0.0.1\n");
+    world.add(3, "on_state_loss: fence", "    advertise: 127.0.0.1\n");
     let _balancer = Balancer::start(&world.ports[..3], 3).expect("free ports");
     let client = ClientConfig::new([format!("127.0.0.1:{}", world.ports[0])]);
     let (stop, stopped) = watch::channel(false);
@@ -357,7 +357,12 @@ async fn the_slots_of_an_instance_that_dies_are_dealt_to_the_others() {
 
     timeout(LIMIT, until_hosts(&[1, 2])).await.expect("the others have its slot");
     stop.send_replace(true);
-    assert!(producing.await.expect("all are acknowledged") > 0);
+    let (count, mut written) = (producing.await.expect("all are acknowledged"), 0);
+    for partition in 0..3 {
+        written +=
+            log(&world.primary, partition).await.iter().filter(|value| value.starts_with("live-")).count();
+    }
+    assert_eq!(written, count);
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

@@ -19,12 +19,14 @@ const FACT_BYTES: usize = 128;
 pub enum Fact {
     /// A group has committed this offset, or a higher one.
     Committed(GroupPartition, Commit),
-    /// A group has committed a lower offset than before.
+    /// A group has committed this offset, which may be lower than the one before.
     Rewound(GroupPartition, Commit),
     /// The offset of a group was deleted.
     OffsetDeleted(GroupPartition),
     /// A group was deleted.
     GroupDeleted(Box<str>),
+    /// The offsets of a group are reset while it runs.
+    Reset(Box<str>),
     /// A member has joined in this generation; by a heartbeat of this API, or else by JoinGroup.
     Joined(GroupMember, u64, Option<i16>),
     /// A member has left.
@@ -80,6 +82,11 @@ impl Journal {
         } else {
             unsent.dropped += 1;
         }
+    }
+
+    /// Whether a commit of this partition is deferred.
+    pub fn defers(&self, key: &GroupPartition) -> bool {
+        self.unsent().deferred.contains_key(key)
     }
 
     /// Forgets deferred commits that would undo this fact of another instance.
@@ -162,7 +169,7 @@ impl Fact {
     fn bytes(&self) -> usize {
         match self {
             Self::Committed(key, _) | Self::Rewound(key, _) | Self::OffsetDeleted(key) => key_bytes(key),
-            Self::GroupDeleted(group) => FACT_BYTES + group.len(),
+            Self::GroupDeleted(group) | Self::Reset(group) => FACT_BYTES + group.len(),
             Self::Joined((_, group, id), ..) | Self::Left((_, group, id)) => {
                 FACT_BYTES + group.len() + id.len()
             }

@@ -29,6 +29,8 @@ pub(super) struct Fleet {
     pub(super) revision: String,
     /// No connection uses an older generation.
     pub(super) confirmed: u64,
+    /// When the lease was last held.
+    pub(super) held_at: Now,
     /// The process is about to end.
     pub(super) is_leaving: bool,
     /// `None`: this instance follows.
@@ -54,6 +56,8 @@ pub(super) struct Leading {
     pub(super) has_changes: bool,
     /// The snapshot of the proposal in flight. It is published when that is stored.
     pub(super) proposal: Option<Snapshot>,
+    /// The proposal counts as failed after this time.
+    pub(super) deadline: Now,
 }
 
 #[derive(Clone, Default)]
@@ -62,6 +66,8 @@ pub(super) struct ChainNotes {
     pub(super) passed: u64,
     /// The progress of this instance's consumers in the drain of a switch.
     pub(super) drain: Option<(u64, Progress)>,
+    /// The switch at which this instance has last passed on its commits in doubt.
+    pub(super) handed_over: u64,
     /// The switch whose drain this instance has ended by itself, without etcd.
     pub(super) ended_alone: u64,
     /// The term and the revision of the topology whose topics have virtual ids.

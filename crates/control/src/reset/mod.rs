@@ -139,6 +139,7 @@ impl Resets {
         };
         self.check_no_switch(serving)?;
         (entry.plan, entry.terms) = (Some(plan.clone()), terms(serving));
+        serving.home().members.share_reset(&order.group);
         let holds = || serving.chains.iter().map(|chain| &chain.members.resets);
         holds().for_each(|holds| holds.hold(&order.group, self.clock.now() + limits::RESET_STEP));
         let result = retry(|| async {

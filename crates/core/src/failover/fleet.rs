@@ -22,8 +22,12 @@ impl Machine {
         Saved { phases: Some(Box::new(phases)), ..self.saved() }
     }
 
-    /// Copies what the leader has stored. The standings of clusters stay. Waits for transactions and consumers begin anew.
+    /// Copies what the leader has stored. The standings of clusters stay. Waits for transactions and consumers begin anew if
+    /// anything has changed.
     pub fn adopt(&mut self, saved: &Saved, now: Now) {
+        if self.saved_for_fleet() == *saved {
+            return;
+        }
         let activated = if saved.since == self.since { self.activated } else { now };
         let restored = Self::restore(saved, self.chain.clone(), self.rules.clone(), activated);
         *self = Self { seen: std::mem::take(&mut self.seen), ..restored };

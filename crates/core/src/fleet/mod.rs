@@ -88,6 +88,8 @@ pub struct Member {
     awake: Now,
     /// After a loss of etcd nothing is decided before this time: other instances may serve, and not be registered yet.
     quiet_until: Now,
+    /// An instance that finds no leader at its start serves nobody before this time: etcd may have lost what others serve with.
+    serves_from: Option<Now>,
     /// Generations with the time at which they were first read, as long as somebody may serve with an older one.
     recent: VecDeque<(u64, Now)>,
     /// No permit for an older generation is valid any more.
@@ -108,6 +110,7 @@ impl Member {
             ticked: now,
             awake: now,
             quiet_until: Now::ZERO,
+            serves_from: None,
             recent: VecDeque::new(),
             settled: 0,
         }
@@ -146,14 +149,26 @@ impl Member {
             self.newest = view.generation;
             self.recent.push_back((view.generation, now));
         }
-        (self.view, self.until, self.failures) = (view, renewed + FLEET_PERMIT, 0);
+        let serves_from =
+            *self.serves_from.get_or_insert(if view.leader.is_some() { now } else { now + ETCD_LEASE });
+        if now >= serves_from && view.instances.values().all(|report| report.confirmed <= self.newest) {
+            self.until = renewed + FLEET_PERMIT;
+        }
+        (self.view, self.failures) = (view, 0);
+    }
+
+    /// etcd answers, but another process has the state or this instance's name. That is no loss of etcd.
+    pub fn on_contested(&mut self) {
+        self.failures = 0;
     }
 
     /// An attempt to reach etcd that began at `begun` has failed.
     pub fn on_failure(&mut self, begun: Now, now: Now) {
         self.tick(now);
         if begun >= self.awake {
-            self.failures = self.failures.saturating_add(1);
+            // In so long an attempt several members have failed.
+            let count = if now >= begun + ETCD_LEASE { FAILURES } else { 1 };
+            self.failures = self.failures.saturating_add(count);
         }
     }
 

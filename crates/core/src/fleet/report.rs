@@ -23,7 +23,7 @@ pub struct Report {
     pub connections: u64,
     /// What its probes say, by cluster.
     pub clusters: BTreeMap<Arc<str>, Vote>,
-    /// All its chains by name.
+    /// Its chains by name, except for those whose configuration lacks the cluster that the fleet uses.
     pub chains: BTreeMap<Arc<str>, ChainReport>,
     /// Commands that wait for the leader, by a unique id.
     pub commands: BTreeMap<Arc<str>, Forwarded>,

@@ -90,6 +90,27 @@ fn nobody_leads_while_another_instance_knows_more_than_etcd() {
 }
 
 #[test]
+fn a_new_instance_serves_nobody_while_others_may_know_more_than_etcd() {
+    let mut member = Member::new("0".into(), Decide::Majority, OnStateLoss::Serve, ms(0));
+    let leases = [(0, 5), (2_000, 8), (2_500, 5)].map(|(at, confirmed)| {
+        member.on_view(View { leader: None, ..view(&[(5, Quorum), (confirmed, Quorum)]) }, ms(at), ms(at));
+        member.lease()
+    });
+    assert_eq!(leases, [Lease::Expired, Lease::Expired, Lease::Held]);
+}
+
+#[test]
+fn a_reset_replaces_a_higher_commit_that_only_another_instance_knows() {
+    let (here, there, journal) = (Groups::default(), Groups::default(), Arc::<Journal>::default());
+    here.saw("g", "t", 0, &"a".into(), 2, 100);
+    there.saw("g", "t", 0, &"a".into(), 2, 1_000);
+    here.share(journal.clone());
+    here.share_reset(("g", "t", 0), &"a".into(), 2, 500);
+    due(&journal).iter().for_each(|fact| there.learn(fact));
+    assert_eq!(there.place("g", "t", 0, "a", 9), Place::Here(500));
+}
+
+#[test]
 fn a_permit_counts_its_gaps() {
     let permit = Permit::default();
     assert!(permit.set(ms(10), false, || ms(1)));

@@ -5,7 +5,7 @@ use crate::state::{ChainState, State};
 use pointsman_core::{
     Now,
     failover::{Consumers, Saved},
-    fleet::Lease,
+    fleet::{Lease, Progress},
     limits::FENCE_WAIT,
     rules::Side,
     snapshot::{self, Snapshot},
@@ -40,15 +40,12 @@ impl Reconciler {
     pub(in super::super) fn adopt_decisions(&mut self) {
         let Some(fleet) = &mut self.fleet else { return };
         let (now, nothing) = (self.around.clock.now(), ChainState::default());
-        for (chain, notes) in self.chains.iter_mut().zip(&mut fleet.chains) {
+        for (chain, notes) in self.chains.iter_mut().zip(&fleet.chains) {
             let stored = fleet.state.chains.get(&chain.id).unwrap_or(&nothing);
             let saved = &stored.failover;
-            // Without etcd nobody ends a drain or a wait for transactions. They end as at a restart, which all instances do alike.
+            // Without etcd a wait for transactions ends at once, and a drain when `end_drains` says so. Both end as at a restart.
             let is_alone = fleet.member.lease() == Lease::ServingWithout && saved.active.is_some();
-            if is_alone && saved.trailing {
-                notes.ended_alone = saved.since;
-            }
-            let keeps_phases = !(is_alone || (saved.trailing && notes.ended_alone == saved.since));
+            let keeps_phases = if saved.trailing { notes.ended_alone != saved.since } else { !is_alone };
             let phases = saved.phases.clone().filter(|_| keeps_phases);
             let point = chain.handover.point.generation;
             chain.adopt(&Saved { phases, ..saved.clone() }, stored, &self.clusters, now);
@@ -59,6 +56,28 @@ impl Reconciler {
         }
         self.generation = fleet.state.generation;
         self.install(self.snapshot());
+    }
+
+    /// Without etcd: ends the drains that instances with etcd have ended by now.
+    pub(super) fn end_drains(&mut self) {
+        let Some(fleet) = self.fleet.as_mut().filter(|fleet| fleet.member.lease() == Lease::ServingWithout)
+        else {
+            return;
+        };
+        let (alone, mut has_ended) = (self.around.clock.now().saturating_sub(fleet.held_at), false);
+        for (Chain { machine, rules, .. }, notes) in self.chains.iter().zip(&mut fleet.chains) {
+            if machine.trailing() && (machine.fence().is_some() || alone >= rules.consumer_drain) {
+                notes.ended_alone = machine.since();
+                notes.drain = Some((machine.since(), Progress::Committed));
+                has_ended = true;
+            }
+        }
+        if has_ended {
+            tracing::warn!(
+                "consumers leave the old cluster without etcd; records that they have not read stay there"
+            );
+            self.adopt_decisions();
+        }
     }
 
     /// Publishes the snapshot of a stored state, and confirms it when all connections have left older ones.

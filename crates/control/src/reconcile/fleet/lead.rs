@@ -3,24 +3,29 @@
 use super::super::{membership::Leading, reconciler::Reconciler};
 use crate::state::{Proposal, State};
 use pointsman_core::{
-    failover::{Input, Refusal},
+    failover::Refusal,
     fleet::{ChainReport, Progress},
 };
 use std::{sync::Arc, time::Duration};
 
+/// How long a proposal may take until it is read back.
+const PROPOSAL_WAIT: Duration = Duration::from_secs(30);
 /// Pause after a failed write.
 const RETRY: Duration = Duration::from_secs(1);
 
 impl Reconciler {
     pub(super) fn step_up(&mut self, election: u64) {
         let Some(fleet) = &mut self.fleet else { return };
-        fleet.leading = Some(Leading { election, has_changes: true, proposal: None });
+        fleet.leading =
+            Some(Leading { election, has_changes: true, proposal: None, deadline: Duration::MAX });
         fleet.chains.iter_mut().for_each(|notes| notes.passed = 0);
         self.generation = self.generation.max(fleet.proposed);
         let now = self.around.clock.now();
         for at in 0..self.chains.len() {
             self.refresh_state(at, now);
-            self.step(at, Input::Timer);
+            // A reload may have removed the active cluster while this instance followed.
+            let (clusters, rules) = (self.chains[at].clusters.clone(), self.chains[at].rules.clone());
+            self.step_with(at, |machine, moment| machine.configure(clusters, rules, moment));
         }
     }
 
@@ -72,6 +77,7 @@ impl Reconciler {
         }
         let Some(leading) = &mut fleet.leading else { return };
         (leading.has_changes, leading.proposal, fleet.proposed) = (false, Some(snapshot), self.generation);
+        leading.deadline = self.around.clock.now() + PROPOSAL_WAIT;
         fleet.link.propose(Proposal { state, after: fleet.revision.clone(), election: leading.election });
     }
 

@@ -9,6 +9,7 @@ mod follow;
 mod lead;
 
 use super::{
+    chain::Chain,
     cluster::ClusterMonitor,
     events::Event,
     membership::{ChainNotes, Commands, Figures, Fleet},
@@ -54,6 +55,7 @@ impl Reconciler {
             state: first.stored.state.clone(),
             revision: String::new(),
             confirmed: 0,
+            held_at: Now::ZERO,
             is_leaving: false,
             leading: None,
             proposed: 0,
@@ -77,6 +79,7 @@ impl Reconciler {
                 fleet.member.on_failure(begun, Clock::boot_time());
                 fleet.figures.problem = Some(why);
             }
+            News::Contested => fleet.member.on_contested(),
             News::NotStored(generation, why) => self.on_not_stored(generation, &why),
         }
     }
@@ -108,17 +111,25 @@ impl Reconciler {
                 fleet.state.generation,
                 stored.state.generation
             );
-            self.save();
+            self.step_down();
         }
     }
 
     /// No connection uses a generation before this one any more. At a fence the others get what these connections have left behind.
     pub(super) fn on_passed(&mut self, generation: u64) {
         let Some(fleet) = &mut self.fleet else { return };
-        fleet.confirmed = fleet.confirmed.max(generation);
-        for chain in self.chains.iter().filter(|chain| chain.machine.fence().is_some()) {
+        let before = fleet.confirmed;
+        fleet.confirmed = before.max(generation);
+        for (chain, notes) in self.chains.iter().zip(&mut fleet.chains) {
+            // An instance that was waited out reads the activation without the fence.
+            let is_new_term =
+                std::mem::replace(&mut notes.handed_over, chain.machine.since()) != notes.handed_over;
+            let has_missed_fence = is_new_term && generation > before + 1;
+            if chain.machine.fence().is_none() && !has_missed_fence {
+                continue;
+            }
             let Some(journal) = fleet.journals.get(chain.id.name()) else { continue };
-            if chain.machine.active().is_none() {
+            if chain.machine.active().is_none() || has_missed_fence {
                 chain.handover.commits.all().into_iter().for_each(|id| journal.note(Fact::InDoubt(id)));
             }
             journal.release(usize::MAX);
@@ -130,10 +141,14 @@ impl Reconciler {
         let Some(fleet) = &mut self.fleet else { return };
         fleet.member.tick(Clock::boot_time());
         let leads = fleet.member.leads().filter(|_| self.around.clock.now() >= fleet.retry_at);
-        if fleet.leading.as_ref().is_some_and(|leading| Some(leading.election) != leads) {
+        if fleet.leading.as_ref().is_some_and(|leading| {
+            Some(leading.election) != leads
+                || (leading.proposal.is_some() && self.around.clock.now() >= leading.deadline)
+        }) {
             self.step_down();
         }
         self.update_lease();
+        self.end_drains();
         (0..self.chains.len()).for_each(|at| self.count_votes(at));
         if let Some(election) = leads.filter(|_| self.follows()) {
             self.step_up(election);
@@ -158,6 +173,9 @@ impl Reconciler {
     fn update_lease(&mut self) {
         let Some(fleet) = &mut self.fleet else { return };
         let lease = fleet.member.lease();
+        if lease == Lease::Held {
+            fleet.held_at = self.around.clock.now();
+        }
         if fleet.permit.set(fleet.member.serves_until(), lease == Lease::Fenced, Clock::boot_time) {
             self.snapshots.send_modify(|_| {});
         }
@@ -166,7 +184,7 @@ impl Reconciler {
         };
         let why = fleet.figures.problem.as_deref().unwrap_or("etcd has not answered in time");
         match lease {
-            Lease::Held => tracing::info!("this instance has a lease again"),
+            Lease::Held => tracing::info!("this instance has a lease, and serves clients"),
             Lease::Expired => tracing::warn!("the lease has ended: {why}. Clients wait"),
             Lease::ServingWithout => tracing::error!("{why}. Traffic continues, but no switch is possible"),
             Lease::Fenced => tracing::error!("{why}. Clients are refused (`on_state_loss: fence`)"),
@@ -240,10 +258,18 @@ impl Reconciler {
         let now = self.around.clock.now();
         let vote =
             |c: &ClusterMonitor| Vote { standing: c.health.verdict().standing, max_epoch: c.max_epoch() };
-        let chains = self.chains.iter().zip(&fleet.chains).map(|(chain, notes)| {
-            let transactions_ended = chain.machine.parting().is_some() && chain.open_transactions(now) == 0;
-            (chain.id.name().into(), ChainReport { transactions_ended, drain: notes.drain })
-        });
+        // As the leader, an instance without the active cluster would move everybody.
+        let has_cluster = |chain: &Chain| {
+            let active = fleet.state.chains.get(&chain.id).and_then(|stored| stored.failover.active.as_ref());
+            active.into_iter().chain(chain.machine.heading()).all(|name| chain.clusters.contains(name))
+        };
+        let chains = self.chains.iter().zip(&fleet.chains).filter(|(chain, _)| has_cluster(chain)).map(
+            |(chain, notes)| {
+                let transactions_ended =
+                    chain.machine.parting().is_some() && chain.open_transactions(now) == 0;
+                (chain.id.name().into(), ChainReport { transactions_ended, drain: notes.drain })
+            },
+        );
         let Commands { waiting, answers, .. } = &fleet.commands;
         let addressed = waiting.iter().filter(|(_, waiting)| waiting.command.election > 0);
         let stored = answers.iter().filter(|(_, (generation, _))| *generation <= fleet.state.generation);

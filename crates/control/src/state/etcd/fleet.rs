@@ -42,6 +42,8 @@ use tokio::{
 
 /// A watch is opened again after this time, because its member may have gone silent.
 const WATCH: Duration = Duration::from_secs(10);
+/// Failed rounds in a row after which a leader resigns.
+const RESIGNS_AFTER: u32 = 3;
 /// How long a start waits for an etcd that does not answer.
 const START: Duration = Duration::from_secs(15);
 
@@ -54,6 +56,8 @@ pub(crate) enum News {
     Read(Reading),
     /// The round that began at this boot time has failed.
     Failed(Now, String),
+    /// Another process has the state, or the name of this instance.
+    Contested,
     /// The state of this generation may not have been stored.
     NotStored(u64, String),
 }
@@ -192,7 +196,7 @@ async fn make_rounds(
     wake: &Notify,
     report: &(dyn Fn(News) + Send + Sync),
 ) -> Option<String> {
-    let (mut contested, mut is_last) = (None, false);
+    let (mut contested, mut failures, mut is_last) = (None, 0_u32, false);
     while !is_last {
         tokio::select! {
             changed = wanted.changed() => is_last = changed.is_err(),
@@ -202,18 +206,24 @@ async fn make_rounds(
         let (outbox, begun) = (wanted.borrow_and_update().clone(), Clock::boot_time());
         match rounds.run(&outbox, journals).await {
             Ok(reading) => {
-                contested = None;
+                (contested, failures) = (None, 0);
                 report(News::Read(reading));
                 continue;
             }
-            Err(EtcdProblem::Unreadable(why)) => report(News::Failed(begun, why)),
+            Err(EtcdProblem::Unreadable(why)) => {
+                report(News::Failed(begun, why));
+                (contested, failures) = (None, failures.saturating_add(1));
+                if failures >= RESIGNS_AFTER {
+                    rounds.resign().await;
+                }
+            }
             Err(EtcdProblem::Damaged(what)) => {
                 report(News::Failed(begun, format!("the state is damaged: {what}")));
             }
             Err(EtcdProblem::Newer(format)) => return Some(format!("a newer version with format {format}")),
             Err(EtcdProblem::OtherFleet(difference)) => return Some(format!("another fleet ({difference})")),
             // The key may belong to a lease that is about to end. Clients wait meanwhile.
-            Err(_) if begun < *contested.get_or_insert(begun) + CRASHED => {}
+            Err(_) if begun < *contested.get_or_insert(begun) + CRASHED => report(News::Contested),
             Err(EtcdProblem::InUse(holder)) => return Some(holder),
             Err(EtcdProblem::NameTaken(name)) => {
                 return Some(format!("another instance with the name {name}"));

@@ -20,8 +20,20 @@ impl Members {
         clusters.for_each(|cluster| self.recall_all(cluster, generation));
     }
 
+    /// Tells the other instances that members of a group must not rejoin with their positions.
+    pub fn share_reset(&self, group: &str) {
+        if let Some(journal) = &self.table().journal {
+            journal.note(Fact::Reset(group.into()));
+        }
+    }
+
     /// Applies a fact of another instance.
     pub fn learn(&self, fact: &Fact, now: crate::Now) {
+        if let Fact::Reset(group) = fact
+            && !self.resets.was_reset(group)
+        {
+            self.resets.hold(group, now);
+        }
         let (Fact::Joined((cluster, group, id), ..) | Fact::Left((cluster, group, id))) = fact else {
             return;
         };

@@ -10,9 +10,26 @@ impl Groups {
         self.table().journal = Some(journal);
     }
 
+    /// Takes a commit without a member id, before [`saw`](Self::saw) does. It may be an operator's, and lower than one that only another
+    /// instance knows. Consumers that commit like this all the time have a deferred commit, and stay deferred.
+    pub(crate) fn share_reset(
+        &self,
+        (group, topic, partition): (&str, &str, i32),
+        cluster: &Arc<str>,
+        since: u64,
+        offset: i64,
+    ) {
+        let Some(journal) = self.table().journal.clone() else { return };
+        let key = (group.into(), topic.into(), partition);
+        if !journal.defers(&key) {
+            journal.note(Fact::Rewound(key, (cluster.clone(), since, offset)));
+        }
+    }
+
     /// Applies a fact of another instance.
     pub fn learn(&self, fact: &Fact) {
         let mut table = self.table();
+        table.sightings += u64::from(matches!(fact, Fact::OffsetDeleted(_) | Fact::GroupDeleted(_)));
         match fact {
             Fact::Committed(key, commit) | Fact::Rewound(key, commit) => {
                 let ((group, topic, partition), (cluster, since, offset)) = (key, commit);
@@ -54,9 +71,11 @@ impl Table {
         }
     }
 
-    pub(super) fn share(&self, fact: impl FnOnce() -> Fact) {
+    /// Notes a deletion. It counts as a sighting, so that the leader stores the groups again.
+    pub(super) fn share(&mut self, fact: impl FnOnce() -> Fact) {
         if let Some(journal) = &self.journal {
             journal.note(fact());
+            self.sightings += 1;
         }
     }
 }

@@ -21,6 +21,14 @@ pub(crate) fn look(exchange: &Exchange, body: &mut Struct, cx: &Context<'_>) -> 
     let group = exchange.scan.keys.first().unwrap_or_default();
     match exchange.rule.key {
         ApiKey::OFFSET_COMMIT => note_commits(&exchange.scan, body, cx, |topic, index, offset| {
+            if exchange.scan.member.as_deref().is_none_or(str::is_empty) {
+                cx.chain.groups.share_reset(
+                    (group, topic, index),
+                    &cx.active.cluster.name,
+                    cx.active.since,
+                    offset,
+                );
+            }
             saw(group, topic, index, offset, cx);
         }),
         ApiKey::TXN_OFFSET_COMMIT => note_commits(&exchange.scan, body, cx, |topic, index, offset| {

@@ -89,9 +89,11 @@ impl Facts {
         std::mem::take(&mut self.received)
     }
 
-    /// Reads all batches again.
-    pub(super) fn rewind(&mut self) {
-        self.revision = 0;
+    /// Reads all batches again if etcd is at an earlier revision than before, as after a restore.
+    pub(super) fn check_revision(&mut self, revision: &str) {
+        if revision.parse().is_ok_and(|revision: u64| revision < self.revision) {
+            self.revision = 0;
+        }
     }
 }
 

@@ -17,7 +17,7 @@ use crate::clock::Clock;
 use pointsman_core::{
     Now,
     fleet::{Leader, Report, View},
-    limits::ETCD_RENEWAL,
+    limits::{ETCD_LEASE, ETCD_RENEWAL},
 };
 use serde_json::Value;
 use std::{sync::Arc, time::Duration};
@@ -115,6 +115,7 @@ impl Rounds {
             self.facts.read(),
         ]);
         let answer = self.txn(vec![leased(&self.key(), &self.lease)], then).await?;
+        self.facts.check_revision(&answer.header.revision);
         if !answer.succeeded {
             return Ok(None);
         }
@@ -131,7 +132,6 @@ impl Rounds {
     /// Registers this instance, unless the state is not one that it can use.
     async fn register(&mut self) -> Result<(), EtcdProblem> {
         // etcd may have been restored, and use the same revisions again.
-        self.facts.rewind();
         self.stored.revision.clear();
         let mut found =
             self.txn(Vec::new(), vec![get(&self.space.leader()), get(&self.space.state())]).await?.found();
@@ -194,6 +194,13 @@ impl Rounds {
 
     async fn delete_own(&self, key: &str) -> Result<(), Fault> {
         self.txn(vec![leased(key, &self.lease)], vec![delete(key)]).await.map(drop)
+    }
+
+    /// Gives the leader's key back if renewals succeed but rounds do not. Otherwise nobody would decide.
+    pub(super) async fn resign(&self) {
+        if Clock::boot_time() < self.renewed + ETCD_LEASE {
+            drop(self.delete_own(&self.space.leader()).await);
+        }
     }
 
     /// Leaves the fleet. The lease is not revoked, so that the others can still read the last facts. If this fails, the lease ends the keys.
