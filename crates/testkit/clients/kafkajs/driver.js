@@ -1,11 +1,14 @@
 // One producer, one group consumer or one administrator of kafkajs, told by one JSON argument.
 'use strict'
 
-const { Kafka, logLevel } = require('kafkajs')
+const { CompressionCodecs, CompressionTypes, Kafka, logLevel } = require('kafkajs')
 const { setTimeout: sleep } = require('node:timers/promises')
 const { randomBytes } = require('node:crypto')
 const readline = require('node:readline')
 const credentials = require('./credentials.js')
+
+// franz-go compresses with it by default.
+CompressionCodecs[CompressionTypes.Snappy] = require('kafkajs-snappy')
 
 const spec = JSON.parse(process.argv[2])
 let stopped = false
