@@ -253,6 +253,8 @@ pub const IDLE_OFFSETS: Bound = Bound { bytes: 64 << 20, unused: Duration::from_
 pub const MESH_TOPIC_CHANGE: Duration = Duration::from_secs(35);
 /// How long a heartbeat or a list waits for one chain of a mesh. Two rounds end before a client gives up, which is after 30 s by default.
 pub const MESH_CALL: Duration = Duration::from_secs(10);
+/// Transactional producers of a mesh that are remembered as replaced, 16 bytes each. An older one is told to abort instead of being fenced.
+pub const REPLACED_PRODUCERS: usize = 10_000;
 /// Filters in a DeleteAcls request to a mesh. Each is a request to each chain, whose answer is held until all have come.
 pub const MESH_ACL_FILTERS: usize = 100;
 /// Batches of idempotent producers whose order is kept after a switch, per virtual cluster: about 700 bytes for a producer at a partition, so

@@ -8,9 +8,13 @@
 //! Before a planned switch transactions are *held*: those that are open may end, and no other begins. Both are decided under one lock, so
 //! from then on the number of open ones only falls.
 
-use crate::{Now, chain::producer_ids::ProducerIds, limits::TRANSACTIONAL_IDS};
+use crate::{
+    Now,
+    chain::producer_ids::ProducerIds,
+    limits::{REPLACED_PRODUCERS, TRANSACTIONAL_IDS},
+};
 use std::{
-    collections::HashMap,
+    collections::{HashMap, VecDeque},
     sync::{Arc, Mutex, MutexGuard, PoisonError},
     time::Duration,
 };
@@ -32,6 +36,8 @@ struct Table {
     producers: HashMap<i64, Holder>,
     /// The producer that holds a transactional id.
     names: HashMap<Arc<str>, i64>,
+    /// In a mesh: producers whose successors have other ids, oldest first. No coordinator would fence them.
+    replaced: VecDeque<Identity>,
     bytes: usize,
     /// No transaction may begin.
     held: bool,
@@ -226,6 +232,23 @@ impl Holders {
     /// The term of the cluster that has the open transaction of a producer.
     pub fn open_in(&self, producer: i64) -> Option<i64> {
         self.table().producers.get(&producer)?.open.map(|open| open.term)
+    }
+
+    /// A new producer with this id takes the transactional id over.
+    pub(crate) fn replace(&self, name: &str, by: i64) {
+        let mut table = self.table();
+        let former = table.names.get(name).copied().filter(|id| *id != by);
+        let former = former.and_then(|id| Some(Identity { id, epoch: table.producers.get(&id)?.epoch }));
+        table.replaced.extend(former);
+        if table.replaced.len() > REPLACED_PRODUCERS {
+            table.replaced.pop_front();
+        }
+    }
+
+    pub(crate) fn is_replaced(&self, producer: Identity) -> bool {
+        let table = self.table();
+        table.producers.get(&producer.id).is_none_or(|holder| holder.epoch != producer.epoch)
+            && table.replaced.contains(&producer)
     }
 
     /// The transactional id that a producer holds.

@@ -104,7 +104,7 @@ fn config(ground: &Ground, address: &str, admin: &str) -> String {
         text += &format!("  {name}: {{ bootstrap_servers: [{servers}], health: {{ timeout: 10s }} }}\n");
     }
     text += &format!("virtual_clusters:\n  main:\n    listen: {address}\n    slots: 1\n");
-    text += "    failover: { hold: 3s, consumer_drain: 60s }\n    routes:\n";
+    text += "    failover: { hold: 3s, consumer_drain: 30s }\n    routes:\n";
     for (chain, topics) in ROUTES.iter().enumerate() {
         let standby = if chain == FAILING { format!(", {}", CLUSTERS[STANDBY]) } else { String::new() };
         text += &format!("      - {{ topics: \"{topics}\", chain: [{}{standby}] }}\n", CLUSTERS[chain]);

@@ -2,7 +2,10 @@
 
 use super::{Answers, Asked, NO_ROUTE, Next, Then, is_retriable, keep, lists};
 use crate::{rules::error, snapshot::ChainIndex};
-use pointsman_wire::value::{Struct, Value};
+use pointsman_wire::{
+    ApiKey,
+    value::{Struct, Value},
+};
 use std::collections::BTreeMap;
 
 const NON_EMPTY_GROUP: i16 = 68;
@@ -146,14 +149,39 @@ pub(super) fn describe(asked: &Asked, request: Struct) -> Next {
     )
 }
 
-/// Offsets on other chains are deleted only if the home chain finds no members. A group is gone if some chain had it and none refuses.
+/// Nothing is deleted until all coordinators answer: a client that retries a partial deletion would be told that the group does not exist.
 pub(super) fn delete(asked: &Asked, request: Struct) -> Next {
+    let describe = Struct::new().with("Groups", request.get("GroupsNames").clone());
+    let chains: Vec<ChainIndex> = asked.chains().collect();
+    let calls =
+        chains.iter().map(|chain| asked.call_api(*chain, ApiKey(15), i16::MAX, describe.clone())).collect();
+    let asked = asked.clone();
+    Next::Ask(
+        calls,
+        Then::new(move |answers| delete_described(&asked, request, &by_group(&chains, &answers, "Groups"))),
+    )
+}
+
+/// Offsets on other chains are deleted only if the home chain finds no members. A group is gone if some chain had it and none refuses.
+fn delete_described(asked: &Asked, request: Struct, described: &BTreeMap<String, Entries>) -> Next {
     fn is_gone(group: &Struct) -> bool {
         matches!(group.i16("ErrorCode"), 0 | error::GROUP_ID_NOT_FOUND)
     }
-    let has_members = |group: &String| asked.state().members.has_live_member(group, asked.now);
-    let (live, groups): (Vec<String>, _) = names(&request, "GroupsNames").into_iter().partition(has_members);
-    let refused = live.iter().map(|group| failed(group, NON_EMPTY_GROUP)).collect();
+    let (mut groups, mut refused) = (Vec::new(), Vec::new());
+    for group in names(&request, "GroupsNames") {
+        let is_unavailable = described
+            .get(&group)
+            .into_iter()
+            .flatten()
+            .any(|(_, entry)| is_retriable(entry.i16("ErrorCode")));
+        if asked.state().members.has_live_member(&group, asked.now) {
+            refused.push(failed(&group, NON_EMPTY_GROUP));
+        } else if is_unavailable {
+            refused.push(failed(&group, error::COORDINATOR_LOAD_IN_PROGRESS));
+        } else {
+            groups.push(group);
+        }
+    }
     let replaces = |entry: &Struct, other: &Struct| is_gone(entry) && !is_dead(other);
     HomeFirst { arrays: ["GroupsNames", "Results"], goes_on: is_gone, replaces }
         .ask(asked, request, groups, refused)

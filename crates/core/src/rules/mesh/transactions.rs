@@ -6,7 +6,12 @@ use super::{
     offsets::{Member, as_committer, failed, has_moved, without_member},
     renewal,
 };
-use crate::{chain::producer_ids::ProducerIds, rules::error, signal::Signal, snapshot::ChainIndex};
+use crate::{
+    chain::{holders::Identity, producer_ids::ProducerIds},
+    rules::error,
+    signal::Signal,
+    snapshot::ChainIndex,
+};
 use pointsman_wire::{
     ApiKey,
     value::{Struct, Value},
@@ -20,7 +25,16 @@ const OPERATION_NOT_ATTEMPTED: i16 = 55;
 const ADDED_BY_CLIENTS: i16 = 3;
 
 pub(super) fn begin(asked: &Asked, request: Struct) -> Next {
+    let producer = Identity {
+        id: request.get("ProducerId").as_int().unwrap_or(-1),
+        epoch: request.i16("ProducerEpoch"),
+    };
+    let is_replaced =
+        || producer.id >= 0 && asked.virtual_cluster.home().commits.holders.is_replaced(producer);
     match asked.key {
+        // Whatever else it sends ends in one of these two, with which it would take the transactional id back.
+        ApiKey::INIT_PRODUCER_ID if is_replaced() => fenced(asked.version >= 4),
+        ApiKey::END_TXN if is_replaced() => fenced(asked.version >= 2),
         ApiKey::INIT_PRODUCER_ID => Next::Pass(of_producer(asked, request.opt_str("TransactionalId"))),
         ApiKey::ADD_PARTITIONS_TO_TXN if asked.version > ADDED_BY_CLIENTS => {
             Next::Answer(Struct::new().with("ErrorCode", error::CLUSTER_AUTHORIZATION_FAILED))
@@ -33,6 +47,12 @@ pub(super) fn begin(asked: &Asked, request: Struct) -> Next {
             Next::Pass(open.unwrap_or_else(|| of_producer(asked, request.opt_str("TransactionalId"))))
         }
     }
+}
+
+fn fenced(knows_producer_fenced: bool) -> Next {
+    const PRODUCER_FENCED: i16 = 90;
+    let code = if knows_producer_fenced { PRODUCER_FENCED } else { error::INVALID_PRODUCER_EPOCH };
+    Next::Answer(Struct::new().with("ErrorCode", code).with("ProducerId", -1).with("ProducerEpoch", -1))
 }
 
 /// The chain that has the open transaction of a producer, as its client knows it.

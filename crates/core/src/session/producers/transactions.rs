@@ -242,6 +242,10 @@ impl Session {
         let gives = key == ApiKey::INIT_PRODUCER_ID || (key == ApiKey::END_TXN && version >= END_GIVES_ID);
         let given = ids.given(given.id).map(|id| Identity { id, ..given }).filter(|g| gives && g.id >= 0);
         let Some(holder) = given.or(producer) else { return };
+        let is_new = key == ApiKey::INIT_PRODUCER_ID && exchange.stands_for.is_none() && !scan.stale_producer;
+        if is_new && self.client.is_branch {
+            commits.holders.replace(name, holder.id);
+        }
         // TxnOffsetCommit goes to the coordinator of its group.
         if key != ApiKey::TXN_OFFSET_COMMIT {
             let timeout = u64::try_from(commits.timeout(name)).unwrap_or(0);

@@ -162,6 +162,7 @@ fn a_group_is_deleted_elsewhere_only_if_its_home_chain_deletes_it() {
         let answer = |code: i16| {
             Struct::new().with("Results", vec![Struct::new().with("GroupId", "g").with("ErrorCode", code)])
         };
+        rig.sent().iter().for_each(|described| rig.answer(described, &Struct::new()));
         let first = rig.sent_one();
         assert_eq!(first.to.chain, 0);
         rig.answer(&first, &answer(home));
@@ -188,4 +189,14 @@ fn a_group_with_members_on_one_chain_is_not_listed_as_empty() {
     rig.ask(16, 4, &Struct::new().with("StatesFilter", vec![Value::from("empty")]));
     listed(&mut rig, [&[("g", "Empty")], &[("g", "Stable")], &[("h", "Empty")]]);
     assert_eq!(results(&rig.reply(), "Groups", "GroupId"), [("h".into(), 0)]);
+}
+
+#[test]
+fn a_group_is_deleted_nowhere_while_one_coordinator_is_unavailable() {
+    let mut rig = super::groups::group();
+    rig.change_chain(2, |chain| chain.active = None);
+    rig.ask(42, 2, &Struct::new().with("GroupsNames", vec![Value::from("g")]));
+    rig.sent().iter().for_each(|described| rig.answer(described, &Struct::new()));
+    assert!(rig.sent().is_empty());
+    assert_eq!(results(&rig.reply(), "Results", "GroupId"), [("g".into(), 14)]);
 }

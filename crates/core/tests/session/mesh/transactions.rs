@@ -208,3 +208,19 @@ fn a_producer_begins_on_the_chain_of_its_rule_and_its_successor_fences_it_there(
     rig.change_routes(without_rule);
     assert_eq!(init(&mut rig, 7).0, 2);
 }
+
+#[test]
+fn a_producer_whose_successor_has_another_id_is_fenced_and_cannot_take_its_place_back() {
+    let mut rig = rig();
+    let (_, zombie) = init(&mut rig, 7);
+    init(&mut rig, 8);
+    for ((key, version), code) in [((26, 5), 90), ((26, 1), 47), ((22, 4), 90)] {
+        rig.ask(
+            key,
+            version,
+            &Struct::new().with("TransactionalId", "tx").with("ProducerId", zombie).with("ProducerEpoch", 0),
+        );
+        assert!(rig.sent().is_empty());
+        assert_eq!(rig.reply().i16("ErrorCode"), code);
+    }
+}
