@@ -64,3 +64,22 @@ fn nobody_joins_during_a_reset_and_the_hold_ends_by_itself() {
         pass(&mut rig, key);
     }
 }
+
+#[test]
+fn a_removed_member_claims_no_partitions_even_if_another_process_did_the_reset() {
+    // A subscription of version 1 to topic `t`, which owns partition 0.
+    let claims =
+        bytes::Bytes::from_static(b"\0\x01\0\0\0\x01\0\x01t\0\0\0\0\0\0\0\x01\0\x01t\0\0\0\x01\0\0\0\0");
+    let protocols = vec![Struct::new().with("Name", "cooperative-sticky").with("Metadata", claims)];
+    let join =
+        Struct::new().with("GroupId", "g").with("ProtocolType", "consumer").with("Protocols", protocols);
+    let mut rig = member();
+    let names_topic = ["m", ""].map(|id| {
+        rig.ask(ApiKey::JOIN_GROUP.0, 5, &join.clone().with("MemberId", id));
+        let sent = rig.sent_one();
+        rig.answer(&sent, &Struct::new().with("ErrorCode", 25_i16));
+        rig.reply();
+        sent.body.structs("Protocols").any(|p| p.bytes("Metadata").is_some_and(|bytes| bytes.contains(&b't')))
+    });
+    assert_eq!(names_topic, [true, false]);
+}

@@ -76,9 +76,13 @@ impl Session {
         match body.i16("ErrorCode") {
             // A member that was only given its id is waited for by the group all the same.
             0 | error::MEMBER_ID_REQUIRED => {}
-            error::UNKNOWN_MEMBER_ID => return self.lost_in_join(key, unassigned),
+            error::UNKNOWN_MEMBER_ID => {
+                self.member.was_removed |= matches!(key, ApiKey::JOIN_GROUP | ApiKey::SYNC_GROUP);
+                return self.lost_in_join(key, unassigned);
+            }
             _ => return,
         }
+        self.member.was_removed &= key != ApiKey::SYNC_GROUP;
         match key {
             ApiKey::JOIN_GROUP => self.members().joined(&cluster, &group, body.str("MemberId"), joined, join),
             ApiKey::HEARTBEAT => self.note_alive(&cluster, &group, &member, joined),

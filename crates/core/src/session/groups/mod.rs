@@ -17,6 +17,8 @@ pub(crate) struct Member {
     membership: Option<Membership>,
     /// It learned while it joined a group that it is unknown there.
     lost_in_join: bool,
+    /// Its coordinator has removed it, for example for an offset reset, and it has no new assignment yet.
+    was_removed: bool,
     last: Option<Box<reset::LastAsMember>>,
     /// With one log: the generation in which it may join again with the positions that it has; 0: none.
     keeps_positions: u64,

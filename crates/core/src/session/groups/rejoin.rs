@@ -93,7 +93,8 @@ impl Session {
                 Ok(())
             }
             Place::Here(Standing::New | Standing::NewWithoutClaims)
-                if rule.key == ApiKey::JOIN_GROUP && (moved || self.members().resets.was_reset(group)) =>
+                if rule.key == ApiKey::JOIN_GROUP
+                    && (moved || self.member.was_removed || self.members().resets.was_reset(group)) =>
             {
                 self.without_claims(id, frame);
                 Ok(())
