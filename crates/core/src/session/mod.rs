@@ -186,7 +186,7 @@ impl Session {
     pub fn reads(&self) -> bool {
         match &self.incoming {
             Some(incoming) => {
-                let takes = self.mesh.as_deref().is_none_or(Mesh::takes_pieces);
+                let takes = self.mesh.as_deref().is_none_or(Mesh::takes_pieces) && !self.is_held_in_branch();
                 takes && !incoming.waits() && !self.is_switching()
             }
             None => self.accepts(),

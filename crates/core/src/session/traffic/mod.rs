@@ -20,7 +20,7 @@ use super::{
     output::close,
     pipeline::{
         Pipeline,
-        exchange::{Exchange, State},
+        exchange::{Asked, Exchange, State},
     },
 };
 use crate::{Now, metrics::CloseReason, traffic::client_quotas};
@@ -41,7 +41,16 @@ impl Session {
     pub(crate) fn is_muted(&self) -> bool {
         let in_branch =
             || self.mesh.iter().flat_map(|mesh| mesh.sessions()).any(|s| s.muted_until().is_some());
-        self.client.meter.is_some() && (self.muted_until().is_some() || in_branch())
+        self.client.meter.is_some()
+            && (self.muted_until().is_some() || in_branch() || self.is_held_in_branch())
+    }
+
+    /// Whether a chain of a mesh holds a Produce request. What the client sends behind it has to stay in its socket.
+    pub(crate) fn is_held_in_branch(&self) -> bool {
+        let holds = |branch: &Self| {
+            branch.pipeline.waiting().is_some_and(|waiting| waiting.asked == Asked::Admission)
+        };
+        self.mesh.as_ref().is_some_and(|mesh| mesh.sessions().any(holds))
     }
 
     #[inline]

@@ -44,6 +44,18 @@ fn hold_makes_idempotent_producers_retry_and_others_wait() {
 }
 
 #[test]
+fn the_rest_of_a_held_request_is_not_read() {
+    each_way("", |mut client| {
+        client.open("{ topic: orders }");
+        assert!(!feed(&mut client.rig, &frame(9, &batches(&[("orders", &[0, 1])], 100, None)), []));
+        assert!(!client.rig.session.reads());
+        client.traffic().close_breakers("orders", None);
+        client.wait(limits::HOLD_POLL);
+        assert_eq!(codes(0, &client.acknowledge(0)), [0, 0]);
+    });
+}
+
+#[test]
 fn a_held_request_is_refused_before_its_client_times_out() {
     each_way("", |mut client| {
         client.open("{ principal: alice }");
