@@ -486,7 +486,7 @@ mod tests {
             ("", "expected a command\nTry `pointsman --help`."),
             (
                 "rum",
-                "expected a command (run, check, status, switch, reset-offsets, offsets, reload, top, users, admins, acls, state, certs, convert, demo, completions or man), \
+                "expected a command (run, check, status, switch, reset-offsets, offsets, reload, top, usage, limit, breaker, advise, users, admins, acls, state, certs, convert, demo, completions or man), \
                  found `rum`\nTry `pointsman --help`.",
             ),
             ("run -c", "missing argument for option '-c'\nTry `pointsman run --help`."),

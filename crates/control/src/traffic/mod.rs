@@ -5,8 +5,6 @@
 mod journal;
 mod overrides;
 pub(crate) mod query;
-#[cfg(test)]
-mod tests;
 
 use crate::{clock::Clock, prometheus::AllMetrics, tasks::Tasks};
 use journal::{Journal, MINUTE_MS};
@@ -197,3 +195,6 @@ impl Recorder {
         backlog.drain(..excess);
     }
 }
+
+#[cfg(test)]
+mod tests;
