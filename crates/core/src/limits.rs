@@ -453,8 +453,8 @@ pub const METERED_PARTITIONS: usize = 20_000;
 pub const EXPLAINED_PARTITIONS: usize = 1_000;
 /// Longest pause in reading a connection that may also carry heartbeats.
 pub const MUTE: Duration = Duration::from_secs(1);
-/// Longest pause after a Produce request. Clients have five in flight, and give each 30 s.
-pub const PRODUCE_MUTE: Duration = Duration::from_secs(5);
+/// Longest pause after a Produce request. Clients have timed out by then; with more debt, requests are held as by a breaker.
+pub const PRODUCE_MUTE: Duration = Duration::from_secs(60);
 /// How long a Produce request waits for a circuit breaker: half of the 30 s after which clients resend it.
 pub const HOLD_WAIT: Duration = Duration::from_secs(15);
 /// How often a waiting request looks at its breaker.

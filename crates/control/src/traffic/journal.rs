@@ -9,8 +9,8 @@
 
 use crate::text_file;
 use pointsman_core::{
-    date,
-    traffic::usage::{Counts, DIMENSIONS, Row, add},
+    date, limits,
+    traffic::usage::{Counts, DIMENSIONS, Row, add, generalise},
 };
 use pointsman_wire::crc::crc32c;
 use std::{
@@ -132,7 +132,12 @@ fn remove(path: &Path) -> io::Result<()> {
 /// The text of an hour's file. Damaged lines stay countable.
 fn summed(minutes: &Path, hour: u64) -> io::Result<String> {
     let mut sums: BTreeMap<String, Counts> = BTreeMap::new();
-    let damaged = read(minutes, &mut |_, key, counts| add(sums.entry(key.join("\t")).or_default(), counts))?;
+    let damaged = read(minutes, &mut |_, mut key, counts| {
+        if sums.len() >= limits::USAGE_ROWS && !sums.contains_key(&key.join("\t")) {
+            generalise(&mut key);
+        }
+        add(sums.entry(key.join("\t")).or_default(), counts);
+    })?;
     let mut text: String = (0..damaged).map(|_| "?\n").collect();
     sums.iter().for_each(|(key, counts)| write_line(&mut text, hour * 60, key, counts));
     Ok(text)

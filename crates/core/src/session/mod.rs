@@ -122,6 +122,8 @@ struct Client {
     granted: Option<Granted>,
     /// Its usage and limits, where traffic is governed.
     meter: Option<Box<traffic::Meter>>,
+    /// It was connected while traffic was not governed, so limits on connections do not close it.
+    predates_rules: bool,
 }
 
 impl Session {
@@ -147,6 +149,7 @@ impl Session {
                 home: None,
                 granted: None,
                 meter: None,
+                predates_rules: metrics.traffic.revision() == 0,
             },
             pipeline: Pipeline::default(),
             incoming: None,
@@ -225,7 +228,8 @@ impl Session {
             sent || matches!(exchange.state, State::Routing | State::Waiting(_))
         };
         let mut produces = self.pipeline.iter().filter(|exchange| exchange.side == Side::Produce);
-        self.incoming.is_none() && !produces.any(is_in_flight)
+        let is_receiving = self.incoming.as_ref().is_some_and(|incoming| !incoming.is_held());
+        !is_receiving && !produces.any(|exchange| is_in_flight(exchange) && !self.is_held_unsent(exchange))
     }
 
     /// Whether some cluster serves.

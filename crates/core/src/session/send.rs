@@ -49,6 +49,9 @@ impl Session {
         now: Now,
         out: &mut Output,
     ) {
+        if waiting.asked == Asked::Admission && self.is_settling() {
+            return self.wait(id, Waiting { until: now + limits::HOLD_POLL, ..waiting });
+        }
         if self.is_governed()
             && let Some(until) = self.govern_produce(id, &waiting.frame, now, out)
         {

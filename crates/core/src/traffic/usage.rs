@@ -115,13 +115,11 @@ impl Series {
 }
 
 impl Ledger {
-    /// The counters of a key. In a full table only principal, cluster and broker zone are kept, because clients cannot make them up.
+    /// The counters of a key. A full table keeps only its principal, cluster and broker zone.
     pub(crate) fn series(&self, mut key: Key) -> Arc<Series> {
         let mut table = lock(&self.table);
         if table.series.len() >= limits::USAGE_SERIES && !table.series.contains_key(&key) {
-            let [_, client_id, group, topic, _, zone, _] = &mut key;
-            let names = [client_id, group, topic, zone].into_iter().filter(|name| !name.is_empty());
-            names.for_each(|name| *name = OTHER.into());
+            generalise(&mut key);
         }
         match table.series.get(&key) {
             Some((series, _)) => series.clone(),
@@ -209,6 +207,13 @@ impl Table {
             sums.retain(|_, (_, used)| self.minute <= *used + limits::USAGE_LABEL_MINUTES);
         }
     }
+}
+
+/// Replaces the names that clients can make up with [`OTHER`].
+pub fn generalise<'a, T: AsRef<str> + From<&'a str>>(key: &mut [T; DIMENSIONS.len()]) {
+    let [_, client_id, group, topic, _, zone, _] = key;
+    let names = [client_id, group, topic, zone].into_iter().filter(|name| !name.as_ref().is_empty());
+    names.for_each(|name| *name = T::from(OTHER));
 }
 
 /// Adds counts to a sum.

@@ -127,7 +127,10 @@ impl Governed {
 
     /// Waits until requests are read again.
     fn unmute(&mut self) {
-        if !self.rig.session.accepts() {
+        for _ in 0..60 {
+            if self.rig.session.accepts() {
+                break;
+            }
             self.wait(self.rig.session.deadline().expect("the end of a pause") - self.rig.now);
         }
         assert!(self.rig.session.accepts());

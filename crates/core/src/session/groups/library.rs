@@ -4,7 +4,7 @@
 //! | --- | --- | --- |
 //! | franz-go | it reports a lost membership to its application, a rebalance not | [`softened`](Session::softened) |
 //! | kafka-python | it keeps its positions if it learns while it joins that it is unknown | `rejoin.rs` |
-//! | sarama | it fails a batch after three quick retries, so limits make it wait instead | `traffic/produce.rs` |
+//! | sarama, kafkajs | they fail a batch after a few retries, so limits make them wait instead | `traffic/produce.rs` |
 
 use crate::{rules::error, session::Session};
 use pointsman_wire::{ApiKey, value};
@@ -17,6 +17,8 @@ pub(crate) enum Library {
     FranzGo,
     KafkaPython,
     Sarama,
+    /// It gives no name, like kafkajs.
+    Unnamed,
 }
 
 impl Library {
@@ -26,6 +28,7 @@ impl Library {
             "kgo" => Self::FranzGo,
             "kafka-python" => Self::KafkaPython,
             "sarama" => Self::Sarama,
+            "" => Self::Unnamed,
             _ => Self::Other,
         }
     }

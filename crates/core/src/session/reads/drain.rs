@@ -19,7 +19,7 @@ impl Session {
             return;
         }
         let fetching = self.pipeline.iter().any(|e| e.rule.key == ApiKey::FETCH && !e.is_complete());
-        self.reads.drain = Some(Readers::enter(&readers, fetching));
+        self.reads.drain = Some(Readers::enter(&readers, fetching || self.may_be_kept_from_fetching()));
     }
 
     /// Takes a translated request of a consumer.

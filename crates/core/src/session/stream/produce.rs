@@ -122,6 +122,10 @@ impl Incoming {
         self.until = None;
     }
 
+    pub(crate) fn is_held(&self) -> bool {
+        self.body.as_ref().is_some_and(|body| body.held)
+    }
+
     pub(crate) fn waits(&self) -> bool {
         self.until.is_some()
     }

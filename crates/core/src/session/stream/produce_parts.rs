@@ -55,6 +55,10 @@ impl Session {
             return false;
         }
         self.attend_batch(body.id, self.last_partition(body.id), now, out);
+        if body.held && self.is_settling() {
+            incoming.until = Some(now + limits::HOLD_POLL);
+            return false;
+        }
         if self.is_governed()
             && !incoming.expired
             && let Some(until) = self.govern_batch(body, first, now, out)
@@ -149,6 +153,7 @@ impl Session {
         let Some(body) = incoming.body else { return };
         let id = body.id;
         self.metrics.splits.add(u64::from(!body.whole));
+        self.note_received(id, now);
         let Some(scan) = self.scan(id).cloned() else { return };
         if incoming.expired && self.mesh.is_none() && self.virtual_cluster.home().waits(Side::Produce) {
             // It is refused with everything else when the switch is over.

@@ -38,6 +38,20 @@ struct Terms {
 }
 
 impl Session {
+    /// Whether a rule may be the reason why this consumer has no Fetch in flight.
+    pub(crate) fn may_be_kept_from_fetching(&self) -> bool {
+        let Some(meter) = self.client.meter.as_ref().filter(|meter| meter.state.has_fetched) else {
+            return false;
+        };
+        let (rules, [principal, client_id]) =
+            (self.metrics.traffic.rules(), meter.binding.application.names());
+        let limits = rules.limits.iter().map(|active| &active.limit.selector);
+        let breakers = rules.breakers.iter().filter(|breaker| breaker.rule.flow == Flow::Consume);
+        limits
+            .chain(breakers.map(|breaker| &breaker.rule.selector))
+            .any(|selector| selector.matches_client(principal, client_id))
+    }
+
     pub(super) fn govern_fetch(
         &mut self,
         id: ExchangeId,
@@ -52,7 +66,7 @@ impl Session {
             return Some(frame);
         };
         // A shorter debt is paid by the pause after each response.
-        let is_in_debt = scope.binding.debt(Quantity::Fetch, now) > limits::MUTE;
+        let is_in_debt = scope.binding.debt(Quantity::Fetch, now) > limits::MUTE && !scope.is_draining();
         let is_restricted = state.read.is_restricted();
         let is_stale = std::mem::take(&mut state.has_stale_session);
         if terms.in_session && (is_in_debt || is_restricted || is_stale) {
@@ -64,7 +78,9 @@ impl Session {
         }
         // One response takes half a second's worth at most. Brokers return one batch in any case.
         let rates = scope.binding.quotas(Quantity::Fetch).iter().map(|quota| quota.value);
-        if let Some(rate) = rates.chain((terms.rate > 0).then_some(terms.rate)).min() {
+        if let Some(rate) = rates.chain((terms.rate > 0).then_some(terms.rate)).min()
+            && !scope.is_draining()
+        {
             lower(&mut frame[at..], terms.max_bytes_at, i32::try_from(rate.div_ceil(2)).unwrap_or(i32::MAX));
         }
         self.client.meter.as_mut()?.binding.note_rack(&frame[at..][terms.rack]);
@@ -83,7 +99,7 @@ impl Session {
         let first = Some(self.pipeline.ids().start).filter(|_| !self.client.is_branch)?;
         let (scope, _, exchange) = self.metered(first)?;
         let key = exchange.rule.key;
-        let quotas = scope.binding.quotas(Quantity::Fetch).iter();
+        let quotas = scope.binding.quotas(Quantity::Fetch).iter().filter(|_| !scope.is_draining());
         let debt = quotas.map(|quota| quota.bucket.debt_with(len as u64, exchange.received)).max();
         // `ThrottleTimeMs` is the first field, except in version 0 of Fetch.
         if let Some(debt) = debt.filter(|_| (key, exchange.version) != (ApiKey::FETCH, 0)) {
@@ -177,7 +193,7 @@ impl State {
         } else {
             topic.deferred_since.get_or_insert(now);
         }
-        (!wait.is_zero()).then_some((0, wait))
+        (!wait.is_zero() && !scope.is_draining()).then_some((0, wait))
     }
 
     /// Takes the topics that have to wait out of a request; with `is_in_debt` all of them.
@@ -238,14 +254,18 @@ impl State {
                     series.add(Measure::RecordsOut, entry.records.unwrap_or(0));
                 }
             }
-            if let Some(gate) = &topic.gate {
+            if let Some(gate) = topic.gate.as_ref().filter(|_| !scope.is_draining()) {
                 gate.charge(entry.bytes, now);
                 gate.breakers.iter().for_each(|breaker| breaker.note_response(entry.error, Duration::ZERO));
                 topic_debt = topic_debt.max(gate.debt(now));
                 self.read.topic(scope, Flow::Consume, name).deferred_since = None;
             }
         });
-        let debt = if bytes > 0 { scope.binding.charge(Quantity::Fetch, bytes, now) } else { Duration::ZERO };
+        let debt = if bytes > 0 && !scope.is_draining() {
+            scope.binding.charge(Quantity::Fetch, bytes, now)
+        } else {
+            Duration::ZERO
+        };
         // A ShareFetch carries acknowledgements, so it cannot be answered here: the pause alone has to keep the rate.
         let pause = if tally.is_share() {
             debt.max(topic_debt).min(limits::PRODUCE_MUTE)

@@ -37,6 +37,8 @@ pub(super) struct State {
     pub(super) held_since: Option<Now>,
     /// Requests that have queued behind an expired one are refused until then.
     pub(super) expired_until: Now,
+    /// Whether a Fetch has been routed.
+    pub(super) has_fetched: bool,
     /// A fetch session may have topics that a new breaker holds.
     pub(super) has_stale_session: bool,
     /// Shows other connections that this one is open.
@@ -58,6 +60,8 @@ pub(super) struct Batch {
     pub(super) bytes: u64,
     pub(super) header: Option<BatchHeader>,
     pub(super) acks: i16,
+    /// `TimeoutMs` of the request.
+    pub(super) timeout: Duration,
 }
 
 /// A batch that waits for its acknowledgement.
@@ -77,6 +81,8 @@ pub(super) struct Sent {
 pub(super) struct Mute {
     /// No request is read until then.
     pub(super) until: Option<Now>,
+    /// When a long pause next checks whether the rules have changed.
+    pub(super) check_at: Now,
     /// Responses ask the client to send nothing until then.
     pub(super) throttled_until: Now,
 }
@@ -97,6 +103,7 @@ impl Mute {
     pub(super) fn pause(&mut self, time: Duration, now: Now) {
         if !time.is_zero() {
             self.until = self.until.max(Some(now + time));
+            self.check_at = now + limits::MUTE;
         }
     }
 

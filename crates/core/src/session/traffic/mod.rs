@@ -23,7 +23,7 @@ use super::{
         exchange::{Asked, Exchange, State},
     },
 };
-use crate::{Now, metrics::CloseReason, traffic::client_quotas};
+use crate::{Now, limits, metrics::CloseReason, traffic::client_quotas};
 use bytes::BytesMut;
 use pointsman_wire::{ApiKey, edit::walk_mut, header};
 use std::time::Duration;
@@ -55,20 +55,30 @@ impl Session {
 
     #[inline]
     pub(crate) fn muted_until(&self) -> Option<Now> {
-        self.client.meter.as_ref()?.state.mute.until
+        let mute = &self.client.meter.as_ref()?.state.mute;
+        Some(mute.until?.min(mute.check_at))
     }
 
     pub(crate) fn unmute(&mut self, now: Now) {
         if let Some(meter) = &mut self.client.meter {
-            meter.state.mute.until.take_if(|until| *until <= now);
+            let is_outdated = meter.binding.rules.revision != self.metrics.traffic.revision();
+            let mute = &mut meter.state.mute;
+            if mute.until.is_some_and(|until| until <= now || is_outdated) {
+                *mute = meter::Mute::default();
+            }
+            mute.check_at = now + limits::MUTE;
         }
     }
 
     /// Counts a request of the client; `frame` has at least its header. Returns false if the connection is refused.
     pub(crate) fn meter_request(&mut self, id: ExchangeId, frame: &[u8], now: Now, out: &mut Output) -> bool {
         let is_new = self.bind(frame);
+        let is_established = is_new && std::mem::take(&mut self.client.predates_rules);
         let Some((scope, state, exchange)) = self.metered(id) else { return true };
-        if is_new && let Err(detail) = state.connect(&scope, now) {
+        if is_new
+            && !is_established
+            && let Err(detail) = state.connect(&scope, now)
+        {
             close(CloseReason::Limited, detail, out);
             return false;
         }
@@ -126,7 +136,7 @@ impl Session {
         let traffic = &self.metrics.traffic;
         let revision = traffic.revision();
         if revision == 0 {
-            self.client.meter = None;
+            (self.client.meter, self.client.predates_rules) = (None, true);
             return false;
         }
         let client_id = header::request_header(&frame[4..]).ok().and_then(|header| header.client_id);

@@ -24,6 +24,7 @@ impl Session {
     pub(crate) fn near_rack(&mut self, id: ExchangeId, frame: &[u8], at: usize) -> Option<Range<usize>> {
         let version = self.exchange_of(id).filter(|exchange| exchange.rule.key == ApiKey::FETCH)?.version;
         self.bind(frame);
+        self.client.meter.as_mut()?.state.has_fetched = true;
         let binding =
             &mut self.client.meter.as_mut().filter(|meter| meter.binding.rules.config.near_reads)?.binding;
         let mut place = None;

@@ -9,7 +9,10 @@ use super::{
 };
 use crate::{
     Now,
-    admission::{Amendment, error::POLICY_VIOLATION},
+    admission::{
+        Amendment,
+        error::{POLICY_VIOLATION, UNKNOWN_TOPIC_ID},
+    },
     chain::order_guard::Producer,
     config::traffic::{Flow, Quantity},
     limits,
@@ -19,11 +22,12 @@ use crate::{
         ExchangeId, Output, Session,
         groups::library::Library,
         output::close,
-        pipeline::exchange::{Exchange, State},
-        stream::produce::Body,
+        pipeline::exchange::{Asked, Exchange, State},
+        stream::produce::{Body, Incoming},
     },
     traffic::usage::Measure,
 };
+use bytes::Buf;
 use pointsman_wire::{ApiKey, batch::BatchHeader, cursor::Kind, edit::walk, header, tables::produce_request};
 use std::{collections::BTreeMap, num::NonZero, sync::Arc, time::Duration};
 use uuid::Uuid;
@@ -58,18 +62,21 @@ impl Session {
         let version = self.exchange_of(id).filter(|exchange| exchange.rule.key == ApiKey::PRODUCE)?.version;
         self.bind(frame);
         let body = &frame[4 + header::request_header(&frame[4..]).ok()?.len..];
-        let (mut batches, mut acks) = (std::mem::take(&mut self.meter()?.1.batches), -1);
-        let walked = walk(ApiKey::PRODUCE.request(version).ok()?, version, body, |event, bytes| match event
-            .kind
-        {
-            Kind::Scalar if event.field.id == produce_request::ACKS => acks = read_acks(bytes),
-            Kind::Blob { len } => {
-                let len = len.unwrap_or(0);
-                let header = body[event.at + event.len..].get(..len as usize).and_then(BatchHeader::parse);
-                batches.push(Batch { number: batches.len(), bytes: len.into(), header, acks });
-            }
-            _ => {}
-        });
+        let mut batches = std::mem::take(&mut self.meter()?.1.batches);
+        let (mut acks, mut timeout) = read_terms(&[]);
+        let walked =
+            walk(ApiKey::PRODUCE.request(version).ok()?, version, body, |event, _| match event.kind {
+                Kind::Scalar if event.field.id == produce_request::ACKS => {
+                    (acks, timeout) = read_terms(&body[event.at..]);
+                }
+                Kind::Blob { len } => {
+                    let len = len.unwrap_or(0);
+                    let header =
+                        body[event.at + event.len..].get(..len as usize).and_then(BatchHeader::parse);
+                    batches.push(Batch { number: batches.len(), bytes: len.into(), header, acks, timeout });
+                }
+                _ => {}
+            });
         debug_assert!(walked.is_ok(), "it was walked before");
         let until = self.judge_batches(id, &batches, now, out);
         batches.clear();
@@ -88,14 +95,31 @@ impl Session {
     ) -> Option<Now> {
         self.bind(&body.header);
         // The prelude ends with the acks and the time-out.
-        let acks = read_acks(&body.prelude[body.prelude.len().saturating_sub(6)..]);
+        let (acks, timeout) = read_terms(&body.prelude[body.prelude.len().saturating_sub(6)..]);
         let (number, bytes) = (self.last_partition(body.id), body.cursor.blob_left() as u64);
         self.judge_batches(
             body.id,
-            &[Batch { number, bytes, header: BatchHeader::parse(first), acks }],
+            &[Batch { number, bytes, header: BatchHeader::parse(first), acks, timeout }],
             now,
             out,
         )
+    }
+
+    /// Whether a request is held, and no broker has seen any of it.
+    pub(crate) fn is_held_unsent(&self, exchange: &Exchange) -> bool {
+        match &exchange.state {
+            State::Waiting(waiting) => waiting.asked == Asked::Admission,
+            State::Merging(merge) if merge.open && merge.outstanding.is_empty() && merge.parts.is_empty() => {
+                self.incoming.as_ref().is_some_and(Incoming::is_held)
+            }
+            _ => false,
+        }
+    }
+
+    /// A streamed request is complete. Its latency starts now, so that a slow client opens no breaker.
+    pub(crate) fn note_received(&mut self, id: ExchangeId, now: Now) {
+        let sent = self.client.meter.iter_mut().flat_map(|meter| &mut meter.state.sent);
+        sent.filter(|sent| sent.request == id).for_each(|sent| sent.at = now);
     }
 
     fn judge_batches(
@@ -105,7 +129,10 @@ impl Session {
         now: Now,
         out: &mut Output,
     ) -> Option<Now> {
-        let gives_up = self.client.library == Library::Sarama;
+        let gives_up = matches!(self.client.library, Library::Sarama | Library::Unnamed);
+        // sarama gives brokers 10 s, but waits for 30 s itself.
+        let timeout =
+            if self.client.library == Library::Sarama { Duration::MAX } else { batches.first()?.timeout };
         let (scope, state, exchange) = self.metered(id)?;
         let last = Some((id, batches.last()?.number));
         if state.judged == last {
@@ -114,7 +141,7 @@ impl Session {
         let retries = !gives_up && !exchange.scan.no_response;
         let mut judge = Judge { scope, state, scan: &mut exchange.scan, request: id, retries, now };
         let is_blocked = batches.iter().any(|batch| judge.blocks(batch));
-        if is_blocked && judge.may_wait() {
+        if is_blocked && judge.may_wait(limits::HOLD_WAIT.min(timeout / 2)) {
             return Some(now + limits::HOLD_POLL);
         }
         (judge.state.judged, judge.state.held_since) = (last, None);
@@ -129,7 +156,7 @@ impl Session {
             if judge.scan.no_response {
                 close(
                     CloseReason::Limited,
-                    "a circuit breaker refuses a Produce request with acks=0".into(),
+                    format!("a Produce request with acks=0 is refused with error {code}"),
                     out,
                 );
             }
@@ -138,8 +165,9 @@ impl Session {
     }
 }
 
-fn read_acks(bytes: &[u8]) -> i16 {
-    bytes.first_chunk().map_or(-1, |acks| i16::from_be_bytes(*acks))
+/// `Acks` and `TimeoutMs`.
+fn read_terms(mut bytes: &[u8]) -> (i16, Duration) {
+    (bytes.try_get_i16().unwrap_or(-1), Duration::from_millis(bytes.try_get_u32().unwrap_or(0).into()))
 }
 
 /// Topic, partition and producer of a batch that nothing else has refused.
@@ -165,8 +193,8 @@ impl Judge<'_> {
     }
 
     /// A request is refused before its client times out: the client would resend it, and both copies would be written.
-    fn may_wait(&mut self) -> bool {
-        if self.now >= *self.state.held_since.get_or_insert(self.now) + limits::HOLD_WAIT {
+    fn may_wait(&mut self, longest: Duration) -> bool {
+        if self.now >= *self.state.held_since.get_or_insert(self.now) + longest {
             self.state.expired_until = self.now + limits::MUTE;
         }
         self.scan.no_response || self.now >= self.state.expired_until
@@ -175,7 +203,10 @@ impl Judge<'_> {
     /// Charges a batch, or returns its error.
     fn admit(&mut self, batch: &Batch) -> Option<i16> {
         let (scope, now, bytes) = (&self.scope, self.now, batch.bytes);
-        let (name, index, producer) = place(self.scan, batch)?;
+        let Some((name, index, producer)) = place(self.scan, batch) else {
+            // No rule could be applied to a topic without a name.
+            return self.scan.partitions.get(batch.number)?.refused.is_none().then_some(UNKNOWN_TOPIC_ID);
+        };
         let producer = producer.filter(|_| self.retries);
         let (topic, partition) = self.state.written.partition(scope, Flow::Produce, name, index);
         if let Some(gate) = &topic.gate {

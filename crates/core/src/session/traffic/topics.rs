@@ -183,6 +183,11 @@ fn charge(quota: &Quota, tokens: u64, now: Now) -> Duration {
 }
 
 impl Scope<'_> {
+    /// Fetch rates do not apply during a consumer drain, because what is unread at its deadline is stranded.
+    pub(super) fn is_draining(&self) -> bool {
+        self.virtual_cluster.chains.iter().any(|chain| chain.staying().is_some())
+    }
+
     /// The cluster that serves a topic.
     fn view(&self, topic: &str, flow: Flow) -> Option<View> {
         let side = if flow == Flow::Produce { Side::Produce } else { Side::Consume };
@@ -349,7 +354,9 @@ impl Gate {
     /// How long a client has to wait that has waited `since`. It may overdraw by a tenth of that time, so that clients that retry seldom
     /// get their turn.
     pub(super) fn wait(&self, since: Option<Now>, now: Now) -> Duration {
-        self.debt(now).saturating_sub(now.saturating_sub(since.unwrap_or(now)) / 10)
+        let waited = now.saturating_sub(since.unwrap_or(now));
+        // Connections that pause instead of retrying can keep the debt high.
+        self.debt(now).saturating_sub(waited / 10 + waited.saturating_sub(limits::PRODUCE_MUTE / 2))
     }
 
     /// The lowest rate in force.

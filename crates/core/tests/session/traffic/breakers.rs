@@ -143,3 +143,30 @@ fn a_switch_closes_a_breaker_and_does_not_open_it() {
     }
     assert_eq!(client.second(0, 6 * MS, 1), "hold");
 }
+
+#[test]
+fn a_planned_switch_neither_waits_for_a_held_request_nor_releases_it() {
+    for streams in [false, true] {
+        let mut client = Governed { streams, ..Governed::new("") };
+        client.open("{ topic: orders, for: 1s }");
+        client.send(&batches(ORDERS, 100, None));
+        let mut settling = client.rig.seen(client.rig.view.home().active.clone(), true);
+        settling.chains[0].settling = true;
+        client.rig.session.adopt(Arc::new(settling), client.rig.now, &mut Default::default());
+        client.wait(SECOND);
+        assert!(client.rig.session.is_settled() && client.rig.sent_nodes().is_empty());
+    }
+}
+
+#[test]
+fn a_library_without_a_name_waits_for_half_of_its_time_out() {
+    each_way("", |mut client| {
+        client.open("{ topic: orders }");
+        client.rig.ask(18, 2, &Struct::new());
+        client.rig.reply();
+        client.send(&batches(ORDERS, 100, Some(0)).with("TimeoutMs", 4_000));
+        assert!(client.rig.replies().is_empty());
+        client.wait(2 * SECOND);
+        assert_eq!(codes(0, &client.rig.reply()), [19]);
+    });
+}

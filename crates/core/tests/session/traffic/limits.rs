@@ -169,3 +169,38 @@ fn kafkas_quota_apis_show_and_change_limits_for_those_who_may() {
     assert_eq!(alter(&mut client, "producer_byte_rate", true), 0);
     assert_eq!(client.traffic().rules().limits.len(), 1);
 }
+
+#[test]
+fn the_first_limit_closes_no_established_connection() {
+    let mut client = Governed::new("");
+    let mut open = [(); 4].map(|()| client.connect("alice"));
+    client.configure("limits: [{ connections: 1, connection_rate: 1/s }]");
+    for session in &mut open {
+        std::mem::swap(session, &mut client.rig.session);
+        assert_eq!(codes(0, &client.produce(ORDERS, 100, None)), [0]);
+    }
+}
+
+#[test]
+fn connections_queue_for_a_rate_without_errors_until_the_limit_is_removed() {
+    let mut client = Governed::new("limits: [{ topic: orders, produce: 1kB/s }]");
+    for place in 0..20 {
+        client.connect("alice");
+        let response = client.produce(ORDERS, 1_000, None);
+        assert_eq!((codes(0, &response), response.i32("ThrottleTimeMs")), (vec![0], place * 1_000));
+    }
+    client.configure("");
+    client.unmute();
+    assert_eq!(client.rig.now, SECOND);
+}
+
+#[test]
+fn a_drain_waits_for_a_throttled_consumer_and_lifts_its_rate() {
+    let mut client = Governed::new("limits: [{ fetch: 1kB/s }, { topic: orders, fetch: 1kB/s }]");
+    client.fetch(&fetch(ORDERS), 9_000);
+    client.rig.drain(false);
+    assert_eq!(client.rig.readers.behind(&Default::default()), 1);
+    client.unmute();
+    assert_eq!(client.fetch(&fetch(ORDERS), 9_000).0.len(), 1);
+    assert!(client.rig.session.reads());
+}
