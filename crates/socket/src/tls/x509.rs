@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 use yasna::{
-    ASN1Result, BERReader, Tag, models::ObjectIdentifier, models::TaggedDerValue, parse_ber,
+    ASN1Error, ASN1ErrorKind, ASN1Result, BERReader, Tag, models::ObjectIdentifier, models::TaggedDerValue,
     tags::TAG_UTCTIME,
 };
 
@@ -14,6 +14,12 @@ const VERSION: u8 = 0xa0;
 const EXTENSIONS: u8 = 0xa3;
 /// First byte of an integer.
 const INTEGER: u8 = 0x02;
+/// The bit of a tag whose content consists of further elements.
+const CONSTRUCTED: u8 = 0x20;
+/// The bits of a tag that continues in the next byte. X.509 has no such tag.
+const LONG_TAG: u8 = 0x1f;
+/// Deepest nesting of elements. Certificates need fewer than ten levels.
+const MAX_DEPTH: u8 = 32;
 
 /// A period of validity, as time since 1970.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -106,6 +112,33 @@ fn signed_fields(der: &[u8]) -> Option<Vec<Vec<u8>>> {
 
 fn elements(sequence: &[u8]) -> Option<Vec<Vec<u8>>> {
     parse_ber(sequence, |reader| reader.collect_sequence_of(whole)).ok()
+}
+
+/// Parses with yasna, after a check of the lengths: yasna overflows when it skips an element with a huge one.
+fn parse_ber<T>(der: &[u8], read: impl FnOnce(BERReader<'_, '_>) -> ASN1Result<T>) -> ASN1Result<T> {
+    check_lengths(der, MAX_DEPTH).ok_or(ASN1Error::new(ASN1ErrorKind::Invalid))?;
+    yasna::parse_ber(der, read)
+}
+
+/// `None` unless every element has a tag of one byte, and a definite length that fits into its parent.
+fn check_lengths(mut der: &[u8], depth: u8) -> Option<()> {
+    while let [tag, first, rest @ ..] = der {
+        let (length, rest) = match *first {
+            _ if tag & LONG_TAG == LONG_TAG => return None,
+            0..=0x7f => (usize::from(*first), rest),
+            0x81..=0x84 => {
+                let (bytes, rest) = rest.split_at_checked(usize::from(first & 0x7f))?;
+                (bytes.iter().fold(0, |length, byte| (length << 8) | usize::from(*byte)), rest)
+            }
+            _ => return None,
+        };
+        let (content, next) = rest.split_at_checked(length)?;
+        if tag & CONSTRUCTED != 0 {
+            check_lengths(content, depth.checked_sub(1)?)?;
+        }
+        der = next;
+    }
+    der.is_empty().then_some(())
 }
 
 // The methods themselves are not general enough in their lifetimes.
