@@ -4,14 +4,14 @@ use crate::{
     Following, Reader, no_lag,
     support::{
         BINARY, Proxy,
-        ground::{Ground, LIMIT, settle},
+        ground::{Ground, LIMIT, TOPIC, settle},
         spawn,
     },
     switch,
 };
 use pointsman_sandbox::{
     Cluster,
-    client::{Admin, ClientConfig},
+    client::{Admin, ClientConfig, Consumer, ConsumerConfig, Reset},
 };
 use pointsman_testkit::{
     kafka::free_ports,
@@ -121,7 +121,12 @@ async fn nothing_is_skipped_when_the_state_file_is_lost_and_the_only_newer_copy_
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_crash_at_each_step_of_a_switch_skips_nothing() {
     let mut ground = Ground::new(SETTINGS).await;
-    let mut consumer = ground.consumer("readers");
+    let mut config = ConsumerConfig::new(ground.client("readers"), "readers", TOPIC);
+    (config.reset, config.commit_interval) = (Reset::Latest, Duration::from_millis(50));
+    // A new process does not know the stale members of a cluster, so the group waits until they time out.
+    (config.session_timeout, config.heartbeat_interval) =
+        (Duration::from_secs(6), Duration::from_millis(500));
+    let mut consumer = Consumer::start(config);
     settle(&ground, &mut consumer, "readers").await;
     ground.until_committed("readers", &mut consumer).await;
     let (following, mut reader) = (Following::new(consumer), Reader::new(&ground));

@@ -251,7 +251,7 @@ fn chain(chain: &Chain, reconciler: &Reconciler) -> ChainStatus {
                 .cloned()
                 .collect(),
             unread: Vec::new(),
-            uncopied: logs.measured.all(),
+            uncopied: logs.uncopied.borrow().clone(),
             copy_faults: logs.copies.faults(),
         }),
         groups_seen: chain.handover.groups.len(),

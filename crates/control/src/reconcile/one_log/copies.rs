@@ -1,15 +1,15 @@
 //! Tasks that copy the state of a chain to its live clusters whenever it is stored.
 
-use super::super::reconciler::Reconciler;
 use crate::{
     chain_id::ChainId,
     copies::{Partition, topic},
     kafka::CallError,
     state::{State, lock::own_name, text},
+    tasks::Tasks,
 };
 use pointsman_core::{
+    cluster::Cluster,
     config::{Address, Config, StateConfig},
-    health::Standing,
     limits::MAX_STATE,
     rules::error,
     status::CopyFault,
@@ -79,46 +79,31 @@ impl Copies {
         });
         faults.collect()
     }
-}
 
-impl Reconciler {
-    /// Hands each chain's part of a state to its writers.
-    pub(in super::super) fn copy_state(&mut self, state: &State) {
-        for chain in self.chains.iter_mut().filter(|_| are_kept(&self.config)) {
-            let is_replicated = chain.is_replicated();
-            let Some(copies) = chain.one_log.as_mut().map(|logs| &mut logs.copies) else { continue };
-            copies.writers.retain(|name, _| chain.clusters.contains(name));
-            let Some(saved) = state.chains.get(&chain.id).and_then(|chain| chain.one_log.as_ref()) else {
-                continue;
-            };
-            let Some(live) = &saved.clusters else { continue };
-            let part = Arc::new(part(state, &chain.id, &chain.clusters));
-            copies.number += 1;
-            for cluster in
-                self.clusters.iter().filter(|cluster| chain.clusters.contains(&cluster.config.name))
-            {
-                let name = &cluster.config.name;
-                let (wanted, _) = copies.writers.entry(name.clone()).or_insert_with(|| {
-                    let ((wanted, states), (report, progress)) =
-                        (watch::channel(Wanted::default()), watch::channel(Progress::default()));
-                    let (topic, dialer) = (topic(&chain.id), self.around.dialer.of(name));
-                    let writer = Writer {
-                        cluster: name.clone(),
-                        topic,
-                        dialer,
-                        partition: None,
-                        end: None,
-                        other: None,
-                        report,
-                    };
-                    self.around.tasks.spawn(writer.run(states));
-                    (wanted, progress)
-                });
-                let is_live = saved.ids.get(name).is_some_and(|id| live.is_live(*id))
-                    || (is_replicated && cluster.health.verdict().standing != Standing::Lost);
-                let (state, servers) = (is_live.then(|| part.clone()), cluster.shared.bootstrap.clone());
-                wanted.send_replace(Wanted { number: copies.number, state, servers });
-            }
+    /// Hands a chain's part of a state to the writers. `clusters`: those of the chain, each with whether it gets a copy.
+    pub(super) fn write(
+        &mut self,
+        state: &State,
+        id: &ChainId,
+        clusters: &[(&Cluster, bool)],
+        (dialer, tasks): (&Dialer, &Tasks),
+    ) {
+        let names: Vec<_> = clusters.iter().map(|(cluster, _)| cluster.name.clone()).collect();
+        self.writers.retain(|name, _| names.contains(name));
+        self.number += 1;
+        let part = Arc::new(part(state, id, &names));
+        for (Cluster { name, bootstrap, .. }, is_live) in clusters {
+            let (wanted, _) = self.writers.entry(name.clone()).or_insert_with(|| {
+                let (wanted, states) = watch::channel(Wanted::default());
+                let (report, progress) = watch::channel(Progress::default());
+                let (cluster, topic, dialer) = (name.clone(), topic(id), dialer.of(name));
+                let writer =
+                    Writer { cluster, topic, dialer, partition: None, end: None, other: None, report };
+                tasks.spawn(writer.run(states));
+                (wanted, progress)
+            });
+            let (state, servers) = (is_live.then(|| part.clone()), bootstrap.clone());
+            wanted.send_replace(Wanted { number: self.number, state, servers });
         }
     }
 }

@@ -1,6 +1,6 @@
 //! The logs of a chain with `positions: one_log`: which cluster holds which part of them, and which clusters clients are sent to.
 
-use super::{copies::Copies, late::LateRecords, replica::Measured};
+use super::{copies::Copies, late::LateRecords};
 use pointsman_core::{
     Now,
     chain::members::Members,
@@ -9,12 +9,14 @@ use pointsman_core::{
     offsets::{LogEndOffsets, LogOffsets},
     one_log::{Back, ClusterId, Clusters, Log, Logs, Passed, SavedLogs, Tails, Topics},
     snapshot::{OneLog, Term},
+    status::Uncopied,
 };
 use std::{
     collections::{BTreeMap, BTreeSet},
     sync::Arc,
     time::Duration,
 };
+use tokio::sync::watch;
 
 /// Least time between two writes of the state because readers have left records behind. After a crash, what they left since then is not
 /// offered again.
@@ -49,7 +51,10 @@ pub(crate) struct ChainLogs {
     pub(super) in_doubt: BTreeSet<ClusterId>,
     pub(super) late: LateRecords,
     pub(crate) copies: Copies,
-    pub(crate) measured: Measured,
+    /// With a replication: the last measurements of its lag.
+    pub(crate) uncopied: watch::Sender<Vec<Uncopied>>,
+    /// When to measure it again.
+    pub(super) lag_due: Now,
     /// For each standby: the first and the last time in a row at which a group could not get its offsets there.
     blocked: BTreeMap<ClusterId, (Now, Now)>,
     /// For each cluster that came back and is not live yet.
@@ -116,7 +121,8 @@ impl ChainLogs {
             in_doubt: saved.in_doubt,
             late: LateRecords::new(now),
             copies: Copies::default(),
-            measured: Measured::default(),
+            uncopied: watch::Sender::default(),
+            lag_due: now,
             blocked: BTreeMap::new(),
             joined_check,
             started: now,

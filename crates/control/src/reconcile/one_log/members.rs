@@ -2,9 +2,11 @@
 
 use super::{
     super::{chain::Chain, cluster::ClusterMonitor, reconciler::Reconciler},
+    copies::are_kept,
     logs::ChainLogs,
     plan::{deleted, topics},
 };
+use crate::state::State;
 use pointsman_core::{
     Now,
     health::Standing,
@@ -26,6 +28,25 @@ enum Change {
 }
 
 impl Reconciler {
+    /// Copies each chain's part of a state to the clusters that are live in it.
+    pub(in super::super) fn copy_state(&mut self, state: &State) {
+        for chain in self.chains.iter_mut().filter(|_| are_kept(&self.config)) {
+            let is_replicated = chain.is_replicated();
+            let Some(logs) = &mut chain.one_log else { continue };
+            let saved = state.chains.get(&chain.id).and_then(|chain| chain.one_log.as_ref());
+            let live = saved.and_then(|saved| saved.clusters.as_ref());
+            let gets_copy = |cluster: &ClusterMonitor| {
+                let is_replica = is_replicated && cluster.health.verdict().standing != Standing::Lost;
+                live.zip(logs.id(&cluster.config.name))
+                    .is_some_and(|(live, id)| is_replica || live.is_live(id))
+            };
+            let members =
+                self.clusters.iter().filter(|cluster| chain.clusters.contains(&cluster.config.name));
+            let members: Vec<_> = members.map(|cluster| (&*cluster.shared, gets_copy(cluster))).collect();
+            logs.copies.write(state, &chain.id, &members, (&self.around.dialer, &self.around.tasks));
+        }
+    }
+
     /// A group could not get its offsets on a standby.
     pub(in super::super) fn on_group_blocked(&mut self, cluster: &str, now: Now) {
         for logs in self.chains.iter_mut().filter_map(|chain| chain.one_log.as_mut()) {

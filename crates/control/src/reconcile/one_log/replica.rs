@@ -15,29 +15,13 @@ use pointsman_core::{
 };
 use pointsman_socket::Dialer;
 use std::time::Duration;
-use tokio::{
-    sync::watch,
-    time::{sleep, timeout},
-};
+use tokio::time::{sleep, timeout};
 
 /// Time between two measurements while a planned switch waits.
 const INTERVAL: Duration = Duration::from_millis(50);
 
 /// Equal measurements in a row after which a small lag counts as markers of transactions.
 const STEADY: u32 = 20;
-
-/// The last measurements of a chain.
-#[derive(Debug, Default)]
-pub(crate) struct Measured {
-    due: Now,
-    last: watch::Sender<Vec<Uncopied>>,
-}
-
-impl Measured {
-    pub(crate) fn all(&self) -> Vec<Uncopied> {
-        self.last.borrow().clone()
-    }
-}
 
 impl Chain {
     /// Whether its standbys have copies of the records, at other offsets.
@@ -58,7 +42,7 @@ impl Reconciler {
         let up = || self.clusters.iter().filter(|c| clusters.contains(&c.config.name)).filter(is_up);
         let Some(active) = up().find(|c| Some(&c.config.name) == machine.active()) else { return };
         let standbys = || up().filter(|c| c.config.name != active.config.name);
-        let Measured { due, last } = &mut logs.measured;
+        let (due, last) = (&mut logs.lag_due, &logs.uncopied);
         let is_current = |lag: &Uncopied| {
             clusters.contains(&lag.from)
                 && clusters.contains(&lag.to)

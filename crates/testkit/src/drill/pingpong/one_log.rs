@@ -7,6 +7,7 @@ use std::time::Duration;
 use super::super::summary::Figure;
 use super::{Options, StateFile, Summary};
 use crate::pointsman::{Place, Pointsman};
+use crate::process::wait_for;
 
 /// Longest silence of a producer at a switch, in milliseconds: median and worst.
 const PRODUCER_GOAL: [u64; 2] = [300, 1_000];
@@ -15,22 +16,32 @@ const CONSUMER_GOAL: [u64; 2] = [1_000, 4_000];
 /// Longest silence of any client at a crash.
 const CRASH_GOAL: [u64; 2] = [5_000, 5_000];
 
-/// Begins a switch, kills Pointsman after a `delay`, and starts it again. `old`: an earlier state file.
+/// Begins a switch, kills Pointsman after a `delay`, starts it again, and completes the switch. `old`: an earlier state file.
 pub(super) fn crash(
     (pointsman, place): (&mut Pointsman, &Place),
     to: &str,
     delay: Duration,
     (state, old): (StateFile, &[u8]),
 ) -> Result<(), String> {
+    let before = fs::read(place.state_file()).ok();
     scope(|threads| {
         // The command fails if the crash comes before its end.
-        threads.spawn(|| drop(place.switch(to)));
+        let command = threads.spawn(|| drop(place.switch(to)));
+        // The first step of a switch stores the state.
+        while !command.is_finished() && fs::read(place.state_file()).ok() == before {
+            sleep(Duration::from_millis(1));
+        }
         sleep(delay);
         pointsman.crash(place, |file| match state {
             StateFile::Kept => Ok(()),
             StateFile::Removed => fs::remove_file(file),
             StateFile::Old => fs::write(file, old),
         })
+    })?;
+    // The new process has to probe the cluster first.
+    wait_for(Duration::from_secs(60), || match place.switch(to) {
+        Err(why) if why.contains("is active already") => Ok(()),
+        other => other,
     })
 }
 

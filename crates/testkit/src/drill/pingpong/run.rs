@@ -22,8 +22,8 @@ use crate::process::wait_for;
 use crate::rng::Rng;
 
 pub(super) const TOPIC: &str = "pingpong";
-/// How long the command for a switch usually takes, in milliseconds.
-const SWITCH_MS: usize = 150;
+/// How long a switch usually takes, in milliseconds.
+const SWITCH_MS: usize = 100;
 const PARTITIONS: u32 = 6;
 const STEADY_LIMIT: Duration = Duration::from_secs(180);
 const SYNC_LIMIT: Duration = Duration::from_secs(180);
@@ -54,13 +54,12 @@ pub(super) fn run(bench: &Bench, base: &Base, options: &Options) -> Result<Summa
         sleep(pause);
         let side = if number % 2 == 0 { Side::Secondary } else { Side::Primary };
         visits.push(visit(bench, side)?);
-        if let (Some(state), Proxy::Pointsman(pointsman)) = (options.crash, &mut proxy) {
-            let to = cluster(bench, side).name();
-            one_log::crash((pointsman, &bench.place), to, rng.ms(0, SWITCH_MS), (state, &old_state))?;
-        }
-        let mut switch = switch(bench, side, pause);
-        // The switch may have ended before the crash.
-        switch.failure.take_if(|why| options.crash.is_some() && why.contains("already"));
+        let switch = match (options.crash, &mut proxy) {
+            (Some(state), Proxy::Pointsman(pointsman)) => timed(bench, side, pause, |to| {
+                one_log::crash((pointsman, &bench.place), to, rng.ms(0, SWITCH_MS), (state, &old_state))
+            }),
+            _ => switch(bench, side, pause),
+        };
         tell(number, &switch);
         if switch.failure.is_some() {
             // Nothing moved: what follows still belongs to the visit before.
@@ -134,6 +133,15 @@ fn visit(bench: &Bench, side: Side) -> Result<Visit, String> {
 }
 
 pub(super) fn switch(bench: &Bench, side: Side, pause: Duration) -> SwitchRecord {
+    timed(bench, side, pause, |to| bench.place.switch(to))
+}
+
+fn timed(
+    bench: &Bench,
+    side: Side,
+    pause: Duration,
+    switch: impl FnOnce(&str) -> Result<(), String>,
+) -> SwitchRecord {
     let to = cluster(bench, side).name().to_owned();
     let begun = Instant::now();
     let failure = bench.switch(&to).err();
