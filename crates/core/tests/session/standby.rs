@@ -4,7 +4,7 @@ use crate::{
     group_offsets::{NOT_COORDINATOR, OFFSET_COMMIT, OFFSET_FETCH, World},
     one_log::{PRIMARY, SECONDARY, SPANS, cluster_of},
 };
-use pointsman_core::{limits::STANDBY_WAIT, signal::Signal};
+use pointsman_core::{config::Replication, limits::STANDBY_WAIT, signal::Signal};
 use pointsman_wire::value::{Struct, Value};
 use std::sync::Arc;
 
@@ -104,4 +104,14 @@ fn an_offset_of_a_deleted_topic_skips_nothing_of_the_new_one() {
     world.kept[1].commits.insert(0, (70, "#log:1c900/0".into()));
     world.switch(SPANS, |logs| Arc::make_mut(&mut logs.topics).restart(&"orders".into(), PRIMARY, 2));
     assert_eq!(world.position(), 5);
+}
+
+#[test]
+fn a_position_of_before_the_switch_does_not_replace_a_synced_offset() {
+    let mut world = World::empty();
+    world.rig.replication = Replication::MirrorMaker2;
+    world.kept[1].commits.insert(0, (140, String::new()));
+    world.switch("201:1:0:", |logs| logs.clusters.leave_out(PRIMARY));
+    assert_eq!((world.commit(150), world.position()), (0, 341));
+    assert_eq!((world.commit(211), world.offset(SECONDARY)), (0, Some(10)));
 }

@@ -11,6 +11,7 @@ use crate::{
         pending::{Offset, Pending},
         told::Told,
     },
+    config::Replication,
     one_log::{self, ClusterId, Generation, Log, Member, Position},
     rules::{Context, error},
     snapshot::OneLog,
@@ -57,6 +58,8 @@ pub(super) struct Part {
     pub(super) metadata: String,
     /// For the client.
     code: i16,
+    /// It succeeds, and nothing is written.
+    is_ignored: bool,
     /// What is written on the member's cluster.
     pub(super) home: Struct,
     /// `None`: the numbers of its log are the offsets of the active cluster.
@@ -116,6 +119,7 @@ impl Commit {
             index: offset.partition,
             metadata: offset.metadata,
             code: 0,
+            is_ignored: false,
             home: Struct::new().with("CommittedOffset", offset.commit.home.offset),
             plan: Some(Plan { commit: offset.commit, told: offset.told, is_whole: true }),
         };
@@ -134,7 +138,7 @@ impl Commit {
 
     /// The partitions that no cluster has refused.
     pub(super) fn accepted(&self) -> impl Iterator<Item = &Part> {
-        self.parts.iter().filter(|part| part.code == 0)
+        self.parts.iter().filter(|part| part.code == 0 && !part.is_ignored)
     }
 
     /// How many calls there are in the second round.
@@ -162,7 +166,7 @@ impl Commit {
 
     fn take_home(&mut self, answer: Option<&Struct>) {
         let codes = answer.map(entries::codes).unwrap_or_default();
-        for part in self.parts.iter_mut().filter(|part| part.code == 0) {
+        for part in self.parts.iter_mut().filter(|part| part.code == 0 && !part.is_ignored) {
             part.code = match codes.get(&(&*part.name, part.index)) {
                 // To clients this is the end of the group; it only has to be joined again.
                 Some(&error::GROUP_ID_NOT_FOUND) => error::UNKNOWN_MEMBER_ID,
@@ -283,6 +287,7 @@ impl Committer {
             index,
             metadata,
             code: if name.is_none() { error::UNKNOWN_TOPIC_ID } else { 0 },
+            is_ignored: false,
             home: asked.clone(),
             plan: None,
         };
@@ -298,6 +303,12 @@ impl Committer {
             }
             return part;
         };
+        // aiokafka commits once more without a member when it has lost its membership. Its old position must not replace the synced offset.
+        let is_former =
+            cx.chain.replication == Replication::MirrorMaker2 && (1..log.open().first).contains(&offset);
+        if is_former && self.member.is_none() && self.producer.is_none() {
+            return Part { is_ignored: true, ..part };
+        }
         let at = Position::from_client(offset);
         let told = self.told(at, log, (&part.name, index), one_log, cx, now);
         let before = told.and_then(|told| told.at);

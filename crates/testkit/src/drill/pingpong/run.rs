@@ -133,7 +133,7 @@ fn visit(bench: &Bench, side: Side) -> Result<Visit, String> {
 }
 
 pub(super) fn switch(bench: &Bench, side: Side, pause: Duration) -> SwitchRecord {
-    timed(bench, side, pause, |to| bench.place.switch(to))
+    timed(bench, side, pause, |to| bench.switch(to))
 }
 
 fn timed(
@@ -144,7 +144,7 @@ fn timed(
 ) -> SwitchRecord {
     let to = cluster(bench, side).name().to_owned();
     let begun = Instant::now();
-    let failure = bench.switch(&to).err();
+    let failure = switch(&to).err();
     SwitchRecord { to, pause_ms: millis(pause), took_ms: millis(begun.elapsed()), failure }
 }
 
