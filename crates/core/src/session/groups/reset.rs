@@ -43,7 +43,7 @@ impl Session {
             match self.member.last.as_deref_mut().filter(|last| *last.group == *group) {
                 Some(last) => (last.since, last.at) = (since, now),
                 None => {
-                    self.member.last = Some(Box::new(LastAsMember { group: group.into(), since, at: now }))
+                    self.member.last = Some(Box::new(LastAsMember { group: group.into(), since, at: now }));
                 }
             }
             return Ok(());
