@@ -11,6 +11,9 @@ use std::{
 
 /// The variable that names the browser, for users and for the scripts.
 const CHROMIUM: &str = "POINTSMAN_CHROMIUM";
+/// Without this rule fontconfig takes any font for `sans-serif`.
+const DEFAULT_FONT: &str =
+    "<match><edit name='family' mode='append_last'><string>DejaVu Sans</string></edit></match>";
 
 /// The `node_modules` of the npm project in a directory.
 pub fn node_modules(project: &Path) -> Result<PathBuf, String> {
@@ -49,7 +52,9 @@ fn unpacked() -> Result<Vec<(&'static str, OsString)>, String> {
     let directories = format!("<dir>/usr/share/fonts</dir><dir>{place}/usr/share/fonts</dir>");
     cache::write(
         &fonts,
-        &format!("<fontconfig>{directories}<cachedir>{place}/font-cache</cachedir></fontconfig>"),
+        &format!(
+            "<fontconfig>{directories}{DEFAULT_FONT}<cachedir>{place}/font-cache</cachedir></fontconfig>"
+        ),
     )?;
     let program = dir.join("usr/lib/chromium/chromium-headless-shell");
     let variables = vec![

@@ -80,7 +80,7 @@ function Advice({ status, params: { search = "" } }) {
   const columns = [
     ["Client id", (f) => twoLines(name(f.client_id), `${f.host} ${f.principal}`)],
     ownerColumn(status),
-    ["Finding", (f) => twoLines(badge("warn", f.kind), f.evidence), "prose"],
+    ["Finding", (f) => twoLines(badge("warn", f.kind), f.evidence)],
     ["What to change", (f) => twoLines(f.change, f.benefit), "prose"],
   ];
   const body = loaded(answer, ({ findings, observed }) => {
