@@ -9,18 +9,17 @@ use pointsman_testkit::{
     browser,
     pointsman::{Place, Pointsman},
 };
-use std::path::PathBuf;
+use std::path::Path;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "a measurement: set POINTSMAN_BINARY to a build with --profile dist"]
+#[ignore = "a measurement: run it with --profile dist"]
 async fn cost_of_an_open_console() {
     pointsman_socket::raise_limit().expect("open files");
     let clusters = [cluster("a", 1).await, cluster("b", 1).await];
     for cluster in &clusters {
         (0..10_000).for_each(|n| cluster.create_topic(&format!("topic-{n}"), 1, 1, &[]).expect("a topic"));
     }
-    let binary = std::env::var_os("POINTSMAN_BINARY").map_or(BINARY.into(), PathBuf::from);
-    let place = Place::free(&binary, 1).expect("ports");
+    let place = Place::free(Path::new(BINARY), 1).expect("ports");
     let (admin, port, [a, b]) = (place.admin_port, place.ports[0], clusters.each_ref().map(servers));
     let config = format!(
         "admin: {{ listen: 127.0.0.1:{admin} }}\nstate: none\nclusters: {{ a: {a}, b: {b} }}\n\
