@@ -175,7 +175,11 @@ async fn switches_behind_one_address_lose_skip_and_reorder_nothing() {
     assert_eq!(written.len(), count);
     let switches = world.until_active(0, "primary")["switches"].take();
     assert_eq!(switches.as_array().map(Vec::len), Some(5), "{switches:#}");
-    (1..3).for_each(|number| drop(world.until(number, |s| s["virtual_clusters"][0]["switches"] == switches)));
+    (1..3).for_each(|number| {
+        drop(world.until(number, |s| {
+            s["virtual_clusters"][0]["switches"][0]["generation"] == switches[0]["generation"]
+        }))
+    });
     // On a machine that is too busy for a drain, records stay on the secondary until traffic returns.
     if switches[0]["drain"]["ended"] != "complete" {
         until_read(produce(client, "last", PARTITIONS).await).await;

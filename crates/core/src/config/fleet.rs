@@ -1,7 +1,7 @@
 //! `state.fleet`: several instances share the state in etcd, and decide as one.
 
 use super::{
-    Address, Positions, Scope, VirtualClusterConfig,
+    Address, Positions, Replication, Scope, VirtualClusterConfig,
     error::Problems,
     read::{Field, Keys},
 };
@@ -83,6 +83,7 @@ pub(super) fn read_fleet(
 /// What needs tables that instances do not share.
 fn unsupported(config: &VirtualClusterConfig) -> Option<&'static str> {
     let features = [
+        (config.replication == Replication::MirrorMaker2, "`replication: mirrormaker2`"),
         (config.positions == Positions::OneLog, "`positions: one_log`"),
         (!config.routes.is_empty(), "`routes`"),
         (config.mode.passthrough().is_some_and(|rules| rules.scope == Scope::Broker), "`scope: broker`"),

@@ -46,7 +46,10 @@ pub(super) fn run(bench: &Bench, base: &Base, options: &Options) -> Result<Summa
     let steady_at = now_ns();
     let mut visits = vec![visit(bench, Side::Primary)?];
     (visits[0].begun, visits[0].starts) = (0, vec![0; PARTITIONS as usize]);
-    let old_state = std::fs::read(bench.place.state_file()).map_err(|e| format!("the state file: {e}"))?;
+    let old_state = match options.fleet {
+        Some(_) => Vec::new(),
+        None => std::fs::read(bench.place.state_file()).map_err(|e| format!("the state file: {e}"))?,
+    };
     let mut switches = Vec::new();
     let mut rng = Rng::new(options.seed);
     for number in 0..options.switches {
