@@ -122,7 +122,7 @@ impl Sender {
             self.expire(now);
             self.chores(now);
             self.send_ready(now);
-            let wake = self.wake();
+            let wake = self.wake(now);
             tokio::select! {
                 queued = self.queue.recv(), if !self.closing => match queued {
                     Some(queued) => self.push(queued),
@@ -156,8 +156,8 @@ impl Sender {
         }
     }
 
-    fn wake(&self) -> Option<Instant> {
-        let now = Instant::now();
+    /// `now` is the time of the last look for work: what has become due since then must not be left out.
+    fn wake(&self, now: Instant) -> Option<Instant> {
         let later = self.partitions.values().filter_map(|p| p.wake(now, &self.config, self.closing));
         let metadata = self.metadata.wake().or_else(|| self.cluster.due().filter(|_| !self.metadata.running));
         later.chain(metadata).chain(self.naming.wake()).min()
