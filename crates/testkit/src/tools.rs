@@ -51,13 +51,10 @@ pub fn prometheus() -> Result<[PathBuf; 2], String> {
     Ok(programs.map(|name| dir.join("usr/bin").join(name)))
 }
 
-/// Alertmanager.
+/// Alertmanager, if Debian's package is installed. Unpacking is not enough: it reads its templates from `/usr/share`.
 pub fn alertmanager() -> Result<PathBuf, String> {
     const NAME: &str = "prometheus-alertmanager";
-    match run(NAME, Command::new(NAME).arg("--version")) {
-        Ok(_) => Ok(NAME.into()),
-        Err(_) => Ok(debian::unpack(NAME)?.join("usr/bin").join(NAME)),
-    }
+    run(NAME, Command::new(NAME).arg("--version")).map(|_| NAME.into())
 }
 
 /// etcd.

@@ -131,8 +131,8 @@ impl Show {
         let counted: u64 = list(&usage["rows"]).iter().map(|row| number(&row["records_in"])).sum();
         let acknowledged = self.seen.orders.load(Relaxed) + self.seen.logs.load(Relaxed);
         let promises = [
-            // The burst, the overdraft and the record in flight are one record each.
-            (limited <= LIMIT + 3 * RECORD as u64 / PHASE.as_secs(), "the log shipper keeps its limit"),
+            // The burst, the overdraft, the record in flight and a new connection are one record each.
+            (limited <= LIMIT + 4 * RECORD as u64 / PHASE.as_secs(), "the log shipper keeps its limit"),
             (held <= 1, "only the order in flight passes an open breaker"),
             (counted == acknowledged, "usage equals the counts of the clients"),
             (self.seen.faults.load(Relaxed) == 0, "no client sees an error, a gap or a duplicate"),

@@ -17,6 +17,7 @@ pub(super) use meter::Meter;
 use super::{
     ExchangeId, Output, Session,
     complete::body_at,
+    groups::library::Library,
     output::close,
     pipeline::{
         Pipeline,
@@ -114,6 +115,8 @@ impl Session {
     /// Counts a response that is about to leave, and reports throttling in it.
     pub(crate) fn meter_response(&mut self, done: &mut Exchange, now: Now) {
         let (id, is_branch) = (self.pipeline.ids().start - 1, self.client.is_branch);
+        // kafkajs lets a new request overtake those that it has delayed for a throttle time.
+        let is_told = self.client.library != Library::Unnamed;
         let Some((scope, state)) = self.meter() else { return };
         match done.rule.key {
             ApiKey::PRODUCE => state.count_produced(&scope, id, done, now),
@@ -126,7 +129,7 @@ impl Session {
             }
             _ => {}
         }
-        if state.mute.throttled_until > now {
+        if is_told && state.mute.throttled_until > now {
             report_throttle(done, state.mute.throttled_until - now);
         }
     }

@@ -34,8 +34,8 @@ use uuid::Uuid;
 
 /// Every library retries after it, knows that nothing was written, and needs no new metadata.
 const NOT_ENOUGH_REPLICAS: i16 = 19;
-/// Libraries resend a batch within about a second. After this time it has probably taken another connection.
-const RESEND: Duration = Duration::from_secs(3);
+/// Libraries resend a batch within a second, franz-go within five. After this time it has probably taken another connection.
+const RESEND: Duration = Duration::from_secs(8);
 /// Batches whose memory is kept for the next request.
 const KEPT: usize = 64;
 

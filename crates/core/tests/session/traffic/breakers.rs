@@ -170,3 +170,14 @@ fn a_library_without_a_name_waits_for_half_of_its_time_out() {
         assert_eq!(codes(0, &client.rig.reply()), [19]);
     });
 }
+
+#[test]
+fn a_library_without_a_name_is_paused_without_a_throttle_time() {
+    each_way("", |mut client| {
+        client.open("{ topic: orders, limit: 1kB/s }");
+        client.rig.ask(18, 2, &Struct::new());
+        client.rig.reply();
+        assert_eq!(client.produce(ORDERS, 1_500, None).i32("ThrottleTimeMs"), 0);
+        assert!(!client.rig.session.reads());
+    });
+}
