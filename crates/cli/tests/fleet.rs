@@ -178,7 +178,7 @@ async fn switches_behind_one_address_lose_skip_and_reorder_nothing() {
     (1..3).for_each(|number| {
         drop(world.until(number, |s| {
             s["virtual_clusters"][0]["switches"][0]["generation"] == switches[0]["generation"]
-        }))
+        }));
     });
     // On a machine that is too busy for a drain, records stay on the secondary until traffic returns.
     if switches[0]["drain"]["ended"] != "complete" {
