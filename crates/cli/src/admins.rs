@@ -5,6 +5,7 @@ use crate::{
     users::{change, password, read},
 };
 use pointsman_core::auth::admins::{Admin, Admins, Password, edited, token_hash};
+use ring::rand::{SecureRandom, SystemRandom};
 use std::process::ExitCode;
 
 /// Before every token, so that whoever searches for lost secrets knows what it found.
@@ -55,7 +56,7 @@ fn carry_out(AdminsArgs { file, action }: &AdminsArgs) -> Result<String, String>
 /// The user with another password or token, and what is said of it.
 fn with(mut user: Admin, name: &str, secret: &NewSecret) -> Result<(Admin, String), String> {
     let mut random = [0; 32];
-    aws_lc_rs::rand::fill(&mut random).map_err(|_| "the system has no random numbers")?;
+    SystemRandom::new().fill(&mut random).map_err(|_| "the system has no random numbers")?;
     let words = match secret {
         NewSecret::Password(file) => {
             let password = password(name, file.as_deref())?;

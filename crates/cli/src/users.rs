@@ -16,6 +16,7 @@ use ratatui::crossterm::{
     event::{self, Event, KeyCode, KeyModifiers},
     terminal::{disable_raw_mode, enable_raw_mode},
 };
+use ring::rand::{SecureRandom, SystemRandom};
 use std::{
     fs,
     io::{self, IsTerminal, Read},
@@ -88,7 +89,7 @@ pub(crate) fn with_password(password: &str, iterations: NonZeroU32) -> Result<Us
     let mut user = User::default();
     for hash in Hash::ALL {
         let mut salt = vec![0; 24];
-        aws_lc_rs::rand::fill(&mut salt).map_err(|_| "the system has no random numbers")?;
+        SystemRandom::new().fill(&mut salt).map_err(|_| "the system has no random numbers")?;
         user.set(Credential::derive(hash, password, salt, iterations));
     }
     Ok(user)

@@ -15,6 +15,7 @@ use pointsman_core::{
     config::{JwksSource, ListenerSasl},
 };
 use pointsman_socket::{Dialer, HttpClient, tls::Stamp};
+use ring::rand::{SecureRandom, SystemRandom};
 use std::{path::PathBuf, sync::Arc, time::Duration};
 use users::UsersFile;
 
@@ -94,7 +95,7 @@ pub(crate) fn watch(
     }
     let mut seed = [0; 32];
     // Without random numbers TLS would fail too.
-    let random = aws_lc_rs::rand::fill(&mut seed).is_ok();
+    let random = SystemRandom::new().fill(&mut seed).is_ok();
     let nobody = Realm::new(sasl.mechanisms.clone(), seed);
     let (mut seen, first) = (stamps(&sasl), realm(&sasl, seed, &fetched, clock));
     if let Err(fault) = &first {

@@ -36,7 +36,7 @@ impl Eq for Secret {}
 
 /// Whether two byte strings are the same, in a time that depends on their lengths only.
 pub fn equal(a: &[u8], b: &[u8]) -> bool {
-    aws_lc_rs::constant_time::verify_slices_are_equal(a, b).is_ok()
+    subtle::ConstantTimeEq::ct_eq(a, b).into()
 }
 
 #[cfg(test)]

@@ -355,7 +355,7 @@ impl Upstreams {
 mod tests {
     use super::*;
     use pointsman_socket::tls::{self, TlsStream};
-    use rustls::{ClientConfig, RootCertStore, ServerConfig, crypto::aws_lc_rs::default_provider};
+    use rustls::{ClientConfig, RootCertStore, ServerConfig, crypto::ring::default_provider};
     use std::{sync::Arc, task::Waker};
     use tokio::net::TcpListener;
 

@@ -13,6 +13,7 @@ use pointsman_testkit::{
     kafka::{ClusterSpec, Guard},
     security::{Mechanism, Method},
 };
+use ring::rand::{SecureRandom, SystemRandom};
 use std::{
     fs::{self, DirBuilder},
     os::unix::fs::DirBuilderExt,
@@ -169,7 +170,7 @@ fn make(dir: &Path) -> Result<Secure, String> {
 /// With a new password.
 fn login(mechanism: Mechanism, user: &str) -> Result<Login, String> {
     let mut bytes = [0_u8; 12];
-    aws_lc_rs::rand::fill(&mut bytes).map_err(|_| "the system has no random numbers")?;
+    SystemRandom::new().fill(&mut bytes).map_err(|_| "the system has no random numbers")?;
     let password = bytes.iter().map(|byte| format!("{byte:02x}")).collect();
     Ok(Login { mechanism: mechanism.name(), user: user.to_owned(), password })
 }

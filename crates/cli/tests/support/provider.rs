@@ -1,12 +1,12 @@
 //! An identity provider on loopback: it gives tokens to a client that knows its secret, and shows its public key.
 
-use aws_lc_rs::{
-    rand::SystemRandom,
-    signature::{ECDSA_P256_SHA256_FIXED_SIGNING, EcdsaKeyPair, KeyPair},
-};
 use base64::{
     Engine,
     engine::general_purpose::{STANDARD, URL_SAFE_NO_PAD},
+};
+use ring::{
+    rand::SystemRandom,
+    signature::{ECDSA_P256_SHA256_FIXED_SIGNING, EcdsaKeyPair, KeyPair},
 };
 use std::{
     io::{BufRead, BufReader, Read, Write},
@@ -40,7 +40,9 @@ struct State {
 }
 
 fn new_key() -> EcdsaKeyPair {
-    EcdsaKeyPair::generate(&ECDSA_P256_SHA256_FIXED_SIGNING).expect("a key")
+    let (curve, random) = (&ECDSA_P256_SHA256_FIXED_SIGNING, SystemRandom::new());
+    let pkcs8 = EcdsaKeyPair::generate_pkcs8(curve, &random).expect("a key");
+    EcdsaKeyPair::from_pkcs8(curve, pkcs8.as_ref(), &random).expect("a key")
 }
 
 impl Provider {

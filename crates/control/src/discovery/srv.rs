@@ -3,6 +3,7 @@
 use super::dns::{self, Answer};
 use pointsman_core::config::Address;
 use resolv_conf::ScopedIp;
+use ring::rand::{SecureRandom, SystemRandom};
 use simple_dns::{Name, rdata::SRV};
 use std::{
     cmp::Reverse,
@@ -108,7 +109,7 @@ impl Resolver {
     /// The records of a full name, from the first server that answers.
     async fn ask(&self, name: &str) -> Result<Vec<SRV<'static>>, String> {
         let mut id = [0; 2];
-        aws_lc_rs::rand::fill(&mut id).map_err(|_| "the system has no random numbers")?;
+        SystemRandom::new().fill(&mut id).map_err(|_| "the system has no random numbers")?;
         let question = dns::question(u16::from_be_bytes(id), name).ok_or("it is no name")?;
         let mut why = String::new();
         for server in self.servers.iter().cycle().take(self.servers.len() * ROUNDS) {

@@ -1,5 +1,7 @@
 //! Tokens as JWTs (RFC 7519), checked against the public keys of who issues them (a JWKS, RFC 7517).
 
+mod signatures;
+
 use crate::secret::Secret;
 use base64::{Engine, engine::general_purpose::URL_SAFE_NO_PAD};
 use jsonwebtoken::{
@@ -75,6 +77,7 @@ pub struct Keys(Vec<(Jwk, DecodingKey)>);
 impl Keys {
     /// Reads a JWKS. Keys for encryption, secret keys and kinds that are not known are passed over.
     pub fn parse(text: &str) -> Result<Self, String> {
+        signatures::install();
         let set: JwkSet = serde_json::from_str(text).map_err(|e| format!("expected a JWKS: {e}"))?;
         let signs = |jwk: &Jwk| !matches!(jwk.common.public_key_use, Some(PublicKeyUse::Encryption));
         let usable = |jwk: Jwk| {

@@ -1,10 +1,6 @@
 //! Clients that have to log in: what they may do before, during and after it.
 
 use crate::harness::{MS, Reply, Rig};
-use aws_lc_rs::{
-    rand::SystemRandom,
-    signature::{ECDSA_P256_SHA256_FIXED_SIGNING, EcdsaKeyPair, KeyPair},
-};
 use base64::{Engine, engine::general_purpose::URL_SAFE_NO_PAD};
 use bytes::Bytes;
 use pointsman_core::{
@@ -26,6 +22,10 @@ use pointsman_core::{
     session::Peer,
 };
 use pointsman_wire::value::{self, Struct};
+use ring::{
+    rand::SystemRandom,
+    signature::{ECDSA_P256_SHA256_FIXED_SIGNING, EcdsaKeyPair, KeyPair},
+};
 use std::{
     sync::{Arc, Mutex},
     time::Duration,
@@ -191,7 +191,9 @@ fn a_new_login_that_is_read_late_comes_in_time() {
 
 /// A token of `billing`, and the keys that prove it.
 fn token() -> (Secret, Keys) {
-    let key = EcdsaKeyPair::generate(&ECDSA_P256_SHA256_FIXED_SIGNING).expect("a key");
+    let (curve, random) = (&ECDSA_P256_SHA256_FIXED_SIGNING, SystemRandom::new());
+    let pkcs8 = EcdsaKeyPair::generate_pkcs8(curve, &random).expect("a key");
+    let key = EcdsaKeyPair::from_pkcs8(curve, pkcs8.as_ref(), &random).expect("a key");
     let parts = [r#"{"alg":"ES256","kid":"new"}"#, r#"{"sub":"billing","exp":1060}"#];
     let signed = parts.map(|part| URL_SAFE_NO_PAD.encode(part)).join(".");
     let signature = key.sign(&SystemRandom::new(), signed.as_bytes()).expect("signs");

@@ -2,7 +2,6 @@
 
 use super::{secrets, tokens::Tokens};
 use crate::{connect::Connector, error::AccessError, transport::Transport};
-use aws_lc_rs::rand;
 use base64::{Engine, engine::general_purpose::STANDARD_NO_PAD};
 use bytes::Bytes;
 use pointsman_core::{
@@ -15,6 +14,7 @@ use pointsman_core::{
     limits::MAX_LOGIN_FRAME,
 };
 use pointsman_wire::value::{Struct, Value, decode_response, encode_request};
+use ring::rand::{SecureRandom, SystemRandom};
 use std::{
     sync::atomic::{AtomicI16, Ordering},
     time::Duration,
@@ -193,6 +193,8 @@ impl Exchange<'_> {
 /// Random text for SCRAM.
 fn nonce() -> Result<String, AccessError> {
     let mut bytes = [0; 18];
-    rand::fill(&mut bytes).map_err(|_| AccessError::Protocol("the system has no random numbers".into()))?;
+    SystemRandom::new()
+        .fill(&mut bytes)
+        .map_err(|_| AccessError::Protocol("the system has no random numbers".into()))?;
     Ok(STANDARD_NO_PAD.encode(bytes))
 }

@@ -6,7 +6,7 @@ use pointsman_core::{
 };
 use rustls::{
     ClientConfig, RootCertStore, ServerConfig,
-    crypto::{CryptoProvider, aws_lc_rs},
+    crypto::{CryptoProvider, ring},
     pki_types::{CertificateDer, CertificateRevocationListDer, PrivateKeyDer, pem::PemObject},
     server::{VerifierBuilderError, WebPkiClientVerifier},
 };
@@ -133,7 +133,7 @@ impl<R: Reads> Watched<R> {
 }
 
 pub(super) fn provider() -> Arc<CryptoProvider> {
-    Arc::new(aws_lc_rs::default_provider())
+    Arc::new(ring::default_provider())
 }
 
 impl Reads for ClientTls {
@@ -207,7 +207,7 @@ impl Reads for ListenerTls {
         let config = builder.with_single_cert(chain(&self.cert_file)?, private_key(&self.key_file)?);
         let mut config = config.map_err(|e| misfit(&self.key_file, &self.cert_file, &e))?;
         // Clients can resume a session without a full handshake, also after a restart of their application.
-        config.ticketer = aws_lc_rs::Ticketer::new().map_err(internal)?;
+        config.ticketer = ring::Ticketer::new().map_err(internal)?;
         Ok(config)
     }
 }

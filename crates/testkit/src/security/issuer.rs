@@ -1,10 +1,10 @@
 //! An issuer of tokens: JWTs, signed with ECDSA on P-256.
 
-use aws_lc_rs::{
+use base64::{Engine, engine::general_purpose::URL_SAFE_NO_PAD};
+use ring::{
     rand::SystemRandom,
     signature::{ECDSA_P256_SHA256_FIXED_SIGNING, EcdsaKeyPair, KeyPair},
 };
-use base64::{Engine, engine::general_purpose::URL_SAFE_NO_PAD};
 use serde_json::json;
 use std::time::{Duration, SystemTime};
 
@@ -19,7 +19,10 @@ pub(super) struct Issuer(EcdsaKeyPair);
 
 impl Issuer {
     pub(super) fn new() -> Result<Self, String> {
-        let key = EcdsaKeyPair::generate(&ECDSA_P256_SHA256_FIXED_SIGNING);
+        let (curve, random) = (&ECDSA_P256_SHA256_FIXED_SIGNING, SystemRandom::new());
+        let pkcs8 =
+            EcdsaKeyPair::generate_pkcs8(curve, &random).map_err(|e| format!("no key for tokens: {e}"))?;
+        let key = EcdsaKeyPair::from_pkcs8(curve, pkcs8.as_ref(), &random);
         key.map(Self).map_err(|e| format!("no key for tokens: {e}"))
     }
 

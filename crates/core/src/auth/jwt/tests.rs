@@ -1,7 +1,7 @@
 //! Tokens of an issuer that the tests make.
 
 use super::*;
-use aws_lc_rs::{
+use ring::{
     rand::SystemRandom,
     signature::{ECDSA_P256_SHA256_FIXED_SIGNING, EcdsaKeyPair, KeyPair},
 };
@@ -12,7 +12,9 @@ struct Issuer(EcdsaKeyPair, &'static str);
 
 impl Issuer {
     fn new(id: &'static str) -> Self {
-        Self(EcdsaKeyPair::generate(&ECDSA_P256_SHA256_FIXED_SIGNING).expect("a key"), id)
+        let (curve, random) = (&ECDSA_P256_SHA256_FIXED_SIGNING, SystemRandom::new());
+        let pkcs8 = EcdsaKeyPair::generate_pkcs8(curve, &random).expect("a key");
+        Self(EcdsaKeyPair::from_pkcs8(curve, pkcs8.as_ref(), &random).expect("a key"), id)
     }
 
     fn keys(&self) -> Keys {

@@ -10,7 +10,7 @@ pub use credential::{Credential, allowed};
 pub use server::{Challenge, challenge};
 
 use super::Mechanism;
-use aws_lc_rs::{
+use ring::{
     digest,
     hmac::{self, HMAC_SHA256, HMAC_SHA512},
     pbkdf2,
