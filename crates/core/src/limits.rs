@@ -335,6 +335,8 @@ pub const RESET_PARTITIONS: usize = 10_000;
 pub const RESET_NAME: usize = 249;
 /// How long after its last request as a group member a connection cannot commit without a member id: ten heartbeats.
 pub const FORMER_MEMBER: Duration = Duration::from_secs(30);
+/// How long a member may take to continue an interrupted rebalance on another connection: the default of `max.poll.interval.ms`.
+pub const INTERRUPTED_REBALANCE: Duration = Duration::from_secs(300);
 /// Bytes of a direction where they are copied: 10,000 connections that all do so in both directions hold 320 MiB.
 pub const PASSTHROUGH_COPY: usize = 16 << 10;
 /// A TLS ClientHello must be complete this long after the connection was accepted.

@@ -10,6 +10,7 @@
 //! `session/groups/rejoin.rs`. With `positions: one_log` it also has the positions that members of a group were told.
 
 mod fleet;
+mod interruptions;
 mod parting;
 
 use super::told::{Positions, Told};
@@ -46,6 +47,8 @@ struct Table {
     /// By cluster: generation of the last switch from it to another one.
     left: HashMap<Arc<str>, u64>,
     now: Now,
+    /// Number of interrupted rebalances so far.
+    interruptions: u64,
     /// Only in a fleet.
     journal: Option<Arc<Journal>>,
 }
@@ -63,6 +66,7 @@ impl Table {
             active: None,
             left: HashMap::new(),
             now: Now::ZERO,
+            interruptions: 0,
             journal: None,
         }
     }
@@ -99,6 +103,7 @@ impl Table {
 /// A group on one cluster.
 #[derive(Debug, Default)]
 struct Group {
+    interruption: Option<interruptions::Interruption>,
     members: Vec<Member>,
     told: Positions,
 }
@@ -206,8 +211,8 @@ impl Members {
         let holding = Holding::heard(before.as_ref(), join, table.now);
         let standing = match join {
             Join::Heartbeat { api, .. } => Standing::Heartbeats(api),
-            _ if !new => Standing::Joined,
             Join::WithoutClaims => Standing::NewWithoutClaims,
+            _ if !new => Standing::Joined,
             _ => Standing::New,
         };
         if before.is_none_or(|before| before.since != since) {
@@ -357,14 +362,14 @@ impl Members {
         let left = table.left(cluster);
         let is_active = table.active.as_ref().is_none_or(|(active, _)| active == cluster);
         let key = (cluster.clone(), group.into());
-        let Group { members, told } = table.take(&key);
+        let Group { members, told, interruption } = table.take(&key);
         let is_gone = |member: &Member| match member.standing {
             Standing::Heartbeats(_) => !is_active && member.holding.is_empty(),
             _ => true,
         };
         let (stale, members): (Vec<Member>, _) =
             members.into_iter().partition(|member| member.is_over(left) && is_gone(member));
-        table.keep(key.clone(), Group { members, told });
+        table.keep(key.clone(), Group { members, told, interruption });
         let stale_member =
             |member| StaleMember { members: self.clone(), key: key.clone(), member: Some(member) };
         stale.into_iter().map(stale_member).collect()

@@ -88,8 +88,8 @@ impl Session {
             return;
         }
         let cx = view.as_ref().map(View::context);
-        if cause == Cause::Switch {
-            self.lost_in_join(rule.key, scan.unassigned);
+        if let Some(group) = scan.keys.first().filter(|_| cause == Cause::Switch && !scan.unassigned) {
+            self.note_removed(rule.key, group);
         }
         let soften = |code| self.softened(rule.key, heartbeats::code_for(scan.member_epoch, code));
         match response(rule, answered, &scan, cause, cx.as_ref(), soften) {

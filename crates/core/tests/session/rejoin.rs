@@ -30,10 +30,14 @@ fn franz_go() -> Rig {
 
 fn of_library(name: &str) -> Rig {
     let mut rig = rig();
+    name_library(&mut rig, name);
+    rig
+}
+
+fn name_library(rig: &mut Rig, name: &str) {
     let software = Struct::new().with("ClientSoftwareName", name).with("ClientSoftwareVersion", "1.22.2");
     rig.ask(API_VERSIONS.0, API_VERSIONS.1, &software);
     rig.reply();
-    rig
 }
 
 fn member(id: &str) -> Struct {
@@ -201,6 +205,68 @@ fn kafka_python_gives_up_its_partitions_first_if_it_learns_in_a_join_that_it_was
         exchange(&mut rig, OFFSET_COMMIT, &commit("new"), &Struct::new());
         let later = exchange(&mut rig, JOIN_GROUP, &join("new", false), &given("new", 0));
         assert_eq!(subscribed(&later), subscription(false), "it has nothing of another cluster any more");
+    }
+}
+
+/// Joins as `new`, and returns whether the cluster was asked for partitions.
+fn asks_for_partitions(rig: &mut Rig, id: &str) -> bool {
+    let sent = exchange(rig, JOIN_GROUP, &join(id, false), &given("new", 0));
+    exchange(rig, SYNC_GROUP, &member("new"), &Struct::new());
+    subscribed(&sent) == subscription(false)
+}
+
+/// kafka-python has learned in a join that it belongs to the other cluster.
+fn lost_in_join() -> Rig {
+    let mut rig = of_library("kafka-python");
+    joined(&mut rig, "old");
+    rig.switch();
+    assert_eq!(told(&mut rig, JOIN_GROUP, &join("old", false)), UNKNOWN_MEMBER_ID);
+    rig
+}
+
+#[test]
+fn kafka_python_gets_no_partitions_until_a_heartbeat_proves_that_it_applied_the_empty_assignment() {
+    let mut rig = lost_in_join();
+    for id in ["", "new", "new"] {
+        assert!(!asks_for_partitions(&mut rig, id));
+    }
+    assert_eq!(told(&mut rig, HEARTBEAT, &member("new")), REBALANCE_IN_PROGRESS);
+    assert!(asks_for_partitions(&mut rig, "new"));
+}
+
+#[test]
+fn kafka_python_gives_up_its_positions_also_on_another_connection() {
+    for (pause, is_new_consumer) in [(1, false), (301, true)] {
+        let mut rig = lost_in_join();
+        rig.wait(std::time::Duration::from_secs(pause));
+        rig.reconnect();
+        name_library(&mut rig, "kafka-python");
+        assert_eq!(asks_for_partitions(&mut rig, ""), is_new_consumer);
+    }
+}
+
+#[test]
+fn kafka_python_gives_up_its_positions_if_the_commit_before_a_join_finds_it_lost() {
+    for is_drain in [true, false] {
+        let mut rig = of_library("kafka-python");
+        joined(&mut rig, "old");
+        if is_drain {
+            rig.fence_produces();
+            rig.drain(true);
+            assert_eq!(told(&mut rig, HEARTBEAT, &member("old")), REBALANCE_IN_PROGRESS);
+            rig.fence_consumers();
+            rig.follow();
+        } else {
+            exchange(
+                &mut rig,
+                HEARTBEAT,
+                &member("old"),
+                &Struct::new().with("ErrorCode", REBALANCE_IN_PROGRESS),
+            );
+            rig.switch();
+        }
+        assert_eq!(told(&mut rig, OFFSET_COMMIT, &commit("old")), UNKNOWN_MEMBER_ID);
+        assert!(!asks_for_partitions(&mut rig, ""));
     }
 }
 

@@ -3,7 +3,7 @@
 //! | library | what it needs | where |
 //! | --- | --- | --- |
 //! | franz-go | it reports a lost membership to its application, a rebalance not | [`softened`](Session::softened) |
-//! | kafka-python | it keeps its positions if it learns while it joins that it is unknown | `rejoin.rs` |
+//! | kafka-python | it keeps its positions if it learns while it joins that it is unknown | `stale_positions.rs` |
 //! | sarama, kafkajs | they fail a batch after a few retries, so limits make them wait instead | `traffic/produce.rs` |
 
 use crate::{rules::error, session::Session};

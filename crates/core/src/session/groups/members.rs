@@ -78,8 +78,12 @@ impl Session {
             0 | error::MEMBER_ID_REQUIRED => {}
             error::UNKNOWN_MEMBER_ID => {
                 self.member.was_removed |= matches!(key, ApiKey::JOIN_GROUP | ApiKey::SYNC_GROUP);
-                return self.lost_in_join(key, unassigned);
+                if !unassigned {
+                    self.note_removed(key, &group);
+                }
+                return;
             }
+            error::REBALANCE_IN_PROGRESS if key == ApiKey::HEARTBEAT => return self.note_rebalance(),
             _ => return,
         }
         self.member.was_removed &= key != ApiKey::SYNC_GROUP;

@@ -8,6 +8,7 @@ pub(super) mod positions;
 mod rejoin;
 mod reset;
 mod same_member;
+mod stale_positions;
 
 use same_member::Membership;
 
@@ -15,8 +16,7 @@ use same_member::Membership;
 #[derive(Debug, Default)]
 pub(crate) struct Member {
     membership: Option<Membership>,
-    /// It learned while it joined a group that it is unknown there.
-    lost_in_join: bool,
+    since_heartbeat: stale_positions::SinceHeartbeat,
     /// Its coordinator has removed it, for example for an offset reset, and it has no new assignment yet.
     was_removed: bool,
     last: Option<Box<reset::LastAsMember>>,

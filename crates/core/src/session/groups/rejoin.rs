@@ -1,4 +1,4 @@
-//! Members of groups that speak up on a cluster that they are not of: how they are brought to join it, without a word to their application.
+//! Group members of another cluster: how they join the active one, without an error for their application.
 //!
 //! A member is told at once that it is unknown, without asking the cluster: that may still list its former self, and to a static member would
 //! say that another one has taken its place, which ends it. What is told:
@@ -14,9 +14,8 @@
 //! topics. It is assigned nothing, gives its partitions up, and joins again by itself. What it wants to commit in between are
 //! offsets of the other cluster, or of this one read at them, and is refused.
 //!
-//! kafka-python claims nothing, but keeps its positions if it learns that it is unknown while it joins (a switch in the middle of a
-//! rebalance, or the end of a drain), and would commit them. So it is taken for one that claims everything, and because
-//! it does not join again by itself, its next heartbeat is told REBALANCE_IN_PROGRESS.
+//! kafka-python claims nothing, but can keep its positions (`stale_positions.rs`). Then it is treated as if it claimed everything. It does
+//! not join again by itself, so its next heartbeat gets REBALANCE_IN_PROGRESS.
 
 use super::library::Library;
 use crate::{
@@ -32,11 +31,6 @@ use pointsman_wire::{
 };
 
 impl Session {
-    /// A member learns while it joins that it is unknown.
-    pub(crate) fn lost_in_join(&mut self, key: ApiKey, unassigned: bool) {
-        self.member.lost_in_join |= matches!(key, ApiKey::JOIN_GROUP | ApiKey::SYNC_GROUP) && !unassigned;
-    }
-
     /// Takes a translated request, and may take the claims out of it.
     pub(crate) fn attend_member(
         &mut self,
@@ -69,6 +63,12 @@ impl Session {
         let moved = (serving.epoch_base > 0 || elsewhere > 0)
             && !self.keeps_positions()
             && !self.virtual_cluster.home().replication.keeps_offsets();
+        let (group, member) = (&group.to_owned(), &member.clone());
+        self.members().set_time(now);
+        if rule.key == ApiKey::HEARTBEAT && self.client.library == Library::KafkaPython {
+            self.note_stable(group);
+        }
+        let hides_positions = rule.key == ApiKey::JOIN_GROUP && self.hides_positions(group);
         match place {
             Place::Elsewhere if rule.key == ApiKey::OFFSET_COMMIT && self.may_commit(group, member) => Ok(()),
             Place::Elsewhere => {
@@ -76,6 +76,7 @@ impl Session {
                     self.member.keeps_positions =
                         self.begin_rejoin(group, member).filter(|_| elsewhere == 0).unwrap_or(0);
                 }
+                self.note_removed(rule.key, group);
                 // From its commits too franz-go concludes that the membership is lost.
                 let commits = rule.key == ApiKey::OFFSET_COMMIT && self.client.library == Library::FranzGo;
                 let code = if commits { error::REBALANCE_IN_PROGRESS } else { error::UNKNOWN_MEMBER_ID };
@@ -85,6 +86,10 @@ impl Session {
                 if matches!(rule.key, ApiKey::OFFSET_COMMIT | ApiKey::HEARTBEAT) =>
             {
                 Err(self.refuse_member(id, rule, error::REBALANCE_IN_PROGRESS))
+            }
+            Place::Here(Standing::Unassigned | Standing::NewWithoutClaims) if hides_positions => {
+                self.without_claims(id, frame, false);
+                Ok(())
             }
             Place::Here(Standing::Unassigned) if rule.key == ApiKey::JOIN_GROUP => {
                 if let Some(exchange) = self.exchange(id) {
@@ -96,7 +101,7 @@ impl Session {
                 if rule.key == ApiKey::JOIN_GROUP
                     && (moved || self.member.was_removed || self.members().resets.was_reset(group)) =>
             {
-                self.without_claims(id, frame);
+                self.without_claims(id, frame, !hides_positions);
                 Ok(())
             }
             _ => Ok(()),
@@ -108,25 +113,19 @@ impl Session {
         if let Some(member) = member.filter(|_| code == error::UNKNOWN_MEMBER_ID) {
             self.end_membership(&member);
         }
-        // Who is told by a heartbeat gives its partitions up by itself.
-        self.member.lost_in_join &= rule.key != ApiKey::HEARTBEAT;
         if let (Fail::Partitions(shape, _), Some(exchange)) = (rule.fail, self.exchange_of(id)) {
             let api = (rule.key, exchange.version);
             return refuse::partitions(api, shape, &exchange.scan, None, code, None).into();
-        }
-        if code == error::UNKNOWN_MEMBER_ID {
-            self.lost_in_join(rule.key, false);
         }
         let code = self.softened(rule.key, code);
         Intercepted::Answer(refuse::no_member(Struct::new().with("ErrorCode", code)))
     }
 
     /// Takes the claims out of a JoinGroup of a member that is new to the cluster.
-    fn without_claims(&mut self, id: ExchangeId, frame: &mut BytesMut) {
-        let says = !(self.client.library == Library::KafkaPython && self.member.lost_in_join);
+    fn without_claims(&mut self, id: ExchangeId, frame: &mut BytesMut, reports_claims: bool) {
         let Some(exchange) = self.exchange(id) else { return };
         let Some(mut request) = exchange.decode(frame) else { return };
-        if !k11_join_group::strip_claims(&mut request, says) {
+        if !k11_join_group::strip_claims(&mut request, reports_claims) {
             return;
         }
         let (version, correlation) = (exchange.version, exchange.correlation);

@@ -24,7 +24,7 @@ impl Session {
 
     /// Takes a translated request of a consumer.
     pub(crate) fn attend_drain(
-        &self,
+        &mut self,
         id: ExchangeId,
         frame: &[u8],
         cx: &Context<'_>,
@@ -40,6 +40,9 @@ impl Session {
         match key {
             // The member commits, and joins again.
             ApiKey::HEARTBEAT if leaving => {
+                if let Some(group) = exchange.scan.keys.first().map(str::to_owned) {
+                    self.note_interruption(&group);
+                }
                 let answer = Struct::new().with("ErrorCode", error::REBALANCE_IN_PROGRESS);
                 Err(Intercepted::Answer(answer))
             }
