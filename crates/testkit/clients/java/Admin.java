@@ -68,6 +68,7 @@ public final class Admin {
             case "describe" -> describe(r, answer);
             case "nodes" -> nodes(r, answer);
             case "ends" -> ends(r, answer);
+            case "committed" -> committed(r, answer);
             case "read" -> read(r, answer);
             case "user" -> user(r);
             default -> throw new IllegalArgumentException("unknown op " + r.get("op"));
@@ -166,6 +167,16 @@ public final class Admin {
             ends.put(e.getKey(), e.getValue().offset());
         }
         return ends;
+    }
+
+    private void committed(JsonNode r, ObjectNode answer) throws Exception {
+        ObjectNode out = answer.putObject("committed");
+        var offsets = client(r).listConsumerGroupOffsets(r.get("group").asText()).partitionsToOffsetAndMetadata();
+        offsets.get(timeout(r), TimeUnit.MILLISECONDS).forEach((p, o) -> {
+            if (o != null && p.topic().equals(r.get("topic").asText())) {
+                out.put(Integer.toString(p.partition()), o.offset());
+            }
+        });
     }
 
     private void ends(JsonNode r, ObjectNode answer) throws Exception {

@@ -114,6 +114,17 @@ impl Admin {
         field(&self.call(json!({"op": "ends", "bootstrap": bootstrap, "topic": topic}), |_| ())?, "ends")
     }
 
+    /// The committed offsets of a group in a topic, by partition.
+    pub fn committed(
+        &self,
+        bootstrap: &str,
+        topic: &str,
+        group: &str,
+    ) -> Result<std::collections::HashMap<u32, u64>, String> {
+        let request = json!({"op": "committed", "bootstrap": bootstrap, "topic": topic, "group": group});
+        field(&self.call(request, |_| ())?, "committed")
+    }
+
     /// Every record of a topic up to its end offsets of now, whether committed or not.
     pub fn read_topic(&self, bootstrap: &str, topic: &str) -> Result<Vec<LogRecord>, String> {
         self.read(json!({"op": "read", "bootstrap": bootstrap, "topic": topic}))

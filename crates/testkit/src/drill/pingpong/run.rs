@@ -1,6 +1,6 @@
 //! The run: steady traffic, switches, the end, the verdict.
 
-use std::collections::HashSet;
+use std::collections::{HashMap, HashSet};
 use std::fs::File;
 use std::thread::sleep;
 use std::time::{Duration, Instant};
@@ -99,7 +99,12 @@ pub(super) fn run(bench: &Bench, base: &Base, options: &Options) -> Result<Summa
         // A new group begins at the end: what was there before it is not for it.
         expected.iter_mut().for_each(|producer| producer.acks.retain(|ack| ack.at >= steady_at));
     }
-    let consumers = end.iter().map(|e| consumer_report(&e.consumer, &expected, logs, &visits)).collect();
+    let standby = if on_primary { &bench.secondary } else { &bench.primary }.bootstrap();
+    let consumer = |end: &Ended| {
+        let committed = bench.kafka.admin()?.committed(&standby, TOPIC, &group(&end.consumer.client))?;
+        Ok(consumer_report(&end.consumer, &expected, logs, &committed, &visits))
+    };
+    let consumers = end.iter().map(consumer).collect::<Result<_, String>>()?;
     Ok(Summary { seed: options.seed, switches, producers: producer_reports, consumers })
 }
 
@@ -289,11 +294,12 @@ fn per_switch(history: &ClientHistory, visits: &[Visit]) -> Figure {
     Figure::of(silences(history, &begun).into_iter().map(Some))
 }
 
-/// `logs`: of the cluster that serves at the end, and of the other one.
+/// `logs`: of the cluster that serves at the end, and of the other one. `committed`: the offsets of its group on the other one.
 fn consumer_report(
     consumer: &ClientHistory,
     producers: &[ClientHistory],
     [serving, other]: [&ClusterLog; 2],
+    committed: &HashMap<u32, u64>,
     visits: &[Visit],
 ) -> ConsumerReport {
     let got: HashSet<&str> = consumer.consumed.iter().map(|c| c.value.as_str()).collect();
@@ -302,8 +308,8 @@ fn consumer_report(
         client: consumer.client.clone(),
         consumed: got.len(),
         not_consumed: acks.filter(|a| !got.contains(a.value.as_str())).count(),
-        served: unread(consumer, producers, serving, other),
-        elsewhere: unread(consumer, producers, other, serving),
+        served: unread(consumer, producers, serving, other, &HashMap::new()),
+        elsewhere: unread(consumer, producers, other, serving, committed),
         consumed_again: consumer.consumed.len() - got.len(),
         out_of_order: out_of_order(consumer),
         silences: per_switch(consumer, visits),
