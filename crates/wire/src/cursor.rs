@@ -23,11 +23,11 @@ pub use event::{Event, Kind};
 pub const MAX_DEPTH: usize = 16;
 
 /// The longest string in bytes that Kafka accepts.
-const MAX_STRING: usize = i16::MAX as usize;
+pub(crate) const MAX_STRING: usize = i16::MAX as usize;
 
 /// Up to so many elements of an array are looked at as they come. The count of more is checked against the bytes that they need at least,
 /// so that whoever makes room for them is not misled.
-const FEW: u32 = 8;
+pub(crate) const FEW: u32 = 8;
 
 /// How far into what; the stack of these is all that the cursor remembers.
 #[derive(Clone, Copy)]
@@ -368,7 +368,7 @@ impl Cursor {
         let elements = count.unwrap_or(0);
         let left = self.limit - self.position - prefix;
         let too_many = |least: usize| elements as usize > left / least.max(1);
-        if too_many(1) || (elements > FEW && too_many(self.min_size(element, false))) {
+        if too_many(1) || (elements > FEW && too_many(min_size(element, self.version, self.flexible))) {
             return Err(DecodeError::ArrayCount { field: field.name, count: elements, left });
         }
         self.push(Frame::Array { field, element, index: 0, count: elements })?;
@@ -426,22 +426,6 @@ impl Cursor {
         Ok(Some((length, prefix)))
     }
 
-    /// The fewest bytes that a value of this type takes.
-    fn min_size(&self, ty: &Type, nullable: bool) -> usize {
-        match ty {
-            Type::Struct(_) if nullable => 1,
-            Type::Struct(fields) => {
-                let here = fields.iter().filter(|field| field.in_sequence(self.version));
-                let sizes = here.map(|field| self.min_size(&field.ty, field.nullable.contains(self.version)));
-                sizes.sum::<usize>() + usize::from(self.flexible)
-            }
-            Type::String | Type::Bytes | Type::Records | Type::Array(_) if self.flexible => 1,
-            Type::String => 2,
-            Type::Bytes | Type::Records | Type::Array(_) => 4,
-            _ => ty.fixed_size().unwrap_or(1),
-        }
-    }
-
     fn uvarint(&self, input: &[u8]) -> Step<(u32, usize)> {
         self.uvarint_at(0, input)
     }
@@ -484,6 +468,24 @@ impl Cursor {
         let at = self.position;
         self.position += len;
         Event { field, kind, at, len }
+    }
+}
+
+/// The fewest bytes that a value of this type takes.
+pub(crate) fn min_size(ty: &Type, version: i16, flexible: bool) -> usize {
+    let of_field = |field: &Field| match field.ty {
+        Type::Struct(_) if field.nullable.contains(version) => 1,
+        _ => min_size(&field.ty, version, flexible),
+    };
+    match ty {
+        Type::Struct(fields) => {
+            let present = fields.iter().filter(|field| field.in_sequence(version));
+            present.map(of_field).sum::<usize>() + usize::from(flexible)
+        }
+        Type::String | Type::Bytes | Type::Records | Type::Array(_) if flexible => 1,
+        Type::String => 2,
+        Type::Bytes | Type::Records | Type::Array(_) => 4,
+        _ => ty.fixed_size().unwrap_or(1),
     }
 }
 

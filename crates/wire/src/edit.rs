@@ -247,17 +247,29 @@ impl Editor {
         self.tags.clear();
         self.open.clear();
         let Self { edits, tags, open } = self;
-        walk(message, version, body, |event, bytes| {
-            match event.kind {
-                Kind::TagStart { size, size_at, size_len, .. } => {
-                    let size_len = usize::from(size_len);
-                    open.push(TagSpan { start: size_at + size_len, size: size as usize, size_at, size_len });
+        crate::whole::visit(
+            message,
+            version,
+            body,
+            #[inline(always)]
+            |event, body| {
+                match event.kind {
+                    Kind::TagStart { size, size_at, size_len, .. } => {
+                        let size_len = usize::from(size_len);
+                        open.push(TagSpan {
+                            start: size_at + size_len,
+                            size: size as usize,
+                            size_at,
+                            size_len,
+                        });
+                    }
+                    Kind::TagEnd => tags.extend(open.pop()),
+                    _ => {}
                 }
-                Kind::TagEnd => tags.extend(open.pop()),
-                _ => {}
-            }
-            visit(event, bytes, edits);
-        })?;
+                visit(event, &body[event.at..event.at + event.len], edits);
+                Ok::<(), DecodeError>(())
+            },
+        )?;
         self.correct_tags();
         Ok(&self.edits)
     }

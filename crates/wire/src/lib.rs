@@ -19,6 +19,7 @@ pub mod schema;
 pub mod tables;
 mod uvarint;
 pub mod value;
+pub mod whole;
 pub mod write;
 
 pub use api_key::ApiKey;

@@ -5,6 +5,7 @@
 use crate::error::DecodeError;
 
 /// Reads the varint at the start of `input`: its value and its wire bytes, or `None` when it goes on after the input.
+#[inline]
 pub(crate) fn read(input: &[u8]) -> Result<Option<(u32, usize)>, DecodeError> {
     let mut value = 0u32;
     for (at, byte) in input.iter().take(5).enumerate() {

@@ -288,3 +288,29 @@ fn longer(text: &str) -> String {
 fn is_int32(field: &Field) -> bool {
     matches!(field.ty, Type::Int32 | Type::Array(Type::Int32))
 }
+
+#[test]
+fn the_walk_over_a_whole_body_has_the_events_and_errors_of_the_cursor() {
+    let mut numbers = Numbers::new(2);
+    for case in cases() {
+        for round in 0..12 {
+            let mut body = case.body.to_vec();
+            let at = numbers.below(body.len().max(1));
+            match (round, body.get_mut(at)) {
+                (0, _) | (_, None) => {}
+                (1, _) => body.push(0),
+                (2 | 3, _) => body.truncate(at),
+                (_, Some(byte)) => *byte = [0, 1, 10, 0x7f, 0x80, 0xff][numbers.below(6)],
+            }
+            let (mut expected, mut found) = (Vec::new(), Vec::new());
+            let by_cursor = walk(case.message, case.version, &body, |e, _| {
+                expected.push((e.field.id, e.kind, e.at, e.len))
+            });
+            let whole = pointsman_wire::whole::visit(case.message, case.version, &body, |e, _| {
+                found.push((e.field.id, e.kind, e.at, e.len));
+                Ok(())
+            });
+            assert_eq!((whole, found), (by_cursor, expected), "{} in round {round}", case.name());
+        }
+    }
+}

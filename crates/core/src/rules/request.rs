@@ -28,7 +28,7 @@ use crate::{
 use pointsman_wire::{
     ApiKey,
     batch::{BatchEvent, BatchHeader, Batches},
-    cursor::{Cursor, Event, Kind},
+    cursor::{Event, Kind},
     edit::walk,
     error::DecodeError,
     schema::{Entity, Message},
@@ -38,6 +38,7 @@ use pointsman_wire::{
         produce_request, share_group_heartbeat_request, streams_group_heartbeat_request, sync_group_request,
         txn_offset_commit_request,
     },
+    whole,
 };
 use std::{mem::take, num::NonZero, ops::Range, sync::Arc};
 use uuid::Uuid;
@@ -268,20 +269,15 @@ pub fn translate(
     let (shape, keys, room) = (shape(rule), key_entity(rule), room(rule));
     let (key, current, renewed, known) = (rule.key, -1, None, None);
     let mut scanner = Scanner { scan, shape, keys, key, current, renewed, room, cx, known };
-    let mut cursor = Cursor::new(message, version, body.len());
-    loop {
-        let at = cursor.position();
-        let step = cursor.next(&body[at..]);
-        match &step {
-            Ok(Some(event)) if matches!(event.kind, Kind::End) => {
-                scanner.scan.foreign_ids.sort_unstable();
-                return Ok(());
-            }
-            Ok(Some(event)) => scanner.event(event, &mut body[event.at..event.at + event.len])?,
-            Ok(None) => return Err(DecodeError::Truncated { needed: 1, left: 0 }.into()),
-            Err(_) => return Ok(step.map(|_| ())?),
-        }
-    }
+    whole::visit(
+        message,
+        version,
+        body,
+        #[inline(always)]
+        |event, body| scanner.event(event, &mut body[event.at..event.at + event.len]),
+    )?;
+    scanner.scan.foreign_ids.sort_unstable();
+    Ok(())
 }
 
 fn shape(rule: &Rule) -> Option<&'static Partitions> {
@@ -341,12 +337,14 @@ struct Scanner<'a> {
 }
 
 impl<'a> Scanner<'a> {
+    #[inline(always)]
     fn event(&mut self, event: &Event, bytes: &mut [u8]) -> Result<(), ScanError> {
         match event.kind {
             Kind::Scalar => self.scalar(event, bytes),
             Kind::Text { prefix, null: false } => self.text(event, &mut bytes[usize::from(prefix)..]),
             Kind::Chunk { .. } => self.records(event, bytes),
-            _ => self.room.take(event)?,
+            Kind::ArrayStart { .. } | Kind::Tags { count: 1.. } => self.room.take(event)?,
+            _ => {}
         }
         Ok(())
     }

@@ -73,7 +73,13 @@ pub fn translate(
         kept: if key == ApiKey::METADATA { KeptLeaders::of(cx) } else { None },
         done,
     };
-    editor.edit(message, version, body, |event, bytes, edits| state.event(event, bytes, edits))?;
+    editor.edit(
+        message,
+        version,
+        body,
+        #[inline(always)]
+        |event, bytes, edits| state.event(event, bytes, edits),
+    )?;
     Ok(state.done)
 }
 
@@ -98,19 +104,28 @@ struct State<'a> {
 }
 
 impl State<'_> {
-    #[inline]
-    fn event(&mut self, event: &Event, bytes: &[u8], edits: &mut Edits) {
+    /// Replaces brokers and kept leaders. Returns whether that has dealt with the event.
+    #[inline(never)]
+    fn replace_nodes(&mut self, event: &Event, bytes: &[u8], edits: &mut Edits) -> bool {
         if let Some(from) = self.brokers {
             if matches!(event.kind, Kind::ArrayEnd) {
                 self.brokers = None;
                 self.show_slots(from, event, edits);
             }
+            return true;
+        }
+        let slot = self.kept.as_mut().and_then(|kept| kept.slot(event, bytes, self.cx));
+        slot.inspect(|slot| change(event, bytes, &slot.to_be_bytes(), edits)).is_some()
+    }
+
+    #[inline(always)]
+    fn event(&mut self, event: &Event, bytes: &[u8], edits: &mut Edits) {
+        if (self.brokers.is_some() || self.kept.is_some()) && self.replace_nodes(event, bytes, edits) {
             return;
         }
-        if let Some(slot) = self.kept.as_mut().and_then(|kept| kept.slot(event, bytes, self.cx)) {
-            return change(event, bytes, &slot.to_be_bytes(), edits);
-        }
         match event.kind {
+            // Neither an identifier nor an error code.
+            Kind::Scalar if event.field.entity == Entity::None && event.len != 2 => {}
             Kind::Scalar => self.scalar(event, bytes, edits),
             Kind::Text { prefix, null } => {
                 self.text(event, bytes.get(usize::from(prefix)..).filter(|_| !null), edits);
