@@ -49,10 +49,7 @@ use std::{
     sync::Arc,
     task::{Context, Poll},
 };
-use tokio::{
-    sync::watch,
-    time::{Instant, timeout},
-};
+use tokio::{sync::watch, time::timeout};
 
 /// Rounds before the task yields to others.
 const ROUNDS: usize = 16;
@@ -287,7 +284,7 @@ impl Connection {
     /// Whether a deadline has passed. If not, the task is woken at the next one.
     fn poll_timer(&mut self, cx: &mut Context<'_>) -> bool {
         let due = self.deadline();
-        let is_due = self.timer.poll(due, cx);
+        let is_due = self.timer.poll(due, &self.shared, cx);
         if is_due {
             self.now = self.shared.now();
             self.tick();
@@ -301,11 +298,14 @@ impl Connection {
         self.upstreams.each(|upstream| input::release(&mut upstream.input));
     }
 
-    fn deadline(&self) -> Option<Instant> {
-        let own =
-            [self.stalled_at(), self.linger_until, self.adopted.as_ref().map(|a| a.by), Some(self.idle_at())];
-        let next = self.session.deadline().into_iter().chain(own.into_iter().flatten()).min();
-        next.map(|at| self.shared.instant(at))
+    fn deadline(&self) -> Now {
+        let others = [
+            self.session.deadline(),
+            self.stalled_at(),
+            self.linger_until,
+            self.adopted.as_ref().map(|a| a.by),
+        ];
+        others.into_iter().flatten().fold(self.idle_at(), Now::min)
     }
 
     fn serve_upstream(&mut self, peer: Peer, cx: &mut Context<'_>) -> bool {

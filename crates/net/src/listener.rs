@@ -182,6 +182,7 @@ impl DataPlane {
             tls: listener.tls.map(Watched::from),
             proxy_protocol: listener.proxy_protocol,
             permit: self.permit.clone(),
+            listeners: tokio::runtime::Handle::current(),
             started: Instant::from_std(self.started),
         });
         for (slot, socket) in listener.sockets {

@@ -40,13 +40,7 @@ impl WriteQueue {
     pub(crate) fn poll_write(&mut self, stream: &mut Transport, cx: &mut Context<'_>) -> io::Result<usize> {
         let mut sent = 0;
         while !self.is_empty() {
-            let mut slices = [IoSlice::new(&[]); BATCH];
-            for (slice, frame) in slices.iter_mut().zip(&self.frames) {
-                *slice = IoSlice::new(frame);
-            }
-            slices[0] = IoSlice::new(&self.frames[0][self.written..]);
-            let slices = &slices[..self.frames.len().min(BATCH)];
-            match Pin::new(&mut *stream).poll_write_vectored(cx, slices) {
+            match self.poll_write_once(Pin::new(&mut *stream), cx) {
                 Poll::Pending => break,
                 Poll::Ready(Ok(0)) => return Err(io::ErrorKind::WriteZero.into()),
                 Poll::Ready(Ok(n)) => sent += self.advance(n),
@@ -55,6 +49,19 @@ impl WriteQueue {
             }
         }
         Ok(sent)
+    }
+
+    fn poll_write_once(&self, stream: Pin<&mut Transport>, cx: &mut Context<'_>) -> Poll<io::Result<usize>> {
+        let first = &self.frames[0][self.written..];
+        if self.frames.len() == 1 {
+            // `send` has a shorter path through the kernel than `writev`.
+            return stream.poll_write(cx, first);
+        }
+        let mut slices = [IoSlice::new(first); BATCH];
+        for (slice, frame) in slices.iter_mut().zip(&self.frames).skip(1) {
+            *slice = IoSlice::new(frame);
+        }
+        stream.poll_write_vectored(cx, &slices[..self.frames.len().min(BATCH)])
     }
 
     fn advance(&mut self, n: usize) -> usize {

@@ -10,7 +10,7 @@ use pointsman_core::{
 };
 use pointsman_socket::{Dialer, tls::Watched};
 use std::sync::Arc;
-use tokio::{sync::mpsc, time::Instant};
+use tokio::{runtime::Handle, sync::mpsc, time::Instant};
 
 pub(crate) struct Shared {
     pub(crate) name: Arc<str>,
@@ -25,6 +25,8 @@ pub(crate) struct Shared {
     pub(crate) proxy_protocol: Option<ProxyProtocol>,
     /// Only in a fleet.
     pub(crate) permit: Option<TimedPermit>,
+    /// The runtime of the listeners.
+    pub(crate) listeners: Handle,
     /// The origin of [`Now`].
     pub(crate) started: Instant,
 }

@@ -95,6 +95,9 @@ impl Connection {
 
     /// Passes requests to the session as long as it accepts them: large ones in parts, others when they are complete.
     fn requests(&mut self) {
+        if self.input.is_empty() && !self.session.is_receiving() {
+            return;
+        }
         while self.closing.is_none() && self.has_room() {
             let fed = if self.session.is_receiving() { self.receive() } else { self.request() };
             if !fed {
