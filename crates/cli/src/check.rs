@@ -108,7 +108,8 @@ fn summary(config: &Config) -> String {
     }
     for v in &config.virtual_clusters {
         let slots = count(v.slots.into(), "slot");
-        let _ = writeln!(out, "  virtual cluster {}: {}, {slots}, {}", v.name, v.listen(), told(v));
+        let _ =
+            writeln!(out, "  virtual cluster {}: {}, {slots}, {}", v.name, v.listen(), describe_addresses(v));
         let (chain, failover) = (v.chain.join(" → "), failover_words(v));
         let last = match v.mode.passthrough() {
             Some(rules) => format!("on a switch {}", rules.on_switch),
@@ -148,7 +149,7 @@ fn count(number: usize, thing: &str) -> String {
 }
 
 /// Who tells clients where to connect, and what.
-fn told(v: &VirtualClusterConfig) -> String {
+fn describe_addresses(v: &VirtualClusterConfig) -> String {
     let Some(rules) = v.mode.passthrough() else { return format!("advertised as {}", v.advertise) };
     let alone = if rules.scope == Scope::Broker { ", each alone" } else { "" };
     match &rules.sni {

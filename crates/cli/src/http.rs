@@ -100,9 +100,9 @@ impl Server {
                 unreachable(address, &error.to_string())
             }
         })?;
-        let stranger = || format!("{address} does not speak HTTP");
-        let (head, body) = answer.split_once("\r\n\r\n").ok_or_else(stranger)?;
-        let code = head.split(' ').nth(1).and_then(|code| code.parse().ok()).ok_or_else(stranger)?;
+        let not_http = || format!("{address} does not speak HTTP");
+        let (head, body) = answer.split_once("\r\n\r\n").ok_or_else(not_http)?;
+        let code = head.split(' ').nth(1).and_then(|code| code.parse().ok()).ok_or_else(not_http)?;
         match code {
             401 if self.login.is_some() => Err(format!("{address} refuses this login: no user has it")),
             401 => Err(format!("{address} asks who you are: add --user NAME or --token-file FILE")),

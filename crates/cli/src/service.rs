@@ -9,12 +9,12 @@ use tokio::time::interval;
 
 /// Every port is open.
 pub(crate) fn ready() {
-    tell(NotifyState::Ready);
+    notify_manager(NotifyState::Ready);
 }
 
 /// The process ends in order.
 pub(crate) fn stopping() {
-    tell(NotifyState::Stopping);
+    notify_manager(NotifyState::Stopping);
 }
 
 /// Feeds the watchdog of the unit (`WatchdogSec`), if it has one, for as long as the task that decides answers.
@@ -26,7 +26,7 @@ pub(crate) async fn feed_watchdog(handle: Handle) {
         if handle.alive().await.is_err() {
             return;
         }
-        tell(NotifyState::Watchdog);
+        notify_manager(NotifyState::Watchdog);
     }
 }
 
@@ -36,7 +36,7 @@ pub(crate) fn misconfigured() -> ExitCode {
     if std::env::var_os("NOTIFY_SOCKET").is_some() { ExitCode::from(78) } else { ExitCode::FAILURE }
 }
 
-fn tell(state: NotifyState<'_>) {
+fn notify_manager(state: NotifyState<'_>) {
     if let Err(error) = sd_notify::notify(&[state]) {
         tracing::warn!("systemd cannot be notified: {error}");
     }

@@ -83,12 +83,12 @@ fn operators_command_over_tls_viewers_look_and_the_audit_log_names_both() {
     let alice =
         [("POINTSMAN_CA_FILE", "ca.pem"), ("POINTSMAN_USER", "alice"), ("POINTSMAN_PASSWORD", PASSWORD)];
 
-    let (done, said) = office.ask("https", &[&["status"], &viewer[..]].concat(), &[]);
-    assert!(done && said.contains("virtual cluster main"), "{said}");
-    let (done, said) = office.ask("https", &[&["reload"], &viewer[..]].concat(), &[]);
-    assert!(!done && said.contains("this needs the role operator"), "{said}");
-    let (done, said) = office.ask("https", &["reload"], &alice);
-    assert!(done && said == "nothing has changed\n", "{said}");
+    let (done, printed) = office.ask("https", &[&["status"], &viewer[..]].concat(), &[]);
+    assert!(done && printed.contains("virtual cluster main"), "{printed}");
+    let (done, printed) = office.ask("https", &[&["reload"], &viewer[..]].concat(), &[]);
+    assert!(!done && printed.contains("this needs the role operator"), "{printed}");
+    let (done, printed) = office.ask("https", &["reload"], &alice);
+    assert!(done && printed == "nothing has changed\n", "{printed}");
 
     let log = fs::read_to_string(office.files.0.join("audit.log")).expect("an audit log");
     let entries: Vec<serde_json::Value> =
@@ -127,7 +127,7 @@ fn what_is_missing_or_wrong_is_said_with_what_to_do() {
     fs::write(office.files.0.join("other"), "pointsman_0").expect("a writable directory");
     let status = |scheme, more: &[&str]| office.ask(scheme, &[&["status"], more].concat(), &[]).1;
 
-    for (said, expected) in [
+    for (printed, expected) in [
         (status("https", &["--ca-file", "ca.pem"]), "add --user NAME or --token-file FILE"),
         (status("http", &[]), "this port speaks HTTPS"),
         (status("https", &["--token-file", "token"]), "compare https:// in --admin, and --ca-file"),
@@ -135,14 +135,14 @@ fn what_is_missing_or_wrong_is_said_with_what_to_do() {
         (status("https", &["--ca-file", "ca.pem", "--token-file", "ca.pem"]), "ca.pem has no token"),
         (status("https", &["--ca-file", "ca.pem", "--token-file", "other"]), "refuses this login"),
     ] {
-        assert!(said.contains(expected), "expected {expected:?} in {said}");
+        assert!(printed.contains(expected), "expected {expected:?} in {printed}");
     }
     // A user who is removed is out within a second.
     let removed = run(&office.files, &["admins", "remove", "grafana", "-f", "admin.users"], &[], "");
     assert!(removed.status.success(), "{}", text(&removed.stderr));
     let refused = || {
-        let said = status("https", &["--ca-file", "ca.pem", "--token-file", "token"]);
-        if said.contains("refuses this login") { Ok(()) } else { Err(said) }
+        let printed = status("https", &["--ca-file", "ca.pem", "--token-file", "token"]);
+        if printed.contains("refuses this login") { Ok(()) } else { Err(printed) }
     };
     wait_for(LIMIT, refused).expect("refused in time");
 }

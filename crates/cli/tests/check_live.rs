@@ -43,19 +43,19 @@ async fn settings_that_differ_are_listed_and_addresses_that_lead_nowhere_are_a_f
         servers(&secondary)
     );
 
-    let (code, told) = block_in_place(|| check_live(&config));
-    assert_eq!(code, Some(0), "{told}");
+    let (code, printed) = block_in_place(|| check_live(&config));
+    assert_eq!(code, Some(0), "{printed}");
     let difference = "virtual cluster main: b has 1 topic with other settings than a\n    \
                       orders: replication.factor 1, expected 2; retention.ms 60000, expected 3600000\n";
-    assert!(told.contains(difference), "{told}");
+    assert!(printed.contains(difference), "{printed}");
 
     // The second broker is not among the bootstrap servers; Pointsman sends requests to the address that it advertises.
     let dead = free_ports(1).expect("a port")[0];
     secondary.advertise(&[secondary.addresses()[0].port(), dead]);
-    let (code, told) = block_in_place(|| check_live(&config));
-    assert_eq!(code, Some(1), "{told}");
+    let (code, printed) = block_in_place(|| check_live(&config));
+    assert_eq!(code, Some(1), "{printed}");
     let advertised = format!("advertises 127.0.0.1:{dead}, which cannot be reached: connection refused");
-    assert!(told.contains(&advertised), "{told}");
+    assert!(printed.contains(&advertised), "{printed}");
 }
 
 /// Answers everything with an alert, as a TLS server answers a bad handshake.
@@ -81,16 +81,16 @@ fn brokers_that_speak_tls_are_recognised() {
         )
     };
 
-    let (code, told) = check_live(&config("", ""));
-    assert_eq!(code, Some(1), "{told}");
-    assert!(told.contains(&format!("{server}: it speaks TLS: set `tls` of the cluster\n")), "{told}");
+    let (code, printed) = check_live(&config("", ""));
+    assert_eq!(code, Some(1), "{printed}");
+    assert!(printed.contains(&format!("{server}: it speaks TLS: set `tls` of the cluster\n")), "{printed}");
 
     // A `kafka` probe without TLS would never find such a cluster healthy.
-    let (code, told) = check_live(&config("", ", mode: passthrough"));
-    assert_eq!(code, Some(1), "{told}");
-    assert!(told.contains("or write `health: { probe: tcp }`"), "{told}");
+    let (code, printed) = check_live(&config("", ", mode: passthrough"));
+    assert_eq!(code, Some(1), "{printed}");
+    assert!(printed.contains("or write `health: { probe: tcp }`"), "{printed}");
 
-    let (code, told) = check_live(&config(", health: { probe: tcp }", ", mode: passthrough"));
-    assert_eq!(code, Some(0), "{told}");
-    assert!(told.contains("1 of 1 bootstrap servers reachable, TLS, forwarded unread"), "{told}");
+    let (code, printed) = check_live(&config(", health: { probe: tcp }", ", mode: passthrough"));
+    assert_eq!(code, Some(0), "{printed}");
+    assert!(printed.contains("1 of 1 bootstrap servers reachable, TLS, forwarded unread"), "{printed}");
 }

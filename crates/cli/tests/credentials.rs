@@ -121,7 +121,7 @@ async fn a_principal_reaches_the_cluster_with_its_own_credentials() {
     let mut connection = log_in(&address, Mechanism::Plain, "audit", "a").await.expect("let in");
     let closed = brokers(&mut connection).await.expect_err("closed");
     assert_eq!(closed.kind(), io::ErrorKind::UnexpectedEof);
-    let told = || {
+    let reported = || {
         let (log, metrics) = (outer.log(), outer.get("/metrics")?);
         let named = log
             .contains("cluster inner does not let audit in: SASL: the broker refuses the PLAIN credentials");
@@ -129,7 +129,7 @@ async fn a_principal_reaches_the_cluster_with_its_own_credentials() {
             metrics.lines().any(|line| line.contains("\"upstream_denied\"") && line.ends_with(" 1"));
         if named && counted { Ok(()) } else { Err(log) }
     };
-    block_in_place(|| wait_for(LIMIT, told)).expect("a line in the log, and a count");
+    block_in_place(|| wait_for(LIMIT, reported)).expect("a line in the log, and a count");
     let config = outer.scratch.0.join("pointsman.yaml");
     let check =
         Command::new(BINARY).args(["check", "--live", "-c"]).arg(config).output().expect("the binary");
@@ -155,8 +155,8 @@ async fn a_cluster_judges_passwords_that_are_forwarded() {
         let refused = enter(user, password).await.expect_err("refused");
         assert!(refused.contains("the broker refuses the PLAIN credentials"), "{refused}\n{}", outer.log());
     }
-    let told = "cluster inner does not let the client in: SASL: the broker refuses the PLAIN credentials";
-    outer.until_logged(&[told]);
+    let reported = "cluster inner does not let the client in: SASL: the broker refuses the PLAIN credentials";
+    outer.until_logged(&[reported]);
     assert!(!outer.flushed_log().contains("-secret"), "{}", outer.log());
 }
 

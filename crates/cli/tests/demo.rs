@@ -16,8 +16,8 @@ const LIMIT: Duration = Duration::from_secs(180);
 fn the_demo_keeps_its_promises_behind_passthrough_too() {
     let arguments = ["demo", "--passthrough", "--headless", "--json"];
     let output = Command::new(BINARY).args(arguments).output().expect("it starts");
-    let told = String::from_utf8_lossy(&output.stderr);
-    assert!(output.status.success(), "{told}");
+    let printed = String::from_utf8_lossy(&output.stderr);
+    assert!(output.status.success(), "{printed}");
     let json: serde_json::Value =
         serde_json::from_slice(&output.stdout).expect("one JSON object, and nothing else");
     assert_eq!((&json["lost"], &json["minority_loss_switched"]), (&0.into(), &false.into()), "{json}");
@@ -29,8 +29,8 @@ fn the_demo_keeps_its_promises_behind_passthrough_too() {
 #[test]
 fn the_demo_plays_by_itself_and_keeps_its_promises() {
     let output = Command::new(BINARY).args(["demo", "--headless", "--json"]).output().expect("it starts");
-    let told = String::from_utf8_lossy(&output.stderr);
-    assert!(output.status.success(), "{told}");
+    let printed = String::from_utf8_lossy(&output.stderr);
+    assert!(output.status.success(), "{printed}");
     let json: serde_json::Value =
         serde_json::from_slice(&output.stdout).expect("one JSON object, and nothing else");
     assert_eq!((&json["lost"], &json["minority_loss_switched"]), (&0.into(), &false.into()), "{json}");
@@ -41,7 +41,7 @@ fn the_demo_plays_by_itself_and_keeps_its_promises() {
         "primary brokers 1 and 2 killed",
         "0 lost",
     ] {
-        assert!(told.contains(words), "expected {words:?} in\n{told}");
+        assert!(printed.contains(words), "expected {words:?} in\n{printed}");
     }
 }
 
@@ -50,16 +50,16 @@ fn the_demo_plays_by_itself_and_keeps_its_promises() {
 fn the_demo_keeps_its_promises_with_tls_and_logins_too() {
     let output =
         Command::new(BINARY).args(["demo", "--secure", "--headless", "--json"]).output().expect("it starts");
-    let told = String::from_utf8_lossy(&output.stderr);
-    assert!(output.status.success(), "{told}");
+    let printed = String::from_utf8_lossy(&output.stderr);
+    assert!(output.status.success(), "{printed}");
     let json: serde_json::Value =
         serde_json::from_slice(&output.stdout).expect("one JSON object, and nothing else");
     assert_eq!((&json["lost"], &json["app_errors"]), (&0.into(), &0.into()), "{json}");
     assert!(json["failover_ms"].is_u64() && json["failback_ms"].is_u64(), "{json}");
     for words in ["mechanism: SCRAM-SHA-512, username: pointsman", "mechanism: PLAIN, username: api-key"] {
-        assert!(told.contains(words), "expected {words:?} in\n{told}");
+        assert!(printed.contains(words), "expected {words:?} in\n{printed}");
     }
-    let (_, file) = told.split_once("configuration, ").expect("its place is told");
+    let (_, file) = printed.split_once("configuration, ").expect("its place is told");
     let file = file.split_once(":\n").expect("and then its text").0;
     assert!(!Path::new(file).exists(), "{file} is left behind");
 }
@@ -84,13 +84,13 @@ fn a_demo_that_is_told_to_end_removes_its_files() {
     let mut command = Command::new(BINARY);
     command.args(["demo", "--secure", "--headless"]).stdout(Stdio::null()).stderr(Stdio::piped());
     let mut demo = Process::spawn("demo", &mut command).expect("it starts");
-    let mut told = BufReader::new(demo.take_stderr().expect("piped")).lines().map_while(Result::ok);
-    let place = told.find_map(|line| Some(line.split_once("configuration, ")?.1.to_owned()));
+    let mut printed = BufReader::new(demo.take_stderr().expect("piped")).lines().map_while(Result::ok);
+    let place = printed.find_map(|line| Some(line.split_once("configuration, ")?.1.to_owned()));
     let place = place.expect("the place of its configuration is told");
     let dir = Path::new(place.trim_end_matches(':')).parent().expect("a directory");
     assert!(dir.join("server.key").is_file(), "{place}");
     demo.terminate();
-    let last = told.last().unwrap_or_default();
+    let last = printed.last().unwrap_or_default();
     assert!(last.ends_with("ended by SIGTERM"), "{last}");
     assert!(!demo.wait_exit(LIMIT).expect("it ends").success());
     assert!(!dir.exists(), "{} is left behind", dir.display());

@@ -127,10 +127,10 @@ fn the_systemd_unit_is_valid_and_confined() {
         match Command::new("systemd-analyze").args(args).arg(&file).output() {
             Err(_) => skipped(test, "systemd-analyze is not installed (package systemd)"),
             Ok(output) => {
-                let said = [output.stdout, output.stderr].concat();
-                let said = String::from_utf8_lossy(&said);
-                assert!(output.status.success(), "{args:?}: {said}");
-                assert!(args != ["verify"] || said.trim().is_empty(), "{said}");
+                let printed = [output.stdout, output.stderr].concat();
+                let printed = String::from_utf8_lossy(&printed);
+                assert!(output.status.success(), "{args:?}: {printed}");
+                assert!(args != ["verify"] || printed.trim().is_empty(), "{printed}");
             }
         }
     }

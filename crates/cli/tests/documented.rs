@@ -110,16 +110,16 @@ impl Reader {
         shell.stdin(File::open(input).expect("a file"));
         let output = File::create(&log).expect("a file");
         shell.stdout(output.try_clone().expect("a file")).stderr(output);
-        let said = || fs::read_to_string(&log).unwrap_or_default();
+        let printed = || fs::read_to_string(&log).unwrap_or_default();
         let mut process = Process::spawn(line, &mut shell).expect("bash starts");
         if line.contains("--watch") {
             // It goes on until it is interrupted.
-            let shown = || if said().is_empty() { Err(format!("{line} shows nothing")) } else { Ok(()) };
+            let shown = || if printed().is_empty() { Err(format!("{line} shows nothing")) } else { Ok(()) };
             wait_for(LIMIT, shown).unwrap_or_else(|e| panic!("{place}: {e}"));
             return;
         }
         let exit = process.wait_exit(LIMIT).unwrap_or_else(|e| panic!("{place}: {e}"));
-        assert!(exit.success(), "{place}: {line}: {exit}\n{}", said());
+        assert!(exit.success(), "{place}: {line}: {exit}\n{}", printed());
     }
 }
 

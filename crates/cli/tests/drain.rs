@@ -36,21 +36,21 @@ fn of_live(logs: &Logs) -> Logs {
 }
 
 /// Reads `count` records that the live producer made, whatever comes between.
-async fn read_live(consumer: &mut Consumer, came: &mut Logs, count: usize) {
+async fn read_live(consumer: &mut Consumer, received: &mut Logs, count: usize) {
     let all = async {
-        while of_live(came).values().map(Vec::len).sum::<usize>() < count {
+        while of_live(received).values().map(Vec::len).sum::<usize>() < count {
             if let Event::Records { partition, records, .. } = consumer.next().await {
-                came.entry(partition).or_default().extend(records.into_iter().map(text));
+                received.entry(partition).or_default().extend(records.into_iter().map(text));
             }
         }
     };
     if timeout(LIMIT, all).await.is_err() {
-        panic!("of {count} live records there came {:?}", of_live(came));
+        panic!("of {count} live records there came {:?}", of_live(received));
     }
 }
 
 /// As an operator does it; returns when consumers have followed. The consumer reads meanwhile.
-async fn switch(ground: &Ground, to: &str, consumer: &mut Consumer, came: &mut Logs) -> String {
+async fn switch(ground: &Ground, to: &str, consumer: &mut Consumer, received: &mut Logs) -> String {
     let admin = format!("127.0.0.1:{}", ground.proxy.admin);
     let mut command = Command::new(BINARY);
     command.args(["switch", "--to", to, "--admin", &admin]);
@@ -59,12 +59,12 @@ async fn switch(ground: &Ground, to: &str, consumer: &mut Consumer, came: &mut L
         tokio::select! {
             output = &mut switched => {
                 let output = output.expect("runs").expect("the binary");
-                let said = String::from_utf8_lossy(&output.stdout).into_owned();
-                assert!(output.status.success(), "{said} {:?}\n{}", output.stderr, ground.proxy.log());
-                return said;
+                let printed = String::from_utf8_lossy(&output.stdout).into_owned();
+                assert!(output.status.success(), "{printed} {:?}\n{}", output.stderr, ground.proxy.log());
+                return printed;
             }
             event = consumer.next() => if let Event::Records { partition, records, .. } = event {
-                came.entry(partition).or_default().extend(records.into_iter().map(text));
+                received.entry(partition).or_default().extend(records.into_iter().map(text));
             }
         }
     }
@@ -81,30 +81,30 @@ async fn a_switch_by_command_under_live_traffic_strands_nothing_and_a_group_read
     ground.until_polled(&[0, 1]);
     let (stop, stopped) = watch::channel(false);
     let producing = produce_until(&ground, stopped);
-    let mut came = Logs::new();
-    read_live(&mut consumer, &mut came, 200).await;
+    let mut received = Logs::new();
+    read_live(&mut consumer, &mut received, 200).await;
 
     // when
-    let said = switch(&ground, "secondary", &mut consumer, &mut came).await;
+    let printed = switch(&ground, "secondary", &mut consumer, &mut received).await;
 
     // then
-    let count = of_live(&came).values().map(Vec::len).sum::<usize>();
-    read_live(&mut consumer, &mut came, count + 200).await;
+    let count = of_live(&received).values().map(Vec::len).sum::<usize>();
+    read_live(&mut consumer, &mut received, count + 200).await;
     stop.send_replace(true);
     producing.await.expect("all acknowledged");
     let (before, after) = (of_live(&logs(&ground.primary).await), of_live(&logs(&ground.secondary).await));
     // What was under way when produces moved may be in both.
     let written = before.values().chain(after.values()).map(Vec::len).sum();
-    read_live(&mut consumer, &mut came, written).await;
-    assert!(said.contains("(complete)"), "{said}\n{}", ground.proxy.log());
+    read_live(&mut consumer, &mut received, written).await;
+    assert!(printed.contains("(complete)"), "{printed}\n{}", ground.proxy.log());
     let status = ground.until("the drain", |s| !s["virtual_clusters"][0]["switches"][0]["drain"].is_null());
     let switch = &status["virtual_clusters"][0]["switches"][0];
-    let told = (&switch["to"], &switch["stranded"]["records"], &switch["drain"]["ended"]);
-    assert_eq!(told, (&"secondary".into(), &0.into(), &"complete".into()), "{switch:#}");
+    let reported = (&switch["to"], &switch["stranded"]["records"], &switch["drain"]["ended"]);
+    assert_eq!(reported, (&"secondary".into(), &0.into(), &"complete".into()), "{switch:#}");
     assert!(after.values().all(|values| !values.is_empty()), "produces went on: {after:?}");
     for (partition, values) in before {
         let log: Vec<String> = [values, after[&partition].clone()].concat();
-        assert_eq!(came[&partition], log, "partition {partition}: once each, log after log");
+        assert_eq!(received[&partition], log, "partition {partition}: once each, log after log");
     }
     let line = r#"pointsman_consumer_drains_total{virtual_cluster="main",ended="complete"} 1"#;
     ground.proxy.until_metric(line);

@@ -140,10 +140,10 @@ fn ask(stream: &mut (impl Read + Write)) -> io::Result<Vec<String>> {
 async fn one_port_has_a_name_for_each_slot_and_refuses_others() {
     let stage = Stage::start().await;
     let port = stage.proxy.ports[NAMES];
-    let told: Vec<String> = (0..3).map(|slot| format!("b{slot}.kafka.test:{port}")).collect();
+    let advertised: Vec<String> = (0..3).map(|slot| format!("b{slot}.kafka.test:{port}")).collect();
     // The last one sends no name: any slot serves every partition.
     for host in ["kafka.test", "b0.kafka.test", "B2.kafka.test", "127.0.0.1"] {
-        assert_eq!(stage.ask_named(host, b"").expect(host), told, "{host}");
+        assert_eq!(stage.ask_named(host, b"").expect(host), advertised, "{host}");
     }
     for host in ["b3.kafka.test", "other.test"] {
         let refused = stage.ask_named(host, b"").expect_err(host);

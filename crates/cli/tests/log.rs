@@ -69,8 +69,8 @@ fn what_hundreds_of_clients_do_wrong_has_a_few_lines_and_a_count() {
     let lines: Vec<&str> = log.lines().filter(|line| line.contains("expected a frame")).collect();
     assert!(lines.len() < 10, "{} lines:\n{log}", lines.len());
     let counted: usize = lines.iter().filter_map(|l| l.split_once(" more lines like this")).map(before).sum();
-    let said = lines.iter().filter(|line| !line.contains("more lines like this")).count();
-    assert_eq!(said + counted, CLIENTS, "{log}");
+    let logged = lines.iter().filter(|line| !line.contains("more lines like this")).count();
+    assert_eq!(logged + counted, CLIENTS, "{log}");
 }
 
 #[tokio::test(flavor = "multi_thread")]

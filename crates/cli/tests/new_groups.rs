@@ -71,8 +71,8 @@ fn switch(proxy: &Proxy, to: &str) {
     wait_for(LIMIT, || {
         let output = Command::new(BINARY).args(["switch", "--to", to, "--admin", &admin]).output();
         let output = output.map_err(|e| e.to_string())?;
-        let told = String::from_utf8_lossy(&output.stderr).into_owned();
-        if output.status.success() { Ok(()) } else { Err(told) }
+        let printed = String::from_utf8_lossy(&output.stderr).into_owned();
+        if output.status.success() { Ok(()) } else { Err(printed) }
     })
     .unwrap_or_else(|e| panic!("{e}\n{}", proxy.log()));
 }

@@ -113,11 +113,12 @@ impl Reader {
             .with("Topics", vec![topic]);
         // A switch may end the connection.
         let Ok(answer) = self.connection.call(FETCH, 11, &body) else { return };
-        for told in answer.structs("Responses").flat_map(|topic| topic.structs("Partitions")) {
-            let (partition, error) = (told.i32("PartitionIndex"), told.i16("ErrorCode"));
+        for reported in answer.structs("Responses").flat_map(|topic| topic.structs("Partitions")) {
+            let (partition, error) = (reported.i32("PartitionIndex"), reported.i16("ErrorCode"));
             assert!(matches!(error, 0 | NOT_LEADER), "partition {partition}: error {error}");
             let position = &mut self.positions[usize::try_from(partition).expect("an index")];
-            let found = decode(told.bytes("Records").unwrap_or(&Bytes::new()), *position).expect("batches");
+            let found =
+                decode(reported.bytes("Records").unwrap_or(&Bytes::new()), *position).expect("batches");
             *position = found.next_offset.unwrap_or(*position);
             let text =
                 |value: Option<Bytes>| String::from_utf8_lossy(&value.unwrap_or_default()).into_owned();
@@ -238,8 +239,8 @@ impl Following {
         let is_enough = |all: &Vec<String>| {
             all.iter().filter(|value| value.starts_with(name)).collect::<BTreeSet<_>>().len() >= count
         };
-        let came = timeout(LIMIT, got.wait_for(is_enough)).await.is_ok_and(|came| came.is_ok());
-        assert!(came, "{} of {count} of {name}\n{}", self.of(name).len(), ground.proxy.log());
+        let received = timeout(LIMIT, got.wait_for(is_enough)).await.is_ok_and(|received| received.is_ok());
+        assert!(received, "{} of {count} of {name}\n{}", self.of(name).len(), ground.proxy.log());
         self.of(name)
     }
 }

@@ -125,6 +125,6 @@ async fn new_clients_are_refused_above_the_memory_limit_until_memory_is_free_aga
     assert!(metric(&proxy, "pointsman_connections_refused_total") >= 1.0);
     connected.offered().expect("an open connection is still served");
     // The buffers of those that stay lie between the free ones.
-    let _staying: Vec<TcpStream> = holders.into_iter().rev().step_by(19).collect();
+    let _kept: Vec<TcpStream> = holders.into_iter().rev().step_by(19).collect();
     proxy.until(|| client().offered());
 }

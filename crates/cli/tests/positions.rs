@@ -38,8 +38,8 @@ async fn a_group_that_begins_at_the_latest_skips_nothing_over_a_failover_and_bac
     // Until it has joined again, its position on the primary may stand for an older record here.
     read(&mut live, &during).await;
     let mut away = ground.consumer("away");
-    let came = read(&mut away, &during).await;
-    assert!(came.iter().all(|v| during.contains(v)), "nothing of before: {came:?}");
+    let received = read(&mut away, &during).await;
+    assert!(received.iter().all(|v| during.contains(v)), "nothing of before: {received:?}");
     // A group that is new begins by its own policy.
     let mut new = ground.consumer("new");
     settle(&ground, &mut new, "new").await;
@@ -63,8 +63,8 @@ async fn a_group_that_begins_at_the_latest_skips_nothing_over_a_failover_and_bac
 
     // then what was stranded comes first, and nothing of what follows is skipped
     let after = ground.produce("after", 30).await;
-    let came = read(&mut away, &unread.union(&after).cloned().collect()).await;
-    assert!(came.iter().all(|v| !v.starts_with("during")), "{came:?}");
+    let received = read(&mut away, &unread.union(&after).cloned().collect()).await;
+    assert!(received.iter().all(|v| !v.starts_with("during")), "{received:?}");
     read(&mut live, &after).await;
     ground.until_committed("live", &mut live).await;
     ground.until_committed("away", &mut away).await;

@@ -10,8 +10,8 @@ fn ready(proxy: &Proxy) -> (Option<i32>, String) {
     let admin = format!("127.0.0.1:{}", proxy.admin);
     let output =
         Command::new(BINARY).args(["status", "--ready", "--admin", &admin]).output().expect("it runs");
-    let said = [output.stdout, output.stderr].concat();
-    (output.status.code(), String::from_utf8_lossy(&said).into_owned())
+    let printed = [output.stdout, output.stderr].concat();
+    (output.status.code(), String::from_utf8_lossy(&printed).into_owned())
 }
 
 #[test]
@@ -28,9 +28,12 @@ fn without_a_cluster_the_process_is_alive_and_not_ready() {
         get("/metrics").contains("\npointsman_active_cluster{virtual_cluster=\"main\",cluster=\"a\"} 0\n")
     );
     assert!(get("/v1/status").contains("unknown path /v1/status"));
-    let (code, said) = ready(&proxy);
-    assert_eq!(code, Some(1), "{said}");
-    assert!(said.starts_with("pointsman: not ready: virtual cluster main has no active cluster"), "{said}");
+    let (code, printed) = ready(&proxy);
+    assert_eq!(code, Some(1), "{printed}");
+    assert!(
+        printed.starts_with("pointsman: not ready: virtual cluster main has no active cluster"),
+        "{printed}"
+    );
 }
 
 #[tokio::test(flavor = "multi_thread")]

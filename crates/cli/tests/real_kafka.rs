@@ -115,10 +115,10 @@ fn check_live_names_the_topics_that_a_standby_lacks() {
 
     let file = proxy.scratch.0.join("pointsman.yaml");
     let output = Command::new(BINARY).args(["check", "--live", "-c"]).arg(&file).output().expect("it starts");
-    let told = String::from_utf8_lossy(&output.stdout);
+    let printed = String::from_utf8_lossy(&output.stdout);
 
-    assert_eq!(output.status.code(), Some(1), "{told}");
-    assert!(told.contains("missing") && told.contains("narrow"), "{told}");
+    assert_eq!(output.status.code(), Some(1), "{printed}");
+    assert!(printed.contains("missing") && printed.contains("narrow"), "{printed}");
     wait_for(LIMIT, || {
         let total = proxy.status()["virtual_clusters"][0]["topic_differences"][0]["total"].as_u64();
         if total == Some(2) { Ok(()) } else { Err(format!("{total:?} differences in the status")) }
@@ -137,8 +137,8 @@ fn the_demo_keeps_its_promises() {
     }
     let output =
         Command::new(BINARY).args(["demo", "--kafka", "--headless", "--json"]).output().expect("it starts");
-    let told = String::from_utf8_lossy(&output.stderr);
-    assert!(output.status.success(), "{told}");
+    let printed = String::from_utf8_lossy(&output.stderr);
+    assert!(output.status.success(), "{printed}");
     let json: serde_json::Value =
         serde_json::from_slice(&output.stdout).expect("one JSON object, and nothing else");
     assert_eq!((&json["lost"], &json["minority_loss_switched"]), (&0.into(), &false.into()), "{json}");

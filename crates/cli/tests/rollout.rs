@@ -17,12 +17,12 @@ fn live(record: StoredRecord) -> Option<String> {
 }
 
 /// Reads until so many records of the producer have come. An error of the client is one of the application.
-async fn read_live(consumer: &mut Consumer, came: &mut BTreeMap<String, usize>, count: usize) {
+async fn read_live(consumer: &mut Consumer, received: &mut BTreeMap<String, usize>, count: usize) {
     let all = async {
-        while came.len() < count {
+        while received.len() < count {
             match consumer.next().await {
                 Event::Records { records, .. } => {
-                    records.into_iter().filter_map(live).for_each(|v| *came.entry(v).or_default() += 1);
+                    records.into_iter().filter_map(live).for_each(|v| *received.entry(v).or_default() += 1);
                 }
                 Event::Error(error) => panic!("the consumer has an error: {error}"),
                 Event::Assigned(_) | Event::Note(_) => {}
@@ -30,7 +30,7 @@ async fn read_live(consumer: &mut Consumer, came: &mut BTreeMap<String, usize>, 
         }
     };
     let in_time = timeout(LIMIT, all).await.is_ok();
-    assert!(in_time, "of {count} records there came {}", came.len());
+    assert!(in_time, "of {count} records there came {}", received.len());
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -41,8 +41,8 @@ async fn applications_get_no_error_when_the_process_is_replaced() {
     settle(&ground, &mut consumer, "group").await;
     let (stop, stopped) = watch::channel(false);
     let producing = produce_until(&ground, stopped);
-    let mut came = BTreeMap::new();
-    read_live(&mut consumer, &mut came, 500).await;
+    let mut received = BTreeMap::new();
+    read_live(&mut consumer, &mut received, 500).await;
 
     // when
     let proxy = &mut ground.proxy;
@@ -55,11 +55,11 @@ async fn applications_get_no_error_when_the_process_is_replaced() {
     block_in_place(|| proxy.wait_active("primary", LIMIT));
 
     // then
-    let seen = came.len();
-    read_live(&mut consumer, &mut came, seen + 500).await;
+    let seen = received.len();
+    read_live(&mut consumer, &mut received, seen + 500).await;
     stop.send_replace(true);
     let count = producing.await.expect("all acknowledged");
-    read_live(&mut consumer, &mut came, count).await;
+    read_live(&mut consumer, &mut received, count).await;
     assert_eq!(exit.code(), Some(0), "{log}");
     assert!(log.contains("stopped") && !log.contains("were cut"), "{log}");
     let after = block_in_place(|| ground.proxy.status());

@@ -23,16 +23,16 @@ fn systemd_hears_of_the_start_the_watchdog_and_the_end() {
     command.env("NOTIFY_SOCKET", scratch.0.join("notify")).env("WATCHDOG_USEC", "300000");
     let mut process = Process::spawn("pointsman", &mut command).expect("pointsman starts");
 
-    let heard = || {
+    let received = || {
         let mut bytes = [0; 64];
         let length = socket.recv(&mut bytes).expect("a message in time");
         String::from_utf8_lossy(&bytes[..length]).trim().to_owned()
     };
-    assert_eq!(heard(), "READY=1");
-    assert_eq!([heard(), heard()], ["WATCHDOG=1", "WATCHDOG=1"]);
+    assert_eq!(received(), "READY=1");
+    assert_eq!([received(), received()], ["WATCHDOG=1", "WATCHDOG=1"]);
     process.terminate();
     // What was sent before the signal came comes first.
-    let last = (0..100).map(|_| heard()).find(|message| message != "WATCHDOG=1");
+    let last = (0..100).map(|_| received()).find(|message| message != "WATCHDOG=1");
     assert_eq!(last.as_deref(), Some("STOPPING=1"));
 }
 

@@ -46,7 +46,7 @@ fn pointsman(words: &[&str], file: Option<&Path>, config: &Path) -> Output {
     command.arg("state").args(words).args(file).arg("-c").arg(config).output().expect("the binary")
 }
 
-fn said(output: &Output) -> String {
+fn printed(output: &Output) -> String {
     String::from_utf8_lossy(&output.stderr).into_owned()
 }
 
@@ -68,12 +68,12 @@ fn a_released_state_goes_to_etcd_and_back_whole() {
 
     let empty = pointsman(&["export"], None, &of_etcd);
     assert_eq!((empty.status.code(), empty.stdout.len()), (Some(1), 0));
-    assert!(said(&empty).contains("there is no state yet"), "{empty:?}");
+    assert!(printed(&empty).contains("there is no state yet"), "{empty:?}");
     let stored = pointsman(&["import"], Some(released), &of_etcd);
     assert!(stored.status.success(), "{stored:?}");
     let again = pointsman(&["import"], Some(released), &of_etcd);
     assert_eq!(again.status.code(), Some(1));
-    assert!(said(&again).contains("already; `--replace` replaces it"), "{again:?}");
+    assert!(printed(&again).contains("already; `--replace` replaces it"), "{again:?}");
     assert!(pointsman(&["import", "--replace"], Some(released), &of_etcd).status.success());
     let exported = pointsman(&["export"], None, &of_etcd);
     let copy = directory.0.join("copy.json");
@@ -83,5 +83,5 @@ fn a_released_state_goes_to_etcd_and_back_whole() {
     assert!(back.status.success(), "{back:?}");
     assert_eq!(read(&directory.0.join("new.json")), read(released));
     let missing = pointsman(&["import"], Some(Path::new("/nowhere.json")), &of_file);
-    assert!(said(&missing).contains("/nowhere.json does not exist"), "{missing:?}");
+    assert!(printed(&missing).contains("/nowhere.json does not exist"), "{missing:?}");
 }

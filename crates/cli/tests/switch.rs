@@ -91,7 +91,7 @@ impl Stage {
     }
 }
 
-fn said(output: &Output) -> (Option<i32>, String) {
+fn printed(output: &Output) -> (Option<i32>, String) {
     let text = [&output.stdout[..], &output.stderr[..]].concat();
     (output.status.code(), String::from_utf8_lossy(&text).into_owned())
 }
@@ -105,7 +105,7 @@ async fn switch_moves_a_live_producer_and_stays_until_it_is_given_back() {
     };
     send().await;
 
-    let (code, words) = said(&stage.switch(&["--to", "secondary"]));
+    let (code, words) = printed(&stage.switch(&["--to", "secondary"]));
 
     assert_eq!(code, Some(0), "{words}");
     assert!(words.starts_with("main: primary → secondary, generation "), "{words}");
@@ -116,7 +116,7 @@ async fn switch_moves_a_live_producer_and_stays_until_it_is_given_back() {
     send().await;
     assert_eq!((stage.records(0).await, stage.records(1).await), (1, 1), "each cluster got its record");
 
-    let (code, words) = said(&stage.switch(&["--automatic"]));
+    let (code, words) = printed(&stage.switch(&["--automatic"]));
     assert_eq!(code, Some(0), "{words}");
     stage.wait_active("primary");
     send().await;
@@ -131,18 +131,18 @@ async fn clients_are_not_moved_to_a_cluster_that_lacks_their_topics_without_a_wo
         Producer::start(ProducerConfig::new(ClientConfig::new([stage.proxy.bootstrap()]), "audit"));
     producer.send(0, None, Some("x".into())).await.expect("an acknowledgement");
 
-    let (code, words) = said(&stage.switch(&["--to", "secondary", "--dry-run"]));
+    let (code, words) = printed(&stage.switch(&["--to", "secondary", "--dry-run"]));
     assert_eq!(code, Some(1), "{words}");
     let dry = "pointsman: main: primary → secondary: dry run, nothing was changed\n1 topics differ:\n  audit: missing\n";
     assert!(words.starts_with(dry), "{words}");
     assert!(words.contains("auto.offset.reset=latest"), "{words}");
-    let (code, words) = said(&stage.switch(&["--to", "secondary"]));
+    let (code, words) = printed(&stage.switch(&["--to", "secondary"]));
     let refused = "pointsman: secondary differs in 1 topic that clients use:\n  audit: missing\n";
     assert!(words.starts_with(refused) && words.contains("--accept-differences"), "{words}");
     assert_eq!((code, block_in_place(|| stage.proxy.switches())), (Some(1), 1), "nothing was changed");
 
     let accepted = ["--to", "secondary", "--accept-differences", "--reason", "rack 3 is moved"];
-    let (code, words) = said(&stage.switch(&accepted));
+    let (code, words) = printed(&stage.switch(&accepted));
     assert_eq!(code, Some(0), "{words}");
     let status = block_in_place(|| stage.proxy.status());
     let switch = &status["virtual_clusters"][0]["switches"][0];
@@ -169,13 +169,13 @@ async fn what_is_refused_changes_nothing_and_exits_with_1() {
         ),
         (&["--automatic"], "pointsman: no command holds the active cluster: nothing to do"),
     ] {
-        let (code, words) = said(&stage.switch(args));
+        let (code, words) = printed(&stage.switch(args));
         assert_eq!(code, Some(1), "{args:?}: {words}");
         assert!(words.starts_with(expected), "{args:?}: {words}");
     }
     assert_eq!(block_in_place(|| stage.proxy.switches()), 1);
 
-    let (code, words) = said(&stage.switch(&["--to", "secondary", "--force"]));
+    let (code, words) = printed(&stage.switch(&["--to", "secondary", "--force"]));
     assert_eq!(code, Some(0), "{words}");
     stage.wait_active("secondary");
 }
@@ -223,8 +223,8 @@ impl Raw {
         let add = async || loop {
             let added = self.call(24, 3, request.clone()).await;
             let topics = added.structs("ResultsByTopicV3AndBelow");
-            let told = topics.flat_map(|t| t.structs("ResultsByPartition")).next().expect("one");
-            match told.i16("PartitionErrorCode") {
+            let reported = topics.flat_map(|t| t.structs("ResultsByPartition")).next().expect("one");
+            match reported.i16("PartitionErrorCode") {
                 CONCURRENT_TRANSACTIONS => {}
                 other => return assert_eq!(other, 0),
             }
@@ -248,8 +248,8 @@ impl Raw {
             .with("TimeoutMs", 5_000)
             .with("TopicData", vec![topic]);
         let written = self.call(0, 9, request).await;
-        let told = written.structs("Responses").flat_map(|t| t.structs("PartitionResponses"));
-        assert_eq!(told.map(|p| p.i16("ErrorCode")).collect::<Vec<_>>(), [0]);
+        let reported = written.structs("Responses").flat_map(|t| t.structs("PartitionResponses"));
+        assert_eq!(reported.map(|p| p.i16("ErrorCode")).collect::<Vec<_>>(), [0]);
     }
 
     async fn commit(&self, producer: (i64, i16)) {
@@ -295,7 +295,7 @@ async fn a_transaction_that_hangs_since_before_a_switch_can_be_ended_after_it() 
     let (id, epoch) = Raw::open(&stage).await.begin().await;
     for (to, active) in [("secondary", 1), ("primary", 0)] {
         stage.wait_quorum(active, true);
-        let (code, words) = said(&stage.switch(&["--to", to]));
+        let (code, words) = printed(&stage.switch(&["--to", to]));
         assert_eq!(code, Some(0), "{words}");
     }
 
@@ -316,7 +316,7 @@ async fn a_planned_switch_lets_a_transaction_end_and_its_producer_goes_on() {
     let client = Raw::open(&stage).await;
     let producer = client.begin().await;
     for (sequence, to) in [(1, "secondary"), (2, "primary"), (3, "secondary")] {
-        let (_, preview) = said(&stage.switch(&["--to", to, "--dry-run"]));
+        let (_, preview) = printed(&stage.switch(&["--to", to, "--dry-run"]));
         assert!(preview.contains("1 open transaction,"), "{preview}");
         // when
         let switch = stage.begin_switch(&["--to", to]);
@@ -325,7 +325,7 @@ async fn a_planned_switch_lets_a_transaction_end_and_its_producer_goes_on() {
         assert_ne!(main["active"], to, "it waits");
         assert_eq!(main["open_transactions"], 1);
         client.commit(producer).await;
-        let (code, words) = said(&block_in_place(|| switch.wait_with_output()).expect("the binary"));
+        let (code, words) = printed(&block_in_place(|| switch.wait_with_output()).expect("the binary"));
         assert_eq!(code, Some(0), "{words}");
         assert!(words.contains(to), "{words}");
         client.write(producer, sequence).await;
@@ -339,7 +339,7 @@ async fn a_planned_switch_lets_a_transaction_end_and_its_producer_goes_on() {
 async fn the_history_says_when_a_switch_has_aborted_a_transaction() {
     let stage = Stage::start("    failover: { transaction_wait: 100ms }\n").await;
     Raw::open(&stage).await.begin().await;
-    let (code, words) = said(&stage.switch(&["--to", "secondary"]));
+    let (code, words) = printed(&stage.switch(&["--to", "secondary"]));
     assert_eq!(code, Some(0), "{words}");
     let main = stage.wait_main(|main| main["active"] == "secondary");
     let waited = &main["switches"][0]["transactions"];

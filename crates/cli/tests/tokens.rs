@@ -124,15 +124,15 @@ fn status_and_metrics_say_that_the_keys_of_an_issuer_cannot_be_fetched() {
     let servers = format!("{{ bootstrap_servers: [127.0.0.1:{nobody}] }}");
     let proxy = Proxy::start(&[("primary", servers)], &Listen::One, &rules);
     let expected = format!("no keys for tokens from http://127.0.0.1:{nobody}/keys: ");
-    let told = || {
+    let reported = || {
         let (status, metrics) = (proxy.status(), proxy.get("/metrics")?);
         let keys = &status["virtual_clusters"][0]["token_keys"];
-        let said = keys["fault"].as_str().is_some_and(|fault| fault.starts_with(&expected));
+        let is_reported = keys["fault"].as_str().is_some_and(|fault| fault.starts_with(&expected));
         let counted =
             metrics.contains("pointsman_token_keys_last_fetch_success{virtual_cluster=\"main\"} 0\n");
-        if said && counted { Ok(()) } else { Err(keys.to_string()) }
+        if is_reported && counted { Ok(()) } else { Err(keys.to_string()) }
     };
-    wait_for(LIMIT, told).unwrap_or_else(|e| panic!("{e}\n{}", proxy.log()));
+    wait_for(LIMIT, reported).unwrap_or_else(|e| panic!("{e}\n{}", proxy.log()));
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -140,12 +140,12 @@ async fn a_provider_that_refuses_is_the_reason_why_the_cluster_is_unhealthy() {
     let stage = Stage::start(Duration::from_secs(600)).await;
     let outer = stage.before(&stage.inner, "hunter2", "outer", "");
     let expected = format!("http://127.0.0.1:{}/token: HTTP status 401, invalid_client", stage.provider.port);
-    let told = || {
+    let reported = || {
         let (status, metrics) = (outer.status()["clusters"][0].to_string(), outer.get("/metrics")?);
         let counted = metrics.lines().any(|l| l.starts_with("pointsman_broker_denied{") && l.ends_with(" 1"));
         if status.contains(&expected) && counted { Ok(()) } else { Err(status) }
     };
-    block_in_place(|| wait_for(LIMIT, told)).unwrap_or_else(|e| panic!("{e}\n{}", outer.log()));
+    block_in_place(|| wait_for(LIMIT, reported)).unwrap_or_else(|e| panic!("{e}\n{}", outer.log()));
     assert!(!(outer.flushed_log() + &outer.status().to_string()).contains("hunter2"));
 }
 

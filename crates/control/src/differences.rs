@@ -78,8 +78,8 @@ mod tests {
     #[test]
     fn topics_that_a_standby_lacks_are_said_once_and_so_is_that_it_has_them() {
         let (mut known, mut status) = (Known::default(), example::status());
-        let said = known.news(&status);
-        let (lacks, words) = said.first().expect("two topics differ");
+        let message = known.news(&status);
+        let (lacks, words) = message.first().expect("two topics differ");
         assert!(*lacks && words.starts_with("virtual cluster main: secondary lacks 2 topics "), "{words}");
         assert!(known.news(&status).is_empty());
         status.virtual_clusters[0].topic_differences[0].total = 0;

@@ -110,12 +110,12 @@ pub async fn ask(cluster: &ClusterConfig, config: &Config) -> Report {
     identity.set_virtual(names.map(|name| (cluster_id(name), name.clone())).collect());
     for (_, server, answer) in &answers {
         if let Some(id) = answer.as_ref().ok().and_then(|a| a.observation.cluster_id.as_ref()) {
-            identity.hear(server, id, Now::ZERO);
+            identity.observe(server, id, Now::ZERO);
         }
     }
     let cell = TopologyCell::default();
     for (_, server, answer) in answers {
-        let answer = identity.stranger(&server).map_or(answer, |why| Err(AskError::Other(why)));
+        let answer = identity.mismatch(&server).map_or(answer, |why| Err(AskError::Other(why)));
         report.take(server, answer, role, &cell);
     }
     report.all_topics(&dialer, &cell).await;

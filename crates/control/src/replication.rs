@@ -24,7 +24,7 @@ const HEARTBEATS: &str = "heartbeats";
 /// Records that the target lacks.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Lag {
-    /// Of all partitions.
+    /// The sum over all partitions.
     pub records: u64,
     /// The most of one partition, and its topic.
     pub worst: (u64, Arc<str>),

@@ -37,10 +37,10 @@ async fn switch(control: &Control, to: &str) {
         .expect("it is carried out");
 }
 
-fn staying(snapshot: &Snapshot) -> Option<(&str, bool)> {
+fn draining(snapshot: &Snapshot) -> Option<(&str, bool)> {
     let main = &snapshot.virtual_clusters[0];
     main.home().active.as_ref()?;
-    main.home().staying().map(|s| (&*s.on.cluster.name, s.leaving))
+    main.home().draining().map(|s| (&*s.on.cluster.name, s.leaving))
 }
 
 /// The latest switch, once consumers have moved.
@@ -65,9 +65,9 @@ async fn consumers_follow_when_nobody_is_left_who_has_not_committed() {
     switch(&control, "secondary").await;
 
     // No records are unread. The group only has to commit, so its members are asked to rejoin.
-    let snapshot = control.until("a group that is asked", |s| staying(s) == Some(("primary", true))).await;
+    let snapshot = control.until("a group that is asked", |s| draining(s) == Some(("primary", true))).await;
     let main = &snapshot.virtual_clusters[0];
-    let on = &main.home().staying().expect("staying").on;
+    let on = &main.home().draining().expect("staying").on;
     assert_eq!((on.since, on.epoch_base), (old.since, old.epoch_base), "as it was");
     let active = main.home().active.clone().expect("active");
     assert_eq!(&*active.cluster.name, "secondary");
@@ -152,11 +152,11 @@ async fn a_group_that_was_away_is_missed_and_what_it_has_not_read_is_counted() {
     let together = |s: &Snapshot| matches!(s.virtual_clusters[0].home().consumers, Consumers::Together);
     control.until("consumers that have followed", together).await;
     assert_eq!(absent(&control.status().await), 1, "it is still missing");
-    let heard = |s: &Status| {
-        groups.heard("away", None);
+    let is_listed = |s: &Status| {
+        groups.mark_seen("away", None);
         absent(s) == 0
     };
-    control.until_status("a group that is back", heard).await;
+    control.until_status("a group that is back", is_listed).await;
     control.stop().await;
 }
 
@@ -165,7 +165,7 @@ async fn a_cluster_that_loses_quorum_is_drained_no_longer() {
     let (primary, _secondary, _, mut control) = serving(LONG).await;
     control.main().home().groups.member_lives("g", "member");
     switch(&control, "secondary").await;
-    control.until("a drain", |s| staying(s).is_some()).await;
+    control.until("a drain", |s| draining(s).is_some()).await;
 
     (0..3).for_each(|node| primary.kill(node));
 
@@ -179,7 +179,7 @@ async fn a_restart_amid_a_drain_moves_consumers_to_higher_epochs() {
     let (_primary, _secondary, config, mut control) = serving(LONG).await;
     control.main().home().groups.member_lives("g", "member");
     switch(&control, "secondary").await;
-    control.until("a drain", |s| staying(s).is_some()).await;
+    control.until("a drain", |s| draining(s).is_some()).await;
     until_stored(&control, &config).await;
     let before = control.main().home().active.clone().expect("active");
     control.stop().await;
@@ -188,7 +188,7 @@ async fn a_restart_amid_a_drain_moves_consumers_to_higher_epochs() {
 
     let together = |s: &Snapshot| {
         let main = &s.virtual_clusters[0];
-        assert!(main.home().staying().is_none(), "nobody knows what was read");
+        assert!(main.home().draining().is_none(), "nobody knows what was read");
         matches!(main.home().consumers, Consumers::Together)
     };
     control.until("consumers that have followed", together).await;
@@ -217,12 +217,12 @@ fn neither_a_slow_status_nor_a_slow_scan_of_groups_delays_a_failover() {
         let (groups, handle) = (control.main().home().groups.clone(), control.plane.handle());
         groups.member_lives("g", "member");
         switch(&control, "secondary").await;
-        control.until("a drain", |s| staying(s) == Some(("primary", true))).await;
+        control.until("a drain", |s| draining(s) == Some(("primary", true))).await;
         let occupied = occupy_blocking_thread().await;
         groups.member_gone("g", "member");
         let mut status = pin!(handle.status());
         assert!(timeout(ms(250), &mut status).await.is_err(), "the deciding task built the status");
-        assert!(staying(&control.snapshots.borrow()).is_some(), "the deciding task scanned the groups");
+        assert!(draining(&control.snapshots.borrow()).is_some(), "the deciding task scanned the groups");
         // when
         (0..3).for_each(|node| secondary.kill(node));
         // then

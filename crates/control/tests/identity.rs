@@ -49,8 +49,8 @@ async fn a_listener_of_pointsman_is_no_broker_of_a_cluster() {
 async fn two_clusters_of_a_chain_that_are_one_are_told() {
     let both = Brokers::start("a", 1).await;
     let control = Control::start(config(&both, &both)).await;
-    let told = |notes: &[String]| notes.iter().any(|n| n.contains("the same cluster as primary"));
-    let status = control.until_status("a note", |s| told(&s.clusters[1].notes)).await;
-    assert!(!told(&status.clusters[0].notes));
+    let reported = |notes: &[String]| notes.iter().any(|n| n.contains("the same cluster as primary"));
+    let status = control.until_status("a note", |s| reported(&s.clusters[1].notes)).await;
+    assert!(!reported(&status.clusters[0].notes));
     control.stop().await;
 }

@@ -10,9 +10,9 @@ type Levels = Vec<(String, (i16, i16))>;
 
 /// The highest version of Metadata, and the finalized features.
 fn offered(snapshot: &Snapshot) -> (Option<i16>, Levels) {
-    let offer = &snapshot.virtual_clusters[0].api_versions;
-    let finalized = offer.finalized.iter().map(|(name, levels)| (name.to_string(), *levels));
-    (offer.apis.get(&3).map(|(_, max)| *max), finalized.collect())
+    let api_versions = &snapshot.virtual_clusters[0].api_versions;
+    let finalized = api_versions.finalized.iter().map(|(name, levels)| (name.to_string(), *levels));
+    (api_versions.apis.get(&3).map(|(_, max)| *max), finalized.collect())
 }
 
 fn levels(levels: &[(&str, i16)]) -> Levels {

@@ -74,8 +74,8 @@ enum Stage {
 }
 
 fn cases() -> [(&'static str, i16, i16, Struct); 5] {
-    let three: bodies::Places<'_> = &[("orders", &[0, 2])];
-    let one: bodies::Places<'_> = &[("orders", &[0])];
+    let three: bodies::TopicPartitions<'_> = &[("orders", &[0, 2])];
+    let one: bodies::TopicPartitions<'_> = &[("orders", &[0])];
     let producer = Some((7, 0, 3));
     [
         ("Produce 13, by id, one batch", 0, 13, by_id(produce(one, -1, producer), "TopicData", "Name")),

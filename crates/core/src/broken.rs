@@ -8,7 +8,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Mechanism {
     /// The order of batches that a switch failed ([`crate::chain::order_guard`]).
-    Gate,
+    OrderGuard,
     /// The term in producer ids ([`crate::chain::producer_ids`]).
     Generation,
 }
@@ -39,7 +39,7 @@ impl Mechanism {
     #[cfg(feature = "broken")]
     pub fn of(word: &str) -> Option<Self> {
         match word {
-            "gate" => Some(Self::Gate),
+            "gate" => Some(Self::OrderGuard),
             "generation" => Some(Self::Generation),
             _ => None,
         }

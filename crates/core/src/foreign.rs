@@ -56,8 +56,8 @@ mod tests {
             (b"\r\n\r\n\0\r\nQUIT\n!", "PROXY protocol"),
         ];
         for (first, expected) in cases {
-            let told = on_plain_port(first).expect(expected);
-            assert!(told.contains(expected), "{told}");
+            let reported = on_plain_port(first).expect(expected);
+            assert!(reported.contains(expected), "{reported}");
             let size =
                 first.first_chunk().map(|size| u32::from_be_bytes(*size) as usize).expect("four bytes");
             assert!(size > MAX_REQUEST, "{expected}: {size}");

@@ -70,13 +70,13 @@ pub const SPLICE_CHUNK: usize = 1 << 20;
 /// Pipes of the process: two file descriptors, and their bytes in the kernel's memory while they are under way. Beyond that bytes are
 /// copied.
 pub const SPLICE_PIPES: usize = 1024;
-/// Of them, those that hold [`SPLICE_CHUNK`]. A pipe is lent for longer than a call only where a reader is slow, and to a slow one large
+/// Pipes that hold [`SPLICE_CHUNK`]. A pipe is lent for longer than a call only where a reader is slow, and to a slow one large
 /// pipes are of no use. They take half of the 64 MiB that Linux lets one user have in pipes before his next ones hold 8 KiB
 /// (`fs.pipe-user-pages-soft`).
 pub const SPLICE_LARGE_PIPES: usize = 32;
 /// Bytes of the others.
 pub const SPLICE_SMALL_CHUNK: usize = 128 << 10;
-/// Of each size, those that are kept for the next bytes.
+/// Idle pipes of each size that are kept for reuse.
 pub const SPLICE_FREE_PIPES: usize = 32;
 /// Bytes read at once where records that the kernel moves are expected next: what is read is copied.
 pub const HEAD_CHUNK: usize = 4 << 10;
@@ -209,7 +209,7 @@ pub const SWITCH_POINT: usize = 200_000;
 pub const GROUP_POSITIONS: Bound = Bound { bytes: 32 << 20, unused: Duration::from_secs(7 * 86_400) };
 /// Partitions of a topic in which a group is remembered: 5 MB, so that a high number does not push out all other groups.
 pub const GROUP_PARTITIONS: usize = 200_000;
-/// Of it what is kept over a restart: a spot is up to 20 bytes in the state file, which is written whole, so 2 MB; or 2,000 groups with 20
+/// Group positions that survive a restart: each takes up to 20 bytes in the state file, which is written whole, so 2 MB; or 2,000 groups with 20
 /// partitions each on two clusters. What was seen last is kept.
 pub const SAVED_POSITIONS: usize = 100_000;
 /// Topics of clusters whose real ids are kept over a restart, per virtual cluster: 36 bytes and the name each in the state file, about 3 MB.
@@ -279,7 +279,7 @@ pub const LOG_QUEUE: usize = 1 << 20;
 pub const LOG_FLUSH: Duration = Duration::from_secs(1);
 /// Repeated events are summed up this often.
 pub const LOG_INTERVAL: Duration = Duration::from_secs(10);
-/// Of events that say the same, those that have a line of their own in an interval; the others are counted.
+/// Identical events that are logged in one interval; the others are counted.
 pub const LOG_REPEATS: u32 = 5;
 /// Lines that one place in the code may write about one virtual cluster in an interval. A reload names up to that many changes.
 pub const LOG_LINES: u32 = 100;
@@ -305,7 +305,7 @@ pub const TRAFFIC_SAMPLES: usize = 1_800;
 pub const EVENT_STREAM: Duration = Duration::from_secs(60);
 /// Rows of a list of the admin API, by default.
 pub const LIST_PAGE: usize = 100;
-/// The same at most.
+/// Rows of a list of the admin API, at most.
 pub const LIST_PAGE_MAX: usize = 1_000;
 /// Names of topics or groups in one row.
 pub const LIST_NAMES: usize = 20;

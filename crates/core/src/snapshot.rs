@@ -115,7 +115,7 @@ impl VirtualCluster {
         term.is_some_and(|term| term.cluster.topology.load().topics.contains_key(topic))
     }
 
-    /// Of a [branch](Self::branch): the cluster that serves another chain, or did last.
+    /// The cluster that serves another chain, or did last. Only a [branch](Self::branch) knows it.
     pub(crate) fn cluster_of_other(&self, chain: usize) -> Option<&Arc<Cluster>> {
         self.branches.clusters.get(chain).filter(|_| chain != self.branches.chain)?.as_ref()
     }
@@ -132,7 +132,7 @@ impl VirtualCluster {
         Slots { count: self.slots.len(), chain, chains }
     }
 
-    /// Of a [branch](Self::branch): what is known of the clusters of all chains, each with its slots.
+    /// The slots and the topology of every chain, as a [branch](Self::branch) sees them.
     pub fn topologies(&self) -> Vec<(Slots, Arc<Topology>)> {
         let clusters = self.branches.clusters.iter().enumerate();
         let known = |(chain, cluster): (usize, &Option<Arc<Cluster>>)| {
@@ -150,7 +150,7 @@ impl VirtualCluster {
         others.map(|chain| chain.members.last_switch()).max().unwrap_or(0)
     }
 
-    /// The same virtual cluster with only one of its chains, which is its home chain. It has no routes, and lets everybody in.
+    /// A copy of this virtual cluster with only one of its chains, which is its home chain. It has no routes, and lets everybody in.
     pub fn branch(&self, chain: ChainIndex) -> &Arc<Self> {
         let branches = self.branches.each.get_or_init(|| {
             let cluster =
@@ -191,7 +191,7 @@ impl VirtualCluster {
 /// The chains of a virtual cluster, each as a virtual cluster of its own. Made when the first client needs them.
 #[derive(Debug, Default)]
 pub struct Branches {
-    /// Of such a virtual cluster: which chain it has, of how many.
+    /// The index of a branch's chain, and the number of chains.
     chain: usize,
     chains: usize,
     /// By chain, the cluster that serves or has served last.
@@ -258,14 +258,14 @@ pub enum Consumers {
     #[default]
     Together,
     /// The one that produces have left at a planned move, until its logs are read.
-    Stay(Box<Staying>),
+    Stay(Box<Draining>),
     /// None for a moment: they follow when nobody uses the old one any more.
     Wait,
 }
 
 /// A cluster that is drained.
 #[derive(Debug, Clone)]
-pub struct Staying {
+pub struct Draining {
     /// The cluster, as it was when it was active.
     pub on: Term,
     /// Whether groups are asked to commit and to join again.
@@ -278,7 +278,7 @@ impl Chain {
     /// The term that serves this side.
     pub fn serving(&self, side: Side) -> Option<&Term> {
         match (&self.consumers, side) {
-            (Consumers::Stay(staying), Side::Consume) => Some(&staying.on),
+            (Consumers::Stay(draining), Side::Consume) => Some(&draining.on),
             (Consumers::Wait, Side::Consume) => None,
             _ => self.active.as_ref(),
         }
@@ -302,12 +302,12 @@ impl Chain {
         (!goes_on).then(|| Elsewhere { members: self.members.clone(), groups: self.groups.clone() })
     }
 
-    /// The same as a branch of a mesh has it. A producer has one state there, whichever chains it writes to.
+    /// This chain as a branch of a mesh sees it. A producer has one state there, whichever chains it writes to.
     fn in_mesh(&self, number: usize, home: &Self) -> Self {
         let marked = |term: &Term| Term { producer_ids: term.producer_ids.on_chain(number), ..term.clone() };
         let consumers = match &self.consumers {
-            Consumers::Stay(staying) => {
-                Consumers::Stay(Box::new(Staying { on: marked(&staying.on), ..Staying::clone(staying) }))
+            Consumers::Stay(draining) => {
+                Consumers::Stay(Box::new(Draining { on: marked(&draining.on), ..Draining::clone(draining) }))
             }
             other => other.clone(),
         };
@@ -321,8 +321,8 @@ impl Chain {
     }
 
     /// What consumers stay on, while they are not where produces are.
-    pub fn staying(&self) -> Option<&Staying> {
-        if let Consumers::Stay(staying) = &self.consumers { Some(staying) } else { None }
+    pub fn draining(&self) -> Option<&Draining> {
+        if let Consumers::Stay(draining) = &self.consumers { Some(draining) } else { None }
     }
 }
 

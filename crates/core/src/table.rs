@@ -30,9 +30,9 @@ pub enum Kind {
     LiveMembers,
     /// Who joined which group on which cluster.
     GroupMembers,
-    /// Of a mesh: members of KIP-848 groups and share groups.
+    /// Members of KIP-848 groups and share groups in a mesh.
     MeshMembers,
-    /// Of a mesh: offsets of classic groups that may need a renewal.
+    /// Offsets of classic groups in a mesh that may need a renewal.
     IdleOffsets,
     /// Batches of idempotent producers that a switch failed.
     OrderGuard,

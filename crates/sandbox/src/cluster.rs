@@ -140,8 +140,8 @@ impl Cluster {
     pub fn advertise(&self, ports: &[u16]) {
         let own: Vec<u16> = self.running().iter().map(|r| r.port).collect();
         for (broker, own) in own.into_iter().enumerate() {
-            let told = ports.get(broker).copied().unwrap_or(own);
-            self.change_broker(broker, |b| b.port = told);
+            let advertised = ports.get(broker).copied().unwrap_or(own);
+            self.change_broker(broker, |b| b.port = advertised);
         }
     }
 

@@ -28,7 +28,7 @@ pub(crate) struct Wanted {
     pub(crate) leader_epoch: i32,
     pub(crate) last_epoch: i32,
     /// High watermark and log start, as last told.
-    pub(crate) told: Option<(i64, i64)>,
+    pub(crate) reported: Option<(i64, i64)>,
 }
 
 #[derive(Debug)]
@@ -81,7 +81,7 @@ impl Sessions {
         session.wanted.retain(|w| !forgotten.iter().any(|(topic, index)| w.is(topic, *index)));
         for new in wanted {
             match session.wanted.iter_mut().find(|w| w.is(&new.topic, new.index)) {
-                Some(known) => *known = Wanted { told: known.told, ..new },
+                Some(known) => *known = Wanted { reported: known.reported, ..new },
                 None => session.wanted.push(new),
             }
         }
@@ -89,17 +89,17 @@ impl Sessions {
     }
 
     /// Remembers what was told of a partition. One that had data goes to the end, so that all get their turn.
-    pub(crate) fn told(
+    pub(crate) fn reported(
         &mut self,
         id: i32,
         topic: &Named,
         index: i32,
-        told: Option<(i64, i64)>,
+        reported: Option<(i64, i64)>,
         had_data: bool,
     ) {
         let Some(session) = self.by_id.get_mut(&id) else { return };
         let Some(at) = session.wanted.iter().position(|w| w.is(topic, index)) else { return };
-        session.wanted[at].told = told;
+        session.wanted[at].reported = reported;
         if had_data {
             let served = session.wanted.remove(at);
             session.wanted.push(served);
@@ -119,7 +119,7 @@ mod tests {
 
     fn wanted(index: i32) -> Wanted {
         let topic = Named::Name("t".into());
-        Wanted { topic, index, offset: 0, max_bytes: 1, leader_epoch: -1, last_epoch: -1, told: None }
+        Wanted { topic, index, offset: 0, max_bytes: 1, leader_epoch: -1, last_epoch: -1, reported: None }
     }
 
     #[test]
@@ -148,7 +148,7 @@ mod tests {
     fn a_partition_that_had_data_waits_for_its_turn() {
         let mut sessions = Sessions::default();
         let id = sessions.open(0, 0, vec![wanted(0), wanted(1)], &[]).expect("opened").id;
-        sessions.told(id, &Named::Name("t".into()), 0, Some((1, 0)), true);
+        sessions.reported(id, &Named::Name("t".into()), 0, Some((1, 0)), true);
         let asked: Vec<i32> =
             sessions.open(id, 1, Vec::new(), &[]).expect("known").wanted.iter().map(|w| w.index).collect();
         assert_eq!(asked, [1, 0]);

@@ -277,7 +277,7 @@ async fn a_partition_holds_so_many_bytes_and_forgets_the_oldest() {
     let topic = Struct::new().with("Topic", "t").with("Partitions", vec![partition]);
     let request = Struct::new().with("MaxBytes", 1 << 20).with("MinBytes", 1).with("Topics", vec![topic]);
     let answer = connection.call(FETCH, 11, &request).await.expect("an answer");
-    let told =
+    let reported =
         answer.structs("Responses").flat_map(|t| t.structs("Partitions")).next().expect("told").clone();
-    assert_eq!((told.i16("ErrorCode"), told.int("LogStartOffset")), (1, first));
+    assert_eq!((reported.i16("ErrorCode"), reported.int("LogStartOffset")), (1, first));
 }

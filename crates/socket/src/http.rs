@@ -93,7 +93,7 @@ impl HttpClient {
         self.send_within(self.json_request(target, json, authorization)?, patience, most).await
     }
 
-    /// The same for a response that does not end: `on_data` is called for each part, which is then dropped. The caller limits the time.
+    /// Sends a request whose response does not end: `on_data` is called for each part, which is then dropped. The caller limits the time.
     ///
     /// # Errors
     /// The connection has failed.

@@ -65,7 +65,7 @@ impl Etcd {
         Self::restart_all(std::slice::from_mut(self))
     }
 
-    /// The same for several members, which need each other for a quorum.
+    /// Restarts several members together, because they need each other for a quorum.
     pub fn restart_all(members: &mut [Self]) -> Result<(), String> {
         members.iter_mut().try_for_each(Self::spawn)?;
         members.iter().try_for_each(Self::wait_ready)

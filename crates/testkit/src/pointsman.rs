@@ -200,8 +200,8 @@ impl Pointsman {
             let mut status = Command::new(&place.binary);
             let output = status.args(["status", "--ready", "--admin", &admin]).output();
             let output = output.map_err(|e| format!("{}: {e}", place.binary.display()))?;
-            let told = [output.stdout, output.stderr].concat();
-            if output.status.success() { Ok(()) } else { Err(String::from_utf8_lossy(&told).into_owned()) }
+            let printed = [output.stdout, output.stderr].concat();
+            if output.status.success() { Ok(()) } else { Err(String::from_utf8_lossy(&printed).into_owned()) }
         })
         .map_err(|e| format!("{e}\n{}", self.log_tail(20)))?;
         Ok(self)

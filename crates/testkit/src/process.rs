@@ -60,7 +60,7 @@ fn start_guard() -> std::io::Result<Guard> {
 }
 
 impl Guard {
-    fn tell(&self, op: char, pid: u32) {
+    fn send(&self, op: char, pid: u32) {
         let mut input = self.input.lock().unwrap_or_else(std::sync::PoisonError::into_inner);
         // A dead guard must not stop a test: `Drop` still ends every process.
         let _ = writeln!(input, "{op} {pid}");
@@ -94,7 +94,7 @@ impl Process {
     pub fn spawn(name: &str, command: &mut Command) -> Result<Self, String> {
         let guard = guard();
         let child = command.process_group(0).spawn().map_err(|e| format!("{name}: cannot start: {e}"))?;
-        guard.tell('+', child.id());
+        guard.send('+', child.id());
         Ok(Self { name: name.to_owned(), child, exit: None })
     }
 
@@ -128,7 +128,7 @@ impl Process {
         if self.exit.is_none() {
             self.exit = self.child.try_wait().ok().flatten();
             if self.exit.is_some() {
-                guard().tell('-', self.id());
+                guard().send('-', self.id());
             }
         }
         self.exit

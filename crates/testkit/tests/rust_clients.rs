@@ -191,10 +191,10 @@ async fn moved_leader(admin: &Admin, from: i32) -> Leader {
     let mut tick = tokio::time::interval(Duration::from_millis(50));
     loop {
         tick.tick().await;
-        let told = admin.describe(TOPIC).await;
-        match told.as_ref().map(|t| t.partitions[0].leader) {
+        let reported = admin.describe(TOPIC).await;
+        match reported.as_ref().map(|t| t.partitions[0].leader) {
             Ok(leader) if leader.node >= 0 && leader.node != from => return leader,
-            _ => assert!(Instant::now() < deadline, "the leader has not moved: {told:?}"),
+            _ => assert!(Instant::now() < deadline, "the leader has not moved: {reported:?}"),
         }
     }
 }

@@ -184,7 +184,7 @@ pub fn walk(
     }
 }
 
-/// The same over a body that is changed where it stands. Only values may change, and no length.
+/// Walks a body and edits it in place. Only values may change, and no length.
 pub fn walk_mut(
     message: &'static Message,
     version: i16,

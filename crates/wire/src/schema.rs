@@ -183,14 +183,14 @@ impl Field {
         }
     }
 
-    /// The same field, nullable from `min` to `max`.
+    /// Makes the field nullable from `min` to `max`.
     #[must_use]
     pub const fn nullable(mut self, min: i16, max: i16) -> Self {
         self.nullable = Versions::new(min, max);
         self
     }
 
-    /// The same field, tagged with `tag` from `min` to `max`.
+    /// Tags the field with `tag` from `min` to `max`.
     #[must_use]
     pub const fn tagged(mut self, tag: u32, min: i16, max: i16) -> Self {
         self.tag = Some(tag);
@@ -198,14 +198,14 @@ impl Field {
         self
     }
 
-    /// The same field, holding an identifier of `entity`.
+    /// Marks the field as an identifier of `entity`.
     #[must_use]
     pub const fn entity(mut self, entity: Entity) -> Self {
         self.entity = entity;
         self
     }
 
-    /// The same field with another default than zero.
+    /// Sets a default other than zero.
     #[must_use]
     pub const fn or(mut self, default: Default) -> Self {
         self.default = default;

@@ -114,8 +114,8 @@ fn each_fault_has_its_own_error() {
 
 #[test]
 fn messages_of_errors_say_what_was_expected() {
-    let said = DecodeError::ArrayCount { field: "Topics", count: 7, left: 2 }.to_string();
-    assert_eq!(said, "expected an array that fits into 2 bytes for Topics, got 7 elements");
+    let message = DecodeError::ArrayCount { field: "Topics", count: 7, left: 2 }.to_string();
+    assert_eq!(message, "expected an array that fits into 2 bytes for Topics, got 7 elements");
     assert_eq!(DecodeError::UnknownApi { key: 99 }.to_string(), "expected an api key of the tables, got 99");
 }
 

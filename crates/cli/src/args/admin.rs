@@ -23,7 +23,7 @@ pub(crate) struct AdminArgs {
 pub(crate) enum Scheme {
     /// Nothing: HTTP, and no login for another machine.
     #[default]
-    Unsaid,
+    Unspecified,
     /// `http://`.
     Http,
     /// `https://`.
@@ -68,7 +68,7 @@ impl AdminArgs {
             (self.address, self.scheme) = match variable("POINTSMAN_ADMIN") {
                 Some(value) => address(&lexopt::ValueExt::string(value)?)
                     .map_err(|error| format!("POINTSMAN_ADMIN: {error}"))?,
-                None => (ADDRESS.into(), Scheme::Unsaid),
+                None => (ADDRESS.into(), Scheme::Unspecified),
             };
         }
         self.ca_file = self.ca_file.or_else(|| variable("POINTSMAN_CA_FILE").map(PathBuf::from));
@@ -80,7 +80,7 @@ impl AdminArgs {
             }
         }
         let address = &self.address;
-        if self.login != LoginArgs::Nobody && self.scheme == Scheme::Unsaid && !is_loopback(address) {
+        if self.login != LoginArgs::Nobody && self.scheme == Scheme::Unspecified && !is_loopback(address) {
             // If it speaks TLS, it would say so only after it got the password.
             return Err(format!(
                 "whoever logs in writes --admin https://{address}, or http://{address} if everybody on the way may read the password"
@@ -107,10 +107,10 @@ fn is_loopback(address: &str) -> bool {
 /// `https://pointsman.example.com:9901/` → `pointsman.example.com:9901` and what it speaks.
 fn address(text: &str) -> Result<(String, Scheme), lexopt::Error> {
     let (scheme, rest) = match text.split_once("://") {
-        None => (Scheme::Unsaid, text),
+        None => (Scheme::Unspecified, text),
         Some(("http", rest)) => (Scheme::Http, rest),
         Some(("https", rest)) => (Scheme::Https, rest),
-        Some(_) => (Scheme::Unsaid, ""),
+        Some(_) => (Scheme::Unspecified, ""),
     };
     let address = rest.trim_end_matches('/');
     let port = address.rsplit_once(':').and_then(|(_, port)| port.parse::<u16>().ok());

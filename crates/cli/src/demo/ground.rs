@@ -96,10 +96,10 @@ impl Ground {
     /// From now on clients are told these ports, by place.
     pub(super) fn advertise(&mut self, ports: Vec<u16>) {
         self.advertised = ports;
-        (0..self.clusters.len()).for_each(|cluster| self.tell(cluster, &self.advertised));
+        (0..self.clusters.len()).for_each(|cluster| self.advertise_on(cluster, &self.advertised));
     }
 
-    fn tell(&self, cluster: usize, ports: &[u16]) {
+    fn advertise_on(&self, cluster: usize, ports: &[u16]) {
         if let Brokers::Sandbox(cluster) = &*self.clusters[cluster] {
             cluster.advertise(ports);
         }
@@ -235,9 +235,9 @@ impl Ground {
         partitions: u32,
     ) -> Result<ClusterLog, String> {
         // Its own brokers, not those to which their advertised ports lead now.
-        self.tell(cluster, &[]);
+        self.advertise_on(cluster, &[]);
         let read = self.read_log(cluster, topic, partitions).await;
-        self.tell(cluster, &self.advertised);
+        self.advertise_on(cluster, &self.advertised);
         read
     }
 

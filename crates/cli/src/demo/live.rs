@@ -226,15 +226,15 @@ fn slots(
     servers: &[Vec<String>],
 ) -> Vec<Slot> {
     let slots = served.map_or(&[][..], |v| &v.slots);
-    let broker = |told: &Option<String>| broker(told.as_deref()?, active, servers);
+    let broker = |reported: &Option<String>| broker(reported.as_deref()?, active, servers);
     (first_port..).zip(slots).map(|(port, slot)| Slot { port, broker: broker(&slot.broker) }).collect()
 }
 
-fn broker(told: &str, active: Option<usize>, servers: &[Vec<String>]) -> Option<BrokerId> {
-    if let Some((node, _)) = told.split_once('@') {
+fn broker(reported: &str, active: Option<usize>, servers: &[Vec<String>]) -> Option<BrokerId> {
+    if let Some((node, _)) = reported.split_once('@') {
         return Some(BrokerId { cluster: active?, broker: node.parse::<usize>().ok()?.checked_sub(1)? });
     }
-    let place = |of: &Vec<String>| of.iter().position(|server| server == told);
+    let place = |of: &Vec<String>| of.iter().position(|server| server == reported);
     servers.iter().enumerate().find_map(|(cluster, of)| Some(BrokerId { cluster, broker: place(of)? }))
 }
 

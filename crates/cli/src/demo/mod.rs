@@ -80,7 +80,7 @@ pub(crate) fn run(options: Options) -> ExitCode {
         });
     match outcome {
         Ok(Ended::Left(summary)) => {
-            tell(&summary);
+            print_line(&summary);
             ExitCode::SUCCESS
         }
         Ok(Ended::Mesh(kept)) => ExitCode::from(u8::from(!kept)),
@@ -134,9 +134,9 @@ async fn play(options: Options) -> Result<Outcome, String> {
 
 /// The verdict goes to standard output; with `--json` the object goes there, and the verdict to standard error.
 fn finish(options: Options, outcome: &Outcome) -> ExitCode {
-    let verdict = if options.json { say } else { tell };
+    let verdict = if options.json { say } else { print_line };
     if options.json {
-        tell(&outcome.json());
+        print_line(&outcome.json());
     }
     verdict(&outcome.summary());
     match outcome.broken_promise() {
@@ -149,7 +149,7 @@ fn finish(options: Options, outcome: &Outcome) -> ExitCode {
 }
 
 /// Prints to standard output, which readers may close.
-fn tell(line: &str) {
+fn print_line(line: &str) {
     let _ = writeln!(std::io::stdout(), "{line}");
 }
 

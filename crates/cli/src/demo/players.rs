@@ -145,6 +145,6 @@ fn record(value: &str) -> Record {
 }
 
 /// A duplicate is acknowledged without an offset: it counts by its value.
-fn offset(told: i64) -> u64 {
-    u64::try_from(told).unwrap_or(u64::MAX)
+fn offset(reported: i64) -> u64 {
+    u64::try_from(reported).unwrap_or(u64::MAX)
 }

@@ -104,7 +104,7 @@ impl Scene {
     pub(super) fn event(&self, kind: EventKind, text: &str) {
         let mut notes = self.notes();
         let at = notes.now();
-        notes.tell(at, kind, text);
+        notes.add_event(at, kind, text);
     }
 
     /// Brokers of a cluster were broken.
@@ -112,7 +112,7 @@ impl Scene {
         let mut notes = self.notes();
         let at = notes.now();
         notes.last_fault = Some((at, cluster));
-        notes.tell(at, EventKind::Fault, text);
+        notes.add_event(at, EventKind::Fault, text);
     }
 
     /// What is going on, in one sentence.
@@ -162,7 +162,7 @@ impl Scene {
         switch.reason = reason.into();
         let to = switch.to.map_or("no cluster", |c| CLUSTERS[c].0);
         let text = format!("to the {to}: {reason}");
-        notes.tell(at, EventKind::Switch, &text);
+        notes.add_event(at, EventKind::Switch, &text);
     }
 
     /// A record was acknowledged to a producer. `after`: a moment at which the acknowledgement had not arrived yet.
@@ -186,7 +186,7 @@ impl Scene {
                 let figure =
                     if notes.narrated { String::new() } else { format!(", {} ms later", took.as_millis()) };
                 let text = format!("every partition is acknowledged again{figure}");
-                notes.tell(at, EventKind::Recovery, &text);
+                notes.add_event(at, EventKind::Recovery, &text);
             }
         }
         let recording = notes.recording;
@@ -228,7 +228,7 @@ impl Scene {
         actor.errors += 1;
         actor.history.errors.push(AppError { at: now_ns(), fatal: false, message: message.to_owned() });
         let text = format!("{}: {message}", actor.name);
-        notes.tell(at, EventKind::Problem, &text);
+        notes.add_event(at, EventKind::Problem, &text);
     }
 
     /// Begins to keep everything that the verdict needs, or ends it.
@@ -300,7 +300,7 @@ impl Notes {
         self.moves.last().and_then(|(_, active)| *active)
     }
 
-    fn tell(&mut self, at: Duration, kind: EventKind, text: &str) {
+    fn add_event(&mut self, at: Duration, kind: EventKind, text: &str) {
         if self.narrated {
             say(&format!("{:7.3} s  {text}", at.as_secs_f64()));
         }

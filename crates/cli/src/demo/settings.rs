@@ -51,7 +51,7 @@ pub(super) fn config(
     Ok((config, Settings { file: written.map(|()| file).unwrap_or_default(), shown: shown(&text) }))
 }
 
-/// The same for the demo's own instance of a fleet. Starts the other instances.
+/// The configuration of the demo's own instance of a fleet. Starts the other instances.
 pub(super) fn in_fleet(ground: &Ground, ports: (u16, u16), fleet: &Fleet) -> Result<Config, String> {
     let admin = free_ports(1)?[0];
     let text = fleet.start(&text(ground, ports, admin, false), admin)?;

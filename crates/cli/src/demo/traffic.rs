@@ -2,7 +2,7 @@
 //!
 //! It runs the commands that an operator would type. The verdict compares Pointsman's counts with those of the clients.
 
-use super::{say, tell};
+use super::{print_line, say};
 use crate::{
     args::{self, Command},
     run::Running,
@@ -89,9 +89,9 @@ async fn play(as_json: bool) -> Result<bool, String> {
     let report = show.story().await;
     consumer.abort();
     running.stop().await;
-    let (report, verdict) = (report?, if as_json { say } else { tell });
+    let (report, verdict) = (report?, if as_json { say } else { print_line });
     if as_json {
-        tell(&report.to_string());
+        print_line(&report.to_string());
     }
     match report["broken_promise"].as_str() {
         Some(promise) => verdict(&format!("a promise was broken: {promise}")),

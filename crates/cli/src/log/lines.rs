@@ -152,16 +152,16 @@ mod tests {
         let lines = Lines::default();
         lines.add(b"last words\n");
         std::thread::scope(|scope| {
-            let ((said, heard), lines) = (mpsc::channel(), &lines);
+            let ((sender, receiver), lines) = (mpsc::channel(), &lines);
             scope.spawn(move || {
                 let taken = lines.take(soon()).expect("a line");
                 let mut written = Vec::new();
                 taken.write(&mut written);
-                said.send(written).expect("somebody waits");
+                sender.send(written).expect("somebody waits");
                 assert!(lines.take(soon()).is_none());
             });
             lines.end(SOON);
-            assert_eq!(heard.recv_timeout(SOON).expect("written"), b"last words\n");
+            assert_eq!(receiver.recv_timeout(SOON).expect("written"), b"last words\n");
         });
         let stuck = Lines::default();
         stuck.add(b"never read\n");

@@ -83,7 +83,7 @@ fn formatted(format: LogFormat, message: &str) -> String {
 
 impl Drop for Log {
     fn drop(&mut self) {
-        tell(&self.lines, &self.repeats);
+        report_suppressed(&self.lines, &self.repeats);
         self.lines.end(limits::LOG_FLUSH);
     }
 }
@@ -102,15 +102,15 @@ fn write(lines: &Lines, repeats: &Repeats, to: &mut dyn Write) {
     while let Some(taken) = lines.take(next) {
         taken.write(to);
         if Instant::now() >= next {
-            tell(lines, repeats);
+            report_suppressed(lines, repeats);
             next = Instant::now() + limits::LOG_INTERVAL;
         }
     }
 }
 
 /// Says what had no line, and what was not written.
-fn tell(lines: &Lines, repeats: &Repeats) {
-    repeats.tell();
+fn report_suppressed(lines: &Lines, repeats: &Repeats) {
+    repeats.report_suppressed();
     let dropped = lines.dropped();
     if dropped > 0 {
         warn!(

@@ -29,7 +29,7 @@ pub(super) struct Repeats(Arc<Mutex<HashMap<u64, Kind>>>);
 #[derive(Default)]
 struct Kind {
     lines: u32,
-    unsaid: u64,
+    suppressed: u64,
     /// The first of those that were not said.
     example: String,
     grave: bool,
@@ -49,8 +49,8 @@ impl Repeats {
         let bounds = [(hash((place, text)), limits::LOG_REPEATS), (place, limits::LOG_LINES)];
         for (key, most) in bounds {
             if let Some(kind) = kinds.get_mut(&key).filter(|kind| kind.lines >= most) {
-                kind.unsaid += 1;
-                if kind.unsaid == 1 {
+                kind.suppressed += 1;
+                if kind.suppressed == 1 {
                     text.clone_into(&mut kind.example);
                     kind.grave = grave;
                 }
@@ -62,16 +62,16 @@ impl Repeats {
     }
 
     /// Ends an interval: says how much was not said.
-    pub(super) fn tell(&self) {
-        let mut untold = Vec::new();
+    pub(super) fn report_suppressed(&self) {
+        let mut summaries = Vec::new();
         self.kinds().retain(|_, kind| {
-            let count = mem::take(&mut kind.unsaid);
+            let count = mem::take(&mut kind.suppressed);
             if count > 0 {
-                untold.push((count, kind.grave, mem::take(&mut kind.example)));
+                summaries.push((count, kind.grave, mem::take(&mut kind.example)));
             }
             count > 0
         });
-        for (count, grave, example) in untold {
+        for (count, grave, example) in summaries {
             if grave {
                 warn!("{count} more lines like this: {example}");
             } else {
@@ -102,12 +102,12 @@ impl<S: Subscriber + for<'a> LookupSpan<'a>> Layer<S> for Repeats {
         if *metadata.level() > Level::INFO || metadata.target() == module_path!() {
             return true;
         }
-        let mut said = Text { only: None, text: String::new() };
-        event.record(&mut said);
+        let mut logged = Text { only: None, text: String::new() };
+        event.record(&mut logged);
         let spans = context.event_scope(event).into_iter().flatten();
         let owner = spans.filter_map(|span| span.extensions().get::<Owner>().map(|o| o.0)).next();
         let place = hash((metadata.callsite(), owner));
-        self.admits(place, &said.text, *metadata.level() <= Level::WARN)
+        self.admits(place, &logged.text, *metadata.level() <= Level::WARN)
     }
 }
 
@@ -170,22 +170,22 @@ mod tests {
 
     #[test]
     fn the_first_have_a_line_each_and_the_others_a_count_once_per_interval() {
-        let said = limits::LOG_REPEATS as usize;
+        let logged = limits::LOG_REPEATS as usize;
         let lines = log(|repeats| {
             (0..1_000).for_each(|_| refuse("full"));
             refuse("empty");
-            repeats.tell();
+            repeats.report_suppressed();
             (0..500).for_each(|_| refuse("full"));
-            repeats.tell();
-            repeats.tell();
+            repeats.report_suppressed();
+            repeats.report_suppressed();
             refuse("full");
         });
-        assert_eq!(lines.len(), said + 4, "{lines:#?}");
+        assert_eq!(lines.len(), logged + 4, "{lines:#?}");
         let count = |number: usize| format!("{number} more lines like this: refused reason=full");
-        assert!(lines[said].ends_with("refused reason=\"empty\""), "{lines:#?}");
-        assert!(lines[said + 1].ends_with(&count(1_000 - said)), "{lines:#?}");
-        assert!(lines[said + 2].ends_with(&count(500)), "{lines:#?}");
-        assert!(lines[said + 3].ends_with("refused reason=\"full\""), "quiet for an interval: {lines:#?}");
+        assert!(lines[logged].ends_with("refused reason=\"empty\""), "{lines:#?}");
+        assert!(lines[logged + 1].ends_with(&count(1_000 - logged)), "{lines:#?}");
+        assert!(lines[logged + 2].ends_with(&count(500)), "{lines:#?}");
+        assert!(lines[logged + 3].ends_with("refused reason=\"full\""), "quiet for an interval: {lines:#?}");
     }
 
     #[test]
@@ -193,8 +193,8 @@ mod tests {
         let lines = log(|repeats| {
             (0..10_000).for_each(|size| refuse(&size.to_string()));
             assert_eq!(repeats.kinds().len(), limits::LOG_LINES as usize + 1);
-            repeats.tell();
-            repeats.tell();
+            repeats.report_suppressed();
+            repeats.report_suppressed();
             assert!(repeats.kinds().is_empty());
         });
         assert_eq!(lines.len(), limits::LOG_LINES as usize + 1);

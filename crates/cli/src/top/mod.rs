@@ -65,9 +65,9 @@ fn look(server: &Server, mut monitor: Monitor, models: &watch::Sender<Model>, st
         // An older process has no such route.
         let closed = asked.is_ok().then(|| server.get_within("/v1/connections?state=closed", ANSWER));
         if let Some(Ok(closed)) = closed {
-            monitor.tell_closed(&closed);
+            monitor.update_closed(&closed);
         }
-        monitor.tell(asked, crate::status::now_ms(), began.elapsed());
+        monitor.update(asked, crate::status::now_ms(), began.elapsed());
         if models.send(monitor.model()).is_err() {
             return;
         }

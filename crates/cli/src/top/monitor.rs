@@ -50,14 +50,14 @@ impl Monitor {
     }
 
     /// Takes the answer of `GET /v1/connections`, before that of the status.
-    pub(super) fn tell_closed(&mut self, answer: &str) {
+    pub(super) fn update_closed(&mut self, answer: &str) {
         let answer: Value = serde_json::from_str(answer).unwrap_or_default();
         let wrong = list(&answer["connections"]).iter().filter(|closed| !text(&closed["remedy"]).is_empty());
         self.closed = wrong.take(CLOSED).map(closed).collect();
     }
 
     /// Takes an answer: status and metrics, or why there is none. `at` is a clock that only goes forward.
-    pub(super) fn tell(&mut self, asked: Result<(String, String), String>, now_ms: u64, at: Duration) {
+    pub(super) fn update(&mut self, asked: Result<(String, String), String>, now_ms: u64, at: Duration) {
         self.model.now_ms = now_ms;
         let read = asked.and_then(|(status, metrics)| {
             let status: Value =
@@ -234,11 +234,11 @@ mod tests {
 
     type Asked = Result<(String, String), &'static str>;
 
-    fn told(answers: &[(Asked, u64)]) -> Model {
+    fn model_after(answers: &[(Asked, u64)]) -> Model {
         let mut monitor = Monitor::new("127.0.0.1:9901");
         for (answer, second) in answers {
             let at = Duration::from_secs(*second);
-            monitor.tell(answer.clone().map_err(str::to_owned), 1_000 * second, at);
+            monitor.update(answer.clone().map_err(str::to_owned), 1_000 * second, at);
         }
         monitor.model()
     }
@@ -250,9 +250,14 @@ mod tests {
     #[test]
     fn rates_are_what_happened_between_two_answers() {
         let status = sample::status();
-        let model = told(&[(answer(&status, page(100, 5_000)), 1), (answer(&status, page(300, 4_000)), 3)]);
+        let model =
+            model_after(&[(answer(&status, page(100, 5_000)), 1), (answer(&status, page(300, 4_000)), 3)]);
         assert_eq!(model.rates["main"], Rates { requests: 100.0, ..Rates::default() }, "bytes began anew");
-        assert_eq!(told(&[(answer(&status, page(100, 0)), 1)]).rates.len(), 0, "one answer has no rate");
+        assert_eq!(
+            model_after(&[(answer(&status, page(100, 0)), 1)]).rates.len(),
+            0,
+            "one answer has no rate"
+        );
     }
 
     #[test]
@@ -262,7 +267,7 @@ mod tests {
         before["clusters"][0]["brokers"][0]["state"] = "healthy".into();
         before["clusters"][1]["brokers"][0]["state"] = "unhealthy".into();
         before["clusters"][1]["brokers"][1]["state"] = "unknown".into();
-        let model = told(&[(answer(&before, String::new()), 90), (answer(&after, String::new()), 95)]);
+        let model = model_after(&[(answer(&before, String::new()), 90), (answer(&after, String::new()), 95)]);
         let words: Vec<(u64, &str)> = model.events.iter().map(|e| (e.at_ms, e.text.as_str())).collect();
         assert_eq!(
             words,
@@ -281,12 +286,12 @@ mod tests {
     #[test]
     fn a_client_that_is_refused_has_one_event_with_the_remedy() {
         let mut monitor = Monitor::new("127.0.0.1:9901");
-        monitor.tell_closed(
+        monitor.update_closed(
             r#"{"connections":[{"at_ms":70000,"count":12,"refused":false,"client":"10.0.0.7","principal":null,
                 "reason":"tls_failed","detail":"unknown CA","remedy":"compare the CA"},
                 {"at_ms":70001,"count":1,"client":"10.0.0.8","reason":"idle","detail":"","remedy":""}]}"#,
         );
-        monitor.tell(Ok((sample::status().to_string(), String::new())), 90_000, Duration::from_secs(1));
+        monitor.update(Ok((sample::status().to_string(), String::new())), 90_000, Duration::from_secs(1));
         let words: Vec<_> = monitor.model().events.iter().map(|e| (e.at_ms, e.text.clone())).collect();
         let expected = "client 10.0.0.7 closed, 12 times: unknown CA; compare the CA";
         assert_eq!(words[1], (70_000, expected.into()), "between the switches: {words:?}");
@@ -298,7 +303,7 @@ mod tests {
         let mut status = sample::status();
         let switch = serde_json::json!({ "generation": 9, "at_ms": 90_000, "from": "c", "to": "d", "reason": "c lost quorum" });
         status["virtual_clusters"][0]["further_chains"] = serde_json::json!([{ "name": "bills", "chain": ["c", "d"], "active": "d", "switches": [switch] }]);
-        let model = told(&[(answer(&status, String::new()), 95)]);
+        let model = model_after(&[(answer(&status, String::new()), 95)]);
         let names: Vec<&str> =
             list(&model.status["virtual_clusters"]).iter().map(|v| text(&v["name"])).collect();
         assert_eq!(names, ["main", "main/bills"]);
@@ -309,13 +314,13 @@ mod tests {
     fn silence_keeps_what_was_known_and_says_since_when() {
         let status = sample::status();
         let lost = (Err("connection refused"), 5);
-        let model = told(&[(answer(&status, page(1, 1)), 4), lost.clone(), (Err("still refused"), 9)]);
+        let model = model_after(&[(answer(&status, page(1, 1)), 4), lost.clone(), (Err("still refused"), 9)]);
         assert_eq!(model.answer, Answer::Missing { since_ms: 5_000, why: "still refused".into() });
         assert_eq!((*model.status).clone(), status);
         assert!(model.rates.is_empty());
         assert!(model.events.iter().any(|e| e.text == "no answer: connection refused"));
 
-        let model = told(&[(answer(&status, page(1, 1)), 4), lost, (answer(&status, page(1, 1)), 6)]);
+        let model = model_after(&[(answer(&status, page(1, 1)), 4), lost, (answer(&status, page(1, 1)), 6)]);
         assert_eq!(model.answer, Answer::Good);
         assert!(model.events.iter().any(|e| e.text == "the admin API answers again"));
         assert!(model.rates.is_empty(), "what passed meanwhile is no rate");
@@ -326,11 +331,11 @@ mod tests {
         let status = sample::status();
         let mut young = status.clone();
         young["uptime_s"] = 0.5.into();
-        let model = told(&[(answer(&status, page(9, 9)), 1), (answer(&young, page(1, 1)), 2)]);
+        let model = model_after(&[(answer(&status, page(9, 9)), 1), (answer(&young, page(1, 1)), 2)]);
         assert!(model.events.iter().any(|e| e.text == "the process was started anew"));
         assert!(model.rates.is_empty());
 
-        let model = told(&[(Ok(("<html>".into(), String::new())), 1)]);
+        let model = model_after(&[(Ok(("<html>".into(), String::new())), 1)]);
         assert!(
             matches!(model.answer, Answer::Missing { why, .. } if why.starts_with("the status is no JSON"))
         );

@@ -81,7 +81,7 @@ pub(super) fn of(status: &Value) -> Model {
     let mut monitor = Monitor::new("127.0.0.1:9901");
     for second in [1, 2] {
         let answer = (status.to_string(), metrics(second));
-        monitor.tell(Ok(answer), NOW_MS - 2_000 + 1_000 * second, Duration::from_secs(second));
+        monitor.update(Ok(answer), NOW_MS - 2_000 + 1_000 * second, Duration::from_secs(second));
     }
     monitor.model()
 }

@@ -202,13 +202,13 @@ pub(crate) fn mixed() -> Vec<(i16, i16, Struct)> {
 }
 
 /// What an answer says of rights: what it names, with errors and allowed operations.
-pub(crate) fn told(answer: &Struct) -> BTreeSet<String> {
-    let mut told = BTreeSet::new();
-    tell(answer, "", &mut told);
-    told
+pub(crate) fn reported(answer: &Struct) -> BTreeSet<String> {
+    let mut reported = BTreeSet::new();
+    collect_fields(answer, "", &mut reported);
+    reported
 }
 
-fn tell(of: &Struct, path: &str, told: &mut BTreeSet<String>) {
+fn collect_fields(of: &Struct, path: &str, reported: &mut BTreeSet<String>) {
     const NAMES: [&str; 12] = [
         "Name",
         "TopicName",
@@ -232,16 +232,16 @@ fn tell(of: &Struct, path: &str, told: &mut BTreeSet<String>) {
     for (field, value) in of.fields() {
         match value {
             Value::Int(number) if field.ends_with("ErrorCode") || field.ends_with("AuthorizedOperations") => {
-                told.insert(format!("{path} {field}={number}"));
+                reported.insert(format!("{path} {field}={number}"));
             }
-            Value::Struct(inner) => tell(inner, &format!("{path} {field}"), told),
+            Value::Struct(inner) => collect_fields(inner, &format!("{path} {field}"), reported),
             // Slots are not brokers, and the texts of configurations have no errors.
             Value::Array(_) if matches!(field, "Brokers" | "Configs") => {}
             Value::Array(elements) => {
                 elements
                     .iter()
                     .filter_map(Value::as_struct)
-                    .for_each(|e| tell(e, &format!("{path} {field}"), told));
+                    .for_each(|e| collect_fields(e, &format!("{path} {field}"), reported));
             }
             _ => {}
         }

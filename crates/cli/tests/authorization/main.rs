@@ -122,8 +122,8 @@ fn rights_are_those_of_apache_kafka_under_the_same_acls() {
     rule(&cluster, ACLS);
     let files = Scratch::new();
     let listing = kafka_acls(&kafka, &["--bootstrap-server", &cluster.bootstrap(), "--list"]);
-    let told = pointsman(&files.0, &["acls", "import", "-f", "acls.yaml"], &listing);
-    assert!(told.contains("11 ACLs are new"), "{told}\n{listing}");
+    let reported = pointsman(&files.0, &["acls", "import", "-f", "acls.yaml"], &listing);
+    assert!(reported.contains("11 ACLs are new"), "{reported}\n{listing}");
 
     let virtual_cluster = ruled(&files, &["none", "some", "admin"]);
     let proxy = Proxy::start(&[("a", servers(&cluster))], &Listen::One, &virtual_cluster);
@@ -143,7 +143,7 @@ fn rights_are_those_of_apache_kafka_under_the_same_acls() {
         });
         for (key, version, body) in filled.chain(cases::mixed()) {
             apis.insert(key);
-            let ask = |of: &mut Raw| of.call(key, version, &body).map(|answer| cases::told(&answer));
+            let ask = |of: &mut Raw| of.call(key, version, &body).map(|answer| cases::reported(&answer));
             let mut compare = || {
                 let (expected, found) = (ask(&mut direct), ask(&mut through));
                 // Why a connection ended is said in other words.
@@ -234,10 +234,10 @@ async fn acls_change_under_open_connections() {
 
         // A broken file changes nothing, and the status says so.
         fs::write(&file, "- { allow: billing }\n").expect("a writable file");
-        let told = || {
+        let reported = || {
             if fault().as_str().is_some_and(|f| f.contains("acls.yaml:1:")) { Ok(()) } else { Err(fault()) }
         };
-        wait_for(LIMIT, || told().map_err(|f| f.to_string())).expect("the fault is in the status");
+        wait_for(LIMIT, || reported().map_err(|f| f.to_string())).expect("the fault is in the status");
         assert_eq!(error_of(&mut billing, "orders"), 0);
         fs::write(&file, "[]\n").expect("a writable file");
         until(&mut billing, 29);

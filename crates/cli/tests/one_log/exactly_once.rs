@@ -129,9 +129,9 @@ impl Application {
         let body = Struct::new().with("GroupId", "application").with("Topics", vec![topic]);
         let (code, answer) = self.ask(OFFSET_FETCH, 7, &body.with("RequireStable", true));
         assert_eq!(code, 0, "{answer:?}");
-        for told in answer.structs("Topics").flat_map(|topic| topic.structs("Partitions")) {
-            let index = usize::try_from(told.i32("PartitionIndex")).expect("an index");
-            self.reader.positions[index] = told.int("CommittedOffset").max(0);
+        for reported in answer.structs("Topics").flat_map(|topic| topic.structs("Partitions")) {
+            let index = usize::try_from(reported.i32("PartitionIndex")).expect("an index");
+            self.reader.positions[index] = reported.int("CommittedOffset").max(0);
         }
         self.reader.read.clear();
     }

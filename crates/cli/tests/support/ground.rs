@@ -112,7 +112,7 @@ pub(crate) fn produce_until(ground: &Ground, stopped: watch::Receiver<bool>) -> 
     produce_live(ground.client("live"), stopped)
 }
 
-/// The same with any client.
+/// Like [`produce_until`], with any client.
 pub(crate) fn produce_live(client: ClientConfig, stopped: watch::Receiver<bool>) -> JoinHandle<usize> {
     let producer = Producer::start(ProducerConfig::new(client, TOPIC));
     tokio::spawn(async move {
@@ -158,21 +158,21 @@ pub(crate) async fn produce(client: ClientConfig, name: &str, count: usize) -> B
 
 /// Reads until all of these have come; returns everything that came.
 pub(crate) async fn read(consumer: &mut Consumer, wanted: &BTreeSet<String>) -> Vec<String> {
-    let mut came: Vec<String> = Vec::new();
+    let mut received: Vec<String> = Vec::new();
     let all = async {
-        while !wanted.iter().all(|value| came.contains(value)) {
+        while !wanted.iter().all(|value| received.contains(value)) {
             if let Event::Records { records, .. } = consumer.next().await {
                 let text =
                     |value: Option<Bytes>| String::from_utf8_lossy(&value.unwrap_or_default()).into_owned();
-                came.extend(records.into_iter().map(|r| text(r.record.value)));
+                received.extend(records.into_iter().map(|r| text(r.record.value)));
             }
         }
     };
     if timeout(LIMIT, all).await.is_err() {
-        let missing: Vec<_> = wanted.iter().filter(|value| !came.contains(value)).collect();
-        panic!("{} records did not come: {missing:?}; came: {came:?}", missing.len());
+        let missing: Vec<_> = wanted.iter().filter(|value| !received.contains(value)).collect();
+        panic!("{} records did not come: {missing:?}; came: {received:?}", missing.len());
     }
-    came
+    received
 }
 
 /// Waits until the member has its partitions and knows where to begin: every round of records sent meanwhile is tried again.
@@ -180,19 +180,19 @@ pub(crate) async fn settle(ground: &Ground, consumer: &mut Consumer, name: &str)
     let begun = Instant::now();
     for round in 0.. {
         let sent = ground.produce(&format!("{name}-settle-{round}"), PARTITIONS).await;
-        let mut came = BTreeSet::new();
+        let mut received = BTreeSet::new();
         let _ = timeout(Duration::from_millis(700), async {
-            while came.len() < sent.len() {
+            while received.len() < sent.len() {
                 if let Event::Records { records, .. } = consumer.next().await {
                     let values = records.into_iter().filter_map(|r| r.record.value);
-                    came.extend(
+                    received.extend(
                         values.map(|v| String::from_utf8_lossy(&v).into_owned()).filter(|v| sent.contains(v)),
                     );
                 }
             }
         })
         .await;
-        if came.len() == sent.len() {
+        if received.len() == sent.len() {
             return;
         }
         assert!(begun.elapsed() < LIMIT, "{name} reads nothing");

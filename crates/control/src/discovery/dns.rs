@@ -67,7 +67,7 @@ mod tests {
     use super::*;
 
     /// An answer to `question` with this code and these records, which all have the name in the question.
-    fn told(question: &[u8], code: u8, records: &[&[u8]]) -> Vec<u8> {
+    fn response(question: &[u8], code: u8, records: &[&[u8]]) -> Vec<u8> {
         let mut message = question.to_vec();
         (message[2], message[3], message[7]) = (0x81, 0x80 | code, u8::try_from(records.len()).expect("few"));
         for record in records {
@@ -85,16 +85,19 @@ mod tests {
         let question = question(7, "_kafka._tcp.test.").expect("a name");
         let target = Name::new("k1.test").expect("a name");
         let expected = SRV { priority: 1, weight: 2, port: 9092, target };
-        let message = told(&question, 0, &[ALIAS, RECORD]);
+        let message = response(&question, 0, &[ALIAS, RECORD]);
         assert_eq!(answer(&question, &message), Some(Answer::Records(vec![expected])));
-        assert_eq!(answer(&question, &told(&question, 3, &[])), Some(Answer::NoName));
-        assert_eq!(answer(&question, &told(&question, 2, &[])), Some(Answer::Failed(RCODE::ServerFailure)));
+        assert_eq!(answer(&question, &response(&question, 3, &[])), Some(Answer::NoName));
+        assert_eq!(
+            answer(&question, &response(&question, 2, &[])),
+            Some(Answer::Failed(RCODE::ServerFailure))
+        );
     }
 
     #[test]
     fn what_answers_another_question_or_is_damaged_is_no_answer() {
         let asked = question(7, "_kafka._tcp.test").expect("a name");
-        let message = told(&asked, 0, &[RECORD]);
+        let message = response(&asked, 0, &[RECORD]);
         for other in [question(8, "_kafka._tcp.test"), question(7, "_kafka._tcp.best")] {
             assert_eq!(answer(&other.expect("a name"), &message), None);
         }

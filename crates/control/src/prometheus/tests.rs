@@ -106,8 +106,8 @@ fn promtool_finds_nothing_to_complain_about() {
     let mut child = command.spawn().expect("it starts");
     child.stdin.take().expect("piped").write_all(page().as_bytes()).expect("promtool reads");
     let output = child.wait_with_output().expect("promtool ends");
-    let said = String::from_utf8_lossy(&output.stdout) + String::from_utf8_lossy(&output.stderr);
-    assert!(output.status.success() && said.trim().is_empty(), "{said}");
+    let printed = String::from_utf8_lossy(&output.stdout) + String::from_utf8_lossy(&output.stderr);
+    assert!(output.status.success() && printed.trim().is_empty(), "{printed}");
 }
 
 #[test]

@@ -226,7 +226,7 @@ impl ClusterMonitor {
     fn check_outcome(&self, broker: &Address, outcome: Outcome) -> Outcome {
         let Outcome::Success { .. } = outcome else { return outcome };
         let failure = |reason: String| Outcome::Failure { reason: reason.into(), refused: false };
-        if let Some(reason) = self.identity.stranger(broker) {
+        if let Some(reason) = self.identity.mismatch(broker) {
             return failure(reason);
         }
         if !self.has_no_controller() {
@@ -279,7 +279,7 @@ impl ClusterMonitor {
     /// Whether a broker belongs to this cluster, by the cluster id that it reports. Old Kafka versions report none.
     fn is_member(&mut self, broker: &Address, id: Option<&Arc<str>>, now: Now) -> bool {
         let Some(id) = id else { return true };
-        self.identity.hear(broker, id, now);
+        self.identity.observe(broker, id, now);
         // The data plane observes the topology too. So it may belong to another cluster although no broker reports a new id.
         let observed = self.shared.topology.load().cluster_id.clone();
         let other = |id: &&Arc<str>| observed.is_some_and(|observed| observed != **id);
@@ -289,7 +289,7 @@ impl ClusterMonitor {
             self.health.start_over(now);
             self.refresher.refresh();
         }
-        self.identity.stranger(broker).is_none()
+        self.identity.mismatch(broker).is_none()
     }
 
     /// Keeps the known controller as long as it is listed, because KRaft brokers name another one in each response.

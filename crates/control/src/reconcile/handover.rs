@@ -11,7 +11,7 @@ use pointsman_core::{
     failover::Term,
     journal::{Fact, Journal},
     offsets::{Backlog, Groups, LogOffsets, Readers, SavedGroups, SwitchPoint},
-    snapshot::{self, Staying},
+    snapshot::{self, Draining},
     status::{AbsentGroups, Stranded, StrandedTopic, SwitchPointStatus},
 };
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
@@ -97,7 +97,7 @@ impl Handover {
         match fact {
             Fact::InDoubt(producer) => self.commits.asked(*producer),
             Fact::Joined((_, group, _), ..) => {
-                self.groups.heard(group, None);
+                self.groups.mark_seen(group, None);
                 self.members.learn(fact, now);
             }
             Fact::Left(_) | Fact::Reset(_) => self.members.learn(fact, now),
@@ -107,10 +107,10 @@ impl Handover {
         }
     }
 
-    /// Takes the switch point that the leader of a fleet has stored. `staying`: the term that consumers stay in, with its cluster.
-    pub(crate) fn adopt(&mut self, point: Option<&SwitchPoint>, staying: Option<(&Term, &Arc<Cluster>)>) {
+    /// Takes the switch point that the leader of a fleet has stored. `draining`: the term that consumers stay in, with its cluster.
+    pub(crate) fn adopt(&mut self, point: Option<&SwitchPoint>, draining: Option<(&Term, &Arc<Cluster>)>) {
         let stored = Arc::new(point.cloned().unwrap_or_default());
-        match staying {
+        match draining {
             None => self.drained = None,
             Some((on, _)) if self.drained.as_ref().is_some_and(|d| d.cluster.name == on.cluster) => {}
             Some((on, cluster)) => {
@@ -190,7 +190,7 @@ impl Handover {
     }
 
     /// The old cluster of a drain, for snapshots.
-    pub(crate) fn staying(&self, name: &str, on: &Term, leaving: bool) -> Option<Box<Staying>> {
+    pub(crate) fn draining(&self, name: &str, on: &Term, leaving: bool) -> Option<Box<Draining>> {
         let drained = self.drained.as_ref()?;
         let on = snapshot::Term {
             cluster: drained.cluster.clone(),
@@ -199,7 +199,7 @@ impl Handover {
             producer_ids: ProducerIds::new(name, on.number),
             switch_point: drained.point.clone(),
         };
-        Some(Box::new(Staying { on, leaving, readers: drained.readers.clone() }))
+        Some(Box::new(Draining { on, leaving, readers: drained.readers.clone() }))
     }
 
     /// Returns a check of the drain's progress, if [`DRAIN_INTERVAL`] has passed since the last one ended. The check reads

@@ -133,8 +133,8 @@ fn consumers(chain: &Chain) -> Consumers {
         failover::Consumers::Together => Consumers::Together,
         failover::Consumers::Wait => Consumers::Wait,
         failover::Consumers::Stay { on, leaving } => {
-            let staying = chain.handover.staying(chain.id.virtual_cluster(), on, leaving);
-            staying.map_or(Consumers::Together, Consumers::Stay)
+            let draining = chain.handover.draining(chain.id.virtual_cluster(), on, leaving);
+            draining.map_or(Consumers::Together, Consumers::Stay)
         }
     }
 }

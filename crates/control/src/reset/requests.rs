@@ -100,7 +100,7 @@ impl Requests<'_> {
 
     /// The committed offsets of a group.
     pub(super) async fn committed(&mut self, group: &str) -> Result<Offsets, ResetError> {
-        // Of all topics, as tools ask. A session takes a request that names partitions for that of a member, and notes its positions.
+        // Ask for all topics, as tools do. A session takes a request that names partitions for that of a member, and notes its positions.
         let request = Struct::new().with("GroupId", group).with("Topics", Value::Null);
         let answer = self.call(ApiKey::OFFSET_FETCH, 2..=7, request).await?;
         offsets(ApiKey::OFFSET_FETCH, &answer, &[], "CommittedOffset")

@@ -76,7 +76,7 @@ pub(crate) fn config(primary: &Brokers, secondary: &Brokers) -> Config {
     let number = NEXT.fetch_add(1, Ordering::Relaxed);
     let directory = std::path::Path::new(env!("CARGO_TARGET_TMPDIR"))
         .join(format!("control-{}-{number}", std::process::id()));
-    // Of an earlier run whose process had the same id.
+    // Left by an earlier run whose process had the same id.
     drop(std::fs::remove_dir_all(&directory));
     std::fs::create_dir_all(&directory).unwrap();
     Config {

@@ -50,8 +50,8 @@ pub struct Denials(Mutex<HashMap<(Box<str>, Denial), Count>>);
 #[derive(Debug)]
 struct Count {
     host: IpAddr,
-    untold: u64,
-    told: Option<Now>,
+    suppressed: u64,
+    logged: Option<Now>,
 }
 
 impl Denials {
@@ -62,8 +62,8 @@ impl Denials {
         if counts.len() >= limits::DENIALS && !counts.contains_key(&key) {
             return;
         }
-        let count = counts.entry(key).or_insert(Count { host, untold: 0, told: None });
-        (count.host, count.untold) = (host, count.untold + 1);
+        let count = counts.entry(key).or_insert(Count { host, suppressed: 0, logged: None });
+        (count.host, count.suppressed) = (host, count.suppressed + 1);
     }
 
     /// What is to be told now, at most [`limits::DENIAL_LINES`] of it: what is new, and what went on since it was told
@@ -72,16 +72,16 @@ impl Denials {
         let mut due = Vec::new();
         let mut counts = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         counts.retain(|(principal, denial), count| {
-            let told_lately = count.told.is_some_and(|told| now < told + limits::LOG_INTERVAL);
-            if told_lately || due.len() >= limits::DENIAL_LINES {
+            let logged_lately = count.logged.is_some_and(|logged| now < logged + limits::LOG_INTERVAL);
+            if logged_lately || due.len() >= limits::DENIAL_LINES {
                 return true;
             }
-            let times = std::mem::take(&mut count.untold);
+            let times = std::mem::take(&mut count.suppressed);
             if times > 0 {
                 let (principal, denial) = (principal.clone(), denial.clone());
                 due.push(Refusals { principal, denial, host: count.host, times });
             }
-            count.told = Some(now);
+            count.logged = Some(now);
             times > 0
         });
         due.sort_by(|a, b| (&a.principal, &a.denial.name).cmp(&(&b.principal, &b.denial.name)));

@@ -25,8 +25,8 @@ const LITERAL: i64 = 3;
 
 const READ_ONLY: &str = "ACLs are read-only here: they are in a file of Pointsman (authorization.acls_file)";
 
-const CREATED: Echo = Echo { asked: "Creations", told: "Results", ..PLAIN };
-const DELETED: Echo = Echo { asked: "Filters", told: "FilterResults", ..PLAIN };
+const CREATED: Echo = Echo { asked: "Creations", answered: "Results", ..PLAIN };
+const DELETED: Echo = Echo { asked: "Filters", answered: "FilterResults", ..PLAIN };
 
 /// A refusal with its reason.
 type Fault = (i16, String);
@@ -38,7 +38,7 @@ pub(super) fn describe(request: &mut Struct, _: i16, guard: &mut Guard) -> Rulin
     }
     let filter = match filter(request) {
         Ok(filter) => filter,
-        Err(fault) => return Ruling::Answer(told(Struct::new(), Some(&fault))),
+        Err(fault) => return Ruling::Answer(answered(Struct::new(), Some(&fault))),
     };
     let acls = guard.acls.load();
     let matching: Vec<&Entry> = acls.entries.iter().filter(|entry| filter.matches(entry)).collect();
@@ -115,8 +115,9 @@ impl Drop for Creation {
 }
 
 fn created(wanted: &[Result<Entry, Fault>], stored: Result<(), &Fault>) -> Struct {
-    let result = |wanted: &Result<Entry, Fault>| told(Struct::new(), wanted.as_ref().err().or(stored.err()));
-    Struct::new().with(CREATED.told, wanted.iter().map(result).collect::<Vec<_>>())
+    let result =
+        |wanted: &Result<Entry, Fault>| answered(Struct::new(), wanted.as_ref().err().or(stored.err()));
+    Struct::new().with(CREATED.answered, wanted.iter().map(result).collect::<Vec<_>>())
 }
 
 struct Deletion {
@@ -153,16 +154,16 @@ impl Drop for Deletion {
 fn deleted(filters: &[Result<Filter, Fault>], matching: &[Vec<Entry>], stored: Result<(), &Fault>) -> Struct {
     let result = |(number, filter): (usize, &Result<Filter, Fault>)| {
         if let Some(fault) = filter.as_ref().err().or(stored.err()) {
-            return told(Struct::new(), Some(fault));
+            return answered(Struct::new(), Some(fault));
         }
         let matching =
             matching.get(number).into_iter().flatten().map(|entry| with_rule(pattern(entry), entry));
         Struct::new().with("MatchingAcls", matching.collect::<Vec<_>>())
     };
-    Struct::new().with(DELETED.told, filters.iter().enumerate().map(result).collect::<Vec<_>>())
+    Struct::new().with(DELETED.answered, filters.iter().enumerate().map(result).collect::<Vec<_>>())
 }
 
-fn told(answer: Struct, fault: Option<&Fault>) -> Struct {
+fn answered(answer: Struct, fault: Option<&Fault>) -> Struct {
     match fault {
         Some((code, why)) => answer.with("ErrorCode", *code).with("ErrorMessage", why.as_str()),
         None => answer,
@@ -176,8 +177,9 @@ fn pattern(entry: &Entry) -> Struct {
         .with("PatternType", entry.pattern.code())
 }
 
-fn with_rule(told: Struct, entry: &Entry) -> Struct {
-    told.with("Principal", &*entry.principal)
+fn with_rule(answered: Struct, entry: &Entry) -> Struct {
+    answered
+        .with("Principal", &*entry.principal)
         .with("Host", &*entry.host)
         .with("Operation", entry.operation.code())
         .with("PermissionType", entry.permission.code())

@@ -10,33 +10,34 @@ use pointsman_wire::value::Struct;
 use std::collections::BTreeSet;
 
 const ELECTED_PARTITIONS: Echo =
-    Echo { asked: "Partitions", told: "PartitionResult", copied: &[("", "PartitionId")], ..PLAIN };
+    Echo { asked: "Partitions", answered: "PartitionResult", copied: &[("", "PartitionId")], ..PLAIN };
 /// ElectLeaders.
 pub(super) const ELECTED: Echo = Echo {
     asked: "TopicPartitions",
-    told: "ReplicaElectionResults",
+    answered: "ReplicaElectionResults",
     copied: &[("Topic", "Topic")],
     within: Some(&ELECTED_PARTITIONS),
     ..PLAIN
 };
 
 /// AlterPartitionReassignments.
-pub(super) const REASSIGNED: Echo = Echo { told: "Responses", within: Some(&PARTITIONS), ..TOPICS };
+pub(super) const REASSIGNED: Echo = Echo { answered: "Responses", within: Some(&PARTITIONS), ..TOPICS };
 
 const ENTITIES: Echo = Echo {
     asked: "Entity",
-    told: "Entity",
+    answered: "Entity",
     copied: &[("EntityType", "EntityType"), ("EntityName", "EntityName")],
     ..PLAIN
 };
 /// AlterClientQuotas.
-pub(super) const QUOTAS: Echo = Echo { asked: "Entries", told: "Entries", within: Some(&ENTITIES), ..PLAIN };
+pub(super) const QUOTAS: Echo =
+    Echo { asked: "Entries", answered: "Entries", within: Some(&ENTITIES), ..PLAIN };
 
 /// DescribeUserScramCredentials.
-pub(super) const USERS: Echo = Echo { asked: "Users", told: "Results", ..PLAIN };
+pub(super) const USERS: Echo = Echo { asked: "Users", answered: "Results", ..PLAIN };
 
 const MOVED: Echo =
-    Echo { told: "Results", copied: &[("Name", "TopicName")], within: Some(&NUMBERS), ..TOPICS };
+    Echo { answered: "Results", copied: &[("Name", "TopicName")], within: Some(&NUMBERS), ..TOPICS };
 
 /// AlterReplicaLogDirs: its answer names no directories.
 pub(super) fn alter_log_dirs(request: &mut Struct, _: i16, guard: &mut Guard) -> Ruling {
@@ -44,7 +45,7 @@ pub(super) fn alter_log_dirs(request: &mut Struct, _: i16, guard: &mut Guard) ->
         return Ruling::Pass;
     }
     let topics = request.structs("Dirs").flat_map(|dir| MOVED.refuse_each(dir, error::CLUSTER));
-    Ruling::Answer(Struct::new().with(MOVED.told, topics.collect::<Vec<_>>()))
+    Ruling::Answer(Struct::new().with(MOVED.answered, topics.collect::<Vec<_>>()))
 }
 
 /// AlterUserScramCredentials: one result for each user, however often he is named.

@@ -18,11 +18,11 @@ const GROUP: i64 = 32;
 
 const DESCRIBED: Echo = Echo {
     asked: "Resources",
-    told: "Results",
+    answered: "Results",
     copied: &[("ResourceType", "ResourceType"), ("ResourceName", "ResourceName")],
     ..PLAIN
 };
-const ALTERED: Echo = Echo { told: "Responses", ..DESCRIBED };
+const ALTERED: Echo = Echo { answered: "Responses", ..DESCRIBED };
 
 /// DescribeConfigs.
 pub(super) fn describe(request: &mut Struct, _: i16, guard: &mut Guard) -> Ruling {

@@ -9,7 +9,7 @@ pub(super) struct Echo {
     /// In the request.
     pub(super) asked: &'static str,
     /// In the answer.
-    pub(super) told: &'static str,
+    pub(super) answered: &'static str,
     /// Fields that are copied, with their names in request and answer. Elements that are no structures have the name "".
     pub(super) copied: &'static [(&'static str, &'static str)],
     /// The field of the error.
@@ -22,17 +22,17 @@ pub(super) struct Echo {
 
 /// Nothing but the error.
 pub(super) const PLAIN: Echo =
-    Echo { asked: "", told: "", copied: &[], error: "ErrorCode", unknown: &[], within: None };
+    Echo { asked: "", answered: "", copied: &[], error: "ErrorCode", unknown: &[], within: None };
 
 /// The partitions of a topic by their numbers alone.
 pub(super) const NUMBERS: Echo =
-    Echo { asked: "Partitions", told: "Partitions", copied: &[("", "PartitionIndex")], ..PLAIN };
+    Echo { asked: "Partitions", answered: "Partitions", copied: &[("", "PartitionIndex")], ..PLAIN };
 /// The partitions of a topic as structures with a `PartitionIndex`.
 pub(super) const PARTITIONS: Echo = Echo { copied: &[("PartitionIndex", "PartitionIndex")], ..NUMBERS };
 /// Topics with partitions.
 pub(super) const TOPICS: Echo = Echo {
     asked: "Topics",
-    told: "Topics",
+    answered: "Topics",
     copied: &[("Name", "Name"), ("TopicId", "TopicId")],
     within: Some(&PARTITIONS),
     ..PLAIN
@@ -41,20 +41,20 @@ pub(super) const TOPICS: Echo = Echo {
 impl Echo {
     /// An element of the answer: that of the request, with an error. What an answer does not have is left out when it is written.
     pub(super) fn refuse(&self, element: &Value, code: i16) -> Struct {
-        let mut told = Struct::new().with(self.error, code);
-        self.unknown.iter().for_each(|field| told.set(field, -1));
+        let mut answered = Struct::new().with(self.error, code);
+        self.unknown.iter().for_each(|field| answered.set(field, -1));
         let fields = element.as_struct();
         for (from, to) in self.copied {
             match fields {
-                Some(fields) if fields.has(from) => told.set(to, fields.get(from).clone()),
+                Some(fields) if fields.has(from) => answered.set(to, fields.get(from).clone()),
                 Some(_) => {}
-                None => told.set(to, element.clone()),
+                None => answered.set(to, element.clone()),
             }
         }
         if let Some((within, fields)) = self.within.zip(fields) {
-            told.set(within.told, within.refuse_each(fields, code));
+            answered.set(within.answered, within.refuse_each(fields, code));
         }
-        told
+        answered
     }
 
     /// All elements of the request.
@@ -65,16 +65,16 @@ impl Echo {
     /// The request as a whole.
     pub(super) fn refuse_all(&self, request: &Struct, code: i16) -> Ruling {
         let answer = Struct::new().with("ErrorCode", code);
-        if self.told.is_empty() {
+        if self.answered.is_empty() {
             return Ruling::Answer(answer);
         }
-        Ruling::Answer(answer.with(self.told, self.refuse_each(request, code)))
+        Ruling::Answer(answer.with(self.answered, self.refuse_each(request, code)))
     }
 
     /// Takes those elements out of the request for which `refusal` has an error.
     pub(super) fn sift(&self, request: &mut Struct, refusal: impl FnMut(&Value) -> Option<i16>) -> Ruling {
         let (refused, left) = self.take(request, refusal);
-        Ruling::parts(self.told, refused, left)
+        Ruling::parts(self.answered, refused, left)
     }
 
     /// Removes refused elements from the request. Returns their answers, and whether any element is left.

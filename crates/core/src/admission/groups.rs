@@ -17,10 +17,10 @@ use crate::{
 use pointsman_wire::value::{Struct, Value};
 
 const COORDINATORS: Echo =
-    Echo { asked: "CoordinatorKeys", told: "Coordinators", copied: &[("", "Key")], ..PLAIN };
-const DESCRIBED: Echo = Echo { asked: "GroupIds", told: "Groups", copied: &[("", "GroupId")], ..PLAIN };
+    Echo { asked: "CoordinatorKeys", answered: "Coordinators", copied: &[("", "Key")], ..PLAIN };
+const DESCRIBED: Echo = Echo { asked: "GroupIds", answered: "Groups", copied: &[("", "GroupId")], ..PLAIN };
 const DESCRIBED_CLASSIC: Echo = Echo { asked: "Groups", ..DESCRIBED };
-const DELETED: Echo = Echo { asked: "GroupsNames", told: "Results", ..DESCRIBED };
+const DELETED: Echo = Echo { asked: "GroupsNames", answered: "Results", ..DESCRIBED };
 /// What Kafka says of a group that reads something secret.
 const SECRET_TOPICS: &str = "The group has described topic(s) that the client is not authorized to describe.";
 
@@ -83,7 +83,7 @@ fn describe_each(
     let (refused, left) =
         echo.take(request, |group| (!guard.may(Describe, Group, name(group, ""))).then_some(error::GROUP));
     if !left {
-        return Ruling::parts(echo.told, refused, left);
+        return Ruling::parts(echo.answered, refused, left);
     }
     let with_operations = with_operations && request.bool("IncludeAuthorizedOperations");
     let (edited, guard) = (!refused.is_empty(), guard.clone());

@@ -21,7 +21,7 @@ const OWN_ERROR: i16 = 2;
 const INDEXES: Echo =
     Echo { asked: "PartitionIndexes", unknown: &["CommittedOffset", "CommittedLeaderEpoch"], ..NUMBERS };
 const FETCHED: Echo = Echo { within: Some(&INDEXES), ..TOPICS };
-const GROUPS: Echo = Echo { asked: "Groups", told: "Groups", copied: &[("GroupId", "GroupId")], ..PLAIN };
+const GROUPS: Echo = Echo { asked: "Groups", answered: "Groups", copied: &[("GroupId", "GroupId")], ..PLAIN };
 const DELETED: Echo = Echo { within: Some(&PARTITIONS), ..TOPICS };
 
 /// The error of a topic with which the client lacks a right.
@@ -142,7 +142,7 @@ pub(super) fn describe_share(request: &mut Struct, _: i16, guard: &mut Guard) ->
     Ruling::Change { edited, amendment: Amendment::new(change) }
 }
 
-const SHARED_CHANGED: Echo = Echo { told: "Responses", within: Some(&PARTITIONS), ..SHARED };
+const SHARED_CHANGED: Echo = Echo { answered: "Responses", within: Some(&PARTITIONS), ..SHARED };
 
 /// AlterShareGroupOffsets.
 pub(super) fn alter_share(request: &mut Struct, _: i16, guard: &mut Guard) -> Ruling {

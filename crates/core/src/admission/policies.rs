@@ -15,11 +15,11 @@ use pointsman_wire::value::{Struct, Value};
 const INVALID_GROUP_ID: i16 = 24;
 /// `ResourceType` of a topic.
 const TOPIC: i64 = 2;
-const CREATED: Echo = Echo { asked: "Topics", told: "Topics", copied: &[("Name", "Name")], ..PLAIN };
-const GROWN: Echo = Echo { told: "Results", ..CREATED };
+const CREATED: Echo = Echo { asked: "Topics", answered: "Topics", copied: &[("Name", "Name")], ..PLAIN };
+const GROWN: Echo = Echo { answered: "Results", ..CREATED };
 const CONFIGURED: Echo = Echo {
     asked: "Resources",
-    told: "Responses",
+    answered: "Responses",
     copied: &[("ResourceType", "ResourceType"), ("ResourceName", "ResourceName")],
     ..PLAIN
 };
@@ -89,7 +89,7 @@ impl Policies<'_> {
             Some(POLICY_VIOLATION)
         });
         refused.iter_mut().zip(messages).for_each(|(result, message)| result.set("ErrorMessage", &*message));
-        Ruling::parts(echo.told, refused, left)
+        Ruling::parts(echo.answered, refused, left)
     }
 
     /// Metadata must not create a topic with a name that CreateTopics would refuse.

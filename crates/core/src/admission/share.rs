@@ -11,7 +11,7 @@ use crate::acl::{
 };
 use pointsman_wire::value::Struct;
 
-const READ: Echo = Echo { told: "Responses", within: Some(&PARTITIONS), ..TOPICS };
+const READ: Echo = Echo { answered: "Responses", within: Some(&PARTITIONS), ..TOPICS };
 
 /// For who may read the group; the session gets only the topics that he may read.
 pub(super) fn read(request: &mut Struct, _: i16, guard: &mut Guard) -> Ruling {

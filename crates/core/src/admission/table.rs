@@ -133,8 +133,8 @@ pub(crate) fn passes_unread(key: i16, everything: bool) -> bool {
 
 /// The answer with one error and text for all that a request names.
 pub(crate) fn refusal(key: i16, request: &Struct, code: i16, text: &str) -> Struct {
-    const ACLS: Echo = Echo { asked: "Creations", told: "Results", ..PLAIN };
-    const FILTERS: Echo = Echo { asked: "Filters", told: "FilterResults", ..PLAIN };
+    const ACLS: Echo = Echo { asked: "Creations", answered: "Results", ..PLAIN };
+    const FILTERS: Echo = Echo { asked: "Filters", answered: "FilterResults", ..PLAIN };
     let echo = match (ApiKey(key), check(key)) {
         (CREATE_ACLS, _) => &ACLS,
         (DELETE_ACLS, _) => &FILTERS,
@@ -145,7 +145,7 @@ pub(crate) fn refusal(key: i16, request: &Struct, code: i16, text: &str) -> Stru
         Ruling::Answer(answer) => answer,
         _ => Struct::new(),
     };
-    answer.structs_mut(echo.told).for_each(|told| told.set("ErrorMessage", text));
+    answer.structs_mut(echo.answered).for_each(|answered| answered.set("ErrorMessage", text));
     answer.with("ErrorCode", code).with("ErrorMessage", text)
 }
 

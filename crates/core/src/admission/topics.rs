@@ -19,12 +19,16 @@ const ASKS_FOR_CREATION: i16 = 4;
 /// From this version on no topics means none, not all.
 const NONE_IS_NONE: i16 = 1;
 
-const METADATA: Echo =
-    Echo { asked: "Topics", told: "Topics", copied: &[("Name", "Name"), ("TopicId", "TopicId")], ..PLAIN };
+const METADATA: Echo = Echo {
+    asked: "Topics",
+    answered: "Topics",
+    copied: &[("Name", "Name"), ("TopicId", "TopicId")],
+    ..PLAIN
+};
 const CREATED: Echo = Echo { copied: &[("Name", "Name")], ..METADATA };
-const PARTITIONS_ADDED: Echo = Echo { told: "Results", ..CREATED };
-const DELETED: Echo = Echo { asked: "TopicNames", told: "Responses", copied: &[("", "Name")], ..PLAIN };
-const DELETED_BY_ID: Echo = Echo { told: "Responses", ..METADATA };
+const PARTITIONS_ADDED: Echo = Echo { answered: "Results", ..CREATED };
+const DELETED: Echo = Echo { asked: "TopicNames", answered: "Responses", copied: &[("", "Name")], ..PLAIN };
+const DELETED_BY_ID: Echo = Echo { answered: "Responses", ..METADATA };
 
 /// Metadata: of topics that the client may see. Those that he asks for by name and may not see are not made for him either.
 pub(super) fn metadata(request: &mut Struct, version: i16, guard: &mut Guard) -> Ruling {

@@ -16,31 +16,32 @@ use pointsman_wire::value::{Struct, Value};
 /// From this version on only brokers add partitions.
 const OF_BROKERS: i16 = 4;
 
-const ADDED_PARTITIONS: Echo = Echo { told: "ResultsByPartition", error: "PartitionErrorCode", ..NUMBERS };
+const ADDED_PARTITIONS: Echo =
+    Echo { answered: "ResultsByPartition", error: "PartitionErrorCode", ..NUMBERS };
 const ADDED: Echo = Echo {
     asked: "V3AndBelowTopics",
-    told: "ResultsByTopicV3AndBelow",
+    answered: "ResultsByTopicV3AndBelow",
     copied: &[("Name", "Name")],
     within: Some(&ADDED_PARTITIONS),
     ..PLAIN
 };
 const DESCRIBED: Echo = Echo {
     asked: "TransactionalIds",
-    told: "TransactionStates",
+    answered: "TransactionStates",
     copied: &[("", "TransactionalId")],
     ..PLAIN
 };
 const MARKED_PARTITIONS: Echo = Echo { asked: "PartitionIndexes", ..NUMBERS };
 const MARKED_TOPICS: Echo = Echo {
     asked: "Topics",
-    told: "Topics",
+    answered: "Topics",
     copied: &[("Name", "Name")],
     within: Some(&MARKED_PARTITIONS),
     ..PLAIN
 };
 const MARKERS: Echo = Echo {
     asked: "Markers",
-    told: "Markers",
+    answered: "Markers",
     copied: &[("ProducerId", "ProducerId")],
     within: Some(&MARKED_TOPICS),
     ..PLAIN
@@ -68,7 +69,7 @@ pub(super) fn add_partitions(request: &mut Struct, version: i16, guard: &mut Gua
         return ADDED.refuse_all(request, error::TRANSACTIONAL_ID);
     }
     let mut allowed = true;
-    let told = |topic: &Value| {
+    let answered = |topic: &Value| {
         let name = name(topic, "Name");
         let code = match guard.may(Write, Topic, name) {
             false => error::TOPIC,
@@ -78,8 +79,8 @@ pub(super) fn add_partitions(request: &mut Struct, version: i16, guard: &mut Gua
         allowed &= code != error::TOPIC;
         ADDED.refuse(topic, code)
     };
-    let told: Vec<Struct> = request.array(ADDED.asked).iter().map(told).collect();
-    if allowed { Ruling::Pass } else { Ruling::Answer(Struct::new().with(ADDED.told, told)) }
+    let answered: Vec<Struct> = request.array(ADDED.asked).iter().map(answered).collect();
+    if allowed { Ruling::Pass } else { Ruling::Answer(Struct::new().with(ADDED.answered, answered)) }
 }
 
 /// AddOffsetsToTxn.
@@ -108,7 +109,7 @@ pub(super) fn describe(request: &mut Struct, _: i16, guard: &mut Guard) -> Rulin
         (!guard.may(Describe, TransactionalId, name(id, ""))).then_some(error::TRANSACTIONAL_ID)
     });
     if !left {
-        return Ruling::parts(DESCRIBED.told, refused, left);
+        return Ruling::parts(DESCRIBED.answered, refused, left);
     }
     let (edited, guard) = (!refused.is_empty(), guard.clone());
     let change = move |answer: &mut Struct| {

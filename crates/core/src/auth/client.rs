@@ -60,7 +60,7 @@ enum State {
     Scram(scram::Client),
     Proved(scram::Proved),
     /// Everything was said in the first message.
-    Said,
+    Sent,
 }
 
 /// What follows a broker's message.
@@ -77,14 +77,14 @@ impl Client {
     pub fn begin(credentials: &Credentials, nonce: &str) -> (Self, Vec<u8>) {
         let (user, password, hash) = match credentials {
             Credentials::Token { token, extensions } => {
-                return (Self(State::Said), oauthbearer::message(token, extensions));
+                return (Self(State::Sent), oauthbearer::message(token, extensions));
             }
             Credentials::Password { mechanism, user, password } => {
                 let hash = scram::Hash::ALL.into_iter().find(|h| h.mechanism() == *mechanism);
                 (user, password, hash)
             }
         };
-        let Some(hash) = hash else { return (Self(State::Said), plain::message(user, password)) };
+        let Some(hash) = hash else { return (Self(State::Sent), plain::message(user, password)) };
         let (client, message) = scram::Client::begin(hash, user, password.clone(), nonce);
         (Self(State::Scram(client)), message)
     }
@@ -98,8 +98,8 @@ impl Client {
             }
             State::Proved(proved) => proved.verify(message).map(|()| Next::Done),
             // A broker that accepts a password or a token answers with nothing; one that refuses a token says why.
-            State::Said if message.is_empty() => Ok(Next::Done),
-            State::Said => Err(Refusal::Credentials),
+            State::Sent if message.is_empty() => Ok(Next::Done),
+            State::Sent => Err(Refusal::Credentials),
         }
     }
 }

@@ -64,10 +64,10 @@ pub fn read(status: u16, body: &[u8], now: Duration) -> Result<Grant, String> {
         Value::String(text) => text.parse().ok(),
         value => value.as_f64(),
     });
-    let told = seconds.and_then(|seconds| Duration::try_from_secs_f64(seconds).ok());
+    let reported = seconds.and_then(|seconds| Duration::try_from_secs_f64(seconds).ok());
     let written =
         || jwt::unverified(&token, "sub").and_then(|claims| Some(claims.expires?.saturating_sub(now)));
-    Ok(Grant { lifetime: told.or_else(written), token })
+    Ok(Grant { lifetime: reported.or_else(written), token })
 }
 
 #[cfg(test)]

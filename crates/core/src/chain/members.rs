@@ -13,7 +13,7 @@ mod fleet;
 mod interruptions;
 mod parting;
 
-use super::told::{Positions, Told};
+use super::reported::{Positions, Reported};
 use crate::{
     Now,
     journal::Journal,
@@ -73,12 +73,12 @@ impl Table {
 
     /// A group, as it is from now on.
     fn keep(&mut self, key: Key, group: Group) {
-        if group.members.is_empty() && group.told.is_empty() {
+        if group.members.is_empty() && group.reported.is_empty() {
             self.groups.remove(&key);
             return;
         }
         let ids: usize = group.members.iter().map(|m| size_of::<Member>() + m.id.len()).sum();
-        let bytes = key.1.len() + ids + group.told.holds();
+        let bytes = key.1.len() + ids + group.reported.holds();
         self.groups.insert(key, group, bytes);
     }
 
@@ -105,7 +105,7 @@ impl Table {
 struct Group {
     interruption: Option<interruptions::Interruption>,
     members: Vec<Member>,
-    told: Positions,
+    reported: Positions,
 }
 
 /// Cluster and group.
@@ -208,7 +208,7 @@ impl Members {
             Some(before) => matches!(before.standing, Standing::New | Standing::NewWithoutClaims),
             None => join != Join::WithId,
         };
-        let holding = Holding::heard(before.as_ref(), join, table.now);
+        let holding = Holding::seen(before.as_ref(), join, table.now);
         let standing = match join {
             Join::Heartbeat { api, .. } => Standing::Heartbeats(api),
             Join::WithoutClaims => Standing::NewWithoutClaims,
@@ -302,34 +302,47 @@ impl Members {
         is_finished: impl Fn(&str, i32, Position) -> bool,
     ) {
         if let Some(group) = self.table().groups.get(&(cluster.clone(), group.into()))
-            && group.told.take_finished(is_finished)
+            && group.reported.take_finished(is_finished)
         {
             group.members.iter_mut().for_each(|member| member.recalled = true);
         }
     }
 
     /// What a member of a cluster's group was told about a partition.
-    pub(crate) fn told(&self, cluster: &Arc<str>, group: &str, topic: &str, partition: i32) -> Option<Told> {
-        self.table().groups.get(&(cluster.clone(), group.into()))?.told.get(topic, partition)
+    pub(crate) fn reported(
+        &self,
+        cluster: &Arc<str>,
+        group: &str,
+        topic: &str,
+        partition: i32,
+    ) -> Option<Reported> {
+        self.table().groups.get(&(cluster.clone(), group.into()))?.reported.get(topic, partition)
     }
 
     /// A member of a cluster's group was told a position, or has committed since.
-    pub(crate) fn tell(&self, cluster: &Arc<str>, group: &str, topic: &Arc<str>, partition: i32, told: Told) {
+    pub(crate) fn set_reported(
+        &self,
+        cluster: &Arc<str>,
+        group: &str,
+        topic: &Arc<str>,
+        partition: i32,
+        reported: Reported,
+    ) {
         let mut table = self.table();
         let key = (cluster.clone(), group.into());
         if let Some(of_group) = table.groups.get(&key)
-            && of_group.told.get(topic, partition).is_some()
+            && of_group.reported.get(topic, partition).is_some()
         {
             // It takes no more room than before, so nothing has to be counted for each partition of a commit.
-            return of_group.told.set(topic, partition, told);
+            return of_group.reported.set(topic, partition, reported);
         }
         let mut of_group = table.take(&key);
-        of_group.told.set(topic, partition, told);
+        of_group.reported.set(topic, partition, reported);
         table.keep(key, of_group);
     }
 
     /// The offset of a group at a partition was deleted, or (`None`) the group: should it come again, it is new.
-    pub(crate) fn forget_told(&self, group: &str, partition: Option<(&str, i32)>) {
+    pub(crate) fn forget_reported(&self, group: &str, partition: Option<(&str, i32)>) {
         let mut table = self.table();
         let left = table.left.keys().cloned();
         let clusters: Vec<Arc<str>> =
@@ -338,8 +351,8 @@ impl Members {
             let key = (cluster, group.into());
             let mut of_group = table.take(&key);
             match partition {
-                Some((topic, partition)) => of_group.told.remove(topic, partition),
-                None => of_group.told = Positions::default(),
+                Some((topic, partition)) => of_group.reported.remove(topic, partition),
+                None => of_group.reported = Positions::default(),
             }
             table.keep(key, of_group);
         }
@@ -362,14 +375,14 @@ impl Members {
         let left = table.left(cluster);
         let is_active = table.active.as_ref().is_none_or(|(active, _)| active == cluster);
         let key = (cluster.clone(), group.into());
-        let Group { members, told, interruption } = table.take(&key);
+        let Group { members, reported, interruption } = table.take(&key);
         let is_gone = |member: &Member| match member.standing {
             Standing::Heartbeats(_) => !is_active && member.holding.is_empty(),
             _ => true,
         };
         let (stale, members): (Vec<Member>, _) =
             members.into_iter().partition(|member| member.is_over(left) && is_gone(member));
-        table.keep(key.clone(), Group { members, told, interruption });
+        table.keep(key.clone(), Group { members, reported, interruption });
         let stale_member =
             |member| StaleMember { members: self.clone(), key: key.clone(), member: Some(member) };
         stale.into_iter().map(stale_member).collect()

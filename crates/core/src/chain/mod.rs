@@ -6,7 +6,7 @@ pub mod members;
 pub mod order_guard;
 pub mod pending;
 pub mod producer_ids;
-pub(crate) mod told;
+pub(crate) mod reported;
 
 use crate::cluster::NodeId;
 use std::fmt;

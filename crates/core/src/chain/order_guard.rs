@@ -245,7 +245,7 @@ impl OrderGuard {
     /// Whether a batch may pass this way: if every one before it that was failed has come again and went the same way. If it may not, it
     /// is waited for like them.
     pub fn admit(&self, producer: Producer, topic: &Arc<str>, partition: i32, way: Way, now: Now) -> Pass {
-        if self.is_open() || Mechanism::Gate.is_off() {
+        if self.is_open() || Mechanism::OrderGuard.is_off() {
             return Pass::Admitted;
         }
         let mut table = self.table.lock().unwrap_or_else(PoisonError::into_inner);

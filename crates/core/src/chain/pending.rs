@@ -3,7 +3,7 @@
 //!
 //! TxnOffsetCommit goes to the coordinator of the group and EndTxn to that of the transaction: over two connections, as a rule.
 
-use super::{holders::Identity, told::Told};
+use super::{holders::Identity, reported::Reported};
 use crate::{
     Now,
     one_log::{Commit, Generation},
@@ -31,7 +31,7 @@ pub(crate) struct Offset {
     pub(crate) metadata: String,
     pub(crate) commit: Commit,
     /// What the group was told before.
-    pub(crate) told: Told,
+    pub(crate) reported: Reported,
 }
 
 /// By producer, as its client knows it. A commit that is not in here is written with the next one.
@@ -99,11 +99,11 @@ mod tests {
 
     fn pending(group: &str, generation: Generation, offsets: &[(i32, i64)]) -> Pending {
         let member = Member { generation, home: ClusterId(0), read_at_home: 0, began: 0, entered: None };
-        let told = Told { member, is_new: false, at: None, written: Now::ZERO };
+        let reported = Reported { member, is_new: false, at: None, written: Now::ZERO };
         let offset = |(partition, offset): &(i32, i64)| {
             let home = Entry { offset: *offset, stamp: None };
             let commit = Commit { home, others: [].into_iter().collect(), entered: None, join_again: false };
-            Offset { topic: "t".into(), partition: *partition, metadata: String::new(), commit, told }
+            Offset { topic: "t".into(), partition: *partition, metadata: String::new(), commit, reported }
         };
         Pending {
             group: group.into(),

@@ -98,7 +98,7 @@ pub struct FeatureDifferences {
 
 /// The clusters of a chain that lack something which another one has and Pointsman can pass on.
 pub fn compare_offers(members: &[(Arc<str>, ApiVersions)], ours: &ApiVersions) -> Vec<FeatureDifferences> {
-    let offers = || members.iter().map(|(_, offer)| offer);
+    let offers = || members.iter().map(|(_, api_versions)| api_versions);
     let apis: BTreeSet<i16> =
         offers().flat_map(|o| o.apis.keys().copied()).filter(|key| ours.apis.contains_key(key)).collect();
     let levels = offers().flat_map(|o| &o.finalized).filter(|(name, _)| !INTERNAL.contains(&&***name));
@@ -107,16 +107,17 @@ pub fn compare_offers(members: &[(Arc<str>, ApiVersions)], ours: &ApiVersions) -
         let known = highest.entry(name).or_insert(*level);
         *known = (*known).max(*level);
     });
-    let lacks = |offer: &ApiVersions| {
-        let missing = apis.iter().filter(|key| !offer.apis.contains_key(key)).map(|key| feature(*key));
+    let lacks = |api_versions: &ApiVersions| {
+        let missing = apis.iter().filter(|key| !api_versions.apis.contains_key(key)).map(|key| feature(*key));
         let lower = highest
             .iter()
-            .filter(|(name, level)| offer.finalized.get(**name).map_or(0, |(_, own)| *own) < **level);
+            .filter(|(name, level)| api_versions.finalized.get(**name).map_or(0, |(_, own)| *own) < **level);
         missing.chain(lower.map(|(name, level)| format!("{name} {level}"))).collect()
     };
-    let all = members
-        .iter()
-        .map(|(name, offer)| FeatureDifferences { cluster: name.clone(), missing: lacks(offer) });
+    let all = members.iter().map(|(name, api_versions)| FeatureDifferences {
+        cluster: name.clone(),
+        missing: lacks(api_versions),
+    });
     all.filter(|d| !d.missing.is_empty()).collect()
 }
 
@@ -148,7 +149,7 @@ fn lowest(
 mod tests {
     use super::*;
 
-    fn offer(apis: &[i16], features: &[(&str, i16)]) -> ApiVersions {
+    fn api_versions(apis: &[i16], features: &[(&str, i16)]) -> ApiVersions {
         ApiVersions {
             apis: apis.iter().map(|key| (*key, (0, 1))).collect(),
             finalized: features.iter().map(|(name, level)| ((*name).into(), (1, *level))).collect(),
@@ -159,14 +160,14 @@ mod tests {
     #[test]
     fn logins_are_offered_once_a_cluster_has_spoken() {
         assert!(ApiVersions::default().with_logins().apis.is_empty());
-        assert!(offer(&[0, 38], &[]).with_logins().apis.into_keys().eq([0, 17, 36]));
+        assert!(api_versions(&[0, 38], &[]).with_logins().apis.into_keys().eq([0, 17, 36]));
     }
 
     #[test]
     fn what_one_cluster_of_a_chain_takes_away_is_named() {
-        let ours = offer(&[0, 1, 32, 71, 72], &[]);
-        let all = offer(&[0, 1, 32, 71, 72, 500], &[("transaction.version", 2)]);
-        let less = offer(&[0, 1], &[("transaction.version", 1)]);
+        let ours = api_versions(&[0, 1, 32, 71, 72], &[]);
+        let all = api_versions(&[0, 1, 32, 71, 72, 500], &[("transaction.version", 2)]);
+        let less = api_versions(&[0, 1], &[("transaction.version", 1)]);
         let members = [("a".into(), all.clone()), ("b".into(), less), ("c".into(), all)];
         let missing = ["DescribeConfigs", "client telemetry", "transaction.version 2"].map(Into::into).into();
         assert_eq!(compare_offers(&members, &ours), [FeatureDifferences { cluster: "b".into(), missing }]);

@@ -143,7 +143,7 @@ impl Topology {
         if own.is_empty() { other().into_iter().collect() } else { own }
     }
 
-    /// The same, but nobody for a slot without a broker of its own.
+    /// Like [`Self::brokers_of`], but empty for a slot without a broker of its own.
     pub fn own_brokers_of(&self, slot: usize, slots: impl Into<Slots>) -> Vec<NodeId> {
         let slots = slots.into();
         let is_own = |(place, _): &(usize, NodeId)| slots.at(*place) == slot;

@@ -198,9 +198,9 @@ fn slots_have_server_names_on_one_port_which_may_be_another_one_outside() {
         SMALL.replace("listen: 0.0.0.0:9092-9096", listen).replace("    advertise: kafka.example.com\n", "");
     let of = |text: &str| parse(text).expect("a valid configuration");
     let (config, inside) = (of(&text), of(&text.replace(", port: 443", "").replace("0.0.0.0/0", "10.0.0.1")));
-    let told = |config: &Config| config.virtual_clusters[0].slot_addresses()[2].to_string();
-    assert_eq!(told(&config), "b2.kafka.example.com:443");
-    assert_eq!(told(&inside), "b2.kafka.example.com:9093");
+    let advertised = |config: &Config| config.virtual_clusters[0].slot_addresses()[2].to_string();
+    assert_eq!(advertised(&config), "b2.kafka.example.com:443");
+    assert_eq!(advertised(&inside), "b2.kafka.example.com:9093");
     assert_eq!(inside.warnings(), Vec::<String>::new());
     assert!(config.warnings()[0].contains("every client may claim any address"), "{:?}", config.warnings());
 }
@@ -310,9 +310,9 @@ virtual_clusters:
     assert_eq!(a.health.jitter, Duration::from_millis(100));
     let [ports, names] = &config.virtual_clusters[..] else { panic!("expected two virtual clusters") };
     assert_eq!((ports.slots, ports.mode.passthrough()), (3, Some(&Passthrough::default())));
-    let told =
+    let advertised =
         |v: &VirtualClusterConfig| v.slot_addresses().iter().map(ToString::to_string).collect::<Vec<_>>();
-    assert_eq!(told(ports), ["0.0.0.0:9092", "0.0.0.0:9093", "0.0.0.0:9094"]);
+    assert_eq!(advertised(ports), ["0.0.0.0:9092", "0.0.0.0:9093", "0.0.0.0:9094"]);
     let sni = SniNames {
         host: "b{slot}.kafka.example.com".into(),
         bootstrap: "kafka.example.com".into(),
@@ -327,7 +327,7 @@ virtual_clusters:
         outliers: OutlierRules { failures: 1, eject_for: Duration::from_secs(10), max_ejected: 0 },
     };
     assert_eq!(names.mode, Mode::Passthrough(expected));
-    assert_eq!(told(names)[3], "b3.kafka.example.com:9095");
+    assert_eq!(advertised(names)[3], "b3.kafka.example.com:9095");
 }
 
 #[test]

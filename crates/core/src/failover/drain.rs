@@ -170,7 +170,7 @@ impl Machine {
     }
 
     /// When consumers' half wants a step, if nothing happens before.
-    pub(super) fn trail_deadline(&self) -> Option<Now> {
+    pub(super) fn consumer_deadline(&self) -> Option<Now> {
         match &self.consumer_phase {
             ConsumerPhase::Together => None,
             // It may have been lost while produces were moved.

@@ -361,7 +361,7 @@ impl Machine {
                 let failback = self.failback_at(active).map(|(at, _)| at);
                 let parting = self.parting.as_ref().map(|parting| parting.until);
                 // A failback that is due waits as well.
-                parting.or(failback).into_iter().chain(self.trail_deadline()).min()
+                parting.or(failback).into_iter().chain(self.consumer_deadline()).min()
             }
             Phase::Closed(_) => None,
         }

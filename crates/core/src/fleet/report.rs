@@ -27,7 +27,7 @@ pub struct Report {
     pub chains: BTreeMap<Arc<str>, ChainReport>,
     /// Commands that wait for the leader, by a unique id.
     pub commands: BTreeMap<Arc<str>, Forwarded>,
-    /// Of the leader: its answers to those, by the same id.
+    /// The leader's answers to commands, by command id. Empty on other instances.
     pub answers: BTreeMap<Arc<str>, Answer>,
 }
 

@@ -14,7 +14,7 @@ const FRESH: Duration = Duration::from_secs(10);
 /// What brokers said of their cluster.
 #[derive(Debug, Default)]
 pub struct Identity {
-    said: BTreeMap<Address, (Arc<str>, Now)>,
+    reported: BTreeMap<Address, (Arc<str>, Now)>,
     id: Option<Arc<str>>,
     /// Cluster ids that clients of Pointsman see, and of which virtual cluster.
     virtual_ids: BTreeMap<Arc<str>, Arc<str>>,
@@ -33,38 +33,38 @@ impl Identity {
     }
 
     /// A broker has said the id of its cluster. Returns whether the cluster's id changed.
-    pub fn hear(&mut self, broker: &Address, id: &Arc<str>, now: Now) -> bool {
-        let before = self.said.insert(broker.clone(), (id.clone(), now));
+    pub fn observe(&mut self, broker: &Address, id: &Arc<str>, now: Now) -> bool {
+        let before = self.reported.insert(broker.clone(), (id.clone(), now));
         if before.is_some_and(|(before, _)| before != *id) {
-            self.said.retain(|_, (_, at)| now < *at + FRESH);
+            self.reported.retain(|_, (_, at)| now < *at + FRESH);
         }
         self.count()
     }
 
     /// Forgets the brokers that are not `known` any more.
     pub fn retain(&mut self, known: impl Fn(&Address) -> bool) {
-        self.said.retain(|broker, _| known(broker));
+        self.reported.retain(|broker, _| known(broker));
     }
 
     /// Why a broker is none of this cluster, if that is so.
-    pub fn stranger(&self, broker: &Address) -> Option<String> {
-        let (said, _) = self.said.get(broker)?;
-        if let Some(name) = self.virtual_ids.get(said) {
+    pub fn mismatch(&self, broker: &Address) -> Option<String> {
+        let (reported, _) = self.reported.get(broker)?;
+        if let Some(name) = self.virtual_ids.get(reported) {
             return Some(format!(
                 "it is a listener of Pointsman for the virtual cluster {name}, not a broker"
             ));
         }
-        let id = self.id.as_ref().filter(|id| *id != said)?;
-        Some(format!("it belongs to the cluster {said}, the others to {id}"))
+        let id = self.id.as_ref().filter(|id| *id != reported)?;
+        Some(format!("it belongs to the cluster {reported}, the others to {id}"))
     }
 
     fn count(&mut self) -> bool {
         let votes = |id: &Arc<str>| match self.virtual_ids.contains_key(id) {
             true => 0,
-            false => self.said.values().filter(|(said, _)| said == id).count(),
+            false => self.reported.values().filter(|(reported, _)| reported == id).count(),
         };
         let known = self.id.as_ref().map_or(0, votes);
-        let best = self.said.values().map(|(id, _)| id).max_by_key(|id| votes(id));
+        let best = self.reported.values().map(|(id, _)| id).max_by_key(|id| votes(id));
         let Some(best) = best.filter(|id| votes(id) > known).cloned() else { return false };
         self.id.replace(best).is_some()
     }
@@ -76,8 +76,8 @@ mod tests {
 
     const S: Duration = Duration::from_secs(1);
 
-    fn hear(identity: &mut Identity, broker: u16, id: &str, now: Now) -> bool {
-        identity.hear(&address(broker), &id.into(), now)
+    fn observe(identity: &mut Identity, broker: u16, id: &str, now: Now) -> bool {
+        identity.observe(&address(broker), &id.into(), now)
     }
 
     fn address(port: u16) -> Address {
@@ -85,25 +85,25 @@ mod tests {
     }
 
     fn strangers(identity: &Identity) -> Vec<u16> {
-        (0..3).filter(|n| identity.stranger(&address(*n)).is_some()).collect()
+        (0..3).filter(|n| identity.mismatch(&address(*n)).is_some()).collect()
     }
 
     #[test]
     fn the_id_that_most_brokers_say_is_the_clusters_whoever_speaks_first() {
         let mut identity = Identity::default();
-        assert!(!hear(&mut identity, 2, "a", S), "nothing was known before");
+        assert!(!observe(&mut identity, 2, "a", S), "nothing was known before");
         assert!(strangers(&identity).is_empty());
-        assert!(!hear(&mut identity, 0, "b", S));
+        assert!(!observe(&mut identity, 0, "b", S));
         assert_eq!(strangers(&identity), [0], "a tie changes nothing");
-        assert!(hear(&mut identity, 1, "b", S));
+        assert!(observe(&mut identity, 1, "b", S));
         assert_eq!(strangers(&identity), [2]);
     }
 
     #[test]
     fn a_cluster_that_was_built_anew_has_its_new_id_also_where_one_broker_speaks_for_all() {
         let mut identity = Identity::default();
-        (0..3).for_each(|broker| assert!(!hear(&mut identity, broker, "a", S)));
-        assert!(hear(&mut identity, 1, "b", 60 * S));
+        (0..3).for_each(|broker| assert!(!observe(&mut identity, broker, "a", S)));
+        assert!(observe(&mut identity, 1, "b", 60 * S));
         assert_eq!(identity.id().map(|id| &**id), Some("b"));
     }
 
@@ -113,7 +113,7 @@ mod tests {
         for second in 1..60 {
             for broker in 0..3 {
                 let id = if broker == 1 && second > 30 { "b" } else { "a" };
-                assert!(!hear(&mut identity, broker, id, second * S));
+                assert!(!observe(&mut identity, broker, id, second * S));
             }
         }
         assert_eq!(strangers(&identity), [1]);
@@ -125,12 +125,12 @@ mod tests {
     fn a_listener_of_pointsman_is_no_broker_and_has_no_say() {
         let mut identity = Identity::default();
         identity.set_virtual([("v".into(), "main".into())].into());
-        hear(&mut identity, 0, "v", S);
+        observe(&mut identity, 0, "v", S);
         assert_eq!((identity.id(), strangers(&identity)), (None, vec![0]));
-        hear(&mut identity, 2, "v", S);
-        hear(&mut identity, 1, "a", S);
+        observe(&mut identity, 2, "v", S);
+        observe(&mut identity, 1, "a", S);
         assert_eq!((identity.id().map(|id| &**id), strangers(&identity)), (Some("a"), vec![0, 2]));
-        let reason = identity.stranger(&address(2)).expect("a reason");
+        let reason = identity.mismatch(&address(2)).expect("a reason");
         assert!(reason.contains("virtual cluster main"), "{reason}");
     }
 }

@@ -155,7 +155,7 @@ impl Groups {
     }
 
     /// A group, or a member of it that is known, shows signs of life.
-    pub fn heard(&self, group: &str, member: Option<&str>) {
+    pub fn mark_seen(&self, group: &str, member: Option<&str>) {
         let mut table = self.table();
         let now = table.now;
         if let Some(known) = table.groups.get(group) {
@@ -455,8 +455,8 @@ mod tests {
         groups.set_time(20 * second);
         let ends = point("a", 1, 100).ends;
         assert_eq!(groups.uncommitted("a", 1, &ends), 0);
-        groups.heard("live", Some("member"));
-        groups.heard("unheard of", None);
+        groups.mark_seen("live", Some("member"));
+        groups.mark_seen("unheard of", None);
         assert_eq!(groups.uncommitted("a", 1, &ends), 10);
         groups.saw("live", "t", 0, &a, 1, 100);
         assert_eq!(groups.uncommitted("a", 1, &ends), 0);
@@ -466,14 +466,14 @@ mod tests {
     #[test]
     fn members_count_until_they_leave_or_fall_silent() {
         let (groups, ..) = clusters();
-        groups.heard("g", Some("made up"));
+        groups.mark_seen("g", Some("made up"));
         ["one", "other"].iter().for_each(|member| groups.member_lives("g", member));
         assert_eq!(groups.members(), 2);
         groups.member_gone("g", "one");
         groups.member_gone("h", "other");
         assert_eq!(groups.members(), 1);
         groups.set_time(LIVES / 2);
-        groups.heard("g", Some("other"));
+        groups.mark_seen("g", Some("other"));
         groups.set_time(LIVES);
         assert_eq!(groups.members(), 1);
         groups.set_time(LIVES * 2);

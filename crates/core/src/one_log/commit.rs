@@ -110,7 +110,7 @@ impl Log {
     pub fn repairs(
         &self,
         standing: &Standing,
-        told: Position,
+        reported: Position,
         member: &Member,
         entries: &[(ClusterId, Entry)],
         clusters: &Clusters,
@@ -119,7 +119,7 @@ impl Log {
             let found = entries.iter().find(|(on, _)| *on == cluster).map(|(_, entry)| entry.offset);
             let has_span = self.spans().iter().any(|span| span.cluster == cluster);
             let right = standing.on(cluster).filter(|_| has_span).or(found).unwrap_or(0);
-            let stamp = Some(member.stamp(cluster == member.home, told));
+            let stamp = Some(member.stamp(cluster == member.home, reported));
             (found != Some(right)).then_some((cluster, Entry { offset: right, stamp }))
         };
         clusters.live().filter_map(wrong).collect()

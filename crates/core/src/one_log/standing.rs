@@ -33,18 +33,18 @@ impl Log {
         let began = newest.map_or(0, |stamp| stamp.began);
         let read_of = |cluster| {
             let since = clusters.since(cluster)?.max(self.anew(cluster));
-            let said = stamped.iter().filter_map(|(on, offset, stamp)| {
+            let reported = stamped.iter().filter_map(|(on, offset, stamp)| {
                 let weight = stamp.map_or((0, false), |s| (s.generation, s.home));
                 let offset = if *on == cluster {
                     self.still_meant(cluster, *offset, weight.0)
                 } else {
                     stamp
                         .filter(|stamp| since <= stamp.generation)
-                        .and_then(|stamp| self.said(&stamp, cluster))?
+                        .and_then(|stamp| self.reported(&stamp, cluster))?
                 };
                 Some(((weight.0, weight.1, *on == cluster), offset))
             });
-            let best = said.max_by_key(|(weight, _): &(Weight, i64)| *weight).map(|(_, offset)| offset);
+            let best = reported.max_by_key(|(weight, _): &(Weight, i64)| *weight).map(|(_, offset)| offset);
             // The cluster does not know the group, which has read nothing there since it began.
             let read = best.or_else(|| self.ahead(self.place(began), cluster));
             Some((cluster, read.unwrap_or(0)))
@@ -74,7 +74,7 @@ impl Log {
     }
 
     /// What a stamp says about a cluster that it was not written on.
-    fn said(&self, stamp: &Stamp, cluster: ClusterId) -> Option<i64> {
+    fn reported(&self, stamp: &Stamp, cluster: ClusterId) -> Option<i64> {
         let place = self.place_of(stamp.at)?;
         let here = self.spans()[place.span].cluster == cluster;
         if stamp.at.siding && !here { None } else { self.ahead(place, cluster) }

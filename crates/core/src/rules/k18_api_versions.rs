@@ -11,7 +11,7 @@ pub(super) const RULE: Rule = Rule::new(18, Route::Local, Fail::Close);
 const FEATURES_FROM_0: i16 = 4;
 
 /// The response for an offer, to a request of that version.
-pub(crate) fn response(offer: &ApiVersions, version: i16, error: i16) -> Struct {
+pub(crate) fn response(api_versions: &ApiVersions, version: i16, error: i16) -> Struct {
     let api = |(key, (min, max)): (&i16, &(i16, i16))| {
         Struct::new()
             .with("ApiKey", *key)
@@ -20,18 +20,18 @@ pub(crate) fn response(offer: &ApiVersions, version: i16, error: i16) -> Struct 
     };
     // Java clients up to 3.7 end the connection over a least version of 0, so brokers leave such features out (KAFKA-17492).
     let readable = |(_, (min, _)): &(&Arc<str>, &(i16, i16))| *min > 0 || version >= FEATURES_FROM_0;
-    let supported = offer.supported.iter().filter(readable).map(|(name, (min, max))| {
+    let supported = api_versions.supported.iter().filter(readable).map(|(name, (min, max))| {
         Struct::new().with("Name", &**name).with("MinVersion", *min).with("MaxVersion", *max)
     });
-    let finalized = offer.finalized.iter().map(|(name, (min, max))| {
+    let finalized = api_versions.finalized.iter().map(|(name, (min, max))| {
         Struct::new().with("Name", &**name).with("MinVersionLevel", *min).with("MaxVersionLevel", *max)
     });
     Struct::new()
         .with("ErrorCode", error)
-        .with("ApiKeys", offer.apis.iter().map(api).collect::<Vec<_>>())
+        .with("ApiKeys", api_versions.apis.iter().map(api).collect::<Vec<_>>())
         .with("SupportedFeatures", supported.collect::<Vec<_>>())
         .with("FinalizedFeatures", finalized.collect::<Vec<_>>())
-        .with("FinalizedFeaturesEpoch", i64::try_from(offer.finalized_epoch).unwrap_or(i64::MAX))
+        .with("FinalizedFeaturesEpoch", i64::try_from(api_versions.finalized_epoch).unwrap_or(i64::MAX))
 }
 
 /// librdkafka takes Produce without version 0 as a broker too old for message format 2, so Kafka advertises it all the same

@@ -144,7 +144,7 @@ pub struct Scan {
     pub partitions: Vec<PartitionRef>,
     /// Who leads them.
     pub leader: Leader,
-    /// Of a Fetch with `near_reads`: for each partition the follower that it is read from.
+    /// The follower that serves each partition of a Fetch with `near_reads`.
     pub followers: Vec<Option<Peer>>,
     /// The markers of a WriteTxnMarkers.
     pub markers: Vec<Marker>,
@@ -372,7 +372,7 @@ impl<'a> Scanner<'a> {
             ApiKey::PRODUCE if field.id == produce_request::ACKS => self.scan.no_response = bytes == [0, 0],
             ApiKey::FETCH
                 if field.id == fetch_request::TOPICS_PARTITIONS_FETCH_OFFSET
-                    && self.cx.chain.staying().is_some() =>
+                    && self.cx.chain.draining().is_some() =>
             {
                 self.scan.fetches.push(bytes.try_into().map_or(-1, i64::from_be_bytes));
             }

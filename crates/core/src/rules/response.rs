@@ -269,8 +269,8 @@ impl State<'_> {
         let ids = &self.cx.virtual_cluster.topic_ids;
         let cluster = &self.cx.active.cluster.name;
         let known = self.cx.topology.topic_names.get(&real).map(|n| &**n);
-        let told = || std::str::from_utf8(self.body.get(self.topic.clone()?)?).ok();
-        if let Some(name) = known.or_else(told) {
+        let reported = || std::str::from_utf8(self.body.get(self.topic.clone()?)?).ok();
+        if let Some(name) = known.or_else(reported) {
             return ids.to_virtual(cluster, name, real);
         }
         self.done.unknown_topics += 1;

@@ -104,7 +104,7 @@ impl Session {
             if !self.is_orphan(id) {
                 continue;
             }
-            if self.tell_early(id) {
+            if self.answer_commit_early(id) {
                 continue;
             }
             let Some(exchange) = self.exchange(id) else { continue };

@@ -16,7 +16,7 @@ use pointsman_wire::{error::DecodeError, value::Struct};
 pub(crate) enum Intercepted {
     /// It is answered with this.
     Answer(Struct),
-    /// The same, encoded already.
+    /// It gets this answer, which is already encoded.
     Encoded(Answer),
     /// It is answered at the end of a switch.
     Hold,

@@ -107,7 +107,7 @@ struct Client {
     authentication: Authentication,
     /// It is the session in front of those with each chain, and this is one of them.
     is_branch: bool,
-    /// Of such a session: the counters of its chain.
+    /// The counters of a branch session's chain.
     chain_apis: Option<Arc<[ApiMetrics]>>,
     /// The slot that it is connected to; none where all slots share a port.
     slot: Option<usize>,

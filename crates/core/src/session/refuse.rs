@@ -214,9 +214,9 @@ pub(crate) fn by_partition(
     mut entry: impl FnMut(&TopicRef, usize) -> Struct,
 ) -> Option<Answer> {
     let pieces = Pieces::new(key.response(version).ok()?, version);
-    let is_told = |number| is_chosen(chosen, number);
+    let is_included = |number| is_chosen(chosen, number);
     let body =
-        encode::write(&pieces, shape, scan, root, false, &is_told, &mut |topic, number, fields, out| {
+        encode::write(&pieces, shape, scan, root, false, &is_included, &mut |topic, number, fields, out| {
             pieces.element(fields, &entry(topic, number), out)
         });
     body.ok().map(Into::into)

@@ -139,7 +139,7 @@ impl Ledger {
         table.rows(minute)
     }
 
-    /// The same, and counting starts anew. Keys without a connection are forgotten.
+    /// Returns the rows of this minute and resets the counters. Keys without a connection are forgotten.
     pub fn take(&self, minute: u64) -> Vec<Row> {
         let mut table = lock(&self.table);
         let is_new_minute = std::mem::replace(&mut table.minute, minute) != minute;

@@ -115,9 +115,9 @@ fn changed(key: i16) -> Changed {
         let sent = world.ask(key, version);
         let (.., got) = value::decode_request(&sent.frame.slice(4..)).expect("a broker can decode it");
         changes(&asked, &got, &mut changed.requests);
-        let told = world.response(key, version, Face::Real);
-        let shown = world.respond(key, version, &sent, &told);
-        changes(&told, &shown, &mut changed.responses);
+        let reported = world.response(key, version, Face::Real);
+        let shown = world.respond(key, version, &sent, &reported);
+        changes(&reported, &shown, &mut changed.responses);
     }
     changed
 }

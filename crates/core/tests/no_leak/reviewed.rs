@@ -90,7 +90,7 @@ const fn metadata(name: &'static str, fields: &'static [Field]) -> Message {
     Message { key: 3, name, versions: Versions::new(99, 99), flexible: Versions::new(9, i16::MAX), fields }
 }
 
-static UNHEARD_OF: Message =
+static UNKNOWN: Message =
     metadata("MetadataResponse", &[Field::new(0, "Landlord", Type::String, 0, i16::MAX)]);
 static UNMARKED: Message =
     metadata("MetadataResponse", &[Field::new(0, "WitnessNodeId", Type::Int32, 0, i16::MAX)]);
@@ -135,7 +135,7 @@ fn sent(message: &'static Message) -> i32 {
 
 #[test]
 fn a_new_field_with_a_name_that_nobody_has_seen_fails_the_review() {
-    assert_eq!(unreviewed(&UNHEARD_OF), ["MetadataResponse Landlord: string Landlord"]);
+    assert_eq!(unreviewed(&UNKNOWN), ["MetadataResponse Landlord: string Landlord"]);
     assert!(unreviewed(&UNMARKED).is_empty(), "its name says what it is, so it is filled and checked");
 }
 

@@ -66,14 +66,14 @@ fn who_fetches_as_a_replica_is_told_that_he_may_not() {
 /// Java clients up to 3.7 end the connection over a feature whose least version is 0 (KAFKA-17492).
 #[test]
 fn features_that_begin_at_0_are_offered_to_those_who_can_read_them() {
-    let offer = ApiVersions {
+    let api_versions = ApiVersions {
         supported: [("group.version".into(), (0, 1)), ("metadata.version".into(), (7, 27))].into(),
         finalized: [("group.version".into(), (1, 1)), ("metadata.version".into(), (27, 27))].into(),
         ..rules::ours()
     };
     for (version, expected) in [(3, vec!["metadata.version"]), (4, vec!["group.version", "metadata.version"])]
     {
-        let mut rig = Rig::offering(cluster("primary", Some(primary_topics())), offer.clone());
+        let mut rig = Rig::offering(cluster("primary", Some(primary_topics())), api_versions.clone());
         rig.ask(18, version, &Struct::new().with("ClientSoftwareName", "java"));
         let reply = rig.reply();
         let names: Vec<&str> = reply.structs("SupportedFeatures").map(|f| f.str("Name")).collect();

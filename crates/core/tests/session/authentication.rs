@@ -183,8 +183,8 @@ fn a_new_login_that_is_read_late_comes_in_time() {
         realm.max_reauth = Some(Duration::from_secs(lifetime));
         let mut rig = Rig::letting_in(realm);
         let last = log_in(&mut rig, Mechanism::Plain, "alice", "secret").expect("let in");
-        let told = Duration::from_millis(last.int("SessionLifetimeMs").try_into().expect("it ends"));
-        rig.wait(told * 95 / 100 + Duration::from_secs(delay));
+        let reported = Duration::from_millis(last.int("SessionLifetimeMs").try_into().expect("it ends"));
+        rig.wait(reported * 95 / 100 + Duration::from_secs(delay));
         assert!(ask_metadata(&mut rig), "{lifetime} s, read {delay} s late: {:?}", rig.close);
     }
 }
@@ -250,7 +250,7 @@ fn a_token_with_an_unknown_key_waits_for_newer_keys_and_not_for_ever() {
 fn a_token_lets_in_as_long_as_clocks_may_differ() {
     let (shown, keys) = token();
     // It ended at 1060. 20 s are left of the 30 by which clocks may differ.
-    for (time, told) in [(1070, Some(10_000)), (1090, None)] {
+    for (time, reported) in [(1070, Some(10_000)), (1090, None)] {
         let mut realm = Realm::new(vec![Mechanism::OAuthBearer], [3; 32]);
         (realm.keys, realm.origin) = (Arc::new(KeysCell::new(keys.clone())), Duration::from_secs(time));
         let mut rig = Rig::letting_in(realm);
@@ -258,9 +258,9 @@ fn a_token_lets_in_as_long_as_clocks_may_differ() {
         one(&mut rig);
         let credentials = Credentials::Token { token: shown.clone(), extensions: Vec::new() };
         rig.ask(36, 2, &Struct::new().with("AuthBytes", Bytes::from(Client::begin(&credentials, "nonce").1)));
-        assert_eq!(rig.session.identity().is_some(), told.is_some(), "at {time}");
-        if let Some(told) = told {
-            assert_eq!(one(&mut rig).body.int("SessionLifetimeMs"), told);
+        assert_eq!(rig.session.identity().is_some(), reported.is_some(), "at {time}");
+        if let Some(reported) = reported {
+            assert_eq!(one(&mut rig).body.int("SessionLifetimeMs"), reported);
         }
     }
 }

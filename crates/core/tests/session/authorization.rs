@@ -325,8 +325,8 @@ fn a_member_with_an_expression_learns_of_no_secret_topic() {
         &Struct::new().with("MemberId", "m").with("MemberEpoch", 1).with("Assignment", assignment),
     );
     let reply = rig.reply();
-    let told = reply.nested("Assignment").expect("an assignment");
-    let topics: Vec<_> = told.structs("TopicPartitions").map(|topic| topic.uuid("TopicId")).collect();
+    let reported = reply.nested("Assignment").expect("an assignment");
+    let topics: Vec<_> = reported.structs("TopicPartitions").map(|topic| topic.uuid("TopicId")).collect();
     assert_eq!(topics, [*rig.virtual_id("orders").as_bytes()]);
 }
 

@@ -9,10 +9,10 @@ use pointsman_wire::{
 };
 
 /// Partitions of topics.
-pub(crate) type Places<'a> = &'a [(&'a str, &'a [i32])];
+pub(crate) type TopicPartitions<'a> = &'a [(&'a str, &'a [i32])];
 
 fn topics(
-    places: Places<'_>,
+    places: TopicPartitions<'_>,
     topic: impl Fn(&str) -> Struct,
     partitions: &'static str,
     partition: impl Fn(&str, i32) -> Struct,
@@ -34,7 +34,7 @@ pub(crate) fn batch(producer: Option<(i64, i16, i32)>) -> Bytes {
     batch.into()
 }
 
-pub(crate) fn produce(places: Places<'_>, acks: i16, producer: Option<(i64, i16, i32)>) -> Struct {
+pub(crate) fn produce(places: TopicPartitions<'_>, acks: i16, producer: Option<(i64, i16, i32)>) -> Struct {
     let partition = |_: &str, i| Struct::new().with("Index", i).with("Records", batch(producer));
     Struct::new().with("TransactionalId", Value::Null).with("Acks", acks).with("TimeoutMs", 30_000).with(
         "TopicData",
@@ -42,7 +42,7 @@ pub(crate) fn produce(places: Places<'_>, acks: i16, producer: Option<(i64, i16,
     )
 }
 
-pub(crate) fn fetch(places: Places<'_>) -> Struct {
+pub(crate) fn fetch(places: TopicPartitions<'_>) -> Struct {
     let partition =
         |_: &str, i| Struct::new().with("Partition", i).with("CurrentLeaderEpoch", -1).with("FetchOffset", 7);
     Struct::new()
@@ -55,7 +55,7 @@ pub(crate) fn fetch(places: Places<'_>) -> Struct {
         .with("Topics", topics(places, |name| Struct::new().with("Topic", name), "Partitions", partition))
 }
 
-pub(crate) fn list_offsets(places: Places<'_>) -> Struct {
+pub(crate) fn list_offsets(places: TopicPartitions<'_>) -> Struct {
     let partition = |_: &str, i| {
         Struct::new().with("PartitionIndex", i).with("CurrentLeaderEpoch", -1).with("Timestamp", -1)
     };
@@ -64,7 +64,7 @@ pub(crate) fn list_offsets(places: Places<'_>) -> Struct {
         .with("Topics", topics(places, |name| Struct::new().with("Name", name), "Partitions", partition))
 }
 
-pub(crate) fn offset_for_leader_epoch(places: Places<'_>, current: i32, epoch: i32) -> Struct {
+pub(crate) fn offset_for_leader_epoch(places: TopicPartitions<'_>, current: i32, epoch: i32) -> Struct {
     let partition = |_: &str, i| {
         Struct::new().with("Partition", i).with("CurrentLeaderEpoch", current).with("LeaderEpoch", epoch)
     };

@@ -257,12 +257,12 @@ fn answer(rule: &Rule, sent: &Sent) -> Vec<u8> {
                     .iter()
                     .map(|p| Struct::new().with(shape.response_index, index(p)));
                 let partitions: Vec<Struct> = each.collect();
-                let told = if topic.has("TopicId") {
+                let reported = if topic.has("TopicId") {
                     Struct::new().with("TopicId", topic.uuid("TopicId"))
                 } else {
                     Struct::new().with(shape.response_name, topic.str(shape.name))
                 };
-                told.with(shape.response_partitions, partitions)
+                reported.with(shape.response_partitions, partitions)
             });
             let topics = Struct::new().with(shape.response_topics, topics.collect::<Vec<_>>());
             if marker.is_some() { Struct::new().with(MARKERS, vec![topics]) } else { topics }

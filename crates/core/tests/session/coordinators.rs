@@ -108,9 +108,9 @@ fn a_commit_for_a_group_that_the_cluster_does_not_have_makes_the_member_join_aga
             .with("Topics", vec![topic]);
         rig.ask(8, version, &request);
         let sent = rig.sent_one();
-        let told = Struct::new().with("PartitionIndex", 0).with("ErrorCode", 69);
-        let told = Struct::new().with("Name", "orders").with("Partitions", vec![told]);
-        rig.answer(&sent, &Struct::new().with("Topics", vec![told]));
+        let reported = Struct::new().with("PartitionIndex", 0).with("ErrorCode", 69);
+        let reported = Struct::new().with("Name", "orders").with("Partitions", vec![reported]);
+        rig.answer(&sent, &Struct::new().with("Topics", vec![reported]));
         let reply = rig.reply();
         let code =
             reply.structs("Topics").flat_map(|t| t.structs("Partitions")).next().map(|p| p.i16("ErrorCode"));
@@ -214,9 +214,9 @@ fn a_lookup_for_several_groups_that_finds_some_goes_on_with_those() {
 
 #[test]
 fn where_lookups_know_one_key_only_one_is_asked_for_each() {
-    let mut offer: ApiVersions = rules::ours();
-    offer.apis.insert(10, (0, 3));
-    let mut rig = Rig::offering(cluster("primary", Some(primary_topics())), offer);
+    let mut api_versions: ApiVersions = rules::ours();
+    api_versions.apis.insert(10, (0, 3));
+    let mut rig = Rig::offering(cluster("primary", Some(primary_topics())), api_versions);
     rig.ask(15, 5, &describe(&["a", "b"]));
     let lookups = rig.sent();
     assert_eq!(lookups.iter().map(|l| l.body.str("Key")).collect::<Vec<_>>(), ["a", "b"]);

@@ -102,9 +102,9 @@ fn a_poll_under_way_notices_nothing_and_a_produce_is_answered_as_at_any_switch()
     other.drain(false);
     let refused = other.reply();
     assert_eq!(errors(0, &refused), [code("orders", 0, NOT_LEADER)]);
-    let told =
+    let reported =
         refused.structs("Responses").flat_map(|t| t.structs("PartitionResponses")).next().expect("one");
-    let leader = told.get("CurrentLeader").as_struct().expect("a leader");
+    let leader = reported.get("CurrentLeader").as_struct().expect("a leader");
     assert_eq!(leader.i32("LeaderEpoch"), BASE + 5, "of the secondary");
 
     rig.answer(&poll, &with_data(&poll, 3));
@@ -145,8 +145,8 @@ fn a_connection_that_carries_produces_ends_and_its_consumer_asks_again() {
     assert_eq!(rig.sent().len(), 2);
     rig.fence_produces();
     assert_eq!(rig.dropped, [1]);
-    let told = rig.reply();
-    assert_eq!(errors(FETCH, &told), [code("orders", 0, NOT_LEADER)]);
+    let reported = rig.reply();
+    assert_eq!(errors(FETCH, &reported), [code("orders", 0, NOT_LEADER)]);
     rig.ask(FETCH, 12, &fetch(&[("orders", &[0])]));
     let again = rig.sent_one();
     assert_eq!(served_by(&rig, &again), "primary");
@@ -259,9 +259,9 @@ fn consumers_follow_as_at_any_switch_and_produces_notice_nothing() {
     let replies = rig.replies();
     assert_eq!(errors(0, &replies[0].body), [code("orders", 0, 0)]);
     assert_eq!(errors(FETCH, &replies[1].body), [code("orders", 0, NOT_LEADER)]);
-    let told =
+    let reported =
         replies[1].body.structs("Responses").flat_map(|t| t.structs("Partitions")).next().expect("one");
-    let leader = told.get("CurrentLeader").as_struct().expect("a leader");
+    let leader = reported.get("CurrentLeader").as_struct().expect("a leader");
     assert_eq!(leader.i32("LeaderEpoch"), 2 * BASE + 5, "above all that was shown");
 }
 
@@ -274,8 +274,8 @@ fn offsets_of_a_transaction_are_refused_while_its_group_is_elsewhere() {
         let body = commit(7).with("TransactionalId", "tx").with("ProducerId", fresh).with("ProducerEpoch", 0);
         rig.ask(TXN_OFFSET_COMMIT, version, &body);
         assert!(rig.sent().is_empty(), "version {version}");
-        let told = rig.reply();
-        let partition = told.structs("Topics").flat_map(|t| t.structs("Partitions")).next().expect("one");
+        let reported = rig.reply();
+        let partition = reported.structs("Topics").flat_map(|t| t.structs("Partitions")).next().expect("one");
         assert_eq!(partition.i16("ErrorCode"), error, "version {version}");
         rig.follow();
         rig.ask(TXN_OFFSET_COMMIT, version, &body);

@@ -1,7 +1,7 @@
 //! A split Fetch answers when a single broker would have answered.
 
 use crate::{
-    bodies::{Places, code, each, errors, fetch, good, produce, with_data},
+    bodies::{TopicPartitions, code, each, errors, fetch, good, produce, with_data},
     harness::{MS, Rig, Sent},
 };
 use pointsman_core::session::stream::Intake;
@@ -9,14 +9,14 @@ use pointsman_wire::value::Struct;
 use std::time::Duration;
 
 /// `orders` 0 lives on broker 1, `lines` 0 on broker 2.
-const TWO: Places<'static> = &[("orders", &[0]), ("lines", &[0])];
+const TWO: TopicPartitions<'static> = &[("orders", &[0]), ("lines", &[0])];
 
 fn ask(rig: &mut Rig, body: &Struct) -> Vec<Sent> {
     rig.ask(1, 12, body);
     rig.sent()
 }
 
-fn at_offset(places: Places<'_>, topic: &str, offset: i64) -> Struct {
+fn at_offset(places: TopicPartitions<'_>, topic: &str, offset: i64) -> Struct {
     let mut body = fetch(places);
     for t in body.structs_mut("Topics") {
         if t.str("Topic") == topic {

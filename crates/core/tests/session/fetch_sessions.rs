@@ -1,7 +1,7 @@
 //! Incremental fetch sessions (KIP-227): kept by one broker, and passed through as long as it can serve them.
 
 use crate::{
-    bodies::{Places, errors, fetch, good},
+    bodies::{TopicPartitions, errors, fetch, good},
     harness::{Rig, Sent},
 };
 use pointsman_core::{limits::FETCH_SESSIONS, metrics::VirtualClusterMetrics, session::Session};
@@ -9,9 +9,9 @@ use pointsman_wire::value::Struct;
 use std::sync::Arc;
 
 const GONE: i16 = 70;
-const ON_ONE: Places<'static> = &[("orders", &[0, 2])];
+const ON_ONE: TopicPartitions<'static> = &[("orders", &[0, 2])];
 
-fn in_session(places: Places<'_>, session: i32, epoch: i32) -> Struct {
+fn in_session(places: TopicPartitions<'_>, session: i32, epoch: i32) -> Struct {
     fetch(places).with("SessionId", session).with("SessionEpoch", epoch)
 }
 
@@ -25,7 +25,7 @@ fn with_session() -> Rig {
     rig
 }
 
-fn passes(rig: &mut Rig, places: Places<'_>) -> Sent {
+fn passes(rig: &mut Rig, places: TopicPartitions<'_>) -> Sent {
     rig.ask(1, 12, &in_session(places, 77, 1));
     let sent = rig.sent_one();
     assert_eq!((sent.node, sent.body.i32("SessionId"), sent.body.i32("SessionEpoch")), (1, 77, 1));

@@ -542,8 +542,8 @@ fn a_deleted_offset_comes_back_from_no_cluster() {
     world.leave();
     world.kept[1].commits.insert(1, (7, String::new()));
     let reply = world.ask(OFFSET_DELETE, 0, &delete(0));
-    let told = reply.structs("Topics").flat_map(|topic| topic.structs("Partitions")).next().expect("one");
-    assert_eq!((reply.i16("ErrorCode"), told.i16("ErrorCode")), (0, 0));
+    let reported = reply.structs("Topics").flat_map(|topic| topic.structs("Partitions")).next().expect("one");
+    assert_eq!((reply.i16("ErrorCode"), reported.i16("ErrorCode")), (0, 0));
     assert_eq!(
         (world.offset(PRIMARY), world.offset(SECONDARY), world.kept[1].commits.len()),
         (None, None, 1)

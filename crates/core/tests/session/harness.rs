@@ -27,7 +27,7 @@ use pointsman_core::{
     rules,
     session::{Close, Outgoing, Output, Peer, Session},
     signal::{Failure, Signal},
-    snapshot::{Branches, Chain, Consumers, OneLog, Staying, Term, VirtualCluster},
+    snapshot::{Branches, Chain, Consumers, Draining, OneLog, Term, VirtualCluster},
     topic_ids::TopicIds,
 };
 use pointsman_wire::value::{self, Struct};
@@ -88,7 +88,7 @@ pub(crate) struct Rig {
     pub(crate) replication: Replication,
     /// In force from the next switch on.
     pub(crate) one_log: Option<Arc<OneLog>>,
-    offer: Arc<ApiVersions>,
+    offered: Arc<ApiVersions>,
     pub(crate) now: Now,
     pub(crate) signals: Vec<Signal>,
     pub(crate) dropped: Vec<NodeId>,
@@ -118,8 +118,8 @@ impl Rig {
     }
 
     /// The given cluster is active, and this is offered.
-    pub(crate) fn offering(primary: Arc<Cluster>, offer: ApiVersions) -> Self {
-        Self::build(primary, Some(0), offer)
+    pub(crate) fn offering(primary: Arc<Cluster>, offered: ApiVersions) -> Self {
+        Self::build(primary, Some(0), offered)
     }
 
     /// The client has to log in first.
@@ -155,7 +155,7 @@ impl Rig {
             Arc::new(cell)
         };
         if realm.is_some() {
-            rig.offer = Arc::new(rules::ours().with_logins().with_users());
+            rig.offered = Arc::new(rules::ours().with_logins().with_users());
         }
         let view = rig.seen(Some(first(&rig.primary)), false);
         rig.view = Arc::new(VirtualCluster { realm: realm.map(Arc::new), acls: acls.map(ruled), ..view });
@@ -175,15 +175,15 @@ impl Rig {
         self.view.acls.as_ref().expect("there are ACLs")
     }
 
-    fn build(primary: Arc<Cluster>, slot: Option<usize>, offer: ApiVersions) -> Self {
+    fn build(primary: Arc<Cluster>, slot: Option<usize>, offered: ApiVersions) -> Self {
         let secondary = cluster("secondary", Some(secondary_topics()));
         let topic_ids = Arc::new(TopicIds::new("main", []));
-        let offer = Arc::new(offer);
+        let offered = Arc::new(offered);
         let clusters = vec![primary.clone(), secondary.clone()];
         let active = Some(first(&primary));
         let chain = Chain { clusters, last: active.clone(), active, ..Chain::default() };
         let (groups, commits) = (chain.groups.clone(), chain.commits.clone());
-        let view = Arc::new(virtual_cluster(chain, &topic_ids, &offer));
+        let view = Arc::new(virtual_cluster(chain, &topic_ids, &offered));
         let session = Session::new(view.clone(), slot, Arc::default());
         Self {
             session,
@@ -198,7 +198,7 @@ impl Rig {
             positions: Positions::default(),
             replication: Replication::default(),
             one_log: None,
-            offer,
+            offered,
             now: Now::ZERO,
             signals: Vec::new(),
             dropped: Vec::new(),
@@ -424,7 +424,7 @@ impl Rig {
             one_log: self.one_log.clone(),
             ..self.view.home().clone()
         };
-        virtual_cluster(chain, &self.topic_ids, &self.offer)
+        virtual_cluster(chain, &self.topic_ids, &self.offered)
     }
 
     fn adopt(&mut self, active: Option<Term>, switching: bool) {
@@ -489,7 +489,7 @@ impl Rig {
 
     fn stay(&mut self, leaving: bool) {
         let (on, readers) = (first(&self.primary), self.readers.clone());
-        self.consumers = Consumers::Stay(Box::new(Staying { on, leaving, readers }));
+        self.consumers = Consumers::Stay(Box::new(Draining { on, leaving, readers }));
     }
 
     /// Consumers are on no cluster for a moment.
@@ -523,7 +523,7 @@ impl Rig {
     }
 }
 
-fn virtual_cluster(chain: Chain, topic_ids: &Arc<TopicIds>, offer: &Arc<ApiVersions>) -> VirtualCluster {
+fn virtual_cluster(chain: Chain, topic_ids: &Arc<TopicIds>, offered: &Arc<ApiVersions>) -> VirtualCluster {
     let slot = |n| Address { host: "proxy.example.com".into(), port: 9092 + n };
     VirtualCluster {
         name: "main".into(),
@@ -533,7 +533,7 @@ fn virtual_cluster(chain: Chain, topic_ids: &Arc<TopicIds>, offer: &Arc<ApiVersi
         routes: None,
         branches: Branches::default(),
         chains: vec![chain],
-        api_versions: offer.clone(),
+        api_versions: offered.clone(),
         topic_ids: topic_ids.clone(),
         passthrough: None,
         realm: None,

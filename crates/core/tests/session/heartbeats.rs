@@ -34,7 +34,7 @@ fn passed(rig: &mut Rig, (key, version): (i16, i16), epoch: i32, code: i16) -> S
 }
 
 /// What the client is told without a question to the cluster.
-fn told(rig: &mut Rig, (key, version): (i16, i16), epoch: i32) -> i16 {
+fn local_error(rig: &mut Rig, (key, version): (i16, i16), epoch: i32) -> i16 {
     rig.ask(key, version, &heartbeat("m", epoch));
     assert!(rig.sent().is_empty(), "api key {key}: the cluster is not asked");
     rig.reply().i16("ErrorCode")
@@ -47,11 +47,21 @@ fn a_member_that_joined_before_a_switch_joins_again_on_every_cluster_it_comes_to
         let mut rig = rig();
         passed(&mut rig, api, 0, 0);
         rig.switch();
-        assert_eq!(told(&mut rig, api, 7), UNKNOWN_MEMBER_ID, "api key {} on the other cluster", api.0);
+        assert_eq!(
+            local_error(&mut rig, api, 7),
+            UNKNOWN_MEMBER_ID,
+            "api key {} on the other cluster",
+            api.0
+        );
         assert_eq!(passed(&mut rig, api, 0, 0).i32("MemberEpoch"), 7);
         assert_eq!(passed(&mut rig, api, 7, 0).i16("ErrorCode"), 0);
         rig.switch_back();
-        assert_eq!(told(&mut rig, api, 7), UNKNOWN_MEMBER_ID, "api key {} back on the first one", api.0);
+        assert_eq!(
+            local_error(&mut rig, api, 7),
+            UNKNOWN_MEMBER_ID,
+            "api key {} back on the first one",
+            api.0
+        );
         passed(&mut rig, api, 0, 0);
         assert_eq!(passed(&mut rig, api, 7, 0).i16("ErrorCode"), 0);
     }
@@ -65,7 +75,7 @@ fn a_member_is_known_by_any_heartbeat_that_its_cluster_accepted() {
         passed(&mut rig, api, 7, 0);
         rig.switch();
         rig.switch_back();
-        assert_eq!(told(&mut rig, api, 7), UNKNOWN_MEMBER_ID, "api key {}", api.0);
+        assert_eq!(local_error(&mut rig, api, 7), UNKNOWN_MEMBER_ID, "api key {}", api.0);
     }
 }
 
@@ -127,5 +137,5 @@ fn a_classic_member_that_joins_the_same_group_takes_none_of_them_for_its_former_
     assert_eq!(join.key, 11);
     rig.answer(&join, &Struct::new().with("MemberId", "classic"));
     rig.reply();
-    assert_eq!(told(&mut rig, (68, 1), 7), UNKNOWN_MEMBER_ID);
+    assert_eq!(local_error(&mut rig, (68, 1), 7), UNKNOWN_MEMBER_ID);
 }

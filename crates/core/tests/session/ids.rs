@@ -2,7 +2,7 @@
 
 use crate::{
     bodies::{
-        Places, each, errors, fetch, good, list_offsets, metadata, offset_for_leader_epoch, produce,
+        TopicPartitions, each, errors, fetch, good, list_offsets, metadata, offset_for_leader_epoch, produce,
         with_data,
     },
     harness::{BASE, MS, Rig, address, observation, primary_topics, topic},
@@ -14,7 +14,7 @@ use pointsman_wire::{
 };
 use uuid::Uuid;
 
-const ONE: Places<'static> = &[("orders", &[0])];
+const ONE: TopicPartitions<'static> = &[("orders", &[0])];
 
 /// The body with topic ids instead of names.
 pub(crate) fn by_id(mut body: Struct, topics: &'static str, name: &str, id: Uuid) -> Struct {
@@ -118,8 +118,8 @@ fn an_answer_is_held_for_a_moment_only_and_never_leaks() {
 #[test]
 fn an_id_that_stands_for_no_topic_comes_back_as_it_was_asked() {
     let mut rig = Rig::new();
-    let stranger = Uuid::from_u128(0xdead);
-    rig.ask(1, 16, &by_id(fetch(ONE), "Topics", "Topic", stranger));
+    let unknown = Uuid::from_u128(0xdead);
+    rig.ask(1, 16, &by_id(fetch(ONE), "Topics", "Topic", unknown));
     let sent = rig.sent_one();
     let mut answer = good(&sent);
     answer
@@ -129,7 +129,7 @@ fn an_id_that_stands_for_no_topic_comes_back_as_it_was_asked() {
     rig.answer(&sent, &answer);
     let reply = rig.reply();
     let topic = reply.structs("Responses").next().expect("a topic");
-    assert_eq!(Uuid::from_bytes(topic.uuid("TopicId")), stranger);
+    assert_eq!(Uuid::from_bytes(topic.uuid("TopicId")), unknown);
     assert_eq!(errors(1, &reply).first().map(|e| e.2), Some(100));
 }
 

@@ -43,7 +43,7 @@ fn asked(body: &Struct) -> Vec<(i64, String, i64)> {
 }
 
 /// Producers, partitions and error codes of an answer.
-fn told(body: &Struct) -> Vec<(i64, String, i32, i16)> {
+fn reported(body: &Struct) -> Vec<(i64, String, i32, i16)> {
     let mut found = Vec::new();
     for marker in body.structs("Markers") {
         for topic in marker.structs("Topics") {
@@ -105,7 +105,7 @@ fn markers_go_to_the_leader_of_each_partition_and_their_answers_come_back_as_the
         }
         let lines = |producer, index, code| (producer, "lines".to_owned(), index, code);
         assert_eq!(
-            told(&rig.reply()),
+            reported(&rig.reply()),
             [orders(7, 2, 101), orders(7, 1, 102), lines(7, 2, 103), lines(8, 0, 102), orders(8, 1, 102),]
         );
     }
@@ -118,7 +118,7 @@ fn what_a_broker_leaves_out_was_not_written() {
     let sent = rig.sent();
     rig.answer(&sent[0], &Struct::new());
     rig.answer(&sent[1], &answer(&sent[1]));
-    assert_eq!(told(&rig.reply()), [orders(7, 0, 6), orders(7, 1, 102)]);
+    assert_eq!(reported(&rig.reply()), [orders(7, 0, 6), orders(7, 1, 102)]);
 }
 
 #[test]
@@ -131,17 +131,17 @@ fn a_marker_that_cannot_be_written_is_asked_for_again() {
         rig.fail(2, 0);
         rig.answer(&sent[0], &answer(&sent[0]));
         let codes = [orders(7, 0, 101), orders(7, 1, 6), orders(8, 1, 6)];
-        assert_eq!(told(&rig.reply()), codes, "a broker went away");
+        assert_eq!(reported(&rig.reply()), codes, "a broker went away");
 
         let all = [orders(7, 0, 6), orders(7, 1, 6), orders(8, 1, 6)];
         rig.ask(WRITE_TXN_MARKERS, version, &asked);
         rig.switch();
-        assert_eq!(told(&rig.reply()), all, "a switch");
+        assert_eq!(reported(&rig.reply()), all, "a switch");
 
         let mut rig = Rig::new();
         rig.no_cluster();
         rig.ask(WRITE_TXN_MARKERS, version, &asked);
-        assert_eq!(told(&rig.reply()), all, "no cluster");
+        assert_eq!(reported(&rig.reply()), all, "no cluster");
     }
 }
 
@@ -158,18 +158,18 @@ fn after_a_switch_ids_are_those_that_clients_know_and_none_of_before_reaches_the
         assert_eq!(asked(&sent.body), [(5, "orders".to_owned(), 1)]);
         rig.answer(&sent, &answer(&sent));
         let code = 100 + i16::try_from(sent.node).expect("small");
-        assert_eq!(told(&rig.reply()), [orders(now, 1, code)]);
+        assert_eq!(reported(&rig.reply()), [orders(now, 1, code)]);
         // when some of it is of the cluster before
         let both = [(before, vec![("orders", vec![1])]), (now, vec![("orders", vec![1])])];
         rig.ask(WRITE_TXN_MARKERS, version, &request(&both));
         let sent = rig.sent_one();
         assert_eq!(asked(&sent.body), [(5, "orders".to_owned(), 1)]);
         rig.answer(&sent, &answer(&sent));
-        assert_eq!(told(&rig.reply()), [orders(before, 1, 59), orders(now, 1, code)]);
+        assert_eq!(reported(&rig.reply()), [orders(before, 1, 59), orders(now, 1, code)]);
         // when all of it is
         rig.ask(WRITE_TXN_MARKERS, version, &request(&both[..1]));
         assert!(rig.sent().is_empty());
-        assert_eq!(told(&rig.reply()), [orders(before, 1, 59)]);
+        assert_eq!(reported(&rig.reply()), [orders(before, 1, 59)]);
     }
 }
 
@@ -194,13 +194,13 @@ fn no_marker_that_the_cluster_must_not_see_is_sent_even_without_partitions() {
         let sent = rig.sent_one();
         assert_eq!(sent.body.structs("Markers").map(|m| m.int("ProducerId")).collect::<Vec<_>>(), [5]);
         rig.answer(&sent, &answer(&sent));
-        assert_eq!(told(&rig.reply()).iter().map(|t| t.0).collect::<Vec<_>>(), [now]);
+        assert_eq!(reported(&rig.reply()).iter().map(|t| t.0).collect::<Vec<_>>(), [now]);
         rig.ask(WRITE_TXN_MARKERS, 1, &request(&[(stale, vec![("orders", vec![])])]));
         assert!(rig.sent().is_empty());
-        assert!(told(&rig.reply()).is_empty());
+        assert!(reported(&rig.reply()).is_empty());
         rig.ask(WRITE_TXN_MARKERS, 1, &request(&[(stale, vec![("orders", vec![1])])]));
         assert!(rig.sent().is_empty());
-        assert_eq!(told(&rig.reply()), [orders(stale, 1, 59)]);
+        assert_eq!(reported(&rig.reply()), [orders(stale, 1, 59)]);
     }
 }
 
@@ -217,5 +217,5 @@ fn what_a_broker_says_once_is_told_wherever_it_was_asked() {
         rig.answer(&sole, &answer(&sole));
     }
     let codes = [orders(7, 1, 102), orders(7, 0, 101), orders(7, 1, 102), orders(7, 1, 102)];
-    assert_eq!(told(&rig.reply()), codes);
+    assert_eq!(reported(&rig.reply()), codes);
 }

@@ -27,9 +27,9 @@ fn coordinated(rig: &Rig) {
 #[test]
 fn its_former_self_leaves_before_it_joins_again() {
     for newest in [2, 5] {
-        let mut offer = rules::ours();
-        offer.apis.insert(LEAVE_GROUP, (0, newest));
-        let mut rig = Rig::offering(cluster("primary", Some(primary_topics())), offer);
+        let mut api_versions = rules::ours();
+        api_versions.apis.insert(LEAVE_GROUP, (0, newest));
+        let mut rig = Rig::offering(cluster("primary", Some(primary_topics())), api_versions);
         coordinated(&rig);
         joined(&mut rig, "old");
         rig.switch();

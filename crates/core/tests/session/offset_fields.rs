@@ -173,8 +173,8 @@ fn every_offset_is_translated_or_has_a_reason() {
         let (min, max) = rules::ours().apis[&key];
         for version in min..=max {
             let mut rig = after_switch(SPANS);
-            let (asked, told) = (tables::request(key, version), tables::response(key, version));
-            let (asked, told) = (asked.expect("offered").name, told.expect("offered").name);
+            let (asked, reported) = (tables::request(key, version), tables::response(key, version));
+            let (asked, reported) = (asked.expect("offered").name, reported.expect("offered").name);
             rig.ask(key, version, &request(&rig, key, version));
             for sent in rig.sent() {
                 let is_old = sent.to.since == 1;
@@ -185,7 +185,7 @@ fn every_offset_is_translated_or_has_a_reason() {
                 let answer = response(&sent, if is_old { 200 } else { OFFSET });
                 rig.answer(&sent, &answer);
             }
-            seen.look(&rig.reply(), told, NUMBER, OFFSET);
+            seen.look(&rig.reply(), reported, NUMBER, OFFSET);
         }
     }
     assert!(seen.raw.is_empty(), "offsets that pass as they are: {:#?}", seen.raw);
@@ -208,13 +208,13 @@ fn a_field_that_nobody_knows_is_found() {
         Field::new(0, "LastCleanOffset", Type::Int64, 0, i16::MAX),
         Field::new(1, "OffsetCount", Type::Int32, 0, i16::MAX),
     ];
-    static UNHEARD_OF: Message = Message {
+    static UNKNOWN: Message = Message {
         key: 1,
         name: "FetchResponse",
         versions: Versions::new(99, 99),
         flexible: Versions::new(12, i16::MAX),
         fields: FIELDS,
     };
-    assert_eq!(offsets(&UNHEARD_OF), ["FetchResponse.LastCleanOffset".to_owned()].into());
+    assert_eq!(offsets(&UNKNOWN), ["FetchResponse.LastCleanOffset".to_owned()].into());
     assert_eq!(reason("FetchResponse.LastCleanOffset"), None);
 }

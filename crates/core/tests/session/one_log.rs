@@ -3,7 +3,9 @@
 //! The clusters have logs of batches, and answer from them. A consumer reads on where it is, and knows of no cluster.
 
 use crate::{
-    bodies::{Places, code, each, errors, fetch, good, list_offsets, of, offset_for_leader_epoch, produce},
+    bodies::{
+        TopicPartitions, code, each, errors, fetch, good, list_offsets, of, offset_for_leader_epoch, produce,
+    },
     harness::{BASE, MS, Rig, Sent, address},
 };
 use bytes::Bytes;
@@ -29,7 +31,7 @@ pub(crate) const PRIMARY: ClusterId = ClusterId(0);
 pub(crate) const SECONDARY: ClusterId = ClusterId(1);
 /// The secondary had 70 records of its own before it took over.
 pub(crate) const SPANS: &str = "0:0:0:200;201:1:70:";
-pub(crate) const ONE: Places<'static> = &[("orders", &[0])];
+pub(crate) const ONE: TopicPartitions<'static> = &[("orders", &[0])];
 /// Records of a batch.
 const BATCH: i64 = 10;
 
@@ -124,7 +126,7 @@ fn asked(sent: &Sent, field: &str) -> Vec<i64> {
     partitions.map(|partition| partition.int(field)).collect()
 }
 
-pub(crate) fn fetch_at(places: Places<'_>, offset: i64) -> Struct {
+pub(crate) fn fetch_at(places: TopicPartitions<'_>, offset: i64) -> Struct {
     let mut body = fetch(places);
     let partitions = body.structs_mut("Topics").flat_map(|topic| topic.structs_mut("Partitions"));
     partitions.for_each(|partition| partition.set("FetchOffset", offset));
@@ -263,8 +265,8 @@ fn partitions_on_both_clusters_are_read_with_one_fetch() {
     assert_eq!(went, [(PRIMARY, vec![150]), (SECONDARY, vec![80])]);
     assert_eq!(asked(&sent[1], "CurrentLeaderEpoch"), [5]);
     rig.answer(&sent[1], &Stored::new(0..90, 5).answer(&sent[1], SECONDARY, 1));
-    let told = each(FETCH, &rig.reply(), "HighWatermark");
-    assert_eq!(told, [of("orders", 0, -1), of("lines", 0, 221)], "as soon as one cluster has records");
+    let reported = each(FETCH, &rig.reply(), "HighWatermark");
+    assert_eq!(reported, [of("orders", 0, -1), of("lines", 0, 221)], "as soon as one cluster has records");
 }
 
 #[test]
@@ -422,8 +424,8 @@ fn producers_are_told_numbers() {
             partitions.for_each(|partition| partition.set("BaseOffset", 75));
             rig.answer(&sent, &answer);
         }
-        let told = each(PRODUCE, &rig.reply(), "BaseOffset");
-        assert_eq!(told, [of("orders", 0, 206), of("lines", 0, 206)], "version {version}");
+        let reported = each(PRODUCE, &rig.reply(), "BaseOffset");
+        assert_eq!(reported, [of("orders", 0, 206), of("lines", 0, 206)], "version {version}");
     }
 }
 
@@ -454,8 +456,8 @@ fn listed(rig: &mut Rig, time: i64, found: [(i64, i64); 2]) -> (i64, i64) {
 #[test]
 fn the_log_begins_on_one_cluster_and_ends_on_the_other() {
     let mut rig = after_switch(SPANS);
-    let untold = [(-9, -9), (-9, -9)];
-    assert_eq!(listed(&mut rig, -2, untold), (0, -1), "known here");
+    let unreported = [(-9, -9), (-9, -9)];
+    assert_eq!(listed(&mut rig, -2, unreported), (0, -1), "known here");
     assert_eq!(listed(&mut rig, -1, [(-9, -9), (131, -1)]), (262, -1));
     assert_eq!(listed(&mut rig, -1, [(-9, -9), (70, -1)]), (200, -1), "no record of the new span yet");
     // All records of the primary are deleted.

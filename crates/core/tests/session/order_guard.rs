@@ -2,7 +2,7 @@
 //! new cluster before the one that was failed.
 
 use crate::{
-    bodies::{Places, batch, code, errors, good, places, produce},
+    bodies::{TopicPartitions, batch, code, errors, good, places, produce},
     harness::{Rig, observation, topic},
     produce_stream::{feed, frame},
 };
@@ -10,9 +10,9 @@ use pointsman_core::session::Session;
 use pointsman_wire::value::Struct;
 use std::sync::Arc;
 
-const ONE: Places<'static> = &[("orders", &[0])];
+const ONE: TopicPartitions<'static> = &[("orders", &[0])];
 
-fn send(rig: &mut Rig, places: Places<'_>, sequence: i32) {
+fn send(rig: &mut Rig, places: TopicPartitions<'_>, sequence: i32) {
     rig.ask(0, 9, &produce(places, -1, Some((7, 0, sequence))));
 }
 
@@ -179,9 +179,9 @@ fn answered_backwards(rig: &mut Rig, batches: [(i32, i32); 2], codes: [i16; 2]) 
     }
     rig.ask(0, 9, &request);
     let sent = rig.sent_one();
-    let told = |index: i32, code| Struct::new().with("Index", index).with("ErrorCode", code);
-    let told = [told(batches[1].0, codes[1]), told(batches[0].0, codes[0])];
-    let topic = Struct::new().with("Name", "orders").with("PartitionResponses", told.to_vec());
+    let reported = |index: i32, code| Struct::new().with("Index", index).with("ErrorCode", code);
+    let reported = [reported(batches[1].0, codes[1]), reported(batches[0].0, codes[0])];
+    let topic = Struct::new().with("Name", "orders").with("PartitionResponses", reported.to_vec());
     rig.answer(&sent, &Struct::new().with("Responses", vec![topic]));
     rig.reply();
 }

@@ -37,8 +37,8 @@ fn without_a_cluster_metadata_has_the_known_topics_without_leaders() {
         for topic in answer.structs("Topics") {
             assert_eq!((topic.i16("ErrorCode"), topic.array("Partitions").len()), (0, 3), "{topic:?}");
             for (index, partition) in (0..).zip(topic.structs("Partitions")) {
-                let told = ["PartitionIndex", "LeaderId"].map(|field| partition.i32(field));
-                assert_eq!((partition.i16("ErrorCode"), told), (LEADER_NOT_AVAILABLE, [index, -1]));
+                let reported = ["PartitionIndex", "LeaderId"].map(|field| partition.i32(field));
+                assert_eq!((partition.i16("ErrorCode"), reported), (LEADER_NOT_AVAILABLE, [index, -1]));
                 assert!(version < 7 || partition.i32("LeaderEpoch") >= 3, "not older than what was shown");
             }
         }
@@ -68,11 +68,14 @@ fn without_a_cluster_topics_are_found_by_the_ids_that_clients_have() {
     let topic = |id: [u8; 16]| Value::from(Struct::new().with("TopicId", id).with("Name", Value::Null));
     rig.ask(3, 12, &Struct::new().with("Topics", vec![topic(orders), topic(other)]));
     let answer = rig.reply();
-    let told: Vec<_> = answer
+    let reported: Vec<_> = answer
         .structs("Topics")
         .map(|t| (t.str("Name"), t.get("TopicId").clone(), t.i16("ErrorCode")))
         .collect();
-    assert_eq!(told, [("", Value::Uuid(other), LEADER_NOT_AVAILABLE), ("orders", Value::Uuid(orders), 0)]);
+    assert_eq!(
+        reported,
+        [("", Value::Uuid(other), LEADER_NOT_AVAILABLE), ("orders", Value::Uuid(orders), 0)]
+    );
 }
 
 #[test]

@@ -1,15 +1,15 @@
 //! Cut-through of large Produce requests: however the bytes arrive, brokers get the same, and nothing waits for the end.
 
 use crate::{
-    bodies::{Places, at, batch, code, each, errors, good, list_offsets, of, places, produce},
+    bodies::{TopicPartitions, at, batch, code, each, errors, good, list_offsets, of, places, produce},
     harness::{Rig, Sent},
 };
 use bytes::{Bytes, BytesMut};
 use pointsman_core::{limits, session::Session};
 use pointsman_wire::value::{self, Struct, Value};
 
-pub(crate) const ONE: Places<'static> = &[("orders", &[1])];
-pub(crate) const SOME: Places<'static> = &[("orders", &[0, 1, 2]), ("lines", &[2])];
+pub(crate) const ONE: TopicPartitions<'static> = &[("orders", &[1])];
+pub(crate) const SOME: TopicPartitions<'static> = &[("orders", &[0, 1, 2]), ("lines", &[2])];
 pub(crate) const PRODUCER: Option<(i64, i16, i32)> = Some((7, 0, 10));
 
 pub(crate) fn frame(version: i16, body: &Struct) -> Vec<u8> {
@@ -210,7 +210,7 @@ fn without_acks_nothing_is_answered() {
 }
 
 #[test]
-fn the_gate_holds() {
+fn the_order_guard_holds() {
     let mut rig = Rig::new();
     rig.ask(0, 9, &produce(&[("orders", &[1])], -1, PRODUCER));
     rig.sent();

@@ -1,7 +1,7 @@
 //! Producer ids over switches: a client keeps the id that it has, and no cluster meets one that it knows from before.
 
 use crate::{
-    bodies::{Places, batch, code, errors, good, newest, produce},
+    bodies::{TopicPartitions, batch, code, errors, good, newest, produce},
     harness::{Rig, Sent},
     produce_stream::{feed, frame},
 };
@@ -17,8 +17,8 @@ use std::collections::HashSet;
 const INIT_PRODUCER_ID: i16 = 22;
 const DESCRIBE_PRODUCERS: i16 = 61;
 const LIST_TRANSACTIONS: i16 = 66;
-const SOME: Places<'static> = &[("orders", &[0, 1, 2]), ("lines", &[2])];
-const ONE: Places<'static> = &[("orders", &[1])];
+const SOME: TopicPartitions<'static> = &[("orders", &[0, 1, 2]), ("lines", &[2])];
+const ONE: TopicPartitions<'static> = &[("orders", &[1])];
 
 /// A batch with a right checksum, of as many bytes of records as asked.
 pub(crate) fn sound(id: i64, sequence: i32, attributes: i16, records: usize) -> Bytes {
@@ -33,7 +33,7 @@ pub(crate) fn sound(id: i64, sequence: i32, attributes: i16, records: usize) -> 
     whole.into()
 }
 
-pub(crate) fn produce_records(places: Places<'_>, records: &Bytes) -> Struct {
+pub(crate) fn produce_records(places: TopicPartitions<'_>, records: &Bytes) -> Struct {
     let mut body = produce(places, -1, None);
     for topic in body.structs_mut("TopicData") {
         topic.structs_mut("PartitionData").for_each(|p| p.set("Records", records.clone()));
@@ -191,8 +191,8 @@ fn an_id_that_is_too_large_is_refused_and_reported() {
         let sent = rig.sent_one();
         rig.answer(&sent, &Struct::new().with("ProducerId", 1i64 << 36).with("ProducerEpoch", 0));
         let reply = rig.reply();
-        let told = (reply.i16("ErrorCode"), reply.int("ProducerId"), reply.i16("ProducerEpoch"));
-        assert_eq!(told, (14, -1, -1), "a retriable error");
+        let reported = (reply.i16("ErrorCode"), reply.int("ProducerId"), reply.i16("ProducerEpoch"));
+        assert_eq!(reported, (14, -1, -1), "a retriable error");
         let cluster = ["primary", "secondary"][switches].into();
         assert_eq!(rig.signals, [Signal::ProducerIdTooLarge { cluster, id: 1 << 36 }]);
     }

@@ -94,7 +94,7 @@ fn joined(rig: &mut Rig, id: &str) {
 }
 
 /// What is answered here, without asking a cluster.
-fn told(rig: &mut Rig, (key, version): (i16, i16), request: &Struct) -> i16 {
+fn reported(rig: &mut Rig, (key, version): (i16, i16), request: &Struct) -> i16 {
     rig.ask(key, version, request);
     assert!(rig.sent().is_empty(), "api key {key}: the cluster is not asked");
     let reply = rig.reply();
@@ -115,7 +115,7 @@ fn a_member_of_another_cluster_is_told_so_without_asking_the_cluster() {
             (OFFSET_COMMIT, commit("old")),
             (JOIN_GROUP, join("old", false)),
         ] {
-            assert_eq!(told(&mut rig, api, &request), UNKNOWN_MEMBER_ID, "api key {} {round}", api.0);
+            assert_eq!(reported(&mut rig, api, &request), UNKNOWN_MEMBER_ID, "api key {} {round}", api.0);
         }
         rig.switch_back();
     }
@@ -135,9 +135,9 @@ fn franz_go_is_asked_to_join_again_and_is_not_told_that_it_was_lost() {
     rig.switch();
     let codes: Vec<_> = rig.replies().iter().map(|r| r.body.i16("ErrorCode")).collect();
     assert_eq!(codes, [REBALANCE_IN_PROGRESS; 2]);
-    assert_eq!(told(&mut rig, HEARTBEAT, &member("old")), REBALANCE_IN_PROGRESS);
-    assert_eq!(told(&mut rig, OFFSET_COMMIT, &commit("old")), REBALANCE_IN_PROGRESS);
-    assert_eq!(told(&mut rig, JOIN_GROUP, &join("old", false)), UNKNOWN_MEMBER_ID);
+    assert_eq!(reported(&mut rig, HEARTBEAT, &member("old")), REBALANCE_IN_PROGRESS);
+    assert_eq!(reported(&mut rig, OFFSET_COMMIT, &commit("old")), REBALANCE_IN_PROGRESS);
+    assert_eq!(reported(&mut rig, JOIN_GROUP, &join("old", false)), UNKNOWN_MEMBER_ID);
     joined(&mut rig, "new");
     let lost = Struct::new().with("ErrorCode", UNKNOWN_MEMBER_ID);
     exchange(&mut rig, HEARTBEAT, &member("new"), &lost);
@@ -148,7 +148,7 @@ fn a_new_member_that_claims_partitions_of_another_cluster_gives_them_up_first() 
     let mut rig = franz_go();
     joined(&mut rig, "old");
     rig.switch();
-    assert_eq!(told(&mut rig, JOIN_GROUP, &join("old", true)), UNKNOWN_MEMBER_ID);
+    assert_eq!(reported(&mut rig, JOIN_GROUP, &join("old", true)), UNKNOWN_MEMBER_ID);
     let nothing = [&[0, 1, 0, 0, 0, 0][..], &[0xff; 4], &[0; 4]].concat();
 
     let first = exchange(&mut rig, JOIN_GROUP, &join("", true), &given("new", MEMBER_ID_REQUIRED));
@@ -164,7 +164,7 @@ fn a_new_member_that_claims_partitions_of_another_cluster_gives_them_up_first() 
     exchange(&mut rig, JOIN_GROUP, &join("new", true), &given("new", 0));
     exchange(&mut rig, SYNC_GROUP, &member("new"), &Struct::new());
     assert_eq!(
-        told(&mut rig, OFFSET_COMMIT, &commit("new")),
+        reported(&mut rig, OFFSET_COMMIT, &commit("new")),
         REBALANCE_IN_PROGRESS,
         "of what it read elsewhere"
     );
@@ -181,11 +181,11 @@ fn a_new_member_that_claims_partitions_of_another_cluster_gives_them_up_first() 
 #[test]
 fn kafka_python_gives_up_its_partitions_first_if_it_learns_in_a_join_that_it_was_lost() {
     let nothing = [&[0, 1, 0, 0, 0, 0][..], &[0xff; 4], &[0; 4]].concat();
-    for told_in in [JOIN_GROUP, SYNC_GROUP] {
+    for reported_in in [JOIN_GROUP, SYNC_GROUP] {
         let mut rig = of_library("kafka-python");
         joined(&mut rig, "old");
-        let request = if told_in == JOIN_GROUP { join("old", false) } else { member("old") };
-        rig.ask(told_in.0, told_in.1, &request);
+        let request = if reported_in == JOIN_GROUP { join("old", false) } else { member("old") };
+        rig.ask(reported_in.0, reported_in.1, &request);
         rig.sent();
         rig.switch();
         assert_eq!(rig.reply().i16("ErrorCode"), UNKNOWN_MEMBER_ID);
@@ -195,8 +195,8 @@ fn kafka_python_gives_up_its_partitions_first_if_it_learns_in_a_join_that_it_was
         let sent = exchange(&mut rig, JOIN_GROUP, &join("new", false), &given("new", 0));
         assert_eq!(subscribed(&sent), nothing);
         exchange(&mut rig, SYNC_GROUP, &member("new"), &Struct::new());
-        assert_eq!(told(&mut rig, OFFSET_COMMIT, &commit("new")), REBALANCE_IN_PROGRESS);
-        assert_eq!(told(&mut rig, HEARTBEAT, &member("new")), REBALANCE_IN_PROGRESS, "it joins again");
+        assert_eq!(reported(&mut rig, OFFSET_COMMIT, &commit("new")), REBALANCE_IN_PROGRESS);
+        assert_eq!(reported(&mut rig, HEARTBEAT, &member("new")), REBALANCE_IN_PROGRESS, "it joins again");
 
         let again = exchange(&mut rig, JOIN_GROUP, &join("new", false), &given("new", 0));
         assert_eq!(subscribed(&again), subscription(false));
@@ -220,7 +220,7 @@ fn lost_in_join() -> Rig {
     let mut rig = of_library("kafka-python");
     joined(&mut rig, "old");
     rig.switch();
-    assert_eq!(told(&mut rig, JOIN_GROUP, &join("old", false)), UNKNOWN_MEMBER_ID);
+    assert_eq!(reported(&mut rig, JOIN_GROUP, &join("old", false)), UNKNOWN_MEMBER_ID);
     rig
 }
 
@@ -230,7 +230,7 @@ fn kafka_python_gets_no_partitions_until_a_heartbeat_proves_that_it_applied_the_
     for id in ["", "new", "new"] {
         assert!(!asks_for_partitions(&mut rig, id));
     }
-    assert_eq!(told(&mut rig, HEARTBEAT, &member("new")), REBALANCE_IN_PROGRESS);
+    assert_eq!(reported(&mut rig, HEARTBEAT, &member("new")), REBALANCE_IN_PROGRESS);
     assert!(asks_for_partitions(&mut rig, "new"));
 }
 
@@ -253,7 +253,7 @@ fn kafka_python_gives_up_its_positions_if_the_commit_before_a_join_finds_it_lost
         if is_drain {
             rig.fence_produces();
             rig.drain(true);
-            assert_eq!(told(&mut rig, HEARTBEAT, &member("old")), REBALANCE_IN_PROGRESS);
+            assert_eq!(reported(&mut rig, HEARTBEAT, &member("old")), REBALANCE_IN_PROGRESS);
             rig.fence_consumers();
             rig.follow();
         } else {
@@ -265,7 +265,7 @@ fn kafka_python_gives_up_its_positions_if_the_commit_before_a_join_finds_it_lost
             );
             rig.switch();
         }
-        assert_eq!(told(&mut rig, OFFSET_COMMIT, &commit("old")), UNKNOWN_MEMBER_ID);
+        assert_eq!(reported(&mut rig, OFFSET_COMMIT, &commit("old")), UNKNOWN_MEMBER_ID);
         assert!(!asks_for_partitions(&mut rig, ""));
     }
 }
@@ -275,9 +275,9 @@ fn a_member_that_has_given_up_everything_need_not_do_it_again() {
     let mut rig = of_library("kafka-python");
     joined(&mut rig, "old");
     rig.switch();
-    assert_eq!(told(&mut rig, JOIN_GROUP, &join("old", false)), UNKNOWN_MEMBER_ID);
+    assert_eq!(reported(&mut rig, JOIN_GROUP, &join("old", false)), UNKNOWN_MEMBER_ID);
     joined(&mut rig, "new");
-    assert_eq!(told(&mut rig, HEARTBEAT, &member("new")), REBALANCE_IN_PROGRESS);
+    assert_eq!(reported(&mut rig, HEARTBEAT, &member("new")), REBALANCE_IN_PROGRESS);
     rig.ask(JOIN_GROUP.0, JOIN_GROUP.1, &join("new", false));
     rig.sent();
     rig.switch_back();
@@ -291,14 +291,18 @@ fn who_gives_up_its_partitions_by_itself_keeps_its_topics() {
     let mut rig = of_library("kafka-python");
     joined(&mut rig, "old");
     rig.switch();
-    assert_eq!(told(&mut rig, JOIN_GROUP, &join("old", false)), UNKNOWN_MEMBER_ID, "and now by a heartbeat");
-    assert_eq!(told(&mut rig, HEARTBEAT, &member("old")), UNKNOWN_MEMBER_ID);
+    assert_eq!(
+        reported(&mut rig, JOIN_GROUP, &join("old", false)),
+        UNKNOWN_MEMBER_ID,
+        "and now by a heartbeat"
+    );
+    assert_eq!(reported(&mut rig, HEARTBEAT, &member("old")), UNKNOWN_MEMBER_ID);
     let sent = exchange(&mut rig, JOIN_GROUP, &join("", false), &given("new", 0));
     assert_eq!(subscribed(&sent), subscription(false));
     let mut rig = of_library("another");
     joined(&mut rig, "old");
     rig.switch();
-    assert_eq!(told(&mut rig, JOIN_GROUP, &join("old", false)), UNKNOWN_MEMBER_ID);
+    assert_eq!(reported(&mut rig, JOIN_GROUP, &join("old", false)), UNKNOWN_MEMBER_ID);
     let sent = exchange(&mut rig, JOIN_GROUP, &join("", false), &given("new", 0));
     assert_eq!(subscribed(&sent), subscription(false));
 }
@@ -326,7 +330,7 @@ fn with_one_log_claims_outlive_a_planned_switch_but_no_failover() {
         }
         rig.one_log = Some(logs.into());
         rig.switch();
-        assert_eq!(told(&mut rig, JOIN_GROUP, &join("old", true)), UNKNOWN_MEMBER_ID);
+        assert_eq!(reported(&mut rig, JOIN_GROUP, &join("old", true)), UNKNOWN_MEMBER_ID);
         let sent = exchange(&mut rig, JOIN_GROUP, &join("", true), &given("new", 0));
         assert_eq!(subscribed(&sent) == subscription(true), is_planned);
     }
@@ -344,7 +348,7 @@ fn while_no_cluster_serves_members_look_for_a_coordinator_instead_of_joining() {
     assert_eq!(codes, [NOT_COORDINATOR; 2]);
     for (api, request) in [(JOIN_GROUP, join("", false)), (HEARTBEAT, member("m")), (SYNC_GROUP, member("m"))]
     {
-        assert_eq!(told(&mut rig, api, &request), NOT_COORDINATOR, "api key {}", api.0);
+        assert_eq!(reported(&mut rig, api, &request), NOT_COORDINATOR, "api key {}", api.0);
     }
 }
 
@@ -359,17 +363,17 @@ fn a_connection_that_joins_several_times_at_once_is_one_member() {
     rig.ask(JOIN_GROUP.0, JOIN_GROUP.1, &join("", false));
     assert!(rig.sent().is_empty(), "it waits for the first one's answer");
     rig.answer(&first, &given("new", MEMBER_ID_REQUIRED));
-    let told: Vec<_> =
+    let reported: Vec<_> =
         rig.replies().iter().map(|r| (r.body.i16("ErrorCode"), r.body.str("MemberId").to_owned())).collect();
-    assert_eq!(told, vec![(MEMBER_ID_REQUIRED, "new".to_owned()); 2]);
+    assert_eq!(reported, vec![(MEMBER_ID_REQUIRED, "new".to_owned()); 2]);
 
     exchange(&mut rig, JOIN_GROUP, &join("new", false), &given("new", 0));
     exchange(&mut rig, SYNC_GROUP, &member("new"), &Struct::new());
-    assert_eq!(told_id(&mut rig), "new", "it forgot that it has joined");
+    assert_eq!(assigned_id(&mut rig), "new", "it forgot that it has joined");
 }
 
 /// What a JoinGroup without an id is told here, without asking the cluster.
-fn told_id(rig: &mut Rig) -> String {
+fn assigned_id(rig: &mut Rig) -> String {
     rig.ask(JOIN_GROUP.0, JOIN_GROUP.1, &join("", false));
     assert!(rig.sent().is_empty(), "the cluster is not asked");
     let reply = rig.reply();
@@ -395,7 +399,7 @@ fn a_membership_that_is_over_is_not_given_again() {
         joined(&mut rig, "m");
         exchange(&mut rig, api, &request, answer);
         exchange(&mut rig, JOIN_GROUP, &join("", false), &given("next", MEMBER_ID_REQUIRED));
-        assert_eq!(told_id(&mut rig), "next", "after api key {}", api.0);
+        assert_eq!(assigned_id(&mut rig), "next", "after api key {}", api.0);
         rig.switch_back();
         joined(&mut rig, "there");
     }

@@ -73,26 +73,26 @@ fn of_batch(sent: &Sent) -> ((i64, i16), i32) {
 /// A whole transaction of a client that says which partitions it writes to, with a batch of this sequence number, which is to be another on
 /// the cluster. Returns the producers that the cluster was told.
 fn transaction(rig: &mut Rig, producer: (i64, i16), sequence: i32, expected: i32) -> Vec<(i64, i16)> {
-    let mut told = Vec::new();
+    let mut reported = Vec::new();
     rig.ask(ADD_PARTITIONS, 3, &add_partitions(producer));
     let sent = rig.sent_one();
-    told.push(added(&sent));
+    reported.push(added(&sent));
     rig.answer(&sent, &Struct::new());
     rig.ask(0, 9, &produce_records(ONE, &sound(producer.0, sequence, TRANSACTIONAL, 50)));
     let sent = rig.sent_one();
     let (written, found) = of_batch(&sent);
     assert_eq!(found, expected);
-    told.push(written);
+    reported.push(written);
     rig.answer(&sent, &good(&sent));
     let (offsets, end) = (of(producer).with("GroupId", "g"), of(producer).with("Committed", true));
     for (key, body) in [(ADD_OFFSETS, offsets), (END_TXN, end)] {
         rig.ask(key, 3, &body);
         let sent = rig.sent_one();
-        told.push((sent.body.int("ProducerId"), sent.body.i16("ProducerEpoch")));
+        reported.push((sent.body.int("ProducerId"), sent.body.i16("ProducerEpoch")));
         rig.answer(&sent, &Struct::new());
     }
     assert!(rig.replies().iter().all(|r| r.body.i16("ErrorCode") == 0));
-    told
+    reported
 }
 
 #[test]

@@ -76,10 +76,10 @@ fn forgotten(sent: &Sent) -> Vec<Spot> {
         .collect()
 }
 
-type Told = (i32, i32, Vec<(Spot, bool)>);
+type Summary = (i32, i32, Vec<(Spot, bool)>);
 
 /// Broker, epoch and partitions of what was sent.
-fn told(sent: &[Sent]) -> Vec<Told> {
+fn reported(sent: &[Sent]) -> Vec<Summary> {
     sent.iter().map(|s| (s.node, s.body.i32("ShareSessionEpoch"), named(s))).collect()
 }
 
@@ -116,7 +116,7 @@ fn entries(rig: &Rig, reply: &Struct) -> Vec<(&'static str, i32, i16, bool)> {
 fn reader_of_two() -> Rig {
     let mut rig = Rig::with(cluster("primary", Some(primary_topics())), None);
     let sent = ask(&mut rig, SHARE_FETCH, 0, &[("orders", 0, false), ("lines", 0, false)], &[]);
-    assert_eq!(told(&sent), [(1, 0, vec![((ORDERS, 0), false)]), (2, 0, vec![((LINES, 0), false)])]);
+    assert_eq!(reported(&sent), [(1, 0, vec![((ORDERS, 0), false)]), (2, 0, vec![((LINES, 0), false)])]);
     sent.iter().for_each(|s| answer(&mut rig, s, None));
     assert_eq!(rig.reply().i16("ErrorCode"), 0);
     rig
@@ -135,7 +135,7 @@ fn leader_moves(rig: &mut Rig, name: &str, leaders: &[i32]) {
 fn who_asks_at_another_slot_than_the_leaders_is_told_where_the_leader_is() {
     let mut rig = Rig::new();
     let sent = ask(&mut rig, SHARE_FETCH, 0, &[("orders", 0, false), ("orders", 1, false)], &[]);
-    assert_eq!(told(&sent), [(1, 0, vec![((ORDERS, 0), false)])]);
+    assert_eq!(reported(&sent), [(1, 0, vec![((ORDERS, 0), false)])]);
     assert_eq!(sent[0].body.str("MemberId"), "member");
     assert_eq!(sent[0].body.i32("MaxWaitMs"), 0, "it is told at once");
     answer(&mut rig, &sent[0], Some((ORDERS, 0)));
@@ -146,7 +146,7 @@ fn who_asks_at_another_slot_than_the_leaders_is_told_where_the_leader_is() {
     assert_eq!(reply.structs("NodeEndpoints").next().expect("its address").i32("Port"), 9093);
 
     let sent = ask(&mut rig, SHARE_FETCH, 1, &[], &[("orders", 1)]);
-    assert_eq!(told(&sent), [(1, 1, vec![])]);
+    assert_eq!(reported(&sent), [(1, 1, vec![])]);
     assert_eq!(sent[0].body.i32("MaxWaitMs"), 500);
     answer(&mut rig, &sent[0], None);
     let reply = rig.reply();
@@ -185,7 +185,7 @@ fn a_client_whose_leader_has_moved_is_told_so_until_it_asks_there() {
 fn behind_one_port_requests_are_split_by_leader_and_answers_are_one() {
     let mut rig = reader_of_two();
     let sent = ask(&mut rig, SHARE_FETCH, 1, &[("lines", 0, true)], &[]);
-    assert_eq!(told(&sent), [(1, 1, vec![]), (2, 1, vec![((LINES, 0), true)])]);
+    assert_eq!(reported(&sent), [(1, 1, vec![]), (2, 1, vec![((LINES, 0), true)])]);
     assert_eq!(rig.session.intake(sent[0].to, 1 << 20), Intake::Collect, "a part is not streamed");
     answer(&mut rig, &sent[0], Some((ORDERS, 0)));
     assert!(rig.replies().is_empty(), "both answers are one");
@@ -194,15 +194,15 @@ fn behind_one_port_requests_are_split_by_leader_and_answers_are_one() {
     assert_eq!(entries(&rig, &reply), [("orders", 0, 0, true), ("lines", 0, 0, true)]);
 
     let sent = ask(&mut rig, SHARE_ACKNOWLEDGE, 2, &[("orders", 0, true)], &[]);
-    assert_eq!(told(&sent), [(1, 2, vec![((ORDERS, 0), true)])], "only whom it concerns");
+    assert_eq!(reported(&sent), [(1, 2, vec![((ORDERS, 0), true)])], "only whom it concerns");
     answer(&mut rig, &sent[0], None);
     rig.reply();
     let sent = ask(&mut rig, SHARE_FETCH, 3, &[], &[]);
-    assert_eq!(told(&sent), [(1, 3, vec![]), (2, 2, vec![])], "each broker counts its own requests");
+    assert_eq!(reported(&sent), [(1, 3, vec![]), (2, 2, vec![])], "each broker counts its own requests");
     sent.iter().for_each(|s| answer(&mut rig, s, None));
     rig.reply();
     let sent = ask(&mut rig, SHARE_ACKNOWLEDGE, -1, &[("orders", 0, true)], &[]);
-    assert_eq!(told(&sent), [(1, -1, vec![((ORDERS, 0), true)]), (2, -1, vec![])], "all of them end");
+    assert_eq!(reported(&sent), [(1, -1, vec![((ORDERS, 0), true)]), (2, -1, vec![])], "all of them end");
     sent.iter().for_each(|s| answer(&mut rig, s, None));
     assert_eq!(rig.reply().i16("ErrorCode"), 0);
     assert_eq!(refusal(&mut rig, SHARE_FETCH, 4, &[]), SHARE_SESSION_NOT_FOUND);
@@ -239,7 +239,7 @@ fn while_consumers_stay_behind_any_slot_serves_every_partition() {
     rig.reply();
     rig.drain(false);
     let sent = ask(&mut rig, SHARE_FETCH, 1, &[("orders", 1, false)], &[]);
-    assert_eq!(told(&sent), [(1, 1, vec![]), (2, 0, vec![((ORDERS, 1), false)])]);
+    assert_eq!(reported(&sent), [(1, 1, vec![]), (2, 0, vec![((ORDERS, 1), false)])]);
     assert_eq!(sent[0].body.str("MemberId"), "member");
     assert_ne!(sent[1].body.str("MemberId"), "member", "which another connection has a session for");
 }
@@ -279,7 +279,7 @@ fn a_partition_that_moves_behind_one_port_is_forgotten_here_and_named_there() {
     let mut rig = reader_of_two();
     leader_moves(&mut rig, "lines", &[3, 3, 3]);
     let sent = ask(&mut rig, SHARE_FETCH, 1, &[("lines", 0, true)], &[]);
-    assert_eq!(told(&sent), [(1, 1, vec![]), (2, 1, vec![])]);
+    assert_eq!(reported(&sent), [(1, 1, vec![]), (2, 1, vec![])]);
     assert_eq!(forgotten(&sent[1]), [(LINES, 0)]);
     sent.iter().for_each(|s| answer(&mut rig, s, None));
     let reply = rig.reply();
@@ -289,7 +289,7 @@ fn a_partition_that_moves_behind_one_port_is_forgotten_here_and_named_there() {
         "its records are given again"
     );
     let sent = ask(&mut rig, SHARE_FETCH, 2, &[], &[]);
-    assert_eq!(told(&sent), [(1, 2, vec![]), (3, 0, vec![((LINES, 0), false)])]);
+    assert_eq!(reported(&sent), [(1, 2, vec![]), (3, 0, vec![((LINES, 0), false)])]);
 }
 
 #[test]
@@ -315,7 +315,7 @@ fn goes_on_without_broker_2(rig: &mut Rig) {
     entries.sort_unstable();
     assert_eq!(entries, [("lines", 0, NOT_LEADER_OR_FOLLOWER, false), ("orders", 0, 0, true)]);
     let sent = ask(rig, SHARE_FETCH, 2, &[], &[]);
-    assert_eq!(told(&sent), [(1, 2, vec![]), (2, 0, vec![((LINES, 0), false)])]);
+    assert_eq!(reported(&sent), [(1, 2, vec![]), (2, 0, vec![((LINES, 0), false)])]);
 }
 
 /// A client that gives a partition up acknowledges what it has of it in the same request.
@@ -323,11 +323,11 @@ fn goes_on_without_broker_2(rig: &mut Rig) {
 fn the_last_acknowledgements_of_a_partition_reach_its_broker() {
     let mut rig = reader_of_two();
     let sent = ask(&mut rig, SHARE_FETCH, 1, &[("lines", 0, true)], &[("lines", 0)]);
-    assert_eq!(told(&sent), [(1, 1, vec![]), (2, 1, vec![((LINES, 0), true)])]);
+    assert_eq!(reported(&sent), [(1, 1, vec![]), (2, 1, vec![((LINES, 0), true)])]);
     assert_eq!(forgotten(&sent[1]), [(LINES, 0)]);
     sent.iter().for_each(|s| answer(&mut rig, s, None));
     rig.reply();
-    assert_eq!(told(&ask(&mut rig, SHARE_FETCH, 2, &[], &[])), [(1, 2, vec![])]);
+    assert_eq!(reported(&ask(&mut rig, SHARE_FETCH, 2, &[], &[])), [(1, 2, vec![])]);
 }
 
 fn refusal(rig: &mut Rig, api: (i16, i16), epoch: i32, asked: Asked<'_>) -> i16 {
@@ -344,7 +344,7 @@ fn a_client_begins_anew_where_its_session_is_another_or_gone() {
     rig.switch();
     assert_eq!(refusal(&mut rig, SHARE_FETCH, 1, &[]), SHARE_SESSION_NOT_FOUND);
     let sent = ask(&mut rig, SHARE_FETCH, 0, &[("orders", 0, false)], &[]);
-    assert_eq!(told(&sent), [(2, 0, vec![((0xb1, 0), false)])]);
+    assert_eq!(reported(&sent), [(2, 0, vec![((0xb1, 0), false)])]);
 }
 
 #[test]

@@ -2,7 +2,8 @@
 
 use crate::{
     bodies::{
-        Places, at, code, each, errors, good, list_offsets, of, offset_for_leader_epoch, places, produce,
+        TopicPartitions, at, code, each, errors, good, list_offsets, of, offset_for_leader_epoch, places,
+        produce,
     },
     harness::{Rig, Sent, observation, primary_topics, topic},
 };
@@ -10,7 +11,7 @@ use pointsman_core::Now;
 use pointsman_wire::value::{Struct, Value};
 use std::time::Duration;
 
-const MIXED: Places<'static> = &[("orders", &[2, 1, 0]), ("lines", &[2, 0])];
+const MIXED: TopicPartitions<'static> = &[("orders", &[2, 1, 0]), ("lines", &[2, 0])];
 
 /// Feeds a request over three brokers and checks how it is split.
 fn split(rig: &mut Rig, key: i16, version: i16, body: &Struct) -> Vec<Sent> {

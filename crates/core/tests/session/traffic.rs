@@ -8,7 +8,7 @@ mod policies;
 mod usage;
 
 use crate::{
-    bodies::{Places, batch, errors, good, produce},
+    bodies::{TopicPartitions, batch, errors, good, produce},
     harness::{Rig, Sent, cluster, primary_topics},
     produce_stream::{feed, frame, left},
     stream::passed,
@@ -26,8 +26,8 @@ use std::{path::Path, sync::Arc, time::Duration};
 
 const SECOND: Duration = Duration::from_secs(1);
 /// Broker 2 of the primary leads all of these.
-const ORDERS: Places<'static> = &[("orders", &[1])];
-const BOTH: Places<'static> = &[("orders", &[1]), ("lines", &[0])];
+const ORDERS: TopicPartitions<'static> = &[("orders", &[1])];
+const BOTH: TopicPartitions<'static> = &[("orders", &[1]), ("lines", &[0])];
 
 /// A connection of `User:alice` with the client id `client`.
 pub(crate) struct Governed {
@@ -56,7 +56,7 @@ fn records(bytes: u32, sequence: Option<i32>) -> Bytes {
     records.into()
 }
 
-fn batches(places: Places<'_>, bytes: u32, sequence: Option<i32>) -> Struct {
+fn batches(places: TopicPartitions<'_>, bytes: u32, sequence: Option<i32>) -> Struct {
     set_each(produce(places, -1, None), ["TopicData", "PartitionData", "Records"], records(bytes, sequence))
 }
 
@@ -155,7 +155,7 @@ impl Governed {
         self.rig.reply()
     }
 
-    fn produce(&mut self, places: Places<'_>, bytes: u32, sequence: Option<i32>) -> Struct {
+    fn produce(&mut self, places: TopicPartitions<'_>, bytes: u32, sequence: Option<i32>) -> Struct {
         self.send(&batches(places, bytes, sequence));
         self.acknowledge(0)
     }
@@ -165,7 +165,7 @@ impl Governed {
         self.fetch_with(request, bytes, ("HighWatermark", 100))
     }
 
-    /// The same with a number in a field of each partition.
+    /// Like [`Self::fetch`], with a number in a field of each partition.
     fn fetch_with(
         &mut self,
         request: &Struct,

@@ -63,8 +63,8 @@ fn broker(listener: TcpListener, keys: &Keys, number: usize) {
             // A client that goes away is a result of its own.
             let mut asked = [0; 4];
             if stream.read_exact(&mut asked).is_ok() {
-                let said = format!("{} broker {number}", String::from_utf8_lossy(&asked));
-                let _ = stream.write_all(said.as_bytes()).and_then(|()| stream.flush());
+                let greeting = format!("{} broker {number}", String::from_utf8_lossy(&asked));
+                let _ = stream.write_all(greeting.as_bytes()).and_then(|()| stream.flush());
                 stream.conn.send_close_notify();
                 let _ = stream.flush();
             }
@@ -80,9 +80,9 @@ fn ask(proxy: SocketAddr, keys: &Keys, name: &str) -> std::io::Result<(String, O
     let session = ClientConnection::new(keys.client.clone(), name).expect("a session");
     let mut stream = StreamOwned::new(session, stream);
     stream.write_all(b"who?")?;
-    let mut said = String::new();
-    stream.read_to_string(&mut said)?;
-    Ok((said, stream.conn.alpn_protocol().map(<[u8]>::to_vec)))
+    let mut greeting = String::new();
+    stream.read_to_string(&mut greeting)?;
+    Ok((greeting, stream.conn.alpn_protocol().map(<[u8]>::to_vec)))
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -93,20 +93,20 @@ async fn tls_is_not_touched_and_its_server_name_says_which_slot_is_meant() {
     }
     let proxy = world.proxy[0];
 
-    let told = tokio::task::spawn_blocking(move || {
+    let reported = tokio::task::spawn_blocking(move || {
         let slots = ["b0.kafka.test", "b1.kafka.test", "B2.kafka.test"].map(|name| ask(proxy, &keys, name));
         let bootstrap = [(); 3].map(|()| ask(proxy, &keys, "kafka.test"));
         (slots, bootstrap)
     });
-    let (slots, bootstrap) = told.await.expect("it ends");
+    let (slots, bootstrap) = reported.await.expect("it ends");
 
     for (number, answer) in slots.into_iter().enumerate() {
-        let (said, protocol) = answer.unwrap_or_else(|e| panic!("broker {number}: {e}"));
-        assert_eq!((said, protocol.as_deref()), (format!("who? broker {number}"), Some(&b"kafka"[..])));
+        let (greeting, protocol) = answer.unwrap_or_else(|e| panic!("broker {number}: {e}"));
+        assert_eq!((greeting, protocol.as_deref()), (format!("who? broker {number}"), Some(&b"kafka"[..])));
     }
-    let mut said: Vec<String> = bootstrap.into_iter().map(|a| a.expect("an answer").0).collect();
-    said.sort();
-    assert_eq!(said, ["who? broker 0", "who? broker 1", "who? broker 2"], "the bootstrap name is spread");
+    let mut greeting: Vec<String> = bootstrap.into_iter().map(|a| a.expect("an answer").0).collect();
+    greeting.sort();
+    assert_eq!(greeting, ["who? broker 0", "who? broker 1", "who? broker 2"], "the bootstrap name is spread");
 }
 
 /// A ClientHello for a host, as rustls writes it.

@@ -147,7 +147,7 @@ async fn with_each_slot_alone_a_slot_that_moves_leaves_the_others_in_place() {
     let mut world = World::new([2, 2], Passthrough::default()).await;
     let (mut moving, mut left) = world.pair(0, PRIMARY).await;
     moving.greet(&mut left).await;
-    let (mut staying, mut broker) = world.pair(1, PRIMARY).await;
+    let (mut kept, mut broker) = world.pair(1, PRIMARY).await;
     let stays =
         Slot::To { cluster: world.clusters[PRIMARY].clone(), since: world.generation, planned: false };
     world.publish(vec![Slot::Wait { planned: false }, stays.clone()]);
@@ -159,7 +159,7 @@ async fn with_each_slot_alone_a_slot_that_moves_leaves_the_others_in_place() {
     assert_eq!(moving.rest().await.1, End::Reset);
     let (mut client, mut new) = world.pair(0, SECONDARY).await;
     client.greet(&mut new).await;
-    staying.greet(&mut broker).await;
+    kept.greet(&mut broker).await;
 }
 
 #[tokio::test]
@@ -237,8 +237,8 @@ async fn connection_failures_of_real_traffic_eject_a_broker_and_its_slot_uses_th
 async fn ports_do_not_move_apart_after_a_minority_loss() {
     let outliers = OutlierRules { failures: 1, ..OutlierRules::default() };
     let mut world = World::new([5, 3], Passthrough { outliers, ..Passthrough::default() }).await;
-    let (mut staying, mut broker) = world.pair(4, PRIMARY).await;
-    staying.greet(&mut broker).await;
+    let (mut kept, mut broker) = world.pair(4, PRIMARY).await;
+    kept.greet(&mut broker).await;
     let dead: Vec<_> = world.brokers[PRIMARY].drain(..2).collect();
     drop(dead);
 
@@ -250,6 +250,6 @@ async fn ports_do_not_move_apart_after_a_minority_loss() {
     }
 
     assert_eq!(world.metrics.ejections.value(), 2);
-    staying.greet(&mut broker).await;
+    kept.greet(&mut broker).await;
     assert!(world.nobody_comes(SECONDARY));
 }

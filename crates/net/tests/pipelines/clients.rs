@@ -63,8 +63,8 @@ fn judge(access: &Access, asked: &Asked, answer: &Bytes) -> Result<(), String> {
         return fault("another answer came");
     }
     if *key == API_VERSIONS {
-        let offer = value::decode_response(*key, *version, answer).map_err(|e| e.to_string())?.1;
-        let is_whole = offer.i16("ErrorCode") == 0 && offer.structs("ApiKeys").count() > 50;
+        let api_versions = value::decode_response(*key, *version, answer).map_err(|e| e.to_string())?.1;
+        let is_whole = api_versions.i16("ErrorCode") == 0 && api_versions.structs("ApiKeys").count() > 50;
         return if is_whole { Ok(()) } else { fault("not what is offered") };
     }
     let direct = model::answer(*key, body, access.epoch_base);

@@ -52,10 +52,11 @@ pub(crate) fn answer(key: i16, request: &Struct, epoch_base: i32) -> Struct {
             request,
             ["TopicData", "Name", "PartitionData", "Index"],
             ["Responses", "Name", "PartitionResponses", "Index"],
-            |asked, told| {
+            |asked, reported| {
                 let got = asked.bytes("Records").map_or(&[][..], |bytes| bytes);
                 let intact = got.len() <= LARGEST && got == records(got.len());
-                told.with("BaseOffset", if intact { i64::try_from(got.len()).unwrap_or(-1) } else { -1 })
+                reported
+                    .with("BaseOffset", if intact { i64::try_from(got.len()).unwrap_or(-1) } else { -1 })
                     .with("LogAppendTimeMs", -1)
                     .with("LogStartOffset", 0)
             },
@@ -64,9 +65,10 @@ pub(crate) fn answer(key: i16, request: &Struct, epoch_base: i32) -> Struct {
             request,
             ["Topics", "Topic", "Partitions", "Partition"],
             ["Responses", "Topic", "Partitions", "PartitionIndex"],
-            |asked, told| {
+            |asked, reported| {
                 let len = usize::try_from(asked.int("FetchOffset")).unwrap_or(0);
-                told.with("HighWatermark", asked.int("FetchOffset"))
+                reported
+                    .with("HighWatermark", asked.int("FetchOffset"))
                     .with("LastStableOffset", -1)
                     .with("AbortedTransactions", Value::Null)
                     .with("PreferredReadReplica", -1)
@@ -77,8 +79,9 @@ pub(crate) fn answer(key: i16, request: &Struct, epoch_base: i32) -> Struct {
             request,
             ["Topics", "Name", "Partitions", "PartitionIndex"],
             ["Topics", "Name", "Partitions", "PartitionIndex"],
-            |asked, told| {
-                told.with("Offset", 100 + asked.i32("PartitionIndex"))
+            |asked, reported| {
+                reported
+                    .with("Offset", 100 + asked.i32("PartitionIndex"))
                     .with("Timestamp", 7)
                     .with("LeaderEpoch", -1)
             },
@@ -92,9 +95,9 @@ fn echo(
     request: &Struct,
     [topics, name, partitions, index]: [&'static str; 4],
     [to_topics, to_name, to_partitions, to_index]: [&'static str; 4],
-    tell: impl Fn(&Struct, Struct) -> Struct,
+    fill: impl Fn(&Struct, Struct) -> Struct,
 ) -> Struct {
-    let partition = |p: &Struct| tell(p, Struct::new().with(to_index, p.i32(index)));
+    let partition = |p: &Struct| fill(p, Struct::new().with(to_index, p.i32(index)));
     let topic = |t: &Struct| {
         let head = match t.str(name) {
             "" => Struct::new().with("TopicId", t.uuid("TopicId")),

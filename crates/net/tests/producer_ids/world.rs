@@ -182,8 +182,8 @@ impl World {
             let indexes = vec![Value::from(partition)];
             let topic = Struct::new().with("Name", TOPIC).with("PartitionIndexes", indexes);
             let request = Struct::new().with("Topics", vec![topic]);
-            let told = connection.call(DESCRIBE_PRODUCERS, 0, &request).await.expect("an answer");
-            let partitions = told.structs("Topics").flat_map(|t| t.structs("Partitions"));
+            let reported = connection.call(DESCRIBE_PRODUCERS, 0, &request).await.expect("an answer");
+            let partitions = reported.structs("Topics").flat_map(|t| t.structs("Partitions"));
             let producers = partitions.flat_map(|p| p.structs("ActiveProducers"));
             all.extend(
                 producers.map(|p| Remembered { id: p.int("ProducerId"), epoch: p.int("ProducerEpoch") }),
@@ -210,10 +210,10 @@ async fn open(address: &str) -> Connection {
 async fn observed(name: &str, cluster: &pointsman_sandbox::Cluster) -> Arc<Cluster> {
     let connection = open(&addresses(cluster)[0]).await;
     let all = Struct::new().with("Topics", Value::Null);
-    let told = connection.call(METADATA, 12, &all).await.expect("metadata");
+    let reported = connection.call(METADATA, 12, &all).await.expect("metadata");
     let (topology, mut body) = (TopologyCell::default(), Vec::new());
     let message = tables::response(METADATA, 12).expect("a version of the tables");
-    value::encode(message, 12, &told, &mut body).expect("what was decoded");
+    value::encode(message, 12, &reported, &mut body).expect("what was decoded");
     topology.merge(&rules::observe(12, &body, true).expect("metadata"), Now::ZERO);
     let bootstrap =
         cluster.addresses().into_iter().map(|a| Address { host: "127.0.0.1".into(), port: a.port() });

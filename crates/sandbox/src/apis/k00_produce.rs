@@ -170,7 +170,7 @@ fn answer(call: &Call<'_>, topics: &[(&Struct, Vec<Part>)]) -> Struct {
             Outcome::Done { code, base, append_time, start } => (code, base, append_time, start),
             Outcome::Waiting { .. } => (REQUEST_TIMED_OUT, -1, -1, -1),
         };
-        let mut told = Struct::new()
+        let mut entry = Struct::new()
             .with("Index", part.index)
             .with("ErrorCode", code)
             .with("BaseOffset", base)
@@ -179,10 +179,10 @@ fn answer(call: &Call<'_>, topics: &[(&Struct, Vec<Part>)]) -> Struct {
         let topic = part.topic.as_deref().filter(|_| code == NOT_LEADER_OR_FOLLOWER);
         if let Some((leader, broker)) = topic.and_then(|t| current_leader(&world, call.broker, t, part.index))
         {
-            told.set("CurrentLeader", Value::Struct(leader));
+            entry.set("CurrentLeader", Value::Struct(leader));
             leaders.extend(broker);
         }
-        told
+        entry
     };
     let responses = topics.iter().map(|(topic, parts)| {
         Struct::new()

@@ -17,7 +17,7 @@ use std::{sync::Arc, time::Instant};
 use uuid::Uuid;
 
 /// From this version on a client that asks the wrong broker is told the right one.
-const TELLS_LEADER: i16 = 12;
+const REPORTS_LEADER: i16 = 12;
 
 /// From this version on followers serve consumers too (KIP-392).
 const FOLLOWERS_SERVE: i16 = 11;
@@ -75,7 +75,7 @@ fn asked(call: &Call<'_>) -> (Vec<Wanted>, Vec<(Named, i32)>) {
                 max_bytes: usize::try_from(p.int("PartitionMaxBytes")).unwrap_or(0),
                 leader_epoch: if call.version >= 9 { p.i32("CurrentLeaderEpoch") } else { -1 },
                 last_epoch: if call.version >= 12 { p.i32("LastFetchedEpoch") } else { -1 },
-                told: None,
+                reported: None,
             });
         }
     }
@@ -159,13 +159,13 @@ fn find(call: &Call<'_>, world: &mut World, wanted: &Wanted, room: usize, first:
     let key = match locate(call, world, wanted) {
         Ok((_, key)) => key,
         Err(code) => {
-            let tells =
-                matches!(code, NOT_LEADER_OR_FOLLOWER | FENCED_LEADER_EPOCH) && call.version >= TELLS_LEADER;
+            let reports_leader = matches!(code, NOT_LEADER_OR_FOLLOWER | FENCED_LEADER_EPOCH)
+                && call.version >= REPORTS_LEADER;
             let name = match &wanted.topic {
                 Named::Name(name) => Some(Arc::clone(name)),
                 Named::Id(id) => world.brokers[call.broker].view.name_of(*id).cloned(),
             };
-            let name = name.filter(|_| tells);
+            let name = name.filter(|_| reports_leader);
             return failed(code, name.and_then(|n| current_leader(world, call.broker, &n, wanted.index)));
         }
     };
@@ -204,26 +204,26 @@ fn answer(call: &Call<'_>, opened: &Opened) -> Struct {
             first = false;
             room = room.saturating_sub(found.records.len());
         }
-        let told = (found.code == NONE).then_some((found.high_watermark, found.start));
-        let news = had_data || found.code != NONE || found.diverging.is_some() || told != wanted.told;
+        let reported = (found.code == NONE).then_some((found.high_watermark, found.start));
+        let news = had_data || found.code != NONE || found.diverging.is_some() || reported != wanted.reported;
         let sessions = &mut world.brokers[call.broker].sessions;
-        sessions.told(opened.id, &wanted.topic, wanted.index, told, had_data);
+        sessions.reported(opened.id, &wanted.topic, wanted.index, reported, had_data);
         if opened.incremental && !news {
             continue;
         }
         leaders.extend(found.leader.as_ref().and_then(|(_, broker)| *broker));
-        let partition = told_partition(wanted.index, found);
+        let partition = partition_entry(wanted.index, found);
         match topics.last_mut().filter(|(topic, _)| *topic == wanted.topic) {
             Some((_, partitions)) => partitions.push(partition),
             None => topics.push((wanted.topic.clone(), vec![partition])),
         }
     }
     let topic = |(topic, partitions): (Named, Vec<Struct>)| {
-        let told = match topic {
+        let reported = match topic {
             Named::Name(name) => Struct::new().with("Topic", name.to_string()),
             Named::Id(id) => Struct::new().with("TopicId", Value::Uuid(id.into_bytes())),
         };
-        told.with("Partitions", array(partitions))
+        reported.with("Partitions", array(partitions))
     };
     Struct::new()
         .with("SessionId", opened.id)
@@ -232,12 +232,12 @@ fn answer(call: &Call<'_>, opened: &Opened) -> Struct {
 }
 
 fn aborted(transactions: Vec<Aborted>) -> Value {
-    let told = |of: Aborted| Struct::new().with("ProducerId", of.producer).with("FirstOffset", of.first);
-    array(transactions.into_iter().map(told))
+    let reported = |of: Aborted| Struct::new().with("ProducerId", of.producer).with("FirstOffset", of.first);
+    array(transactions.into_iter().map(reported))
 }
 
-fn told_partition(index: i32, found: Found) -> Struct {
-    let mut told = Struct::new()
+fn partition_entry(index: i32, found: Found) -> Struct {
+    let mut reported = Struct::new()
         .with("PartitionIndex", index)
         .with("ErrorCode", found.code)
         .with("HighWatermark", found.high_watermark)
@@ -248,10 +248,10 @@ fn told_partition(index: i32, found: Found) -> Struct {
         .with("Records", Value::Bytes(found.records));
     if let Some((epoch, end)) = found.diverging {
         let at = Struct::new().with("Epoch", epoch).with("EndOffset", end);
-        told.set("DivergingEpoch", Value::Struct(at));
+        reported.set("DivergingEpoch", Value::Struct(at));
     }
     if let Some((leader, _)) = found.leader {
-        told.set("CurrentLeader", Value::Struct(leader));
+        reported.set("CurrentLeader", Value::Struct(leader));
     }
-    told
+    reported
 }

@@ -19,7 +19,7 @@ pub(super) fn handle(call: &Call<'_>) -> Answer {
     let view = &world.brokers[call.broker].view;
     let brokers = view.live().map(|b| broker(&world, b));
     let topics: Vec<Struct> = if wants_all(call) {
-        view.topics.iter().map(|(name, topic)| told(call, &world, view, name, topic)).collect()
+        view.topics.iter().map(|(name, topic)| describe(call, &world, view, name, topic)).collect()
     } else {
         call.request.structs("Topics").map(|asked| one(call, &world, view, asked)).collect()
     };
@@ -61,7 +61,7 @@ fn one(call: &Call<'_>, world: &World, view: &Image, asked: &Struct) -> Struct {
         None => view.name_of(id).and_then(|name| view.topics.get_key_value(name)),
     };
     if let Some((name, topic)) = known {
-        return told(call, world, view, name, topic);
+        return describe(call, world, view, name, topic);
     }
     let code = match name {
         None => UNKNOWN_TOPIC_ID,
@@ -83,7 +83,7 @@ pub(super) fn valid_name(name: &str) -> bool {
     legal && (1..=249).contains(&name.len()) && name != "." && name != ".."
 }
 
-fn told(call: &Call<'_>, world: &World, view: &Image, name: &str, topic: &Topic) -> Struct {
+fn describe(call: &Call<'_>, world: &World, view: &Image, name: &str, topic: &Topic) -> Struct {
     let partitions = (0..).zip(&topic.partitions).map(|(index, p)| partition(world, view, index, p));
     let operations = call.request.bool("IncludeTopicAuthorizedOperations");
     Struct::new()

@@ -32,13 +32,13 @@ pub(super) fn handle(call: &Call<'_>) -> Answer {
 
 fn find(call: &Call<'_>, world: &mut World, kind: Option<Coordinated>, key: &str, named: bool) -> Struct {
     let answer = |code: i16, message: Option<&str>, node: i32, host: &str, port: i32| {
-        let told = Struct::new()
+        let entry = Struct::new()
             .with("ErrorCode", code)
             .with("ErrorMessage", message.map_or(Value::Null, Value::from))
             .with("NodeId", node)
             .with("Host", host)
             .with("Port", port);
-        if named { told.with("Key", key) } else { told }
+        if named { entry.with("Key", key) } else { entry }
     };
     let Some(kind) = kind else {
         let message = "the sandbox has groups and transactions, but no share groups";

@@ -20,7 +20,7 @@ pub(super) async fn handle(call: Call<'_>) -> Answer {
     let ready = call.controller(call.deadline("timeoutMs")).await;
     call.shared.change(|world| {
         let topics = call.request.structs("Topics");
-        let told = topics.map(|asked| {
+        let results = topics.map(|asked| {
             let made = if ready {
                 create(&call, world, asked)
             } else {
@@ -28,8 +28,8 @@ pub(super) async fn handle(call: Call<'_>) -> Answer {
             };
             answer(asked, made)
         });
-        let told: Vec<Struct> = told.collect();
-        Answer::Body(Struct::new().with("Topics", array(told)))
+        let results: Vec<Struct> = results.collect();
+        Answer::Body(Struct::new().with("Topics", array(results)))
     })
 }
 
@@ -109,9 +109,9 @@ pub(super) fn assigned<'a>(
 }
 
 fn answer(asked: &Struct, made: Result<Topic, (i16, String)>) -> Struct {
-    let told = Struct::new().with("Name", asked.str("Name"));
+    let results = Struct::new().with("Name", asked.str("Name"));
     match made {
-        Err((code, message)) => told
+        Err((code, message)) => results
             .with("ErrorCode", code)
             .with("ErrorMessage", message)
             .with("NumPartitions", -1)
@@ -126,7 +126,8 @@ fn answer(asked: &Struct, made: Result<Topic, (i16, String)>) -> Struct {
                     .with("IsSensitive", false)
             };
             let count = |n: usize| i64::try_from(n).unwrap_or(-1);
-            told.with("ErrorCode", NONE)
+            results
+                .with("ErrorCode", NONE)
                 .with("ErrorMessage", Value::Null)
                 .with("TopicId", Value::Uuid(topic.id.into_bytes()))
                 .with("NumPartitions", count(topic.partitions.len()))

@@ -13,7 +13,7 @@ pub(super) async fn handle(call: Call<'_>) -> Answer {
         let listed =
             call.request.structs("Topics").map(|t| (t.opt_str("Name"), Uuid::from_bytes(t.uuid("TopicId"))));
         let asked: Vec<(Option<&str>, Uuid)> = by_name.chain(listed).collect();
-        let told = asked.into_iter().map(|(name, id)| {
+        let results = asked.into_iter().map(|(name, id)| {
             let found = match name {
                 Some(name) => world.image.topics.get_key_value(name).map(|(n, t)| (n.to_string(), t.id)),
                 None => world.image.name_of(id).map(|n| (n.to_string(), id)),
@@ -31,7 +31,7 @@ pub(super) async fn handle(call: Call<'_>) -> Answer {
                 .with("ErrorCode", code)
                 .with("ErrorMessage", Value::Null)
         });
-        let told: Vec<Struct> = told.collect();
-        Answer::Body(Struct::new().with("Responses", array(told)))
+        let results: Vec<Struct> = results.collect();
+        Answer::Body(Struct::new().with("Responses", array(results)))
     })
 }

@@ -20,12 +20,12 @@ pub(super) fn handle(call: &Call<'_>) -> Answer {
     let mut topics: BTreeMap<&str, Vec<Struct>> = BTreeMap::new();
     for ((id, index), log) in &broker.logs {
         let Some(name) = broker.view.name_of(*id).filter(|name| wants(name, *index)) else { continue };
-        let told = Struct::new()
+        let reported = Struct::new()
             .with("PartitionIndex", *index)
             .with("PartitionSize", i64::try_from(log.size()).unwrap_or(i64::MAX))
             .with("OffsetLag", 0)
             .with("IsFutureKey", false);
-        topics.entry(name).or_default().push(told);
+        topics.entry(name).or_default().push(reported);
     }
     let topics = topics
         .into_iter()

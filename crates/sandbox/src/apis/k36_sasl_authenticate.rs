@@ -28,16 +28,16 @@ enum Step {
 pub(super) fn handle(call: &Call<'_>, client: &mut Client) -> Answer {
     let token = call.request.bytes("AuthBytes").cloned().unwrap_or_default();
     let step = client.login.take().map(|login| step(call, login, &token));
-    let (code, said) = match step {
+    let (code, auth_bytes) = match step {
         None => (ILLEGAL_SASL_STATE, String::new()),
         Some(Step::Refused) => (SASL_AUTHENTICATION_FAILED, String::new()),
-        Some(Step::Done(said)) => {
+        Some(Step::Done(auth_bytes)) => {
             client.authenticated = true;
-            (NONE, said)
+            (NONE, auth_bytes)
         }
-        Some(Step::More(login, said)) => {
+        Some(Step::More(login, auth_bytes)) => {
             client.login = Some(login);
-            (NONE, said)
+            (NONE, auth_bytes)
         }
     };
     let message = match code {
@@ -49,7 +49,7 @@ pub(super) fn handle(call: &Call<'_>, client: &mut Client) -> Answer {
         Struct::new()
             .with("ErrorCode", code)
             .with("ErrorMessage", message)
-            .with("AuthBytes", Value::Bytes(Bytes::from(said))),
+            .with("AuthBytes", Value::Bytes(Bytes::from(auth_bytes))),
     )
 }
 
@@ -59,7 +59,9 @@ fn step(call: &Call<'_>, login: Login, token: &[u8]) -> Step {
         Login::Chosen(scram::NAME) => {
             let password = |user: &str| password(&call.shared.lock(), user);
             let asked = scram::challenge(&text, password);
-            asked.map_or(Step::Refused, |(next, said)| Step::More(Login::Challenged(Box::new(next)), said))
+            asked.map_or(Step::Refused, |(next, auth_bytes)| {
+                Step::More(Login::Challenged(Box::new(next)), auth_bytes)
+            })
         }
         Login::Chosen(_) => match *text.split('\0').collect::<Vec<_>>() {
             // RFC 4616: identity to act as, NUL, user, NUL, password.

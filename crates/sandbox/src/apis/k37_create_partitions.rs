@@ -12,7 +12,7 @@ use pointsman_wire::{Struct, Value};
 pub(super) async fn handle(call: Call<'_>) -> Answer {
     let ready = call.controller(call.deadline("TimeoutMs")).await;
     call.shared.change(|world| {
-        let told = call.request.structs("Topics").map(|asked| {
+        let results = call.request.structs("Topics").map(|asked| {
             let done = if ready {
                 grow(&call, world, asked)
             } else {
@@ -27,8 +27,8 @@ pub(super) async fn handle(call: Call<'_>) -> Answer {
                 .with("ErrorCode", code)
                 .with("ErrorMessage", message)
         });
-        let told: Vec<Struct> = told.collect();
-        Answer::Body(Struct::new().with("Results", array(told)))
+        let results: Vec<Struct> = results.collect();
+        Answer::Body(Struct::new().with("Results", array(results)))
     })
 }
 

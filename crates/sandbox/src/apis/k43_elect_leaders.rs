@@ -29,7 +29,7 @@ pub(super) async fn handle(call: Call<'_>) -> Answer {
             .collect();
         let asked: Vec<&Struct> =
             if every { all.iter().collect() } else { call.request.structs("TopicPartitions").collect() };
-        let told = asked.into_iter().map(|topic| {
+        let outcomes = asked.into_iter().map(|topic| {
             let name = topic.str("Topic");
             let results = int_list(topic.array("Partitions")).map(|index| (index, elect(world, name, index)));
             // Asked for everything, what needs nothing is left out.
@@ -43,8 +43,8 @@ pub(super) async fn handle(call: Call<'_>) -> Answer {
             let results: Vec<Struct> = results.collect();
             Struct::new().with("Topic", name).with("PartitionResult", array(results))
         });
-        let told: Vec<Struct> = told.collect();
-        Answer::Body(Struct::new().with("ReplicaElectionResults", array(told)))
+        let outcomes: Vec<Struct> = outcomes.collect();
+        Answer::Body(Struct::new().with("ReplicaElectionResults", array(outcomes)))
     })
 }
 

@@ -29,7 +29,7 @@ type Configs = BTreeMap<String, String>;
 pub(super) async fn handle(call: Call<'_>) -> Answer {
     let ready = call.controller(Instant::now() + WAIT).await;
     call.shared.change(|world| {
-        let told = call.request.structs("Resources").map(|resource| {
+        let results = call.request.structs("Resources").map(|resource| {
             let done = if ready {
                 alter(&call, world, resource)
             } else {
@@ -45,8 +45,8 @@ pub(super) async fn handle(call: Call<'_>) -> Answer {
                 .with("ResourceType", resource.int("ResourceType"))
                 .with("ResourceName", resource.str("ResourceName"))
         });
-        let told: Vec<Struct> = told.collect();
-        Answer::Body(Struct::new().with("Responses", array(told)))
+        let results: Vec<Struct> = results.collect();
+        Answer::Body(Struct::new().with("Responses", array(results)))
     })
 }
 

@@ -23,12 +23,12 @@ fn describe(call: &Call<'_>, world: &World, id: &str) -> Struct {
         Err(code) => Err(code),
     };
     match found {
-        Ok(found) => told(&found),
+        Ok(found) => to_entry(&found),
         Err(code) => Struct::new().with("TransactionalId", id).with("ErrorCode", code),
     }
 }
 
-fn told(of: &Description) -> Struct {
+fn to_entry(of: &Description) -> Struct {
     let mut by_topic: BTreeMap<&str, Vec<i32>> = BTreeMap::new();
     for (topic, index) in &of.partitions {
         by_topic.entry(topic).or_default().push(*index);

@@ -37,7 +37,7 @@ pub(super) fn handle(call: &Call<'_>) -> Answer {
         };
         let skipped = usize::try_from(first).unwrap_or(0);
         let rest = (0..).zip(&topic.partitions).skip(skipped);
-        let told: Vec<Struct> = rest
+        let entry: Vec<Struct> = rest
             .take(room)
             .map(|(index, p)| {
                 k03_metadata::partition(&world, view, index, p)
@@ -45,15 +45,15 @@ pub(super) fn handle(call: &Call<'_>) -> Answer {
                     .with("LastKnownElr", ints([]))
             })
             .collect();
-        room -= told.len();
-        let end = skipped + told.len();
+        room -= entry.len();
+        let end = skipped + entry.len();
         topics.push(
             Struct::new()
                 .with("ErrorCode", NONE)
                 .with("Name", name)
                 .with("TopicId", Value::Uuid(topic.id.into_bytes()))
                 .with("IsInternal", Coordinated::ALL.iter().any(|kind| kind.topic() == name))
-                .with("Partitions", array(told))
+                .with("Partitions", array(entry))
                 .with("TopicAuthorizedOperations", OPERATIONS),
         );
         if end < topic.partitions.len() {

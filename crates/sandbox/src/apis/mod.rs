@@ -191,8 +191,8 @@ fn int_list(values: &[Value]) -> impl Iterator<Item = i32> + '_ {
 fn current_leader(world: &World, broker: usize, topic: &str, index: i32) -> Option<(Struct, Option<usize>)> {
     let partition = world.brokers[broker].view.partition(topic, index)?;
     let leader = world.opt_node_id(partition.leader);
-    let told = Struct::new().with("LeaderId", leader).with("LeaderEpoch", partition.leader_epoch);
-    Some((told, partition.leader))
+    let entry = Struct::new().with("LeaderId", leader).with("LeaderEpoch", partition.leader_epoch);
+    Some((entry, partition.leader))
 }
 
 /// `NodeEndpoints` for these brokers.

@@ -136,11 +136,11 @@ impl Admin {
     pub async fn describe(&self, topic: &str) -> Result<TopicDescription, ClientError> {
         let answer = self.ask(METADATA, |_| metadata_of(&[topic])).await?;
         let unknown = || ClientError::code("Metadata", codes::UNKNOWN_TOPIC_OR_PARTITION);
-        let told = answer.structs("Topics").next().ok_or_else(unknown)?;
-        ClientError::check("Metadata", told.i16("ErrorCode"))?;
-        let mut partitions: Vec<_> = told.structs("Partitions").map(description).collect();
+        let reported = answer.structs("Topics").next().ok_or_else(unknown)?;
+        ClientError::check("Metadata", reported.i16("ErrorCode"))?;
+        let mut partitions: Vec<_> = reported.structs("Partitions").map(description).collect();
         partitions.sort_by_key(|partition| partition.index);
-        Ok(TopicDescription { id: Uuid::from_bytes(told.uuid("TopicId")), partitions })
+        Ok(TopicDescription { id: Uuid::from_bytes(reported.uuid("TopicId")), partitions })
     }
 
     /// The offset behind the last record, by partition.
@@ -216,7 +216,7 @@ impl Admin {
         let connection = self.cluster.connection(Lane::Control, address).await?;
         let version = connection.version(METADATA, i16::MAX)?;
         let metadata = connection.call(METADATA, version, &metadata_of(&[topic])).await?;
-        let id = metadata.structs("Topics").next().map_or([0; 16], |told| told.uuid("TopicId"));
+        let id = metadata.structs("Topics").next().map_or([0; 16], |reported| reported.uuid("TopicId"));
         let asked = [partition];
         let first = offsets::list(&self.cluster, &connection, topic, &asked, Reset::Earliest).await?;
         let nowhere = || ClientError::Nowhere { what: format!("partition {partition} of {topic}") };
@@ -280,17 +280,17 @@ impl Reading<'_> {
         let answer = self.connection.call(FETCH, version, &body).await?;
         ClientError::check("Fetch", answer.i16("ErrorCode"))?;
         let missing = || ClientError::code("Fetch", codes::UNKNOWN_TOPIC_OR_PARTITION);
-        let told = answer.structs("Responses").flat_map(|t| t.structs("Partitions")).next();
-        let told = told.ok_or_else(missing)?;
-        ClientError::check("Fetch", told.i16("ErrorCode"))?;
+        let reported = answer.structs("Responses").flat_map(|t| t.structs("Partitions")).next();
+        let reported = reported.ok_or_else(missing)?;
+        ClientError::check("Fetch", reported.i16("ErrorCode"))?;
         let none = bytes::Bytes::new();
-        let decoded = batch::decode(told.bytes("Records").unwrap_or(&none), self.next);
+        let decoded = batch::decode(reported.bytes("Records").unwrap_or(&none), self.next);
         let decoded = decoded.map_err(|e| ClientError::Protocol {
             address: self.connection.address().to_owned(),
             what: e.to_string(),
         })?;
         self.records.extend(decoded.records);
-        let high_watermark = told.int("HighWatermark");
+        let high_watermark = reported.int("HighWatermark");
         if decoded.next_offset.is_none() && self.next < high_watermark {
             let what = format!("no records from {} on, below the high watermark {high_watermark}", self.next);
             return Err(ClientError::Protocol { address: self.connection.address().to_owned(), what });
@@ -305,20 +305,23 @@ fn metadata_of(topics: &[&str]) -> Struct {
     Struct::new().with("Topics", topics).with("AllowAutoTopicCreation", false)
 }
 
-fn description(told: &Struct) -> PartitionDescription {
+fn description(reported: &Struct) -> PartitionDescription {
     let nodes =
-        |name| told.array(name).iter().filter_map(Value::as_int).filter_map(|n| i32::try_from(n).ok());
-    let epoch = if told.has("LeaderEpoch") { told.i32("LeaderEpoch") } else { -1 };
+        |name| reported.array(name).iter().filter_map(Value::as_int).filter_map(|n| i32::try_from(n).ok());
+    let epoch = if reported.has("LeaderEpoch") { reported.i32("LeaderEpoch") } else { -1 };
     PartitionDescription {
-        index: told.i32("PartitionIndex"),
-        leader: Leader { node: told.i32("LeaderId"), epoch },
+        index: reported.i32("PartitionIndex"),
+        leader: Leader { node: reported.i32("LeaderId"), epoch },
         replicas: nodes("ReplicaNodes").collect(),
         in_sync: nodes("IsrNodes").collect(),
     }
 }
 
-fn check_each<'a>(api: &'static str, mut told: impl Iterator<Item = &'a Struct>) -> Result<(), ClientError> {
-    let failed = told.find(|t| t.i16("ErrorCode") != codes::NONE);
+fn check_each<'a>(
+    api: &'static str,
+    mut reported: impl Iterator<Item = &'a Struct>,
+) -> Result<(), ClientError> {
+    let failed = reported.find(|t| t.i16("ErrorCode") != codes::NONE);
     failed.map_or(Ok(()), |t| {
         Err(ClientError::Code { api, code: t.i16("ErrorCode"), message: t.str("ErrorMessage").to_owned() })
     })
@@ -337,9 +340,9 @@ mod tests {
 
     #[test]
     fn a_refused_topic_comes_with_the_brokers_words() {
-        let told =
+        let reported =
             Struct::new().with("ErrorCode", codes::TOPIC_ALREADY_EXISTS).with("ErrorMessage", "it is there");
-        let error = check_each("CreateTopics", [&Struct::new(), &told].into_iter()).unwrap_err();
+        let error = check_each("CreateTopics", [&Struct::new(), &reported].into_iter()).unwrap_err();
         assert_eq!(error.to_string(), "CreateTopics: TOPIC_ALREADY_EXISTS (36): it is there");
     }
 }

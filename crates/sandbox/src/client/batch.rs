@@ -195,8 +195,8 @@ pub fn decode(blob: &Bytes, from: i64) -> Result<Decoded, BatchError> {
 }
 
 fn batch(bytes: &Bytes, header: &BatchHeader, from: i64, out: &mut Decoded) -> Result<(), BatchError> {
-    let said = u32::from_be_bytes(fixed(bytes, CRC_AT));
-    if crc32c::crc32c(&bytes[ATTRIBUTES_AT..]) != said {
+    let declared = u32::from_be_bytes(fixed(bytes, CRC_AT));
+    if crc32c::crc32c(&bytes[ATTRIBUTES_AT..]) != declared {
         return Err(BatchError::Checksum(header.base_offset));
     }
     if !header.is_control() {

@@ -48,7 +48,7 @@ pub struct Connection {
     address: String,
     client_id: String,
     request_timeout: Duration,
-    offer: HashMap<i16, (i16, i16)>,
+    offered: HashMap<i16, (i16, i16)>,
     requests: mpsc::Sender<Outgoing>,
     correlation: AtomicI32,
     failure: Arc<OnceLock<ClientError>>,
@@ -132,7 +132,7 @@ impl Connection {
                 Self::start(address, reader, writer, inbox, config)
             }
         };
-        connection.offer = connection.api_versions().await?;
+        connection.offered = connection.api_versions().await?;
         if let Some(login) = &config.login {
             login.run(&connection).await?;
         }
@@ -155,7 +155,7 @@ impl Connection {
             address: address.to_owned(),
             client_id: config.client_id.clone(),
             request_timeout: config.request_timeout,
-            offer: HashMap::new(),
+            offered: HashMap::new(),
             requests,
             correlation: AtomicI32::new(0),
             failure,
@@ -182,7 +182,7 @@ impl Connection {
     pub fn version(&self, key: i16, most: i16) -> Result<i16, ClientError> {
         let none = || ClientError::Unsupported { address: self.address.clone(), api: api_name(key) };
         let api = tables::api(key).ok_or_else(none)?;
-        let (min, max) = self.offer.get(&key).copied().ok_or_else(none)?;
+        let (min, max) = self.offered.get(&key).copied().ok_or_else(none)?;
         let stable = api.unstable_from.map_or(api.versions.max, |unstable| unstable - 1);
         let version = stable.min(max).min(most);
         if version >= min.max(api.versions.min) { Ok(version) } else { Err(none()) }
@@ -254,14 +254,14 @@ impl Connection {
         let frame = self.ask_versions(API_VERSIONS_MAX).await?;
         let code = error_code(&frame);
         if code != codes::UNSUPPORTED_VERSION {
-            return self.offer(API_VERSIONS_MAX, &frame);
+            return self.offered(API_VERSIONS_MAX, &frame);
         }
         // A broker that does not know the version answers in version 0, with what it knows (KIP-511).
         let known = decode_response(API_VERSIONS, 0, &frame).map_err(|e| protocol(&self.address, &e))?.1;
         let max = ranges(&known).get(&API_VERSIONS).map_or(0, |(_, max)| *max);
         let version = max.clamp(0, API_VERSIONS_MAX - 1);
         let frame = self.ask_versions(version).await?;
-        self.offer(version, &frame)
+        self.offered(version, &frame)
     }
 
     async fn ask_versions(&self, version: i16) -> Result<Bytes, ClientError> {
@@ -276,7 +276,7 @@ impl Connection {
         }
     }
 
-    fn offer(&self, version: i16, frame: &Bytes) -> Result<HashMap<i16, (i16, i16)>, ClientError> {
+    fn offered(&self, version: i16, frame: &Bytes) -> Result<HashMap<i16, (i16, i16)>, ClientError> {
         ClientError::check("ApiVersions", error_code(frame))?;
         let decoded = decode_response(API_VERSIONS, version, frame);
         decoded.map(|(_, body)| ranges(&body)).map_err(|e| protocol(&self.address, &e))

@@ -119,7 +119,7 @@ pub enum Event {
 
 /// An event with the round of the group it belongs to, and for records with the position behind them.
 #[derive(Debug)]
-pub(crate) struct Told {
+pub(crate) struct Notification {
     event: Event,
     behind: Option<(Round, Position)>,
 }
@@ -127,7 +127,7 @@ pub(crate) struct Told {
 /// A running member. Dropping it ends it without leaving the group; see [`close`](Self::close).
 #[derive(Debug)]
 pub struct Consumer {
-    events: mpsc::Receiver<Told>,
+    events: mpsc::Receiver<Notification>,
     progress: Arc<Progress>,
     stop: watch::Sender<bool>,
     task: JoinSet<()>,
@@ -149,11 +149,11 @@ impl Consumer {
     pub async fn next(&mut self) -> Event {
         loop {
             self.progress.asked();
-            let Some(told) = self.events.recv().await else {
+            let Some(notification) = self.events.recv().await else {
                 // Only a fault in the task itself ends it before `close`.
                 return std::future::pending().await;
             };
-            match (told.event, told.behind) {
+            match (notification.event, notification.behind) {
                 (Event::Records { partition, records }, Some((round, position))) => {
                     // What a former assignment had fetched belongs to somebody else now.
                     if self.progress.hand_out(round, partition, position) {

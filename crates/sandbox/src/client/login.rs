@@ -59,6 +59,6 @@ async fn say(connection: &Connection, message: String) -> Result<String, ClientE
     if code != 0 {
         return Err(ClientError::Code { api: "SaslAuthenticate", code, message: words });
     }
-    let said = answer.bytes("AuthBytes").cloned().unwrap_or_default();
-    Ok(String::from_utf8_lossy(&said).into_owned())
+    let auth_bytes = answer.bytes("AuthBytes").cloned().unwrap_or_default();
+    Ok(String::from_utf8_lossy(&auth_bytes).into_owned())
 }

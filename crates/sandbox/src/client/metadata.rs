@@ -73,12 +73,12 @@ impl Metadata {
         topic.leaders.resize(count.max(topic.leaders.len()), Leader::UNKNOWN);
         for partition in answer.structs("Partitions") {
             let epoch = if partition.has("LeaderEpoch") { partition.i32("LeaderEpoch") } else { -1 };
-            let told = Leader { node: partition.i32("LeaderId"), epoch };
+            let reported = Leader { node: partition.i32("LeaderId"), epoch };
             let index = usize::try_from(partition.i32("PartitionIndex")).ok();
             if let Some(known) = index.and_then(|i| topic.leaders.get_mut(i))
-                && (told.epoch < 0 || told.epoch >= known.epoch)
+                && (reported.epoch < 0 || reported.epoch >= known.epoch)
             {
-                *known = told;
+                *known = reported;
             }
         }
     }

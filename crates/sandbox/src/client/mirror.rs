@@ -166,10 +166,10 @@ impl Sides {
             .with("Topics", vec![topic]);
         let answer = source.call(FETCH, source.version(FETCH, FETCH_NAMES)?, &body).await?;
         ClientError::check("Fetch", answer.i16("ErrorCode"))?;
-        let told = answer.structs("Responses").flat_map(|t| t.structs("Partitions")).next();
-        let Some(told) = told else { return Ok(()) };
-        ClientError::check("Fetch", told.i16("ErrorCode"))?;
-        let records = told.bytes("Records").cloned().unwrap_or_default();
+        let reported = answer.structs("Responses").flat_map(|t| t.structs("Partitions")).next();
+        let Some(reported) = reported else { return Ok(()) };
+        ClientError::check("Fetch", reported.i16("ErrorCode"))?;
+        let records = reported.bytes("Records").cloned().unwrap_or_default();
         let target = self.leader(&self.to, partition).await?;
         let (asked, mut next, mut under_way) = (next, next, VecDeque::new());
         // The first one may begin before what was asked for.
@@ -227,11 +227,11 @@ async fn settle(
 ) -> Result<(), ClientError> {
     let Some((answer, expected, end)) = written else { return Ok(()) };
     let answer = answer.get().await?;
-    let told = answer.structs("Responses").flat_map(|t| t.structs("PartitionResponses")).next();
+    let reported = answer.structs("Responses").flat_map(|t| t.structs("PartitionResponses")).next();
     let none = || ClientError::code("Produce", codes::UNKNOWN_TOPIC_OR_PARTITION);
-    let told = told.ok_or_else(none)?;
-    ClientError::check("Produce", told.i16("ErrorCode"))?;
-    let base = told.int("BaseOffset");
+    let reported = reported.ok_or_else(none)?;
+    ClientError::check("Produce", reported.i16("ErrorCode"))?;
+    let base = reported.int("BaseOffset");
     if base != expected {
         return Err(parted(target, format!("the copy of {expected} stands at {base}: somebody else writes")));
     }

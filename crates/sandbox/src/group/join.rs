@@ -136,7 +136,7 @@ impl Group {
         turn.tickets.sync_error(member.syncing.take(), codes::FENCED_INSTANCE_ID);
         new.clone_into(&mut member.id);
         member.is_new = false;
-        member.heard(turn.now);
+        member.mark_seen(turn.now);
         member.update(request);
         member.joining = Some(ticket);
         match self.state {

@@ -71,7 +71,7 @@ impl Member {
         self.rebalance_timeout = request.rebalance_timeout;
     }
 
-    pub(super) fn heard(&mut self, now: Instant) {
+    pub(super) fn mark_seen(&mut self, now: Instant) {
         self.session_ends = Some(now + self.session_timeout);
     }
 

@@ -71,7 +71,7 @@ impl Group {
         for at in 0..self.members.len() {
             let ticket = self.members[at].syncing.take();
             if turn.tickets.sync(ticket, || self.sync_reply(&self.members[at].id)) {
-                self.members[at].heard(turn.now);
+                self.members[at].mark_seen(turn.now);
             }
         }
     }
@@ -80,7 +80,7 @@ impl Group {
     pub(super) fn heartbeat(&mut self, turn: &Turn<'_>, request: &MemberRef) -> Result<(), i16> {
         self.check_generation(request)?;
         if let Some(member) = self.member_mut(&request.member_id) {
-            member.heard(turn.now);
+            member.mark_seen(turn.now);
         }
         let rebalances = self.state == State::PreparingRebalance;
         check(if rebalances { codes::REBALANCE_IN_PROGRESS } else { codes::NONE })
@@ -123,7 +123,7 @@ impl Group {
         }
         self.check_generation(request)?;
         if let Some(member) = self.member_mut(&request.member_id) {
-            member.heard(turn.now);
+            member.mark_seen(turn.now);
         }
         Ok(())
     }
@@ -145,7 +145,7 @@ impl Group {
             return Err(codes::REBALANCE_IN_PROGRESS);
         }
         if let Some(member) = self.member_mut(&request.member_id) {
-            member.heard(turn.now);
+            member.mark_seen(turn.now);
         }
         Ok(())
     }

@@ -54,7 +54,7 @@ impl Group {
             member.assignment.clear();
             if let Some(ticket) = member.syncing.take() {
                 turn.tickets.sync_error(Some(ticket), codes::REBALANCE_IN_PROGRESS);
-                member.heard(turn.now);
+                member.mark_seen(turn.now);
             }
         }
     }
@@ -117,7 +117,7 @@ impl Group {
                 super::JoinReply { members, ..self.join_reply(&id) }
             });
             let member = &mut self.members[at];
-            member.heard(turn.now);
+            member.mark_seen(turn.now);
             member.is_new = false;
             member.owes_sync = true;
         }
@@ -208,7 +208,7 @@ impl Group {
 
     /// A coordinator has the group from now on: every session begins anew.
     pub(super) fn load(&mut self, turn: &mut Turn<'_>) {
-        self.members.iter_mut().for_each(|member| member.heard(turn.now));
+        self.members.iter_mut().for_each(|member| member.mark_seen(turn.now));
         if let Some(consumers) = &mut self.consumers {
             consumers.load(turn.now, turn.config.consumer_session_timeout);
         }

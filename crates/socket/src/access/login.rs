@@ -129,8 +129,8 @@ pub(super) async fn authenticate(
                 return Err(AccessError::Protocol(problem));
             }
         }
-        let said = answer.bytes("AuthBytes").cloned().unwrap_or_default();
-        match client.next(&said).map_err(|refusal| AccessError::Credentials(mechanism, refusal))? {
+        let auth_bytes = answer.bytes("AuthBytes").cloned().unwrap_or_default();
+        match client.next(&auth_bytes).map_err(|refusal| AccessError::Credentials(mechanism, refusal))? {
             Next::Done => {
                 let lifetime = u64::try_from(answer.int("SessionLifetimeMs")).unwrap_or(0);
                 return Ok((lifetime > 0).then(|| Duration::from_millis(lifetime)));

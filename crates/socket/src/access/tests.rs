@@ -61,14 +61,14 @@ async fn serve(realm: Realm, mut stream: TcpStream) -> io::Result<()> {
                     [127, 0, 0, 1].into(),
                     Duration::ZERO,
                 ) {
-                    Outcome::Challenge(next, said) => {
+                    Outcome::Challenge(next, auth_bytes) => {
                         login = Some(next);
-                        Struct::new().with("AuthBytes", Bytes::from(said))
+                        Struct::new().with("AuthBytes", Bytes::from(auth_bytes))
                     }
-                    Outcome::Done(_, said) => {
+                    Outcome::Done(_, auth_bytes) => {
                         over = true;
                         Struct::new()
-                            .with("AuthBytes", Bytes::from(said))
+                            .with("AuthBytes", Bytes::from(auth_bytes))
                             .with("SessionLifetimeMs", 60_000_i64)
                     }
                     Outcome::Refused(_) | Outcome::UnknownKey(_) | Outcome::Ask(..) => {

@@ -170,9 +170,9 @@ pub struct Driver {
 impl Driver {
     /// Starts a driver. What its library logs goes to a file of the run, see [`Driver::log_tail`].
     pub fn start(program: &Program, spec: &DriverSpec) -> Result<Self, String> {
-        let told = serde_json::to_string(spec).map_err(|e| format!("driver spec: {e}"))?;
+        let argument = serde_json::to_string(spec).map_err(|e| format!("driver spec: {e}"))?;
         let mut command = program.command();
-        command.arg(told).stdin(Stdio::piped()).stdout(Stdio::piped());
+        command.arg(argument).stdin(Stdio::piped()).stdout(Stdio::piped());
         command.stderr(log_file(&spec.client, spec.mode).map_err(|e| format!("driver log: {e}"))?);
         let mut process = Process::spawn(&format!("{} {:?}", spec.client, spec.mode), &mut command)?;
         let input = process.take_stdin();
@@ -267,8 +267,9 @@ mod tests {
     fn events_are_read_as_the_drivers_print_them() {
         let ack: Event = serde_json::from_str(r#"{"t":5,"ev":"ack","p":1,"o":7,"seq":3}"#).unwrap();
         assert_eq!(ack, Event::Ack { t: 5, p: 1, o: 7, seq: 3 });
-        let told_none: Event = serde_json::from_str(r#"{"t":5,"ev":"ack","p":1,"o":-1,"seq":3}"#).unwrap();
-        assert_eq!(told_none, Event::Ack { t: 5, p: 1, o: u64::MAX, seq: 3 });
+        let without_offset: Event =
+            serde_json::from_str(r#"{"t":5,"ev":"ack","p":1,"o":-1,"seq":3}"#).unwrap();
+        assert_eq!(without_offset, Event::Ack { t: 5, p: 1, o: u64::MAX, seq: 3 });
         let err: Event = serde_json::from_str(r#"{"ev":"err","fatal":true,"msg":"m","t":6}"#).unwrap();
         assert_eq!(err, Event::Err { t: 6, fatal: true, msg: "m".to_owned() });
     }

@@ -59,9 +59,9 @@ pub fn run(program: &Program, task: &Task<'_>) -> Vec<Finding> {
 
 fn observe(program: &Program, task: &Task<'_>) -> Result<BTreeMap<String, Line>, String> {
     let names: Vec<&str> = task.cases.iter().map(|case| case.name).collect();
-    let told = json!({"bootstrap": task.bootstrap, "prefix": task.prefix, "cases": names, "credentials": task.credentials});
+    let argument = json!({"bootstrap": task.bootstrap, "prefix": task.prefix, "cases": names, "credentials": task.credentials});
     let mut command = program.command();
-    command.arg(told.to_string()).stdin(Stdio::null()).stdout(Stdio::piped());
+    command.arg(argument.to_string()).stdin(Stdio::null()).stdout(Stdio::piped());
     let log = File::create(log_path(task.prefix)).map_err(|e| format!("log of {}: {e}", task.prefix))?;
     let mut process = Process::spawn(&format!("{} conformance", task.prefix), command.stderr(log))?;
     let output = lines(process.take_stdout().ok_or("a program without output")?);

@@ -108,11 +108,11 @@ impl Client {
 
     fn errors(&self) -> Vec<String> {
         let of = |driver: &Driver| {
-            let told = |event: &Event| match event {
+            let reported = |event: &Event| match event {
                 Event::Err { msg, .. } => Some(format!("{}: {msg}", driver.client())),
                 _ => None,
             };
-            driver.look(|events| events.iter().filter_map(told).collect::<Vec<_>>())
+            driver.look(|events| events.iter().filter_map(reported).collect::<Vec<_>>())
         };
         [of(&self.producer), of(&self.consumer)].concat()
     }

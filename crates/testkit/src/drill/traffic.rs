@@ -56,7 +56,7 @@ pub struct Options {
 struct Run<'a> {
     options: &'a Options,
     place: &'a Place,
-    /// Of the library, its clients and its first topic.
+    /// The name of the library, its clients and its first topic.
     name: &'static str,
     producer: Driver,
     consumer: Driver,

@@ -47,7 +47,7 @@ pub(super) fn run(data: &[u8]) {
     let (mut input, mut talk) = (Input::new(data), Talk::new());
     while !input.is_empty() && !talk.over {
         let len = input.short();
-        talk.hear(input.take(len));
+        talk.receive(input.take(len));
     }
 }
 
@@ -58,7 +58,7 @@ struct Talk {
     /// Whether the client has said what proves something: a password, a proof, or a token.
     proved: bool,
     /// The last message of the conversation.
-    said: Bytes,
+    auth_bytes: Bytes,
     over: bool,
 }
 
@@ -67,10 +67,10 @@ impl Talk {
         let mut world = World::new();
         world.realm = Some(Arc::new(RealmCell::new(realm(), None)));
         let session = world.session(Some(0)).with_client(Ipv4Addr::LOCALHOST.into(), world.now);
-        Self { now: world.now, session, proved: false, said: Bytes::new(), over: false }
+        Self { now: world.now, session, proved: false, auth_bytes: Bytes::new(), over: false }
     }
 
-    fn hear(&mut self, frame: &[u8]) {
+    fn receive(&mut self, frame: &[u8]) {
         if !(HEADER..=self.session.largest_request()).contains(&frame.len()) {
             return self.over = true;
         }
@@ -104,7 +104,7 @@ impl Talk {
         );
         match decode_response(key, version, reply) {
             Ok((_, answer)) if key == AUTHENTICATE => {
-                self.said = answer.bytes("AuthBytes").cloned().unwrap_or_default();
+                self.auth_bytes = answer.bytes("AuthBytes").cloned().unwrap_or_default();
             }
             Ok(_) => {}
             // To a version that is too new the answer has version 0.
@@ -118,10 +118,10 @@ pub(super) fn make(rng: &mut Rng) -> Vec<u8> {
     let (mut talk, mut input) = (Talk::new(), Vec::new());
     let mut login = None;
     for _ in 0..2 + rng.below(5) {
-        let frame = frame(&mut login, &talk.said, rng);
+        let frame = frame(&mut login, &talk.auth_bytes, rng);
         input.extend(u16::try_from(frame.len()).unwrap_or(0).to_be_bytes());
         input.extend(&frame);
-        talk.hear(&frame);
+        talk.receive(&frame);
         if talk.over {
             break;
         }
@@ -132,7 +132,7 @@ pub(super) fn make(rng: &mut Rng) -> Vec<u8> {
 /// A conversation, and its next message if that does not depend on what the broker says.
 type Login = (Client, Option<Vec<u8>>);
 
-fn frame(login: &mut Option<Login>, said: &[u8], rng: &mut Rng) -> Vec<u8> {
+fn frame(login: &mut Option<Login>, auth_bytes: &[u8], rng: &mut Rng) -> Vec<u8> {
     if rng.chance(15) {
         let (key, version) = offered()[rng.below(offered().len())];
         return make::request(key, version, 7, rng);
@@ -152,7 +152,7 @@ fn frame(login: &mut Option<Login>, said: &[u8], rng: &mut Rng) -> Vec<u8> {
             *login = Some((client, None));
             first
         }
-        None => match client.next(said) {
+        None => match client.next(auth_bytes) {
             Ok(Next::Send(client, message)) => {
                 *login = Some((client, None));
                 message
@@ -184,7 +184,7 @@ mod tests {
             let mut input = Input::new(&input);
             while !input.is_empty() && !talk.over {
                 let len = input.short();
-                talk.hear(input.take(len));
+                talk.receive(input.take(len));
             }
             talk.session.identity().is_some()
         };

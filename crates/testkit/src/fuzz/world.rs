@@ -13,7 +13,7 @@ use pointsman_core::{
     one_log::{ClusterId, Clusters, Logs},
     rules,
     session::Session,
-    snapshot::{Branches, Chain, Consumers, OneLog, Staying, Term, VirtualCluster},
+    snapshot::{Branches, Chain, Consumers, Draining, OneLog, Term, VirtualCluster},
     topic_ids::TopicIds,
 };
 use std::sync::{Arc, OnceLock};
@@ -138,7 +138,7 @@ impl World {
         let stays = matches!(stand, Stand::Draining(_)).then(|| self.served.clone()).flatten();
         let leaving = matches!(stand, Stand::Draining(true));
         let readers = Arc::default();
-        let stay = |on| Consumers::Stay(Box::new(Staying { on, leaving, readers }));
+        let stay = |on| Consumers::Stay(Box::new(Draining { on, leaving, readers }));
         let consumers = stays.map_or(Consumers::Together, stay);
         let active = match stand {
             Stand::Draining(_) => Some(self.active(&self.clusters[1].clone())),

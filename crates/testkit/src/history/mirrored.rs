@@ -106,11 +106,11 @@ impl MirroredInput<'_> {
     fn producer(&self, client: &ClientHistory) -> MirroredProducer {
         let acks = acks_by_number(client);
         let stands = |log: &ClusterLog| {
-            let told = |ack: &super::Ack| match ack.offset {
+            let reported = |ack: &super::Ack| match ack.offset {
                 u64::MAX => log.copies(&ack.value) > 0,
                 offset => log.holds(ack.partition, offset, &ack.value),
             };
-            client.acks.iter().filter(|ack| !told(ack)).count()
+            client.acks.iter().filter(|ack| !reported(ack)).count()
         };
         let own = self.primary.records().filter_map(|(partition, offset, value)| {
             let (name, number) = split(value)?;

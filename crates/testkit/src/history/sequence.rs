@@ -107,8 +107,8 @@ impl SequenceInput<'_> {
     /// translates offsets, or no offset was told, the last one.
     fn acknowledged(&self, places: &[Place], ack: &Ack) -> Option<Place> {
         let by_then = |place: &&Place| self.visits.get(place.0).is_some_and(|v| v.begun <= ack.at);
-        let mut told = places.iter().filter(by_then).filter(|(_, offset)| *offset == ack.offset);
-        match (told.next(), told.next()) {
+        let mut reported = places.iter().filter(by_then).filter(|(_, offset)| *offset == ack.offset);
+        match (reported.next(), reported.next()) {
             (Some(one), None) => Some(*one),
             _ => places.iter().rfind(by_then).or(places.last()).copied(),
         }

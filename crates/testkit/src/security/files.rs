@@ -186,6 +186,6 @@ fn run<'a>(
         stdin.write_all(input.as_bytes()).map_err(|e| format!("standard input of {command:?}: {e}"))?;
     }
     let output = child.wait_with_output().map_err(|e| format!("{command:?}: {e}"))?;
-    let told = String::from_utf8_lossy(&output.stderr);
-    if output.status.success() { Ok(()) } else { Err(format!("{command:?}: {}", told.trim())) }
+    let printed = String::from_utf8_lossy(&output.stderr);
+    if output.status.success() { Ok(()) } else { Err(format!("{command:?}: {}", printed.trim())) }
 }

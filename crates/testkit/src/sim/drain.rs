@@ -13,17 +13,17 @@ pub(crate) struct Consumers {
     /// When a snapshot took them off it, and whether the data plane has adopted it.
     fence: Option<(Now, u64, bool)>,
     /// The cluster that they stay on, and since when produces are elsewhere.
-    staying: Option<(usize, Now)>,
+    draining: Option<(usize, Now)>,
 }
 
 impl Consumers {
     pub(crate) fn new(bound: Duration) -> Self {
-        Self { bound, last: None, fence: None, staying: None }
+        Self { bound, last: None, fence: None, draining: None }
     }
 
     /// All connections of the last process are gone.
     pub(crate) fn started(&mut self) {
-        (self.fence, self.staying) = (Some((Now::ZERO, 0, true)), None);
+        (self.fence, self.draining) = (Some((Now::ZERO, 0, true)), None);
     }
 
     pub(crate) fn adopted(&mut self, generation: u64) {
@@ -46,7 +46,7 @@ impl Consumers {
             if before.is_some_and(|b| b.consumers.is_some()) && !new.resumed {
                 self.fence = Some((now, new.generation, false));
             }
-            self.staying = None;
+            self.draining = None;
             return Ok(());
         };
         let apart = new.active != Some(on);
@@ -64,7 +64,7 @@ impl Consumers {
         }
         self.last = Some(on);
         self.fence = None;
-        self.staying = match self.staying {
+        self.draining = match self.draining {
             _ if !apart => None,
             Some(since) => Some(since),
             None => new.active.map(|_| (on, now)),
@@ -74,7 +74,7 @@ impl Consumers {
 
     /// What must hold at any time. `lost` says of each cluster whether it has lost quorum.
     pub(crate) fn check(&self, lost: impl Fn(usize) -> bool, now: Now) -> Result<(), Violation> {
-        let Some((on, since)) = self.staying else { return Ok(()) };
+        let Some((on, since)) = self.draining else { return Ok(()) };
         let detail = || format!("at {now:?}: on {on} since {since:?}");
         if now > since + self.bound {
             return Err(Violation { rule: "a drain is bounded", detail: detail() });

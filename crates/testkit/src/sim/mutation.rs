@@ -32,7 +32,7 @@ pub enum Mutation {
     /// A cluster that has not been seen is taken for one with quorum.
     UnknownIsQuorum,
     /// The loss of the first cluster is never told.
-    LossUnheard,
+    LossUnreported,
     /// No timer ever fires.
     NoTimer,
     /// Consumers follow before everybody has left the cluster that they stayed on.
@@ -40,11 +40,11 @@ pub enum Mutation {
     /// Consumers who follow are shown the epochs that they have seen already.
     ConsumersEpochBaseConstant,
     /// A restart does not know that consumers had not followed yet.
-    TrailForgotten,
+    ConsumerPhaseForgotten,
     /// Consumers stay longer than they may.
     DrainTooLong,
     /// The loss of a cluster that is drained is never told.
-    DrainedLossUnheard,
+    DrainedLossUnreported,
 }
 
 impl Mutation {
@@ -63,12 +63,12 @@ impl Mutation {
         Self::TermConstant,
         Self::IntentNotStored,
         Self::UnknownIsQuorum,
-        Self::LossUnheard,
+        Self::LossUnreported,
         Self::NoTimer,
         Self::ConsumersFenceNotAwaited,
         Self::ConsumersEpochBaseConstant,
-        Self::TrailForgotten,
+        Self::ConsumerPhaseForgotten,
         Self::DrainTooLong,
-        Self::DrainedLossUnheard,
+        Self::DrainedLossUnreported,
     ];
 }

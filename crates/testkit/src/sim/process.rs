@@ -25,7 +25,7 @@ pub(crate) struct Process {
     pub(crate) generation: u64,
     mutation: Mutation,
     chain: Vec<Arc<str>>,
-    told: Vec<Standing>,
+    reported: Vec<Standing>,
     max_epoch: i32,
 }
 
@@ -63,8 +63,8 @@ impl Process {
         let generation = stored.filter(|_| !forgotten).map_or(0, |s| s.reserved);
         let max_epoch = stored.map_or(-1, |s| s.max_epoch);
         let healths = (0..chain.len()).map(|c| health(scenario, c, now)).collect();
-        let told = vec![Standing::Unknown; chain.len()];
-        let mut process = Self { healths, machine, generation, mutation, chain, told, max_epoch };
+        let reported = vec![Standing::Unknown; chain.len()];
+        let mut process = Self { healths, machine, generation, mutation, chain, reported, max_epoch };
         process.generation += 1;
         process
     }
@@ -84,7 +84,7 @@ impl Process {
 
     pub(crate) fn stored(&self) -> Stored {
         let mut saved = self.machine.saved();
-        if self.mutation == Mutation::TrailForgotten {
+        if self.mutation == Mutation::ConsumerPhaseForgotten {
             (saved.trailing, saved.epoch_base) = (false, self.machine.epoch_base());
         }
         Stored { saved, reserved: self.generation + 100, max_epoch: self.max_epoch }
@@ -95,7 +95,7 @@ impl Process {
     }
 
     /// Tells the machine which clusters changed their standing.
-    pub(crate) fn tell_standings(&mut self, now: Now) -> Vec<Action> {
+    pub(crate) fn report_standings(&mut self, now: Now) -> Vec<Action> {
         let mut actions = Vec::new();
         for cluster in 0..self.chain.len() {
             let verdict = self.healths[cluster].verdict();
@@ -103,14 +103,17 @@ impl Process {
             if self.mutation == Mutation::UnknownIsQuorum && standing == Standing::Unknown {
                 standing = Standing::Quorum;
             }
-            let deaf = self.mutation == Mutation::LossUnheard && cluster == 0 && standing == Standing::Lost;
+            let deaf =
+                self.mutation == Mutation::LossUnreported && cluster == 0 && standing == Standing::Lost;
             let drained = matches!(self.machine.consumers(), Consumers::Stay { on, .. } if on.cluster == self.chain[cluster]);
             let deaf = deaf
-                || (self.mutation == Mutation::DrainedLossUnheard && drained && standing == Standing::Lost);
-            if standing == self.told[cluster] || deaf {
+                || (self.mutation == Mutation::DrainedLossUnreported
+                    && drained
+                    && standing == Standing::Lost);
+            if standing == self.reported[cluster] || deaf {
                 continue;
             }
-            self.told[cluster] = standing;
+            self.reported[cluster] = standing;
             let cluster = self.chain[cluster].clone();
             actions.extend(self.step(Input::Standing { cluster, standing, trouble: verdict.trouble }, now));
         }

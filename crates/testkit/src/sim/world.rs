@@ -386,7 +386,7 @@ impl World {
             }
         }
         let Some(process) = &mut self.process else { return Ok(()) };
-        let mut actions = process.tell_standings(now);
+        let mut actions = process.report_standings(now);
         if process.timer_due(now) {
             actions.extend(process.step(Input::Timer, now));
         }

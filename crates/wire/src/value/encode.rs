@@ -36,7 +36,7 @@ pub fn encode_request(
     with_size(out)
 }
 
-/// The same around a body that is encoded already.
+/// A request frame around an encoded body.
 pub fn request_frame(
     key: i16,
     version: i16,
@@ -83,7 +83,7 @@ pub fn encode_response(
     with_size(out)
 }
 
-/// The same around a body that is encoded already.
+/// A response frame around an encoded body.
 pub fn response_frame(
     key: i16,
     version: i16,

@@ -41,7 +41,7 @@ impl Pieces {
         Ok(out)
     }
 
-    /// The same of a structure within the body.
+    /// Encodes a structure within the body in pieces.
     pub fn structure(
         &self,
         fields: &'static [Field],

@@ -20,7 +20,7 @@ pub(super) struct Port {
     /// Whether TLS ends or begins at Envoy.
     pub(super) tls: bool,
     /// Host and port of each broker, where Envoy changes what brokers advertise.
-    pub(super) told: Option<Vec<(String, u16)>>,
+    pub(super) advertised: Option<Vec<(String, u16)>>,
     pub(super) idle_timeout: String,
     pub(super) cluster: String,
     pub(super) targets: Targets,
@@ -104,7 +104,7 @@ fn read_chain(
     let mut notes = Vec::new();
     chain.get("filters");
     let broker = filters(chain).into_iter().find(|filter| kind(filter) == "KafkaBroker");
-    let told = broker.map(|filter| read_told(&filter)).transpose()?.flatten();
+    let advertised = broker.map(|filter| read_advertised(&filter)).transpose()?.flatten();
     let proxy = filter.need("typed_config")?;
     let name =
         proxy.get("cluster").ok_or_else(|| proxy.fault("expected `cluster`: a slot leads to one broker"))?;
@@ -121,7 +121,7 @@ fn read_chain(
         line: if chain.peek("filter_chain_match").is_some() { chain.line } else { listener.line },
         names: read_names(chain)?,
         tls: self::encrypts(chain) || encrypts,
-        told,
+        advertised,
         idle_timeout: read_idle(&proxy, &mut notes)?,
         cluster: name.text()?.to_owned(),
         targets,
@@ -162,17 +162,17 @@ fn read_names(chain: &Part<'_>) -> Result<Vec<String>, Fault> {
 }
 
 /// The addresses that Envoy puts in place of what brokers advertise.
-fn read_told(filter: &Part<'_>) -> Result<Option<Vec<(String, u16)>>, Fault> {
+fn read_advertised(filter: &Part<'_>) -> Result<Option<Vec<(String, u16)>>, Fault> {
     let config = filter.need("typed_config")?;
     // The same answers, written anew.
     config.get("force_response_rewrite");
     let Some(rewrites) = config.get("id_based_broker_address_rewrite_spec") else { return Ok(None) };
-    let mut told = Vec::new();
+    let mut advertised = Vec::new();
     for rule in rewrites.need("rules")?.items() {
         rule.get("id");
-        told.push((rule.need("host")?.text()?.to_owned(), rule.need("port")?.port()?));
+        advertised.push((rule.need("host")?.text()?.to_owned(), rule.need("port")?.port()?));
     }
-    Ok(Some(told).filter(|told| !told.is_empty()))
+    Ok(Some(advertised).filter(|advertised| !advertised.is_empty()))
 }
 
 /// `0s` is never, and nothing is an hour, in both.

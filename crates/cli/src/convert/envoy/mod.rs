@@ -50,7 +50,7 @@ pub(super) fn read(source: &Source, asked: &mut Option<&str>, report: &mut Repor
     let (ports, listen) = arrange(ports, &listeners, asked)?;
     let first = &ports[0];
     // Envoy speaks TLS or Kafka there itself.
-    let kafka = first.tls || first.told.is_some();
+    let kafka = first.tls || first.advertised.is_some();
     let priorities: Vec<u32> = ports.iter().flat_map(|p| p.targets.keys().copied()).collect();
     let most = priorities.iter().max().copied().unwrap_or(0);
     let clusters: Vec<Vec<Address>> =
@@ -209,7 +209,7 @@ fn by_name(
         let words = "some filter chains go by server name and others do not: convert them apart";
         return Err(listeners.fault(words));
     }
-    if first.tls || ports.iter().any(|port| port.told.is_some()) {
+    if first.tls || ports.iter().any(|port| port.advertised.is_some()) {
         return Err(listeners.fault(
             "slots are told apart by server name, but TLS ends at Envoy: Pointsman can do either, with `mode: \
              passthrough` or `mode: kafka`",
@@ -259,21 +259,21 @@ fn by_name(
 
 /// What clients are told to connect to, with `{slot}` where each port has a name of its own.
 fn advertised(ports: &[Port], listeners: &Part<'_>, asked: &mut Option<&str>) -> Result<String, Fault> {
-    let told = &ports[0].told;
-    if let Some(other) = ports.iter().find(|port| port.told != *told) {
+    let announced = &ports[0].advertised;
+    if let Some(other) = ports.iter().find(|port| port.advertised != *announced) {
         let words = "kafka_broker tells other addresses on port";
         return Err(
             listeners.fault(&format!("{words} {} than on {}: convert them apart", other.port, ports[0].port))
         );
     }
-    let Some(told) = told else {
+    let Some(announced) = announced else {
         return asked.take().map(str::to_owned).ok_or_else(|| {
             listeners
                 .fault("the file does not say by which name clients reach this machine: add --advertise NAME")
         });
     };
     let mut hosts = Vec::new();
-    for (host, port) in told {
+    for (host, port) in announced {
         let Some(slot) = ports.iter().position(|p| p.port == *port) else {
             return Err(listeners.fault(&format!(
                 "kafka_broker sends clients to {host}:{port}, but no listener has that port: Pointsman tells clients the \

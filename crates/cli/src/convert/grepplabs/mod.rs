@@ -187,24 +187,24 @@ fn read_mapping(text: &str) -> Result<Mapping, String> {
     };
     let parts: Vec<Address> =
         text.split(',').map(|part| part.trim().parse()).collect::<Result<_, _>>().map_err(|_| wrong())?;
-    let (broker, local, told) = match &parts[..] {
+    let (broker, local, advertised) = match &parts[..] {
         [broker, local] => (broker, local, local),
-        [broker, local, told] => (broker, local, told),
+        [broker, local, advertised] => (broker, local, advertised),
         _ => return Err(wrong()),
     };
-    if told.port != local.port {
+    if advertised.port != local.port {
         return Err(format!(
-            "clients are sent to {told} for the listener {local}: Pointsman tells clients the port that it listens on"
+            "clients are sent to {advertised} for the listener {local}: Pointsman tells clients the port that it listens on"
         ));
     }
     let bind = if &*local.host == "localhost" { Ok(Ipv4Addr::LOCALHOST.into()) } else { local.host.parse() };
     let bind = bind
         .map_err(|_| format!("expected an IP address of this machine to listen on, found {}", local.host))?;
-    let wildcard = told.host.parse::<IpAddr>().is_ok_and(|ip| ip.is_unspecified());
+    let wildcard = advertised.host.parse::<IpAddr>().is_ok_and(|ip| ip.is_unspecified());
     Ok(Mapping {
         broker: broker.clone(),
         bind,
         port: local.port,
-        host: (!wildcard).then(|| told.host.to_string()),
+        host: (!wildcard).then(|| advertised.host.to_string()),
     })
 }

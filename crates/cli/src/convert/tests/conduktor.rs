@@ -97,14 +97,14 @@ fn no_damaged_file_is_a_panic_or_gives_the_password_away() {
         let text = String::from_utf8(bytes).expect("ASCII");
         let (mut asked, mut report) = (Some("k"), Report::default());
         let read = super::super::conduktor::read(&text, &mut asked, &mut report);
-        let said = match read.and_then(|root| finish(&root, report, None, "conduktor", "f")) {
+        let message = match read.and_then(|root| finish(&root, report, None, "conduktor", "f")) {
             Ok(converted) => {
                 made += 1;
                 converted.text + &converted.missed.concat()
             }
             Err(error) => error,
         };
-        assert!(!said.contains("hunter2"), "{text}\n{said}");
+        assert!(!message.contains("hunter2"), "{text}\n{message}");
     }
     assert!(made > 500, "{made}");
 }

@@ -121,7 +121,7 @@ fn rewriting(hosts: [&str; 2], ports: [u16; 2]) -> String {
 
 #[test]
 fn a_filter_that_rewrites_addresses_becomes_kafka_mode() {
-    let of = |hosts, told| envoy(&ports("", &rewriting(hosts, told), ""), CHECKS);
+    let of = |hosts, advertised| envoy(&ports("", &rewriting(hosts, advertised), ""), CHECKS);
     let main = main_of(&of(["k.example", "k.example"], [9092, 9093]));
     assert_eq!((&main.mode, &*main.advertise), (&Mode::Kafka, "k.example"));
     let main = main_of(&of(["b0.k.example", "b1.k.example"], [9092, 9093]));

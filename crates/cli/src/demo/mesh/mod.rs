@@ -5,7 +5,7 @@ mod stage;
 mod traffic;
 mod view;
 
-use super::{Options, say, tell};
+use super::{Options, print_line, say};
 use stage::Stage;
 
 /// Returns whether the promises held.
@@ -23,9 +23,9 @@ pub(super) async fn run(options: Options) -> Result<bool, String> {
 async fn play(stage: &mut Stage, options: Options) -> Result<bool, String> {
     let verdict = script::play(stage).await?;
     if options.json {
-        tell(&verdict.json.to_string());
+        print_line(&verdict.json.to_string());
     }
-    let print = if options.json { say } else { tell };
+    let print = if options.json { say } else { print_line };
     verdict.lines.iter().for_each(|line| print(line));
     Ok(verdict.kept)
 }

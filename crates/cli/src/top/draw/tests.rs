@@ -55,7 +55,7 @@ fn assert_shows(screen: &str, wanted: &[&str]) {
 fn unanswered(why: &str) -> Model {
     let mut monitor = Monitor::new("127.0.0.1:9901");
     for second in [1, 13] {
-        monitor.tell(Err(why.into()), 1_000 * second, Duration::from_secs(second));
+        monitor.update(Err(why.into()), 1_000 * second, Duration::from_secs(second));
     }
     monitor.model()
 }
@@ -158,16 +158,16 @@ fn without_an_answer_the_screen_says_what_to_do() {
 #[test]
 fn a_long_address_leaves_room_for_what_is_wrong() {
     let mut monitor = Monitor::new("admin.of-a-long-name.europe-west.example.com:19901");
-    monitor.tell(Err("refused".into()), 1_000, Duration::from_secs(1));
+    monitor.update(Err("refused".into()), 1_000, Duration::from_secs(1));
     assert_shows(&text(&monitor.model(), (50, 15)), &[" Pointsman  admin.of-a-long-…  ✗ no answer for 0s\n"]);
 }
 
 #[test]
 fn an_answer_that_stays_away_keeps_the_last_one_and_warns() {
     let mut monitor = Monitor::new("127.0.0.1:9901");
-    monitor.tell(Ok((sample::status().to_string(), String::new())), 90_000, Duration::from_secs(1));
-    monitor.tell(Err("refused".into()), 91_000, Duration::from_secs(2));
-    monitor.tell(Err("refused".into()), 98_000, Duration::from_secs(9));
+    monitor.update(Ok((sample::status().to_string(), String::new())), 90_000, Duration::from_secs(1));
+    monitor.update(Err("refused".into()), 91_000, Duration::from_secs(2));
+    monitor.update(Err("refused".into()), 98_000, Duration::from_secs(9));
     let screen = text(&monitor.model(), (80, 24));
     assert_shows(
         &screen,

@@ -152,15 +152,15 @@ impl Chain {
                 self.handover.left(&left.shared);
             }
         }
-        let staying = match self.machine.consumers() {
+        let draining = match self.machine.consumers() {
             Consumers::Stay { on, .. } => find(&on.cluster).map(|cluster| (on, cluster)),
             Consumers::Together | Consumers::Wait => None,
         };
-        self.handover.adopt(stored.switch_point.as_ref(), staying.map(|(on, c)| (on, &c.shared)));
+        self.handover.adopt(stored.switch_point.as_ref(), draining.map(|(on, c)| (on, &c.shared)));
         if saved.trailing && !self.machine.trailing() {
             self.handover.consumers_moved(saved.epoch_base);
         }
-        if let Some((_, old)) = staying.filter(|_| self.machine.trailing() && !self.handover.is_draining()) {
+        if let Some((_, old)) = draining.filter(|_| self.machine.trailing() && !self.handover.is_draining()) {
             self.handover.begin_drain(now);
             drop(old.poller.asker().poll());
         }

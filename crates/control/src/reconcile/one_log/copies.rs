@@ -39,7 +39,7 @@ pub(super) fn are_kept(config: &Config) -> bool {
 /// A writer for each cluster of a chain. Dropping this ends them.
 #[derive(Debug, Default)]
 pub(crate) struct Copies {
-    /// Of the newest state.
+    /// The number of the newest state.
     number: u64,
     writers: BTreeMap<Arc<str>, (watch::Sender<Wanted>, watch::Receiver<Progress>)>,
 }

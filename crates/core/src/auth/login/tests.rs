@@ -66,9 +66,9 @@ fn a_challenge_does_not_tell_whether_the_user_exists() {
     let shape = |name: &str| {
         let login = realm.begin("SCRAM-SHA-512").expect("offered");
         match login.next(&realm, format!("n,,n={name},r=x").as_bytes(), HOST, Now::ZERO) {
-            Outcome::Challenge(_, said) => {
-                let said = String::from_utf8(said).expect("text");
-                (said.len(), said.rsplit_once(",i=").map(|(_, iterations)| iterations.to_owned()))
+            Outcome::Challenge(_, auth_bytes) => {
+                let auth_bytes = String::from_utf8(auth_bytes).expect("text");
+                (auth_bytes.len(), auth_bytes.rsplit_once(",i=").map(|(_, iterations)| iterations.to_owned()))
             }
             other => panic!("{other:?}"),
         }
@@ -81,13 +81,13 @@ fn a_challenge_does_not_tell_whether_the_user_exists() {
 /// The salt that a challenge shows for this name.
 fn salt(realm: &Realm, name: &str) -> Vec<u8> {
     let login = realm.begin("SCRAM-SHA-512").expect("offered");
-    let Outcome::Challenge(_, said) =
+    let Outcome::Challenge(_, auth_bytes) =
         login.next(realm, format!("n,,n={name},r=x").as_bytes(), HOST, Now::ZERO)
     else {
         panic!("every name gets a challenge")
     };
-    let said = String::from_utf8(said).expect("text");
-    let salt = said.split(',').find_map(|part| part.strip_prefix("s=")).expect("a salt");
+    let auth_bytes = String::from_utf8(auth_bytes).expect("text");
+    let salt = auth_bytes.split(',').find_map(|part| part.strip_prefix("s=")).expect("a salt");
     base64::engine::general_purpose::STANDARD.decode(salt).expect("Base64")
 }
 
@@ -126,10 +126,10 @@ fn a_refused_token_ends_after_the_clients_answer() {
     let realm = realm();
     let login = realm.begin("OAUTHBEARER").expect("offered");
     let message = oauthbearer::message(&Secret::new("no.token.really".into()), &Vec::new());
-    let Outcome::Challenge(login, said) = login.next(&realm, &message, HOST, Now::ZERO) else {
+    let Outcome::Challenge(login, auth_bytes) = login.next(&realm, &message, HOST, Now::ZERO) else {
         panic!("a refused token is answered first")
     };
-    assert_eq!(said, oauthbearer::REFUSED);
+    assert_eq!(auth_bytes, oauthbearer::REFUSED);
     assert!(matches!(login.next(&realm, b"\x01", HOST, Now::ZERO), Outcome::Refused(Refusal::Credentials)));
 }
 

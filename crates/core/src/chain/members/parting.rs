@@ -18,17 +18,17 @@ pub(super) struct Holding {
     /// Whether it has some.
     owns: bool,
     /// When its cluster accepted a heartbeat last.
-    heard: Now,
+    last_seen: Now,
     /// When it was asked to give them up.
     asked: Option<Now>,
 }
 
 impl Holding {
     /// After the cluster has accepted a heartbeat or a JoinGroup.
-    pub(super) fn heard(before: Option<&Member>, join: Join, now: Now) -> Self {
+    pub(super) fn seen(before: Option<&Member>, join: Join, now: Now) -> Self {
         let owns = if let Join::Heartbeat { owns, .. } = join { owns } else { Some(true) };
         let owned = before.is_none_or(|before| before.holding.owns);
-        Self { owns: owns.unwrap_or(owned), heard: now, asked: None }
+        Self { owns: owns.unwrap_or(owned), last_seen: now, asked: None }
     }
 
     /// Whether it has nothing that it could still commit.
@@ -50,11 +50,11 @@ pub(crate) enum Parting {
 
 impl Members {
     /// A cluster has accepted the heartbeat of a classic member. If it joined through a former process, it counts as one of generation `since`.
-    pub(crate) fn heard(&self, cluster: &Arc<str>, group: &str, id: &str, since: u64) {
+    pub(crate) fn mark_seen(&self, cluster: &Arc<str>, group: &str, id: &str, since: u64) {
         let mut table = self.table();
         let now = table.now;
         if let Some(member) = table.find(cluster, group, id) {
-            member.holding.heard = now;
+            member.holding.last_seen = now;
             return;
         }
         drop(table);
@@ -70,14 +70,14 @@ impl Members {
         let member = group.members.iter_mut().find(|member| member.id == id)?;
         member.holding.owns = false;
         let is_plain = matches!(member.standing, Standing::New | Standing::Joined) && !member.recalled;
-        (is_plain && !group.told.has_sidings()).then_some(since)
+        (is_plain && !group.reported.has_sidings()).then_some(since)
     }
 
     /// Forgets the positions that members of a cluster's group got before this generation.
-    pub(crate) fn forget_told_before(&self, cluster: &Arc<str>, group: &str, generation: u64) {
+    pub(crate) fn forget_reported_before(&self, cluster: &Arc<str>, group: &str, generation: u64) {
         let (mut table, key) = (self.table(), (cluster.clone(), group.into()));
         let mut group = table.take(&key);
-        group.told.forget_before(generation);
+        group.reported.forget_before(generation);
         table.keep(key, group);
     }
 
@@ -86,7 +86,9 @@ impl Members {
         let is_awaited = |member: &Member| {
             // A cooperative member keeps its partitions until it has got an empty assignment.
             let keeps = matches!(member.standing, Standing::NewWithoutClaims | Standing::Unassigned);
-            member.holding.owns && member.holding.heard + LIVES > now && (keeps || member.since < generation)
+            member.holding.owns
+                && member.holding.last_seen + LIVES > now
+                && (keeps || member.since < generation)
         };
         !self.table().groups.iter().any(|(_, group)| group.members.iter().any(is_awaited))
     }
@@ -115,8 +117,9 @@ impl Members {
         if own.owns {
             return Parting::GivesUp { again };
         }
-        let is_awaited =
-            |other: &Member| other.holding.owns && other.is_over(left) && other.holding.heard + LIVES > asked;
+        let is_awaited = |other: &Member| {
+            other.holding.owns && other.is_over(left) && other.holding.last_seen + LIVES > asked
+        };
         if !is_late && members.iter().any(is_awaited) { Parting::Waits } else { Parting::Joins }
     }
 }
@@ -161,7 +164,7 @@ mod tests {
     #[test]
     fn readers_wait_until_the_last_living_member_has_given_up_its_partitions() {
         let (members, b) = after_switch();
-        members.heard(&"a".into(), "classic", "of a former process", 1);
+        members.mark_seen(&"a".into(), "classic", "of a former process", 1);
         for id in ["one", "two"] {
             members.part(&b, "g", id, Some(false), 101 * S);
         }

@@ -76,8 +76,8 @@ mod tests {
         groups.saw("slow", "t", 1, &a, 1, 95);
         groups.saw("done", "t", 0, &a, 1, 100);
         groups.saw("quick", "t", 0, &a, 1, 99);
-        let told: Vec<_> = groups.unread("a", &ends).into_iter().map(|u| (u.group, u.records)).collect();
-        assert_eq!(told, [("slow".into(), 95), ("quick".into(), 1)]);
+        let reported: Vec<_> = groups.unread("a", &ends).into_iter().map(|u| (u.group, u.records)).collect();
+        assert_eq!(reported, [("slow".into(), 95), ("quick".into(), 1)]);
         assert_eq!(groups.unread("b", &ends), []);
         assert_eq!(groups.topics(), ["t".into()].into());
     }
@@ -93,10 +93,10 @@ mod tests {
         alive.sort();
         assert_eq!(alive, ["back".into(), "deleted".into(), "missing".into()]);
         groups.set_time(31 * second);
-        groups.heard("back", None);
+        groups.mark_seen("back", None);
         groups.forget("deleted");
         assert_eq!(groups.silent_since(&alive, 30 * second), ["missing".into()]);
-        groups.heard("missing", None);
+        groups.mark_seen("missing", None);
         assert_eq!(groups.silent_since(&alive, 30 * second), Vec::<Box<str>>::new());
     }
 }

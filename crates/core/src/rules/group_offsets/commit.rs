@@ -9,7 +9,7 @@ use crate::{
     chain::{
         holders::Identity,
         pending::{Offset, Pending},
-        told::Told,
+        reported::Reported,
     },
     config::Replication,
     one_log::{self, ClusterId, Generation, Log, Member, Position},
@@ -69,7 +69,7 @@ pub(super) struct Part {
 #[derive(Debug)]
 pub(super) struct Plan {
     pub(super) commit: one_log::Commit,
-    pub(super) told: Told,
+    pub(super) reported: Reported,
     /// All other clusters have taken their entries.
     is_whole: bool,
 }
@@ -121,7 +121,7 @@ impl Commit {
             code: 0,
             is_ignored: false,
             home: Struct::new().with("CommittedOffset", offset.commit.home.offset),
-            plan: Some(Plan { commit: offset.commit, told: offset.told, is_whole: true }),
+            plan: Some(Plan { commit: offset.commit, reported: offset.reported, is_whole: true }),
         };
         let parts = offsets.into_iter().map(part).collect();
         let (version, request, others) = (0, Struct::new(), Vec::new());
@@ -220,14 +220,15 @@ impl Commit {
             let saw =
                 |on, offset| self.one_log.note(&cx.chain.groups, group, (&part.name, part.index), on, offset);
             saw(*home, part.home.int("CommittedOffset"));
-            let Some(Plan { commit, told, is_whole }) = &part.plan else { continue };
+            let Some(Plan { commit, reported, is_whole }) = &part.plan else { continue };
             commit.others.iter().for_each(|(cluster, entry)| saw(*cluster, entry.offset));
             finished |= commit.join_again;
             let all = commit.entered.filter(|_| *is_whole);
-            let written = if told.member.entered == all { told.written } else { now };
-            let member = Member { entered: all, ..told.member };
-            let told = Told { member, is_new: false, written, at: commit.home.stamp.map(|stamp| stamp.at) };
-            cx.chain.members.tell(name, group, &part.name, part.index, told);
+            let written = if reported.member.entered == all { reported.written } else { now };
+            let member = Member { entered: all, ..reported.member };
+            let reported =
+                Reported { member, is_new: false, written, at: commit.home.stamp.map(|stamp| stamp.at) };
+            cx.chain.members.set_reported(name, group, &part.name, part.index, reported);
         }
         if let Some(member) = self.by.member.as_ref().filter(|_| finished) {
             cx.chain.members.recall(name, group, member);
@@ -310,13 +311,13 @@ impl Committer {
             return Part { is_ignored: true, ..part };
         }
         let at = Position::from_client(offset);
-        let told = self.told(at, log, (&part.name, index), one_log, cx, now);
-        let before = told.and_then(|told| told.at);
+        let reported = self.reported(at, log, (&part.name, index), one_log, cx, now);
+        let before = reported.and_then(|reported| reported.at);
         let at = before.map_or(at, |before| log.on_siding(at, before));
-        let planned =
-            told.and_then(|told| Some((log.commit(at, &told.member, &one_log.clusters).ok()?, told)));
-        let Some((commit, told)) =
-            planned.filter(|(_, told)| !self.is_in_doubt(at, told, log, &part, one_log, cx))
+        let planned = reported
+            .and_then(|reported| Some((log.commit(at, &reported.member, &one_log.clusters).ok()?, reported)));
+        let Some((commit, reported)) =
+            planned.filter(|(_, reported)| !self.is_in_doubt(at, reported, log, &part, one_log, cx))
         else {
             part.code = error::UNKNOWN_MEMBER_ID;
             return part;
@@ -325,7 +326,7 @@ impl Committer {
         let reading = log.read(at, &one_log.clusters, |cluster| one_log.start(cluster, &part.name, index));
         one_log.passed.add(&part.name, index, &reading);
         part.home = entries::partition(index, &commit.home, &part.metadata);
-        part.plan = Some(Plan { commit, told, is_whole: true });
+        part.plan = Some(Plan { commit, reported, is_whole: true });
         part
     }
 
@@ -333,27 +334,27 @@ impl Committer {
     fn is_in_doubt(
         &self,
         at: Position,
-        told: &Told,
+        reported: &Reported,
         log: &Log,
         part: &Part,
         one_log: &OneLog,
         cx: &Context<'_>,
     ) -> bool {
-        let from = match told.at {
+        let from = match reported.at {
             Some(before) => before.number,
-            None if told.is_new => told.member.began,
+            None if reported.is_new => reported.member.began,
             None => at.number,
         };
-        let next = self.producer.and_then(|_| log.doubtful(from, at, &told.member, &one_log.clusters));
+        let next = self.producer.and_then(|_| log.doubtful(from, at, &reported.member, &one_log.clusters));
         if let Some(number) = next {
-            let told = Told { at: Some(Position { number, ..at }), ..*told };
-            cx.chain.members.tell(&self.home.1, &self.group, &part.name, part.index, told);
+            let reported = Reported { at: Some(Position { number, ..at }), ..*reported };
+            cx.chain.members.set_reported(&self.home.1, &self.group, &part.name, part.index, reported);
         }
         next.is_some()
     }
 
     /// What the committer was told of the partition; `None`: it has to join again.
-    fn told(
+    fn reported(
         &self,
         at: Position,
         log: &Log,
@@ -361,39 +362,40 @@ impl Committer {
         one_log: &OneLog,
         cx: &Context<'_>,
         now: Now,
-    ) -> Option<Told> {
-        let known = |cluster| cx.chain.members.told(cluster, &self.group, topic, index);
+    ) -> Option<Reported> {
+        let known = |cluster| cx.chain.members.reported(cluster, &self.group, topic, index);
         let (here, newest) = (known(&self.home.1), generation(one_log, log));
         let new = |generation, began| {
             let member = Member { generation, home: self.home.0, read_at_home: 0, began, entered: None };
-            Told { member, is_new: false, written: now, at: None }
+            Reported { member, is_new: false, written: now, at: None }
         };
         // In a transaction older clients do not say who commits, although they have joined.
         if self.member.is_none() && self.producer.is_none() {
             // It is where it says, whatever was told before.
-            let same = here.filter(|told| told.member.generation == newest && !told.is_new);
+            let same = here.filter(|reported| reported.member.generation == newest && !reported.is_new);
             return Some(same.unwrap_or_else(|| new(newest, at.number)));
         }
         let is_over = self.joined.is_some_and(|joined| {
             // The partition has another owner since.
-            let told = [here, known(&cx.active.cluster.name)].into_iter().flatten();
-            joined < one_log.generation() && told.map(|told| told.member.generation).max() > Some(joined)
+            let reported = [here, known(&cx.active.cluster.name)].into_iter().flatten();
+            joined < one_log.generation()
+                && reported.map(|reported| reported.member.generation).max() > Some(joined)
         });
         if is_over {
             return None;
         }
-        let Some(mut told) = here else {
+        let Some(mut reported) = here else {
             // It was told before the first switch, or by a former process.
             let is_known = self.joined.is_some() || one_log.clusters.joining.is_none();
             return (is_known && !at.siding).then(|| new(self.joined.unwrap_or(newest), 0));
         };
-        if told.is_new && at.number < told.member.began {
+        if reported.is_new && at.number < reported.member.began {
             // It did not begin at the end.
-            told.member.began = 0;
+            reported.member.began = 0;
         }
-        if now >= told.written + REFRESH {
-            told.member.entered = None;
+        if now >= reported.written + REFRESH {
+            reported.member.entered = None;
         }
-        Some(told)
+        Some(reported)
     }
 }

@@ -90,19 +90,19 @@ impl Delete {
     fn answer(&self) -> Struct {
         let code = |item: &Item| item.code.unwrap_or(0);
         if self.key == ApiKey::DELETE_GROUPS {
-            let told =
+            let reported =
                 |item: &Item| Struct::new().with("GroupId", &*item.group).with("ErrorCode", code(item));
-            return Struct::new().with("Results", self.items.iter().map(told).collect::<Vec<_>>());
+            return Struct::new().with("Results", self.items.iter().map(reported).collect::<Vec<_>>());
         }
         let first = self.items.first().map_or(0, code);
         if first != 0 && !is_of_partition(first) && self.items.iter().all(|item| code(item) == first) {
             return Struct::new().with("ErrorCode", first);
         }
-        let told = self.items.iter().filter_map(|item| {
+        let reported = self.items.iter().filter_map(|item| {
             let (topic, index) = item.offset.as_ref()?;
             Some((&**topic, Struct::new().with("PartitionIndex", *index).with("ErrorCode", code(item))))
         });
-        Struct::new().with("Topics", entries::by_topic(told))
+        Struct::new().with("Topics", entries::by_topic(reported))
     }
 }
 
@@ -147,7 +147,7 @@ impl Item {
     fn forget(&self, cx: &Context<'_>) {
         let (groups, members) = (&cx.chain.groups, &cx.chain.members);
         let offset = self.offset.as_ref().map(|(topic, index)| (&**topic, *index));
-        members.forget_told(&self.group, offset);
+        members.forget_reported(&self.group, offset);
         match offset {
             Some((topic, index)) => groups.forget_partition(&self.group, topic, index),
             None => groups.forget(&self.group),

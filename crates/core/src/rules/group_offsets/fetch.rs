@@ -6,7 +6,7 @@
 use super::{Call, Next, answered, changed, entries, generation, is_unavailable, name_of};
 use crate::{
     Now,
-    chain::told::Told,
+    chain::reported::Reported,
     config::Replication,
     offsets::Place,
     one_log::{ClusterId, Entry, Log, Member, Position, Standing},
@@ -117,13 +117,13 @@ impl Fetch {
         }
         let mut taking = Taking { cx, now, missing: Vec::new(), silent: Vec::new(), blocked_by: None };
         let each = self.groups.iter().zip(answers.chunks(self.clusters.len()));
-        let told: Vec<Struct> =
+        let reported: Vec<Struct> =
             each.map(|(group, answers)| self.group(group, answers, &mut taking)).collect();
         taking.missing.retain(|missing| !taking.silent.contains(&missing.cluster));
         let (calls, blocked_by) = (writes(&taking.missing), taking.blocked_by);
         self.blocked_by = blocked_by;
-        let first = told.first().cloned().unwrap_or_default();
-        let answer = first.with("Groups", told);
+        let first = reported.first().cloned().unwrap_or_default();
+        let answer = first.with("Groups", reported);
         if calls.is_empty() {
             return Next::Answer(answer);
         }
@@ -136,8 +136,8 @@ impl Fetch {
         let (id, cx) = (asked.str("GroupId"), taking.cx);
         let mut found = Found::new();
         for (cluster, answer) in self.clusters.iter().zip(answers) {
-            let told = answer.as_ref().map(|answer| answer.structs("Groups").next().unwrap_or(answer));
-            let code = told.map_or(error::NOT_COORDINATOR, |told| told.i16("ErrorCode"));
+            let reported = answer.as_ref().map(|answer| answer.structs("Groups").next().unwrap_or(answer));
+            let code = reported.map_or(error::NOT_COORDINATOR, |reported| reported.i16("ErrorCode"));
             if is_unavailable(code) && *cluster != self.one_log.clusters.home {
                 taking.silent.push(*cluster);
                 // Only tools ask for all topics, and no cluster is left out for them.
@@ -151,7 +151,7 @@ impl Fetch {
             if code != 0 {
                 return self.refused(asked, code, cx);
             }
-            for topic in told.into_iter().flat_map(|told| told.structs("Topics")) {
+            for topic in reported.into_iter().flat_map(|reported| reported.structs("Topics")) {
                 for partition in topic.structs("Partitions") {
                     let place = (topic.str("Name"), partition.i32("PartitionIndex"));
                     let is_stale = |(entry, _)| self.one_log.topics.is_stale(place.0, *cluster, &entry);
@@ -187,7 +187,7 @@ impl Fetch {
             return refused;
         }
         let topics = asked.structs("Topics").map(|topic| {
-            let partitions = indexes(topic).map(|index| told(index, -1, "").with("ErrorCode", code));
+            let partitions = indexes(topic).map(|index| reported(index, -1, "").with("ErrorCode", code));
             self.topic(topic, cx).with("Partitions", partitions.collect::<Vec<_>>())
         });
         refused.with("Topics", topics.collect::<Vec<_>>())
@@ -208,7 +208,7 @@ impl Fetch {
     ) -> Struct {
         let mut partition = |index| {
             let Some(name) = asked.opt_str("Name") else {
-                return told(index, -1, "").with("ErrorCode", error::UNKNOWN_TOPIC_ID);
+                return reported(index, -1, "").with("ErrorCode", error::UNKNOWN_TOPIC_ID);
             };
             let (place, on) = ((name, index), found.get(&(name, index)).map_or(&[][..], Vec::as_slice));
             match changed(&self.one_log, name, index).filter(|_| is_member) {
@@ -240,7 +240,7 @@ impl Fetch {
         let counts = |cluster: ClusterId| changed || cluster == self.one_log.clusters.home;
         let codes = found.iter().filter(|(cluster, _)| counts(*cluster)).map(|(_, p)| p.i16("ErrorCode"));
         let code = codes.into_iter().find(|code| *code != 0)?;
-        Some(told(index, -1, "").with("ErrorCode", code))
+        Some(reported(index, -1, "").with("ErrorCode", code))
     }
 
     /// What was committed last.
@@ -259,11 +259,11 @@ impl Fetch {
             let own = found.iter().find(|(cluster, _)| *cluster == self.one_log.clusters.home);
             let Some((own, (entry, metadata))) = own.and_then(|(_, own)| Some((own, entries::read(own)?)))
             else {
-                return told(index, -1, "");
+                return reported(index, -1, "");
             };
             let epoch = own.get("CommittedLeaderEpoch").as_int().and_then(|epoch| i32::try_from(epoch).ok());
             let epoch = cx.virtual_epoch(epoch.unwrap_or(-1));
-            return told(index, entry.offset, &metadata).with("CommittedLeaderEpoch", epoch);
+            return reported(index, entry.offset, &metadata).with("CommittedLeaderEpoch", epoch);
         };
         let (entries, metadata) = entries_of(found, cx);
         let last = log.last_commit(&entries).map(|number| self.shown(log, (topic, index), number));
@@ -271,7 +271,7 @@ impl Fetch {
             let standing = self.standing(group, (topic, index), log, &entries, cx)?;
             Some(self.next_of(log, (topic, index), &standing).number)
         });
-        told(index, last.unwrap_or(-1), &metadata)
+        reported(index, last.unwrap_or(-1), &metadata)
     }
 
     /// Between two spans lie numbers without records. Who has finished the first one is shown at the start of the next: that is no lag.
@@ -304,22 +304,22 @@ impl Fetch {
             entered: None,
         };
         let at = standing.as_ref().map(|standing| self.next_of(log, (topic, index), standing));
-        let now = Told { member, is_new: standing.is_none(), written: taking.now, at };
+        let now = Reported { member, is_new: standing.is_none(), written: taking.now, at };
         let (cluster, members) = (&cx.active.cluster.name, &cx.chain.members);
         // A member that asks again has begun where it did.
         let same =
-            |known: &Told| known.is_new && now.is_new && known.member.generation == now.member.generation;
-        if members.told(cluster, group, topic, index).filter(same).is_none() {
-            members.tell(cluster, group, &topic.into(), index, now);
+            |known: &Reported| known.is_new && now.is_new && known.member.generation == now.member.generation;
+        if members.reported(cluster, group, topic, index).filter(same).is_none() {
+            members.set_reported(cluster, group, &topic.into(), index, now);
         }
-        let Some((standing, at)) = standing.zip(at) else { return told(index, -1, "") };
+        let Some((standing, at)) = standing.zip(at) else { return reported(index, -1, "") };
         let repairs = log.repairs(&standing, at, &member, &entries, clusters);
         // On the coordinator only members can write. The first commit does.
         for (cluster, entry) in repairs.into_iter().filter(|(cluster, _)| *cluster != clusters.home) {
             let partition = entries::partition(index, &entry, &metadata);
             taking.missing.push(Missing { cluster, group, topic, partition });
         }
-        told(index, at.to_client(), &metadata)
+        reported(index, at.to_client(), &metadata)
     }
 
     /// What the group has read; `None`: it is new.
@@ -370,7 +370,7 @@ fn indexes(topic: &Struct) -> impl Iterator<Item = i32> {
     numbers.filter_map(|number| i32::try_from(number).ok())
 }
 
-fn told(index: i32, offset: i64, metadata: &str) -> Struct {
+fn reported(index: i32, offset: i64, metadata: &str) -> Struct {
     Struct::new()
         .with("PartitionIndex", index)
         .with("CommittedOffset", offset)

@@ -6,7 +6,7 @@
 use super::{Call, Next, changed, commit::Commit, entries, generation, name_of};
 use crate::{
     Now,
-    chain::{holders::Identity, told::Told},
+    chain::{holders::Identity, reported::Reported},
     one_log::Member,
     rules::Context,
     snapshot::OneLog,
@@ -42,7 +42,7 @@ impl Recover {
             let name = name_of(topic, cx)?;
             let is_unknown = |index: &i32| {
                 changed(&self.one_log, &name, *index).is_some()
-                    && members.told(active, group, &name, *index).is_none()
+                    && members.reported(active, group, &name, *index).is_none()
             };
             let indexes = topic.structs("Partitions").map(|partition| partition.i32("PartitionIndex"));
             let indexes: Vec<Value> = indexes.filter(is_unknown).map(Value::from).collect();
@@ -61,22 +61,22 @@ impl Recover {
         for topic in group.into_iter().flat_map(|group| group.structs("Topics")) {
             let name = topic.str("Name").into();
             for partition in topic.structs("Partitions") {
-                if let Some(told) = self.told(topic.str("Name"), partition, now) {
+                if let Some(reported) = self.reported(topic.str("Name"), partition, now) {
                     let (group, index) = (self.request.str("GroupId"), partition.i32("PartitionIndex"));
-                    cx.chain.members.tell(&cx.active.cluster.name, group, &name, index, told);
+                    cx.chain.members.set_reported(&cx.active.cluster.name, group, &name, index, reported);
                 }
             }
         }
         Commit::begin((take(&mut self.request), self.version), self.producer, &self.one_log, cx, now)
     }
 
-    fn told(&self, topic: &str, partition: &Struct, now: Now) -> Option<Told> {
+    fn reported(&self, topic: &str, partition: &Struct, now: Now) -> Option<Reported> {
         let log = changed(&self.one_log, topic, partition.i32("PartitionIndex"))?;
         let ((entry, _), generation) = (entries::read(partition)?, generation(&self.one_log, log));
         let stamp = entry.stamp.filter(|stamp| stamp.home && stamp.generation == generation)?;
         let home = self.one_log.clusters.home;
         let member =
             Member { generation, home, read_at_home: entry.offset, began: stamp.began, entered: None };
-        Some(Told { member, is_new: false, written: now, at: Some(stamp.at) })
+        Some(Reported { member, is_new: false, written: now, at: Some(stamp.at) })
     }
 }

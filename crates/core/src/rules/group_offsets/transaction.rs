@@ -33,7 +33,7 @@ impl Commit {
                     partition: part.index,
                     metadata: part.metadata.clone(),
                     commit: plan.commit.clone(),
-                    told: plan.told,
+                    reported: plan.reported,
                 });
             }
         }

@@ -58,7 +58,7 @@ pub(crate) struct Call {
     pub(crate) key: ApiKey,
     pub(crate) version: i16,
     pub(crate) body: Struct,
-    /// Of an OffsetCommit: the generation in which consumers came to the cluster that its offsets are of.
+    /// The generation in which consumers moved to the cluster that an OffsetCommit's offsets belong to.
     pub(crate) offsets_since: Option<u64>,
 }
 

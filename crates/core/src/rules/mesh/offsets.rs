@@ -391,16 +391,20 @@ fn fetched(
             } else {
                 !shares.on(*chain).is_empty()
             };
-            let told = answer.as_ref().and_then(|answer| match asked.version {
+            let reported = answer.as_ref().and_then(|answer| match asked.version {
                 ..GROUPS_SINCE => Some(answer),
-                _ => answer.structs("Groups").find(|told| told.str("GroupId") == id),
+                _ => answer.structs("Groups").find(|reported| reported.str("GroupId") == id),
             });
-            match told {
-                Some(told) if told.int("ErrorCode") == 0 => topics.extend_from_slice(told.array("Topics")),
+            match reported {
+                Some(reported) if reported.int("ErrorCode") == 0 => {
+                    topics.extend_from_slice(reported.array("Topics"));
+                }
                 // The group has committed nothing there.
-                Some(told) if told.i16("ErrorCode") == error::GROUP_ID_NOT_FOUND && all => {}
+                Some(reported) if reported.i16("ErrorCode") == error::GROUP_ID_NOT_FOUND && all => {}
                 _ if !is_needed => {}
-                Some(told) if !is_retriable(told.i16("ErrorCode")) => code = told.i16("ErrorCode"),
+                Some(reported) if !is_retriable(reported.i16("ErrorCode")) => {
+                    code = reported.i16("ErrorCode");
+                }
                 _ => code = error::COORDINATOR_LOAD_IN_PROGRESS,
             }
         }
@@ -410,10 +414,11 @@ fn fetched(
         }
         Struct::new().with("GroupId", id).with("Topics", topics).with("ErrorCode", code)
     };
-    let mut told: Vec<Struct> = groups.iter().zip(shares).map(|(group, shares)| one(group, shares)).collect();
+    let mut reported: Vec<Struct> =
+        groups.iter().zip(shares).map(|(group, shares)| one(group, shares)).collect();
     match asked.version {
-        ..GROUPS_SINCE => told.swap_remove(0),
-        _ => Struct::new().with("Groups", told),
+        ..GROUPS_SINCE => reported.swap_remove(0),
+        _ => Struct::new().with("Groups", reported),
     }
 }
 

@@ -31,7 +31,7 @@ struct ShareSession {
     owner: [String; 2],
     /// The rights by which its partitions were admitted.
     rights: Option<Arc<Rights>>,
-    /// Of the client's next request.
+    /// The epoch of the client's next request.
     epoch: i32,
     chains: BTreeMap<ChainIndex, ChainSession>,
     /// Fetches without records, in a row.
@@ -40,7 +40,7 @@ struct ShareSession {
 
 #[derive(Debug, Default)]
 struct ChainSession {
-    /// Of the next request to the chain.
+    /// The epoch of the next request to the chain.
     epoch: i32,
     partitions: Partitions,
 }

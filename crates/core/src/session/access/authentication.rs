@@ -33,7 +33,7 @@ const FAILED: i16 = 58;
 const OTHER: Refusal = Refusal::Malformed("another principal than before");
 
 /// What a client is told of the lifetime of its login. Never zero, which would mean that it does not end.
-fn told(lifetime: Duration) -> Duration {
+fn reported(lifetime: Duration) -> Duration {
     let margin = limits::REAUTH_MARGIN.min(lifetime / 2).max(lifetime / 5);
     (lifetime - margin).max(Duration::from_millis(1))
 }
@@ -94,7 +94,7 @@ impl Authentication {
         }
     }
 
-    /// Of a session behind the one that has let the client in.
+    /// The state for a branch session. The front session has already authenticated the client.
     pub(crate) fn of_branch(&self) -> Self {
         Self { identity: self.identity.clone(), ..Self::new(self.host) }
     }
@@ -239,11 +239,11 @@ impl Session {
         out: &mut Output,
     ) {
         match outcome {
-            Outcome::Challenge(next, said) => {
+            Outcome::Challenge(next, auth_bytes) => {
                 self.client.authentication.login = Some(next);
-                self.answer(id, &Struct::new().with("AuthBytes", Bytes::from(said)), out);
+                self.answer(id, &Struct::new().with("AuthBytes", Bytes::from(auth_bytes)), out);
             }
-            Outcome::Done(identity, said) => self.let_in(id, realm, identity, said, now, out),
+            Outcome::Done(identity, auth_bytes) => self.let_in(id, realm, identity, auth_bytes, now, out),
             Outcome::Refused(refusal @ Refusal::TooOften) => self.refuse_unchecked(id, &refusal, now),
             Outcome::Refused(refusal) => self.keep_waiting(id, &refusal, now),
             Outcome::UnknownKey(_) => self.keep_waiting(id, &Refusal::Credentials, now),
@@ -282,7 +282,7 @@ impl Session {
         id: ExchangeId,
         realm: &Arc<Realm>,
         identity: Identity,
-        said: Vec<u8>,
+        auth_bytes: Vec<u8>,
         now: Now,
         out: &mut Output,
     ) {
@@ -295,9 +295,10 @@ impl Session {
         }
         self.client.authentication.until = lifetime.map(|lifetime| now + lifetime);
         self.is_now(identity);
-        let told =
-            lifetime.map_or(0, |lifetime| i64::try_from(told(lifetime).as_millis()).unwrap_or(i64::MAX));
-        let answer = Struct::new().with("AuthBytes", Bytes::from(said)).with("SessionLifetimeMs", told);
+        let reported =
+            lifetime.map_or(0, |lifetime| i64::try_from(reported(lifetime).as_millis()).unwrap_or(i64::MAX));
+        let answer =
+            Struct::new().with("AuthBytes", Bytes::from(auth_bytes)).with("SessionLifetimeMs", reported);
         self.answer(id, &answer, out);
     }
 

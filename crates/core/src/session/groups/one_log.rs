@@ -53,7 +53,7 @@ impl Session {
         if let Some(one_log) = &home.one_log {
             // A member of a former process may not have joined again since a cluster was taken in.
             let joined = if one_log.clusters.joining.is_some() { 0 } else { joined };
-            home.members.heard(cluster, group, member, joined);
+            home.members.mark_seen(cluster, group, member, joined);
         }
     }
 
@@ -67,7 +67,7 @@ impl Session {
             return None;
         }
         // It will not fetch its offsets, and must not commit as a member of an earlier term.
-        home.members.forget_told_before(serving, group, one_log.generation());
+        home.members.forget_reported_before(serving, group, one_log.generation());
         Some(one_log.generation())
     }
 
@@ -129,7 +129,7 @@ impl Session {
                     }
                     return self.answer(id, &answer, out);
                 }
-                Next::Reply(reply) => return self.tell_committed(id, reply),
+                Next::Reply(reply) => return self.answer_commit(id, reply),
                 Next::Ask(calls) => calls,
             };
             asking.answers = vec![None; calls.len()];
@@ -275,7 +275,7 @@ impl Session {
         Ok(if code == 0 && exchange.scan.commits_transaction { pending } else { Vec::new() })
     }
 
-    fn tell_committed(&mut self, id: ExchangeId, reply: Bytes) {
+    fn answer_commit(&mut self, id: ExchangeId, reply: Bytes) {
         let Some(exchange) = self.exchange(id) else { return };
         exchange.state = State::Ready(reply);
         if let Some(producer) = exchange.scan.producer {
@@ -285,12 +285,12 @@ impl Session {
     }
 
     /// Tells the client of a commit although other clusters have not answered. Returns false if there is none.
-    pub(crate) fn tell_early(&mut self, id: ExchangeId) -> bool {
+    pub(crate) fn answer_commit_early(&mut self, id: ExchangeId) -> bool {
         let Some(State::Asking(asking)) = self.exchange_of(id).map(|exchange| &exchange.state) else {
             return false;
         };
         let Some(reply) = asking.work.reply().cloned() else { return false };
-        self.tell_committed(id, reply);
+        self.answer_commit(id, reply);
         true
     }
 
@@ -300,7 +300,7 @@ impl Session {
             let Some(State::Asking(asking)) = self.exchange(id).map(|exchange| &mut exchange.state) else {
                 continue;
             };
-            if asking.until.take_if(|until| *until <= now).is_none() || self.tell_early(id) {
+            if asking.until.take_if(|until| *until <= now).is_none() || self.answer_commit_early(id) {
                 continue;
             }
             let active = self.serving(Side::Consume).map(|term| term.since);

@@ -69,7 +69,7 @@ struct Request {
     frame: BytesMut,
     /// Other chains have the rest of it, which does not wait for a switch of this one.
     is_part: bool,
-    /// Of an OffsetCommit: the generation in which consumers came to the cluster that its offsets are of.
+    /// The generation in which consumers moved to the cluster that an OffsetCommit's offsets belong to.
     offsets_since: Option<u64>,
 }
 
@@ -230,7 +230,7 @@ impl Session {
         Some(done)
     }
 
-    /// The same with all branches.
+    /// Runs a function on the session of every branch.
     pub(crate) fn on_branches(
         &mut self,
         out: &mut Output,

@@ -128,7 +128,7 @@ impl Session {
         let (rule, version, side) = (exchange.rule, exchange.version, exchange.side);
         let Ok(message) = rule.key.request(version) else { return };
         let noted = request::check_size(rule, message, version, &frame[at..]).and_then(|()| {
-            Ok(note_places(message, version, &frame[at..], shape, virtual_cluster, &mut exchange.scan)?)
+            Ok(note_partitions(message, version, &frame[at..], shape, virtual_cluster, &mut exchange.scan)?)
         });
         if let Err(error) = noted {
             return out.close_for(Close::of_request(message, version, &error));
@@ -180,7 +180,7 @@ fn topic_id(event: &Event, bytes: &[u8], field: u16) -> Option<Uuid> {
 }
 
 /// Notes the topics and partitions of a request, as the client knows them.
-fn note_places(
+fn note_partitions(
     message: &'static Message,
     version: i16,
     body: &[u8],

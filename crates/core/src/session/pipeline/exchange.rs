@@ -29,7 +29,7 @@ pub(crate) type ExchangeId = u64;
 /// Requests whose memory is kept for the next ones.
 const SPARES: usize = 5;
 /// More topics or partitions are not kept: with 40 and 56 bytes each, at most 8 KiB for all [`SPARES`].
-const SPARE_PLACES: usize = 16;
+const SPARE_ENTRIES: usize = 16;
 
 /// One request and its answer.
 #[derive(Debug)]
@@ -71,7 +71,7 @@ impl Spares {
     }
 
     pub(crate) fn give(&mut self, mut scan: Box<Scan>) {
-        let small = scan.topics.capacity().max(scan.partitions.capacity()) <= SPARE_PLACES;
+        let small = scan.topics.capacity().max(scan.partitions.capacity()) <= SPARE_ENTRIES;
         if self.0.len() < SPARES && small {
             scan.clear();
             self.0.push(scan);

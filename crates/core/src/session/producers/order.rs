@@ -109,15 +109,15 @@ impl Session {
         let Some(exchange) = self.awaited(id, seen) else { return Ok(()) };
         let scan = &exchange.scan;
         let body = value::decode(exchange.response()?, exchange.version, body)?;
-        let (spots, mut told_of) = (Spots::new(scan), vec![false; scan.partitions.len()]);
-        for told in body.structs("Responses") {
-            let id = Uuid::from_bytes(told.uuid("TopicId"));
-            let key = if id.is_nil() { Key::Name(told.str("Name").as_bytes()) } else { Key::Id(id) };
+        let (spots, mut is_answered) = (Spots::new(scan), vec![false; scan.partitions.len()]);
+        for reported in body.structs("Responses") {
+            let id = Uuid::from_bytes(reported.uuid("TopicId"));
+            let key = if id.is_nil() { Key::Name(reported.str("Name").as_bytes()) } else { Key::Id(id) };
             let Some(rank) = spots.rank(key) else { continue };
-            for partition in told.structs("PartitionResponses") {
+            for partition in reported.structs("PartitionResponses") {
                 let (index, code) = (partition.i32("Index"), partition.i16("ErrorCode"));
-                let Some(number) = spots.next((rank, index), |number| told_of[number]) else { continue };
-                told_of[number] = true;
+                let Some(number) = spots.next((rank, index), |number| is_answered[number]) else { continue };
+                is_answered[number] = true;
                 let asked = scan.partitions[number];
                 let topic = scan.topics[asked.topic].name.as_ref();
                 if let Some((producer, topic)) = asked.producer.zip(topic) {

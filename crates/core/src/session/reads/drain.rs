@@ -11,7 +11,7 @@ use pointsman_wire::{ApiKey, cursor::Kind, edit::walk, header, value::Struct};
 impl Session {
     /// Enters the connection with the drain that has begun, or takes it out of the one that is over.
     pub(crate) fn enter_drain(&mut self) {
-        let Some(readers) = self.virtual_cluster.home().staying().map(|s| s.readers.clone()) else {
+        let Some(readers) = self.virtual_cluster.home().draining().map(|s| s.readers.clone()) else {
             self.reads.drain = None;
             return;
         };
@@ -35,7 +35,7 @@ impl Session {
         if key == ApiKey::FETCH {
             self.note_fetch(id, cx);
         }
-        let leaving = self.virtual_cluster.home().staying().is_some_and(|s| s.leaving);
+        let leaving = self.virtual_cluster.home().draining().is_some_and(|s| s.leaving);
         note_member(exchange, frame, leaving, &cx.chain.groups);
         match key {
             // The member commits, and joins again.
@@ -86,12 +86,12 @@ impl Session {
 fn note_member(exchange: &Exchange, frame: &[u8], leaving: bool, groups: &Groups) {
     let (key, Some(group)) = (exchange.rule.key, exchange.scan.keys.first()) else { return };
     match key {
-        ApiKey::CONSUMER_GROUP_HEARTBEAT => groups.heard(group, None),
-        ApiKey::JOIN_GROUP if !leaving => groups.heard(group, None),
+        ApiKey::CONSUMER_GROUP_HEARTBEAT => groups.mark_seen(group, None),
+        ApiKey::JOIN_GROUP if !leaving => groups.mark_seen(group, None),
         ApiKey::HEARTBEAT | ApiKey::SYNC_GROUP => {
             each_member(exchange, frame, |member, own| {
                 if own {
-                    groups.heard(group, Some(member));
+                    groups.mark_seen(group, Some(member));
                 }
             });
         }

@@ -43,7 +43,7 @@ impl Session {
     /// A request of a fetch session goes to its broker; one that the broker cannot serve ends the session, and the client starts anew.
     pub(crate) fn in_fetch_session(&self, exchange: &Exchange, cx: &Context<'_>) -> Target {
         let gone = || Target::Answer(Struct::new().with("ErrorCode", error::FETCH_SESSION_ID_NOT_FOUND));
-        if cx.chain.staying().is_some() || !exchange.scan.asked.is_empty() {
+        if cx.chain.draining().is_some() || !exchange.scan.asked.is_empty() {
             return gone();
         }
         let Some(broker) = self.fetch_session(exchange.scan.fetch.session_id) else {
@@ -77,7 +77,7 @@ impl Session {
     /// that lie on several clusters: each Fetch says which part of them is read.
     pub(crate) fn without_session(&self, id: ExchangeId, frame: &mut BytesMut) {
         let fetch = self.exchange_of(id).filter(|exchange| exchange.version >= 7);
-        let drained = self.virtual_cluster.home().staying().is_some();
+        let drained = self.virtual_cluster.home().draining().is_some();
         let Some(terms) = fetch.filter(|e| drained || !e.scan.asked.is_empty()).map(|e| e.scan.fetch) else {
             return;
         };

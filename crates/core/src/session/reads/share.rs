@@ -396,8 +396,8 @@ impl Session {
 /// What the client reads no longer, with the topic's id as it knows it.
 fn forgotten(scan: &Scan, request: &Struct) -> BTreeSet<(Uuid, Place)> {
     let topics = scan.forgotten.iter().zip(request.structs("ForgottenTopicsData"));
-    let each = topics.flat_map(|(topic, told)| {
-        let indices = told.array("Partitions").iter().filter_map(|i| i32::try_from(i.as_int()?).ok());
+    let each = topics.flat_map(|(topic, reported)| {
+        let indices = reported.array("Partitions").iter().filter_map(|i| i32::try_from(i.as_int()?).ok());
         indices.filter_map(|index| Some((topic.virtual_id, (topic.name.clone()?, index))))
     });
     each.collect()

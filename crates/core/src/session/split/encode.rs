@@ -16,7 +16,7 @@ pub(crate) type Entry<'a> =
     dyn FnMut(&TopicRef, usize, &'static [Field], &mut Vec<u8>) -> Result<(), EncodeError> + 'a;
 
 /// A topic of the request.
-struct Told<'a> {
+struct RequestedTopic<'a> {
     topic: &'a TopicRef,
     /// Its marker, where topics have such.
     marker: usize,
@@ -25,7 +25,7 @@ struct Told<'a> {
     count: usize,
 }
 
-/// The body that tells of those partitions that `is_told` says, with `root` for what stands outside. A topic of which nothing is told is
+/// The body that tells of those partitions that `is_included` says, with `root` for what stands outside. A topic of which nothing is told is
 /// left out, unless `empty`.
 pub(crate) fn write(
     pieces: &Pieces,
@@ -33,31 +33,33 @@ pub(crate) fn write(
     scan: &Scan,
     root: &Struct,
     empty: bool,
-    is_told: &dyn Fn(usize) -> bool,
+    is_included: &dyn Fn(usize) -> bool,
     entry: &mut Entry<'_>,
 ) -> Result<Vec<u8>, EncodeError> {
     let topics = || {
-        let topics = scan.by_topic().enumerate().map(|(number, (topic, partitions))| Told {
+        let topics = scan.by_topic().enumerate().map(|(number, (topic, partitions))| RequestedTopic {
             topic,
             marker: marker_of(scan, number),
-            count: partitions.clone().filter(|number| is_told(*number)).count(),
+            count: partitions.clone().filter(|number| is_included(*number)).count(),
             partitions,
         });
         topics.filter(|topic| empty || topic.count > 0)
     };
-    let mut write = |told: &Told<'_>, fields, out: &mut Vec<u8>| {
-        let (head, partitions) = (topic_entry(shape, told.topic), (shape.response_partitions, told.count));
+    let mut write = |requested: &RequestedTopic<'_>, fields, out: &mut Vec<u8>| {
+        let (head, partitions) =
+            (topic_entry(shape, requested.topic), (shape.response_partitions, requested.count));
         pieces.structure(fields, &head, partitions, out, &mut |fields, out| {
-            let mut numbers = told.partitions.clone().filter(|number| is_told(*number));
-            numbers.try_for_each(|number| entry(told.topic, number, fields, out))
+            let mut numbers = requested.partitions.clone().filter(|number| is_included(*number));
+            numbers.try_for_each(|number| entry(requested.topic, number, fields, out))
         })
     };
     if shape.within.is_empty() {
         let array = (shape.response_topics, topics().count());
-        return pieces
-            .root(root, array, &mut |fields, out| topics().try_for_each(|told| write(&told, fields, out)));
+        return pieces.root(root, array, &mut |fields, out| {
+            topics().try_for_each(|requested| write(&requested, fields, out))
+        });
     }
-    let topics: Vec<Told<'_>> = topics().collect();
+    let topics: Vec<RequestedTopic<'_>> = topics().collect();
     let markers = || topics.chunk_by(|a, b| a.marker == b.marker);
     pieces.root(root, (shape.within, markers().count()), &mut |fields, out| {
         markers().try_for_each(|topics| {
@@ -65,7 +67,7 @@ pub(crate) fn write(
             let (head, array) =
                 (Struct::new().with("ProducerId", producer), (shape.response_topics, topics.len()));
             pieces.structure(fields, &head, array, out, &mut |fields, out| {
-                topics.iter().try_for_each(|told| write(told, fields, out))
+                topics.iter().try_for_each(|requested| write(requested, fields, out))
             })
         })
     })

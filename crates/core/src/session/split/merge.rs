@@ -109,10 +109,10 @@ impl<'a> Spots<'a> {
 
     /// The partition at a spot. Of one that the request names several times, the first that nothing was told of yet: what is told is
     /// told of them one after the other.
-    pub(crate) fn next(&self, spot: Spot, is_told: impl Fn(usize) -> bool) -> Option<usize> {
+    pub(crate) fn next(&self, spot: Spot, is_included: impl Fn(usize) -> bool) -> Option<usize> {
         let from = self.order.partition_point(|number| self.of(*number) < spot);
         let rest = &self.order[from..];
-        let next = rest.partition_point(|n| self.of(*n) == spot && is_told(*n as usize));
+        let next = rest.partition_point(|n| self.of(*n) == spot && is_included(*n as usize));
         rest.get(next).filter(|n| self.of(**n) == spot).map(|n| *n as usize)
     }
 }

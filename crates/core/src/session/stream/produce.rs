@@ -1,6 +1,6 @@
 //! Cut-through of large Produce requests: a request is routed while it comes in and is never collected.
 //!
-//! Of each partition only what stands before its records, and the header of its first batch, is looked at; then its leader is known
+//! The session reads only the fields before a partition's records and the header of the first batch. Then the leader is known
 //! and the records pass. A request for one partition goes to its leader as it is. Of several, each becomes a request of its own,
 //! whose length is known as soon as the length of its records is; their answers are merged. Tagged fields that no schema knows
 //! pass in the first case only, because in the second they come after the length was told.

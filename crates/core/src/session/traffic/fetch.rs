@@ -160,7 +160,7 @@ impl State {
 
     fn note_topic(&mut self, scope: &Scope<'_>, name: &str, terms: &mut Terms, now: Now) -> Arc<str> {
         let topic = self.read.topic(scope, Flow::Consume, name);
-        let (name, rate) = (topic.name.clone(), topic.gate.as_ref().map(|gate| gate.rate()));
+        let (name, rate) = (topic.name.clone(), topic.controls.as_ref().map(|controls| controls.rate()));
         terms.rate = terms.rate.saturating_add(rate.flatten().unwrap_or(u64::MAX));
         terms.defers |= rate.is_some() && self.deferral(scope, &name, now).is_some();
         name
@@ -180,15 +180,15 @@ impl State {
     /// If a topic is not read now: its error code, which may be 0, and when to ask again.
     fn deferral(&mut self, scope: &Scope<'_>, name: &str, now: Now) -> Option<(i16, Duration)> {
         let topic = self.read.topic(scope, Flow::Consume, name);
-        let gate = topic.gate.as_ref()?;
-        if gate.refusing().is_some() {
+        let controls = topic.controls.as_ref()?;
+        if controls.refusing().is_some() {
             return Some((error::TOPIC_AUTHORIZATION_FAILED, limits::MUTE));
         }
-        if gate.holds(now) {
+        if controls.holds(now) {
             return Some((0, 2 * limits::HOLD_POLL));
         }
-        let wait = gate.wait(topic.deferred_since, now);
-        if gate.debt(now).is_zero() {
+        let wait = controls.wait(topic.deferred_since, now);
+        if controls.debt(now).is_zero() {
             topic.deferred_since = None;
         } else {
             topic.deferred_since.get_or_insert(now);
@@ -254,10 +254,13 @@ impl State {
                     series.add(Measure::RecordsOut, entry.records.unwrap_or(0));
                 }
             }
-            if let Some(gate) = topic.gate.as_ref().filter(|_| !scope.is_draining()) {
-                gate.charge(entry.bytes, now);
-                gate.breakers.iter().for_each(|breaker| breaker.note_response(entry.error, Duration::ZERO));
-                topic_debt = topic_debt.max(gate.debt(now));
+            if let Some(controls) = topic.controls.as_ref().filter(|_| !scope.is_draining()) {
+                controls.charge(entry.bytes, now);
+                controls
+                    .breakers
+                    .iter()
+                    .for_each(|breaker| breaker.note_response(entry.error, Duration::ZERO));
+                topic_debt = topic_debt.max(controls.debt(now));
                 self.read.topic(scope, Flow::Consume, name).deferred_since = None;
             }
         });

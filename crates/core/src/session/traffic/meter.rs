@@ -2,7 +2,7 @@
 
 use super::{
     tally::Tally,
-    topics::{Binding, Gate, Scope, Topics},
+    topics::{Binding, Controls, Scope, Topics},
 };
 use crate::{
     Now,
@@ -74,7 +74,7 @@ pub(super) struct Sent {
     pub(super) records: u64,
     pub(super) at: Now,
     pub(super) series: Option<Arc<Series>>,
-    pub(super) gate: Option<Arc<Gate>>,
+    pub(super) controls: Option<Arc<Controls>>,
 }
 
 #[derive(Debug, Default)]

@@ -116,7 +116,7 @@ impl Session {
     pub(crate) fn meter_response(&mut self, done: &mut Exchange, now: Now) {
         let (id, is_branch) = (self.pipeline.ids().start - 1, self.client.is_branch);
         // kafkajs lets a new request overtake those that it has delayed for a throttle time.
-        let is_told = self.client.library != Library::Unnamed;
+        let reports_throttle = self.client.library != Library::Unnamed;
         let Some((scope, state)) = self.meter() else { return };
         match done.rule.key {
             ApiKey::PRODUCE => state.count_produced(&scope, id, done, now),
@@ -129,7 +129,7 @@ impl Session {
             }
             _ => {}
         }
-        if is_told && state.mute.throttled_until > now {
+        if reports_throttle && state.mute.throttled_until > now {
             report_throttle(done, state.mute.throttled_until - now);
         }
     }

@@ -53,7 +53,7 @@ impl Session {
         let (mut table, scan) = (followers.table(), &mut exchange.scan);
         // Only leaders know where a log ends that is drained, or that goes on elsewhere.
         let is_on =
-            table.renew(rack.is_some() && scan.asked.is_empty() && cx.chain.staying().is_none(), cx, now);
+            table.renew(rack.is_some() && scan.asked.is_empty() && cx.chain.draining().is_none(), cx, now);
         if std::mem::take(&mut table.has_changed) {
             self.reads.end_fetch_sessions();
         }

@@ -5,7 +5,7 @@
 
 use super::{
     meter::{self, Batch, Sent},
-    topics::{Gate, Partition, Refused, Scope},
+    topics::{Controls, Partition, Refused, Scope},
 };
 use crate::{
     Now,
@@ -85,7 +85,7 @@ impl Session {
         until
     }
 
-    /// The same for the next records of a streamed request, which begin with `first`.
+    /// Applies limits and breakers to the next records of a streamed request, which begin with `first`.
     pub(crate) fn govern_batch(
         &mut self,
         body: &Body,
@@ -186,9 +186,10 @@ impl Judge<'_> {
         if self.retries && producer.is_some() {
             return false;
         }
-        let gate = self.state.written.topic(&self.scope, Flow::Produce, name).gate.as_ref();
-        gate.is_some_and(|gate| {
-            gate.refusing().is_none() && (gate.holds(self.now) || gate.debt(self.now) > limits::PRODUCE_MUTE)
+        let controls = self.state.written.topic(&self.scope, Flow::Produce, name).controls.as_ref();
+        controls.is_some_and(|controls| {
+            controls.refusing().is_none()
+                && (controls.holds(self.now) || controls.debt(self.now) > limits::PRODUCE_MUTE)
         })
     }
 
@@ -209,16 +210,16 @@ impl Judge<'_> {
         };
         let producer = producer.filter(|_| self.retries);
         let (topic, partition) = self.state.written.partition(scope, Flow::Produce, name, index);
-        if let Some(gate) = &topic.gate {
-            if gate.refusing().is_some() {
+        if let Some(controls) = &topic.controls {
+            if controls.refusing().is_some() {
                 return Some(POLICY_VIOLATION);
             }
-            if producer.is_some_and(|batch| must_resend(gate, partition, batch, now)) {
+            if producer.is_some_and(|batch| must_resend(controls, partition, batch, now)) {
                 return Some(NOT_ENOUGH_REPLICAS);
             }
-            gate.charge(bytes, now);
+            controls.charge(bytes, now);
             if producer.is_none() {
-                self.state.mute.throttle(gate.debt(now).min(limits::PRODUCE_MUTE), now);
+                self.state.mute.throttle(controls.debt(now).min(limits::PRODUCE_MUTE), now);
             }
         }
         let debt = scope.binding.charge(Quantity::Produce, bytes, now);
@@ -229,8 +230,8 @@ impl Judge<'_> {
             window.note_partition(&topic.name, index, topic.partitions, bytes);
         }
         let series = scope.series(Flow::Produce, &topic.name, index, partition).cloned();
-        let gate = topic.gate.as_ref().filter(|gate| !gate.breakers.is_empty()).cloned();
-        if series.is_some() || gate.is_some() {
+        let controls = topic.controls.as_ref().filter(|controls| !controls.breakers.is_empty()).cloned();
+        if series.is_some() || controls.is_some() {
             let records =
                 batch.header.and_then(|header| u64::try_from(header.records_count).ok()).unwrap_or(0);
             let (request, topic) = (self.request, name.clone());
@@ -242,7 +243,7 @@ impl Judge<'_> {
                 records,
                 at: now,
                 series,
-                gate,
+                controls,
             });
         }
         None
@@ -250,7 +251,7 @@ impl Judge<'_> {
 }
 
 /// Whether a batch of an idempotent producer is refused for now.
-fn must_resend(gate: &Gate, partition: &mut Partition, batch: Producer, now: Now) -> bool {
+fn must_resend(controls: &Controls, partition: &mut Partition, batch: Producer, now: Now) -> bool {
     let first = partition.refused.as_deref().filter(|first| {
         (first.batch.id, first.batch.epoch) == (batch.id, batch.epoch) && now < first.last + RESEND
     });
@@ -258,9 +259,9 @@ fn must_resend(gate: &Gate, partition: &mut Partition, batch: Producer, now: Now
         // The order guard would refuse it after it has taken tokens.
         return true;
     }
-    let holds = gate.holds(now);
+    let holds = controls.holds(now);
     let since = first.map(|first| first.since).filter(|_| !holds);
-    let waits = holds || !gate.wait(since, now).is_zero();
+    let waits = holds || !controls.wait(since, now).is_zero();
     partition.refused = waits.then(|| Box::new(Refused { batch, since: since.unwrap_or(now), last: now }));
     waits
 }
@@ -290,7 +291,9 @@ impl meter::State {
                 series.add(Measure::BytesIn, sent.bytes);
                 series.add(Measure::RecordsIn, sent.records);
             }
-            for breaker in sent.gate.iter().filter(|_| is_answered).flat_map(|gate| &gate.breakers) {
+            for breaker in
+                sent.controls.iter().filter(|_| is_answered).flat_map(|controls| &controls.breakers)
+            {
                 breaker.note_response(error, now.saturating_sub(sent.at));
             }
         }
@@ -304,8 +307,8 @@ impl meter::State {
         let mut messages = BTreeMap::new();
         for topic in &done.scan.topics {
             let Some(name) = topic.name.as_deref() else { continue };
-            let gate = self.written.topic(scope, Flow::Produce, name).gate.as_ref();
-            let Some(breaker) = gate.and_then(|gate| gate.refusing()) else { continue };
+            let controls = self.written.topic(scope, Flow::Produce, name).controls.as_ref();
+            let Some(breaker) = controls.and_then(|controls| controls.refusing()) else { continue };
             let (rule, reason) = (&breaker.rule.name, breaker.status().reason);
             let key = (topic.virtual_id, if topic.virtual_id.is_nil() { name } else { "" }.to_owned());
             messages.insert(

@@ -72,7 +72,7 @@ pub(super) struct Topic {
     pub(super) name: Arc<str>,
     stamp: u64,
     /// `None`: no rule applies.
-    pub(super) gate: Option<Arc<Gate>>,
+    pub(super) controls: Option<Arc<Controls>>,
     /// Its number of partitions; 0: unknown.
     pub(super) partitions: usize,
     /// Since when it is left out of fetches.
@@ -85,7 +85,7 @@ pub(super) struct Partition {
     /// The follower that `series` is for.
     follower: Option<NodeId>,
     pub(super) series: Option<Arc<Series>>,
-    /// Of the last Fetch that has named it.
+    /// The offset in the last Fetch that named the partition.
     pub(super) offset: Option<i64>,
     pub(super) high_watermark: i64,
     /// The records of the last response are counted when the next Fetch shows how far the client has come.
@@ -103,7 +103,7 @@ pub(super) struct Refused {
 
 /// The limit and the breakers of a topic, for one client and one direction.
 #[derive(Debug)]
-pub(super) struct Gate {
+pub(super) struct Controls {
     quota: Option<Quota>,
     pub(super) breakers: Vec<Arc<Breaker>>,
 }
@@ -185,7 +185,7 @@ fn charge(quota: &Quota, tokens: u64, now: Now) -> Duration {
 impl Scope<'_> {
     /// Fetch rates do not apply during a consumer drain, because what is unread at its deadline is stranded.
     pub(super) fn is_draining(&self) -> bool {
-        self.virtual_cluster.chains.iter().any(|chain| chain.staying().is_some())
+        self.virtual_cluster.chains.iter().any(|chain| chain.draining().is_some())
     }
 
     /// The cluster that serves a topic.
@@ -331,13 +331,14 @@ impl Topics {
         let quantity = if flow == Flow::Produce { Quantity::Produce } else { Quantity::Fetch };
         let quota = scope.traffic.quotas.of_topic(&rules.limits, quantity, application.names(), &topic.name);
         self.has_limit |= quota.is_some();
-        topic.gate = (quota.is_some() || !breakers.is_empty()).then(|| Arc::new(Gate { quota, breakers }));
+        topic.controls =
+            (quota.is_some() || !breakers.is_empty()).then(|| Arc::new(Controls { quota, breakers }));
         topic.partitions = cx.and_then(|cx| cx.topic(&topic.name)).map_or(0, |known| known.partitions.len());
         topic.stamp = *stamp;
     }
 }
 
-impl Gate {
+impl Controls {
     pub(super) fn refusing(&self) -> Option<&Arc<Breaker>> {
         self.breakers.iter().find(|breaker| breaker.state() == State::Refuse)
     }

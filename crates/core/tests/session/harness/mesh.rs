@@ -23,7 +23,7 @@ impl Rig {
             slots: (0..slots).map(address).collect(),
             chains: clusters.iter().map(chain).collect(),
             routes: Some(Arc::new(routes)),
-            ..virtual_cluster(Chain::default(), &rig.topic_ids, &rig.offer)
+            ..virtual_cluster(Chain::default(), &rig.topic_ids, &rig.offered)
         });
         rig.session = Session::new(rig.view.clone(), Some(0), Arc::default());
         rig
@@ -46,7 +46,7 @@ impl Rig {
             chains,
             routes,
             branches: Branches::new(self.view.branches.state.clone()),
-            ..virtual_cluster(Chain::default(), &self.topic_ids, &self.offer)
+            ..virtual_cluster(Chain::default(), &self.topic_ids, &self.offered)
         };
         self.view = Arc::new(view);
         let mut out = Output::default();

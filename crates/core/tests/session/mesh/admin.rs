@@ -154,7 +154,7 @@ fn a_group_with_offsets_on_several_clusters_is_listed_once() {
 #[test]
 fn a_group_is_deleted_elsewhere_only_if_its_home_chain_deletes_it() {
     use pointsman_core::cluster::topology::CoordinatorKind::Group;
-    for (home, elsewhere, told) in [(0, 69, 0), (69, 0, 0), (69, 69, 69), (68, 0, 68)] {
+    for (home, elsewhere, reported) in [(0, 69, 0), (69, 0, 0), (69, 69, 69), (68, 0, 68)] {
         let clusters = super::clusters();
         clusters.iter().for_each(|cluster| cluster.topology.set_coordinator(Group, "g", Some(1)));
         let mut rig = Rig::mesh(&clusters, super::routes(&[("app*", 0), ("a*", 1), ("b*", 2)]), 9);
@@ -169,7 +169,7 @@ fn a_group_is_deleted_elsewhere_only_if_its_home_chain_deletes_it() {
         let others = rig.sent();
         assert_eq!(others.len(), if home == 68 { 0 } else { 2 }, "the group has members");
         others.iter().for_each(|sent| rig.answer(sent, &answer(elsewhere)));
-        assert_eq!(results(&rig.reply(), "Results", "GroupId"), [("g".into(), told)]);
+        assert_eq!(results(&rig.reply(), "Results", "GroupId"), [("g".into(), reported)]);
     }
 }
 

@@ -123,12 +123,12 @@ fn a_member_that_is_replaced_during_its_commit_learns_it() {
 
 #[test]
 fn another_chain_does_not_make_members_join_again() {
-    for (theirs, told) in [(16, 14), (15, 14), (25, 23), (12, 12)] {
+    for (theirs, reported) in [(16, 14), (15, 14), (25, 23), (12, 12)] {
         let mut rig = group();
         rig.ask(8, 7, &commit(&["apricots"]).with("MemberId", "").with("GenerationIdOrMemberEpoch", -1));
         let sent = rig.sent_one();
         rig.answer(&sent, &committed(&sent, theirs));
-        assert_eq!(errors(8, &rig.reply()), [code("apricots", 0, told)]);
+        assert_eq!(errors(8, &rig.reply()), [code("apricots", 0, reported)]);
     }
     let mut rig = group();
     rig.change_chain(1, |chain| chain.active = None);
@@ -200,8 +200,8 @@ fn offsets_are_fetched_from_the_clusters_of_their_topics() {
             assert!(member.is_none_or(|member| member.is_null()), "no coordinator knows a virtual epoch");
             rig.answer(sent, &fetched(sent, 10 + i64::from(sent.to.chain)));
         }
-        let told = [("apples".to_owned(), 10), ("bananas".into(), 12), ("cherries".into(), -1)];
-        assert_eq!(offsets(&rig.reply()), told);
+        let reported = [("apples".to_owned(), 10), ("bananas".into(), 12), ("cherries".into(), -1)];
+        assert_eq!(offsets(&rig.reply()), reported);
     }
 }
 
@@ -337,7 +337,7 @@ fn a_member_from_before_a_restart_rejoins_after_a_switch_of_another_chain() {
     joined(&mut rig, "g", "other", "apricots");
     exchange(&mut rig, (12, 4), &member("g", "m"), &Struct::new());
     switch(&mut rig);
-    assert_eq!(told(&mut rig, (12, 4), &member("g", "m")), UNKNOWN_MEMBER_ID);
+    assert_eq!(reported(&mut rig, (12, 4), &member("g", "m")), UNKNOWN_MEMBER_ID);
 }
 
 #[test]
@@ -382,7 +382,7 @@ fn joined(rig: &mut Rig, group: &str, id: &str, reads: &str) {
 }
 
 /// What is answered here, without asking a cluster.
-fn told(rig: &mut Rig, (key, version): (i16, i16), request: &Struct) -> i16 {
+fn reported(rig: &mut Rig, (key, version): (i16, i16), request: &Struct) -> i16 {
     rig.ask(key, version, request);
     assert!(rig.sent().is_empty(), "api key {key}: no cluster is asked");
     let reply = rig.reply();
@@ -406,9 +406,9 @@ fn after_a_switch_of_another_chain_only_members_that_read_its_topics_join_again(
     exchange(&mut rig, HEARTBEAT, &member("g", "m"), &Struct::new());
     switch(&mut rig);
     // Its offset is one of the former cluster.
-    assert_eq!(told(&mut rig, (8, 7), &commit(&["apricots"])), UNKNOWN_MEMBER_ID);
-    assert_eq!(told(&mut rig, HEARTBEAT, &member("g", "m")), UNKNOWN_MEMBER_ID);
-    assert_eq!(told(&mut rig, (11, 5), &join("g", "m")), UNKNOWN_MEMBER_ID);
+    assert_eq!(reported(&mut rig, (8, 7), &commit(&["apricots"])), UNKNOWN_MEMBER_ID);
+    assert_eq!(reported(&mut rig, HEARTBEAT, &member("g", "m")), UNKNOWN_MEMBER_ID);
+    assert_eq!(reported(&mut rig, (11, 5), &join("g", "m")), UNKNOWN_MEMBER_ID);
     exchange(&mut rig, HEARTBEAT, &member("h", "other"), &Struct::new());
     joined(&mut rig, "g", "new", "apricots");
     exchange(&mut rig, HEARTBEAT, &member("g", "new"), &Struct::new());

@@ -108,9 +108,9 @@ fn topics_by_id_go_to_the_chain_that_has_their_name() {
     assert_eq!(ids, [0xb1_u128.to_be_bytes(), 0xc1_u128.to_be_bytes()], "each cluster's own");
     rig.answer(&sent[0], &with_data(&sent[0], 5));
     let reply = rig.reply();
-    let told: Vec<_> = reply.structs("Responses").map(|t| t.uuid("TopicId")).collect();
+    let reported: Vec<_> = reply.structs("Responses").map(|t| t.uuid("TopicId")).collect();
     let asked: Vec<_> = body.structs("Topics").map(|t| t.uuid("TopicId")).collect();
-    assert_eq!(told, asked);
+    assert_eq!(reported, asked);
 }
 
 #[test]

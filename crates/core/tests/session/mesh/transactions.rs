@@ -168,8 +168,8 @@ fn offsets_in_a_transaction_are_written_on_its_chain_if_the_home_chain_knows_the
         let expected = if number == 1 { (28, 1, "") } else { (12, 0, "m") };
         assert_eq!((sent.key, sent.to.chain, sent.body.str("MemberId")), expected);
         let entry = Struct::new().with("PartitionIndex", 0);
-        let told = Struct::new().with("Name", "apricots").with("Partitions", vec![entry]);
-        let written = Struct::new().with("Topics", vec![told]);
+        let reported = Struct::new().with("Name", "apricots").with("Partitions", vec![entry]);
+        let written = Struct::new().with("Topics", vec![reported]);
         rig.answer(&sent, &if number == 1 { written } else { Struct::new() });
     }
     assert_eq!(errors(8, &rig.reply()), [code("apricots", 0, 0)]);

@@ -41,8 +41,9 @@ fn the_preferred_replica_is_followed_until_it_expires() {
 fn only_the_leader_may_say_that_an_offset_is_out_of_range() {
     each_way(KEYS, |mut client| {
         client.redirect(3);
-        let told = [(); 2].map(|()| codes(1, &client.fetch_with(&fetch(ORDERS), 100, ("ErrorCode", 1)).1)[0]);
-        assert_eq!(told, [6, 1]);
+        let reported =
+            [(); 2].map(|()| codes(1, &client.fetch_with(&fetch(ORDERS), 100, ("ErrorCode", 1)).1)[0]);
+        assert_eq!(reported, [6, 1]);
     });
 }
 

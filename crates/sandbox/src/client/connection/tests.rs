@@ -20,7 +20,7 @@ impl Scripted {
         let address = listener.local_addr().unwrap().to_string();
         let accept = async {
             let mut peer = Self { stream: listener.accept().await.unwrap().0 };
-            peer.tell_versions().await;
+            peer.answer_versions().await;
             peer
         };
         let (connection, peer) = tokio::join!(Connection::open(&address, config), accept);
@@ -29,7 +29,7 @@ impl Scripted {
 }
 
 impl<S: AsyncRead + AsyncWrite + Unpin> Scripted<S> {
-    async fn tell_versions(&mut self) {
+    async fn answer_versions(&mut self) {
         let correlation = self.receive().await;
         let api = Struct::new().with("ApiKey", METADATA).with("MinVersion", 0).with("MaxVersion", VERSION);
         let versions = Struct::new().with("ApiKeys", vec![api]);
@@ -178,7 +178,7 @@ async fn a_broker_is_asked_over_tls_if_its_certificate_has_its_name() {
         let accept = async {
             let stream = acceptor.accept(listener.accept().await.unwrap().0).await.ok()?;
             let mut peer = Scripted { stream };
-            peer.tell_versions().await;
+            peer.answer_versions().await;
             Some(peer)
         };
         let (connection, peer) = tokio::join!(Connection::open(&address, &config), accept);

@@ -9,7 +9,7 @@ use std::{
 use pointsman_wire::Struct;
 use tokio::{sync::mpsc, task::JoinSet, time::Instant};
 
-use super::{ConsumerConfig, Event, Told, offsets, progress::Round, response};
+use super::{ConsumerConfig, Event, Notification, offsets, progress::Round, response};
 use crate::client::{
     ClientError,
     backoff::Backoff,
@@ -49,7 +49,7 @@ enum Done {
 pub(super) struct Fetcher {
     config: ConsumerConfig,
     cluster: Arc<Cluster>,
-    events: mpsc::Sender<Told>,
+    events: mpsc::Sender<Notification>,
     round: Round,
     partitions: BTreeMap<i32, Partition>,
     /// Nodes that hold a fetch of ours.
@@ -65,7 +65,7 @@ impl Fetcher {
     pub(super) fn new(
         config: ConsumerConfig,
         cluster: Arc<Cluster>,
-        events: mpsc::Sender<Told>,
+        events: mpsc::Sender<Notification>,
         round: Round,
         assigned: &[i32],
     ) -> Self {
@@ -90,7 +90,7 @@ impl Fetcher {
     /// Runs until it is dropped, or nobody takes events any more.
     pub(super) async fn run(mut self) {
         let assigned = Event::Assigned(self.partitions.keys().copied().collect());
-        self.tell(assigned).await;
+        self.emit(assigned).await;
         self.begin_at_committed().await;
         while !self.events.is_closed() {
             let now = Instant::now();
@@ -110,13 +110,13 @@ impl Fetcher {
         }
     }
 
-    async fn tell(&self, event: Event) {
+    async fn emit(&self, event: Event) {
         // When nobody takes events any more, `run` ends.
-        let _ = self.events.send(Told { event, behind: None }).await;
+        let _ = self.events.send(Notification { event, behind: None }).await;
     }
 
     async fn note(&self, words: String) {
-        self.tell(Event::Note(words)).await;
+        self.emit(Event::Note(words)).await;
     }
 
     async fn begin_at_committed(&mut self) {
@@ -132,7 +132,7 @@ impl Fetcher {
                 }
                 Err(error) => {
                     if !error.is_retriable() {
-                        self.tell(Event::Error(error)).await;
+                        self.emit(Event::Error(error)).await;
                     }
                     tokio::time::sleep(backoff.next()).await;
                 }
@@ -265,11 +265,11 @@ impl Fetcher {
     ) {
         for index in partitions {
             self.partitions.entry(index).and_modify(|p| p.under_way = false);
-            let told = match &answer {
+            let outcome = match &answer {
                 Ok(found) => found.get(&index).cloned(),
                 Err(error) => Some(Err(error.clone())),
             };
-            match told {
+            match outcome {
                 Some(Ok(position)) => self.move_to(index, position),
                 Some(Err(error)) => self.failed(index, error, false).await,
                 None => {}
@@ -291,7 +291,7 @@ impl Fetcher {
             partition.not_before = Instant::now() + wait;
         }
         if !error.is_retriable() {
-            self.tell(Event::Error(error)).await;
+            self.emit(Event::Error(error)).await;
         }
     }
 
@@ -311,34 +311,35 @@ impl Fetcher {
         };
         for index in partitions {
             let Some(position) = self.partitions.get(&index).and_then(|p| p.position) else { continue };
-            let told = response::read(&self.cluster, &self.config.topic, &answer, index, position);
-            self.take_in(index, position, told).await;
+            let outcome = response::read(&self.cluster, &self.config.topic, &answer, index, position);
+            self.take_in(index, position, outcome).await;
         }
     }
 
-    async fn take_in(&mut self, index: i32, position: Position, told: response::Told) {
-        match told {
-            response::Told::Records(records, behind) => {
+    async fn take_in(&mut self, index: i32, position: Position, outcome: response::Fetched) {
+        match outcome {
+            response::Fetched::Records(records, behind) => {
                 self.move_to(index, behind);
                 if !records.is_empty() {
                     let event = Event::Records { partition: index, records };
-                    let _ = self.events.send(Told { event, behind: Some((self.round, behind)) }).await;
+                    let _ =
+                        self.events.send(Notification { event, behind: Some((self.round, behind)) }).await;
                 }
             }
-            response::Told::OutOfRange => {
+            response::Fetched::OutOfRange => {
                 let (from, policy) = (position.offset, self.config.reset);
                 self.partitions.entry(index).and_modify(|p| p.position = None);
                 self.note(format!("partition {index}: the log has no offset {from}; going to {policy:?}"))
                     .await;
             }
-            response::Told::Diverged(end) => {
+            response::Fetched::Diverged(end) => {
                 let from = position.offset;
                 self.move_to(index, end);
                 let to = end.offset;
                 self.note(format!("partition {index}: the log was truncated; going from {from} to {to}"))
                     .await;
             }
-            response::Told::Failed { error, new_leader } => self.failed(index, error, new_leader).await,
+            response::Fetched::Failed { error, new_leader } => self.failed(index, error, new_leader).await,
         }
     }
 }

@@ -14,7 +14,7 @@ use tokio::{
 };
 
 use super::{
-    ConsumerConfig, Event, Told,
+    ConsumerConfig, Event, Notification,
     assignor::assign,
     fetch::{Fetcher, Position},
     progress::Progress,
@@ -44,7 +44,7 @@ enum End {
 pub(super) struct Member {
     config: ConsumerConfig,
     cluster: Arc<Cluster>,
-    events: mpsc::Sender<Told>,
+    events: mpsc::Sender<Notification>,
     progress: Arc<Progress>,
     stopped: watch::Receiver<bool>,
     coordinator: Option<String>,
@@ -59,7 +59,7 @@ pub(super) struct Member {
 impl Member {
     pub(super) fn new(
         config: ConsumerConfig,
-        events: mpsc::Sender<Told>,
+        events: mpsc::Sender<Notification>,
         progress: Arc<Progress>,
         stopped: watch::Receiver<bool>,
     ) -> Self {
@@ -342,7 +342,7 @@ impl Member {
                 None
             }
             Some(_) => {
-                self.tell(Event::Error(error.clone()));
+                self.emit(Event::Error(error.clone()));
                 Some(End::Lost)
             }
             None => {
@@ -358,12 +358,12 @@ impl Member {
     fn note(&mut self, words: String) {
         if words != self.noted {
             self.noted.clone_from(&words);
-            self.tell(Event::Note(words));
+            self.emit(Event::Note(words));
         }
     }
 
-    fn tell(&self, event: Event) {
+    fn emit(&self, event: Event) {
         // Notes are left out when the application lets events pile up.
-        let _ = self.events.try_send(Told { event, behind: None });
+        let _ = self.events.try_send(Notification { event, behind: None });
     }
 }

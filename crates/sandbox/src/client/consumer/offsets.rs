@@ -35,10 +35,10 @@ pub(crate) async fn committed(
     let grouped = version >= OFFSET_FETCH_GROUPS;
     let body = if grouped { Struct::new().with("Groups", vec![group]) } else { group };
     let answer = connection.call(OFFSET_FETCH, version, &body.with("RequireStable", true)).await?;
-    let told = answer.structs("Groups").next().unwrap_or(&answer);
-    ClientError::check("OffsetFetch", told.i16("ErrorCode"))?;
+    let reported = answer.structs("Groups").next().unwrap_or(&answer);
+    ClientError::check("OffsetFetch", reported.i16("ErrorCode"))?;
     let mut found = BTreeMap::new();
-    for partition in told.structs("Topics").flat_map(|t| t.structs("Partitions")) {
+    for partition in reported.structs("Topics").flat_map(|t| t.structs("Partitions")) {
         ClientError::check("OffsetFetch", partition.i16("ErrorCode"))?;
         let epoch =
             if partition.has("CommittedLeaderEpoch") { partition.i32("CommittedLeaderEpoch") } else { -1 };
@@ -73,8 +73,8 @@ pub(crate) async fn commit_simple(
         .with("GroupInstanceId", Value::Null)
         .with("Topics", topics);
     let answer = connection.call(OFFSET_COMMIT, version, &body).await?;
-    let mut told = answer.structs("Topics").flat_map(|t| t.structs("Partitions"));
-    told.try_for_each(|p| ClientError::check("OffsetCommit", p.i16("ErrorCode")))
+    let mut reported = answer.structs("Topics").flat_map(|t| t.structs("Partitions"));
+    reported.try_for_each(|p| ClientError::check("OffsetCommit", p.i16("ErrorCode")))
 }
 
 /// Takes every member out of a group.
@@ -123,8 +123,8 @@ pub(crate) async fn list(
     let topics = vec![Struct::new().with("Name", topic).with("Partitions", asked)];
     let body = Struct::new().with("ReplicaId", -1).with("Topics", topics);
     let answer = connection.call(LIST_OFFSETS, version, &body).await?;
-    let told = answer.structs("Topics").flat_map(|t| t.structs("Partitions"));
-    let mut found: BTreeMap<_, _> = told.map(|p| (p.i32("PartitionIndex"), position(p))).collect();
+    let reported = answer.structs("Topics").flat_map(|t| t.structs("Partitions"));
+    let mut found: BTreeMap<_, _> = reported.map(|p| (p.i32("PartitionIndex"), position(p))).collect();
     for index in partitions {
         let missing = || Err(ClientError::code("ListOffsets", codes::UNKNOWN_TOPIC_OR_PARTITION));
         found.entry(*index).or_insert_with(missing);
@@ -132,10 +132,10 @@ pub(crate) async fn list(
     Ok(found)
 }
 
-fn position(told: &Struct) -> Result<Position, ClientError> {
-    ClientError::check("ListOffsets", told.i16("ErrorCode"))?;
+fn position(reported: &Struct) -> Result<Position, ClientError> {
+    ClientError::check("ListOffsets", reported.i16("ErrorCode"))?;
     // Version 0 has a list of offsets instead.
-    let old = told.array("OldStyleOffsets").first().and_then(Value::as_int);
-    let epoch = if told.has("LeaderEpoch") { told.i32("LeaderEpoch") } else { -1 };
-    Ok(Position { offset: old.unwrap_or_else(|| told.int("Offset")), epoch })
+    let old = reported.array("OldStyleOffsets").first().and_then(Value::as_int);
+    let epoch = if reported.has("LeaderEpoch") { reported.i32("LeaderEpoch") } else { -1 };
+    Ok(Position { offset: old.unwrap_or_else(|| reported.int("Offset")), epoch })
 }

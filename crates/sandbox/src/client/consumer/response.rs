@@ -13,7 +13,7 @@ use crate::client::{
 
 /// What to do about a partition.
 #[derive(Debug, PartialEq)]
-pub(super) enum Told {
+pub(super) enum Fetched {
     /// Records, if there are new ones, and the position behind them.
     Records(Vec<StoredRecord>, Position),
     /// The log does not have the position.
@@ -31,16 +31,22 @@ pub(super) enum Told {
 
 /// What the answer says about a partition that was asked for from `position` on. The newer leader that it may name
 /// goes into the metadata.
-pub(super) fn read(cluster: &Cluster, topic: &str, answer: &Struct, index: i32, position: Position) -> Told {
-    let mut told = answer.structs("Responses").flat_map(|t| t.structs("Partitions"));
-    let Some(told) = told.find(|p| p.i32("PartitionIndex") == index) else {
+pub(super) fn read(
+    cluster: &Cluster,
+    topic: &str,
+    answer: &Struct,
+    index: i32,
+    position: Position,
+) -> Fetched {
+    let mut fetched = answer.structs("Responses").flat_map(|t| t.structs("Partitions"));
+    let Some(fetched) = fetched.find(|p| p.i32("PartitionIndex") == index) else {
         return failed(ClientError::code("Fetch", codes::UNKNOWN_TOPIC_OR_PARTITION));
     };
-    match told.i16("ErrorCode") {
-        codes::NONE => content(told, position),
-        codes::OFFSET_OUT_OF_RANGE => Told::OutOfRange,
+    match fetched.i16("ErrorCode") {
+        codes::NONE => content(fetched, position),
+        codes::OFFSET_OUT_OF_RANGE => Fetched::OutOfRange,
         code => {
-            let leader = told.nested("CurrentLeader");
+            let leader = fetched.nested("CurrentLeader");
             let leader = leader.map(|l| Leader { node: l.i32("LeaderId"), epoch: l.i32("LeaderEpoch") });
             let new_leader = leader.is_some_and(|leader| {
                 cluster.metadata(|m| {
@@ -48,24 +54,27 @@ pub(super) fn read(cluster: &Cluster, topic: &str, answer: &Struct, index: i32, 
                     m.update_leader(topic, index, leader)
                 })
             });
-            Told::Failed { error: ClientError::code("Fetch", code), new_leader }
+            Fetched::Failed { error: ClientError::code("Fetch", code), new_leader }
         }
     }
 }
 
-fn content(told: &Struct, position: Position) -> Told {
-    if let Some(diverging) = told.nested("DivergingEpoch") {
+fn content(fetched: &Struct, position: Position) -> Fetched {
+    if let Some(diverging) = fetched.nested("DivergingEpoch") {
         let end = Position { offset: diverging.int("EndOffset"), epoch: diverging.i32("Epoch") };
         if end.offset >= 0 {
-            return Told::Diverged(Position { offset: end.offset.min(position.offset), ..end });
+            return Fetched::Diverged(Position { offset: end.offset.min(position.offset), ..end });
         }
-        return Told::OutOfRange;
+        return Fetched::OutOfRange;
     }
     let none = bytes::Bytes::new();
-    match batch::decode(told.bytes("Records").unwrap_or(&none), position.offset) {
+    match batch::decode(fetched.bytes("Records").unwrap_or(&none), position.offset) {
         Ok(decoded) => {
             let behind = decoded.next_offset.map(|offset| Position { offset, epoch: decoded.leader_epoch });
-            Told::Records(decoded.records, behind.filter(|b| b.offset > position.offset).unwrap_or(position))
+            Fetched::Records(
+                decoded.records,
+                behind.filter(|b| b.offset > position.offset).unwrap_or(position),
+            )
         }
         Err(error) => {
             failed(ClientError::Protocol { address: "the leader".to_owned(), what: error.to_string() })
@@ -73,8 +82,8 @@ fn content(told: &Struct, position: Position) -> Told {
     }
 }
 
-const fn failed(error: ClientError) -> Told {
-    Told::Failed { error, new_leader: false }
+const fn failed(error: ClientError) -> Fetched {
+    Fetched::Failed { error, new_leader: false }
 }
 
 #[cfg(test)]
@@ -87,7 +96,7 @@ mod tests {
 
     const AT: Position = Position { offset: 1, epoch: 3 };
 
-    fn told(partition: Struct) -> Told {
+    fn fetched(partition: Struct) -> Fetched {
         let topic = Struct::new().with("Partitions", vec![partition.with("PartitionIndex", 0)]);
         let answer = Struct::new().with("Responses", vec![topic]);
         read(&Cluster::new(ClientConfig::new(["a:1"])), "t", &answer, 0, AT)
@@ -96,14 +105,16 @@ mod tests {
     #[test]
     fn records_before_the_position_are_left_out() {
         let batch = batch::encode(&vec![Record::default(); 3], Stamp::NONE);
-        let Told::Records(records, behind) = told(Struct::new().with("Records", batch)) else { panic!() };
+        let Fetched::Records(records, behind) = fetched(Struct::new().with("Records", batch)) else {
+            panic!()
+        };
         assert_eq!(records.iter().map(|r| r.offset).collect::<Vec<_>>(), [1, 2]);
         assert_eq!(behind.offset, 3);
     }
 
     #[test]
     fn a_position_does_not_move_without_a_batch() {
-        assert_eq!(told(Struct::new()), Told::Records(Vec::new(), AT));
+        assert_eq!(fetched(Struct::new()), Fetched::Records(Vec::new(), AT));
     }
 
     #[test]
@@ -111,8 +122,8 @@ mod tests {
         let diverging = |end: i64| {
             Struct::new().with("DivergingEpoch", Struct::new().with("Epoch", 2).with("EndOffset", end))
         };
-        assert_eq!(told(diverging(0)), Told::Diverged(Position { offset: 0, epoch: 2 }));
-        assert_eq!(told(diverging(-1)), Told::OutOfRange);
-        assert_eq!(told(Struct::new().with("ErrorCode", codes::OFFSET_OUT_OF_RANGE)), Told::OutOfRange);
+        assert_eq!(fetched(diverging(0)), Fetched::Diverged(Position { offset: 0, epoch: 2 }));
+        assert_eq!(fetched(diverging(-1)), Fetched::OutOfRange);
+        assert_eq!(fetched(Struct::new().with("ErrorCode", codes::OFFSET_OUT_OF_RANGE)), Fetched::OutOfRange);
     }
 }

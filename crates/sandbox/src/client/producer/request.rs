@@ -44,24 +44,25 @@ impl Verdict {
 
 /// What the answer says about a partition; the newer leader it may name goes into the metadata.
 pub(super) fn verdict(cluster: &Cluster, topic: &str, answer: &Struct, partition: i32) -> Verdict {
-    let mut told = answer.structs("Responses").flat_map(|t| t.structs("PartitionResponses"));
-    let Some(told) = told.find(|p| p.i32("Index") == partition) else {
+    let mut reported = answer.structs("Responses").flat_map(|t| t.structs("PartitionResponses"));
+    let Some(reported) = reported.find(|p| p.i32("Index") == partition) else {
         let what = format!("Produce without an answer for partition {partition}");
         return Verdict::unanswered(&ClientError::Protocol { address: "the leader".to_owned(), what });
     };
-    let code = told.i16("ErrorCode");
-    let leader =
-        told.nested("CurrentLeader").map(|l| Leader { node: l.i32("LeaderId"), epoch: l.i32("LeaderEpoch") });
+    let code = reported.i16("ErrorCode");
+    let leader = reported
+        .nested("CurrentLeader")
+        .map(|l| Leader { node: l.i32("LeaderId"), epoch: l.i32("LeaderEpoch") });
     let new_leader = leader.is_some_and(|leader| {
         cluster.metadata(|m| {
             m.update_endpoints(answer);
             m.update_leader(topic, partition, leader)
         })
     });
-    let message = told.str("ErrorMessage").to_owned();
+    let message = reported.str("ErrorMessage").to_owned();
     let error = (code != codes::NONE).then_some(ClientError::Code { api: "Produce", code, message });
     let outcome = outcome(code);
-    let base_offset = if code == codes::NONE { told.int("BaseOffset") } else { -1 };
+    let base_offset = if code == codes::NONE { reported.int("BaseOffset") } else { -1 };
     Verdict { outcome, base_offset, error, new_leader, stale: codes::stale_metadata(code) }
 }
 

@@ -115,8 +115,8 @@ impl ConsumerGroup {
         member.session_ends = Some(now + session);
         let full = request.epoch == JOINS
             || (request.rebalance_timeout.is_some() && request.topics.is_some() && request.owned.is_some());
-        let told = full || member.assigned != before;
-        let assignment = told.then(|| member.assigned.clone());
+        let reported = full || member.assigned != before;
+        let assignment = reported.then(|| member.assigned.clone());
         Ok(HeartbeatReply { member_id: id, epoch: member.epoch, assignment })
     }
 

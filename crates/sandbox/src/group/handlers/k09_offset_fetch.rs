@@ -54,7 +54,7 @@ fn named(groups: &Groups, call: &Call<'_>, group: &str, asked: &Struct) -> Struc
 
 /// Everything that the group has stored. A topic without an id cannot be told from version 10 on.
 fn all(groups: &Groups, call: &Call<'_>, group: &str) -> Vec<Struct> {
-    let told = groups.all_committed(group).filter_map(|(name, stored)| {
+    let reported = groups.all_committed(group).filter_map(|(name, stored)| {
         let partitions = stored.keys().map(|index| self::stored(groups, call, (group, name, *index)));
         let topic = Struct::new().with("Partitions", partitions.collect::<Vec<_>>());
         if call.version >= 10 {
@@ -63,7 +63,7 @@ fn all(groups: &Groups, call: &Call<'_>, group: &str) -> Vec<Struct> {
             Some(topic.with("Name", name))
         }
     });
-    told.collect()
+    reported.collect()
 }
 
 /// What is stored, unless the client wants it stable and it is not.

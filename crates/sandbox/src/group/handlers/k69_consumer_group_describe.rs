@@ -24,7 +24,7 @@ fn describe(groups: &Groups, call: &Call<'_>, id: &str) -> Struct {
         let message = format!("Group {id} is no group of the consumer protocol.");
         return response.with("ErrorCode", codes::GROUP_ID_NOT_FOUND).with("ErrorMessage", message);
     };
-    let members: Vec<Struct> = group.members.iter().map(|member| told(call, member)).collect();
+    let members: Vec<Struct> = group.members.iter().map(|member| entry(call, member)).collect();
     let response = response
         .with("GroupState", group.state)
         .with("GroupEpoch", group.epoch)
@@ -37,7 +37,7 @@ fn describe(groups: &Groups, call: &Call<'_>, id: &str) -> Struct {
     response
 }
 
-fn told(call: &Call<'_>, member: &DescribedMember) -> Struct {
+fn entry(call: &Call<'_>, member: &DescribedMember) -> Struct {
     let topics: Vec<Value> = member.topics.iter().map(|topic| Value::from(topic.as_str())).collect();
     Struct::new()
         .with("MemberId", member.id.as_str())

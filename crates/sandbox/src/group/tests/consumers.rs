@@ -62,7 +62,7 @@ struct Client {
     epoch: i32,
     /// What it works on, and what it was told to.
     held: Held,
-    told: Held,
+    reported: Held,
 }
 
 impl Client {
@@ -75,7 +75,7 @@ impl Client {
             assignor: None,
             epoch: 0,
             held: Held::new(),
-            told: Held::new(),
+            reported: Held::new(),
         }
     }
 
@@ -97,20 +97,20 @@ impl Client {
     /// Starts with what it was told to have; stops with the rest when it gets round to it.
     fn take(&mut self, reply: HeartbeatReply) {
         self.epoch = reply.epoch;
-        if let Some(told) = reply.assignment {
-            self.held.extend(told.iter().copied());
-            self.told = told;
+        if let Some(reported) = reply.assignment {
+            self.held.extend(reported.iter().copied());
+            self.reported = reported;
         }
     }
 
     fn let_go(&mut self) {
-        self.held = self.told.clone();
+        self.held = self.reported.clone();
     }
 
     fn abandon(&mut self) {
         self.epoch = 0;
         self.held.clear();
-        self.told.clear();
+        self.reported.clear();
     }
 }
 
@@ -170,7 +170,7 @@ fn a_partition_changes_hands_only_when_it_was_given_up() {
     assert_eq!(one.held.len(), 5);
     c.beat(&mut two).expect("joined");
     c.beat(&mut one).expect("told");
-    assert_eq!((one.told.len(), two.held.len(), c.state()), (3, 0, "Reconciling"));
+    assert_eq!((one.reported.len(), two.held.len(), c.state()), (3, 0, "Reconciling"));
     c.beat(&mut one).expect("still has all");
     c.beat(&mut two).expect("waits");
     assert_eq!(two.held.len(), 0);

@@ -43,8 +43,8 @@ fn who_waits_is_told_and_what_had_not_ended_is_lost() {
     let (new, waiting) = c.enter("b");
     let pending = now(c.join(&newcomer("d"))).member_id;
     fail_over(&mut c);
-    let told = c.joined(waiting);
-    assert_eq!((told.error, &told.member_id), (16, &new));
+    let reported = c.joined(waiting);
+    assert_eq!((reported.error, &reported.member_id), (16, &new));
     assert_eq!(c.state(), "Stable");
     assert_eq!(c.heartbeat(&member(&old[0].member_id, 1)), 0);
     assert_eq!(now(c.join(&again(&newcomer("b"), &new))).error, 25);

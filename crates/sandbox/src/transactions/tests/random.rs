@@ -188,8 +188,8 @@ impl Simulation {
         match self.transactions.end(&id, producer, commit, protocol, &mut new_id, self.now) {
             Ok(next) => {
                 let open = open.expect("a transaction");
-                let told = *self.outcomes[open].get_or_insert(commit);
-                assert_eq!(told, commit, "the outcome of {producer:?} changed");
+                let reported = *self.outcomes[open].get_or_insert(commit);
+                assert_eq!(reported, commit, "the outcome of {producer:?} changed");
                 if self.random.once_in(4) {
                     // The answer is lost; the client asks again.
                     return;
@@ -240,9 +240,12 @@ impl Simulation {
                 first_of.entry(*number).or_insert(*offset);
             }
             for (number, first) in first_of {
-                let told = self.outcomes[number];
+                let reported = self.outcomes[number];
                 let void = aborted.contains(&first);
-                assert!(told == Some(!void) || (told.is_none() && void), "{number}: {told:?}, void {void}");
+                assert!(
+                    reported == Some(!void) || (reported.is_none() && void),
+                    "{number}: {reported:?}, void {void}"
+                );
             }
         }
     }
@@ -262,7 +265,7 @@ impl Simulation {
             self.check();
         }
         self.calm();
-        [true, false].map(|commit| self.outcomes.iter().filter(|told| **told == Some(commit)).count())
+        [true, false].map(|commit| self.outcomes.iter().filter(|reported| **reported == Some(commit)).count())
     }
 
     /// Time passes and every marker is written: everything is decided.

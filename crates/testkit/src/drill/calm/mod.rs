@@ -1,6 +1,6 @@
 //! The calm drill: troubles of a cluster that has not lost its quorum. None of them may move anybody.
 //!
-//! The same two clusters and clients as in the failover drill. One trouble after the other comes over the primary, and goes
+//! It uses the clusters and clients of the failover drill. One trouble after the other comes over the primary, and goes
 //! again; then every client must be acknowledged on every partition, by the primary, and nothing was written to the secondary.
 
 mod options;

@@ -189,7 +189,7 @@ impl Run {
         Ok(faults.iter().filter_map(words).collect())
     }
 
-    /// Of the producers whose chains do not fail.
+    /// The longest pause among the producers whose chains do not fail.
     fn longest_gap_ms(&self, time: &Range<u64>) -> u64 {
         let others = TOPICS.iter().zip(&self.producers).filter(|((_, chain), _)| *chain != self.failing);
         let longest = others.filter_map(|(_, producer)| {

@@ -1,4 +1,4 @@
-//! The same drill between clusters that hold the same logs: a mirror copies from the cluster that serves to the other one.
+//! The pingpong drill between clusters that hold the same logs: a mirror copies from the cluster that serves to the other one.
 //!
 //! Pointsman holds traffic at each switch until the mirror has caught up, and moves it then; after that the mirror turns round.
 //! Nothing may be lost, moved or repeated, but for what a group had read and not committed.
@@ -82,7 +82,7 @@ pub(super) fn run(bench: &Bench, base: &Base, options: &Options) -> Result<Mirro
         let begun = now_ns();
         let switch = run::switch(bench, to, pause);
         let ended = now_ns();
-        run::tell(number, &switch);
+        run::print_switch(number, &switch);
         if switch.failure.is_none() {
             // Before the mirror turns round: then it brings commits of the other side.
             let committed = ferry.committed(at)?;

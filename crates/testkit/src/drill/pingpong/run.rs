@@ -63,7 +63,7 @@ pub(super) fn run(bench: &Bench, base: &Base, options: &Options) -> Result<Summa
             }),
             _ => switch(bench, side, pause),
         };
-        tell(number, &switch);
+        print_switch(number, &switch);
         if switch.failure.is_some() {
             // Nothing moved: what follows still belongs to the visit before.
             visits.pop();
@@ -116,7 +116,7 @@ pub(super) fn create_topics(bench: &Bench) -> Result<(), String> {
     Ok(())
 }
 
-pub(super) fn tell(number: usize, switch: &SwitchRecord) {
+pub(super) fn print_switch(number: usize, switch: &SwitchRecord) {
     let failure = switch.failure.as_deref().unwrap_or("");
     eprintln!("switch {number} to {}: {} ms {failure}", switch.to, switch.took_ms);
 }

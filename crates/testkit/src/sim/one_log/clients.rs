@@ -162,7 +162,8 @@ impl World {
         if !self.clusters[home].up || !known || transaction && member.home != self.proxy.clusters.home {
             return false;
         }
-        let newest = self.proxy.told.get(&reader).copied().filter(|_| self.proxy.without != Without::Fence);
+        let newest =
+            self.proxy.reported.get(&reader).copied().filter(|_| self.proxy.without != Without::Fence);
         if newest.is_some_and(|newest| newest > member.generation) {
             return false;
         }
@@ -231,7 +232,7 @@ impl World {
 
     fn keep(&mut self, reader: usize, cluster: ClusterId, entry: Entry) {
         self.clusters[index(cluster)].commits.insert(reader, Kept { entry, at: self.now });
-        self.proxy.heard.insert((reader, cluster), entry);
+        self.proxy.received.insert((reader, cluster), entry);
     }
 
     /// The partition gets a new owner, or the old one again: it asks for the group's offset.
@@ -248,8 +249,8 @@ impl World {
         let Reader { called, has_committed, .. } = self.readers[reader];
         let born = self.proxy.born.get(&reader).copied().filter(|_| self.proxy.without != Without::Memory);
         let born = born.filter(|_| called || has_committed);
-        let told = self.proxy.resume(partition, &entries, born, &self.clusters);
-        let (at, member) = match told {
+        let reported = self.proxy.resume(partition, &entries, born, &self.clusters);
+        let (at, member) = match reported {
             Some((at, member, repairs)) => {
                 // A group that never committed stays without a commit.
                 for (cluster, entry) in repairs.into_iter().filter(|_| has_committed) {
@@ -263,7 +264,7 @@ impl World {
             }
         };
         self.summary.sidings += usize::from(at.siding);
-        self.proxy.told.insert(reader, self.proxy.generation);
+        self.proxy.reported.insert(reader, self.proxy.generation);
         self.joins += 1;
         self.clusters[home].members.insert(reader, self.joins);
         let own = &mut self.readers[reader];

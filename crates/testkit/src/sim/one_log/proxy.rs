@@ -26,11 +26,11 @@ pub(super) struct Proxy {
     pub(super) known: Vec<Vec<i64>>,
     pub(super) passed: Passed,
     /// The last commit of each group on each cluster. One that expired while its cluster was down is written again.
-    pub(super) heard: BTreeMap<(usize, ClusterId), Entry>,
+    pub(super) received: BTreeMap<(usize, ClusterId), Entry>,
     /// Where each group began.
     pub(super) born: BTreeMap<usize, i64>,
     /// The generation in which each group was last told a position.
-    pub(super) told: BTreeMap<usize, Generation>,
+    pub(super) reported: BTreeMap<usize, Generation>,
     /// How much of a returned cluster's logs is the old one.
     pub(super) kept: BTreeMap<ClusterId, Vec<i64>>,
     pub(super) files: Vec<Saved>,
@@ -69,9 +69,9 @@ impl Proxy {
             logs: vec![Log::new(ClusterId(0)); partitions],
             known: vec![vec![0; partitions]; clusters],
             passed: Passed::default(),
-            heard: BTreeMap::new(),
+            received: BTreeMap::new(),
             born: BTreeMap::new(),
-            told: BTreeMap::new(),
+            reported: BTreeMap::new(),
             kept: BTreeMap::new(),
             files: Vec::new(),
             copies: vec![None; clusters],

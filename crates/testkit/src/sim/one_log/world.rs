@@ -359,7 +359,7 @@ impl World {
         if self.proxy.without == Without::Restore {
             return;
         }
-        for ((group, _), entry) in self.proxy.heard.iter().filter(|((_, on), _)| *on == cluster) {
+        for ((group, _), entry) in self.proxy.received.iter().filter(|((_, on), _)| *on == cluster) {
             let kept = self.clusters[index(cluster)].commits.entry(*group);
             kept.or_insert(Kept { entry: *entry, at: 0 }).at = self.now;
         }
@@ -391,7 +391,7 @@ impl World {
             (0..self.readers.len()).filter(|r| self.readers[*r].partition == partition).collect();
         self.clusters[cluster].commits.retain(|reader, _| !here.contains(reader));
         let gone = ClusterId(u16::try_from(cluster).unwrap_or(0));
-        self.proxy.heard.retain(|(reader, on), _| *on != gone || !here.contains(reader));
+        self.proxy.received.retain(|(reader, on), _| *on != gone || !here.contains(reader));
         self.forget_lost_groups(&here);
         let id = ClusterId(u16::try_from(cluster).unwrap_or(0));
         self.say(|_| format!("partition {partition} is made anew on {cluster}"));

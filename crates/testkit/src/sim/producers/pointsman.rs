@@ -22,8 +22,8 @@ use std::{collections::VecDeque, sync::Arc};
 pub enum Broken {
     /// None.
     Nothing,
-    /// There is no gate: later batches may overtake those that a switch failed.
-    Gate,
+    /// There is no order guard: later batches may overtake those that a switch failed.
+    OrderGuard,
     /// Producer ids are the clusters' own: both hand out the same.
     Ids,
     /// Producer ids are unique in the fleet, but the same on every visit to a cluster.
@@ -102,7 +102,7 @@ impl Pointsman {
     fn upstream(&self, id: i64, visit: usize) -> i64 {
         match self.broken {
             Broken::Ids | Broken::Generation => id,
-            Broken::Nothing | Broken::Gate => id << 16 | i64::try_from(visit).unwrap_or(0),
+            Broken::Nothing | Broken::OrderGuard => id << 16 | i64::try_from(visit).unwrap_or(0),
         }
     }
 
@@ -174,7 +174,7 @@ impl Pointsman {
     fn route(&mut self, connection: usize, at: usize, visit: usize, now: Now, out: &mut Vec<Out>) {
         let request = self.connections[connection].exchanges[at].request.clone();
         let partition = i32::try_from(request.partition).unwrap_or(0);
-        if self.broken != Broken::Gate {
+        if self.broken != Broken::OrderGuard {
             match self.order_guard.admit(producer(&request), &self.topic, partition, way(connection), now) {
                 Pass::Admitted => {}
                 Pass::Early => return self.refuse(connection, at, Answer::NotLeader, now),

@@ -54,7 +54,7 @@ fn nor_do_they_with_one_connection_to_each_leader() {
 
 #[test]
 fn every_broken_rule_is_noticed() {
-    for broken in [Broken::Gate, Broken::Ids, Broken::Generation] {
+    for broken in [Broken::OrderGuard, Broken::Ids, Broken::Generation] {
         let setup = Setup { broken, ..SETUP };
         let caught = (0..SEEDS_TO_CATCH).find_map(|seed| Some((seed, run(seed, setup, false).0.err()?)));
         let Some((seed, faults)) = caught else { panic!("{broken:?} was not noticed") };
@@ -78,10 +78,10 @@ fn histories_that_once_were_faulty_are_not() {
 fn a_careless_client_is_told_of_errors_but_loses_nothing() {
     let setup = Setup { careless_clients: true, ..SETUP };
     let all = (0..SEEDS).flat_map(|seed| faults(seed, setup));
-    let (grave, told): (Vec<String>, Vec<String>) = all.partition(|fault| fault.contains("in no log"));
+    let (grave, reported): (Vec<String>, Vec<String>) = all.partition(|fault| fault.contains("in no log"));
     assert_eq!(grave, Vec::<String>::new());
     let errors = |fault: &&String| fault.contains("kafka-python") && fault.contains("application");
-    let told = told.iter().filter(errors).count();
-    println!("{told} of {SEEDS} histories with errors for kafka-python");
-    assert!(told < 30, "the gate does not put its order right: {told}");
+    let reported = reported.iter().filter(errors).count();
+    println!("{reported} of {SEEDS} histories with errors for kafka-python");
+    assert!(reported < 30, "the gate does not put its order right: {reported}");
 }

@@ -240,9 +240,9 @@ fn two_members(context: &Context<'_>) -> Result<(), String> {
     eventually(|| {
         let request = one.request(&owned(&topic, &all));
         let answer = one.call(&request)?;
-        let told = answer.nested("Assignment").map(partitions).ok_or("no assignment")?;
-        same("what it may keep", told.len(), 2)?;
-        one.assigned = told;
+        let reported = answer.nested("Assignment").map(partitions).ok_or("no assignment")?;
+        same("what it may keep", reported.len(), 2)?;
+        one.assigned = reported;
         Ok(())
     })?;
     let epoch = one.epoch;
@@ -301,10 +301,10 @@ fn refused(context: &Context<'_>) -> Result<(), String> {
         same(what, member.call(&request)?.i16("ErrorCode"), error)?;
     }
     let member = member.joined()?;
-    let mut stranger = Member::new(context, "consumer-refused", "stranger", &[&topic])?;
-    stranger.epoch = member.epoch;
-    same("a stranger", stranger.beat(&topic)?, 25)?;
-    same("a stranger leaves", stranger.leave(LEAVES)?.0, 25)
+    let mut unknown = Member::new(context, "consumer-refused", "stranger", &[&topic])?;
+    unknown.epoch = member.epoch;
+    same("a stranger", unknown.beat(&topic)?, 25)?;
+    same("a stranger leaves", unknown.leave(LEAVES)?.0, 25)
 }
 
 /// An epoch that is ahead is fenced (110), and so is one that is far behind; the one before is a retry.

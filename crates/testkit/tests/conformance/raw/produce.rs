@@ -72,8 +72,8 @@ fn base_offset(context: &Context<'_>) -> Result<(), String> {
         let mut batch = Batch::of(&["a", "b"]).bytes().to_vec();
         batch[..8].copy_from_slice(&base.to_be_bytes());
         let answer = conn.call(0, context.newest(0), &produce_request(&topic, 0, -1, batch.into()))?;
-        let told = only("produced partitions", partitions(&answer, "PartitionResponses"))?;
-        same(&format!("error at base offset {base}"), told.i16("ErrorCode"), 87)?;
+        let reported = only("produced partitions", partitions(&answer, "PartitionResponses"))?;
+        same(&format!("error at base offset {base}"), reported.i16("ErrorCode"), 87)?;
     }
     same("the end of the log", conn.append(context, &topic, 0, &Batch::of(&["c"]))?, 0)
 }

@@ -196,10 +196,10 @@ fn fenced(context: &Context<'_>) -> Result<(), String> {
     let old = Producer::new(context, "txn-offsets-fenced")?;
     let new = Producer::new(context, "txn-offsets-fenced")?;
     same("epoch", new.epoch, old.epoch + 1)?;
-    let mut stranger = new.as_of(new.id + 1_000_000, 0)?;
-    stranger.epoch = 0;
+    let mut unknown = new.as_of(new.id + 1_000_000, 0)?;
+    unknown.epoch = 0;
     each(context.versions(OFFSET_COMMIT), |version| {
         same("old epoch", commit(&old, &mut member, version, &topic.name, 7, NOBODY)?, 47)?;
-        same("stranger", commit(&stranger, &mut member, version, &topic.name, 7, NOBODY)?, 49)
+        same("stranger", commit(&unknown, &mut member, version, &topic.name, 7, NOBODY)?, 49)
     })
 }

@@ -11,7 +11,7 @@ use std::{
 
 /// What is remembered of a position that a member was told, until the next one is told for the partition.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) struct Told {
+pub(crate) struct Reported {
     /// What its commits need.
     pub(crate) member: Member,
     /// The group had no commit, and begins where its client chooses. `began` is the end of the log at that time.
@@ -25,16 +25,16 @@ pub(crate) struct Told {
 
 /// By topic and partition; and the partitions that may be on a siding.
 #[derive(Debug, Default)]
-pub(super) struct Positions(HashMap<Arc<str>, BTreeMap<i32, Told>>, BTreeSet<(Arc<str>, i32)>);
+pub(super) struct Positions(HashMap<Arc<str>, BTreeMap<i32, Reported>>, BTreeSet<(Arc<str>, i32)>);
 
 impl Positions {
-    pub(super) fn get(&self, topic: &str, partition: i32) -> Option<Told> {
+    pub(super) fn get(&self, topic: &str, partition: i32) -> Option<Reported> {
         self.0.get(topic)?.get(&partition).copied()
     }
 
-    pub(super) fn set(&mut self, topic: &Arc<str>, partition: i32, told: Told) {
-        self.0.entry(topic.clone()).or_default().insert(partition, told);
-        if told.at.is_some_and(|at| at.siding) {
+    pub(super) fn set(&mut self, topic: &Arc<str>, partition: i32, reported: Reported) {
+        self.0.entry(topic.clone()).or_default().insert(partition, reported);
+        if reported.at.is_some_and(|at| at.siding) {
             self.1.insert((topic.clone(), partition));
         } else if !self.1.is_empty() {
             self.1.remove(&(topic.clone(), partition));
@@ -43,10 +43,10 @@ impl Positions {
 
     /// Takes out the positions on sidings that are finished. Returns whether there were any.
     pub(super) fn take_finished(&mut self, is_finished: impl Fn(&str, i32, Position) -> bool) -> bool {
-        let Self(told, sidings) = self;
+        let Self(reported, sidings) = self;
         let mut found = false;
         sidings.retain(|(topic, partition)| {
-            let at = told.get(topic).and_then(|of_topic| of_topic.get(partition)?.at);
+            let at = reported.get(topic).and_then(|of_topic| of_topic.get(partition)?.at);
             let is_over = at.is_some_and(|at| is_finished(topic, *partition, at));
             found |= is_over;
             at.is_some() && !is_over
@@ -68,7 +68,7 @@ impl Positions {
 
     pub(super) fn forget_before(&mut self, generation: u64) {
         self.0.retain(|_, partitions| {
-            partitions.retain(|_, told| told.member.generation >= generation);
+            partitions.retain(|_, reported| reported.member.generation >= generation);
             !partitions.is_empty()
         });
     }
@@ -80,8 +80,8 @@ impl Positions {
     /// Bytes that they take, with nodes of the trees that may be half empty. Names are shared with the topology.
     pub(super) fn holds(&self) -> usize {
         let partitions: usize = self.0.values().map(BTreeMap::len).sum();
-        self.0.len() * 2 * size_of::<(Arc<str>, BTreeMap<i32, Told>)>()
-            + partitions * 2 * size_of::<(i32, Told)>()
+        self.0.len() * 2 * size_of::<(Arc<str>, BTreeMap<i32, Reported>)>()
+            + partitions * 2 * size_of::<(i32, Reported)>()
             + self.1.len() * 2 * size_of::<(Arc<str>, i32)>()
     }
 }
