@@ -25,6 +25,8 @@ use uuid::Uuid;
 
 /// How often the controllers look around.
 const TICK: Duration = Duration::from_millis(20);
+/// A cluster skips one tick for each time that it has this many topics.
+const TOPICS_PER_TICK: usize = 200;
 
 /// How long a restarted broker waits for the quorum.
 const PATIENCE: Duration = Duration::from_secs(24 * 3600);
@@ -364,6 +366,11 @@ async fn tick(shared: Arc<Shared>) {
     loop {
         interval.tick().await;
         shared.change(|world| world.tick(Instant::now()));
+        // A tick visits every partition, so a large cluster would do nothing else.
+        let skipped = shared.lock().image.topics.len() / TOPICS_PER_TICK;
+        for _ in 0..skipped {
+            interval.tick().await;
+        }
     }
 }
 

@@ -34,6 +34,8 @@ impl World {
 
     /// Changes the metadata; brokers in touch learn of it at once.
     pub(crate) fn edit<T>(&mut self, edit: impl FnOnce(&mut Image) -> T) -> T {
+        // Without their references the image need not be copied.
+        self.show(&Arc::default());
         let image = Arc::make_mut(&mut self.image);
         image.offset += 1;
         let result = edit(image);
@@ -155,10 +157,15 @@ impl World {
 
     /// Brokers in touch with the active controller have its metadata.
     fn spread(&mut self) {
+        self.show(&Arc::clone(&self.image));
+    }
+
+    /// Gives an image to the brokers that are in touch with the controller.
+    fn show(&mut self, image: &Arc<Image>) {
         let Some(controller) = self.image.controller else { return };
         for broker in 0..self.brokers.len() {
             if self.reachable(broker, controller) && self.brokers[broker].in_touch() {
-                self.brokers[broker].view = Arc::clone(&self.image);
+                self.brokers[broker].view = Arc::clone(image);
             }
         }
     }
