@@ -40,7 +40,8 @@ fn one_address(v: &VirtualClusterConfig) -> Option<String> {
     others.contains(address).then(|| {
         format!(
             "virtual_clusters.{}: {} slots share the address {address}: kafkajs loses records there and reports them as \
-             delivered, and librdkafka 2.0.2 finds no leader; for such clients write slots: 1, a range of ports in \
+             delivered, librdkafka 2.0.2 finds no leader, and admin tools may list each group once for each slot; \
+             for such clients write slots: 1, a range of ports in \
              `listen`, or a name for each slot, e.g. advertise: \"b{{slot}}.kafka.example.com\"",
             v.name, v.slots
         )
