@@ -235,6 +235,18 @@ fn kafka_python_gets_no_partitions_until_a_heartbeat_proves_that_it_applied_the_
 }
 
 #[test]
+fn a_refused_heartbeat_proves_nothing_and_a_commit_of_the_new_member_does() {
+    let mut rig = of_library("kafka-python");
+    joined(&mut rig, "old");
+    rig.switch();
+    assert_eq!(reported(&mut rig, OFFSET_COMMIT, &commit("old")), UNKNOWN_MEMBER_ID);
+    assert_eq!(reported(&mut rig, HEARTBEAT, &member("old")), UNKNOWN_MEMBER_ID);
+    assert!(!asks_for_partitions(&mut rig, ""));
+    assert_eq!(reported(&mut rig, OFFSET_COMMIT, &commit("new")), REBALANCE_IN_PROGRESS);
+    assert!(asks_for_partitions(&mut rig, "new"));
+}
+
+#[test]
 fn kafka_python_gives_up_its_positions_also_on_another_connection() {
     for (pause, is_new_consumer) in [(1, false), (301, true)] {
         let mut rig = lost_in_join();
@@ -291,11 +303,6 @@ fn who_gives_up_its_partitions_by_itself_keeps_its_topics() {
     let mut rig = of_library("kafka-python");
     joined(&mut rig, "old");
     rig.switch();
-    assert_eq!(
-        reported(&mut rig, JOIN_GROUP, &join("old", false)),
-        UNKNOWN_MEMBER_ID,
-        "and now by a heartbeat"
-    );
     assert_eq!(reported(&mut rig, HEARTBEAT, &member("old")), UNKNOWN_MEMBER_ID);
     let sent = exchange(&mut rig, JOIN_GROUP, &join("", false), &given("new", 0));
     assert_eq!(subscribed(&sent), subscription(false));

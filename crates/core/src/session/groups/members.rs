@@ -89,7 +89,10 @@ impl Session {
         self.member.was_removed &= key != ApiKey::SYNC_GROUP;
         match key {
             ApiKey::JOIN_GROUP => self.members().joined(&cluster, &group, body.str("MemberId"), joined, join),
-            ApiKey::HEARTBEAT => self.note_alive(&cluster, &group, &member, joined),
+            ApiKey::HEARTBEAT => {
+                self.note_stable(&group);
+                self.note_alive(&cluster, &group, &member, joined);
+            }
             ApiKey::SYNC_GROUP => {
                 self.member.keeps_positions = 0;
                 self.members().assigned(&cluster, &group, &member);

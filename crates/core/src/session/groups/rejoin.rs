@@ -65,9 +65,6 @@ impl Session {
             && !self.virtual_cluster.home().replication.keeps_offsets();
         let (group, member) = (&group.to_owned(), &member.clone());
         self.members().set_time(now);
-        if rule.key == ApiKey::HEARTBEAT && self.client.library == Library::KafkaPython {
-            self.note_stable(group);
-        }
         let hides_positions = rule.key == ApiKey::JOIN_GROUP && self.hides_positions(group);
         match place {
             Place::Elsewhere if rule.key == ApiKey::OFFSET_COMMIT && self.may_commit(group, member) => Ok(()),
@@ -85,6 +82,7 @@ impl Session {
             Place::Here(Standing::Unassigned)
                 if matches!(rule.key, ApiKey::OFFSET_COMMIT | ApiKey::HEARTBEAT) =>
             {
+                self.note_stable(group);
                 Err(self.refuse_member(id, rule, error::REBALANCE_IN_PROGRESS))
             }
             Place::Here(Standing::Unassigned | Standing::NewWithoutClaims) if hides_positions => {

@@ -2,13 +2,13 @@
 //!
 //! It drops its positions only if it knows *before* a rebalance that it has lost its membership, or if it applies an assignment without
 //! these partitions. It discards an assignment that arrives between two polls and joins again, so sending an empty one proves nothing.
-//! A heartbeat is the proof: kafka-python sends none from the start of a rebalance until it has applied an assignment.
+//! A heartbeat or commit of the new member is the proof: it sends neither before it has applied an assignment.
 
 use super::library::Library;
 use crate::session::Session;
 use pointsman_wire::ApiKey;
 
-/// What has happened since the last heartbeat of a connection.
+/// What has happened since the last accepted heartbeat of a connection.
 #[derive(Debug, Default)]
 pub(crate) struct SinceHeartbeat {
     /// The member has begun a rebalance with positions.
@@ -20,6 +20,9 @@ pub(crate) struct SinceHeartbeat {
 impl Session {
     /// Records that the member is not in a rebalance.
     pub(super) fn note_stable(&mut self, group: &str) {
+        if self.client.library != Library::KafkaPython {
+            return;
+        }
         let interruption = self.members().last_interruption(group);
         self.member.since_heartbeat = SinceHeartbeat { rebalances: false, interruption };
     }
@@ -29,9 +32,9 @@ impl Session {
         self.member.since_heartbeat.rebalances = true;
     }
 
-    /// Records that the answer to this API ends the membership.
+    /// Records that the answer to this API ends the membership. Any commit may be the first step of a rebalance.
     pub(crate) fn note_removed(&mut self, key: ApiKey, group: &str) {
-        if matches!(key, ApiKey::JOIN_GROUP | ApiKey::SYNC_GROUP) {
+        if matches!(key, ApiKey::JOIN_GROUP | ApiKey::SYNC_GROUP | ApiKey::OFFSET_COMMIT) {
             self.note_interruption(group);
         }
     }
