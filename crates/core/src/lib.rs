@@ -24,6 +24,7 @@ pub mod journal;
 pub mod limits;
 pub mod mesh;
 pub mod metrics;
+pub mod migration;
 pub mod offsets;
 pub mod one_log;
 pub mod passthrough;

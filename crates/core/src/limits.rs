@@ -480,3 +480,13 @@ pub const RULED_ENTRIES: usize = 100_000;
 pub const ACLS: usize = 100_000;
 /// Bytes of a file with rules: [`ACLS`] in lines of 80 to 160 bytes.
 pub const MAX_ACLS_FILE: usize = 16 << 20;
+
+/// How long a topic cannot be migrated after its offsets were committed in a transaction: Kafka's default of `producer.id.expiration.ms`, for which
+/// brokers remember transactional writers.
+pub const BOUND_READERS: Duration = Duration::from_secs(86_400);
+/// How long a step of a migration is retried. Each attempt of the cut holds produces for [`SETTLE_WAIT`] at most.
+pub const MIGRATION_STEP: Duration = Duration::from_secs(30);
+/// Migration jobs that a process remembers.
+pub const MIGRATION_JOBS: usize = 20;
+/// Series of `pointsman_group_lag` per virtual cluster: about 100 kB of text.
+pub const LAG_SERIES: usize = 1_000;

@@ -62,7 +62,7 @@ impl Routes {
     pub fn new(patterns: impl IntoIterator<Item = (TopicPattern, ChainIndex)>) -> Self {
         let mut routes = Self::default();
         for (place, (pattern, chain)) in patterns.into_iter().enumerate() {
-            let route = (place, chain);
+            let route = (place + 1, chain);
             if let Some(name) = pattern.exact() {
                 routes.names.entry(name.into()).or_insert(route);
             } else if let Some(prefix) = pattern.prefix() {
@@ -74,6 +74,11 @@ impl Routes {
         routes.lengths =
             routes.prefixes.keys().map(|p| p.len()).collect::<BTreeSet<_>>().into_iter().collect();
         routes
+    }
+
+    /// Gives a migrated topic to a chain, whatever the patterns say.
+    pub fn pin(&mut self, topic: &str, chain: ChainIndex) {
+        self.names.insert(topic.into(), (0, chain));
     }
 
     /// The chain that has a topic; `None`: no route names it, so clients must not see it. Topics internal to Kafka are those of the home

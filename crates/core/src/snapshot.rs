@@ -3,9 +3,11 @@
 //! The control plane publishes a new [`Snapshot`] for each change; the data plane reads the newest one and never
 //! changes it. What grows by observation alone (leaders, coordinators, topic ids) sits in cells that snapshots share.
 
+mod migrated;
 mod one_log;
 
 pub use crate::routes::ChainIndex;
+pub use migrated::{Barrier, Migrated};
 pub use one_log::OneLog;
 
 use crate::{
@@ -90,6 +92,24 @@ impl VirtualCluster {
         self.routes.as_ref().map_or(Some(ChainIndex::HOME), |routes| routes.chain_of(topic))
     }
 
+    /// Its migrated topics, if it has any or a migration is in progress.
+    pub fn migrated(&self) -> Option<&Arc<Migrated>> {
+        self.branches.migrated.as_ref()
+    }
+
+    /// Whether no topic was migrated between two snapshots.
+    pub fn has_placements_of(&self, other: &Self) -> bool {
+        let [own, other] =
+            [self, other].map(|of| of.migrated().map(|all| &all.placements).filter(|all| !all.is_empty()));
+        own.map(Arc::as_ptr) == other.map(Arc::as_ptr)
+    }
+
+    /// A leader epoch of a topic's chain, as clients see it.
+    pub(crate) fn shifted_epoch(&self, topic: &str, epoch: i32) -> i32 {
+        let placement = self.migrated().and_then(|all| all.get(topic)).filter(|_| epoch >= 0);
+        placement.map_or(epoch, |placement| epoch.saturating_add(placement.epoch_shift))
+    }
+
     /// A copy that needs no login and restricts nothing, for requests of Pointsman itself.
     #[must_use]
     pub fn unrestricted(&self) -> Self {
@@ -105,7 +125,8 @@ impl VirtualCluster {
             passthrough: None,
             realm: None,
             acls: None,
-            branches: Branches::new(self.branches.state.clone()),
+            branches: Branches::new(self.branches.state.clone())
+                .with_migrated(self.branches.migrated.clone()),
         }
     }
 
@@ -164,6 +185,7 @@ impl VirtualCluster {
                     clusters: clusters.clone(),
                     elsewhere: others.filter_map(|(_, other)| other.seen_from_home()).collect(),
                     state: self.branches.state.clone(),
+                    migrated: self.branches.migrated.clone(),
                     each: OnceLock::new(),
                 };
                 let chain = chain.in_mesh(number, self.home());
@@ -199,6 +221,7 @@ pub struct Branches {
     /// Those of the other chains that give consumers other offsets at a switch.
     elsewhere: Vec<Elsewhere>,
     each: OnceLock<Vec<Arc<VirtualCluster>>>,
+    migrated: Option<Arc<Migrated>>,
     /// What the mesh remembers. Shared between snapshots.
     pub state: Arc<MeshState>,
 }
@@ -207,6 +230,12 @@ impl Branches {
     /// The branches of a new snapshot.
     pub fn new(state: Arc<MeshState>) -> Self {
         Self { state, ..Self::default() }
+    }
+
+    /// The same with migrated topics.
+    #[must_use]
+    pub fn with_migrated(self, migrated: Option<Arc<Migrated>>) -> Self {
+        Self { migrated, ..self }
     }
 }
 

@@ -135,6 +135,14 @@ impl TopicIds {
         self.learn(cluster, topic, real)
     }
 
+    /// Forgets the ids of a topic on a cluster that does not serve it. A migration there must not look like a new incarnation.
+    pub fn forget_real(&self, cluster: &str, topic: &str) {
+        let mut inner = self.inner.write().unwrap_or_else(PoisonError::into_inner);
+        if let Some(entry) = inner.by_name.peek_mut(topic) {
+            entry.real.retain(|(name, _)| **name != *cluster);
+        }
+    }
+
     /// The name of the topic with this virtual id, if clients were ever shown it and it is the newest incarnation.
     pub fn name(&self, virtual_id: Uuid) -> Option<Arc<str>> {
         self.inner.read().unwrap_or_else(PoisonError::into_inner).by_id.get(&virtual_id).cloned()

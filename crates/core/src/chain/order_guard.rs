@@ -222,6 +222,22 @@ impl OrderGuard {
         }
     }
 
+    /// Follows every batch for a while, because a topic arrives whose producers the cluster does not know.
+    pub fn watch(&self, now: Now) {
+        let mut table = self.table.lock().unwrap_or_else(PoisonError::into_inner);
+        table.watch = Some(now + WATCH);
+        self.closed.store(table.len(), Ordering::Release);
+    }
+
+    /// Whether a batch of a topic has failed and will be resent. Only this chain would recognise it as a duplicate, and keep its order.
+    pub fn awaits(&self, topic: &str, now: Now) -> bool {
+        let table = self.table.lock().unwrap_or_else(PoisonError::into_inner);
+        table
+            .entries
+            .iter()
+            .any(|(key, entry)| *key.1 == *topic && entry.batches.iter().any(|b| b.until > now))
+    }
+
     /// Whether no batch is waited for: then nothing needs to be told.
     pub fn is_open(&self) -> bool {
         self.closed.load(Ordering::Acquire) == 0

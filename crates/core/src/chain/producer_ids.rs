@@ -130,6 +130,13 @@ impl ProducerIds {
         }
     }
 
+    /// What the active cluster gets for a client's id in a topic that was migrated so many times. A cluster that the topic returns to would see
+    /// a gap in the sequence numbers under an id that it knows.
+    pub fn after_moves(&self, id: i64, moves: u32) -> i64 {
+        let keys = self.keys.map(|key| scramble(key ^ u64::from(moves) << 32));
+        born(id).map_or(id, |birth| UPSTREAM | Self { keys, ..*self }.mix(birth))
+    }
+
     /// What a client gets for an id that the active cluster handed out just now; `None` for one that is too large to be marked.
     /// Below 0: no id, as it is.
     pub fn given(&self, real: i64) -> Option<i64> {

@@ -125,6 +125,14 @@ impl Member {
         std::mem::replace(&mut self.announced, union) != self.announced
     }
 
+    /// Whether another chain than this one has assigned partitions of a topic to it, or may be about to.
+    pub(crate) fn reads_elsewhere(&self, chain: ChainIndex, topic: &str, id: [u8; 16]) -> bool {
+        self.chains.iter().filter(|(other, _)| **other != chain).any(|(_, on)| {
+            on.held.range((id, 0)..=(id, i32::MAX)).next().is_some()
+                || (!on.unsubscribed && on.topics.contains(topic))
+        })
+    }
+
     /// Whether the client holds partitions, and may keep none of them.
     pub(crate) fn has_lost_all(&self) -> bool {
         self.chains.values().any(Membership::is_lost) && self.chains.values().all(|on| on.epoch() == 0)

@@ -85,7 +85,7 @@ impl Members {
         })
     }
 
-    fn any_live(&self, group: &str, now: Now, fits: &dyn Fn(&str, &Member) -> bool) -> bool {
+    pub(crate) fn any_live(&self, group: &str, now: Now, fits: &dyn Fn(&str, &Member) -> bool) -> bool {
         let table = self.table();
         let mut members = table.peek(group).into_iter().flat_map(|group| &group.members);
         members.any(|(id, member)| member.last_heartbeat + limits::MESH_SESSION > now && fits(id, member))

@@ -5,7 +5,7 @@ pub(crate) mod member;
 pub(crate) mod members;
 pub(crate) mod subscription;
 
-use crate::{Now, limits, routes::ChainIndex, table::Usage};
+use crate::{Now, limits, migration::BoundReaders, routes::ChainIndex, table::Usage};
 use idle_offsets::IdleOffsets;
 use members::Members;
 use std::{
@@ -18,6 +18,8 @@ use std::{
 pub struct MeshState {
     pub(crate) members: Members,
     pub(crate) idle_offsets: IdleOffsets,
+    /// Topics that exactly-once applications read.
+    pub bound_readers: BoundReaders,
     /// When clients last created, deleted or extended a topic of each chain.
     topic_changes: Mutex<BTreeMap<ChainIndex, Now>>,
 }

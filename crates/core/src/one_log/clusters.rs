@@ -9,6 +9,11 @@ use std::collections::BTreeMap;
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct ClusterId(pub u16);
 
+impl ClusterId {
+    /// Stands for clusters that a migrated topic has left for good. All its records count as deleted.
+    pub const RETIRED: Self = Self(u16::MAX);
+}
+
 /// Number of a routing decision. It only grows.
 pub type Generation = u64;
 

@@ -32,6 +32,7 @@ mod entry;
 mod list;
 mod log;
 mod logs;
+mod migrate;
 mod passed;
 mod position;
 mod read;

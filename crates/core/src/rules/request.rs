@@ -24,6 +24,7 @@ use crate::{
         order_guard::Producer,
     },
     cluster::topology::{CoordinatorKind, Topic},
+    snapshot::Migrated,
 };
 use pointsman_wire::{
     ApiKey,
@@ -154,6 +155,8 @@ pub struct Scan {
     pub fetches: Vec<i64>,
     /// What is asked of each partition, if the log of one of them lies on several clusters.
     pub asked: Vec<Asked>,
+    /// In a mesh, if it names a migrated topic: the placements that it was routed by.
+    pub migrated: Option<Arc<Migrated>>,
     /// Group ids or transactional ids that name a coordinator.
     pub keys: Texts,
     /// The member id in OffsetCommit, JoinGroup, Heartbeat, SyncGroup and the heartbeats that join a group; empty in a

@@ -209,7 +209,9 @@ impl Session {
     /// Whether the active cluster ends what is in flight, and no other request begins.
     pub fn is_settling(&self) -> bool {
         match &self.mesh {
-            Some(_) => self.virtual_cluster.chains.iter().any(|chain| chain.settling),
+            Some(_) => {
+                self.virtual_cluster.chains.iter().any(|chain| chain.settling) || self.barrier().is_some()
+            }
             None => self.virtual_cluster.home().settling,
         }
     }
@@ -218,7 +220,7 @@ impl Session {
     pub fn is_settled(&self) -> bool {
         if let Some(mesh) = &self.mesh {
             let settling = |session: &&Session| session.virtual_cluster.home().settling;
-            return mesh.sessions().filter(settling).all(Self::is_settled);
+            return mesh.sessions().filter(settling).all(Self::is_settled) && self.has_passed_barrier();
         }
         let is_in_flight = |exchange: &Exchange| {
             let sent = matches!(

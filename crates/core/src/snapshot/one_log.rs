@@ -70,6 +70,9 @@ impl OneLog {
 
     /// Where a cluster's log of a partition begins, as last polled.
     pub fn start(&self, cluster: ClusterId, topic: &str, partition: i32) -> i64 {
+        if cluster == ClusterId::RETIRED {
+            return i64::MAX;
+        }
         self.term(cluster).and_then(|term| term.cluster.ends.start(topic, partition)).unwrap_or(0)
     }
 

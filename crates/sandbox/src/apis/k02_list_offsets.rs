@@ -34,6 +34,8 @@ fn partition(call: &Call<'_>, world: &mut World, topic: &str, asked: &Struct) ->
         let log = world.log(call.broker, led.key);
         let readable = if committed { log.last_stable() } else { log.high_watermark };
         match asked.int("Timestamp") {
+            // The debugging replica also sees what is not replicated yet.
+            LATEST if call.request.int("ReplicaId") == -2 => (log.end(), -1, log.last_epoch()),
             LATEST => (readable, -1, log.epoch_at(readable)),
             EARLIEST | EARLIEST_LOCAL => (log.start(), -1, log.epoch_at(log.start())),
             MAX_TIMESTAMP => log.newest_time(readable).unwrap_or((-1, -1, -1)),

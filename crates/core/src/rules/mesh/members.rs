@@ -122,7 +122,10 @@ impl Heartbeat {
     fn begin(mut self) -> Next {
         self.read_request();
         match self.topics() {
-            Ok(topics) => self.member.subscribe(topics),
+            Ok(mut topics) => {
+                self.await_release(&mut topics);
+                self.member.subscribe(topics);
+            }
             Err(text) => return refused(error::INVALID_REGULAR_EXPRESSION, &text),
         }
         if self.member.is_overdue(self.asked.now) {
@@ -178,6 +181,32 @@ impl Heartbeat {
             }
         }
         Ok(topics)
+    }
+
+    /// Leaves out a migrated topic until the whole group has released it on its former chain. Two coordinators would assign it otherwise.
+    fn await_release(&mut self, topics: &mut BTreeMap<ChainIndex, BTreeSet<Arc<str>>>) {
+        let Asked { virtual_cluster, now, .. } = &self.asked;
+        let Some(migrated) = virtual_cluster.migrated() else { return };
+        let (members, group, mut waits) = (&self.asked.state().members, self.request.str("GroupId"), false);
+        topics.retain(|chain, names| {
+            names.retain(|name| {
+                let Some(placement) = migrated.get(name) else { return true };
+                let id = virtual_cluster.topic_ids.to_virtual(
+                    &migrated.placements.name(placement.on),
+                    name,
+                    Uuid::nil(),
+                );
+                let is_held = members.any_live(group, *now, &|_, member| {
+                    member.reads_elsewhere(*chain, name, id.into_bytes())
+                });
+                waits |= is_held;
+                !is_held
+            });
+            !names.is_empty()
+        });
+        if waits {
+            self.limit_interval(RETRY_MS);
+        }
     }
 
     /// The request for a chain, if it gets one now.

@@ -28,7 +28,9 @@ pub(super) fn begin(asked: &Asked, request: Struct) -> Next {
     };
     if !all {
         let of = asked.clone();
-        return parts::split(DESCRIBED, asked, request).map_answer(move |answer| with_brokers(&of, answer));
+        // The epochs of a migrated topic are edited, so its answer cannot pass as it is.
+        let send = if asked.names_migrated(&request) { parts::divide } else { parts::split };
+        return send(DESCRIBED, asked, request).map_answer(move |answer| with_brokers(&of, answer));
     }
     let changed: Vec<ChainIndex> =
         asked.live_chains().filter(|chain| asked.state().has_topic_change(*chain, asked.now)).collect();
@@ -38,8 +40,11 @@ pub(super) fn begin(asked: &Asked, request: Struct) -> Next {
     let (calls, asked) =
         (changed.iter().map(|chain| asked.call(*chain, request.clone())).collect(), asked.clone());
     let then = move |answers: Answers| {
-        let fresh =
-            changed.into_iter().zip(answers).filter_map(|(chain, answer)| Some((chain, answer?))).collect();
+        let fresh = changed
+            .into_iter()
+            .zip(answers)
+            .filter_map(|(chain, answer)| Some((chain, asked.with_shifted_epochs(answer?))))
+            .collect();
         everything(&asked, &fresh).map_or_else(|| Next::Answer(Struct::new()), Next::Encoded)
     };
     Next::Ask(calls, Then::new(then))
@@ -127,7 +132,8 @@ fn write(
     pieces.structure(fields, &head, ("Partitions", topic.partitions.len()), out, &mut |_, out| {
         for (index, partition) in (0..).zip(&topic.partitions) {
             let leader = if is_served { cx.slot(partition.leader).max(-1) } else { -1 };
-            write_partition(version, index, leader, cx.virtual_epoch(partition.epoch), &mut Writer::new(out));
+            let epoch = cx.virtual_cluster.shifted_epoch(&topic.name, cx.virtual_epoch(partition.epoch));
+            write_partition(version, index, leader, epoch, &mut Writer::new(out));
         }
         Ok(())
     })

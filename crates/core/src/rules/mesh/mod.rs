@@ -9,6 +9,7 @@ mod groups;
 mod lists;
 mod members;
 mod metadata;
+mod migrated;
 mod offsets;
 mod parts;
 mod renewal;
@@ -16,6 +17,7 @@ mod share;
 mod table;
 mod transactions;
 
+pub(crate) use migrated::serve;
 pub(crate) use share::ShareCell;
 pub(crate) use table::{Way, has_deadline, way};
 
@@ -26,7 +28,7 @@ use crate::{
     mesh::{MeshState, member::Partitions},
     rules::{Side, error},
     signal::Signal,
-    snapshot::{ChainIndex, VirtualCluster},
+    snapshot::{ChainIndex, Migrated, VirtualCluster},
 };
 use pointsman_wire::{
     ApiKey,
@@ -83,11 +85,14 @@ pub(crate) enum Next {
 impl Next {
     /// Edits the answer, if it is made here.
     fn map_answer(self, edit: impl FnOnce(Struct) -> Struct + Send + 'static) -> Self {
+        self.and_then(|answer| Self::Answer(edit(answer)))
+    }
+
+    /// Continues with the answer, if it is made here.
+    fn and_then(self, next: impl FnOnce(Struct) -> Self + Send + 'static) -> Self {
         match self {
-            Self::Answer(answer) => Self::Answer(edit(answer)),
-            Self::Ask(calls, then) => {
-                Self::Ask(calls, Then::new(|answers| then.run(answers).map_answer(edit)))
-            }
+            Self::Answer(answer) => next(answer),
+            Self::Ask(calls, then) => Self::Ask(calls, Then::new(|answers| then.run(answers).and_then(next))),
             other => other,
         }
     }
@@ -177,6 +182,34 @@ impl Asked {
     /// Whether clients may see a topic of a cluster in this chain.
     fn shows(&self, chain: ChainIndex, topic: &str) -> bool {
         self.virtual_cluster.chain_of(topic) == Some(chain)
+    }
+
+    /// Whether the offsets that groups have on a chain count for a topic: it is there, or was migrated from there.
+    fn keeps_offsets(&self, chain: ChainIndex, topic: &str) -> bool {
+        let is_former = |all: &Arc<Migrated>| {
+            all.get(topic).is_some_and(|of| of.former().any(|id| all.chain_of(id) == Some(chain)))
+        };
+        self.shows(chain, topic) || self.virtual_cluster.migrated().is_some_and(is_former)
+    }
+
+    fn names_migrated(&self, request: &Struct) -> bool {
+        let mut names = request.structs("Topics").filter_map(|topic| self.name_of(topic, "Name"));
+        self.virtual_cluster.migrated().is_some_and(|all| names.any(|name| all.get(&name).is_some()))
+    }
+
+    /// A description of topics with the leader epochs that clients see of migrated ones.
+    fn with_shifted_epochs(&self, mut answer: Struct) -> Struct {
+        for topic in answer.structs_mut("Topics") {
+            let name = topic.str("Name").to_owned();
+            for partition in topic.structs_mut("Partitions").filter(|partition| partition.has("LeaderEpoch"))
+            {
+                partition.set(
+                    "LeaderEpoch",
+                    self.virtual_cluster.shifted_epoch(&name, partition.i32("LeaderEpoch")),
+                );
+            }
+        }
+        answer
     }
 
     /// The chain that has a broker behind a slot, by the broker that comes first; the home chain if none has.

@@ -45,7 +45,7 @@ fn renew(asked: Asked, group: String, fetched: &[(ChainIndex, Struct)], heartbea
     let mut found = Offsets::new();
     for (chain, answer) in fetched {
         for topic in answer.structs("Topics").filter(|topic| {
-            asked.shows(*chain, topic.str("Name")) && asked.may(Operation::Read, topic.str("Name"))
+            asked.keeps_offsets(*chain, topic.str("Name")) && asked.may(Operation::Read, topic.str("Name"))
         }) {
             let valid = topic
                 .structs("Partitions")
@@ -55,7 +55,7 @@ fn renew(asked: Asked, group: String, fetched: &[(ChainIndex, Struct)], heartbea
     }
     let idle = asked.state().idle_offsets.begin_renewal(&group, found, asked.now);
     let call = |(chain, answer): &(ChainIndex, Struct)| {
-        let topics = answer.structs("Topics").filter(|topic| asked.shows(*chain, topic.str("Name")));
+        let topics = answer.structs("Topics").filter(|topic| asked.keeps_offsets(*chain, topic.str("Name")));
         let topics: Vec<Struct> = topics.filter_map(|topic| idle_part(topic, &idle)).collect();
         let commit = Struct::new().with("GroupId", &*group).with("GenerationIdOrMemberEpoch", -1);
         (!topics.is_empty())

@@ -24,7 +24,7 @@ pub(crate) enum Way {
     Refused,
 }
 
-type Begin = fn(&Asked, Struct) -> Next;
+pub(crate) type Begin = fn(&Asked, Struct) -> Next;
 
 use Way::{AsIs, Merged, OneChain, Partitions, Refused, ShareSession, Split};
 

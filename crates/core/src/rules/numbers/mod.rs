@@ -10,6 +10,7 @@
 mod asked;
 pub(crate) mod combine;
 pub(crate) mod cut;
+pub(crate) mod migrated;
 pub(crate) mod request;
 pub(crate) mod response;
 

@@ -82,7 +82,10 @@ pub(crate) fn patch_batch(
         .and_then(|(topic, index)| Some((topic.name.as_ref()?, index)))
         .filter(|_| header.is_transactional() && ids.is_of_another_term(client.id))
         .and_then(|place| holders.batch(client, sequence, place, ids.term()));
-    let upstream = renewed.unwrap_or_else(|| (Identity { id: ids.upstream(client.id), ..client }, sequence));
+    let migrated = cx.virtual_cluster.migrated().filter(|_| !header.is_transactional());
+    let placement = migrated.and_then(|all| all.get(place?.0.name.as_deref()?));
+    let id = || placement.map_or_else(|| ids.upstream(client.id), |of| ids.after_moves(client.id, of.moves));
+    let upstream = renewed.unwrap_or_else(|| (Identity { id: id(), ..client }, sequence));
     if upstream != (client, sequence) {
         let patched = patch_producer(bytes, upstream.0.id, upstream.0.epoch, upstream.1);
         debug_assert!(patched, "the header is there");

@@ -4,7 +4,7 @@
 use super::{Request, peer_of};
 use crate::{
     Now, admission, limits,
-    rules::mesh::{Asked, Call, Next, Way, has_deadline},
+    rules::mesh::{Asked, Call, Next, Way, has_deadline, serve},
     session::{
         ExchangeId, Output, Session,
         access::authorization::decoded,
@@ -56,7 +56,7 @@ impl Session {
             now,
         };
         let next = match way {
-            Way::Split(begin) | Way::Merged(begin) | Way::OneChain(begin) => begin(&asked, request),
+            Way::Split(begin) | Way::Merged(begin) | Way::OneChain(begin) => serve(begin, &asked, request),
             Way::ShareSession => mesh.share.begin(&asked, request),
             _ => Next::Answer(admission::refusal(key.0, &request, REFUSED, ONE_CLUSTER)),
         };

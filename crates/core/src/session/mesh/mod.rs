@@ -13,6 +13,7 @@
 
 mod calls;
 mod fetch;
+mod migrated;
 mod partitions;
 mod produce;
 
@@ -48,6 +49,7 @@ pub(crate) struct Mesh {
     /// What they have answered, to be looked at.
     replies: VecDeque<(ChainIndex, Bytes)>,
     share: ShareCell,
+    moves: migrated::Moves,
     /// Memory that is used again.
     effects: Output,
     sends: Vec<Outgoing>,
@@ -105,7 +107,7 @@ impl Mesh {
 
     /// Whether no request waits for its chain. Later ones would overtake it.
     pub(crate) fn accepts(&self) -> bool {
-        self.each().all(|branch| branch.waiting.is_empty())
+        self.moves.held.is_none() && self.each().all(|branch| branch.waiting.is_empty())
     }
 
     fn each(&self) -> impl Iterator<Item = &Branch> {
@@ -330,7 +332,12 @@ impl Session {
                     State::Merging(merge) => {
                         let at = super::complete::body_at(exchange.rule.key, exchange.version, &frame)?;
                         merge.take(peer);
-                        merge.parts.push(frame.slice(at..));
+                        let part = self.numbered_migrated(id, peer, frame.slice(at..))?;
+                        if let Some(State::Merging(merge)) =
+                            self.exchange(id).map(|exchange| &mut exchange.state)
+                        {
+                            merge.parts.push(part);
+                        }
                     }
                     // The request was answered without this.
                     _ => {}
@@ -382,6 +389,7 @@ impl Session {
             // Records that were kept for the next Fetch may be those of a former cluster.
             self.links.values_mut().for_each(|link| link.keep(None));
         }
+        self.adopt_migrations(&before, now, out);
         self.deliver(now, out);
         switched
     }

@@ -34,7 +34,7 @@ enum Owner {
     /// It names no topic.
     Nobody,
     Chain(ChainIndex),
-    /// Several chains have its topics, or one of them has no route.
+    /// Several chains have its topics, or one of them has no route or was migrated.
     Several,
 }
 
@@ -63,6 +63,7 @@ impl Session {
             Ok(owner) => owner,
             Err(error) => return bad_request(error.to_string(), out),
         };
+        self.end_stale_fetch_sessions(out);
         let session = self.exchange_of(id).map(|e| &e.scan.fetch).filter(|fetch| fetch.in_session());
         if let Some(session) = session.map(|fetch| fetch.session_id) {
             let chain = self.chain_of_fetch_session(session);
@@ -78,7 +79,7 @@ impl Session {
         match owner {
             Owner::Nobody => self.send_to_chain(id, ChainIndex::HOME, frame),
             Owner::Chain(chain) => self.send_to_chain(id, chain, frame),
-            Owner::Several => self.split_by_chain(id, shape, &frame, at, now, out),
+            Owner::Several => self.split_by_chain(id, shape, frame, at, now, out),
         }
     }
 
@@ -96,10 +97,10 @@ impl Session {
         let (scan, mut owner) = (&mut exchange.scan, Owner::Nobody);
         walk(key.request(version)?, version, body, |event, bytes| {
             if let Some(name) = text(event, bytes, ids.name) {
-                owner = owner.and(virtual_cluster.chain_of(name));
+                owner = owner.and(virtual_cluster.plain_chain_of(name, key));
             } else if let Some(topic) = topic_id(event, bytes, ids.topic_id) {
                 let name = virtual_cluster.topic_ids.name(topic);
-                owner = owner.and(name.and_then(|name| virtual_cluster.chain_of(&name)));
+                owner = owner.and(name.and_then(|name| virtual_cluster.plain_chain_of(&name, key)));
             }
             let number = || bytes.try_into().map_or(0, i32::from_be_bytes);
             match (key, event.field.id) {
@@ -118,7 +119,7 @@ impl Session {
         &mut self,
         id: ExchangeId,
         shape: &'static Partitions,
-        frame: &[u8],
+        frame: BytesMut,
         at: usize,
         now: Now,
         out: &mut Output,
@@ -149,7 +150,15 @@ impl Session {
         }
         let view = View::new(&self.views, ChainIndex::HOME, side);
         let split = Split { shape, groups, refused, answered: Vec::new() };
-        self.split_partitions(id, frame, split, &view.context(), now, out);
+        if scan
+            .topics
+            .iter()
+            .flat_map(|topic| &topic.name)
+            .any(|name| virtual_cluster.is_moved(name, rule.key))
+        {
+            return self.send_migrated(id, (frame, at), split, now, out);
+        }
+        self.split_partitions(id, &frame, split, &view.context(), now, out);
     }
 }
 

@@ -5,6 +5,7 @@ use super::{Branch, Mesh, Request, branch_of, partitions::unknown, peer_of};
 use crate::{
     Now,
     chain::producer_ids::ProducerIds,
+    limits,
     session::{
         ExchangeId, Output, Peer, Session,
         stream::produce::{Body, Incoming},
@@ -65,7 +66,22 @@ impl Session {
         let Some(topic) = self.exchange_of(body.id).and_then(|exchange| exchange.scan.topics.last()) else {
             return true;
         };
-        let (chain, code) = (self.virtual_cluster.chain_of_topic(topic), unknown(topic));
+        let (mut chain, code) = (self.virtual_cluster.chain_of_topic(topic), unknown(topic));
+        incoming.until = None;
+        if let Some(name) =
+            topic.name.as_ref().filter(|name| self.virtual_cluster.is_moved(name, ApiKey::PRODUCE))
+            && let Some(migrated) = self.virtual_cluster.migrated().cloned()
+        {
+            if migrated.holds(name) {
+                incoming.until = Some(now + limits::HOLD_POLL);
+                return false;
+            }
+            chain = chain
+                .filter(|_| migrated.get(name).and_then(|of| migrated.is_intact(name, of.on)) != Some(false));
+            if let Some(exchange) = self.exchange(body.id) {
+                exchange.scan.migrated = Some(migrated);
+            }
+        }
         match chain {
             Some(chain) => {
                 // What was sent there before goes first.

@@ -51,6 +51,9 @@ impl Session {
 
     /// Puts into a part of a request what its cluster alone is asked.
     pub(crate) fn fill_in(&self, id: ExchangeId, part: &Part, body: &mut [u8]) {
+        if self.mesh.is_some() {
+            return self.fill_in_migrated(id, part, body);
+        }
         let exchange = self.exchange_of(id).filter(|exchange| exchange.rule.key == ApiKey::DELETE_RECORDS);
         let Some((exchange, cx)) = exchange.zip(self.views.of(part.peer)) else { return };
         let filled = numbers::request::fill_in(exchange.version, body, &exchange.scan, &part.chosen, &cx);
@@ -64,6 +67,9 @@ impl Session {
         peer: Peer,
         answer: Answer,
     ) -> Result<Answer, DecodeError> {
+        if self.mesh.is_some() {
+            return self.numbered_migrated(id, peer, answer);
+        }
         let Some(view) = View::of(&self.views, peer) else { return Ok(answer) };
         let (cx, exchange) = (view.context(), self.pipeline.get_mut(id));
         let Some(exchange) = exchange.filter(|e| numbers::logs(e.rule.key, &cx).is_some()) else {
@@ -79,7 +85,7 @@ impl Session {
     }
 
     /// Remembers where positions lead to that nothing could be read from, and where spans end for clients.
-    fn note_cut(&mut self, id: ExchangeId, cut: &Cut, cx: &Context<'_>) {
+    pub(crate) fn note_cut(&mut self, id: ExchangeId, cut: &Cut, cx: &Context<'_>) {
         let Some(scan) = self.pipeline.get_mut(id).map(|exchange| &mut exchange.scan) else { return };
         for (number, from) in &cut.tails {
             let partition = scan.partitions[*number];

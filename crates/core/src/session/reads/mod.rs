@@ -22,7 +22,7 @@ pub(crate) struct Reads {
     /// Its part in the drain under way.
     drain: Option<Reading>,
     /// Positions behind which no record of their span is left.
-    finished: Finished,
+    pub(super) finished: Finished,
 }
 
 impl Reads {

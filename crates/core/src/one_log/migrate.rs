@@ -1,0 +1,34 @@
+//! What a migration does to the log of a partition.
+
+use super::{ClusterId, Log, OPEN, Span};
+
+impl Log {
+    /// The log whose open span ends at `end`, and that continues on a cluster at offset `real`. `None`: `end` lies before that span.
+    pub fn migrated(&self, end: i64, cluster: ClusterId, real: i64) -> Option<Self> {
+        let mut spans = self.spans().to_vec();
+        let open = spans.pop()?;
+        // A span without records has given no number, so the new one takes its place.
+        let first = if end == open.real { open.first } else { self.behind(end) };
+        spans.extend((end != open.real).then_some(Span { end, ..open }));
+        spans.push(Span { first, cluster, real, end: OPEN, since: 0 });
+        Self::of(spans)
+    }
+
+    /// The log without spans on other clusters than that of the open one. The last of them stays as [`ClusterId::RETIRED`], because it is the
+    /// end of the log while the open span has no record.
+    #[must_use]
+    pub fn retired(&self) -> Self {
+        let is_former = |span: &&Span| span.cluster != self.open().cluster;
+        let last = self.spans().iter().rfind(is_former);
+        let kept = self.spans().iter().filter_map(|span| match is_former(&span) {
+            true => (Some(span) == last).then_some(Span { cluster: ClusterId::RETIRED, ..*span }),
+            false => Some(*span),
+        });
+        Self::of(kept.collect()).unwrap_or_else(|| self.clone())
+    }
+
+    /// The first offset of a cluster that a reader at this number has not read; `None`: the cluster has no span.
+    pub fn unread_on(&self, cluster: ClusterId, number: i64) -> Option<i64> {
+        self.ahead(self.place(number), cluster)
+    }
+}

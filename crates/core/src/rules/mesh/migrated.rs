@@ -1,0 +1,298 @@
+//! Committed offsets, metadata and deletion of migrated topics. This edits what the other rules of a mesh get and answer.
+
+use super::{Answers, Asked, Call, Next, Then, keep, offsets::failed, table::Begin};
+use crate::{
+    migration::{Committed, Placement},
+    one_log::ClusterId,
+    rules::error,
+    snapshot::Migrated,
+};
+use pointsman_wire::{
+    ApiKey,
+    value::{Struct, Value},
+};
+use std::{collections::BTreeSet, sync::Arc};
+
+const DELETE_TOPICS: ApiKey = ApiKey(20);
+const DESCRIBE_TOPIC_PARTITIONS: ApiKey = ApiKey(75);
+const POLICY_VIOLATION: i16 = 44;
+const NOT_RETIRED: &str =
+    "a topic of this request is still on a former cluster too: run `pointsman migrate retire` first";
+/// The last version of OffsetFetch for one group.
+const ONE_GROUP: i16 = 7;
+
+/// Serves a request by its rule.
+pub(crate) fn serve(begin: Begin, asked: &Asked, request: Struct) -> Next {
+    if asked.key == ApiKey::TXN_OFFSET_COMMIT {
+        let existing = names(asked, &request).filter(|topic| asked.virtual_cluster.has_topic(topic));
+        existing.for_each(|topic| asked.state().bound_readers.note(topic, asked.now));
+    }
+    let Some(migrated) = asked.virtual_cluster.migrated().cloned() else { return begin(asked, request) };
+    let has_former = |topic: Arc<str>| migrated.get(&topic).is_some_and(|of| of.former().next().is_some());
+    let of = asked.clone();
+    match asked.key {
+        ApiKey::OFFSET_COMMIT | ApiKey::TXN_OFFSET_COMMIT if asked.names_migrated(&request) => {
+            commit(begin, of, migrated, request)
+        }
+        ApiKey::OFFSET_FETCH
+            if groups(&request).iter().any(|group| is_all(group) || asked.names_migrated(group)) =>
+        {
+            let fallback = unavailable(asked, &request);
+            let first = answered(begin, asked, request.clone(), fallback);
+            first.and_then(move |answer| ask_former(of, migrated, request, answer))
+        }
+        ApiKey::METADATA | DESCRIBE_TOPIC_PARTITIONS => {
+            begin(asked, request).map_answer(move |answer| of.with_shifted_epochs(answer))
+        }
+        // What a former cluster has would come back.
+        ApiKey::OFFSET_DELETE if names(asked, &request).any(has_former) => {
+            Next::Answer(Struct::new().with("Topics", failed(request.array("Topics"), POLICY_VIOLATION)))
+        }
+        DELETE_TOPICS if names(asked, &request).any(has_former) => {
+            let named =
+                request.array("TopicNames").iter().map(|name| Struct::new().with("Name", name.clone()));
+            let topics = request.structs("Topics").cloned().chain(named);
+            let refused = topics
+                .map(|topic| topic.with("ErrorCode", POLICY_VIOLATION).with("ErrorMessage", NOT_RETIRED));
+            Next::Answer(Struct::new().with("Responses", refused.collect::<Vec<_>>()))
+        }
+        _ => begin(asked, request),
+    }
+}
+
+fn names<'a>(asked: &'a Asked, of: &'a Struct) -> impl Iterator<Item = Arc<str>> {
+    let plain = of.array("TopicNames").iter().filter_map(Value::as_str).map(Arc::from);
+    of.structs("Topics").filter_map(|topic| asked.name_of(topic, "Name")).chain(plain)
+}
+
+/// Applies a rule so that the chain gets this request and not the client's frame, and the answer can be edited.
+fn answered(begin: Begin, asked: &Asked, request: Struct, fallback: Struct) -> Next {
+    match begin(asked, request.clone()) {
+        Next::Pass(chain) => {
+            let then =
+                |answers: Answers| Next::Answer(answers.into_iter().flatten().next().unwrap_or(fallback));
+            Next::Ask(vec![asked.call(chain, request)], Then::new(then))
+        }
+        other => other,
+    }
+}
+
+fn commit(begin: Begin, asked: Asked, migrated: Arc<Migrated>, mut request: Struct) -> Next {
+    let mut numbers = Vec::new();
+    for topic in request.structs_mut("Topics") {
+        let Some(name) = asked.name_of(topic, "Name") else { continue };
+        let Some(placement) = migrated.get(&name) else { continue };
+        for partition in topic.structs_mut("Partitions") {
+            let (index, number) = (partition.i32("PartitionIndex"), partition.int("CommittedOffset"));
+            let log = migrated.one_log.logs.get(&name, index).filter(|_| number >= 0);
+            let metadata = placement.stamped(number, partition.str("CommittedMetadata"));
+            partition.set(
+                "CommittedOffset",
+                log.and_then(|log| log.unread_on(placement.on, number)).unwrap_or(number),
+            );
+            partition.set("CommittedMetadata", metadata);
+            partition.set("CommittedLeaderEpoch", -1);
+            numbers.push((name.clone(), index, number));
+        }
+    }
+    let group = request.str("GroupId").to_owned();
+    let fallback =
+        Struct::new().with("Topics", failed(request.array("Topics"), error::COORDINATOR_LOAD_IN_PROGRESS));
+    answered(begin, &asked, request, fallback).map_answer(move |answer| {
+        if answer
+            .structs("Topics")
+            .flat_map(|topic| topic.structs("Partitions"))
+            .all(|p| p.int("ErrorCode") == 0)
+        {
+            numbers
+                .iter()
+                .for_each(|(topic, index, number)| note(&asked, &migrated, &group, (topic, *index), *number));
+        }
+        answer
+    })
+}
+
+/// Notes how far a group has read each cluster, for its lag.
+fn note(asked: &Asked, migrated: &Migrated, group: &str, (topic, index): (&str, i32), number: i64) {
+    let Some((placement, log)) = migrated.get(topic).zip(migrated.one_log.logs.get(topic, index)) else {
+        return;
+    };
+    for cluster in placement.holders.keys() {
+        if let Some(chain) = migrated.chain_of(*cluster).map(|chain| asked.virtual_cluster.chain(chain))
+            && let Some((term, offset)) = chain.last.as_ref().zip(log.unread_on(*cluster, number))
+        {
+            chain.groups.saw(group, topic, index, &term.cluster.name, term.since, offset);
+        }
+    }
+}
+
+/// The groups of an OffsetFetch, or of its answer.
+fn groups(of: &Struct) -> Vec<&Struct> {
+    if of.has("Groups") { of.structs("Groups").collect() } else { vec![of] }
+}
+
+fn is_all(group: &Struct) -> bool {
+    group.get("Topics").is_null()
+}
+
+/// An answer to OffsetFetch that clients retry.
+fn unavailable(asked: &Asked, request: &Struct) -> Struct {
+    let code = error::COORDINATOR_LOAD_IN_PROGRESS;
+    let group = |of: &Struct| Struct::new().with("GroupId", of.str("GroupId")).with("ErrorCode", code);
+    match asked.version {
+        ..2 => Struct::new().with("Topics", failed(request.array("Topics"), code)),
+        2..=ONE_GROUP => group(request),
+        _ => Struct::new().with("Groups", request.structs("Groups").map(group).collect::<Vec<_>>()),
+    }
+}
+
+fn committed<'a>(placement: &Placement, cluster: ClusterId, partition: &'a Struct) -> Option<Committed<'a>> {
+    placement.committed(cluster, partition.int("CommittedOffset"), partition.str("Metadata"))
+}
+
+/// Whether no former cluster can have a newer commit than this one of the present cluster.
+fn is_newest(placement: &Placement, partition: &Struct) -> bool {
+    partition.int("ErrorCode") != 0
+        || committed(placement, placement.on, partition).is_some_and(|c| c.moves >= placement.moves)
+}
+
+/// What the request asks of the group of an answer.
+fn asked_of<'a>(request: &'a Struct, told: &Struct) -> &'a Struct {
+    request.structs("Groups").find(|group| group.str("GroupId") == told.str("GroupId")).unwrap_or(request)
+}
+
+/// Completes the answer of the present clusters with the commits that groups have made before a migration.
+fn ask_former(asked: Asked, migrated: Arc<Migrated>, request: Struct, mut answer: Struct) -> Next {
+    let (mut calls, mut called): (Vec<Call>, Vec<(usize, ClusterId)>) = (Vec::new(), Vec::new());
+    for (number, told) in
+        groups(&answer).into_iter().enumerate().filter(|(_, told)| told.int("ErrorCode") == 0)
+    {
+        let group = asked_of(&request, told);
+        let in_doubt = told.structs("Topics").filter_map(|topic| {
+            let placement = migrated.get(&asked.name_of(topic, "Name")?)?;
+            topic.structs("Partitions").any(|partition| !is_newest(placement, partition)).then_some(placement)
+        });
+        let all = migrated.placements.topics.values().take_while(|_| is_all(group));
+        for cluster in in_doubt.chain(all).flat_map(Placement::former).collect::<BTreeSet<_>>() {
+            let Some(chain) = migrated.chain_of(cluster) else { continue };
+            let body = Struct::new().with("GroupId", group.str("GroupId")).with("Topics", Value::Null);
+            let body = body.with("RequireStable", request.bool("RequireStable"));
+            calls.push(asked.call_api(chain, ApiKey::OFFSET_FETCH, ONE_GROUP, body));
+            called.push((number, cluster));
+        }
+    }
+    let then = move |answers: Answers| {
+        let told: Vec<&mut Struct> =
+            if answer.has("Groups") { answer.structs_mut("Groups").collect() } else { vec![&mut answer] };
+        for (number, told) in told.into_iter().enumerate().filter(|(_, told)| told.int("ErrorCode") == 0) {
+            let former = called.iter().zip(&answers).filter(|((of, _), _)| *of == number);
+            let former = former.filter_map(|((_, cluster), answer)| Some((*cluster, answer.as_ref()?)));
+            let former =
+                former.filter(|(_, answer)| matches!(answer.i16("ErrorCode"), 0 | error::GROUP_ID_NOT_FOUND));
+            let merge = Merge {
+                asked: &asked,
+                migrated: &migrated,
+                group: asked_of(&request, told),
+                former: former.collect(),
+            };
+            if merge.complete(told).is_none() {
+                return Next::Answer(unavailable(&asked, &request));
+            }
+        }
+        Next::Answer(answer)
+    };
+    Next::Ask(calls, Then::new(then))
+}
+
+/// The offsets of one group on former clusters.
+struct Merge<'a> {
+    asked: &'a Asked,
+    migrated: &'a Migrated,
+    /// In the request.
+    group: &'a Struct,
+    /// Those that have answered.
+    former: Vec<(ClusterId, &'a Struct)>,
+}
+
+impl Merge<'_> {
+    /// Puts the newest commit of each partition into an answer. `None`: one is not known. A list of all offsets leaves such a partition out.
+    fn complete(&self, told: &mut Struct) -> Option<()> {
+        let all = is_all(self.group);
+        if all {
+            self.add_partitions(told);
+        }
+        for topic in told.structs_mut("Topics") {
+            let Some(name) = self.asked.name_of(topic, "Name") else { continue };
+            let Some(placement) = self.migrated.get(&name) else { continue };
+            for partition in topic.structs_mut("Partitions").filter(|p| p.int("ErrorCode") == 0) {
+                let newest = self.newest(&name, placement, partition).or(all.then_some(None))?;
+                let (number, metadata) =
+                    newest.map_or((-1, String::new()), |c| (c.number, c.metadata.to_owned()));
+                if number >= 0 {
+                    let place = (&*name, partition.i32("PartitionIndex"));
+                    note(self.asked, self.migrated, self.group.str("GroupId"), place, number);
+                }
+                partition.set("CommittedOffset", number);
+                partition.set("CommittedLeaderEpoch", -1);
+                partition.set("Metadata", metadata);
+            }
+            keep(topic, "Partitions", |p| !all || p.int("CommittedOffset") >= 0 || p.int("ErrorCode") != 0);
+        }
+        keep(told, "Topics", |topic| !all || !topic.array("Partitions").is_empty());
+        Some(())
+    }
+
+    /// `None`: it is not known.
+    fn newest<'a>(
+        &'a self,
+        topic: &str,
+        placement: &Placement,
+        present: &'a Struct,
+    ) -> Option<Option<Committed<'a>>> {
+        let mut newest = committed(placement, placement.on, present);
+        for cluster in placement.former().filter(|_| !is_newest(placement, present)) {
+            let (_, answer) = self.former.iter().find(|(of, _)| *of == cluster)?;
+            let mut partitions = answer
+                .structs("Topics")
+                .filter(|t| t.str("Name") == topic)
+                .flat_map(|t| t.structs("Partitions"));
+            match partitions.find(|p| p.int("PartitionIndex") == present.int("PartitionIndex")) {
+                Some(found) if found.int("ErrorCode") != 0 => return None,
+                Some(found) => {
+                    newest =;
+                        committed(placement, cluster, found).into_iter().chain(newest).max_by_key(|c| c.moves)
+                }
+                None => {}
+            }
+        }
+        Some(newest)
+    }
+
+    /// Adds empty entries for partitions that only former clusters know.
+    fn add_partitions(&self, told: &mut Struct) {
+        let of = &self.asked.virtual_cluster;
+        let mut topics: Vec<Struct> = told.structs("Topics").cloned().collect();
+        for old in self.former.iter().flat_map(|(_, answer)| answer.structs("Topics")) {
+            let name = old.str("Name");
+            let chain = self.migrated.get(name).and_then(|placement| self.migrated.chain_of(placement.on));
+            let Some(term) = chain.and_then(|chain| of.chain(chain).active.as_ref()) else { continue };
+            let known =
+                topics.iter().position(|topic| self.asked.name_of(topic, "Name").as_deref() == Some(name));
+            let id = of.topic_ids.to_virtual(&term.cluster.name, name, uuid::Uuid::nil());
+            let topic = known.map_or_else(
+                || Struct::new().with("Name", name).with("TopicId", id.into_bytes()),
+                |at| topics.remove(at),
+            );
+            let has: BTreeSet<i32> = topic.structs("Partitions").map(|p| p.i32("PartitionIndex")).collect();
+            let missing = old
+                .structs("Partitions")
+                .map(|p| p.i32("PartitionIndex"))
+                .filter(|index| !has.contains(index));
+            let empty =
+                missing.map(|index| Struct::new().with("PartitionIndex", index).with("CommittedOffset", -1));
+            let partitions: Vec<Struct> = topic.structs("Partitions").cloned().chain(empty).collect();
+            topics.push(topic.with("Partitions", partitions));
+        }
+        told.set("Topics", topics);
+    }
+}

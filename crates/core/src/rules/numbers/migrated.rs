@@ -1,0 +1,93 @@
+//! What the frames of migrated topics need beyond the numbers of one log: mainly leader epochs, which have a shift for each topic.
+
+use super::{Asked, response::Place};
+use crate::{
+    migration::Placement,
+    one_log::ClusterId,
+    rules::{Partitions, request::Scan},
+    snapshot::Migrated,
+};
+use pointsman_wire::{
+    ApiKey,
+    batch::{BatchEvent, Batches, patch_partition_leader_epoch},
+    cursor::Kind,
+    edit::walk_mut,
+    error::DecodeError,
+    schema::Entity,
+    tables::{delete_records_request as delete, fetch_response as fetch},
+};
+
+fn placement<'a>(migrated: &'a Migrated, scan: &Scan, number: usize) -> Option<&'a Placement> {
+    migrated.get(scan.topics.get(scan.partitions.get(number)?.topic)?.name.as_deref()?)
+}
+
+/// Takes a request after [`ask`](super::request::ask). Epochs from before the last migration become −1, so clients need no new metadata.
+pub(crate) fn request(
+    (key, version): (ApiKey, i16),
+    shape: &Partitions,
+    body: &mut [u8],
+    scan: &mut Scan,
+    migrated: &Migrated,
+) -> Result<(), DecodeError> {
+    let mut count = 0_usize;
+    walk_mut(key.request(version)?, version, body, |event, bytes| {
+        count += usize::from(event.field.id == shape.ids.index && bytes.len() == 4);
+        let Some(number) = count.checked_sub(1) else { return };
+        if event.field.entity == Entity::LeaderEpoch
+            && let Ok(epoch) = <[u8; 4]>::try_from(&*bytes).map(i32::from_be_bytes)
+            && let Some(placement) = placement(migrated, scan, number)
+        {
+            bytes.copy_from_slice(&epoch.saturating_sub(placement.epoch_shift).max(-1).to_be_bytes());
+            let asks_for_end =
+                key == ApiKey::OFFSET_FOR_LEADER_EPOCH && event.field.id != shape.ids.current_epoch;
+            if asks_for_end && (0..placement.epoch_shift).contains(&epoch) {
+                scan.partitions[number].older = Some(epoch);
+            }
+        } else if (key, event.field.id) == (ApiKey::DELETE_RECORDS, delete::TOPICS_PARTITIONS_OFFSET)
+            && matches!(scan.asked.get(number), Some(Asked::Before(_)))
+        {
+            // A cluster deletes nothing unless its own offset is filled in.
+            bytes.fill(0);
+        }
+    })
+}
+
+/// Shifts the epochs in the answer of a cluster. Those of a former cluster become −1.
+pub(crate) fn response(
+    (key, version): (ApiKey, i16),
+    body: &mut [u8],
+    scan: &Scan,
+    (migrated, cluster): (&Migrated, ClusterId),
+) -> Result<(), DecodeError> {
+    let mut place = Place::default();
+    walk_mut(key.response(version)?, version, body, |event, bytes| {
+        place.follow(event, bytes, scan);
+        let shown = |epoch: i32| match place.partition.and_then(|number| placement(migrated, scan, number)) {
+            Some(placement) if placement.on != cluster || epoch < 0 => -1,
+            Some(placement) => epoch.saturating_add(placement.epoch_shift),
+            None => epoch,
+        };
+        if event.field.entity == Entity::LeaderEpoch
+            && let Ok(epoch) = <[u8; 4]>::try_from(&*bytes).map(i32::from_be_bytes)
+        {
+            bytes.copy_from_slice(&shown(epoch).to_be_bytes());
+        } else if matches!(event.kind, Kind::Chunk { .. })
+            && (key, event.field.id) == (ApiKey::FETCH, fetch::RESPONSES_PARTITIONS_RECORDS)
+        {
+            let mut batches = Batches::new(bytes.len());
+            while let Ok(Some(next)) = batches.next(&bytes[batches.position()..]) {
+                match next {
+                    BatchEvent::Header { at, header: Some(header), .. } => {
+                        let patched = patch_partition_leader_epoch(
+                            &mut bytes[at..],
+                            shown(header.partition_leader_epoch),
+                        );
+                        debug_assert!(patched, "the walker gives whole headers");
+                    }
+                    BatchEvent::End => return,
+                    _ => {}
+                }
+            }
+        }
+    })
+}

@@ -1,0 +1,226 @@
+//! Partitions of migrated topics. The session in front of the branches translates their offsets, as a session with one log does for the
+//! clusters of its chain. Branches see only the offsets of their own cluster.
+
+use super::{branch_of, peer_of};
+use crate::{
+    Now,
+    acl::{Operation, Resource},
+    cluster::topology::Topology,
+    one_log::ClusterId,
+    rules::{
+        Context, Partitions, Side, View, error,
+        numbers::{self, Asked, cut::Cut},
+        request::Scan,
+    },
+    session::{
+        ExchangeId, Output, Peer, Session,
+        output::bad_request,
+        pipeline::exchange::{Part, State},
+        split::{Split, merge::Answer},
+    },
+    snapshot::{Barrier, ChainIndex, Migrated, VirtualCluster},
+};
+use bytes::BytesMut;
+use pointsman_wire::{ApiKey, error::DecodeError};
+use smallvec::{SmallVec, smallvec};
+use std::sync::{Arc, LazyLock};
+
+/// What a connection knows of migrations.
+#[derive(Debug, Default)]
+pub(super) struct Moves {
+    /// A Produce that waits for the end of a migration, and where its body starts. No later request is read.
+    pub(super) held: Option<(ExchangeId, BytesMut, usize)>,
+    /// The first request after the newest snapshot.
+    adopted_at: ExchangeId,
+    /// The first request after the last migration.
+    moved_at: ExchangeId,
+    /// A fetch session may have a topic that has left its broker.
+    has_stale_sessions: bool,
+}
+
+/// Refusals name no leader: only branches know them.
+static NO_TOPOLOGY: LazyLock<Topology> = LazyLock::new(Topology::default);
+
+/// The context in which the logs are those of the migrated topics, and `cluster` answers.
+fn context<'a>(view: &'a View, migrated: &'a Migrated, cluster: Option<ClusterId>) -> Context<'a> {
+    let mut cx = view.context();
+    cx.chain = &migrated.chain;
+    cx.in_term(cluster.and_then(|cluster| migrated.one_log.term(cluster)).unwrap_or(cx.active), &NO_TOPOLOGY)
+}
+
+impl VirtualCluster {
+    /// The chain to which requests for a topic can pass as they are.
+    pub(super) fn plain_chain_of(&self, topic: &str, key: ApiKey) -> Option<ChainIndex> {
+        self.chain_of(topic).filter(|_| !self.is_moved(topic, key))
+    }
+
+    pub(super) fn is_moved(&self, topic: &str, key: ApiKey) -> bool {
+        self.migrated()
+            .is_some_and(|all| all.get(topic).is_some() || (key == ApiKey::PRODUCE && all.holds(topic)))
+    }
+}
+
+impl Session {
+    /// Sends a request that names a migrated topic. `split` has each partition on the present chain of its topic.
+    pub(super) fn send_migrated(
+        &mut self,
+        id: ExchangeId,
+        (mut frame, at): (BytesMut, usize),
+        mut split: Split,
+        now: Now,
+        out: &mut Output,
+    ) {
+        let Some(migrated) = self.virtual_cluster.migrated().cloned() else { return };
+        let rights = self.virtual_cluster.acls.clone().map(|acls| self.rights(&acls));
+        let Some((exchange, mesh)) = self.pipeline.get_mut(id).zip(self.mesh.as_deref_mut()) else { return };
+        let (api, scan) = ((exchange.rule.key, exchange.version), &mut exchange.scan);
+        if api.0 == ApiKey::PRODUCE
+            && scan.topics.iter().flat_map(|t| &t.name).any(|name| migrated.holds(name))
+        {
+            scan.topics.clear();
+            scan.partitions.clear();
+            exchange.state = State::Parked;
+            mesh.moves.held = Some((id, frame, at));
+            return;
+        }
+        let view = View::new(&self.views, ChainIndex::HOME, exchange.side);
+        let (cx, body, shape): (_, _, &Partitions) =
+            (context(&view, &migrated, None), &mut frame[at..], split.shape);
+        let asked = numbers::request::ask(api, body, scan, &self.reads.finished, &cx);
+        if let Err(error) = asked.and_then(|()| numbers::migrated::request(api, shape, body, scan, &migrated))
+        {
+            return bad_request(error.to_string(), out);
+        }
+        for (present, chosen) in std::mem::take(&mut split.groups) {
+            for number in chosen {
+                let partition = scan.partitions[number];
+                let topic = scan.topics[partition.topic].name.as_deref().unwrap_or_default();
+                let is_known =
+                    partition.older.is_some() || matches!(scan.asked.get(number), Some(Asked::Known(_)));
+                if !is_known {
+                    let Some(peers) = peers(&migrated, scan, number, present) else {
+                        split.refused.entry(error::NOT_LEADER_OR_FOLLOWER).or_default().push(number);
+                        continue;
+                    };
+                    peers.into_iter().for_each(|peer| split.groups.entry(peer).or_default().push(number));
+                } else if rights
+                    .as_ref()
+                    .is_none_or(|of| of.allows(Operation::Describe, Resource::Topic, topic))
+                {
+                    split.answered.push(number);
+                } else {
+                    split.refused.entry(error::TOPIC_AUTHORIZATION_FAILED).or_default().push(number);
+                }
+            }
+        }
+        let lists = split.groups.values_mut().chain(split.refused.values_mut()).chain([&mut split.answered]);
+        lists.for_each(|chosen| chosen.sort_unstable());
+        scan.migrated = Some(migrated.clone());
+        self.split_partitions(id, &frame, split, &cx, now, out);
+    }
+
+    /// The placements that a request was routed by, and the cluster behind a branch.
+    fn routed_by(&self, id: ExchangeId, peer: Peer) -> Option<(Arc<Migrated>, ClusterId)> {
+        let migrated = self.exchange_of(id)?.scan.migrated.as_ref()?;
+        Some((migrated.clone(), migrated.cluster_of(branch_of(peer)?)?))
+    }
+
+    /// Puts the offsets of a cluster into its part of a DeleteRecords.
+    pub(crate) fn fill_in_migrated(&self, id: ExchangeId, part: &Part, body: &mut [u8]) {
+        let Some(exchange) = self.exchange_of(id).filter(|e| e.rule.key == ApiKey::DELETE_RECORDS) else {
+            return;
+        };
+        let Some((migrated, cluster)) = self.routed_by(id, part.peer) else { return };
+        let view = View::new(&self.views, ChainIndex::HOME, Side::Produce);
+        let cx = context(&view, &migrated, Some(cluster));
+        let filled = numbers::request::fill_in(exchange.version, body, &exchange.scan, &part.chosen, &cx);
+        debug_assert!(filled.is_ok(), "it was walked before");
+    }
+
+    /// The answer of a branch to a part of a request, as the client sees it.
+    pub(crate) fn numbered_migrated(
+        &mut self,
+        id: ExchangeId,
+        peer: Peer,
+        answer: Answer,
+    ) -> Result<Answer, DecodeError> {
+        let Some(((migrated, cluster), exchange)) = self.routed_by(id, peer).zip(self.exchange_of(id)) else {
+            return Ok(answer);
+        };
+        let view = View::new(&self.views, ChainIndex::HOME, exchange.side);
+        let cx = context(&view, &migrated, Some(cluster));
+        let (api, scan, mut body) =
+            ((exchange.rule.key, exchange.version), &exchange.scan, Vec::from(answer));
+        let may_end = api.0 == ApiKey::FETCH && !scan.asked.iter().all(Asked::is_plain);
+        let cut = if may_end { numbers::cut::cut(api.1, &mut body, scan)? } else { Cut::default() };
+        numbers::response::translate(api, &mut body, scan, &cx)?;
+        numbers::migrated::response(api, &mut body, scan, (&migrated, cluster))?;
+        self.note_cut(id, &cut, &cx);
+        Ok(body.into())
+    }
+
+    /// Takes a new snapshot: a held request is routed again.
+    pub(super) fn adopt_migrations(&mut self, before: &VirtualCluster, now: Now, out: &mut Output) {
+        let Some(mesh) = self.mesh.as_deref_mut() else { return };
+        let moves = &mut mesh.moves;
+        moves.adopted_at = self.pipeline.ids().end;
+        if !self.virtual_cluster.has_placements_of(before) {
+            (moves.moved_at, moves.has_stale_sessions) = (moves.adopted_at, true);
+        }
+        if let Some((id, frame, at)) = moves.held.take() {
+            self.distribute(id, frame, at, now, out);
+            self.flush(now, out);
+        }
+    }
+
+    /// Makes the client name all its partitions again after a migration. An answer that was in flight brings its session back.
+    pub(super) fn end_stale_fetch_sessions(&mut self, out: &mut Output) {
+        let Some(mesh) = self.mesh.as_deref_mut().filter(|mesh| mesh.moves.has_stale_sessions) else {
+            return;
+        };
+        mesh.moves.has_stale_sessions = self.pipeline.ids().start < mesh.moves.moved_at;
+        self.on_branches(out, |branch, _, _| branch.reads.end_fetch_sessions());
+    }
+
+    pub(crate) fn barrier(&self) -> Option<&Barrier> {
+        self.virtual_cluster.migrated()?.barrier.as_ref()
+    }
+
+    /// Whether the requests are complete that a migration waits for.
+    pub(crate) fn has_passed_barrier(&self) -> bool {
+        let Some((barrier, mesh)) = self.barrier().zip(self.mesh.as_deref()) else { return true };
+        let (chain, key, first) = match barrier {
+            Barrier::Fetches(chain) => (*chain, ApiKey::FETCH, mesh.moves.moved_at),
+            Barrier::Produces(chain, _) => (*chain, ApiKey::PRODUCE, mesh.moves.adopted_at),
+        };
+        let peer = peer_of(chain);
+        let counts = |id: ExchangeId| id < first && self.exchange_of(id).is_some_and(|e| e.rule.key == key);
+        // A Produce with acks=0 has no answer to wait for. It has to be sent at least.
+        let incoming = self.incoming.as_ref().filter(|incoming| incoming.goes_to(peer));
+        let branch = mesh.branches.get(chain.0).and_then(Option::as_ref);
+        let is_unsent =
+            incoming.and_then(|incoming| incoming.body.as_ref()).is_some_and(|body| counts(body.id))
+                || branch.is_some_and(|branch| !branch.waiting.is_empty() || branch.session.is_routing());
+        !is_unsent && self.links.get(&peer).is_none_or(|link| !link.exchanges().any(counts))
+    }
+}
+
+/// The branches that get a partition; `None`: one of their clusters has lost the topic, and the client retries.
+fn peers(migrated: &Migrated, scan: &Scan, number: usize, present: Peer) -> Option<SmallVec<[Peer; 2]>> {
+    let partition = scan.partitions[number];
+    let topic = scan.topics[partition.topic].name.as_deref()?;
+    let Some(placement) = migrated.get(topic) else { return Some(smallvec![present]) };
+    let mut all = migrated.one_log.clusters.clone();
+    all.home = placement.on;
+    let asked = scan.asked.get(number).unwrap_or(&Asked::Home);
+    let mut clusters = asked.clusters(migrated.one_log.logs.get(topic, partition.index), &all)?;
+    clusters.retain(|cluster| *cluster != ClusterId::RETIRED);
+    if clusters.is_empty() && *asked != Asked::Nothing {
+        clusters.push(placement.on);
+    }
+    let peer = |cluster| {
+        let is_intact = migrated.is_intact(topic, cluster).unwrap_or(cluster == placement.on);
+        migrated.chain_of(cluster).filter(|_| is_intact).map(peer_of)
+    };
+    clusters.into_iter().map(peer).collect()
+}
