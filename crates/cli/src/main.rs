@@ -14,6 +14,7 @@ mod http;
 mod level;
 mod log;
 mod manual;
+mod migrate;
 mod offsets;
 mod output;
 mod reload;
@@ -41,6 +42,7 @@ fn main() -> ExitCode {
         Ok(Command::Status(args)) => status::run(&args),
         Ok(Command::Switch(args)) => switch::run(&args),
         Ok(Command::Reset(args)) => reset::run(&args),
+        Ok(Command::Migrate(args)) => migrate::run(&args),
         Ok(Command::Offsets(args)) => offsets::run(&args),
         Ok(Command::Reload(admin)) => reload::run(&admin),
         Ok(Command::Top(admin)) => top::run(&admin),
@@ -63,8 +65,9 @@ fn main() -> ExitCode {
         Ok(Command::Demo(args)) if args.traffic => demo::traffic::run(args.json),
         #[cfg(feature = "demo")]
         Ok(Command::Demo(args)) => {
-            let args::DemoArgs { kafka, passthrough, secure, mesh, fleet, headless, json, .. } = args;
-            let options = demo::Options { kafka, passthrough, secure, mesh, fleet, headless, json };
+            let args::DemoArgs { kafka, passthrough, secure, mesh, fleet, migrate, headless, json, .. } =
+                args;
+            let options = demo::Options { kafka, passthrough, secure, mesh, fleet, migrate, headless, json };
             // The view has the terminal for itself, and what it shows says what the log would.
             let _log = (!options.live()).then(|| log::start("off", LogFormat::Text));
             demo::run(options)

@@ -11,8 +11,9 @@ use std::{fmt::Write, process::ExitCode};
 
 /// Asks the admin API, and prints a table.
 pub(crate) fn run(args: &OffsetsArgs) -> ExitCode {
-    let path =
+    let mut path =
         format!("/v1/virtual-clusters/{}/offsets/{}", encoded(&args.virtual_cluster), encoded(&args.topic));
+    path.extend(args.group.as_deref().map(|group| format!("/groups/{}", encoded(group))));
     let answer = Server::new(&args.admin).and_then(|server| server.get_any(&path));
     match answer.and_then(|(code, body)| page(code, &body, args.json)) {
         Ok(page) => crate::say(&page),
@@ -53,7 +54,23 @@ fn table(answer: &Value) -> String {
         // Writing to a string does not fail.
         let _ = writeln!(page, "{partition:>a$}  {seen:b$}  {cluster:c$}  {there}");
     }
+    if let Some(group) = answer["group"].as_str() {
+        let _ = writeln!(page, "\ngroup {group}\n");
+        for partition in list(&answer["partitions"]) {
+            let _ =
+                writeln!(page, "partition {}: {}", partition["partition"], position(&partition["committed"]));
+        }
+    }
     page
+}
+
+fn position(at: &Value) -> String {
+    if at.is_null() {
+        return "no committed offset".into();
+    }
+    let cluster = at["cluster"].as_str().unwrap_or("a cluster that is not in the configuration");
+    let behind = at["lag"].as_i64().map(|lag| format!("; {lag} records behind")).unwrap_or_default();
+    format!("at {}, which is offset {} on {cluster}{behind}", at["offset"], at["cluster_offset"])
 }
 
 fn whole(value: &Value) -> i64 {

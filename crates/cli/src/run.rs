@@ -203,6 +203,7 @@ impl Running {
             audit: audit.clone(),
         };
         let control = control::start(startup).await.map_err(StartError::Control)?;
+        let migrations = control::migration::Migrations::new(control.snapshots(), dialer.clone(), clock);
         let resets = control::reset::Resets::new(control.snapshots(), dialer.clone(), clock);
         let data =
             DataPlane::new(control.snapshots(), generations, signals, clock.origin().into_std(), dialer)
@@ -228,6 +229,7 @@ impl Running {
             handle,
             reloader: reloader.clone(),
             resets,
+            migrations,
             metrics,
             console: console.clone(),
             access,

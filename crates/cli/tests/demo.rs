@@ -78,6 +78,15 @@ fn the_mesh_demo_routes_each_topic_and_one_chain_fails_over_alone() {
     }
 }
 
+#[test]
+fn the_migration_demo_moves_a_topic_there_and_back() {
+    let output =
+        Command::new(BINARY).args(["demo", "--migrate", "--headless", "--json"]).output().expect("it starts");
+    assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
+    let json: serde_json::Value = serde_json::from_slice(&output.stdout).expect("one JSON object");
+    assert!(json["consumed"] == json["acked"] && json["clusters"]["new"].as_u64() > Some(0), "{json}");
+}
+
 /// Passwords and keys are not left behind.
 #[test]
 fn a_demo_that_is_told_to_end_removes_its_files() {

@@ -1,5 +1,7 @@
 //! Several clusters behind one port: each topic is where its route says, and one of them fails over without the others.
 
+#[path = "mesh/migration.rs"]
+mod migration;
 mod support;
 
 use bytes::Bytes;

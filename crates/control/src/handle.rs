@@ -9,7 +9,8 @@ use crate::{
 use pointsman_core::{
     config::Config,
     failover::{Command, Refusal},
-    snapshot::OneLog,
+    migration::Placements,
+    snapshot::{Barrier, OneLog, Snapshot},
     status::Status,
 };
 use std::sync::Arc;
@@ -27,6 +28,8 @@ pub enum Request {
     Status(oneshot::Sender<Status>),
     /// The logs of a chain with `positions: one_log`.
     Logs(ChainId, oneshot::Sender<Result<OneLog, NoLogs>>),
+    /// The snapshot that was published last.
+    Snapshot(oneshot::Sender<Arc<Snapshot>>),
     /// Plans and applies a valid configuration.
     Apply(Box<Config>, oneshot::Sender<Applied>),
     /// Checks a switch, and returns how to find out its consequences.
@@ -35,6 +38,26 @@ pub enum Request {
     Command(ChainId, Order, oneshot::Sender<Result<Decision, CommandError>>),
     /// Stores the state with everything that is known now.
     Save(oneshot::Sender<Ticket>),
+    /// A step of a migration in a virtual cluster. The answer comes when it is complete or refused.
+    Migrate(Arc<str>, MigrationStep, oneshot::Sender<Result<(), String>>),
+}
+
+/// What a migration needs of the reconcile loop.
+#[derive(Debug)]
+pub enum MigrationStep {
+    /// Checks that the configuration allows migrations, and that the state can be stored.
+    Check,
+    /// Waits until all connections have passed a barrier.
+    Await(Barrier),
+    /// Stores new placements without publishing them.
+    Store {
+        /// Those that they were made from.
+        before: Arc<Placements>,
+        /// The new ones.
+        after: Arc<Placements>,
+    },
+    /// Ends the barrier, and publishes what was stored.
+    Release,
 }
 
 /// A command of an operator with its options.
@@ -255,6 +278,22 @@ impl Handle {
             return Ok(Err(CommandError::Differs { to: to.clone(), differences, total }));
         }
         Ok(Ok(Checked::Go(preview.warnings(to))))
+    }
+
+    pub(crate) async fn snapshot(&self) -> Result<Arc<Snapshot>, ShuttingDown> {
+        let (reply, answer) = oneshot::channel();
+        self.requests.send(Request::Snapshot(reply)).await.map_err(|_| ShuttingDown)?;
+        answer.await.map_err(|_| ShuttingDown)
+    }
+
+    pub(crate) async fn migrate(
+        &self,
+        name: Arc<str>,
+        step: MigrationStep,
+    ) -> Result<Result<(), String>, ShuttingDown> {
+        let (reply, answer) = oneshot::channel();
+        self.requests.send(Request::Migrate(name, step, reply)).await.map_err(|_| ShuttingDown)?;
+        answer.await.map_err(|_| ShuttingDown)
     }
 
     /// Stores the state, and waits until that has succeeded.

@@ -23,6 +23,7 @@ pub mod in_force;
 pub mod kafka;
 pub mod live;
 mod metadata;
+pub mod migration;
 mod offsets;
 mod own_client;
 pub mod preview;

@@ -6,12 +6,14 @@
 mod apis;
 mod chains;
 mod fleet;
+mod lags;
 mod process;
 mod text;
 mod traffic;
 
 use apis::{apis, latency};
 use chains::{active, chains, differences, drains, last_switch, stranded, switches, uncopied, unread};
+pub use lags::Lags;
 use pointsman_core::{
     acl::Resource,
     metrics::{CloseReason, PROCESS, PausedReads, Refusal, Side, VirtualClusterMetrics},
@@ -45,6 +47,8 @@ pub struct Input<'a> {
     pub status: &'a Status,
     /// The counters.
     pub metrics: &'a [(Arc<str>, Arc<VirtualClusterMetrics>)],
+    /// By virtual cluster.
+    pub lags: &'a [Lags],
 }
 
 /// Renders all metrics.
@@ -213,6 +217,8 @@ pub const FAMILIES: &[Family] = &[
         "Topics that a standby lacks or has otherwise.",
         differences,
     ),
+    family("pointsman_group_lag", "gauge", "Records that a group has not committed.", lags::groups),
+    family("pointsman_stray_records", "gauge", "Records written where a topic has left.", lags::stray),
     family("pointsman_shadowed_topics", "gauge", "Topics hidden by another chain's.", chains::shadowed),
     family(
         "pointsman_offsets_age_seconds",

@@ -27,6 +27,7 @@ use crate::chain_id::ChainId;
 use pointsman_core::{
     cluster::{api_versions::ApiVersions, broker_ordinals::BrokerOrdinals},
     failover::{Reason, Saved},
+    migration::Placements,
     offsets::{SavedGroups, SwitchPoint},
     one_log::SavedLogs,
     status::SwitchStatus,
@@ -87,6 +88,8 @@ pub struct VirtualClusterState {
     pub topic_ids: Arc<RealIds>,
     /// What the configuration called the home chain, if there were others.
     pub home: Option<Arc<str>>,
+    /// Its migrated topics.
+    pub migrated: Arc<Placements>,
 }
 
 /// The state of a chain.

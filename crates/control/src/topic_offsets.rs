@@ -2,7 +2,7 @@
 
 use pointsman_core::{
     config::Positions,
-    one_log::{Log, OPEN, Span},
+    one_log::{ClusterId, Log, OPEN, Span},
     snapshot::OneLog,
 };
 use serde::Serialize;
@@ -22,6 +22,9 @@ pub enum NoLogs {
 pub struct TopicOffsets {
     /// The topic.
     pub topic: String,
+    /// The group whose positions the partitions have.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub group: Option<String>,
     /// By number.
     pub partitions: Vec<PartitionOffsets>,
 }
@@ -35,6 +38,22 @@ pub struct PartitionOffsets {
     pub end: Option<i64>,
     /// Its spans, in the order in which consumers read them.
     pub spans: Vec<SpanOffsets>,
+    /// Where the group is, if it has a committed offset.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub committed: Option<CommittedOffset>,
+}
+
+/// Where a group is in the log of a partition.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize)]
+pub struct CommittedOffset {
+    /// As clients see it.
+    pub offset: i64,
+    /// The cluster that has the group's next record.
+    pub cluster: Option<Arc<str>>,
+    /// The offset of that record there.
+    pub cluster_offset: i64,
+    /// The records from there on, without the gaps between spans; `None`: the end is not known.
+    pub lag: Option<i64>,
 }
 
 /// A range of offsets that lies on one cluster.
@@ -66,11 +85,42 @@ impl TopicOffsets {
             PartitionOffsets {
                 partition,
                 end: home.cluster.ends.end(topic, partition).map(|end| log.latest(end)),
-                spans: log.spans().iter().map(|span| SpanOffsets::of(span, logs)).collect(),
+                committed: None,
+                spans: log
+                    .spans()
+                    .iter()
+                    .filter(|span| span.cluster != ClusterId::RETIRED)
+                    .map(|span| SpanOffsets::of(span, logs))
+                    .collect(),
             }
         };
         let partitions: Vec<_> = partitions.map(partition).collect();
-        (!partitions.is_empty()).then(|| Self { topic: topic.to_owned(), partitions })
+        (!partitions.is_empty()).then(|| Self { topic: topic.to_owned(), group: None, partitions })
+    }
+
+    /// Adds the committed offset that a group has of each partition.
+    pub(crate) fn with_group(
+        mut self,
+        group: String,
+        logs: &OneLog,
+        committed: impl Fn(i32) -> Option<i64>,
+    ) -> Self {
+        for of in &mut self.partitions {
+            let Some(offset) = committed(of.partition) else { continue };
+            // Each span with the first offset in it that is neither committed nor deleted.
+            let ahead = of.spans.iter().map(|span| {
+                let cluster = span.cluster.as_deref().and_then(|name| logs.named(name));
+                let start = cluster.map_or(0, |cluster| logs.start(cluster, &self.topic, of.partition));
+                (span, offset.max(span.first + (start - span.cluster_first).max(0)))
+            });
+            let mut ahead = ahead.filter(|(span, next)| span.end.is_none_or(|end| *next < end));
+            let lag = ahead.clone().map(|(span, next)| Some((span.end.or(of.end)? - next).max(0))).sum();
+            of.committed = ahead.next().map(|(span, next)| {
+                let cluster_offset = span.cluster_first.saturating_add(next - span.first);
+                CommittedOffset { offset, cluster: span.cluster.clone(), cluster_offset, lag }
+            });
+        }
+        Self { group: Some(group), ..self }
     }
 }
 

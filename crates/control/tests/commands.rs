@@ -34,6 +34,7 @@ impl Operated {
         let handle = control.plane.handle();
         let reloader = Reloader::new(PathBuf::new(), handle.clone());
         let api = Api {
+            migrations: Default::default(),
             resets: pointsman_control::reset::Resets::new(
                 control.plane.snapshots(),
                 Default::default(),

@@ -9,6 +9,7 @@ fn every_help_is_printed_and_exits_with_0() {
         (drill, &[]),
         (drill, &["failover"]),
         (drill, &["pingpong"]),
+        (drill, &["migrate"]),
         (drill, &["fleet"]),
         (drill, &["calm"]),
         (drill, &["mesh"]),

@@ -18,6 +18,8 @@ pub(crate) struct DemoArgs {
     pub(crate) fleet: bool,
     /// Limits, a circuit breaker and usage instead of a failover.
     pub(crate) traffic: bool,
+    /// A topic moves to another cluster and back.
+    pub(crate) migrate: bool,
     /// Without questions or a moving display.
     pub(crate) headless: bool,
     /// One JSON object at the end.
@@ -34,6 +36,7 @@ pub(super) fn parse(parser: &mut lexopt::Parser) -> Result<Command, lexopt::Erro
             Long("mesh") => args.mesh = true,
             Long("fleet") => args.fleet = true,
             Long("traffic") => args.traffic = true,
+            Long("migrate") => args.migrate = true,
             Long("headless") => args.headless = true,
             Long("json") => args.json = true,
             Short('h') | Long("help") => return Ok(Command::Help(HELP)),
@@ -58,6 +61,9 @@ pub(super) fn parse(parser: &mut lexopt::Parser) -> Result<Command, lexopt::Erro
     if args.fleet && (args.mesh || args.secure || args.passthrough) {
         return Err("--fleet cannot be combined with --mesh, --secure or --passthrough".into());
     }
+    if args.migrate && (args.fleet || args.mesh || args.secure || args.passthrough) {
+        return Err("--migrate can only be combined with --kafka, --headless and --json".into());
+    }
     Ok(Command::Demo(args))
 }
 
@@ -69,6 +75,7 @@ the end the demo compares the acknowledged records with the logs of both cluster
 
 Usage: pointsman demo [--kafka] [--passthrough | --secure | --mesh | --fleet] [--headless] [--json]
        pointsman demo --traffic [--json]
+       pointsman demo --migrate [--kafka] [--json]
 
 Options:
       --kafka     Use Apache Kafka instead of the embedded brokers; needs Java 17 or later and, the
@@ -82,6 +89,8 @@ Options:
       --fleet     Three instances decide as one, and the script kills their leader first; needs etcd
       --traffic   Instead of a failover: limit a noisy client, open and close a circuit breaker,
                   and see who used what
+      --migrate   Instead of a failover: a topic moves to another cluster and back, under two
+                  producers and a slow consumer
       --headless  Play the script and exit, even in a terminal
       --json      The same, and print one JSON object at the end
   -h, --help      Print this help

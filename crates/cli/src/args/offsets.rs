@@ -8,6 +8,8 @@ use lexopt::prelude::*;
 pub(crate) struct OffsetsArgs {
     /// The topic.
     pub(crate) topic: String,
+    /// A group whose position is shown too.
+    pub(crate) group: Option<String>,
     /// The virtual cluster.
     pub(crate) virtual_cluster: String,
     /// Whether to print what the API said.
@@ -21,6 +23,7 @@ pub(super) fn parse(parser: &mut lexopt::Parser) -> Result<Command, lexopt::Erro
     while let Some(arg) = parser.next()? {
         match arg {
             Long("virtual-cluster") => args.virtual_cluster = parser.value()?.string()?,
+            Long("group") => args.group = Some(parser.value()?.string()?),
             Long("json") => args.json = true,
             Long(option) if AdminArgs::has(option) => {
                 let option = option.to_owned();
@@ -40,11 +43,12 @@ pub(super) fn parse(parser: &mut lexopt::Parser) -> Result<Command, lexopt::Erro
 
 pub(super) const HELP_OFFSETS: &str = "\
 Show which cluster holds which offsets of a topic, as clients see them and as the cluster does. Only
-for a virtual cluster with `positions: one_log`.
+for a migrated topic, or a virtual cluster with `positions: one_log`.
 
-Usage: pointsman offsets TOPIC [--virtual-cluster NAME] [--json] [--admin ADDRESS]
+Usage: pointsman offsets TOPIC [--group GROUP] [--virtual-cluster NAME] [--json] [--admin ADDRESS]
 
 Options:
+      --group GROUP           Also show where this group is, and how far behind
       --virtual-cluster NAME  The virtual cluster [default: main]
       --json                  Print the JSON of the admin API
       --admin ADDRESS         The admin API, as host:port or https://host:port
@@ -67,7 +71,13 @@ mod tests {
     fn a_topic_is_needed_and_one_is_enough() {
         let args = |topic: &str, virtual_cluster: &str, json| {
             let (topic, virtual_cluster) = (topic.into(), virtual_cluster.into());
-            Command::Offsets(OffsetsArgs { topic, virtual_cluster, json, admin: "127.0.0.1:9901".into() })
+            Command::Offsets(OffsetsArgs {
+                topic,
+                group: None,
+                virtual_cluster,
+                json,
+                admin: "127.0.0.1:9901".into(),
+            })
         };
         assert_eq!(of("offsets orders"), Ok(args("orders", "main", false)));
         assert_eq!(of("offsets --json orders --virtual-cluster eu"), Ok(args("orders", "eu", true)));

@@ -10,6 +10,7 @@ mod fleet;
 mod ground;
 mod live;
 mod mesh;
+mod migrate;
 mod players;
 mod registry;
 mod report;
@@ -44,6 +45,8 @@ pub(crate) struct Options {
     pub(crate) mesh: bool,
     /// Three instances on a real etcd.
     pub(crate) fleet: bool,
+    /// A topic moves to another cluster and back.
+    pub(crate) migrate: bool,
     /// Plays the story and ends, also in a terminal.
     pub(crate) headless: bool,
     /// Prints one JSON object on standard output; the narration goes to standard error. Plays the story, as without a terminal.
@@ -53,7 +56,7 @@ pub(crate) struct Options {
 impl Options {
     /// Is there a terminal for the view, and is it wanted?
     pub(crate) fn live(self) -> bool {
-        !self.headless && !self.json && view::possible()
+        !self.migrate && !self.headless && !self.json && view::possible()
     }
 }
 
@@ -61,6 +64,9 @@ impl Options {
 pub(crate) fn run(options: Options) -> ExitCode {
     let live = options.live();
     let played = async {
+        if options.migrate {
+            return Box::pin(migrate::run(options.kafka, options.json)).await.map(Ended::Mesh);
+        }
         if options.mesh {
             return Box::pin(mesh::run(options)).await.map(Ended::Mesh);
         }

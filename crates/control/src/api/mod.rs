@@ -10,6 +10,7 @@ mod connections;
 mod events;
 mod guard;
 mod lists;
+mod migrations;
 mod offsets;
 mod pclusters;
 mod reset;
@@ -19,7 +20,10 @@ mod switch;
 mod traffic;
 mod watch;
 
-use crate::{console::Console, handle::Handle, prometheus::AllMetrics, reload::Reloader, reset::Resets};
+use crate::{
+    console::Console, handle::Handle, migration::Migrations, prometheus::AllMetrics, reload::Reloader,
+    reset::Resets,
+};
 use std::sync::Arc;
 use tokio_util::task::TaskTracker;
 
@@ -29,7 +33,7 @@ pub(crate) use server::serve_router;
 pub use watch::serve_metrics;
 
 /// All routes: method, path and purpose.
-pub const ROUTES: [(&str, &str, &str); 28] = [
+pub const ROUTES: [(&str, &str, &str); 32] = [
     ("GET", "/v1/status", "everything an operator asks first"),
     ("GET", "/healthz", "200 as long as the task that decides answers"),
     ("GET", "/readyz", "200 when every virtual cluster has an active cluster"),
@@ -65,6 +69,10 @@ pub const ROUTES: [(&str, &str, &str); 28] = [
     ),
     ("POST", "/v1/virtual-clusters/{name}/groups/{group}/reset", "resets the offsets of a running group"),
     ("GET", "/v1/virtual-clusters/{name}/groups/{group}/reset", "how many members have rejoined since"),
+    ("POST", "/v1/virtual-clusters/{name}/migrations", "starts a job that migrates topics"),
+    ("GET", "/v1/virtual-clusters/{name}/migrations", "migrated topics, and the last jobs"),
+    ("POST", "/v1/virtual-clusters/{name}/migrations/cancel", "cancels the running job"),
+    ("GET", "/v1/virtual-clusters/{name}/offsets/{topic}/groups/{group}", "where a group is in a topic"),
     ("GET", "/v1/openapi.json", "this API as an OpenAPI 3.1 document"),
 ];
 
@@ -77,6 +85,8 @@ pub struct Api {
     pub reloader: Reloader,
     /// Offset resets.
     pub resets: Resets,
+    /// Migrations of topics.
+    pub migrations: Migrations,
     /// The counters of the data plane.
     pub metrics: Arc<AllMetrics>,
     /// The data of the web console.

@@ -13,20 +13,32 @@ use axum::{
 };
 use serde_json::json;
 
-pub(super) async fn offsets(
-    State(api): State<Api>,
-    path: Result<Path<(String, String)>, PathRejection>,
-) -> Response {
+#[derive(Default, serde::Deserialize)]
+pub(super) struct Names {
+    name: String,
+    topic: String,
+    group: Option<String>,
+}
+
+pub(super) async fn offsets(State(api): State<Api>, path: Result<Path<Names>, PathRejection>) -> Response {
     // What is no text is no name either.
-    let (name, topic) = path.map_or_else(|_| Default::default(), |Path(names)| names);
-    let logs = match api.handle.logs(name.as_str().into()).await {
-        Ok(Ok(logs)) => logs,
-        Ok(Err(why)) => return refusal(&name, &why),
-        Err(error) => return shutting_down(error),
+    let Names { name, topic, group } = path.map(|Path(names)| names).unwrap_or_default();
+    let migrated = api.migrations.virtual_cluster(&name).and_then(|of| of.migrated()?.logs_of(&topic));
+    let logs = match (migrated, api.handle.logs(name.as_str().into()).await) {
+        (Some(logs), _) | (_, Ok(Ok(logs))) => logs,
+        (_, Ok(Err(why))) => return refusal(&name, &why),
+        (_, Err(error)) => return shutting_down(error),
     };
-    match TopicOffsets::of(&topic, &logs) {
-        Some(offsets) => Json(offsets).into_response(),
-        None => {
+    match (TopicOffsets::of(&topic, &logs), group) {
+        (Some(offsets), None) => Json(offsets).into_response(),
+        (Some(offsets), Some(group)) => match api.resets.committed(&name, &group).await {
+            Ok(all) => {
+                Json(offsets.with_group(group, &logs, |index| all.get(&(topic.clone(), index)).copied()))
+                    .into_response()
+            }
+            Err(error) => super::reset::refusal(&error),
+        },
+        (None, _) => {
             let (error, remedy) = (format!("there is no topic {topic:?}"), "name a topic as clients see it");
             failure(StatusCode::NOT_FOUND, &error, json!({ "code": "no_topic", "remedy": remedy }))
         }

@@ -94,7 +94,7 @@ fn change(result: &Result<Report, ResetError>) -> Change {
     change
 }
 
-fn refusal(error: &ResetError) -> Response {
+pub(super) fn refusal(error: &ResetError) -> Response {
     let status = match error.code {
         Code::BadBody => StatusCode::BAD_REQUEST,
         Code::NoVirtualCluster | Code::NoGroup | Code::NoReset => StatusCode::NOT_FOUND,

@@ -3,7 +3,7 @@
 use super::{
     Api, ROUTES, access,
     answer::{failure, in_time, shutting_down},
-    assets, connections, events, lists, offsets, pclusters, reset,
+    assets, connections, events, lists, migrations, offsets, pclusters, reset,
     server::serve_router,
     switch, traffic, watch,
 };
@@ -39,12 +39,14 @@ pub fn router(api: Api) -> Router {
         .merge(lists::routes())
         .route("/v1/events", get(events::events))
         .route("/v1/virtual-clusters/{name}/offsets/{topic}", get(offsets::offsets))
+        .route("/v1/virtual-clusters/{name}/offsets/{topic}/groups/{group}", get(offsets::offsets))
         .route("/v1/config/reload", post(reload))
         .route("/v1/virtual-clusters/{name}/switch", post(switch::switch))
         .route("/v1/virtual-clusters/{name}/automatic", post(switch::automatic))
         .merge(traffic::routes())
         .route("/admin/pclusters/v1/pcluster/{name}/switch", post(pclusters::switch))
         .route("/v1/virtual-clusters/{name}/groups/{group}/reset", post(reset::reset).get(reset::progress))
+        .merge(migrations::routes())
         .route("/v1/openapi.json", get(openapi))
         .fallback(not_found)
         .method_not_allowed_fallback(method_not_allowed)

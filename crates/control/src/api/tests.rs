@@ -65,6 +65,8 @@ async fn given_for(name: &str, status: Status, applied: Applied, access: Access)
                 Request::Command(name, order, reply) => {
                     drop(reply.send(obey(name.virtual_cluster(), order.command)));
                 }
+                Request::Snapshot(reply) => drop(reply),
+                Request::Migrate(.., reply) => drop(reply),
                 Request::Save(reply) => drop(reply),
             }
         }
@@ -79,6 +81,7 @@ async fn given_for(name: &str, status: Status, applied: Applied, access: Access)
     };
     let snapshots = tokio::sync::watch::channel(Arc::new(empty)).1;
     let api = Api {
+        migrations: Default::default(),
         resets: crate::reset::Resets::new(snapshots, Default::default(), crate::clock::Clock::start()),
         reloader: Reloader::new(file.clone(), handle.clone()),
         handle,
@@ -222,6 +225,14 @@ async fn the_description_has_exactly_the_routes_that_exist() {
     assert_eq!(document["info"]["version"], env!("CARGO_PKG_VERSION"));
     // The event stream does not end: the tests of the console read it.
     for (method, path, _) in ROUTES.into_iter().filter(|(_, path, _)| *path != "/v1/events") {
+        if path.contains("/migrations") || path.ends_with("{group}") {
+            // These need clusters: see `cli/tests/mesh/migration.rs`.
+            assert_eq!(
+                running.json(method, &path.replace(['{', '}'], "")).await.1["code"],
+                "no_virtual_cluster"
+            );
+            continue;
+        }
         if path.ends_with("/reset") {
             // A reset needs clusters: see `cli/tests/reset.rs`.
             let (_, body) = running.json(method, &path.replace(['{', '}'], "")).await;

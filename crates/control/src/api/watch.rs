@@ -118,7 +118,12 @@ fn quorum_words(status: &Status, name: &str) -> String {
 async fn render(State(watch): State<Watch>) -> Response {
     match watch.statuses.now().await {
         Ok(status) => {
-            let page = prometheus::render(prometheus::Input { status: &status, metrics: &watch.metrics });
+            let lags = watch.statuses.lags().await;
+            let page = prometheus::render(prometheus::Input {
+                status: &status,
+                metrics: &watch.metrics,
+                lags: &lags,
+            });
             let kind = HeaderValue::from_static("text/plain; version=0.0.4; charset=utf-8");
             ([(header::CONTENT_TYPE, kind)], page).into_response()
         }

@@ -5,7 +5,7 @@ use pointsman_core::{
     limits::{LIST_NAMES, LIST_POSITIONS},
     offsets::GroupPosition,
     rules::Side,
-    snapshot::Chain,
+    snapshot::{Chain, VirtualCluster},
 };
 use serde_json::{Value, json};
 use std::{
@@ -58,6 +58,32 @@ pub(crate) fn list(sources: &[Source<'_>], query: &Query) -> Value {
         (query.sort == "lag").then(|| group.unread_elsewhere.saturating_add(group.lag.unwrap_or(0)))
     };
     query.page("groups", rows, |a, b| (rank(&b.2), &a.0, a.1).cmp(&(rank(&a.2), &b.0, b.1)), show)
+}
+
+/// The highest lags, each with its group and topic. Records on other clusters of a chain count if the group will get them.
+pub(crate) fn highest_lags(of: &VirtualCluster, count: usize) -> Vec<(u64, String, Arc<str>)> {
+    let mut lags: HashMap<(String, Arc<str>), u64> = HashMap::new();
+    for chain in &of.chains {
+        chain.groups.visit(
+            |_| true,
+            |name, _, positions| {
+                for same in positions.chunk_by(|a, b| a.topic == b.topic) {
+                    let mut group = Group::default();
+                    same.iter().for_each(|position| group.add(chain, position, false));
+                    let follows = chain.one_log.is_some() || chain.staying().is_some();
+                    let elsewhere = Some(group.unread_elsewhere).filter(|unread| follows && *unread > 0);
+                    for lag in group.lag.into_iter().chain(elsewhere) {
+                        let sum = lags.entry((name.into(), same[0].topic.clone())).or_default();
+                        *sum = sum.saturating_add(lag);
+                    }
+                }
+            },
+        );
+    }
+    let mut lags: Vec<_> = lags.into_iter().map(|((group, topic), lag)| (lag, group, topic)).collect();
+    lags.sort_unstable_by(|a, b| b.cmp(a));
+    lags.truncate(count);
+    lags
 }
 
 impl Group {

@@ -17,7 +17,12 @@ fn page() -> String {
     metrics.apis[1].latency.record(Duration::from_secs(60));
     metrics.connections.inc();
     metrics.closed[CloseReason::Switched as usize].add(2);
-    render(Input { status: &example::status(), metrics: &[("main".into(), Arc::new(metrics))] })
+    let lags = &[Lags {
+        virtual_cluster: "main".into(),
+        groups: vec![(7, "billing".into(), "orders".into())],
+        stray: 0,
+    }];
+    render(Input { status: &example::status(), lags, metrics: &[("main".into(), Arc::new(metrics))] })
 }
 
 #[test]

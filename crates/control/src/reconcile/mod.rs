@@ -14,6 +14,7 @@ mod fleet;
 mod handover;
 mod marks;
 mod membership;
+mod migration;
 mod moves;
 mod one_log;
 mod passthrough;
@@ -167,6 +168,7 @@ pub async fn start(startup: Startup) -> Result<ControlPlane, StartError> {
         )
         .await;
         let state = state.map_err(StartError::OneLog)?.unwrap_or_default();
+        migration::check_start(&startup.config, Some(&state)).map_err(StartError::OneLog)?;
         return Ok(launch(startup, Arc::new(Forgotten), Some(&state), Some(Box::new((fleet, joined)))).await);
     }
     let store = state::open(&startup.config).await.map_err(StartError::State)?;
@@ -184,6 +186,7 @@ pub async fn start_with(startup: Startup, store: Arc<dyn StateStore>) -> Result<
         loaded.unwrap_or_else(|error| resume_unwind(error.into_panic())).map_err(StartError::State)?;
     let state =
         one_log::restore(&startup.config, state, &startup.dialer).await.map_err(StartError::OneLog)?;
+    migration::check_start(&startup.config, state.as_ref()).map_err(StartError::OneLog)?;
     Ok(launch(startup, store, state.as_ref(), None).await)
 }
 

@@ -6,7 +6,7 @@ use pointsman_core::{
     cluster::{Cluster, api_versions::ApiVersions},
     config::{Authorization, ClientAuth, Security},
     failover,
-    snapshot::{self, Branches, Consumers, OneLog, Snapshot, Term},
+    snapshot::{self, Branches, Consumers, Migrated, OneLog, Snapshot, Term},
 };
 use std::sync::Arc;
 
@@ -42,14 +42,16 @@ fn virtual_cluster(
     let ours = passed_on(&config.security, ours);
     let supported =
         common_versions(generation, chains.iter().flat_map(|chain| members(chain, clusters)), &ours);
+    let published: Vec<_> = chains.iter().map(|of| chain(of, clusters)).collect();
+    let migrated = Migrated::new(&of.placements, of.barrier.clone(), &published);
     snapshot::VirtualCluster {
         name: config.name.clone(),
         cluster_id: of.cluster_id.clone(),
         slots: of.slots(),
         shared_port: config.ports.0 == config.ports.1,
         routes: of.routes.clone(),
-        branches: Branches::new(of.mesh.clone()),
-        chains: chains.iter().map(|of| chain(of, clusters)).collect(),
+        branches: Branches::new(of.mesh.clone()).with_migrated(migrated),
+        chains: published,
         api_versions: Arc::new(with_own_apis(of, supported, &ours)),
         topic_ids: of.topic_ids.clone(),
         passthrough: chains.first().and_then(|home| home.passthrough_view(config.slots, clusters)),

@@ -30,7 +30,7 @@ impl Reconciler {
             let active = chain.machine.last();
             let cluster = self.clusters.iter().find(|c| Some(&c.config.name) == active);
             let Some(topology) = cluster.map(|c| c.shared.topology.load()) else { continue };
-            for topic in topology.topics.keys() {
+            for topic in topology.topics.keys().filter(|topic| !old.placements.topics.contains_key(*topic)) {
                 if chain_of(old.routes.as_deref(), topic) != Some(ChainIndex(place)) {
                     continue;
                 }

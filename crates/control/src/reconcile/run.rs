@@ -84,6 +84,7 @@ impl Reconciler {
             self.check_logs(at, now);
             self.step_slot_timers(at, now);
         }
+        self.check_migrated_topics();
         self.evictions.update(now, tables::all(&self.clusters, &self.virtual_clusters, &self.chains));
         self.save_news();
         self.end_fleet_tick();
@@ -240,6 +241,8 @@ impl Reconciler {
             Request::Command(chain, order, reply) => {
                 let _ = reply.send(self.command(&chain, order));
             }
+            Request::Snapshot(reply) => drop(reply.send(self.snapshots.borrow().clone())),
+            Request::Migrate(name, step, reply) => self.on_migration_step(name, step, reply),
             Request::Save(reply) => {
                 let _ = reply.send(self.save_all());
             }

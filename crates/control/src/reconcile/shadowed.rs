@@ -3,6 +3,7 @@
 use super::{reconciler::Reconciler, virtual_cluster::VirtualCluster};
 use pointsman_core::{
     cluster::topology::Topology,
+    migration::Placements,
     routes::Routes,
     status::{ShadowedTopic, ShadowedTopics},
 };
@@ -14,6 +15,7 @@ const NAMED: usize = 100;
 /// What the comparison needs. It runs outside of the reconcile loop.
 pub(super) struct Shadows {
     routes: Arc<Routes>,
+    placements: Arc<Placements>,
     /// By chain.
     chains: Vec<Option<Served>>,
 }
@@ -34,13 +36,17 @@ impl Shadows {
                 reconciler.clusters.iter().find(|c| c.config.name == *name)?.shared.topology.load();
             Some(Served { cluster: name.clone(), topology, chain: chain.clusters.clone() })
         });
-        Some(Self { routes: of.routes.clone()?, chains: chains.collect() })
+        Some(Self { routes: of.routes.clone()?, placements: of.placements.clone(), chains: chains.collect() })
     }
 
     pub(super) fn find(self) -> ShadowedTopics {
         let mut topics = Vec::new();
         for Served { cluster, topology, .. } in self.chains.iter().flatten() {
-            for topic in topology.topics.keys().filter(|topic| !topic.starts_with("__")) {
+            for topic in topology
+                .topics
+                .keys()
+                .filter(|topic| !topic.starts_with("__") && !self.placements.holds(topic, cluster))
+            {
                 let routed = self.routes.chain_of(topic).and_then(|chain| self.chains.get(chain.0)?.as_ref());
                 // A standby of the topic's own chain is meant to have it.
                 let routed =

@@ -14,7 +14,9 @@ use pointsman_core::{
     config::{Address, ChainConfig, VirtualClusterConfig},
     fleet::deal,
     mesh::MeshState,
+    migration::Placements,
     routes::{ChainIndex, Routes},
+    snapshot::Barrier,
     topic_ids::{SavedTopics, TopicIds},
 };
 use std::{collections::BTreeSet, sync::Arc, time::Duration};
@@ -37,6 +39,11 @@ pub(crate) struct VirtualCluster {
     /// `None`: the home chain has all topics.
     pub(crate) routes: Option<Arc<Routes>>,
     pub(crate) mesh: Arc<MeshState>,
+    /// Its migrated topics.
+    pub(crate) placements: Arc<Placements>,
+    /// Placements that are being stored, and are not published yet.
+    pub(crate) next_placements: Option<Arc<Placements>>,
+    pub(crate) barrier: Option<Barrier>,
 }
 
 /// A copy of the topics for the state store.
@@ -77,6 +84,9 @@ impl VirtualCluster {
             acls: rules.map(|rules| acls::watch(name.clone(), rules, audit, *clock, tasks)),
             routes: None,
             mesh: Arc::default(),
+            placements: stored.map(|s| s.migrated.clone()).unwrap_or_default(),
+            next_placements: None,
+            barrier: None,
             config,
         }
     }
@@ -94,7 +104,14 @@ impl VirtualCluster {
             // The home chain is known by its place.
             place.map_or(ChainIndex::HOME, ChainIndex)
         };
-        self.routes = self.config.topic_routes(index).map(Arc::new);
+        let mut routes = self.config.topic_routes(index);
+        for (topic, placement) in &self.placements.topics {
+            let chain = own.iter().position(|chain| chain.clusters == [self.placements.name(placement.on)]);
+            if let Some((routes, chain)) = routes.as_mut().zip(chain) {
+                routes.pin(topic, ChainIndex(chain));
+            }
+        }
+        self.routes = routes.map(Arc::new);
     }
 
     /// Copies the topics for the state that is stored next.
@@ -119,6 +136,7 @@ impl VirtualCluster {
         let SavedTopics { incarnations, real } = self.topics.saved.clone();
         let is_mesh = self.config.chains().len() > 1;
         let home = is_mesh.then(|| self.config.home().name);
-        VirtualClusterState { incarnations, topic_ids: real, home }
+        let migrated = self.next_placements.as_ref().unwrap_or(&self.placements).clone();
+        VirtualClusterState { incarnations, topic_ids: real, home, migrated }
     }
 }

@@ -118,6 +118,16 @@ impl Resets {
         Ok(Progress { id: order.id, members, rejoined, group_state: found.state, done })
     }
 
+    /// The committed offsets of a group by topic and partition, as clients see them.
+    pub(crate) async fn committed(
+        &self,
+        virtual_cluster: &str,
+        group: &str,
+    ) -> Result<requests::Offsets, ResetError> {
+        let serving = &self.settled(virtual_cluster)?;
+        retry(|| async { self.requests(serving, group).committed(group).await }).await
+    }
+
     async fn plan(&self, serving: &VirtualCluster, order: &Order) -> Result<Arc<Plan>, ResetError> {
         let attempt = || async {
             steps::plan(&mut self.requests(serving, &order.group), &order.topics, &order.to).await
@@ -173,10 +183,10 @@ impl Resets {
 
     fn check_no_switch(&self, before: &VirtualCluster) -> Result<(), ResetError> {
         let now = self.settled(&before.name)?;
-        if terms(&now) == terms(before) {
+        if terms(&now) == terms(before) && now.has_placements_of(before) {
             Ok(())
         } else {
-            Err(Code::InProgress.because("a switch has interrupted the reset"))
+            Err(Code::InProgress.because("a switch or a migration has interrupted the reset"))
         }
     }
 

@@ -1,11 +1,12 @@
 //! The content of the state file. It keeps a virtual cluster and its home chain in one object.
 //!
-//! Format 2 also has further chains. A state without any is written in format 1, which every release reads.
+//! Format 2 also has further chains, and format 3 migrated topics. A state without either is written in format 1, which every release reads.
 
 use super::{ChainState, ClusterState, State, VirtualClusterState};
 use crate::chain_id::ChainId;
 use pointsman_core::{
     failover::{Reason, Saved},
+    migration::Placements,
     offsets::{SavedGroups, SwitchPoint},
     one_log::SavedLogs,
     status::SwitchStatus,
@@ -15,7 +16,7 @@ use serde::{Deserialize, Serialize};
 use std::{collections::BTreeMap, sync::Arc};
 
 /// The newest format that this release reads.
-pub(super) const NEWEST: u64 = 2;
+pub(super) const NEWEST: u64 = 3;
 
 /// The content of the file.
 #[derive(Serialize, Deserialize)]
@@ -49,6 +50,8 @@ struct Entry {
     one_log: Option<Arc<SavedLogs>>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     home: Option<Arc<str>>,
+    #[serde(default, skip_serializing_if = "Placements::is_empty")]
+    migrated: Arc<Placements>,
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     further_chains: BTreeMap<Arc<str>, Entry>,
 }
@@ -60,7 +63,10 @@ fn is_empty(groups: &SavedGroups) -> bool {
 impl State {
     /// The oldest format that has everything of it.
     pub(super) fn format(&self) -> u64 {
-        if self.chains.keys().any(|id| id.own_name().is_some()) { NEWEST } else { 1 }
+        if self.virtual_clusters.values().any(|of| !of.migrated.is_empty()) {
+            return NEWEST;
+        }
+        if self.chains.keys().any(|id| id.own_name().is_some()) { 2 } else { 1 }
     }
 }
 
@@ -106,6 +112,7 @@ impl From<Content> for State {
                 incarnations: std::mem::take(&mut entry.incarnations),
                 topic_ids: entry.topic_ids.clone(),
                 home: entry.home.take(),
+                migrated: entry.migrated.clone(),
             };
             chains.insert(ChainId::home(&name), entry.into());
             virtual_clusters.insert(name, virtual_cluster);
@@ -117,8 +124,8 @@ impl From<Content> for State {
 impl From<State> for Content {
     fn from(State { generation, clusters, virtual_clusters, chains }: State) -> Self {
         let mut entries: BTreeMap<Arc<str>, Entry> = BTreeMap::new();
-        for (name, VirtualClusterState { incarnations, topic_ids, home }) in virtual_clusters {
-            entries.insert(name, Entry { incarnations, topic_ids, home, ..Entry::default() });
+        for (name, VirtualClusterState { incarnations, topic_ids, home, migrated }) in virtual_clusters {
+            entries.insert(name, Entry { incarnations, topic_ids, home, migrated, ..Entry::default() });
         }
         // The home chain comes before the others of its virtual cluster.
         for (id, chain) in chains {
@@ -127,8 +134,8 @@ impl From<State> for Content {
             match id.own_name() {
                 Some(name) => drop(entry.further_chains.insert(name.into(), chain)),
                 None => {
-                    let Entry { incarnations, topic_ids, home, .. } = std::mem::take(entry);
-                    *entry = Entry { incarnations, topic_ids, home, ..chain };
+                    let Entry { incarnations, topic_ids, home, migrated, .. } = std::mem::take(entry);
+                    *entry = Entry { incarnations, topic_ids, home, migrated, ..chain };
                 }
             }
         }

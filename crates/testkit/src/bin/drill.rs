@@ -13,6 +13,7 @@ fn main() -> ExitCode {
     let usage = match name {
         "failover" => drill::USAGE.to_owned(),
         "pingpong" => pingpong::USAGE.to_owned(),
+        "migrate" => pingpong::migrate::USAGE.to_owned(),
         "reset" => reset::USAGE.to_owned(),
         "fleet" => fleet::USAGE.to_owned(),
         "calm" => calm::USAGE.to_owned(),
@@ -23,9 +24,13 @@ fn main() -> ExitCode {
         "guesses" => guesses::USAGE.to_owned(),
         _ => {
             let usages = [drill::USAGE, pingpong::USAGE, calm::USAGE, mesh::USAGE, transactions::USAGE];
-            [&usages[..], &[fleet::USAGE, traffic::USAGE, logins::USAGE, guesses::USAGE, reset::USAGE]]
-                .concat()
-                .join("\n")
+            [
+                &usages[..],
+                &[fleet::USAGE, traffic::USAGE, logins::USAGE, guesses::USAGE, reset::USAGE],
+                &[pingpong::migrate::USAGE],
+            ]
+            .concat()
+            .join("\n")
         }
     };
     if help::answered(&args, &usage) {
@@ -34,6 +39,7 @@ fn main() -> ExitCode {
     let outcome = match name {
         "failover" => Options::parse(rest).and_then(|options| drill::failover(&options).map(drop)),
         "pingpong" => pingpong::Options::parse(rest).and_then(|options| pingpong::run(&options)),
+        "migrate" => pingpong::migrate::options(rest).and_then(|options| pingpong::run(&options)),
         "reset" => reset::Options::parse(rest).and_then(|options| reset::run(&options)),
         "fleet" => fleet::Drill::parse(rest).and_then(|drill| drill.run()),
         "calm" => calm::Options::parse(rest).and_then(|options| calm::run(&options).map(drop)),
@@ -45,7 +51,7 @@ fn main() -> ExitCode {
         "logins" => logins::Options::parse(rest).and_then(|options| logins::run(&options)),
         "guesses" => guesses::Options::parse(rest).and_then(|options| guesses::run(&options)),
         _ => Err(format!(
-            "expected failover, pingpong, reset, calm, mesh, fleet, transactions, traffic, logins or guesses\n{usage}"
+            "expected failover, pingpong, migrate, reset, calm, mesh, fleet, transactions, traffic, logins or guesses\n{usage}"
         )),
     };
     match outcome {

@@ -44,7 +44,45 @@ export function Topics(page) {
     list.pager(data.total),
   ]);
   return html`${heading("Topics", "Where each topic is, and who uses it")}
-    ${card(answer.data ? count(answer.data.total, "topic") : "Topics", body, list.controls)}`;
+    ${card(answer.data ? count(answer.data.total, "topic") : "Topics", body, list.controls)}
+    ${page.status.virtual_clusters.map((v) => html`<${Migrations} status=${page.status} owner=${v.name} key=${v.name} />`)}`;
+}
+
+/** @param {Api.Status} status @param {string | undefined} owner
+ * @returns {import("../api.js").Loaded<Api.Migrations>} */
+function useMigrations(status, owner = "") {
+  const isMesh = status.virtual_clusters.some((v) => v.name === owner && v.routes.length > 0);
+  return useApi(isMesh ? `virtual-clusters/${encodeURIComponent(owner)}/migrations` : null, {
+    version: status.generation,
+    soon: ({ jobs }) => jobs[0]?.state === "running",
+  });
+}
+
+/** @param {Api.MigratedTopic["former"][number]} former */
+function remains({ cluster, records, stray_records }) {
+  if (stray_records) return badge("bad", `${cluster}: ${count(stray_records, "stray record")}`);
+  if (records === null) return badge("warn", `${cluster}: unknown`);
+  return badge("plain", `${cluster}: ${records ? count(records, "record") : "can be retired"}`);
+}
+
+/** @param {{ status: Api.Status, owner: string }} props */
+function Migrations({ status, owner }) {
+  const { topics = [], jobs = [] } = useMigrations(status, owner).data ?? {};
+  const moved = table(topics, [
+    ["Topic", (t) => link("topic", owner, t.topic)],
+    ["Now on", (t) => badge("good", t.cluster)],
+    ["Former clusters", (t) => (t.former.length > 0 ? t.former.map(remains) : "retired")],
+    ["Migrations", (t) => number(t.moves), "figure"],
+  ]);
+  const history = table(jobs, [
+    ["Job", ({ order }) => `${order.action} ${order.from ?? order.topics?.join(", ")}${order.dry_run ? " (dry run)" : ""}`],
+    ["To", (job) => job.order.to ?? ""],
+    ["State", (job) => badge(job.state === "done" ? "good" : "warn", job.state)],
+    ["Reason", (job) => job.reason ?? ""],
+    ["Producers held, ms", (job) => number(job.held_ms), "figure"],
+  ]);
+  return html`${topics.length > 0 && card(`Migrated topics of ${owner}`, moved)}
+    ${jobs.length > 0 && card(`Migration jobs of ${owner}`, history)}`;
 }
 
 /** @param {import("../ui.js").Page} page */
@@ -54,7 +92,8 @@ export function Topic(page) {
   const version = page.status.generation;
   /** @type {import("../api.js").Loaded<Api.Groups>} */
   const groups = useApi(withQuery("groups", { virtual_cluster, topic, sort: "lag" }), { version });
-  const oneLog = page.status.virtual_clusters.some((v) => v.name === virtual_cluster && v.one_log);
+  const isMigrated = useMigrations(page.status, virtual_cluster).data?.topics.some((t) => t.topic === topic);
+  const oneLog = isMigrated || page.status.virtual_clusters.some((v) => v.name === virtual_cluster && v.one_log);
   const path = ["virtual-clusters", virtual_cluster, "offsets", topic].map(encodeURIComponent).join("/");
   /** @type {import("../api.js").Loaded<Api.TopicOffsets>} */
   const offsets = useApi(oneLog ? path : null, { version });

@@ -5,6 +5,7 @@
 //! no switch, however soon after the last, loses, reorders or needlessly repeats what an idempotent producer sends. Pauses
 //! between the switches are varied by a seed. Judged by the logs of both clusters, as a sequence of visits.
 
+pub mod migrate;
 #[cfg(feature = "mirror")]
 mod mirrored;
 mod mirrormaker;

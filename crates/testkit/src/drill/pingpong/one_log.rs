@@ -19,14 +19,14 @@ const CRASH_GOAL: [u64; 2] = [5_000, 5_000];
 /// Begins a switch, kills Pointsman after a `delay`, starts it again, and completes the switch. `old`: an earlier state file.
 pub(super) fn crash(
     (pointsman, place): (&mut Pointsman, &Place),
-    to: &str,
+    switch: &(dyn Fn(&Place) -> Result<(), String> + Sync),
     delay: Duration,
     (state, old): (StateFile, &[u8]),
 ) -> Result<(), String> {
     let before = fs::read(place.state_file()).ok();
     scope(|threads| {
         // The command fails if the crash comes before its end.
-        let command = threads.spawn(|| drop(place.switch(to)));
+        let command = threads.spawn(|| drop(switch(place)));
         // The first step of a switch stores the state.
         while !command.is_finished() && fs::read(place.state_file()).ok() == before {
             sleep(Duration::from_millis(1));
@@ -39,7 +39,7 @@ pub(super) fn crash(
         })
     })?;
     // The new process has to probe the cluster first.
-    wait_for(Duration::from_secs(60), || match place.switch(to) {
+    wait_for(Duration::from_secs(60), || match switch(place) {
         Err(why) if why.contains("is active already") => Ok(()),
         other => other,
     })

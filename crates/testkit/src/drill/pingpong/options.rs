@@ -48,6 +48,8 @@ pub struct Options {
     pub reset: Reset,
     /// Whether Pointsman has `positions: one_log`.
     pub one_log: bool,
+    /// Whether the topic is migrated between two chains instead. It is judged as with one log.
+    pub migrate: bool,
     /// Whether silences are judged.
     pub goals: bool,
     /// Pointsman is killed during each switch, and starts again with this state file.
@@ -106,6 +108,7 @@ impl Default for Options {
             consumer_drain: None,
             reset: Reset::default(),
             one_log: false,
+            migrate: false,
             goals: false,
             crash: None,
             kip_848: false,

@@ -11,13 +11,14 @@ use super::super::proxy::Proxy;
 use super::super::summary::Figure;
 use serde::Serialize;
 
-use super::{ConsumerReport, Options, ProducerReport, Summary, SwitchRecord, idempotent, one_log};
+use super::{ConsumerReport, Options, ProducerReport, Summary, SwitchRecord, idempotent, migrate, one_log};
 use crate::clients::{ClientKind, Driver, DriverSpec, Event, Mode, Reset};
 use crate::history::{
     ClientHistory, SequenceInput, Side, Visit, check_sequence, out_of_order, silences, unread,
 };
 use crate::kafka::Cluster;
 use crate::log::ClusterLog;
+use crate::pointsman::Place;
 use crate::process::wait_for;
 use crate::rng::Rng;
 
@@ -40,7 +41,12 @@ pub(super) struct Client {
 
 pub(super) fn run(bench: &Bench, base: &Base, options: &Options) -> Result<Summary, String> {
     create_topics(bench)?;
-    let mut proxy = Proxy::start(base, bench, 0)?;
+    let mut proxy = if options.migrate {
+        Proxy::Pointsman(migrate::start(bench)?)
+    } else {
+        Proxy::start(base, bench, 0)?
+    };
+    let command = if options.migrate { migrate::command } else { Place::switch };
     let clients = start_clients(bench, &proxy.bootstrap(&bench.place, &bench.primary), options)?;
     wait_steady(&clients)?;
     let steady_at = now_ns();
@@ -59,8 +65,14 @@ pub(super) fn run(bench: &Bench, base: &Base, options: &Options) -> Result<Summa
         visits.push(visit(bench, side)?);
         let switch = match (options.crash, &mut proxy) {
             (Some(state), Proxy::Pointsman(pointsman)) => timed(bench, side, pause, |to| {
-                one_log::crash((pointsman, &bench.place), to, rng.ms(0, SWITCH_MS), (state, &old_state))
+                one_log::crash(
+                    (pointsman, &bench.place),
+                    &|place| command(place, to),
+                    rng.ms(0, SWITCH_MS),
+                    (state, &old_state),
+                )
             }),
+            _ if options.migrate => timed(bench, side, pause, |to| command(&bench.place, to)),
             _ => switch(bench, side, pause),
         };
         print_switch(number, &switch);

@@ -1,0 +1,119 @@
+//! `pointsman migrate` and `pointsman evacuate`: start a job, and follow it to its end.
+
+use crate::{
+    args::MigrateArgs,
+    http::Server,
+    status::{list, text},
+    switch::encoded,
+};
+use serde_json::Value;
+use std::{collections::BTreeSet, process::ExitCode, thread::sleep, time::Duration};
+
+const POLL: Duration = Duration::from_millis(100);
+
+pub(crate) fn run(args: &MigrateArgs) -> ExitCode {
+    command(args).unwrap_or_else(|why| crate::fail(&why))
+}
+
+fn command(args: &MigrateArgs) -> Result<ExitCode, String> {
+    let server = Server::new(&args.admin)?;
+    if args.order["action"] == "status" {
+        let status = parsed(server.get_any(&path(&args.virtual_cluster))?)?;
+        return Ok(crate::say(&if args.json { format!("{status}\n") } else { page(&status) }));
+    }
+    let mut shown = BTreeSet::new();
+    let job = complete(&server, &args.virtual_cluster, &args.order, |job| {
+        for line in progress(job).into_iter().filter(|line| !args.json && shown.insert(line.clone())) {
+            crate::say(&line);
+        }
+    })?;
+    if args.json {
+        crate::say(&format!("{job}\n"));
+    }
+    match job["state"] == if args.order["action"] == "cancel" { "cancelled" } else { "done" } {
+        true if args.json => Ok(ExitCode::SUCCESS),
+        true => Ok(crate::say(&format!("{}\n", outcome(&job)))),
+        false => Err(outcome(&job)),
+    }
+}
+
+/// Sends an order, and returns its job when that has ended.
+pub(crate) fn complete(
+    server: &Server,
+    virtual_cluster: &str,
+    order: &Value,
+    mut watch: impl FnMut(&Value),
+) -> Result<Value, String> {
+    let path = path(virtual_cluster);
+    let mut job = parsed(match order["action"] == "cancel" {
+        true => server.post(&format!("{path}/cancel"), "")?,
+        false => server.post(&path, &order.to_string())?,
+    })?;
+    let unknown = |why: String| format!("{why}; topics may have moved: see `pointsman migrate status`");
+    while job["state"] == "running" {
+        sleep(POLL);
+        let status = server.get_any(&path).and_then(parsed).map_err(unknown)?;
+        let found = list(&status["jobs"]).iter().find(|known| known["id"] == job["id"]).cloned();
+        job = found.ok_or_else(|| unknown("Pointsman has restarted".into()))?;
+        watch(&job);
+    }
+    Ok(job)
+}
+
+fn path(virtual_cluster: &str) -> String {
+    format!("/v1/virtual-clusters/{}/migrations", encoded(virtual_cluster))
+}
+
+fn parsed((code, body): (u16, String)) -> Result<Value, String> {
+    let answer: Value = serde_json::from_str(&body).map_err(|_| format!("status {code}: {}", body.trim()))?;
+    let why: Vec<&str> = ["error", "remedy"].iter().filter_map(|field| answer[field].as_str()).collect();
+    if code < 300 { Ok(answer) } else { Err(why.join(": ")) }
+}
+
+fn progress(job: &Value) -> Vec<String> {
+    let topics = job["topics"]
+        .as_object()
+        .into_iter()
+        .flatten()
+        .map(|(topic, outcome)| format!("{topic} {}\n", text(outcome)));
+    let waiting = job["reason"].as_str().filter(|_| job["state"] == "running");
+    topics.chain(waiting.map(|why| format!("waiting: {why}\n"))).collect()
+}
+
+fn outcome(job: &Value) -> String {
+    let state = text(&job["state"]);
+    match job["reason"].as_str() {
+        Some(why) => format!("{state}: {why}"),
+        None if job["order"]["dry_run"] == true => {
+            format!("{state}: it is a dry run, so nothing has changed")
+        }
+        None if job["held_ms"] != 0 => format!("{state}: producers waited for up to {} ms", job["held_ms"]),
+        None => state.to_string(),
+    }
+}
+
+fn page(status: &Value) -> String {
+    let mut lines = Vec::new();
+    for topic in list(&status["topics"]) {
+        let former = list(&topic["former"]);
+        let retired = if former.is_empty() { "; it may be deleted on its former clusters" } else { "" };
+        lines.push(format!("{} is on {}{retired}", text(&topic["topic"]), text(&topic["cluster"])));
+        for on in former {
+            let left = match (on["records"].as_i64(), on["stray_records"].as_i64()) {
+                (_, Some(stray @ 1..)) => {
+                    format!("has {stray} stray records, which consumers get only if the topic returns there")
+                }
+                (Some(0), _) => "has no records left: run `pointsman migrate retire`".into(),
+                (Some(records), _) => format!("still has {records} records"),
+                (None, _) => "does not report the topic".into(),
+            };
+            lines.push(format!("  {} {left}", text(&on["cluster"])));
+        }
+    }
+    if lines.is_empty() {
+        lines.push("no topic was migrated".into());
+    }
+    let last = list(&status["jobs"]).first();
+    lines.extend(last.map(|job| format!("\nlast job ({}): {}", text(&job["order"]["action"]), outcome(job))));
+    lines.join("\n") + "\n"
+}

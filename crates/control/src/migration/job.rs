@@ -1,0 +1,115 @@
+//! What an operator asks for, and how far it is.
+
+use serde::{Deserialize, Serialize};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::Arc,
+};
+
+pub(crate) type Topics = BTreeSet<Arc<str>>;
+
+#[derive(Debug, Clone, Deserialize, Serialize)]
+#[serde(deny_unknown_fields)]
+pub(crate) struct Order {
+    pub(crate) action: Action,
+    #[serde(default)]
+    pub(crate) topics: Topics,
+    /// The cluster that is evacuated.
+    pub(crate) from: Option<Arc<str>>,
+    /// The name of a chain.
+    pub(crate) to: Option<Arc<str>>,
+    #[serde(default)]
+    pub(crate) dry_run: bool,
+    /// Creates topics that the target lacks.
+    #[serde(default)]
+    pub(crate) create: bool,
+    /// Retires clusters without a look at them.
+    #[serde(default)]
+    pub(crate) force: bool,
+    /// Seconds between two topics of an evacuation.
+    pub(crate) pause_s: Option<u16>,
+    /// An evacuation stops after so many topics.
+    pub(crate) limit: Option<usize>,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Deserialize, Serialize)]
+#[serde(rename_all = "snake_case")]
+pub(crate) enum Action {
+    Move,
+    Back,
+    Retire,
+    Evacuate,
+}
+
+#[derive(Debug, Clone, Serialize)]
+pub(crate) struct Job {
+    pub(crate) id: String,
+    pub(crate) virtual_cluster: Arc<str>,
+    pub(crate) order: Order,
+    pub(crate) state: State,
+    /// What it waits for, or why it has ended early.
+    pub(crate) reason: Option<String>,
+    /// What has become of each topic, in words.
+    pub(crate) topics: BTreeMap<Arc<str>, String>,
+    /// The longest time for which produces were held.
+    pub(crate) held_ms: u64,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
+#[serde(rename_all = "snake_case")]
+pub(crate) enum State {
+    Running,
+    Done,
+    Refused,
+    Failed,
+    Cancelled,
+}
+
+/// Why a step has changed nothing.
+#[derive(Debug)]
+pub(super) enum Stop {
+    Refused(String),
+    /// Another attempt may succeed.
+    Failed(String),
+    Cancelled,
+}
+
+impl Stop {
+    /// Names the topic in the reason.
+    pub(super) fn of(self, topic: &str) -> Self {
+        match self {
+            Self::Refused(why) => Self::Refused(format!("topic {topic}: {why}")),
+            Self::Failed(why) => Self::Failed(format!("topic {topic}: {why}")),
+            Self::Cancelled => self,
+        }
+    }
+}
+
+pub(super) fn refuse<T>(why: impl Into<String>) -> Result<T, Stop> {
+    Err(Stop::Refused(why.into()))
+}
+
+impl Order {
+    /// Fails if its fields do not fit its action.
+    pub(crate) fn check(&self) -> Result<(), &'static str> {
+        let evacuates = self.action == Action::Evacuate;
+        let faults = [
+            (
+                self.topics.is_empty() != evacuates,
+                "`topics` is required for move, back and retire, and only for them",
+            ),
+            (self.from.is_some() != evacuates, "`from` is required for evacuate, and only for it"),
+            (
+                self.to.is_some() != (evacuates || self.action == Action::Move),
+                "`to` is required for move and evacuate, and only for them",
+            ),
+            (self.force && self.action != Action::Retire, "`force` is only for retire"),
+            (self.create && self.action == Action::Retire, "`create` is not for retire"),
+            (
+                (self.pause_s.is_some() || self.limit.is_some()) && !evacuates,
+                "`pause_s` and `limit` are only for evacuate",
+            ),
+        ];
+        faults.into_iter().find(|(is_fault, _)| *is_fault).map_or(Ok(()), |(_, why)| Err(why))
+    }
+}

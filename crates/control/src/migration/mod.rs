@@ -1,0 +1,281 @@
+//! Migration of topics between the chains of a mesh. See `docs/decisions/0027-migration.md`.
+//!
+//! A command is a job that runs in a task of its own, one at a time. Jobs are not stored: only their results are.
+
+mod cut;
+mod job;
+mod preflight;
+mod requests;
+mod retire;
+mod status;
+
+pub(crate) use job::{Job, Order};
+pub(crate) use status::remains;
+
+use crate::{
+    clock::Clock,
+    handle::{Handle, MigrationStep},
+};
+use job::{Action, State, Stop, Topics, refuse};
+use pointsman_core::{
+    limits,
+    migration::Placements,
+    snapshot::{ChainIndex, Snapshot, VirtualCluster},
+};
+use pointsman_socket::Dialer;
+use requests::Requests;
+use serde_json::{Value, json};
+use std::{
+    collections::{BTreeMap, VecDeque},
+    future::Future,
+    sync::{Arc, Mutex, MutexGuard, PoisonError},
+    time::Duration,
+};
+use tokio::{
+    sync::watch,
+    time::{Instant, sleep, timeout},
+};
+use tokio_util::sync::CancellationToken;
+use uuid::Uuid;
+
+const RETRY_PAUSE: Duration = Duration::from_millis(250);
+
+/// Migrates topics. It is cheap to clone.
+#[derive(Debug, Clone)]
+pub struct Migrations {
+    snapshots: watch::Receiver<Arc<Snapshot>>,
+    dialer: Dialer,
+    clock: Clock,
+    /// The newest first. Only that one can be running.
+    jobs: Arc<Mutex<VecDeque<(Job, CancellationToken)>>>,
+}
+
+/// A running job.
+pub(crate) struct Run {
+    all: Migrations,
+    handle: Handle,
+    name: Arc<str>,
+    order: Order,
+    cancel: CancellationToken,
+}
+
+/// Of a process without clusters.
+impl Default for Migrations {
+    fn default() -> Self {
+        let empty = Snapshot { generation: 0, clusters: Vec::new(), virtual_clusters: Vec::new() };
+        Self::new(watch::channel(Arc::new(empty)).1, Dialer::default(), Clock::start())
+    }
+}
+
+impl Migrations {
+    /// Migrations in the virtual clusters of these snapshots.
+    pub fn new(snapshots: watch::Receiver<Arc<Snapshot>>, dialer: Dialer, clock: Clock) -> Self {
+        Self { snapshots, dialer, clock, jobs: Arc::default() }
+    }
+
+    pub(crate) fn virtual_cluster(&self, name: &str) -> Option<Arc<VirtualCluster>> {
+        self.snapshots.borrow().virtual_cluster(name).cloned()
+    }
+
+    pub(crate) fn status(&self, of: &VirtualCluster) -> Value {
+        let jobs: Vec<Job> = self
+            .jobs()
+            .iter()
+            .map(|(job, _)| job)
+            .filter(|job| job.virtual_cluster == of.name)
+            .cloned()
+            .collect();
+        json!({ "topics": of.migrated().map(|all| status::topics(all)).unwrap_or_default(), "jobs": jobs })
+    }
+
+    /// A new job, which the caller has to [run](Run::complete). `None`: another one is running.
+    pub(crate) fn begin(&self, name: Arc<str>, order: Order, handle: Handle) -> Option<(Job, Run)> {
+        let mut jobs = self.jobs();
+        if jobs.front().is_some_and(|(job, _)| job.state == State::Running) {
+            return None;
+        }
+        let job = Job {
+            id: Uuid::new_v4().to_string(),
+            virtual_cluster: name.clone(),
+            order: order.clone(),
+            state: State::Running,
+            reason: None,
+            topics: BTreeMap::new(),
+            held_ms: 0,
+        };
+        let cancel = CancellationToken::new();
+        jobs.push_front((job.clone(), cancel.clone()));
+        jobs.truncate(limits::MIGRATION_JOBS);
+        Some((job, Run { all: self.clone(), handle, name, order, cancel }))
+    }
+
+    /// Ends the running job before it changes another topic. `None`: there is none.
+    pub(crate) fn cancel(&self, name: &str) -> Option<Job> {
+        let jobs = self.jobs();
+        let (job, cancel) =
+            jobs.front().filter(|(job, _)| job.state == State::Running && *job.virtual_cluster == *name)?;
+        cancel.cancel();
+        Some(job.clone())
+    }
+
+    fn jobs(&self) -> MutexGuard<'_, VecDeque<(Job, CancellationToken)>> {
+        self.jobs.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+impl Run {
+    /// Carries out the order. The future may be dropped only when the process ends: produces may be held.
+    pub(crate) async fn complete(self) {
+        let (state, reason) = match self.act().await {
+            Ok(()) => (State::Done, None),
+            Err(Stop::Refused(why)) => (State::Refused, Some(why)),
+            Err(Stop::Failed(why)) => (State::Failed, Some(why)),
+            Err(Stop::Cancelled) => (State::Cancelled, None),
+        };
+        tracing::info!(virtual_cluster = &*self.name, ?state, reason, "a migration job has ended");
+        self.edit(|job| (job.state, job.reason) = (state, reason));
+    }
+
+    async fn act(&self) -> Result<(), Stop> {
+        let checked = timeout(limits::MIGRATION_STEP, self.step(MigrationStep::Check)).await;
+        checked.map_err(|_| Stop::Failed("the state cannot be stored".into()))??;
+        let of = self.virtual_cluster()?;
+        let to = match self.order.action {
+            Action::Retire => return self.retry(|| retire::attempt(self)).await,
+            Action::Evacuate => return self.evacuate(&of).await,
+            Action::Move => self.named_chain(&of)?,
+            Action::Back => self.previous_chain(&of)?,
+        };
+        self.retry(|| cut::attempt(self, &self.order.topics, to)).await
+    }
+
+    fn named_chain(&self, of: &VirtualCluster) -> Result<ChainIndex, Stop> {
+        let names = of.routes.iter().flat_map(|routes| &routes.chain_names);
+        let chains: BTreeMap<&str, ChainIndex> = names.map(|(chain, name)| (&**name, *chain)).collect();
+        let name = self.order.to.as_deref().unwrap_or_default();
+        let known: Vec<&str> = chains.keys().copied().collect();
+        chains.get(name).copied().ok_or_else(|| {
+            Stop::Refused(format!("there is no chain {name:?}: name one of {}", known.join(", ")))
+        })
+    }
+
+    fn previous_chain(&self, of: &VirtualCluster) -> Result<ChainIndex, Stop> {
+        let mut chains = self
+            .order
+            .topics
+            .iter()
+            .map(|topic| of.migrated().and_then(|all| all.chain_of(all.get(topic)?.before)));
+        let common = chains.next().flatten().filter(|first| chains.all(|chain| chain == Some(*first)));
+        common.map_or_else(
+            || refuse("expected topics that were all migrated from the same chain: name a chain with --to"),
+            Ok,
+        )
+    }
+
+    /// Migrates one topic after the other. Refused ones stay, and the first failure ends it.
+    async fn evacuate(&self, of: &VirtualCluster) -> Result<(), Stop> {
+        let (name, to) = (self.order.from.as_deref().unwrap_or_default(), self.named_chain(of)?);
+        let from =
+            of.chains.iter().position(|chain| matches!(&chain.clusters[..], [only] if *only.name == *name));
+        let Some(from) = from.map(ChainIndex).filter(|from| *from != to) else {
+            return refuse(format!("no other chain than the target consists of cluster {name:?} alone"));
+        };
+        let all =
+            self.retry(|| async { self.requests(&*self.virtual_cluster()?, from)?.topics().await }).await?;
+        let (mut moved, mut refused) = (0, 0);
+        let pause = Duration::from_secs(self.order.pause_s.unwrap_or(1).into());
+        for topic in Topics::from_iter(all) {
+            if topic.starts_with("__") {
+                self.report(&topic, "stays: it is internal, and each cluster has its own");
+            } else if of.chain_of(&topic) != Some(from) {
+                self.report(&topic, "stays: this cluster does not serve it");
+            } else if self.order.limit.is_some_and(|limit| moved >= limit) {
+                self.report(&topic, "stays: the limit is reached");
+            } else {
+                self.pause(if moved == 0 || self.order.dry_run { Duration::ZERO } else { pause }).await?;
+                let one = Topics::from([topic.clone()]);
+                match self.retry(|| cut::attempt(self, &one, to)).await {
+                    Ok(()) => moved += 1,
+                    Err(Stop::Refused(why)) => {
+                        refused += 1;
+                        self.report(
+                            &topic,
+                            &format!("stays: {}", why.trim_start_matches(&format!("topic {topic}: "))),
+                        );
+                    }
+                    Err(stop) => return Err(stop),
+                }
+            }
+        }
+        if refused > 0 {
+            refuse(format!("{refused} of {} topics cannot leave {name}", moved + refused))
+        } else {
+            Ok(())
+        }
+    }
+
+    /// Repeats a step while another attempt may succeed. Producers get at least as long between attempts as they were held.
+    async fn retry<T, F: Future<Output = Result<T, Stop>>>(
+        &self,
+        attempt: impl Fn() -> F,
+    ) -> Result<T, Stop> {
+        let deadline = Instant::now() + limits::MIGRATION_STEP;
+        loop {
+            let begun = Instant::now();
+            match Box::pin(attempt()).await {
+                Err(Stop::Failed(why)) if Instant::now() < deadline => {
+                    self.edit(|job| job.reason = Some(why));
+                }
+                result => return result,
+            }
+            self.pause(begun.elapsed().clamp(RETRY_PAUSE, limits::SETTLE_WAIT)).await?;
+        }
+    }
+
+    async fn pause(&self, time: Duration) -> Result<(), Stop> {
+        self.cancel.run_until_cancelled(sleep(time)).await.ok_or(Stop::Cancelled)
+    }
+
+    /// The point of no return. It has no deadline: a write that hangs may yet succeed, so neither placement may be used meanwhile.
+    async fn store(&self, before: Arc<Placements>, after: Placements) -> Result<(), Stop> {
+        if self.cancel.is_cancelled() {
+            return Err(Stop::Cancelled);
+        }
+        self.edit(|job| job.reason = Some("the state is being stored".into()));
+        self.step(MigrationStep::Store { before, after: Arc::new(after) }).await
+    }
+
+    async fn step(&self, step: MigrationStep) -> Result<(), Stop> {
+        self.handle
+            .migrate(self.name.clone(), step)
+            .await
+            .map_err(|_| Stop::Cancelled)?
+            .map_err(Stop::Refused)
+    }
+
+    fn virtual_cluster(&self) -> Result<Arc<VirtualCluster>, Stop> {
+        self.all.virtual_cluster(&self.name).ok_or(Stop::Cancelled)
+    }
+
+    fn requests(&self, of: &VirtualCluster, chain: ChainIndex) -> Result<Requests, Stop> {
+        Requests::new(of, chain, &self.all.dialer, self.all.clock)
+    }
+
+    fn report(&self, topic: &Arc<str>, outcome: &str) {
+        tracing::info!(virtual_cluster = &*self.name, "topic {topic} {outcome}");
+        self.edit(|job| {
+            job.topics.insert(topic.clone(), outcome.into());
+            job.reason = None;
+        });
+    }
+
+    fn edit(&self, edit: impl FnOnce(&mut Job)) {
+        if let Some((job, _)) = self.all.jobs().front_mut() {
+            edit(job);
+        }
+    }
+}
+
+fn placements(of: &VirtualCluster) -> Arc<Placements> {
+    of.migrated().map(|all| all.placements.clone()).unwrap_or_default()
+}

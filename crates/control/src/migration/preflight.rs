@@ -1,0 +1,74 @@
+//! Why a topic cannot be migrated.
+
+use super::{
+    job::{Stop, refuse},
+    requests::{Requests, Settings},
+};
+use pointsman_core::migration::Extent;
+use pointsman_wire::Struct;
+
+/// Settings that must not be lower on the target. −1 is no limit.
+const AT_LEAST: [&str; 3] = ["max.message.bytes", "retention.ms", "retention.bytes"];
+const EQUAL: [&str; 2] = ["cleanup.policy", "message.timestamp.type"];
+
+/// Checks a topic where it is.
+pub(super) async fn source(requests: &mut Requests, topic: &str) -> Result<(Extent, Settings), Stop> {
+    let extent = without_transactions(requests, topic).await?;
+    let settings = requests.settings(topic).await?;
+    if value(&settings, "cleanup.policy").contains("compact") {
+        return refuse("it is compacted, so its old records would have to be copied, which is not supported");
+    }
+    if value(&settings, "remote.storage.enable") == "true" {
+        return refuse("it has tiered storage, which is not supported");
+    }
+    for (group, kind) in requests.groups().await? {
+        let reads = match &*kind {
+            "share" => requests.share_group_reads(&group, topic).await?,
+            "streams" => !requests.committed(&group, topic).await?.is_empty(),
+            _ => false,
+        };
+        if reads {
+            return refuse(format!(
+                "the {kind} group {group} reads it, and cannot follow to another cluster"
+            ));
+        }
+    }
+    Ok((extent, settings))
+}
+
+pub(super) async fn without_transactions(requests: &mut Requests, topic: &str) -> Result<Extent, Stop> {
+    let Some(extent) = requests.extent(topic).await? else { return refuse("it does not exist") };
+    match requests.transactional_producer(topic, extent.partitions.len()).await? {
+        Some(id) => {
+            refuse(format!("the producer with id {id} writes to it in transactions, which is not supported"))
+        }
+        None => Ok(extent),
+    }
+}
+
+/// Fails if the target would refuse or delete records that the source keeps.
+pub(super) fn compare(source: &Settings, target: &Settings) -> Result<(), Stop> {
+    let limit = |of: &Settings, name: &str| value(of, name).parse::<u64>().unwrap_or(u64::MAX);
+    let lower = AT_LEAST.into_iter().filter(|name| limit(target, name) < limit(source, name));
+    let other = EQUAL.into_iter().filter(|name| value(target, name) != value(source, name));
+    lower.chain(other).next().map_or(Ok(()), |name| {
+        refuse(format!(
+            "{name} is {} on the target, expected {}: change it there",
+            value(target, name),
+            value(source, name)
+        ))
+    })
+}
+
+/// The settings for CreateTopics: the topic's own, and those that [`compare`] looks at. Throttles name brokers of the source.
+pub(super) fn inherited(source: &Settings) -> Vec<Struct> {
+    let is_kept = |name: &str, is_own: bool| {
+        (is_own && !name.ends_with("throttled.replicas")) || AT_LEAST.contains(&name) || EQUAL.contains(&name)
+    };
+    let kept = source.iter().filter(|(name, (_, is_own))| is_kept(name, *is_own));
+    kept.map(|(name, (value, _))| Struct::new().with("Name", &**name).with("Value", &**value)).collect()
+}
+
+fn value<'a>(settings: &'a Settings, name: &str) -> &'a str {
+    settings.get(name).map_or("", |(value, _)| value)
+}

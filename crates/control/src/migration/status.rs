@@ -1,0 +1,28 @@
+//! Where migrated topics are, and what their former clusters still have, as last polled.
+
+use pointsman_core::{migration::Placement, one_log::ClusterId, snapshot::Migrated};
+use serde_json::{Value, json};
+use std::sync::Arc;
+
+pub(super) fn topics(migrated: &Migrated) -> Vec<Value> {
+    let all = &migrated.placements;
+    let topic = |(topic, placement): (&Arc<str>, &Placement)| {
+        let former = placement.former().map(|cluster| {
+            let (records, stray) = remains(migrated, topic, cluster).unzip();
+            json!({ "cluster": all.name(cluster), "records": records, "stray_records": stray })
+        });
+        json!({ "topic": topic, "cluster": all.name(placement.on), "moves": placement.moves, "former": former.collect::<Value>() })
+    };
+    all.topics.iter().map(topic).collect()
+}
+
+/// Records in spans, and behind them. `None`: that is not known.
+pub(crate) fn remains(migrated: &Migrated, topic: &str, cluster: ClusterId) -> Option<(i64, i64)> {
+    let on = &migrated.one_log.term(cluster)?.cluster;
+    let count = on.topology.load().topics.get(topic)?.partitions.len();
+    (0..).take(count).try_fold((0, 0), |sum, index| {
+        let offsets = on.ends.start(topic, index)?..on.ends.end(topic, index)?;
+        let (records, stray) = migrated.placements.remains(topic, index, cluster, &offsets);
+        Some((sum.0 + records, sum.1 + stray))
+    })
+}

@@ -1,0 +1,129 @@
+//! The reconcile loop's part in migrations: it publishes barriers, and stores placements before it publishes them.
+
+use super::reconciler::Reconciler;
+use crate::{handle::MigrationStep, state::State};
+use pointsman_core::{
+    cluster::topology::Topic,
+    config::{Config, Positions, Replication, StateConfig, VirtualClusterConfig},
+    migration::Placements,
+};
+use std::{future::Future, sync::Arc};
+use tokio::sync::oneshot;
+
+type Reply = oneshot::Sender<Result<(), String>>;
+
+impl Reconciler {
+    pub(super) fn on_migration_step(&mut self, name: Arc<str>, step: MigrationStep, reply: Reply) {
+        let Some(of) = self.virtual_clusters.iter_mut().find(|v| v.config.name == name) else { return };
+        match step {
+            MigrationStep::Check => match unsupported(&self.config, &of.config) {
+                Some(what) => drop(reply.send(Err(format!("migrations do not support {what}")))),
+                None => {
+                    let ticket = self.save();
+                    self.reply_after(ticket.stored(), reply);
+                }
+            },
+            MigrationStep::Await(barrier) => {
+                of.barrier = Some(barrier);
+                self.publish_next();
+                let (fence, generation) = (self.around.fence.clone(), self.generation);
+                self.reply_after(async move { fence.passed(&name, generation).await }, reply);
+            }
+            MigrationStep::Store { before, after } => {
+                let changed =
+                    (before != of.placements).then(|| "a migrated topic has changed meanwhile".to_owned());
+                if let Some(why) = changed.or_else(|| conflict(&self.config, &name, &after)) {
+                    return drop(reply.send(Err(why)));
+                }
+                of.next_placements = Some(after);
+                of.refresh_state(self.around.clock.now());
+                let ticket = self.save();
+                self.reply_after(ticket.stored(), reply);
+            }
+            MigrationStep::Release => {
+                of.barrier = None;
+                if let Some(next) = of.next_placements.take() {
+                    of.placements = next;
+                    of.set_routes(&self.chains);
+                }
+                self.publish_next();
+                drop(reply.send(Ok(())));
+            }
+        }
+    }
+
+    fn reply_after(&self, event: impl Future<Output = ()> + Send + 'static, mut reply: Reply) {
+        self.around.tasks.spawn(async move {
+            tokio::select! {
+                () = event => drop(reply.send(Ok(()))),
+                () = reply.closed() => {}
+            }
+        });
+    }
+
+    /// Drops the spans of retired topics that were deleted and created again. Sessions refuse such a topic until then.
+    pub(super) fn check_migrated_topics(&mut self) {
+        let mut has_changed = false;
+        for of in self.virtual_clusters.iter_mut().filter(|of| of.next_placements.is_none()) {
+            let before = of.placements.clone();
+            for (topic, placement) in
+                before.topics.iter().filter(|(_, placement)| placement.holders.len() == 1)
+            {
+                let name = before.name(placement.on);
+                let cluster = self.clusters.iter().find(|cluster| cluster.config.name == name);
+                let id = cluster.and_then(|of| Topic::real_id(of.shared.topology.load().topics.get(topic)?));
+                if let Some(id) = id.filter(|id| placement.is_replaced(placement.on, *id)) {
+                    Arc::make_mut(&mut of.placements).restart(topic, id);
+                    has_changed = true;
+                }
+            }
+        }
+        if has_changed {
+            self.publish_next();
+            self.save();
+        }
+    }
+
+    /// A line for each virtual cluster whose migrated topics a new configuration could not serve.
+    pub(super) fn stranded_migrations(&self, new: &Config) -> Vec<String> {
+        let all = self.virtual_clusters.iter();
+        all.filter_map(|of| {
+            conflict(new, &of.config.name, of.next_placements.as_ref().unwrap_or(&of.placements))
+        })
+        .collect()
+    }
+}
+
+/// Fails if a configuration cannot serve the migrated topics of the stored state.
+pub(super) fn check_start(config: &Config, state: Option<&State>) -> Result<(), String> {
+    let mut stored = state.into_iter().flat_map(|state| &state.virtual_clusters);
+    stored.find_map(|(name, of)| conflict(config, name, &of.migrated)).map_or(Ok(()), Err)
+}
+
+fn conflict(config: &Config, name: &str, placements: &Placements) -> Option<String> {
+    let of = config.virtual_clusters.iter().find(|v| *v.name == *name).filter(|_| !placements.is_empty())?;
+    if let Some(what) = unsupported(config, of) {
+        return Some(format!("virtual cluster {name} has migrated topics, which do not support {what}"));
+    }
+    let chains = of.chains();
+    placements.topics.iter().find_map(|(topic, placement)| {
+        let mut holders = placement.holders.keys().map(|id| placements.name(*id));
+        let lost = holders.find(|cluster| chains.iter().all(|chain| chain.clusters != std::slice::from_ref(cluster)))?;
+        Some(format!(
+            "virtual cluster {name}: the migrated topic {topic} needs a chain that consists of cluster {lost} alone: keep that chain until the \
+             topic has left it and `pointsman migrate retire` has succeeded"
+        ))
+    })
+}
+
+fn unsupported(config: &Config, of: &VirtualClusterConfig) -> Option<&'static str> {
+    let features = [
+        (of.routes.is_empty(), "a virtual cluster without `routes`"),
+        (matches!(config.state, StateConfig::None), "`state: none`"),
+        (matches!(&config.state, StateConfig::Etcd(etcd) if etcd.fleet.is_some()), "fleets"),
+        (of.replication != Replication::None, "`replication`"),
+        (of.positions == Positions::OneLog, "`positions: one_log`"),
+        (of.security.sasl.as_ref().is_some_and(|sasl| sasl.forward), "`sasl: forward`"),
+    ];
+    features.into_iter().find_map(|(is_used, name)| is_used.then_some(name))
+}
