@@ -164,7 +164,7 @@ async fn consume(mut consumer: Consumer, tally: watch::Sender<Tally>) {
             Event::Records { partition, records } => tally.send_modify(|tally| {
                 let next = &mut tally.consumed[usize::from(partition > 0)];
                 for stored in records {
-                    tally.misplaced += u64::from(stored.record.value != Some(next.to_string().into()));
+                    tally.misplaced += u64::from(stored.record.value != Some(Bytes::from(next.to_string())));
                     *next += 1;
                 }
             }),

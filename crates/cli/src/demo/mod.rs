@@ -114,7 +114,7 @@ enum Ended {
     Left(String),
     /// The story was played to its end.
     Judged(Outcome),
-    /// The mesh demo has printed its verdict; whether the promises held.
+    /// A demo of a mesh has printed its verdict; whether the promises held.
     Mesh(bool),
 }
 

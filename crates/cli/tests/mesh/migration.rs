@@ -191,23 +191,23 @@ async fn offsets_times_epochs_commits_and_lag_continue_over_all_spans() {
 
     there(&ground);
     assert_eq!((offset_at(&ground, -1), committed(&ground, "idle")), (2, 1));
-    assert_eq!(write(&ground, &[30, 40]).await, [3, 4]);
+    assert_eq!(write(&ground, &[30, 40]).await, [2, 3]);
     commit(&ground, "rewound", 0);
-    commit(&ground, "young", 4);
+    commit(&ground, "young", 3);
     let second = epoch(named());
     back(&ground);
-    assert_eq!(write(&ground, &[50]).await, [6]);
+    assert_eq!(write(&ground, &[50]).await, [4]);
 
     assert!(first < second && second < epoch(named()));
-    assert_eq!([-2, 15, 25, 40, 45, 55, -1].map(|time| offset_at(&ground, time)), [0, 1, 3, 4, 6, -1, 7]);
-    assert_eq!(["idle", "rewound", "young"].map(|group| committed(&ground, group)), [1, 0, 4]);
+    assert_eq!([-2, 15, 25, 40, 45, 55, -1].map(|time| offset_at(&ground, time)), [0, 1, 2, 3, 4, -1, 5]);
+    assert_eq!(["idle", "rewound", "young"].map(|group| committed(&ground, group)), [1, 0, 3]);
     let end_of = |epoch: i32| {
         let topic = Struct::new()
             .with("Topic", TOPIC)
             .with("Partitions", vec![Struct::new().with("LeaderEpoch", epoch)]);
         call(&ground, 23, 3, &Struct::new().with("Topics", vec![topic])).int("EndOffset")
     };
-    assert_eq!([second, epoch(named())].map(end_of), [i64::MAX, 7]);
+    assert_eq!([second, epoch(named())].map(end_of), [i64::MAX, 5]);
     shows(
         &ground,
         "/metrics",
@@ -216,7 +216,7 @@ async fn offsets_times_epochs_commits_and_lag_continue_over_all_spans() {
     shows(
         &ground,
         "offsets orders --group young",
-        "partition 0: at 4, which is offset 1 on new; 2 records behind",
+        "partition 0: at 3, which is offset 1 on new; 2 records behind",
     );
     expect(&ground, "reset-offsets young --topic orders:0 --to offset 1", 0, "is committed");
     shows(
@@ -246,10 +246,16 @@ async fn an_empty_former_cluster_is_retired_with_its_commits_and_the_topic_can_b
     expect(&ground, "migrate retire orders", 0, "may be deleted");
 
     direct(&ground.primary).delete_topic(TOPIC).await.expect("deleted");
-    assert_eq!((committed(&ground, "idle"), delete(2), offset_at(&ground, -2), delete(4)), (2, 3, 3, 4));
+    assert_eq!((committed(&ground, "idle"), delete(2), offset_at(&ground, -2), delete(3)), (2, 2, 2, 3));
     admin.delete_topic(TOPIC).await.expect("deleted");
     admin.create_topic(TOPIC, 1, 2, &[]).await.expect("created");
     assert_eq!((write(&ground, &[50]).await, written(&ground.secondary, TOPIC).await), (vec![0], 1));
+    admin.delete_topic(TOPIC).await.expect("deleted");
+    until(|| {
+        run(ground.proxy.admin, "migrate retire orders --force");
+        let (_, text) = run(ground.proxy.admin, "migrate status");
+        if text.contains("no topic was migrated") { Ok(()) } else { Err(text) }
+    });
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -323,14 +329,22 @@ async fn while_the_former_cluster_is_down_producers_go_on_and_no_group_is_sent_p
 async fn records_written_directly_to_the_former_cluster_are_reported_and_come_with_the_return() {
     let ground = ground().await;
     let mut all = ground.produce("a", 3).await;
+    let mut live = Consumer::start(ConsumerConfig {
+        max_wait: Duration::from_secs(5),
+        ..ConsumerConfig::new(ground.client("live"), "live", TOPIC)
+    });
+    read(&mut live, &all).await;
     there(&ground);
 
     all.extend(produce(ClientConfig::new(ground.primary.bootstrap().split(',')), "stray", 3).await);
 
     shows(&ground, "/metrics", "pointsman_stray_records{virtual_cluster=\"main\"} 3\n");
     expect(&ground, "migrate status", 0, "old has 3 stray records");
+    let later = ground.produce("b", 3).await;
+    assert_eq!(read(&mut live, &later).await.len(), 3);
+    all.extend(later);
     back(&ground);
-    assert_eq!(read(&mut member(&ground, "all"), &all).await.len(), 6);
+    assert_eq!(read(&mut member(&ground, "all"), &all).await.len(), 9);
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -405,6 +419,13 @@ async fn a_kip_848_group_gets_a_migrated_topic_only_after_its_owner_has_released
     let (mut owner, mut second) = (("owner", 0, Vec::new()), ("second", 0, Vec::new()));
     write(&ground, &[10]).await;
     until(|| beat(&mut owner));
+    // The group has a member on the target, which therefore takes no commit from outside.
+    let other =
+        Struct::new().with("GroupId", "g").with("MemberId", "other").with("RebalanceTimeoutMs", 600_000);
+    let other = other
+        .with("SubscribedTopicNames", vec![Value::from("new-1")])
+        .with("TopicPartitions", Vec::<Value>::new());
+    assert_eq!(call(&ground, 68, 1, &other).int("ErrorCode"), 0);
 
     there(&ground);
 

@@ -103,6 +103,9 @@ impl Cut<'_> {
             Some(to) => {
                 trial.migrate(topic, &from, &to).map_err(Stop::Refused)?;
                 self.targets.push(to);
+                if self.target.replicas(topic).await? < self.source.replicas(topic).await? {
+                    return refuse(format!("its replication factor is lower on {name}: raise it there"));
+                }
                 preflight::compare(&settings, &self.target.settings(topic).await?)
             }
             None if trial.holds(topic, &name) => {
@@ -129,7 +132,7 @@ impl Cut<'_> {
         let begun = Instant::now();
         let result = async {
             let after = timeout(limits::SETTLE_WAIT, self.hold(Placements::clone(&before))).await.map_err(|_| {
-                let why = "the topics did not come to rest while produces were held: the cluster is slow, or somebody writes to it directly";
+                let why = "the topics did not come to rest while produces were held: a cluster is slow, they are too many, or somebody writes to them directly";
                 Stop::Failed(why.into())
             })??;
             self.prepare_target(&before);
@@ -193,7 +196,6 @@ impl Cut<'_> {
 
     fn prepare_target(&self, before: &Placements) {
         let (target, name) = (self.of.chain(self.to), &self.target.cluster.name);
-        target.order_guard.watch(self.run.all.clock.now());
         let new: Topics = self.topics.iter().filter(|topic| !before.holds(topic, name)).cloned().collect();
         new.iter().for_each(|topic| self.of.topic_ids.forget_real(name, topic));
         // A group that stands still must show a lag on the target too.

@@ -8,8 +8,8 @@ use pointsman_core::migration::Extent;
 use pointsman_wire::Struct;
 
 /// Settings that must not be lower on the target. −1 is no limit.
-const AT_LEAST: [&str; 3] = ["max.message.bytes", "retention.ms", "retention.bytes"];
-const EQUAL: [&str; 2] = ["cleanup.policy", "message.timestamp.type"];
+const AT_LEAST: [&str; 4] = ["min.insync.replicas", "max.message.bytes", "retention.ms", "retention.bytes"];
+const EQUAL: [&str; 3] = ["unclean.leader.election.enable", "cleanup.policy", "message.timestamp.type"];
 
 /// Checks a topic where it is.
 pub(super) async fn source(requests: &mut Requests, topic: &str) -> Result<(Extent, Settings), Stop> {

@@ -181,6 +181,12 @@ impl Requests {
         Ok(answer.structs("Results").flat_map(|result| result.structs("Configs")).map(setting).collect())
     }
 
+    /// The replication factor. A partition has more replicas while it is reassigned.
+    pub(super) async fn replicas(&mut self, topic: &str) -> Result<Option<usize>, Stop> {
+        let found = self.describe(topic).await?.unwrap_or_default();
+        Ok(found.structs("Partitions").map(|partition| partition.array("ReplicaNodes").len()).min())
+    }
+
     /// Creates a topic with the partitions and the replication factor that it has on another cluster.
     pub(super) async fn create(
         &mut self,
@@ -190,8 +196,7 @@ impl Requests {
         validate_only: bool,
     ) -> Result<(), Stop> {
         let model = like.describe(topic).await?.unwrap_or_default();
-        let replicas =
-            model.structs("Partitions").map(|partition| partition.array("ReplicaNodes").len()).min();
+        let replicas = like.replicas(topic).await?;
         let new = Struct::new()
             .with("Name", topic)
             .with("NumPartitions", i32::try_from(model.array("Partitions").len()).unwrap_or(0))

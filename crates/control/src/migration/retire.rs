@@ -28,6 +28,13 @@ pub(super) async fn attempt(run: &Run) -> Result<(), Stop> {
             topic_on.empty(&of).await.map_err(|stop| stop.of(topic))?;
         }
         after.retire(topic);
+        if order.force
+            && let Some(chain) = of.chain_of(topic)
+            && run.requests(&of, chain)?.extent(topic).await?.is_none()
+        {
+            after.topics.remove(topic);
+            after.logs.remove(topic);
+        }
     }
     if !order.dry_run {
         run.store(before, after).await?;

@@ -18,8 +18,8 @@ impl Lags {
     pub(crate) fn of(of: &Arc<VirtualCluster>) -> Self {
         let stray = of.migrated().into_iter().flat_map(|all| {
             let topics = all.placements.topics.iter();
-            topics.flat_map(|(topic, placement)| {
-                placement.former().filter_map(|cluster| remains(all, topic, cluster))
+            topics.flat_map(move |(topic, placement)| {
+                placement.former().filter_map(move |cluster| remains(all, topic, cluster))
             })
         });
         let stray = stray.map(|(_, stray)| stray.unsigned_abs()).sum();

@@ -45,6 +45,7 @@ impl Reconciler {
                 if let Some(next) = of.next_placements.take() {
                     of.placements = next;
                     of.set_routes(&self.chains);
+                    of.watch_order(&self.chains, self.around.clock.now());
                 }
                 self.publish_next();
                 drop(reply.send(Ok(())));
@@ -111,7 +112,7 @@ fn conflict(config: &Config, name: &str, placements: &Placements) -> Option<Stri
         let lost = holders.find(|cluster| chains.iter().all(|chain| chain.clusters != std::slice::from_ref(cluster)))?;
         Some(format!(
             "virtual cluster {name}: the migrated topic {topic} needs a chain that consists of cluster {lost} alone: keep that chain until the \
-             topic has left it and `pointsman migrate retire` has succeeded"
+             topic has left it and `pointsman migrate retire` has succeeded (with --force, if the topic is deleted)"
         ))
     })
 }

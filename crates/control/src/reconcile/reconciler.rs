@@ -75,6 +75,7 @@ impl Reconciler {
         let chains: Vec<Chain> =
             config.virtual_clusters.iter().flat_map(|v| chains_of(v, state, now)).collect();
         virtual_clusters.iter_mut().for_each(|v| v.set_routes(&chains));
+        virtual_clusters.iter().for_each(|v| v.watch_order(&chains, now));
         let generation = state.map_or(0, |s| s.generation) + 1;
         let first = publish::snapshot(generation, &clusters, &virtual_clusters, &chains, &ours);
         let (snapshots, receiver) = watch::channel(Arc::new(first));

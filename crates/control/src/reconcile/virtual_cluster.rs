@@ -114,6 +114,17 @@ impl VirtualCluster {
         self.routes = routes.map(Arc::new);
     }
 
+    /// Keeps batches in order on the chains of migrated topics, whose brokers may not know the producers yet.
+    pub(crate) fn watch_order(&self, chains: &[Chain], now: Now) {
+        let present: BTreeSet<_> =
+            self.placements.topics.values().map(|of| self.placements.name(of.on)).collect();
+        for chain in chains.iter().filter(|chain| chain.is_of(&self.config.name)) {
+            if chain.clusters.iter().any(|cluster| present.contains(cluster)) {
+                chain.handover.order_guard.watch(now);
+            }
+        }
+    }
+
     /// Copies the topics for the state that is stored next.
     pub(crate) fn refresh_state(&mut self, now: Now) {
         self.topics = StoredTopics::of(&self.topic_ids, now);

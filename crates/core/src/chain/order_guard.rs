@@ -77,6 +77,8 @@ struct Table {
     entries: table::Table<Key, Entry>,
     /// Every batch is followed until then.
     watch: Option<Now>,
+    /// Until then a client may resend a batch that a leader has written without enough replicas.
+    unreplicated: Now,
 }
 
 impl Default for Table {
@@ -87,7 +89,7 @@ impl Default for Table {
 
 impl Table {
     fn new(usage: Arc<Usage>) -> Self {
-        Self { entries: table::Table::new(usage), watch: None }
+        Self { entries: table::Table::new(usage), watch: None, unreplicated: Now::ZERO }
     }
 
     /// The entry of a key; a new one if there is none.
@@ -164,7 +166,8 @@ pub struct Way {
 }
 
 /// The broker has the batch: without error, already, or not yet on enough replicas.
-const WRITTEN: [i16; 3] = [0, 46, 20];
+const WRITTEN: [i16; 3] = [0, 46, NOT_ENOUGH_REPLICAS_AFTER_APPEND];
+const NOT_ENOUGH_REPLICAS_AFTER_APPEND: i16 = 20;
 /// The batch is not taken now, and clients send its records again under the same first sequence. After 10 (MESSAGE_TOO_LARGE) Java clients
 /// send them in smaller batches.
 const SENT_AGAIN: [i16; 12] = [2, 3, 5, 6, 7, 10, 19, 51, 56, 74, 75, 100];
@@ -232,10 +235,11 @@ impl OrderGuard {
     /// Whether a batch of a topic has failed and will be resent. Only this chain would recognise it as a duplicate, and keep its order.
     pub fn awaits(&self, topic: &str, now: Now) -> bool {
         let table = self.table.lock().unwrap_or_else(PoisonError::into_inner);
-        table
-            .entries
-            .iter()
-            .any(|(key, entry)| *key.1 == *topic && entry.batches.iter().any(|b| b.until > now))
+        now < table.unreplicated
+            || table
+                .entries
+                .iter()
+                .any(|(key, entry)| *key.1 == *topic && entry.batches.iter().any(|b| b.until > now))
     }
 
     /// Whether no batch is waited for: then nothing needs to be told.
@@ -298,6 +302,9 @@ impl OrderGuard {
         }
         let mut table = self.table.lock().unwrap_or_else(PoisonError::into_inner);
         let key = (producer.id, topic.clone(), partition);
+        if error == NOT_ENOUGH_REPLICAS_AFTER_APPEND {
+            table.unreplicated = now + DEADLINE;
+        }
         let Some(entry) = table.entries.peek_mut(&key).filter(|e| e.epoch == producer.epoch) else { return };
         // After an error that is for good the client decides anew what comes next.
         let settled =

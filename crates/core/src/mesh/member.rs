@@ -127,10 +127,10 @@ impl Member {
 
     /// Whether another chain than this one has assigned partitions of a topic to it, or may be about to.
     pub(crate) fn reads_elsewhere(&self, chain: ChainIndex, topic: &str, id: [u8; 16]) -> bool {
-        self.chains.iter().filter(|(other, _)| **other != chain).any(|(_, on)| {
-            on.held.range((id, 0)..=(id, i32::MAX)).next().is_some()
-                || (!on.unsubscribed && on.topics.contains(topic))
-        })
+        self.chains
+            .iter()
+            .filter(|(other, _)| **other != chain)
+            .any(|(_, on)| on.holds(id) || (!on.unsubscribed && on.topics.contains(topic)))
     }
 
     /// Whether the client holds partitions, and may keep none of them.
@@ -181,6 +181,10 @@ impl Membership {
     /// Whether the client has to release partitions before the member joins again. Its positions may be those of another cluster.
     pub(crate) fn is_lost(&self) -> bool {
         self.epoch() == 0 && !self.held.is_empty()
+    }
+
+    pub(crate) fn holds(&self, topic: [u8; 16]) -> bool {
+        self.held.range((topic, 0)..=(topic, i32::MAX)).next().is_some()
     }
 
     pub(crate) fn lose(&mut self, now: Now) {

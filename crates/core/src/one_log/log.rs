@@ -36,7 +36,9 @@ impl Log {
     pub(super) fn of(spans: Vec<Span>) -> Option<Self> {
         let sound = spans.iter().all(|span| span.first >= 0 && (0..=span.end).contains(&span.real));
         let ordered = sound
-            && spans.windows(2).all(|two| two[0].end < OPEN && two[0].number(two[0].end) < two[1].first);
+            && spans.windows(2).all(|two| {
+                two[0].end < OPEN && two[0].first < two[1].first && two[0].number(two[0].end) <= two[1].first
+            });
         let open = spans.last().is_some_and(|span| span.end == OPEN);
         (ordered && open).then(|| Self { spans: spans.into() })
     }

@@ -7,8 +7,11 @@ impl Log {
     pub fn migrated(&self, end: i64, cluster: ClusterId, real: i64) -> Option<Self> {
         let mut spans = self.spans().to_vec();
         let open = spans.pop()?;
-        // A span without records has given no number, so the new one takes its place.
-        let first = if end == open.real { open.first } else { self.behind(end) };
+        if end < open.real {
+            return None;
+        }
+        // No number is left out, so a position at the old end never lies before the start of the log. A span without records is replaced.
+        let first = open.number(end);
         spans.extend((end != open.real).then_some(Span { end, ..open }));
         spans.push(Span { first, cluster, real, end: OPEN, since: 0 });
         Self::of(spans)

@@ -225,8 +225,16 @@ fn a_stamp_stands_behind_the_metadata_of_the_client() {
 
 #[test]
 fn spans_that_share_a_number_are_no_log() {
-    for text in ["", "0:0:0:200", "0:0:0:200;200:1:0:", "0:0:0:;7:1:0:", "0:0:9:5;7:1:0:", "0:0:0::0:0", "x"]
-    {
+    for text in [
+        "",
+        "0:0:0:200",
+        "0:0:0:200;199:1:0:",
+        "0:0:0:0;0:1:0:",
+        "0:0:0:;7:1:0:",
+        "0:0:9:5;7:1:0:",
+        "0:0:0::0:0",
+        "x",
+    ] {
         assert_eq!(text.parse::<Log>(), Err(NoLog), "{text}");
     }
 }

@@ -360,6 +360,8 @@ impl Session {
         } else if self.virtual_cluster.home().one_log.is_some() {
             self.note_active();
             self.leave_logs(&before, now, out);
+        } else if !self.virtual_cluster.has_placements_of(&before) {
+            self.leave_logs(&before, now, out);
         }
         switched
     }

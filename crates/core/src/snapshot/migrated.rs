@@ -29,7 +29,7 @@ pub struct Migrated {
 pub enum Barrier {
     /// Fetches to this chain from before the last migration. If a topic returns there, they would take new records for those of its old span.
     Fetches(ChainIndex),
-    /// Produces to this chain that are in flight. Further ones for these topics are held.
+    /// Produces in flight. Further ones for these topics, which leave this chain, are held.
     Produces(ChainIndex, Arc<BTreeSet<Arc<str>>>),
 }
 

@@ -21,6 +21,7 @@ async fn other_machines_may_read_metrics_and_probes_and_nothing_else() {
         while let Some(request) = requests.recv().await {
             match request {
                 Request::Alive(reply) => drop(reply.send(())),
+                Request::Snapshot(reply) => drop(reply),
                 Request::Status(reply) => {
                     statuses += 1;
                     drop(reply.send(example::status()));

@@ -79,9 +79,17 @@ fn answered(begin: Begin, asked: &Asked, request: Struct, fallback: Struct) -> N
 
 fn commit(begin: Begin, asked: Asked, migrated: Arc<Migrated>, mut request: Struct) -> Next {
     let mut numbers = Vec::new();
-    for topic in request.structs_mut("Topics") {
+    let former: Vec<_> = request.structs("Topics").map(|topic| asked.releases_on(&request, topic)).collect();
+    for (topic, former) in request.structs_mut("Topics").zip(former) {
         let Some(name) = asked.name_of(topic, "Name") else { continue };
         let Some(placement) = migrated.get(&name) else { continue };
+        // A commit on a former cluster counts as one from before the migration.
+        let earlier = former.map(|(on, _)| Placement {
+            on,
+            moves: placement.moves.saturating_sub(1),
+            ..placement.clone()
+        });
+        let placement = earlier.as_ref().unwrap_or(placement);
         for partition in topic.structs_mut("Partitions") {
             let (index, number) = (partition.i32("PartitionIndex"), partition.int("CommittedOffset"));
             let log = migrated.one_log.logs.get(&name, index).filter(|_| number >= 0);
@@ -215,7 +223,7 @@ struct Merge<'a> {
 }
 
 impl Merge<'_> {
-    /// Puts the newest commit of each partition into an answer. `None`: one is not known. A list of all offsets leaves such a partition out.
+    /// Puts the newest commit of each partition into an answer. `None`: one is not known.
     fn complete(&self, told: &mut Struct) -> Option<()> {
         let all = is_all(self.group);
         if all {
@@ -225,7 +233,7 @@ impl Merge<'_> {
             let Some(name) = self.asked.name_of(topic, "Name") else { continue };
             let Some(placement) = self.migrated.get(&name) else { continue };
             for partition in topic.structs_mut("Partitions").filter(|p| p.int("ErrorCode") == 0) {
-                let newest = self.newest(&name, placement, partition).or(all.then_some(None))?;
+                let newest = self.newest(&name, placement, partition)?;
                 let (number, metadata) =
                     newest.map_or((-1, String::new()), |c| (c.number, c.metadata.to_owned()));
                 if number >= 0 {
@@ -259,8 +267,10 @@ impl Merge<'_> {
             match partitions.find(|p| p.int("PartitionIndex") == present.int("PartitionIndex")) {
                 Some(found) if found.int("ErrorCode") != 0 => return None,
                 Some(found) => {
-                    newest =;
-                        committed(placement, cluster, found).into_iter().chain(newest).max_by_key(|c| c.moves)
+                    newest = committed(placement, cluster, found)
+                        .into_iter()
+                        .chain(newest)
+                        .max_by_key(|c| c.moves);
                 }
                 None => {}
             }

@@ -26,6 +26,7 @@ use crate::{
     acl::{Operation, Resource, Rights},
     cluster::topology::{Slots, Topology},
     mesh::{MeshState, member::Partitions},
+    one_log::ClusterId,
     rules::{Side, error},
     signal::Signal,
     snapshot::{ChainIndex, Migrated, VirtualCluster},
@@ -190,6 +191,18 @@ impl Asked {
             all.get(topic).is_some_and(|of| of.former().any(|id| all.chain_of(id) == Some(chain)))
         };
         self.shows(chain, topic) || self.virtual_cluster.migrated().is_some_and(is_former)
+    }
+
+    /// The former cluster of a migrated topic on which the KIP-848 member of an OffsetCommit still owns it. It may be no member elsewhere.
+    fn releases_on(&self, commit: &Struct, topic: &Struct) -> Option<(ClusterId, ChainIndex)> {
+        let all = self.virtual_cluster.migrated().filter(|_| self.key == ApiKey::OFFSET_COMMIT)?;
+        let name = self.name_of(topic, "Name")?;
+        let placement = all.get(&name)?;
+        let member = self.state().members.get(commit.str("GroupId"), commit.str("MemberId"))?;
+        let id =
+            self.virtual_cluster.topic_ids.to_virtual(&all.placements.name(placement.on), &name, Uuid::nil());
+        let mut former = placement.former().filter_map(|cluster| Some((cluster, all.chain_of(cluster)?)));
+        former.find(|(_, chain)| member.chains.get(chain).is_some_and(|on| on.holds(id.into_bytes())))
     }
 
     fn names_migrated(&self, request: &Struct) -> bool {

@@ -38,7 +38,12 @@ impl Shares {
         let home_chain = asked.home_of(request.str("GroupId"));
         let mut shares = Self { home_chain, home: Vec::new(), others: BTreeMap::new(), unknown: Vec::new() };
         for topic in request.array("Topics") {
-            let chain = topic.as_struct().and_then(|topic| asked.chain_of(topic, "Name"));
+            let chain = topic.as_struct().and_then(|topic| {
+                asked
+                    .releases_on(request, topic)
+                    .map(|(_, chain)| chain)
+                    .or_else(|| asked.chain_of(topic, "Name"))
+            });
             match chain {
                 Some(chain) if chain == home_chain => shares.home.push(topic.clone()),
                 Some(chain) => shares.others.entry(chain.0).or_default().push(topic.clone()),

@@ -30,8 +30,8 @@ use std::sync::{Arc, LazyLock};
 pub(super) struct Moves {
     /// A Produce that waits for the end of a migration, and where its body starts. No later request is read.
     pub(super) held: Option<(ExchangeId, BytesMut, usize)>,
-    /// The first request after the newest snapshot.
-    adopted_at: ExchangeId,
+    /// The first request after the barrier was raised. Earlier ones are completed, not held.
+    pub(super) barrier_at: ExchangeId,
     /// The first request after the last migration.
     moved_at: ExchangeId,
     /// A fetch session may have a topic that has left its broker.
@@ -163,9 +163,14 @@ impl Session {
     pub(super) fn adopt_migrations(&mut self, before: &VirtualCluster, now: Now, out: &mut Output) {
         let Some(mesh) = self.mesh.as_deref_mut() else { return };
         let moves = &mut mesh.moves;
-        moves.adopted_at = self.pipeline.ids().end;
+        let next = self.pipeline.ids().end;
+        let [old, new] =
+            [before, &*self.virtual_cluster].map(|of| of.migrated().and_then(|all| all.barrier.as_ref()));
+        if old != new {
+            moves.barrier_at = next;
+        }
         if !self.virtual_cluster.has_placements_of(before) {
-            (moves.moved_at, moves.has_stale_sessions) = (moves.adopted_at, true);
+            (moves.moved_at, moves.has_stale_sessions) = (next, true);
         }
         if let Some((id, frame, at)) = moves.held.take() {
             self.distribute(id, frame, at, now, out);
@@ -182,6 +187,23 @@ impl Session {
         self.on_branches(out, |branch, _, _| branch.reads.end_fetch_sessions());
     }
 
+    /// Of a branch: whether a Fetch may read a topic that has just left its cluster. Further records there would get the offsets of others.
+    pub(crate) fn reads_departed(&self, scan: &Scan, before: &VirtualCluster) -> bool {
+        let Some(migrated) = self.virtual_cluster.migrated() else { return false };
+        let has_left = |topic: &Arc<str>| {
+            let moves = before.migrated().and_then(|all| all.get(topic)).map_or(0, |of| of.moves);
+            let from = migrated
+                .get(topic)
+                .filter(|of| of.moves != moves)
+                .map(|of| migrated.placements.name(of.before));
+            from.is_some_and(|from| before.home().clusters.iter().any(|cluster| cluster.name == from))
+        };
+        match scan.fetch.in_session() {
+            true => migrated.placements.topics.keys().any(has_left),
+            false => scan.topics.iter().flat_map(|topic| &topic.name).any(has_left),
+        }
+    }
+
     pub(crate) fn barrier(&self) -> Option<&Barrier> {
         self.virtual_cluster.migrated()?.barrier.as_ref()
     }
@@ -191,17 +213,21 @@ impl Session {
         let Some((barrier, mesh)) = self.barrier().zip(self.mesh.as_deref()) else { return true };
         let (chain, key, first) = match barrier {
             Barrier::Fetches(chain) => (*chain, ApiKey::FETCH, mesh.moves.moved_at),
-            Barrier::Produces(chain, _) => (*chain, ApiKey::PRODUCE, mesh.moves.adopted_at),
+            Barrier::Produces(chain, _) => (*chain, ApiKey::PRODUCE, mesh.moves.barrier_at),
         };
-        let peer = peer_of(chain);
-        let counts = |id: ExchangeId| id < first && self.exchange_of(id).is_some_and(|e| e.rule.key == key);
-        // A Produce with acks=0 has no answer to wait for. It has to be sent at least.
-        let incoming = self.incoming.as_ref().filter(|incoming| incoming.goes_to(peer));
+        let counts = |id: ExchangeId| {
+            id < first
+                && self
+                    .exchange_of(id)
+                    .is_some_and(|e| e.rule.key == key && !matches!(e.state, State::Parked))
+        };
+        if key == ApiKey::FETCH {
+            return self.links.get(&peer_of(chain)).is_none_or(|link| !link.exchanges().any(counts));
+        }
+        // A Produce is complete when its whole answer has left: the client would resend it otherwise. With acks=0 it has to be sent at least.
         let branch = mesh.branches.get(chain.0).and_then(Option::as_ref);
-        let is_unsent =
-            incoming.and_then(|incoming| incoming.body.as_ref()).is_some_and(|body| counts(body.id))
-                || branch.is_some_and(|branch| !branch.waiting.is_empty() || branch.session.is_routing());
-        !is_unsent && self.links.get(&peer).is_none_or(|link| !link.exchanges().any(counts))
+        !self.pipeline.ids().any(counts)
+            && branch.is_none_or(|branch| branch.waiting.is_empty() && !branch.session.is_routing())
     }
 }
 

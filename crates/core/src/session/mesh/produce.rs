@@ -72,7 +72,8 @@ impl Session {
             topic.name.as_ref().filter(|name| self.virtual_cluster.is_moved(name, ApiKey::PRODUCE))
             && let Some(migrated) = self.virtual_cluster.migrated().cloned()
         {
-            if migrated.holds(name) {
+            if migrated.holds(name) && self.mesh.as_ref().is_some_and(|mesh| body.id >= mesh.moves.barrier_at)
+            {
                 incoming.until = Some(now + limits::HOLD_POLL);
                 return false;
             }

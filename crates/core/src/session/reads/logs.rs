@@ -156,7 +156,9 @@ impl Session {
                 open(before, topic, partition.index) != open(&self.virtual_cluster, topic, partition.index)
             })
         };
-        exchange.rule.key == ApiKey::FETCH && is_read && exchange.scan.partitions.iter().any(has_ended)
+        exchange.rule.key == ApiKey::FETCH
+            && is_read
+            && (exchange.scan.partitions.iter().any(has_ended) || self.reads_departed(&exchange.scan, before))
     }
 
     /// What is known of the topics of a request is old, also on the clusters that hold a part of their logs.
