@@ -29,6 +29,8 @@ pub enum Fact {
     Reset(Box<str>),
     /// A member has joined in this generation; by a heartbeat of this API, or else by JoinGroup.
     Joined(GroupMember, u64, Option<i16>),
+    /// The same for an instance that has missed it. The member may be stale by now.
+    JoinedEarlier(GroupMember, u64, Option<i16>),
     /// A member has left.
     Left(GroupMember),
     /// The commit of this producer's transaction was in flight at a fence.
@@ -170,9 +172,9 @@ impl Fact {
         match self {
             Self::Committed(key, _) | Self::Rewound(key, _) | Self::OffsetDeleted(key) => key_bytes(key),
             Self::GroupDeleted(group) | Self::Reset(group) => FACT_BYTES + group.len(),
-            Self::Joined((_, group, id), ..) | Self::Left((_, group, id)) => {
-                FACT_BYTES + group.len() + id.len()
-            }
+            Self::Joined((_, group, id), ..)
+            | Self::JoinedEarlier((_, group, id), ..)
+            | Self::Left((_, group, id)) => FACT_BYTES + group.len() + id.len(),
             Self::InDoubt(_) => FACT_BYTES,
         }
     }

@@ -44,7 +44,10 @@ impl Reconciler {
         if self.follows() {
             return;
         }
+        let was_unsettled =
+            self.chains[at].machine.settling().is_some_and(|since| !self.has_settled(at, since));
         let chain = &mut self.chains[at];
+        chain.machine.set_settles(chain.settles());
         let was_parting = chain.machine.parting().is_some();
         let members = self.clusters.iter().filter(|c| chain.clusters.contains(&c.config.name));
         let max_epoch = members.map(ClusterMonitor::max_epoch).max().unwrap_or(-1);
@@ -52,6 +55,15 @@ impl Reconciler {
         let mut moment = Moment { now, generation: &mut self.generation, max_epoch };
         for action in step(&mut chain.machine, &mut moment) {
             self.carry_out(at, action);
+        }
+        let chain = &mut self.chains[at];
+        if chain.machine.settling().is_some() {
+            chain.stop_waiting(now);
+        } else if was_unsettled {
+            tracing::warn!(
+                virtual_cluster = chain.id.name(),
+                "the switch goes on although produces may be in flight; clients will retry them"
+            );
         }
         if self.fleet.is_some() {
             let machine = &mut self.chains[at].machine;

@@ -33,6 +33,9 @@ pub(crate) struct Chain {
     pub(super) waits_since: Option<Now>,
     /// How long the present switch has waited for transactions.
     pub(super) waited: Option<WaitStatus>,
+    /// The last generation for which the wait for this instance's produces has begun, and the last for which it has ended.
+    pub(super) settling: u64,
+    pub(super) settled: u64,
     /// The command that caused the present switch.
     pub(crate) order: Option<Order>,
     /// The standing of each cluster that the machine knows.
@@ -78,6 +81,8 @@ impl Chain {
             one_log,
             waits_since: None,
             waited: None,
+            settling: 0,
+            settled: 0,
             order: None,
             standings: HashMap::new(),
             switches: state.map(|s| s.switches.iter().rev().cloned().collect()).unwrap_or_default(),

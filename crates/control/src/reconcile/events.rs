@@ -19,6 +19,10 @@ pub(crate) enum Event {
     Polled(Arc<str>, LeaderCheck),
     /// No connection uses a snapshot of the chain that is older than this generation.
     Fenced(ChainId, u64),
+    /// No produce is in flight on a chain that has settled since this generation.
+    Answered(ChainId, u64),
+    /// A cluster lists a switch after the one of this generation.
+    MissedSwitch(ChainId, u64),
     /// News of the link to the fleet.
     Fleet(Box<News>),
     /// In a fleet: no connection of this instance uses a snapshot that is older than this generation.

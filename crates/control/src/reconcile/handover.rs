@@ -100,7 +100,7 @@ impl Handover {
                 self.groups.mark_seen(group, None);
                 self.members.learn(fact, now);
             }
-            Fact::Left(_) | Fact::Reset(_) => self.members.learn(fact, now),
+            Fact::JoinedEarlier(..) | Fact::Left(_) | Fact::Reset(_) => self.members.learn(fact, now),
             Fact::Committed(..) | Fact::Rewound(..) | Fact::OffsetDeleted(_) | Fact::GroupDeleted(_) => {
                 self.groups.learn(fact);
             }

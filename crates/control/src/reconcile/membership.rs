@@ -16,6 +16,7 @@ use std::{
     sync::Arc,
 };
 use tokio::sync::oneshot;
+use tokio_util::sync::DropGuard;
 
 pub(super) struct Fleet {
     pub(super) config: FleetConfig,
@@ -60,7 +61,7 @@ pub(super) struct Leading {
     pub(super) deadline: Now,
 }
 
-#[derive(Clone, Default)]
+#[derive(Default)]
 pub(super) struct ChainNotes {
     /// The last fence that the whole fleet has passed while this instance led.
     pub(super) passed: u64,
@@ -72,6 +73,8 @@ pub(super) struct ChainNotes {
     pub(super) ended_alone: u64,
     /// The term and the revision of the topology whose topics have virtual ids.
     pub(super) topics: (u64, u64),
+    /// The tasks that list switches on the clusters: their newest switch, whether etcd is lost, and what ends them.
+    pub(super) witnesses: Option<((u64, bool), DropGuard)>,
 }
 
 /// Commands by their ids.

@@ -22,6 +22,7 @@ mod publish;
 mod reconciler;
 mod reroutes;
 mod run;
+mod settling;
 mod shadowed;
 mod slots;
 mod status;

@@ -81,6 +81,7 @@ impl Reconciler {
                 self.step(at, Input::Timer);
             }
             self.check_transactions(at);
+            self.check_settling(at);
             self.check_logs(at, now);
             self.step_slot_timers(at, now);
         }
@@ -119,6 +120,10 @@ impl Reconciler {
                 this.step(at, Input::Fenced { generation });
                 this.step_slots(at, &Input::Fenced { generation });
             }),
+            Event::Answered(id, generation) => self.with_chain(&id, |this, at| {
+                this.chains[at].settled = generation.max(this.chains[at].settled);
+            }),
+            Event::MissedSwitch(id, known) => self.on_missed_switch(&id, known),
             Event::Fleet(news) => self.on_news(*news),
             Event::Passed(generation) => self.on_passed(generation),
             Event::Behind(id, generation) => {

@@ -31,7 +31,7 @@ impl Reconciler {
         let chain = &mut self.chains[at];
         let waits = chain.machine.parting().is_some();
         chain.handover.commits.holders.hold(waits || chain.machine.switching());
-        if !waits {
+        if !waits || chain.machine.settling().is_some() {
             return;
         }
         let open = chain.open_transactions(now);

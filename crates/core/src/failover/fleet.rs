@@ -2,8 +2,24 @@
 //! where the leader ended, also in the middle of a switch.
 
 use super::{ConsumerPhase, Consumers, Machine, Parting, Phase, Phases, Saved};
-use crate::{Now, config::FailoverConfig, health::Standing};
+use crate::{Now, config::FailoverConfig, health::Standing, limits::SETTLE_WAIT};
 use std::sync::Arc;
+
+impl Saved {
+    /// What an instance serves with while it cannot reach etcd. A switch whose activation it has not read is suspended: the term before
+    /// the fence goes on, as on instances that have not read the fence. A drain ends as at a restart.
+    #[must_use]
+    pub fn without_etcd(&self) -> Self {
+        let pending = self.phases.as_ref().and_then(|phases| phases.pending.as_ref());
+        match pending.and_then(|left| left.from.clone().zip(left.resumable)) {
+            Some((from, (since, epoch_base))) => {
+                Self { active: Some(from), since, epoch_base, phases: None, ..*self }
+            }
+            None if self.active.is_some() => Self { phases: None, ..self.clone() },
+            None => self.clone(),
+        }
+    }
+}
 
 impl Machine {
     /// What the leader of a fleet stores.
@@ -18,7 +34,7 @@ impl Machine {
         };
         let parting = self.parting.as_ref().map(|parting| (parting.to.clone(), parting.reason));
         let (last, epoch_base, fence) = (self.last.clone(), self.epoch_base, self.fence());
-        let phases = Phases { last, epoch_base, parting, pending, fence, drain };
+        let phases = Phases { last, epoch_base, parting, settling: self.settling(), pending, fence, drain };
         Saved { phases: Some(Box::new(phases)), ..self.saved() }
     }
 
@@ -30,13 +46,13 @@ impl Machine {
         }
         let activated = if saved.since == self.since { self.activated } else { now };
         let restored = Self::restore(saved, self.chain.clone(), self.rules.clone(), activated);
-        *self = Self { seen: std::mem::take(&mut self.seen), ..restored };
+        *self = Self { seen: std::mem::take(&mut self.seen), settles: self.settles, ..restored };
         self.forced &= saved.active.as_ref().is_none_or(|active| self.standing(active) != Standing::Quorum);
         let Some(phases) = saved.phases.clone() else { return };
-        let Phases { last, epoch_base, parting, pending, fence, drain } = *phases;
+        let Phases { last, epoch_base, parting, settling, pending, fence, drain } = *phases;
         (self.last, self.term, self.epoch_base) = (last, saved.term, epoch_base);
-        let until = now + self.rules.transaction_wait;
-        self.parting = parting.map(|(to, reason)| Parting { to, reason, until });
+        let until = now + settling.map_or(self.rules.transaction_wait, |_| SETTLE_WAIT);
+        self.parting = parting.map(|(to, reason)| Parting { to, reason, until, settling });
         match (pending, fence, drain) {
             (Some(left), Some(_), _) => self.phase = Phase::Closing(left, Now::MAX),
             (Some(left), None, _) => self.phase = Phase::Closed(Some(left)),

@@ -15,7 +15,7 @@
 //!                        a cluster has quorum (again)
 //! ```
 //!
-//! Before a planned move open transactions may end (`parting`). Then produces go first, and consumers follow when they have read the old log
+//! Before a planned move transactions and produces in flight may end (`parting`). Then produces go first, and consumers follow when they have read the old log
 //! (`drain`).
 //!
 //! Moving away from a cluster that lost quorum is never delayed; moving towards a preferred one waits for `hold`.
@@ -79,6 +79,11 @@ pub enum Input {
     },
     /// The end of all transactions that [`Machine::parting`] waits for, with no new one begun.
     TransactionsEnded,
+    /// No produce is in flight any more.
+    Settled {
+        /// As [`Machine::settling`].
+        generation: u64,
+    },
     /// Everything on the cluster that is drained has been fetched.
     Read {
         /// Generation of the switch that the drain belongs to.
@@ -119,7 +124,7 @@ pub enum Action {
     },
     /// Remember and log a finished change.
     Report(Switch),
-    /// Publish a snapshot of this generation: what [`Machine::consumers`] says has changed.
+    /// Publish a snapshot of this generation: what [`Machine::consumers`] or [`Machine::settling`] says has changed.
     Announce {
         /// Generation to publish.
         generation: u64,
@@ -209,8 +214,9 @@ pub struct Machine {
     rules: FailoverConfig,
     seen: HashMap<Arc<str>, Seen>,
     phase: Phase,
-    /// A planned move that waits for transactions.
+    /// A planned move that waits for transactions or produces.
     parting: Option<Parting>,
+    settles: bool,
     consumer_phase: ConsumerPhase,
     /// Epoch base of the active cluster, or of the next one.
     epoch_base: i32,
@@ -256,15 +262,24 @@ struct PendingSwitch {
     trouble: Option<Now>,
     /// The term that ends, if consumers may stay in it for a while.
     drained: Option<Term>,
+    /// The generation and epoch base of the term that ends, if it can go on: see [`Saved::without_etcd`].
+    #[serde(default)]
+    resumable: Option<(u64, i32)>,
 }
 
 impl PendingSwitch {
     fn nothing(reason: Reason) -> Self {
-        Self { from: None, wanted: None, forced: false, reason, trouble: None, drained: None }
+        Self {
+            from: None,
+            wanted: None,
+            forced: false,
+            reason,
+            trouble: None,
+            drained: None,
+            resumable: None,
+        }
     }
-}
 
-impl PendingSwitch {
     /// Whether the cluster that is left could serve on.
     fn is_planned(&self) -> bool {
         let must = matches!(self.reason, Reason::QuorumLost | Reason::QuorumBack | Reason::Start);
@@ -281,6 +296,7 @@ impl Machine {
             seen: HashMap::new(),
             phase: Phase::Closed(None),
             parting: None,
+            settles: false,
             consumer_phase: ConsumerPhase::Together,
             epoch_base: 0,
             term: 0,
@@ -386,7 +402,8 @@ impl Machine {
             Input::Behind { generation } if generation == self.since => self.stay(),
             Input::Behind { .. } => {}
             Input::Fenced { generation } => self.pass_consumers_fence(generation, moment.now),
-            Input::TransactionsEnded => self.end_transactions(moment.now),
+            Input::TransactionsEnded => self.end_wait(None, moment.now),
+            Input::Settled { generation } => self.end_wait(Some(generation), moment.now),
             Input::Read { .. } | Input::Committed { .. } => self.note_drain(&input),
             Input::Timer => self.expire_fence(moment.now),
         }
@@ -481,10 +498,7 @@ impl Machine {
                     self.part(to, Reason::Failback, moment)
                 }
                 Some((to, reason)) if reason != Reason::Failback => self.leave(to, reason, trouble, moment),
-                _ => match self.parted(moment.now) {
-                    Some((to, reason)) => self.leave(Some(to), reason, None, moment),
-                    None => self.follow(moment),
-                },
+                _ => self.advance_parting(moment).unwrap_or_else(|| self.follow(moment)),
             },
             Phase::Closing(..) => Vec::new(),
             Phase::Closed(None) => match self.first_eligible() {
@@ -514,13 +528,15 @@ impl Machine {
     ) -> Vec<Action> {
         let from = self.active().cloned();
         self.parting = None;
+        // Without a next cluster, and after a drain has begun, clients have seen other epochs.
+        let resumable = (wanted.is_some() && !self.trailing()).then_some((self.since, self.epoch_base));
         let interrupted = self.interrupt_drain(moment.now);
         let drained = self.term_to_drain(wanted.as_ref(), reason);
         if self.since > 0 {
             self.epoch_base = self.base_above(moment);
         }
         self.since = next(moment.generation);
-        let left = PendingSwitch { from, wanted, forced: false, reason, trouble, drained };
+        let left = PendingSwitch { from, wanted, forced: false, reason, trouble, drained, resumable };
         let patience = if left.is_planned() { self.rules.catch_up } else { Duration::ZERO };
         self.phase = Phase::Closing(left, moment.now + FENCE_WAIT + patience);
         interrupted.into_iter().chain([Action::Fence { generation: self.since }]).collect()
@@ -544,7 +560,7 @@ impl Machine {
                 return self.fence_all(left, moment);
             }
         }
-        let PendingSwitch { from, wanted, forced, reason, trouble, drained } = left;
+        let PendingSwitch { from, wanted, forced, reason, trouble, drained, .. } = left;
         let promised = wanted.is_some();
         let wanted = wanted.filter(|w| possible(w, forced));
         let report =

@@ -38,6 +38,9 @@ pub struct Phases {
     pub(super) epoch_base: i32,
     /// A planned switch that waits for transactions.
     pub(super) parting: Option<(Arc<str>, Reason)>,
+    /// As [`Machine::settling`].
+    #[serde(default)]
+    pub(super) settling: Option<u64>,
     /// The switch that has begun.
     pub(super) pending: Option<PendingSwitch>,
     /// As [`Machine::fence`].

@@ -66,7 +66,7 @@ pub enum Lease {
     Expired,
     /// etcd is lost, and clients are served with the last decisions: `on_state_loss: serve`.
     ServingWithout,
-    /// etcd is lost, and clients are refused: `on_state_loss: fence`.
+    /// etcd is lost, and clients are refused: `on_state_loss: fence`, or the others have switched.
     Fenced,
 }
 
@@ -94,6 +94,8 @@ pub struct Member {
     recent: VecDeque<(u64, Now)>,
     /// No permit for an older generation is valid any more.
     settled: u64,
+    /// The others have switched since the last view.
+    has_missed_switch: bool,
 }
 
 impl Member {
@@ -113,6 +115,7 @@ impl Member {
             serves_from: None,
             recent: VecDeque::new(),
             settled: 0,
+            has_missed_switch: false,
         }
     }
 
@@ -154,7 +157,16 @@ impl Member {
         if now >= serves_from && view.instances.values().all(|report| report.confirmed <= self.newest) {
             self.until = renewed + FLEET_PERMIT;
         }
-        (self.view, self.failures) = (view, 0);
+        (self.view, self.failures, self.has_missed_switch) = (view, 0, false);
+    }
+
+    /// The others have switched without this instance. It no longer serves without etcd, until it has read the state again.
+    pub fn on_missed_switch(&mut self) {
+        self.has_missed_switch = true;
+    }
+
+    fn serves_without(&self) -> bool {
+        self.on_state_loss == OnStateLoss::Serve && self.failures >= FAILURES && !self.has_missed_switch
     }
 
     /// etcd answers, but another process has the state or this instance's name. That is no loss of etcd.
@@ -177,15 +189,14 @@ impl Member {
         match self.on_state_loss {
             _ if self.ticked < self.until => Lease::Held,
             _ if self.failures < FAILURES => Lease::Expired,
-            OnStateLoss::Serve => Lease::ServingWithout,
-            OnStateLoss::Fence => Lease::Fenced,
+            OnStateLoss::Serve if !self.has_missed_switch => Lease::ServingWithout,
+            _ => Lease::Fenced,
         }
     }
 
     /// Until when clients may be served if there is no further tick.
     pub fn serves_until(&self) -> Now {
-        let serves_without = self.on_state_loss == OnStateLoss::Serve && self.failures >= FAILURES;
-        if serves_without { self.until.max(self.ticked + FLEET_PAUSE) } else { self.until }
+        if self.serves_without() { self.until.max(self.ticked + FLEET_PAUSE) } else { self.until }
     }
 
     /// The leader, as far as this instance can know.

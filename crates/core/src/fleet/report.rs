@@ -46,6 +46,8 @@ pub struct Vote {
 pub struct ChainReport {
     /// The instance holds new transactions back, and none is open.
     pub transactions_ended: bool,
+    /// The last generation at which the instance has settled: none of its produces is in flight.
+    pub settled: u64,
     /// The generation of the switch whose consumer drain is in progress, and its progress.
     pub drain: Option<(u64, Progress)>,
 }

@@ -127,6 +127,7 @@ fn a_follower_is_in_the_phase_of_its_leader_after_any_steps() {
         let (mut random, mut generation) = (Seeded(seed), 0);
         let [mut leader, mut follower] =
             [(); 2].map(|()| Machine::new(chain.clone(), FailoverConfig::default()));
+        leader.set_settles(true);
         for now in (0..200).map(|step| ms(step * 300)) {
             let moment = &mut Moment { now, generation: &mut generation, max_epoch: 3 };
             let (cluster, standing) = (random.pick(&chain), random.pick(&[Quorum, Quorum, Quorum, Lost]));

@@ -97,6 +97,7 @@ impl Session {
             self.abandon(peer, &link, now, out);
         }
         for id in self.pipeline.ids() {
+            self.detach_if_fenced(id);
             if self.incoming.as_ref().is_some_and(|i| i.is(id)) {
                 // It is answered when all of it has come.
                 continue;
@@ -126,6 +127,15 @@ impl Session {
             }
         }
         self.flush(now, out);
+    }
+
+    /// A request ends after a fence even if the same term goes on then, as in a fleet without etcd: its link is gone.
+    fn detach_if_fenced(&mut self, id: ExchangeId) {
+        let chain = self.virtual_cluster.home();
+        if let Some(exchange) = self.pipeline.get_mut(id).filter(|exchange| chain.waits(exchange.side)) {
+            // No term has this generation.
+            exchange.since = exchange.since.map(|_| u64::MAX);
+        }
     }
 
     /// Whether the cluster that a request was routed to serves its side no more, and the answer that says so can be given: while

@@ -1,4 +1,4 @@
-//! Before a planned switch with one log per partition, the old cluster answers the produces in flight.
+//! Before a planned switch the old cluster answers the produces in flight.
 
 use crate::{
     bodies::{errors, fetch, good, produce},
@@ -34,4 +34,19 @@ fn produces_in_flight_are_answered_and_no_other_request_begins() {
     rig.fence();
     rig.switch();
     assert!(rig.session.accepts());
+}
+
+#[test]
+fn a_produce_that_a_fence_has_cut_is_refused_when_the_same_term_goes_on() {
+    let mut rig = Rig::new();
+    let before = rig.seen(rig.view.home().active.clone(), false);
+    rig.ask(0, 9, &produce(ONE, -1, None));
+    rig.sent_one();
+    rig.fence();
+
+    let mut out = Output::default();
+    rig.session.adopt(Arc::new(before), rig.now, &mut out);
+
+    assert!(!out.replies.is_empty() && out.close.is_none());
+    assert_eq!(rig.session.in_flight(), 0);
 }

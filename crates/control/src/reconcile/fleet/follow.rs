@@ -43,12 +43,14 @@ impl Reconciler {
         for (chain, notes) in self.chains.iter_mut().zip(&fleet.chains) {
             let stored = fleet.state.chains.get(&chain.id).unwrap_or(&nothing);
             let saved = &stored.failover;
-            // Without etcd a wait for transactions ends at once, and a drain when `end_drains` says so. Both end as at a restart.
-            let is_alone = fleet.member.lease() == Lease::ServingWithout && saved.active.is_some();
-            let keeps_phases = if saved.trailing { notes.ended_alone != saved.since } else { !is_alone };
-            let phases = saved.phases.clone().filter(|_| keeps_phases);
+            // Without etcd a drain lasts until `end_drains` ends it.
+            let is_alone = match saved.trailing {
+                true => notes.ended_alone == saved.since,
+                false => fleet.member.lease() == Lease::ServingWithout,
+            };
+            let saved = if is_alone { saved.without_etcd() } else { saved.clone() };
             let point = chain.handover.point.generation;
-            chain.adopt(&Saved { phases, ..saved.clone() }, stored, &self.clusters, now);
+            chain.adopt(&saved, stored, &self.clusters, now);
             if chain.handover.point.generation > point && !chain.replication.keeps_offsets() {
                 let (groups, point) = (chain.handover.groups.clone(), chain.handover.point.clone());
                 self.around.tasks.tracker.spawn_blocking(move || groups.keep(&point));

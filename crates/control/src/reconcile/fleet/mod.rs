@@ -7,6 +7,7 @@
 mod commands;
 mod follow;
 mod lead;
+mod witness;
 
 use super::{
     chain::Chain,
@@ -61,7 +62,7 @@ impl Reconciler {
             proposed: 0,
             retry_at: Now::ZERO,
             wake_at: Now::ZERO,
-            chains: vec![ChainNotes::default(); self.chains.len()],
+            chains: self.chains.iter().map(|_| ChainNotes::default()).collect(),
             commands: Commands::default(),
             deferred: Vec::new(),
             figures: Figures::default(),
@@ -84,13 +85,16 @@ impl Reconciler {
         }
     }
 
-    fn on_reading(&mut self, Reading { view, renewed, stored, facts }: Reading) {
+    fn on_reading(&mut self, Reading { view, renewed, stored, facts, has_newcomer }: Reading) {
         let Some(fleet) = &mut self.fleet else { return };
         let now = self.around.clock.now();
         for (name, fact) in &facts {
             fleet.journals.get(name).into_iter().for_each(|journal| journal.supersede(fact));
             let chains = self.chains.iter().filter(|chain| *chain.id.name() == **name);
             chains.for_each(|chain| chain.handover.learn(fact, now));
+        }
+        if has_newcomer {
+            self.chains.iter().for_each(|chain| chain.handover.members.share_all());
         }
         for cluster in &mut self.clusters {
             let votes =
@@ -164,6 +168,7 @@ impl Reconciler {
         }
         (0..self.chains.len()).for_each(|at| self.check_fleet(at));
         self.propose();
+        (0..self.chains.len()).for_each(|at| self.update_witnesses(at));
         self.answer_commands();
         self.learn_topics();
         self.release_facts();
@@ -187,7 +192,7 @@ impl Reconciler {
             Lease::Held => tracing::info!("this instance has a lease, and serves clients"),
             Lease::Expired => tracing::warn!("the lease has ended: {why}. Clients wait"),
             Lease::ServingWithout => tracing::error!("{why}. Traffic continues, but no switch is possible"),
-            Lease::Fenced => tracing::error!("{why}. Clients are refused (`on_state_loss: fence`)"),
+            Lease::Fenced => tracing::error!("{why}. Clients are refused until etcd answers"),
         }
         if lease == Lease::ServingWithout || before == Lease::ServingWithout {
             self.adopt_decisions();
@@ -267,7 +272,10 @@ impl Reconciler {
             |(chain, notes)| {
                 let transactions_ended =
                     chain.machine.parting().is_some() && chain.open_transactions(now) == 0;
-                (chain.id.name().into(), ChainReport { transactions_ended, drain: notes.drain })
+                (
+                    chain.id.name().into(),
+                    ChainReport { transactions_ended, settled: chain.settled, drain: notes.drain },
+                )
             },
         );
         let Commands { waiting, answers, .. } = &fleet.commands;

@@ -71,6 +71,8 @@ pub(crate) struct Reading {
     pub(crate) stored: Stored,
     /// New facts of other instances with the names of their chains, oldest first.
     pub(crate) facts: Vec<(Arc<str>, Fact)>,
+    /// An instance has registered since the last reading, perhaps this one. Facts have not reached it, or were lost with its lease.
+    pub(crate) has_newcomer: bool,
 }
 
 /// The state in etcd. Without one it is the default.

@@ -14,6 +14,18 @@ impl Members {
         self.table().journal = Some(journal);
     }
 
+    /// Notes all members for an instance that is new. It has to remove the stale ones when their group returns through it.
+    pub fn share_all(&self) {
+        let table = self.table();
+        let Some(journal) = &table.journal else { return };
+        for ((cluster, name), group) in table.groups.iter() {
+            for Member { id, since, standing, .. } in &group.members {
+                let member = (cluster.clone(), name.clone(), id.as_str().into());
+                journal.note(Fact::JoinedEarlier(member, *since, heartbeat_api(*standing)));
+            }
+        }
+    }
+
     /// Consumers moved to another cluster in this generation: whoever joined on one of these clusters before has to join again. Sessions
     /// note that too, but an instance may have had no session, or have missed a term.
     pub fn moved<'a>(&self, clusters: impl Iterator<Item = &'a Arc<str>>, generation: u64) {
@@ -34,7 +46,10 @@ impl Members {
         {
             self.resets.hold(group, now);
         }
-        let (Fact::Joined((cluster, group, id), ..) | Fact::Left((cluster, group, id))) = fact else {
+        let (Fact::Joined((cluster, group, id), ..)
+        | Fact::JoinedEarlier((cluster, group, id), ..)
+        | Fact::Left((cluster, group, id))) = fact
+        else {
             return;
         };
         self.set_time(now);
@@ -44,8 +59,8 @@ impl Members {
         let members = &mut of_group.members;
         let is_known = |since: u64| members.iter().any(|m| *m.id == **id && m.since >= since);
         match *fact {
-            Fact::Joined(_, since, _) if is_known(since) => {}
-            Fact::Joined(_, since, api) => {
+            Fact::Joined(_, since, _) | Fact::JoinedEarlier(_, since, _) if is_known(since) => {}
+            Fact::Joined(_, since, api) | Fact::JoinedEarlier(_, since, api) => {
                 members.retain(|m| *m.id != **id);
                 if members.len() >= limits::MEMBERS_OF_GROUP {
                     members.remove(0);
@@ -63,8 +78,11 @@ impl Members {
 impl Table {
     pub(super) fn share_join(&self, (cluster, group): &super::Key, id: &str, since: u64, standing: Standing) {
         let Some(journal) = &self.journal else { return };
-        let api = if let Standing::Heartbeats(api) = standing { Some(api.0) } else { None };
-        journal.note(Fact::Joined((cluster.clone(), group.clone(), id.into()), since, api));
+        journal.note(Fact::Joined(
+            (cluster.clone(), group.clone(), id.into()),
+            since,
+            heartbeat_api(standing),
+        ));
     }
 
     pub(super) fn share_leave(&self, (cluster, group): &super::Key, id: &str) {
@@ -72,4 +90,8 @@ impl Table {
             journal.note(Fact::Left((cluster.clone(), group.clone(), id.into())));
         }
     }
+}
+
+fn heartbeat_api(standing: Standing) -> Option<i16> {
+    if let Standing::Heartbeats(api) = standing { Some(api.0) } else { None }
 }

@@ -59,3 +59,25 @@ fn meanwhile_only_force_is_obeyed() {
     let actions = world.command(switch(true)).expect("decided");
     assert!(matches!(actions[..], [Action::Fence { .. }]), "{actions:?}");
 }
+
+#[test]
+fn the_fence_waits_for_produces_until_they_are_answered_time_is_over_or_quorum_is_lost() {
+    let ends: [fn(&mut World, u64) -> Vec<Action>; 3] = [
+        |world, generation| world.step(Input::Settled { generation }),
+        |world, _| world.at(crate::limits::SETTLE_WAIT),
+        |world, _| world.standing("a", Standing::Lost),
+    ];
+    for end in ends {
+        let mut world = world();
+        world.machine.set_settles(true);
+        world.command(switch(false)).expect("decided");
+        let [Action::Announce { generation }] = world.step(Input::TransactionsEnded)[..] else {
+            panic!("it does not settle")
+        };
+        assert_eq!(world.step(Input::TransactionsEnded), vec![]);
+        assert_eq!(world.step(Input::Settled { generation: generation - 1 }), vec![]);
+        assert_eq!((world.active(), world.machine.settling()), (Some("a"), Some(generation)));
+        assert!(matches!(end(&mut world, generation)[..], [Action::Fence { .. }]));
+        assert_eq!(world.machine.settling(), None);
+    }
+}

@@ -8,7 +8,7 @@ use pointsman_core::{
     Now,
     config::{Decide, Failback, FailoverConfig},
     failover::{Command, Input, Machine, Moment, Saved},
-    fleet::{Member, Permission, Permit, Report, View, Vote},
+    fleet::{Lease, Member, Permission, Permit, Report, View, Vote},
     health::Standing,
     limits::{ETCD_LEASE, ETCD_RENEWAL, ETCD_TIMEOUT, FLEET_PERMIT},
 };
@@ -42,6 +42,7 @@ pub(super) struct Instance {
     pub(super) alone_for: Duration,
     process: usize,
     is_blind: bool,
+    serves_without: bool,
     clock: Now,
     /// What the clock adds in each step.
     rate: Duration,
@@ -78,6 +79,7 @@ impl Instance {
             alone_for: Duration::ZERO,
             process: world.rng.below(usize::MAX),
             is_blind: world.has_blind_instance && number == 0,
+            serves_without: false,
             clock,
             rate: STEP * [95, 98, 100][world.rng.below(3)] / 100,
             member: Member::new(number.to_string().into(), decide, world.on_state_loss, clock),
@@ -94,8 +96,9 @@ impl Instance {
         }
     }
 
+    /// Whether the last state that it has read has an active cluster, or a switch from one to another.
     pub(super) fn has_cluster(&self) -> bool {
-        self.published.1.is_some()
+        self.published.1.is_some() || self.machine.planned().is_some()
     }
 
     /// Lets time pass, and returns the acknowledgement that the connection delivers.
@@ -133,6 +136,10 @@ impl Instance {
         (0..3).for_each(|_| self.advance_round(world));
         let has_failed = self.proposed.1.is_some_and(|deadline| deadline <= world.now);
         if self.leading.is_some() && (self.leading != self.member.leads() || has_failed) {
+            self.follow(world);
+        }
+        let serves_without = self.member.lease() == Lease::ServingWithout;
+        if std::mem::replace(&mut self.serves_without, serves_without) != serves_without {
             self.follow(world);
         }
         let margin = if world.has(Guard::Margin) { Duration::ZERO } else { ETCD_LEASE - FLEET_PERMIT };
@@ -226,8 +233,10 @@ impl Instance {
 
     fn follow(&mut self, world: &mut World) {
         (self.leading, self.proposed.1) = (None, None);
-        self.machine.adopt(&self.stored.1, self.clock);
-        self.publish(self.stored.clone(), world);
+        let (generation, saved) = self.stored.clone();
+        let saved = if self.member.lease() == Lease::ServingWithout { saved.without_etcd() } else { saved };
+        self.machine.adopt(&saved, self.clock);
+        self.publish((generation, saved), world);
     }
 
     fn publish(

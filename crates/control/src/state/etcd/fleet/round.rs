@@ -20,7 +20,7 @@ use pointsman_core::{
     limits::{ETCD_LEASE, ETCD_RENEWAL},
 };
 use serde_json::Value;
-use std::{sync::Arc, time::Duration};
+use std::{collections::BTreeSet, sync::Arc, time::Duration};
 use tokio::task::spawn_blocking;
 
 /// Deadline of a request to one member. The next member is asked before the permit ends.
@@ -41,13 +41,15 @@ pub(super) struct Rounds {
     stored: Stored,
     chunks: Chunks,
     facts: Facts,
+    /// The leases of the instances at the last reading.
+    leases: BTreeSet<String>,
 }
 
 impl Rounds {
     pub(super) fn new(space: Arc<Space>, name: Arc<str>) -> Self {
         let facts = Facts::new(&space.prefix, &name);
         let (lease, renewed, written, stored, chunks) = Default::default();
-        Self { space, name, lease, renewed, written, stored, chunks, facts }
+        Self { space, name, lease, renewed, written, stored, chunks, facts, leases: BTreeSet::new() }
     }
 
     fn key(&self) -> String {
@@ -80,7 +82,17 @@ impl Rounds {
                 continue;
             }
             let (renewed, stored, facts) = (self.renewed, self.stored.clone(), self.facts.take());
-            return Ok(Reading { view, renewed, stored, facts });
+            let before = std::mem::replace(
+                &mut self.leases,
+                instances.kvs.iter().map(|entry| entry.lease.clone()).collect(),
+            );
+            return Ok(Reading {
+                view,
+                renewed,
+                stored,
+                facts,
+                has_newcomer: !self.leases.is_subset(&before),
+            });
         }
         Err(EtcdProblem::Unreadable("the fleet changed each time while it was read".into()))
     }

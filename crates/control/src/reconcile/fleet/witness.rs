@@ -1,0 +1,140 @@
+//! The list of a chain's last switches in a topic of each of its clusters, with `on_state_loss: serve`.
+//!
+//! An instance without etcd cannot tell whether the others still decide. But it can only do harm while it reaches a cluster, so it reads
+//! the list there, and stops serving if it has missed a switch. The list never says which cluster to use.
+
+use super::super::{
+    events::{Event, Events},
+    reconciler::Reconciler,
+};
+use crate::{
+    chain_id::ChainId,
+    copies::{Partition, topic},
+    kafka::CallError,
+    state::{State, lock::own_name},
+};
+use pointsman_core::{config::OnStateLoss, fleet::Lease, snapshot::Snapshot};
+use pointsman_socket::Dialer;
+use std::{sync::Arc, time::Duration};
+use tokio::{sync::watch, time::sleep};
+use tokio_util::sync::CancellationToken;
+
+/// Time between two reads without etcd, and the first pause after a failure.
+const POLL: Duration = Duration::from_millis(200);
+/// Failures in a row before one is logged: a new topic needs a moment until it has a leader.
+const TOLERATED: u32 = 5;
+
+/// The generation and Unix time of a switch. The time tells it from those of another fleet, or of a state that was deleted.
+type SwitchId = (u64, u64);
+
+/// Keeps the list on one cluster up to date.
+struct Witness {
+    chain: ChainId,
+    cluster: Arc<str>,
+    topic: Arc<str>,
+    /// Newest first, never empty.
+    switches: Vec<SwitchId>,
+    dialer: Dialer,
+    snapshots: watch::Receiver<Arc<Snapshot>>,
+    partition: Option<Partition>,
+    is_written: bool,
+}
+
+impl Reconciler {
+    /// Starts the tasks of a chain anew after a switch, and when etcd goes or comes.
+    pub(super) fn update_witnesses(&mut self, at: usize) {
+        let Some(fleet) = self.fleet.as_mut().filter(|f| f.config.on_state_loss == OnStateLoss::Serve) else {
+            return;
+        };
+        let (chain, notes) = (&self.chains[at], &mut fleet.chains[at]);
+        let Some((newest, _)) = switches(&fleet.state, &chain.id).next() else { return };
+        let is_alone = fleet.member.lease() == Lease::ServingWithout;
+        let purpose = (newest, is_alone);
+        if chain.clusters.len() < 2 || notes.witnesses.as_ref().is_some_and(|(known, _)| *known == purpose) {
+            return;
+        }
+        let stop = CancellationToken::new();
+        for cluster in &chain.clusters {
+            let witness = Witness {
+                chain: chain.id.clone(),
+                cluster: cluster.clone(),
+                topic: format!("{}-switches", topic(&chain.id)).into(),
+                switches: switches(&fleet.state, &chain.id).collect(),
+                dialer: self.around.dialer.of(cluster),
+                snapshots: self.snapshots.subscribe(),
+                partition: None,
+                is_written: false,
+            };
+            let run =
+                stop.clone().run_until_cancelled_owned(Box::pin(witness.run(is_alone, self.events.clone())));
+            self.around.tasks.spawn(async move { run.await.unwrap_or_default() });
+        }
+        notes.witnesses = Some((purpose, stop.drop_guard()));
+    }
+
+    pub(in super::super) fn on_missed_switch(&mut self, chain: &ChainId, known: u64) {
+        let Some(fleet) = &mut self.fleet else { return };
+        if switches(&fleet.state, chain).next().is_some_and(|(newest, _)| newest == known) {
+            if fleet.member.lease() == Lease::ServingWithout {
+                tracing::error!(
+                    virtual_cluster = chain.name(),
+                    "the fleet has switched without this instance"
+                );
+            }
+            fleet.member.on_missed_switch();
+        }
+    }
+}
+
+/// The stored activations of a chain, newest first.
+fn switches<'a>(state: &'a State, chain: &ChainId) -> impl Iterator<Item = SwitchId> + use<'a> {
+    let history = state.chains.get(chain).into_iter().flat_map(|chain| chain.switches.iter().rev());
+    history.filter(|switch| switch.to.is_some()).map(|switch| (switch.generation, switch.at_ms))
+}
+
+impl Witness {
+    /// With etcd this ends when the list is written.
+    async fn run(mut self, is_alone: bool, events: Events) {
+        let mut failures = 0_u32;
+        loop {
+            match self.compare().await {
+                Ok(true) => return events.send(Event::MissedSwitch(self.chain, self.switches[0].0)),
+                Ok(false) if !is_alone => return,
+                Ok(false) => failures = 0,
+                Err(error) => {
+                    failures = failures.saturating_add(1);
+                    if failures == TOLERATED {
+                        tracing::warn!(
+                            cluster = &*self.cluster,
+                            "topic {}: {error}. An instance without etcd cannot learn of switches from this cluster",
+                            self.topic
+                        );
+                    }
+                }
+            }
+            sleep(POLL * (1 << failures.min(if is_alone { 2 } else { 7 }))).await;
+        }
+    }
+
+    /// Writes the list if the cluster lacks the newest switch. Returns whether it has a later one.
+    async fn compare(&mut self) -> Result<bool, CallError> {
+        let mut partition = match self.partition.take() {
+            Some(partition) => partition,
+            None => {
+                let cluster =
+                    self.snapshots.borrow().clusters.iter().find(|c| c.name == self.cluster).cloned();
+                Partition::create(&self.dialer, &cluster.unwrap_or_default().bootstrap, &self.topic).await?
+            }
+        };
+        let text = partition.read_copy().await?.unwrap_or_default();
+        let listed: Vec<SwitchId> = serde_json::from_slice(&text).unwrap_or_default();
+        let later = listed.iter().position(|switch| *switch == self.switches[0]);
+        if later.is_none() && !self.is_written {
+            partition
+                .write_copy(&serde_json::to_vec(&self.switches).unwrap_or_default(), &own_name())
+                .await?;
+        }
+        (self.partition, self.is_written) = (Some(partition), true);
+        Ok(later.is_some_and(|count| count > 0))
+    }
+}
