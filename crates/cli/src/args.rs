@@ -7,6 +7,7 @@ mod demo;
 mod migrate;
 mod offsets;
 mod reset;
+mod run;
 mod state;
 mod tools;
 mod traffic;
@@ -39,6 +40,8 @@ pub(crate) enum Command {
     Run {
         /// The configuration file.
         config: PathBuf,
+        /// Whether to replace a running process.
+        takeover: bool,
     },
     /// Check a configuration file.
     Check {
@@ -145,7 +148,7 @@ pub(crate) fn parse(args: impl IntoIterator<Item = OsString>) -> Result<Command,
         Some(Short('h') | Long("help")) => Ok(Command::Help(HELP)),
         Some(Short('V') | Long("version")) => Ok(Command::Version),
         Some(Value(name)) => match name.to_str() {
-            Some("run") => parse_run(&mut parser).map_err(|e| usage("run", &e)),
+            Some("run") => run::parse(&mut parser).map_err(|e| usage("run", &e)),
             Some("check") => parse_check(&mut parser).map_err(|e| usage("check", &e)),
             Some("status") => parse_status(&mut parser).map_err(|e| usage("status", &e)),
             Some("switch") => parse_switch(&mut parser).map_err(|e| usage("switch", &e)),
@@ -199,18 +202,6 @@ fn parse_help(parser: &mut lexopt::Parser) -> Result<Command, UsageError> {
 
 fn usage(command: &'static str, error: &lexopt::Error) -> UsageError {
     UsageError { problem: error.to_string(), command }
-}
-
-fn parse_run(parser: &mut lexopt::Parser) -> Result<Command, lexopt::Error> {
-    let mut config = None;
-    while let Some(arg) = parser.next()? {
-        match arg {
-            Short('c') | Long("config") => config = Some(parser.value()?.into()),
-            Short('h') | Long("help") => return Ok(Command::Help(HELP_RUN)),
-            other => return Err(other.unexpected()),
-        }
-    }
-    Ok(Command::Run { config: config.map_or_else(default_config, Ok)? })
 }
 
 fn parse_check(parser: &mut lexopt::Parser) -> Result<Command, lexopt::Error> {
@@ -338,22 +329,6 @@ Environment:
   NO_COLOR          Print no colours, if it is set
 
 Exit codes: 0 success, 1 failure, 2 wrong usage. `switch` has one more.
-";
-
-const HELP_RUN: &str = "\
-Run the proxy in the foreground. SIGTERM and SIGINT end it, and give requests in flight 10 seconds.
-
-Usage: pointsman run [-c FILE]
-
-Options:
-  -c, --config FILE  The configuration file (docs/configuration.md)
-  -h, --help         Print this help
-
-SIGHUP reloads the configuration file: all changes or, if one needs a restart, none.
-The log goes to standard error. RUST_LOG sets its level, e.g. RUST_LOG=debug.
-
-Example:
-  pointsman run -c pointsman.yaml
 ";
 
 const HELP_CHECK: &str = "\

@@ -25,6 +25,7 @@ mod service;
 mod state;
 mod status;
 mod switch;
+mod takeover;
 mod top;
 mod traffic;
 mod users;
@@ -60,7 +61,7 @@ fn main() -> ExitCode {
         Ok(Command::Convert(args)) => convert::run(&args),
         Ok(Command::Completions(shell)) => say(&manual::script(shell)),
         Ok(Command::Man) => say(&manual::page()),
-        Ok(Command::Run { config }) => run_proxy(&config),
+        Ok(Command::Run { config, takeover }) => run_proxy(&config, takeover),
         #[cfg(feature = "demo")]
         Ok(Command::Demo(args)) if args.traffic => demo::traffic::run(args.json),
         #[cfg(feature = "demo")]
@@ -80,14 +81,14 @@ fn main() -> ExitCode {
 }
 
 /// Reads the configuration first: it says how to log.
-fn run_proxy(file: &Path) -> ExitCode {
+fn run_proxy(file: &Path, takeover: bool) -> ExitCode {
     let loaded = load_shown(file);
     let log = log::start("info", loaded.as_ref().map_or(LogFormat::Text, |(config, _)| config.log.format));
     log.take_panics();
     let (why, code) = match loaded {
         Err(fault @ LoadError::Invalid(_)) => (fault.to_string(), service::misconfigured()),
         Err(fault) => (fault.to_string(), ExitCode::FAILURE),
-        Ok((config, shown)) => match run::run(config, file, shown) {
+        Ok((config, shown)) => match run::run(config, file, shown, takeover) {
             Ok(()) => return ExitCode::SUCCESS,
             Err(why) => (why, ExitCode::FAILURE),
         },

@@ -1,6 +1,9 @@
 //! `pointsman run`: parse → build → spawn → wait → drain with a deadline; the log says which of them ended it.
 
-use crate::service;
+use crate::{
+    service,
+    takeover::{self, Predecessor},
+};
 use pointsman_control::{
     self as control, ControlPlane, Fence, Startup,
     api::{self, Access, Api, AuditError},
@@ -9,13 +12,14 @@ use pointsman_control::{
     reload::Reloader,
 };
 use pointsman_core::{
-    config::{Config, Shown},
+    config::{Config, Shown, StateConfig},
+    limits::SETTLE_WAIT,
     metrics::VirtualClusterMetrics,
     rules,
     snapshot::Snapshot,
 };
 use pointsman_net::{BindError, DataPlane, VirtualListener, fence::Generations};
-use pointsman_socket::{Dialer, listen, raise_limit};
+use pointsman_socket::{Dialer, Ports, raise_limit};
 use std::{
     fmt, io,
     path::{Path, PathBuf},
@@ -24,8 +28,10 @@ use std::{
     time::Duration,
 };
 use tokio::{
-    signal::unix::{SignalKind, signal},
+    net::TcpListener,
+    signal::unix::{Signal, SignalKind, signal},
     sync::{mpsc, watch},
+    task::block_in_place,
 };
 use tokio_util::{sync::CancellationToken, task::TaskTracker};
 use tracing::{error, info, warn};
@@ -35,12 +41,12 @@ const DRAIN: Duration = Duration::from_secs(10);
 /// Signals that may wait for the control plane; more of them say nothing new.
 const SIGNALS: usize = 256;
 
-/// Runs the proxy with the configuration of this file until SIGTERM or SIGINT.
-pub(crate) fn run(config: Config, file: &Path, shown: Shown) -> Result<(), String> {
+/// Runs the proxy with the configuration of this file until SIGTERM, SIGINT or a takeover. `takeover`: it replaces a running process.
+pub(crate) fn run(config: Config, file: &Path, shown: Shown, takeover: bool) -> Result<(), String> {
     #[cfg(feature = "broken")]
     switch_off();
     let runtime = tokio::runtime::Runtime::new().map_err(|e| e.to_string())?;
-    runtime.block_on(serve(config, file, shown))
+    runtime.block_on(serve(config, file, shown, takeover))
 }
 
 /// Switches off what a drill wants to see missed. A binary with this feature is for drills alone.
@@ -59,7 +65,7 @@ fn switch_off() {
 const QUICK: &str =
     "this build is for a first look, not for speed; for production, build with --profile dist";
 
-async fn serve(config: Config, file: &Path, shown: Shown) -> Result<(), String> {
+async fn serve(config: Config, file: &Path, shown: Shown, takeover: bool) -> Result<(), String> {
     if env!("POINTSMAN_BUILD") == "quick" {
         warn!("{QUICK}");
     }
@@ -68,24 +74,52 @@ async fn serve(config: Config, file: &Path, shown: Shown) -> Result<(), String> 
     let mut terminate = signal(SignalKind::terminate()).map_err(|e| e.to_string())?;
     let mut interrupt = signal(SignalKind::interrupt()).map_err(|e| e.to_string())?;
     let started = started(&config, file);
-    let running = Running::start_from(config, file.to_owned(), shown).await.map_err(|e| e.to_string())?;
+    let (opened, ports) = open(&config, takeover).await?;
+    let successor = takeover::offer(config.admin.listen, ports.into_sockets());
+    let running =
+        Running::start_with(config, file.to_owned(), shown, opened).await.map_err(|e| e.to_string())?;
     info!("{started}");
     running
         .tasks
         .spawn(running.stop.clone().run_until_cancelled_owned(service::feed_watchdog(running.handle())));
     service::ready();
-    let ended_by = tokio::select! {
-        _ = terminate.recv() => "SIGTERM",
-        _ = interrupt.recv() => "SIGINT",
+    let (ended_by, drain) = tokio::select! {
+        _ = terminate.recv() => ("SIGTERM".into(), DRAIN),
+        _ = interrupt.recv() => ("SIGINT".into(), DRAIN),
+        // Other clients wait meanwhile, as before a planned switch.
+        pid = successor => (format!("process {pid} takes over"), SETTLE_WAIT),
         by = running.control.replaced() => {
             running.abort().await;
             return Err(format!("{by} has taken over the state: two instances that decide could serve clients from two clusters"));
         }
     };
-    info!("{ended_by}: no new connections; requests in flight have {DRAIN:?}");
+    info!("{ended_by}: no new connections; requests in flight have {drain:?}");
     service::stopping();
-    running.stop().await;
+    running.stop_within(drain).await;
     Ok(())
+}
+
+/// Opens every port. At a takeover the running process is ended only when they are open and the state is readable.
+async fn open(config: &Config, takeover: bool) -> Result<(Opened, Ports), String> {
+    raise_open_files();
+    let (predecessor, ports) =
+        if takeover { Some(Predecessor::find(config.admin.listen).await?) } else { None }.unzip();
+    let mut ports = ports.unwrap_or_default();
+    let opened = Opened::new(config, &mut ports).map_err(|e| e.to_string())?;
+    if let Some(predecessor) = predecessor {
+        let state = block_in_place(|| control::state::reader(config)?.load()).map_err(|e| e.to_string())?;
+        if state.is_none() && config.state != StateConfig::None {
+            return Err("there is no state to take over: use the `state` of the running process".into());
+        }
+        predecessor.replace().await?;
+    }
+    Ok((opened, ports))
+}
+
+fn raise_open_files() {
+    if let Err(error) = raise_limit() {
+        warn!(%error, "the limit of open files cannot be raised");
+    }
 }
 
 /// The first line of the log: what runs, with which file, and where it listens.
@@ -149,6 +183,33 @@ impl fmt::Display for StartError {
     }
 }
 
+/// What a process opens before it takes the state.
+struct Opened {
+    hangup: io::Result<Signal>,
+    listeners: Vec<VirtualListener>,
+    admin: TcpListener,
+    access: Arc<Access>,
+    /// The port of metrics and probes.
+    watched: Option<TcpListener>,
+    health: HealthListeners,
+}
+
+impl Opened {
+    fn new(config: &Config, ports: &mut Ports) -> Result<Self, StartError> {
+        // Before a port is open: a SIGHUP that nobody handles ends the process.
+        let hangup = signal(SignalKind::hangup());
+        let listeners = config.virtual_clusters.iter().map(|v| VirtualListener::bind_in(v, ports));
+        let listeners = listeners.collect::<Result<_, _>>().map_err(StartError::Bind)?;
+        let admin =
+            ports.listen(config.admin.listen).map_err(|e| StartError::Admin(config.admin.listen, e))?;
+        let access = Arc::new(Access::new(&config.admin).map_err(StartError::Audit)?);
+        let mut open = |address| ports.listen(address).map_err(|e| StartError::Metrics(address, e));
+        let watched = config.metrics.map(|metrics| open(metrics.listen)).transpose()?;
+        let health = HealthListeners::bind(config, ports).map_err(StartError::Health)?;
+        Ok(Self { hangup, listeners, admin, access, watched, health })
+    }
+}
+
 /// A running process: both planes and what connects them.
 pub(crate) struct Running {
     control: ControlPlane,
@@ -166,23 +227,18 @@ impl Running {
 
     /// Opens every port, then starts both planes.
     pub(crate) async fn start_from(config: Config, file: PathBuf, shown: Shown) -> Result<Self, StartError> {
-        // Before a port is open: a SIGHUP that nobody handles ends the process.
-        let hangup = signal(SignalKind::hangup());
-        if let Err(error) = raise_limit() {
-            warn!(%error, "the limit of open files cannot be raised");
-        }
-        let listeners: Vec<VirtualListener> = config
-            .virtual_clusters
-            .iter()
-            .map(VirtualListener::bind)
-            .collect::<Result<_, _>>()
-            .map_err(StartError::Bind)?;
-        let admin_address = config.admin.listen;
-        let admin = listen(admin_address).map_err(|e| StartError::Admin(admin_address, e))?;
-        let access = Arc::new(Access::new(&config.admin).map_err(StartError::Audit)?);
-        let open = |address| listen(address).map_err(|e| StartError::Metrics(address, e));
-        let watched = config.metrics.map(|metrics| open(metrics.listen)).transpose()?;
-        let health = HealthListeners::bind(&config).await.map_err(StartError::Health)?;
+        raise_open_files();
+        let opened = Opened::new(&config, &mut Ports::default())?;
+        Self::start_with(config, file, shown, opened).await
+    }
+
+    async fn start_with(
+        config: Config,
+        file: PathBuf,
+        shown: Shown,
+        opened: Opened,
+    ) -> Result<Self, StartError> {
+        let Opened { hangup, listeners, admin, access, watched, health } = opened;
         let metrics: Vec<(Arc<str>, Arc<VirtualClusterMetrics>)> =
             config.virtual_clusters.iter().map(|v| (v.name.clone(), Arc::default())).collect();
         let generations = Arc::new(Generations::default());
@@ -256,7 +312,11 @@ impl Running {
     /// Stores the state, stops accepting, drains, and ends every task. Draining may take longer than whoever stops the process waits
     /// before he kills it: `docker stop` waits 10 s.
     pub(crate) async fn stop(self) {
-        let ((), cut) = tokio::join!(self.control.save(), self.data.shut_down(DRAIN));
+        self.stop_within(DRAIN).await;
+    }
+
+    async fn stop_within(self, drain: Duration) {
+        let ((), cut) = tokio::join!(self.control.save(), self.data.shut_down(drain));
         if cut > 0 {
             warn!("{cut} connections were cut at the deadline");
         }

@@ -33,7 +33,12 @@ pub(crate) async fn feed_watchdog(handle: Handle) {
 /// How the process ends when its configuration file has faults, which no restart corrects. Its unit names the code in
 /// `RestartPreventExitStatus`. It is systemd's own (`EXIT_CONFIG` of sysexits.h); elsewhere the process fails as any other.
 pub(crate) fn misconfigured() -> ExitCode {
-    if std::env::var_os("NOTIFY_SOCKET").is_some() { ExitCode::from(78) } else { ExitCode::FAILURE }
+    if is_supervised() { ExitCode::from(78) } else { ExitCode::FAILURE }
+}
+
+/// Whether systemd has started this process.
+pub(crate) fn is_supervised() -> bool {
+    std::env::var_os("NOTIFY_SOCKET").is_some()
 }
 
 fn notify_manager(state: NotifyState<'_>) {

@@ -19,7 +19,7 @@ use pointsman_core::{
     config::Config,
     status::{ClusterStatus, Status},
 };
-use pointsman_socket::listen;
+use pointsman_socket::Ports;
 use std::{fmt, io, net::SocketAddr, sync::Arc};
 use tokio::net::TcpListener;
 use tokio_util::{sync::CancellationToken, task::TaskTracker};
@@ -53,13 +53,13 @@ impl HealthListeners {
     ///
     /// # Errors
     /// A port is in use or not allowed.
-    pub async fn bind(config: &Config) -> Result<Self, ListenError> {
+    pub fn bind(config: &Config, ports: &mut Ports) -> Result<Self, ListenError> {
         let mut open = Vec::new();
         for cluster in &config.clusters {
             for address in &cluster.health_listeners {
                 let failed =
                     |source| ListenError { cluster: cluster.name.clone(), address: *address, source };
-                open.push((cluster.name.clone(), listen(*address).map_err(failed)?));
+                open.push((cluster.name.clone(), ports.listen(*address).map_err(failed)?));
             }
         }
         Ok(Self(open))

@@ -260,7 +260,8 @@ async fn health_listeners_answer_200_or_503_by_quorum_on_any_path_and_every_brok
     let address = reserved.local_addr().expect("bound");
     let port = address.port();
     config.clusters[0].health_listeners = vec![address];
-    let listeners = HealthListeners::bind(&config).await.expect("a free port");
+    let listeners =
+        HealthListeners::bind(&config, &mut pointsman_socket::Ports::default()).expect("a free port");
     let control = Control::start(config).await;
     let (tasks, stop) = (TaskTracker::new(), CancellationToken::new());
     listeners.serve(&control.plane.handle(), &tasks, &stop);

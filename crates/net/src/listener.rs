@@ -16,7 +16,7 @@ use pointsman_core::{
     signal::Signal,
     snapshot::Snapshot,
 };
-use pointsman_socket::{Dialer, listen, tls::Watched};
+use pointsman_socket::{Dialer, Ports, tls::Watched};
 use std::{fmt, io, net::SocketAddr, sync::Arc, time::Duration};
 use tokio::{
     net::TcpListener,
@@ -69,6 +69,11 @@ pub struct VirtualListener {
 impl VirtualListener {
     /// Opens all ports or none.
     pub fn bind(config: &VirtualClusterConfig) -> Result<Self, BindError> {
+        Self::bind_in(config, &mut Ports::default())
+    }
+
+    /// The same with ports that pass from one process to the next.
+    pub fn bind_in(config: &VirtualClusterConfig, ports: &mut Ports) -> Result<Self, BindError> {
         let (first, last) = config.ports;
         let rules = config.mode.passthrough();
         let shared_port = rules.map_or(first == last, |rules| rules.sni.is_some());
@@ -76,7 +81,7 @@ impl VirtualListener {
             let address = SocketAddr::new(config.bind, port);
             let slot = (!shared_port).then(|| usize::from(port - first));
             let failed = |source| BindError { address, virtual_cluster: config.name.clone(), source };
-            listen(address).map(|socket| (slot, socket)).map_err(failed)
+            ports.listen(address).map(|socket| (slot, socket)).map_err(failed)
         };
         let sockets = (first..=last).map(open).collect::<Result<_, _>>()?;
         let (name, tls) = (config.name.clone(), config.security.tls.clone());

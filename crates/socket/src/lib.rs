@@ -28,7 +28,7 @@ pub use dial::Dialer;
 pub use encrypt::tls_refusal;
 pub use error::{AccessError, DialError};
 pub use http::{Answer, HttpClient};
-pub use listen::listen;
+pub use listen::{Ports, listen};
 pub use memory::{cgroup_memory_limit, resident_memory};
 pub use options::tune;
 pub use shortage::is_shortage;

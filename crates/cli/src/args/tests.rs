@@ -10,7 +10,7 @@ pub(super) fn of(line: &str) -> Result<Command, String> {
 #[test]
 fn every_command_is_read() {
     let config = PathBuf::from("p.yaml");
-    assert_eq!(of("run -c p.yaml"), Ok(Command::Run { config: config.clone() }));
+    assert_eq!(of("run -c p.yaml"), Ok(Command::Run { config: config.clone(), takeover: false }));
     assert_eq!(of("check --config=p.yaml"), Ok(Command::Check { config: config.clone(), live: false }));
     assert_eq!(of("check --live -cp.yaml"), Ok(Command::Check { config, live: true }));
     let status = |admin: &str, watch, json| {
@@ -99,7 +99,7 @@ fn help_fits_a_terminal_and_names_every_command() {
     let names: Vec<&str> = listed.lines().filter_map(|line| line.split_whitespace().next()).collect();
     assert_eq!(names.join(", "), COMMANDS.replace(" or", ","));
     for (name, text) in [
-        ("run", HELP_RUN),
+        ("run", run::HELP),
         ("check", HELP_CHECK),
         ("status", HELP_STATUS),
         ("switch", HELP_SWITCH),

@@ -30,8 +30,9 @@ pub struct Instance {
     pub process: Process,
     /// Its admin API.
     pub admin: SocketAddr,
+    /// Its configuration file.
+    pub config: PathBuf,
     binary: PathBuf,
-    config: PathBuf,
 }
 
 /// The address of the instance with this number, from 0 on. 127.0.0.1 is left to a load balancer.
@@ -50,13 +51,26 @@ impl Instance {
     pub fn start(binary: &Path, dir: &Path, admin: SocketAddr, text: &str) -> Result<Self, String> {
         let config = dir.join(format!("instance-{}-{}.yaml", admin.ip(), admin.port()));
         cache::write(&config, text)?;
-        Ok(Self { process: spawn(binary, &config)?, admin, binary: binary.to_owned(), config })
+        Ok(Self { process: spawn(binary, &config, &[])?, admin, binary: binary.to_owned(), config })
     }
 
     /// Waits for the end of the process, and starts another one.
     pub fn restart(&mut self) -> Result<(), String> {
         self.process.wait_exit(LIMIT)?;
-        self.process = spawn(&self.binary, &self.config)?;
+        self.process = spawn(&self.binary, &self.config, &[])?;
+        Ok(())
+    }
+
+    /// Replaces the process with `run --takeover`. If the new one fails, the old one stays.
+    pub fn take_over(&mut self) -> Result<(), String> {
+        let mut new = spawn(&self.binary, &self.config, &["--takeover"])?;
+        let exit = wait_for(LIMIT, || {
+            new.try_exit().or_else(|| self.process.try_exit()).ok_or_else(|| "both processes run".into())
+        })?;
+        if !exit.success() {
+            return Err(format!("{exit}\n{}", last_lines(&self.log(), 40)));
+        }
+        self.process = new;
         Ok(())
     }
 
@@ -101,7 +115,7 @@ impl Instance {
     }
 }
 
-fn spawn(binary: &Path, config: &Path) -> Result<Process, String> {
+fn spawn(binary: &Path, config: &Path, options: &[&str]) -> Result<Process, String> {
     let log = config.with_extension("log");
     let output = File::options()
         .create(true)
@@ -109,7 +123,7 @@ fn spawn(binary: &Path, config: &Path) -> Result<Process, String> {
         .open(&log)
         .map_err(|e| format!("{}: {e}", log.display()))?;
     let mut command = Command::new(binary);
-    command.args(["run", "-c"]).arg(config).env("RUST_LOG", "info");
+    command.args(["run", "-c"]).arg(config).args(options).env("RUST_LOG", "info");
     Process::spawn("pointsman", command.stdin(Stdio::null()).stdout(Stdio::null()).stderr(output))
 }
 
