@@ -150,7 +150,10 @@ async fn receive_all(stream: &UnixStream) -> io::Result<Vec<OwnedFd>> {
             (END, _) => return Ok(sockets),
             (SUPERVISED, _) => return Err(supervised()),
             _ => {
-                return Err(io::Error::new(ErrorKind::InvalidData, "its sockets did not arrive; see its log"));
+                return Err(io::Error::new(
+                    ErrorKind::InvalidData,
+                    "its sockets did not arrive; see its log",
+                ));
             }
         }
     }

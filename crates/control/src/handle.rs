@@ -38,6 +38,8 @@ pub enum Request {
     Command(ChainId, Order, oneshot::Sender<Result<Decision, CommandError>>),
     /// Stores the state with everything that is known now.
     Save(oneshot::Sender<Ticket>),
+    /// Asks the other instances of a fleet for their usage, with these parameters at this Unix time.
+    Usage(Box<str>, u64, oneshot::Sender<UsageAnswers>),
     /// A step of a migration in a virtual cluster. The answer comes when it is complete or refused.
     Migrate(Arc<str>, MigrationStep, oneshot::Sender<Result<(), String>>),
 }
@@ -59,6 +61,9 @@ pub enum MigrationStep {
     /// Ends the barrier, and publishes what was stored.
     Release,
 }
+
+/// The other instances of a fleet with their answers to a usage query; `None`: it did not come in time.
+pub type UsageAnswers = Vec<(Arc<str>, Option<String>)>;
 
 /// A command of an operator with its options.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -216,6 +221,19 @@ impl Handle {
     pub async fn logs(&self, name: Arc<str>) -> Result<Result<OneLog, NoLogs>, ShuttingDown> {
         let (reply, answer) = oneshot::channel();
         self.requests.send(Request::Logs(ChainId::home(&name), reply)).await.map_err(|_| ShuttingDown)?;
+        answer.await.map_err(|_| ShuttingDown)
+    }
+
+    pub(crate) async fn usage_of_others(
+        &self,
+        parameters: &str,
+        now_ms: u64,
+    ) -> Result<UsageAnswers, ShuttingDown> {
+        let (reply, answer) = oneshot::channel();
+        self.requests
+            .send(Request::Usage(parameters.into(), now_ms, reply))
+            .await
+            .map_err(|_| ShuttingDown)?;
         answer.await.map_err(|_| ShuttingDown)
     }
 

@@ -3,7 +3,7 @@
 //! Tables note their changes here, without waiting for anything. The control plane sends them through etcd in batches, and applies
 //! those of other instances. To share something new, add a [`Fact`]. Instances skip facts that they do not know.
 
-use crate::limits::FLEET_JOURNAL;
+use crate::{limits::FLEET_JOURNAL, traffic::fleet::Update};
 use serde::{Deserialize, Serialize};
 use std::{
     collections::{BTreeMap, VecDeque},
@@ -35,6 +35,12 @@ pub enum Fact {
     Left(GroupMember),
     /// The commit of this producer's transaction was in flight at a fence.
     InDoubt(i64),
+    /// On a home chain: a change of the limits or circuit breakers of its virtual cluster.
+    Traffic(Box<Update>),
+    /// On any chain: the id of a usage query for all instances, its parameters, and the Unix time that they refer to.
+    UsageAsked(Arc<str>, Box<str>, u64),
+    /// The id of that query, an instance, the index and number of the parts of its answer, and one part.
+    UsageAnswered(Arc<str>, Arc<str>, (usize, usize), Box<str>),
 }
 
 /// Group, topic and partition.
@@ -176,6 +182,8 @@ impl Fact {
             | Self::JoinedEarlier((_, group, id), ..)
             | Self::Left((_, group, id)) => FACT_BYTES + group.len() + id.len(),
             Self::InDoubt(_) => FACT_BYTES,
+            Self::Traffic(update) => FACT_BYTES + serde_json::to_vec(update).map_or(0, |text| text.len()),
+            Self::UsageAsked(_, text, _) | Self::UsageAnswered(.., text) => FACT_BYTES + text.len(),
         }
     }
 }

@@ -67,6 +67,7 @@ async fn given_for(name: &str, status: Status, applied: Applied, access: Access)
                 }
                 Request::Snapshot(reply) => drop(reply),
                 Request::Migrate(.., reply) => drop(reply),
+                Request::Usage(_, _, reply) => drop(reply.send(Vec::new())),
                 Request::Save(reply) => drop(reply),
             }
         }

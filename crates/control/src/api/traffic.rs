@@ -44,14 +44,27 @@ pub(super) fn routes() -> Router<Api> {
 }
 
 async fn usage(State(api): State<Api>, uri: Uri) -> Response {
-    let query = match Query::parse(uri.query().unwrap_or_default(), Clock::unix_ms()) {
+    let (parameters, now_ms) = (uri.query().unwrap_or_default(), Clock::unix_ms());
+    let query = match Query::parse(parameters, now_ms) {
         Ok(query) => query,
         Err(why) => return failure(StatusCode::BAD_REQUEST, &why, Value::Null),
     };
     let turn = QUERIES.acquire().await;
+    let others =
+        if query.is_local { Ok(Vec::new()) } else { api.handle.usage_of_others(parameters, now_ms).await };
+    let Ok(others) = others else {
+        return failure(StatusCode::SERVICE_UNAVAILABLE, "the process is shutting down", Value::Null);
+    };
     let answer = spawn_blocking(move || {
         let _turn = turn;
-        let sums = query.run(&api.metrics)?;
+        let mut sums = query.run(&api.metrics)?;
+        for (instance, answer) in others {
+            if let Err(why) = sums.add(answer.as_deref()) {
+                let why =
+                    format!("instance {instance}: {why}; ask each instance for /v1/usage?scope=instance");
+                return Ok(failure(StatusCode::SERVICE_UNAVAILABLE, &why, Value::Null));
+            }
+        }
         Ok(if sums.is_too_large() {
             let why = format!(
                 "more than {} rows; use fewer dimensions, a longer step or a filter",

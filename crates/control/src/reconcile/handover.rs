@@ -95,6 +95,7 @@ impl Handover {
     /// Applies a fact of another instance.
     pub(crate) fn learn(&self, fact: &Fact, now: Now) {
         match fact {
+            Fact::Traffic(_) | Fact::UsageAsked(..) | Fact::UsageAnswered(..) => {}
             Fact::InDoubt(producer) => self.commits.asked(*producer),
             Fact::Joined((_, group, _), ..) => {
                 self.groups.mark_seen(group, None);

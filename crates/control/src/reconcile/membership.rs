@@ -1,7 +1,7 @@
 //! What the reconcile loop keeps as a member of a fleet. `fleet/` has what it does with it.
 
 use crate::{
-    handle::{CommandError, Decision, Request},
+    handle::{CommandError, Decision, Request, UsageAnswers},
     state::{Journals, Link, State},
 };
 use pointsman_core::{
@@ -10,6 +10,7 @@ use pointsman_core::{
     fleet::{Answer, Forwarded, Lease, Member, Permit, Progress},
     snapshot::Snapshot,
     status::{FleetStatus, InstanceStatus},
+    traffic::fleet::{SharedRules, Update},
 };
 use std::{
     collections::{BTreeMap, VecDeque},
@@ -45,6 +46,7 @@ pub(super) struct Fleet {
     /// By the index of the chain.
     pub(super) chains: Vec<ChainNotes>,
     pub(super) commands: Commands,
+    pub(super) traffic: TrafficNotes,
     /// Requests for the status that wait until a switch is stored or dropped.
     pub(super) deferred: Vec<Request>,
     pub(super) figures: Figures,
@@ -94,6 +96,32 @@ pub(super) struct Waiting {
     pub(super) until: Now,
     pub(super) reply: oneshot::Sender<Result<Decision, CommandError>>,
 }
+
+/// Limits, circuit breakers and usage. Facts wait here for the end of a round, because at the start the rules are not in force yet.
+#[derive(Default)]
+pub(super) struct TrafficNotes {
+    /// By virtual cluster.
+    pub(super) rules: BTreeMap<Arc<str>, SharedRules>,
+    pub(super) received: Vec<(Arc<str>, Update)>,
+    /// An instance needs all commands.
+    pub(super) has_newcomer: bool,
+    /// When the use of budgets is reported next.
+    pub(super) samples_at: Now,
+    /// The usage queries of other instances: id, parameters and Unix time.
+    pub(super) asked: Vec<(Arc<str>, Box<str>, u64)>,
+    /// Those of this instance, by id.
+    pub(super) queries: BTreeMap<Arc<str>, UsageQuery>,
+}
+
+pub(super) struct UsageQuery {
+    /// By instance.
+    pub(super) answers: BTreeMap<Arc<str>, Parts>,
+    pub(super) until: Now,
+    pub(super) reply: oneshot::Sender<UsageAnswers>,
+}
+
+/// The number of parts of a text, and those that have come.
+type Parts = (usize, BTreeMap<usize, Box<str>>);
 
 /// What only operators need.
 #[derive(Default)]

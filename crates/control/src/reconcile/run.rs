@@ -248,6 +248,7 @@ impl Reconciler {
             }
             Request::Snapshot(reply) => drop(reply.send(self.snapshots.borrow().clone())),
             Request::Migrate(name, step, reply) => self.on_migration_step(name, step, reply),
+            Request::Usage(parameters, now_ms, reply) => self.ask_usage(parameters, now_ms, reply),
             Request::Save(reply) => {
                 let _ = reply.send(self.save_all());
             }

@@ -21,6 +21,8 @@ pub(crate) struct Query {
     /// Minutes per row; `None`: one row for the whole range.
     step: Option<u64>,
     pub(crate) is_csv: bool,
+    /// The other instances of a fleet are left out.
+    pub(crate) is_local: bool,
 }
 
 /// The sums of a query.
@@ -36,7 +38,15 @@ impl Query {
     pub(crate) fn parse(text: &str, now_ms: u64) -> Result<Self, String> {
         let now = now_ms / MINUTE_MS;
         let by = vec![column("principal")?, column("topic")?];
-        let mut query = Self { range: 0..now + 1, now, by, filters: Vec::new(), step: None, is_csv: false };
+        let mut query = Self {
+            range: 0..now + 1,
+            now,
+            by,
+            filters: Vec::new(),
+            step: None,
+            is_csv: false,
+            is_local: false,
+        };
         let mut from = None;
         for pair in text.split('&').filter(|pair| !pair.is_empty()) {
             let (key, value) = pair.split_once('=').unwrap_or((pair, ""));
@@ -52,6 +62,8 @@ impl Query {
                 ("step", _) => return Err("`step` must be minute, hour or day".into()),
                 ("format", "json" | "csv") => query.is_csv = value == "csv",
                 ("format", _) => return Err("`format` must be json or csv".into()),
+                ("scope", "fleet" | "instance") => query.is_local = value == "instance",
+                ("scope", _) => return Err("`scope` must be fleet or instance".into()),
                 ("principal", name) if !name.starts_with("User:") => {
                     query.filters.push((column(key)?, format!("User:{name}")));
                 }
@@ -136,7 +148,32 @@ impl Query {
     }
 }
 
+/// What an instance answers to the query of another one: its rows and damaged lines, or why it has none.
+type Answer = Result<(Vec<((u64, String), Counts)>, u64), String>;
+
+/// Answers the query of another instance. Reads files, so it blocks.
+pub(crate) fn answer(parameters: &str, now_ms: u64, metrics: &AllMetrics) -> String {
+    let sums =
+        Query::parse(parameters, now_ms).and_then(|query| query.run(metrics).map_err(|e| e.to_string()));
+    let text = |answer: Answer| serde_json::to_string(&answer).unwrap_or_default();
+    let whole = text(sums.map(|sums| (sums.rows.into_iter().collect(), sums.damaged)));
+    if whole.len() <= limits::FLEET_USAGE {
+        whole
+    } else {
+        text(Err("too many rows to pass through etcd".into()))
+    }
+}
+
 impl Sums {
+    /// Adds the [`answer`] of another instance.
+    pub(crate) fn add(&mut self, answer: Option<&str>) -> Result<(), String> {
+        let answer: Answer = serde_json::from_str(answer.ok_or("no answer")?).map_err(|e| e.to_string())?;
+        let (rows, damaged) = answer?;
+        rows.into_iter().for_each(|(id, counts)| add(self.rows.entry(id).or_default(), &counts));
+        self.damaged = self.damaged.saturating_add(damaged);
+        Ok(())
+    }
+
     pub(crate) fn is_too_large(&self) -> bool {
         self.rows.len() > limits::USAGE_ROWS
     }

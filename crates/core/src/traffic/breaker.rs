@@ -35,7 +35,7 @@ const MIN_SAMPLES: u64 = 10;
 const PROBE_PERIOD_MS: u128 = 1_000;
 
 /// What a breaker does at present.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
 pub enum State {
     /// Everything passes.
     Closed,
@@ -74,7 +74,9 @@ pub struct Status {
     /// Triggers are ignored until then.
     grace_until: Now,
     /// Errors or latency have opened it.
-    for_distress: bool,
+    pub(super) for_distress: bool,
+    /// The counts of the window less those that other instances do not know of, modulo 2^64.
+    shared: Samples,
 }
 
 #[derive(Debug, Default)]
@@ -84,6 +86,15 @@ struct Window {
     responses: AtomicU64,
     errors: AtomicU64,
     late: AtomicU64,
+}
+
+/// The counts of a window.
+pub(super) type Samples = [u64; 5];
+
+impl Window {
+    fn counts(&self) -> [&AtomicU64; 5] {
+        [&self.bytes, &self.throttled, &self.responses, &self.errors, &self.late]
+    }
 }
 
 impl State {
@@ -267,7 +278,35 @@ impl Breaker {
 
     fn begin_window(&self, status: &mut Status, now: Now) {
         status.window_since = now;
-        let Window { bytes, throttled, responses, errors, late } = &self.window;
-        [bytes, throttled, responses, errors, late].iter().for_each(|count| count.store(0, Relaxed));
+        for (count, shared) in self.window.counts().into_iter().zip(&mut status.shared) {
+            *shared = shared.wrapping_sub(count.swap(0, Relaxed));
+        }
+    }
+
+    /// The samples of this instance since the last call.
+    pub(super) fn report(&self) -> Samples {
+        let mut status = lock(&self.status);
+        let counts = self.window.counts().map(|count| count.load(Relaxed));
+        let shared = std::mem::replace(&mut status.shared, counts);
+        std::array::from_fn(|at| counts[at].wrapping_sub(shared[at]))
+    }
+
+    /// Adds the samples of another instance.
+    pub(super) fn learn(&self, samples: Samples) {
+        let mut status = lock(&self.status);
+        for ((count, shared), sample) in self.window.counts().into_iter().zip(&mut status.shared).zip(samples)
+        {
+            count.fetch_add(sample, Relaxed);
+            *shared = shared.wrapping_add(sample);
+        }
+    }
+
+    /// Enters the state that it has on another instance.
+    pub(super) fn follow(&self, state: State, reason: String, for_distress: bool, now: Now) {
+        let mut status = lock(&self.status);
+        if state != self.state() {
+            status.for_distress = for_distress;
+            self.enter(state, reason, &mut status, now);
+        }
     }
 }

@@ -15,14 +15,50 @@ pub(crate) struct Bucket {
     burst: Duration,
     /// When the bucket is full again, in nanoseconds.
     full_at: AtomicU64,
+    /// Tokens that other instances do not know of.
+    unshared: AtomicU64,
+    /// Until when they may not have learned of the last report, in nanoseconds.
+    unknown_until: AtomicU64,
 }
+
+/// The tokens that an instance has taken since its last report, and the nanoseconds until its bucket is full.
+pub(super) type Spending = (u64, u64);
+
+/// Longest time until other instances have taken a report in.
+const REPORT_DELAY: Duration = Duration::from_secs(1);
 
 impl Bucket {
     pub(crate) fn new(rate: u64, burst: Duration) -> Self {
-        Self { rate: rate.max(1), burst, full_at: AtomicU64::new(0) }
+        Self { rate: rate.max(1), burst, full_at: 0.into(), unshared: 0.into(), unknown_until: 0.into() }
     }
 
     pub(crate) fn take(&self, tokens: u64, now: Now) {
+        self.unshared.fetch_add(tokens, Relaxed);
+        self.charge(tokens, now);
+    }
+
+    /// The time that the rate needs for the tokens that other instances do not know of.
+    pub(super) fn unshared(&self) -> Duration {
+        Duration::from_nanos(self.after(0, self.unshared.load(Relaxed), Now::ZERO))
+    }
+
+    pub(super) fn report(&self, now: Now) -> Option<Spending> {
+        let tokens = Some(self.unshared.swap(0, Relaxed)).filter(|tokens| *tokens > 0)?;
+        self.unknown_until.store(nanos(now + REPORT_DELAY), Relaxed);
+        Some((tokens, self.full_at.load(Relaxed).saturating_sub(nanos(now))))
+    }
+
+    /// Takes the report of another instance in. A bucket that was not used lately copies its level: after a restart or a lost report the levels
+    /// differ, and the instance with more debt would never get a token.
+    pub(super) fn learn(&self, (tokens, level): Spending, now: Now) {
+        if nanos(now) < self.unknown_until.load(Relaxed) {
+            return self.charge(tokens, now);
+        }
+        let full_at = self.after(nanos(now).saturating_add(level), self.unshared.load(Relaxed), now);
+        self.full_at.store(full_at, Relaxed);
+    }
+
+    fn charge(&self, tokens: u64, now: Now) {
         let mut before = self.full_at.load(Relaxed);
         while let Err(changed) =
             self.full_at.compare_exchange_weak(before, self.after(before, tokens, now), Relaxed, Relaxed)
@@ -46,9 +82,12 @@ impl Bucket {
     }
 
     fn after(&self, full_at: u64, tokens: u64, now: Now) -> u64 {
-        let now = u64::try_from(now.as_nanos()).unwrap_or(u64::MAX);
-        full_at.max(now).saturating_add(tokens.saturating_mul(1_000_000_000).div_ceil(self.rate))
+        full_at.max(nanos(now)).saturating_add(tokens.saturating_mul(1_000_000_000).div_ceil(self.rate))
     }
+}
+
+fn nanos(time: Now) -> u64 {
+    u64::try_from(time.as_nanos()).unwrap_or(u64::MAX)
 }
 
 #[cfg(test)]

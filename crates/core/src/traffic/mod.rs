@@ -8,6 +8,7 @@ pub(crate) mod applications;
 pub mod breaker;
 mod bucket;
 pub(crate) mod client_quotas;
+pub mod fleet;
 pub mod quotas;
 pub mod usage;
 

@@ -1,6 +1,9 @@
 //! Quotas: the budgets that limits give to clients and topics. All connections of a client share them.
 
-use super::{bucket::Bucket, lock};
+use super::{
+    bucket::{Bucket, Spending},
+    lock,
+};
 use crate::{
     Now,
     config::traffic::{Limit, Quantity, Selector},
@@ -40,8 +43,11 @@ pub(crate) struct Quota {
 #[derive(Debug, Default)]
 pub(crate) struct Quotas(Mutex<HashMap<Key, Arc<Bucket>>>);
 
-#[derive(Debug, PartialEq, Eq, Hash)]
-struct Key {
+/// Less use of a budget is not worth a report to other instances yet.
+const REPORTED: Duration = Duration::from_millis(20);
+
+#[derive(Debug, Clone, PartialEq, Eq, Hash, serde::Serialize, serde::Deserialize)]
+pub(super) struct Key {
     limit: Arc<str>,
     quantity: Quantity,
     /// Another rate starts with a new bucket. Open connections stay counted when their limit changes.
@@ -124,6 +130,24 @@ impl Quotas {
         }
         let bucket = buckets.entry(key).or_insert_with(|| Arc::new(Bucket::new(value, *burst))).clone();
         Some(Quota { name: active.name.clone(), value, bucket, throttled: active.throttled.clone() })
+    }
+
+    /// What the busiest budgets have spent since their last report.
+    pub(super) fn report(&self, now: Now) -> Vec<(Key, Spending)> {
+        let buckets = lock(&self.0);
+        let used = buckets.iter().map(|(key, bucket)| (bucket.unshared(), key, bucket));
+        let mut used: Vec<_> = used.filter(|(time, ..)| *time >= REPORTED).collect();
+        used.sort_unstable_by_key(|(time, ..)| std::cmp::Reverse(*time));
+        let busiest = used.into_iter().take(limits::FLEET_BUDGETS);
+        busiest.filter_map(|(_, key, bucket)| Some((key.clone(), bucket.report(now)?))).collect()
+    }
+
+    pub(super) fn learn(&self, key: Key, spending: Spending, now: Now) {
+        let mut buckets = lock(&self.0);
+        let has_room = buckets.len() < limits::QUOTAS || buckets.contains_key(&key);
+        if let Some((rate, burst)) = key.rate.filter(|_| has_room) {
+            buckets.entry(key).or_insert_with(|| Arc::new(Bucket::new(rate, burst))).learn(spending, now);
+        }
     }
 
     /// A client that reconnects finds its debt, so only full buckets are forgotten.

@@ -7,13 +7,14 @@
 mod commands;
 mod follow;
 mod lead;
+mod traffic;
 mod witness;
 
 use super::{
     chain::Chain,
     cluster::ClusterMonitor,
     events::Event,
-    membership::{ChainNotes, Commands, Figures, Fleet},
+    membership::{ChainNotes, Commands, Figures, Fleet, TrafficNotes},
     reconciler::Reconciler,
 };
 use crate::{
@@ -64,6 +65,7 @@ impl Reconciler {
             wake_at: Now::ZERO,
             chains: self.chains.iter().map(|_| ChainNotes::default()).collect(),
             commands: Commands::default(),
+            traffic: TrafficNotes::default(),
             deferred: Vec::new(),
             figures: Figures::default(),
         }));
@@ -93,7 +95,10 @@ impl Reconciler {
             let chains = self.chains.iter().filter(|chain| *chain.id.name() == **name);
             chains.for_each(|chain| chain.handover.learn(fact, now));
         }
+        fleet.member.tick(Clock::boot_time());
+        let is_fresh = fleet.member.lease() == Lease::Held;
         if has_newcomer {
+            fleet.traffic.has_newcomer = true;
             self.chains.iter().for_each(|chain| chain.handover.members.share_all());
         }
         for cluster in &mut self.clusters {
@@ -117,6 +122,7 @@ impl Reconciler {
             );
             self.step_down();
         }
+        facts.into_iter().for_each(|(chain, fact)| self.on_traffic_fact(&chain, fact, is_fresh));
     }
 
     /// No connection uses a generation before this one any more. At a fence the others get what these connections have left behind.
@@ -171,6 +177,7 @@ impl Reconciler {
         (0..self.chains.len()).for_each(|at| self.update_witnesses(at));
         self.answer_commands();
         self.learn_topics();
+        self.exchange_traffic();
         self.release_facts();
         self.report();
     }

@@ -39,7 +39,7 @@ pub struct Limit {
 }
 
 /// What can be limited.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, serde::Serialize, serde::Deserialize)]
 pub enum Quantity {
     /// Bytes of produced batches per second.
     Produce,

@@ -1,0 +1,116 @@
+//! Traffic governance in a fleet: the exchange of limits and circuit breakers, and usage queries that all instances answer.
+//!
+//! Usage stays in the files of the instance that has counted it. Only the sums of a query pass through etcd.
+
+use super::super::{membership::UsageQuery, reconciler::Reconciler};
+use crate::{clock::Clock, handle::UsageAnswers, traffic::query};
+use pointsman_core::{
+    fleet::Lease,
+    journal::Fact,
+    limits::{FLEET_BATCH, FLEET_COMMAND_WAIT},
+};
+use std::{collections::BTreeMap, sync::Arc, time::Duration};
+use tokio::sync::oneshot;
+use uuid::Uuid;
+
+/// Least time between two reports of what clients have used.
+const SAMPLES: Duration = Duration::from_millis(200);
+/// Characters in one part of an answer.
+const PART: usize = FLEET_BATCH / 4;
+
+impl Reconciler {
+    /// Takes a fact of another instance in. `is_fresh`: it has not waited for this instance to start or to reach etcd.
+    pub(super) fn on_traffic_fact(&mut self, chain: &Arc<str>, fact: Fact, is_fresh: bool) {
+        let Some(fleet) = &mut self.fleet else { return };
+        match fact {
+            Fact::Traffic(update) if is_fresh || !update.is_sample() => {
+                fleet.traffic.received.push((chain.clone(), *update))
+            }
+            Fact::UsageAsked(id, parameters, now_ms) => fleet.traffic.asked.push((id, parameters, now_ms)),
+            Fact::UsageAnswered(id, instance, (index, count), text) => {
+                let query = fleet.traffic.queries.get_mut(&id);
+                if let Some((expected, parts)) = query.and_then(|query| query.answers.get_mut(&instance)) {
+                    *expected = count;
+                    parts.insert(index, text);
+                }
+            }
+            _ => {}
+        }
+    }
+
+    pub(super) fn exchange_traffic(&mut self) {
+        self.answer_usage();
+        self.end_usage_queries();
+        let Some(fleet) = &mut self.fleet else { return };
+        let (notes, now) = (&mut fleet.traffic, self.around.clock.now());
+        let is_due = now >= notes.samples_at;
+        if is_due {
+            notes.samples_at = now + SAMPLES;
+        } else if notes.received.is_empty() && !fleet.is_leaving {
+            return;
+        }
+        let is_heard = fleet.member.lease() == Lease::Held && fleet.member.others().next().is_some();
+        let all = std::mem::take(&mut notes.has_newcomer);
+        for (name, metrics) in &self.around.metrics {
+            let Some(journal) = fleet.journals.get(name) else { continue };
+            let (traffic, shared) = (&metrics.traffic, notes.rules.entry(name.clone()).or_default());
+            let samples = is_due.then(|| traffic.samples(now)).filter(|_| is_heard).unwrap_or_default();
+            for update in samples.into_iter().chain(shared.changes(traffic, all, Clock::unix_ms())) {
+                journal.note(Fact::Traffic(Box::new(update)));
+            }
+            for (_, update) in notes.received.extract_if(.., |(of, _)| of == name) {
+                shared.learn(traffic, update, now);
+            }
+        }
+        notes.received.clear();
+    }
+
+    /// Asks the other instances for their usage.
+    pub(in super::super) fn ask_usage(
+        &mut self,
+        parameters: Box<str>,
+        now_ms: u64,
+        reply: oneshot::Sender<UsageAnswers>,
+    ) {
+        let Some(fleet) = &mut self.fleet else { return drop(reply.send(UsageAnswers::new())) };
+        let (id, mut until): (Arc<str>, _) = (Uuid::new_v4().to_string().into(), self.around.clock.now());
+        let is_lost = matches!(fleet.member.lease(), Lease::ServingWithout | Lease::Fenced);
+        if let Some(journal) = fleet.journals.values().next().filter(|_| !is_lost && parameters.len() <= PART)
+        {
+            journal.note(Fact::UsageAsked(id.clone(), parameters, now_ms));
+            until += FLEET_COMMAND_WAIT;
+        }
+        let others = fleet.member.view().instances.keys().filter(|name| *name != fleet.member.name());
+        let answers = others.map(|name| (name.clone(), (1, BTreeMap::new()))).collect();
+        fleet.traffic.queries.insert(id, UsageQuery { answers, until, reply });
+    }
+
+    fn answer_usage(&mut self) {
+        let Some(fleet) = &mut self.fleet else { return };
+        for (id, parameters, now_ms) in fleet.traffic.asked.drain(..) {
+            let Some(journal) = fleet.journals.values().next().cloned() else { return };
+            let (metrics, name) = (self.around.metrics.clone(), fleet.member.name().clone());
+            self.around.tasks.tracker.spawn_blocking(move || {
+                let text: Vec<char> = query::answer(&parameters, now_ms, &metrics).chars().collect();
+                for (index, part) in text.chunks(PART).enumerate() {
+                    let place = (index, text.len().div_ceil(PART));
+                    journal.note(Fact::UsageAnswered(id.clone(), name.clone(), place, part.iter().collect()));
+                }
+            });
+        }
+    }
+
+    fn end_usage_queries(&mut self) {
+        let Some(fleet) = &mut self.fleet else { return };
+        let now = self.around.clock.now();
+        let has_ended = |query: &UsageQuery| {
+            now >= query.until || query.answers.values().all(|(count, parts)| parts.len() == *count)
+        };
+        for (_, query) in fleet.traffic.queries.extract_if(.., |_, query| has_ended(query)) {
+            let answers = query.answers.into_iter().map(|(name, (count, parts))| {
+                (name, (parts.len() == count).then(|| parts.into_values().collect()))
+            });
+            drop(query.reply.send(answers.collect()));
+        }
+    }
+}
