@@ -4,7 +4,7 @@ use super::{cluster::ClusterMonitor, handover::Handover, one_log::ChainLogs, pas
 use crate::{chain_id::ChainId, clock::Clock, handle::Order, state::ChainState};
 use pointsman_core::{
     Now,
-    config::{FailoverConfig, Positions, Replication, VirtualClusterConfig, duration_text},
+    config::{Config, FailoverConfig, Positions, Replication, VirtualClusterConfig, duration_text},
     failover::{Drained, Ended, Machine, Reason, Switch},
     health::{Standing, Verdict},
     limits::SWITCH_HISTORY,
@@ -100,6 +100,12 @@ impl Chain {
     /// Whether it is a chain of this virtual cluster.
     pub(crate) fn is_of(&self, virtual_cluster: &str) -> bool {
         self.id.virtual_cluster() == virtual_cluster
+    }
+
+    /// What the configuration calls it. Unlike its id, that also names a home chain.
+    pub(super) fn configured_name(&self, config: &Config) -> Arc<str> {
+        let home = || Some(config.virtual_clusters.iter().find(|v| self.is_of(&v.name))?.home().name);
+        self.id.own_name().map(Into::into).or_else(home).unwrap_or_default()
     }
 
     /// Adopts a new configuration. Returns whether the machine has to adopt it too.

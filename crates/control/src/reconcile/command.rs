@@ -1,6 +1,6 @@
 //! Commands of operators.
 
-use super::{chain::Chain, reconciler::Reconciler, virtual_cluster::VirtualCluster};
+use super::{reconciler::Reconciler, virtual_cluster::VirtualCluster};
 use crate::{
     chain_id::ChainId,
     handle::{CommandError, Decision, Order},
@@ -94,7 +94,6 @@ impl Reconciler {
     fn names_of(&self, of: &VirtualCluster) -> Vec<(usize, Arc<str>)> {
         let chains = self.chains.iter().enumerate().filter(|(_, chain)| chain.is_of(&of.config.name));
         let chains = chains.filter(|(_, chain)| !chain.clusters.is_empty());
-        let name = |chain: &Chain| chain.id.own_name().map_or_else(|| of.config.home().name, Into::into);
-        chains.map(|(at, chain)| (at, name(chain))).collect()
+        chains.map(|(at, chain)| (at, chain.configured_name(&self.config))).collect()
     }
 }

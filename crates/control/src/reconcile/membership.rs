@@ -143,6 +143,11 @@ impl Fleet {
         self.journals.values().for_each(|journal| journal.release(usize::MAX));
     }
 
+    /// Chains may have other topics and clusters now.
+    pub(super) fn note_reload(&mut self) {
+        self.chains.iter_mut().for_each(|notes| (notes.topics, notes.witnesses) = Default::default());
+    }
+
     pub(super) fn status(&self) -> FleetStatus {
         let view = self.member.view();
         let instances = view.instances.iter().map(|(name, report)| InstanceStatus {

@@ -23,6 +23,15 @@ impl Reconciler {
 
     fn reroutes_of(&self, old: &VirtualCluster, new: &VirtualClusterConfig) -> Vec<String> {
         let chains = new.chains();
+        // Producer ids and slots depend on the place of a chain, which has to be the same on an instance that starts later.
+        if self.fleet.is_some()
+            && old.config.chains()[1..].iter().map(|c| &c.name).ne(chains[1..].iter().map(|c| &c.name))
+        {
+            return vec![format!(
+                "virtual cluster {}: routes: chains of a fleet are added, removed or reordered: needs a restart",
+                new.name
+            )];
+        }
         let routes = new.topic_routes(|of| place_of(&chains, of));
         let own = self.chains.iter().filter(|chain| chain.is_of(&new.name));
         let mut moved: BTreeMap<(&ChainId, ChainId), Vec<Arc<str>>> = BTreeMap::new();

@@ -85,7 +85,6 @@ fn unsupported(config: &VirtualClusterConfig) -> Option<&'static str> {
     let features = [
         (config.replication == Replication::MirrorMaker2, "`replication: mirrormaker2`"),
         (config.positions == Positions::OneLog, "`positions: one_log`"),
-        (!config.routes.is_empty(), "`routes`"),
         (config.mode.passthrough().is_some_and(|rules| rules.scope == Scope::Broker), "`scope: broker`"),
     ];
     features.into_iter().find_map(|(is_used, name)| is_used.then_some(name))

@@ -61,9 +61,10 @@ impl Reconciler {
                     continue;
                 }
             };
+            let chain = waiting.command.chain.split_once('/').map(|(_, name)| name.into());
             let decision = |Outcome { generation, from, to }| Decision {
                 generation,
-                chain: None,
+                chain,
                 from,
                 to,
                 warnings: Vec::new(),
@@ -103,7 +104,11 @@ impl Reconciler {
             Command::Switch { to, .. } => Refusal::NotInChain(to.clone()),
             Command::Automatic | Command::Failback => Refusal::NoLeader,
         };
-        match self.command(&ChainId::home(&chain), Order { reason, caller, ..command.into() }) {
+        let Some(chain) = self.chains.iter().find(|own| *own.id.name() == *chain) else {
+            return Err(unknown);
+        };
+        let id = ChainId::further(chain.id.virtual_cluster(), &chain.configured_name(&self.config));
+        match self.command(&id, Order { reason, caller, ..command.into() }) {
             Ok(Decision { generation, from, to, .. }) => Ok(Outcome { generation, from, to }),
             Err(CommandError::Refused(refusal)) => Err(refusal),
             Err(_) => Err(unknown),

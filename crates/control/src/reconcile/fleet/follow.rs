@@ -8,7 +8,7 @@ use pointsman_core::{
     fleet::{Lease, Progress},
     limits::FENCE_WAIT,
     rules::Side,
-    snapshot::{self, Snapshot},
+    snapshot::{self, ChainIndex, Snapshot},
 };
 use std::sync::Arc;
 use tokio::time::timeout;
@@ -41,7 +41,8 @@ impl Reconciler {
         let Some(fleet) = &mut self.fleet else { return };
         let (now, nothing) = (self.around.clock.now(), ChainState::default());
         for (chain, notes) in self.chains.iter_mut().zip(&fleet.chains) {
-            let stored = fleet.state.chains.get(&chain.id).unwrap_or(&nothing);
+            let name = chain.configured_name(&self.config);
+            let stored = fleet.state.chain(&chain.id, &name, &chain.clusters).unwrap_or(&nothing);
             let saved = &stored.failover;
             // Without etcd a drain lasts until `end_drains` ends it.
             let is_alone = match saved.trailing {
@@ -108,14 +109,18 @@ impl Reconciler {
     /// Gives all topics of the active clusters their virtual ids: a client may have got one from another instance.
     pub(super) fn learn_topics(&mut self) {
         let Some(fleet) = &mut self.fleet else { return };
-        for (chain, notes) in self.chains.iter().zip(&mut fleet.chains) {
+        for (at, (chain, notes)) in self.chains.iter().zip(&mut fleet.chains).enumerate() {
             let active = self.clusters.iter().find(|c| Some(&c.config.name) == chain.machine.active());
             let of = self.virtual_clusters.iter().find(|v| chain.is_of(&v.config.name));
             let (Some(active), Some(of)) = (active, of) else { continue };
             let topology = active.shared.topology.load();
             let known = (chain.machine.since(), topology.revision);
             if std::mem::replace(&mut notes.topics, known) != known {
-                for topic in topology.topics.values() {
+                let place = ChainIndex(self.chains[..at].iter().filter(|c| c.is_of(&of.config.name)).count());
+                let is_own = |topic: &str| {
+                    of.routes.as_ref().is_none_or(|routes| routes.chain_of(topic) == Some(place))
+                };
+                for topic in topology.topics.values().filter(|topic| is_own(&topic.name)) {
                     of.topic_ids.to_virtual(&active.config.name, &topic.name, topic.id);
                 }
             }

@@ -139,8 +139,12 @@ impl Reconciler {
                 continue;
             }
             let Some(journal) = fleet.journals.get(chain.id.name()) else { continue };
-            if chain.machine.active().is_none() || has_missed_fence {
-                chain.handover.commits.all().into_iter().for_each(|id| journal.note(Fact::InDoubt(id)));
+            // The home chain has the transactions of all chains.
+            let home = self.chains.iter().find(|home| home.id.name() == chain.id.virtual_cluster());
+            if let Some((home, journal)) = home.zip(fleet.journals.get(chain.id.virtual_cluster()))
+                && (chain.machine.active().is_none() || has_missed_fence)
+            {
+                home.handover.commits.all().into_iter().for_each(|id| journal.note(Fact::InDoubt(id)));
             }
             journal.release(usize::MAX);
         }
