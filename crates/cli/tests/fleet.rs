@@ -1,6 +1,12 @@
 //! Several processes on a real etcd, in front of two clusters of the sandbox.
 
+#[path = "fleet/sharing.rs"]
+mod sharing;
 mod support;
+#[path = "fleet/switches.rs"]
+mod switches;
+#[path = "fleet/takeover.rs"]
+mod takeover;
 
 use pointsman_sandbox::{
     Cluster,
@@ -98,6 +104,20 @@ impl World {
 
     fn client(&self, number: u8) -> ClientConfig {
         ClientConfig::new([format!("{}:{}", host(number), self.ports[0])])
+    }
+
+    /// Starts an instance that is in no fleet, with its state in a file.
+    fn add_single(&mut self) {
+        let number = self.instances.len();
+        let state = fleet::state(&self.etcd, host(number.try_into().expect("few")), "");
+        self.spawn("", |text| text.replace(&state, "{ file: state.json }"));
+        self.until(number, |s| s["virtual_clusters"][0]["active"] == "primary");
+    }
+
+    /// Registers an instance that confirms nothing, so that each fence lasts as long as a lease.
+    fn add_mute(&self) {
+        let lease = self.etcd[0].call("/v3/lease/grant", &json!({ "TTL": "900" })).expect("a lease");
+        self.put("/pointsman/fleet/instances/mute", "no report", &lease["ID"]);
     }
 
     fn put(&self, key: &str, value: &str, lease: &Value) {
@@ -298,8 +318,7 @@ async fn an_instance_that_confirms_nothing_is_named_and_waited_out_and_partition
         return;
     };
     world.add(2, "", "");
-    let lease = world.etcd[0].call("/v3/lease/grant", &json!({ "TTL": "900" })).expect("a lease");
-    world.put("/pointsman/fleet/instances/mute", "no report", &lease["ID"]);
+    world.add_mute();
     world.until(1, |s| s["fleet"]["instances"][2]["behind"] == true);
     world.until(1, |_| {
         world.ask(1, &["switch", "--to", "secondary", "--dry-run"]).contains("instance mute is behind")

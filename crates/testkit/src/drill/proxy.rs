@@ -24,7 +24,7 @@ pub(super) enum Proxy {
     Direct,
     Tcp(#[expect(dead_code, reason = "held for its Drop")] TcpSwitch),
     Envoy(#[expect(dead_code, reason = "held for its Drop")] Envoy),
-    Fleet(#[expect(dead_code, reason = "held for its Drop")] Fleet),
+    Fleet(Fleet),
     Pointsman(Pointsman),
 }
 
@@ -82,6 +82,11 @@ impl Proxy {
                 }
             }
         }
+    }
+
+    /// Ends the faults of a fleet.
+    pub(super) fn end_faults(&mut self) -> Result<(), String> {
+        if let Self::Fleet(fleet) = self { fleet.end_faults() } else { Ok(()) }
     }
 
     /// What clients are given as bootstrap servers.

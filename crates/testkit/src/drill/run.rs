@@ -94,6 +94,9 @@ pub(super) fn run(bench: &mut Bench, options: &Options, number: usize) -> Result
 
     let victims: Vec<usize> = (0..3).map(|i| (number + i) % PRIMARY_BROKERS).collect();
     let failed_at = take_down(&mut bench.primary, options, &victims);
+    if let Proxy::Fleet(fleet) = &proxy {
+        fleet.kill_instance(number);
+    }
     observe(
         bench,
         options,

@@ -70,9 +70,10 @@ pub(super) fn run(bench: &Bench, base: &Base, options: &Options) -> Result<Mirro
     let groups = bench.programs.keys().map(|kind| run::group(kind.name())).collect();
     let sides = [bench.primary.bootstrap(), bench.secondary.bootstrap()];
     let mut ferry = Ferry::start(sides, TOPIC, groups)?;
-    let proxy = Proxy::start(base, bench, 0)?;
+    let mut proxy = Proxy::start(base, bench, 0)?;
     let clients = run::start_clients(bench, &proxy.bootstrap(&bench.place, &bench.primary), options)?;
     run::wait_steady(&clients)?;
+    let more = super::producers::Producers::start(bench, TOPIC, options)?;
     let (mut switches, mut moves, mut rng) = (Vec::new(), Vec::new(), Rng::new(options.seed));
     let (mut at, mut number) = (0, 0);
     while moves.len() < options.switches && number < options.switches + options.switches / GIVEN_UP {
@@ -94,9 +95,11 @@ pub(super) fn run(bench: &Bench, base: &Base, options: &Options) -> Result<Mirro
         switches.push(switch);
         number += 1;
     }
+    proxy.end_faults()?;
     let switched_at = now_ns();
     // Who does not come back is a result, which the report names.
     let _ = wait_for(options.observe, || clients.iter().try_for_each(|c| run::recovered(c, switched_at)));
+    let more = more.finish()?;
     let ends = run::finish(clients);
     drop(proxy);
     let alike = ferry.finish(ALIKE);
@@ -105,8 +108,9 @@ pub(super) fn run(bench: &Bench, base: &Base, options: &Options) -> Result<Mirro
     run::write_events(bench, &moves, &ends)?;
     let not_recovered = ends.iter().filter(|end| !run::is_back(&end.producer, end.closed, switched_at));
     let not_recovered = not_recovered.map(|end| end.producer.client.clone()).collect();
-    let (producers, consumers): (Vec<ClientHistory>, Vec<ClientHistory>) =
+    let (mut producers, consumers): (Vec<ClientHistory>, Vec<ClientHistory>) =
         ends.into_iter().map(|end| (end.producer, end.consumer)).unzip();
+    producers.extend(more);
     let report = check_mirrored(&MirroredInput {
         producers: &producers,
         consumers: &consumers,

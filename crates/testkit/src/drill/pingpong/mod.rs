@@ -11,6 +11,7 @@ mod mirrored;
 mod mirrormaker;
 mod one_log;
 mod options;
+mod producers;
 mod report;
 mod run;
 
@@ -51,7 +52,8 @@ pub fn run(options: &Options) -> Result<(), String> {
     } else {
         let summary = run::run(&bench, &base, options)?;
         print(&bench, options, &summary, report::table)?;
-        if options.one_log { one_log::verdict(&summary, options) } else { summary.verdict() }
+        let verdict = if options.one_log { one_log::verdict(&summary, options) } else { summary.verdict() };
+        verdict.and_then(|()| options.fleet.map_or(Ok(()), |fleet| fleet.verdict(&summary)))
     };
     match verdict {
         verdict if options.without.is_empty() => verdict,

@@ -13,6 +13,7 @@ cargo xtask drill pingpong [options]
   --seed N              of the pauses between them, default 1
   --pause MIN-MAX       bounds of the pauses in milliseconds, default 200-3000
   --clients a,b         of java, librdkafka, franz, kafka-python, aiokafka (the default), sarama, kafkajs
+  --producers N         of each library, default 1
   --rate N              records per second and producer, default 100
   --consumer-drain TIME how long consumers may stay at each switch, such as 4s; default: Pointsman's own
   --reset WHERE         where consumers begin without a position: earliest (default), latest or none
@@ -40,6 +41,8 @@ pub struct Options {
     pub pause: (usize, usize),
     /// The client libraries, all at once.
     pub clients: Vec<ClientKind>,
+    /// Producers of each library.
+    pub producers: usize,
     /// Records per second of each producer.
     pub rate: u32,
     /// How long consumers may stay on the cluster that is left; `None`: as by default.
@@ -104,6 +107,7 @@ impl Default for Options {
             seed: 1,
             pause: (200, 3000),
             clients: ClientKind::ALL.to_vec(),
+            producers: 1,
             rate: 100,
             consumer_drain: None,
             reset: Reset::default(),
@@ -145,6 +149,7 @@ impl Options {
                 }
                 "--pause" => options.pause = range(name, value()?)?,
                 "--clients" => options.clients = options::clients(value()?)?,
+                "--producers" => options.producers = number(name, value()?)?,
                 "--rate" => {
                     let rate = number(name, value()?)?;
                     options.rate = u32::try_from(rate).map_err(|_| format!("{name}: {rate} is too much"))?;

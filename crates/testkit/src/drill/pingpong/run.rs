@@ -49,6 +49,7 @@ pub(super) fn run(bench: &Bench, base: &Base, options: &Options) -> Result<Summa
     let command = if options.migrate { migrate::command } else { Place::switch };
     let clients = start_clients(bench, &proxy.bootstrap(&bench.place, &bench.primary), options)?;
     wait_steady(&clients)?;
+    let more = super::producers::Producers::start(bench, TOPIC, options)?;
     let steady_at = now_ns();
     let mut visits = vec![visit(bench, Side::Primary)?];
     (visits[0].begun, visits[0].starts) = (0, vec![0; PARTITIONS as usize]);
@@ -82,10 +83,12 @@ pub(super) fn run(bench: &Bench, base: &Base, options: &Options) -> Result<Summa
         }
         switches.push(switch);
     }
+    proxy.end_faults()?;
     let switched_at = now_ns();
     // A producer that does not come back is a result, which the report names.
     let _ =
         wait_for(options.observe, || clients.iter().try_for_each(|client| recovered(client, switched_at)));
+    let more = more.finish()?;
     let mut end = finish(clients);
     drop(proxy);
     let logs =
@@ -93,15 +96,17 @@ pub(super) fn run(bench: &Bench, base: &Base, options: &Options) -> Result<Summa
     let [primary, secondary] = logs;
     let (primary, secondary) = (primary?, secondary?);
     write_events(bench, &visits, &end)?;
-    let producers: Vec<ClientHistory> = end.iter_mut().map(|e| std::mem::take(&mut e.producer)).collect();
+    let producers: Vec<ClientHistory> =
+        end.iter_mut().map(|e| std::mem::take(&mut e.producer)).chain(more).collect();
     let input =
         SequenceInput { producers: &producers, primary: &primary, secondary: &secondary, visits: &visits };
-    let sequences = check_sequence(&input).into_iter().zip(&producers).zip(&end);
-    let producer = |((sequence, history), end): ((_, &ClientHistory), &Ended)| ProducerReport {
+    let closed = end.iter().map(|end| end.closed).chain(std::iter::repeat(true));
+    let sequences = check_sequence(&input).into_iter().zip(&producers).zip(closed);
+    let producer = |((sequence, history), closed): ((_, &ClientHistory), bool)| ProducerReport {
         sequence,
         silence_ms: silence(history),
         silences: per_switch(history, &visits),
-        recovered: is_back(history, end.closed, switched_at),
+        recovered: is_back(history, closed, switched_at),
     };
     let producer_reports = sequences.map(producer).collect();
     let on_primary = visits.last().is_some_and(|visit| visit.side == Side::Primary);
