@@ -24,7 +24,7 @@ impl Reconciler {
         let Some(fleet) = &mut self.fleet else { return };
         match fact {
             Fact::Traffic(update) if is_fresh || !update.is_sample() => {
-                fleet.traffic.received.push((chain.clone(), *update))
+                fleet.traffic.received.push((chain.clone(), *update));
             }
             Fact::UsageAsked(id, parameters, now_ms) => fleet.traffic.asked.push((id, parameters, now_ms)),
             Fact::UsageAnswered(id, instance, (index, count), text) => {
