@@ -12,7 +12,7 @@ use pointsman_control::{
     reload::Reloader,
 };
 use pointsman_core::{
-    config::{Config, Shown, StateConfig},
+    config::{Config, Shown},
     limits::SETTLE_WAIT,
     metrics::VirtualClusterMetrics,
     rules,
@@ -31,7 +31,6 @@ use tokio::{
     net::TcpListener,
     signal::unix::{Signal, SignalKind, signal},
     sync::{mpsc, watch},
-    task::block_in_place,
 };
 use tokio_util::{sync::CancellationToken, task::TaskTracker};
 use tracing::{error, info, warn};
@@ -74,8 +73,15 @@ async fn serve(config: Config, file: &Path, shown: Shown, takeover: bool) -> Res
     let mut terminate = signal(SignalKind::terminate()).map_err(|e| e.to_string())?;
     let mut interrupt = signal(SignalKind::interrupt()).map_err(|e| e.to_string())?;
     let started = started(&config, file);
-    let (opened, ports) = open(&config, takeover).await?;
-    let successor = takeover::offer(config.admin.listen, ports.into_sockets());
+    let (opened, ports, predecessor) = tokio::select! {
+        opened = Box::pin(open(&config, takeover)) => opened?,
+        _ = terminate.recv() => return Ok(()),
+        _ = interrupt.recv() => return Ok(()),
+    };
+    if let Some(predecessor) = predecessor {
+        predecessor.replace().await?;
+    }
+    let successor = takeover::offer(&config, ports.into_sockets());
     let running =
         Running::start_with(config, file.to_owned(), shown, opened).await.map_err(|e| e.to_string())?;
     info!("{started}");
@@ -99,21 +105,19 @@ async fn serve(config: Config, file: &Path, shown: Shown, takeover: bool) -> Res
     Ok(())
 }
 
-/// Opens every port. At a takeover the running process is ended only when they are open and the state is readable.
-async fn open(config: &Config, takeover: bool) -> Result<(Opened, Ports), String> {
+/// Opens every port. At a takeover it also checks the state, while the running process still serves.
+async fn open(config: &Config, takeover: bool) -> Result<(Opened, Ports, Option<Predecessor>), String> {
     raise_open_files();
-    let (predecessor, ports) =
-        if takeover { Some(Predecessor::find(config.admin.listen).await?) } else { None }.unzip();
+    let (predecessor, ports) = if takeover { Some(Predecessor::find(config).await?) } else { None }.unzip();
     let mut ports = ports.unwrap_or_default();
     let opened = Opened::new(config, &mut ports).map_err(|e| e.to_string())?;
-    if let Some(predecessor) = predecessor {
-        let state = block_in_place(|| control::state::reader(config)?.load()).map_err(|e| e.to_string())?;
-        if state.is_none() && config.state != StateConfig::None {
-            return Err("there is no state to take over: use the `state` of the running process".into());
-        }
-        predecessor.replace().await?;
+    if takeover && !control::check_start(config).await.map_err(|e| e.to_string())? {
+        return Err(
+            "there is no state to take over, so clients could be moved to another cluster; restart instead"
+                .into(),
+        );
     }
-    Ok((opened, ports))
+    Ok((opened, ports, predecessor))
 }
 
 fn raise_open_files() {

@@ -6,10 +6,12 @@
 //!  old      └─▶ SOCKET … END                            └─▶ LEAVING, drain, store the state, exit
 //! ```
 //!
-//! The two never serve at the same time. In between, new connections wait in the kernel. Each message is one byte, and the next release has
+//! The two never serve at the same time. In between, new connections wait in the kernel. Each message begins with one byte, and the next release has
 //! to understand them.
 
 use crate::service;
+use pointsman_control::state::place;
+use pointsman_core::config::{Config, StateConfig};
 use pointsman_socket::Ports;
 use rustix::net::{
     RecvAncillaryBuffer, RecvAncillaryMessage, RecvFlags, SendAncillaryBuffer, SendAncillaryMessage,
@@ -32,6 +34,7 @@ use tracing::{info, warn};
 
 /// Comes with one listening socket.
 const SOCKET: u8 = b'S';
+/// Comes before the place of the state: a length of 16 bits, and text.
 const END: u8 = b'E';
 /// Instead of the sockets: the end of the old process would end its service or container.
 const SUPERVISED: u8 = b'N';
@@ -49,9 +52,10 @@ pub(crate) struct Predecessor {
 }
 
 impl Predecessor {
-    /// Gets the sockets of the process whose admin API has this address.
-    pub(crate) async fn find(admin: SocketAddr) -> Result<(Self, Ports), String> {
-        let stream = UnixStream::connect(name(admin)).await.map_err(|error| {
+    /// Gets the sockets of the process with the same `admin.listen`, if it has the same state.
+    pub(crate) async fn find(config: &Config) -> Result<(Self, Ports), String> {
+        let admin = config.admin.listen;
+        let mut stream = UnixStream::connect(name(admin)).await.map_err(|error| {
             format!(
                 "no process with `admin.listen: {admin}` offers a takeover: {error}; start without --takeover"
             )
@@ -60,6 +64,13 @@ impl Predecessor {
             |error| format!("the process with `admin.listen: {admin}` cannot be taken over: {error}");
         let pid = peer(&stream).map_err(failed)?;
         let sockets = in_time(receive_all(&stream)).await.map_err(failed)?;
+        let (theirs, own) =
+            (in_time(read_text(&mut stream)).await.map_err(failed)?, state_place(&config.state));
+        if theirs != own {
+            return Err(format!(
+                "the state of process {pid} is {theirs}, but this configuration has it {own}; use the same `state`"
+            ));
+        }
         Ok((Self { stream, pid }, Ports::inherit(sockets)))
     }
 
@@ -79,13 +90,14 @@ impl Predecessor {
 }
 
 /// Offers these sockets until a new process is ready to serve them, and returns its id. This process has to exit then.
-pub(crate) fn offer(admin: SocketAddr, sockets: Vec<OwnedFd>) -> impl Future<Output = i32> {
+pub(crate) fn offer(config: &Config, sockets: Vec<OwnedFd>) -> impl Future<Output = i32> + use<> {
+    let (admin, state) = (config.admin.listen, config.state.clone());
     let listener =
         UnixListener::bind(name(admin)).inspect_err(|error| warn!("no takeover is possible: {error}"));
     async move {
         let Ok(listener) = listener else { return pending().await };
         loop {
-            let attempt = async { in_time(hand_over(listener.accept().await?.0, &sockets)).await };
+            let attempt = async { in_time(hand_over(listener.accept().await?.0, &sockets, &state)).await };
             match attempt.await {
                 Ok(pid) => return pid,
                 Err(error) => warn!("a takeover has failed, and this process goes on: {error}"),
@@ -95,7 +107,7 @@ pub(crate) fn offer(admin: SocketAddr, sockets: Vec<OwnedFd>) -> impl Future<Out
     }
 }
 
-async fn hand_over(mut stream: UnixStream, sockets: &[OwnedFd]) -> io::Result<i32> {
+async fn hand_over(mut stream: UnixStream, sockets: &[OwnedFd], state: &StateConfig) -> io::Result<i32> {
     let pid = peer(&stream)?;
     if service::is_supervised() || std::process::id() == 1 {
         stream.write_u8(SUPERVISED).await?;
@@ -105,6 +117,9 @@ async fn hand_over(mut stream: UnixStream, sockets: &[OwnedFd]) -> io::Result<i3
         stream.async_io(Interest::WRITABLE, || send(&stream, socket)).await?;
     }
     stream.write_u8(END).await?;
+    let place = state_place(state);
+    stream.write_u16(place.len().try_into().map_err(io::Error::other)?).await?;
+    stream.write_all(place.as_bytes()).await?;
     if stream.read_u8().await.ok() != Some(READY) {
         return Err(io::Error::other(format!("process {pid} did not start")));
     }
@@ -112,6 +127,21 @@ async fn hand_over(mut stream: UnixStream, sockets: &[OwnedFd]) -> io::Result<i3
     // The kernel closes it when this process exits, which is what the other one waits for.
     std::mem::forget(stream);
     Ok(pid)
+}
+
+/// Where a state is. The endpoints of etcd are left out, because its members may change.
+fn state_place(state: &StateConfig) -> String {
+    match (state, place(state)) {
+        (StateConfig::Etcd(etcd), _) => format!("in etcd under {}", etcd.prefix),
+        (_, Ok(Some(file))) => format!("in {}", file.canonicalize().unwrap_or(file).display()),
+        _ => "nowhere".into(),
+    }
+}
+
+async fn read_text(stream: &mut UnixStream) -> io::Result<String> {
+    let mut text = vec![0; stream.read_u16().await?.into()];
+    stream.read_exact(&mut text).await?;
+    String::from_utf8(text).map_err(io::Error::other)
 }
 
 /// An abstract Unix socket. Like the ports it belongs to the network namespace, and it needs no writable directory.

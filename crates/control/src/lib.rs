@@ -44,7 +44,7 @@ pub mod topic_offsets;
 mod traffic;
 
 pub use audit::Audit;
-pub use reconcile::{ControlPlane, StartError, Startup, start, start_with};
+pub use reconcile::{ControlPlane, StartError, Startup, check_start, start, start_with};
 pub use security_files::warnings;
 
 use std::{future::Future, pin::Pin};

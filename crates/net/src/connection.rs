@@ -242,7 +242,8 @@ impl Connection {
                     let before = self.adopted.take();
                     // While the old cluster answers, nothing has to leave in time.
                     let is_settling = self.session.is_settling();
-                    let by = if is_settling { Now::MAX } else { self.now + limits::FLUSH_WAIT };
+                    let is_patient = is_settling && after <= self.output.sent;
+                    let by = if is_patient { Now::MAX } else { self.now + limits::FLUSH_WAIT };
                     self.adopted = Some(Adopted {
                         generation: snapshot.generation,
                         after: before.as_ref().map_or(after, |b| b.after.max(after)),

@@ -64,18 +64,20 @@ async fn the_running_process_goes_on_when_a_takeover_cannot_start() {
     world.add_single();
     let taken = std::net::TcpListener::bind("127.0.0.1:0").expect("a port");
     let taken_address = taken.local_addr().expect("bound").to_string();
-    std::fs::write(world.scratch.0.join("damaged.json"), "{").expect("written");
     let instance = &mut world.instances[0];
     let text = std::fs::read_to_string(&instance.config).expect("its configuration");
     for (text, expected) in [
         (format!("{text}metrics: {{ listen: {taken_address} }}\n"), "metrics cannot be served"),
-        (text.replace("state.json", "damaged.json"), "is damaged"),
-        (text.replace("state.json", "other.json"), "no state to take over"),
+        (text.replace("state.json", "other.json"), "use the same `state`"),
         (text.replace(&instance.admin.to_string(), &taken_address), "start without --takeover"),
     ] {
         std::fs::write(&instance.config, text).expect("written");
         let why = block_in_place(|| instance.take_over()).expect_err(expected);
         assert!(why.contains(expected) && instance.process.is_alive(), "{why}");
     }
+    world.add(1, "", "");
+    world.etcd[0].kill();
+    block_in_place(|| world.instances[1].take_over()).expect_err("the state cannot be read");
+    produce(world.client(1), "without-etcd", 9).await;
     produce(world.client(0), "served", 9).await;
 }

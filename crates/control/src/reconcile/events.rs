@@ -21,8 +21,8 @@ pub(crate) enum Event {
     Fenced(ChainId, u64),
     /// No produce is in flight on a chain that has settled since this generation.
     Answered(ChainId, u64),
-    /// A cluster lists a switch after the one of this generation.
-    MissedSwitch(ChainId, u64),
+    /// Whether a cluster lists a switch after the one of this generation. One whose list cannot be read does not.
+    Witnessed(ChainId, Arc<str>, u64, bool),
     /// News of the link to the fleet.
     Fleet(Box<News>),
     /// In a fleet: no connection of this instance uses a snapshot that is older than this generation.

@@ -75,6 +75,8 @@ pub(super) struct ChainNotes {
     pub(super) ended_alone: u64,
     /// The term and the revision of the topology whose topics have virtual ids.
     pub(super) topics: (u64, u64),
+    /// Since etcd was lost, the cluster that a switch leaves was asked, and knew of no activation.
+    pub(super) may_resume: bool,
     /// The tasks that list switches on the clusters: their newest switch, whether etcd is lost, and what ends them.
     pub(super) witnesses: Option<((u64, bool), DropGuard)>,
 }

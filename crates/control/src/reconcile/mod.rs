@@ -176,18 +176,34 @@ pub async fn start(startup: Startup) -> Result<ControlPlane, StartError> {
     start_with(startup, store).await
 }
 
+/// Checks that a start would accept the state, which another process may still use. Returns whether there is one.
+///
+/// # Errors
+/// As [`start`].
+pub async fn check_start(config: &Config) -> Result<bool, StartError> {
+    let store = state::reader(config).map_err(StartError::State)?;
+    Ok(load(config, store, &Dialer::default()).await?.is_some())
+}
+
+async fn load(
+    config: &Config,
+    store: Arc<dyn StateStore>,
+    dialer: &Dialer,
+) -> Result<Option<State>, StartError> {
+    let loaded = spawn_blocking(move || store.load()).await;
+    let state =
+        loaded.unwrap_or_else(|error| resume_unwind(error.into_panic())).map_err(StartError::State)?;
+    let state = one_log::restore(config, state, dialer).await.map_err(StartError::OneLog)?;
+    migration::check_start(config, state.as_ref()).map_err(StartError::OneLog)?;
+    Ok(state)
+}
+
 /// Starts the control plane with another state store.
 ///
 /// # Errors
 /// As [`start`].
 pub async fn start_with(startup: Startup, store: Arc<dyn StateStore>) -> Result<ControlPlane, StartError> {
-    let reader = store.clone();
-    let loaded = spawn_blocking(move || reader.load()).await;
-    let state =
-        loaded.unwrap_or_else(|error| resume_unwind(error.into_panic())).map_err(StartError::State)?;
-    let state =
-        one_log::restore(&startup.config, state, &startup.dialer).await.map_err(StartError::OneLog)?;
-    migration::check_start(&startup.config, state.as_ref()).map_err(StartError::OneLog)?;
+    let state = load(&startup.config, store.clone(), &startup.dialer).await?;
     Ok(launch(startup, store, state.as_ref(), None).await)
 }
 

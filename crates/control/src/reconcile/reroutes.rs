@@ -18,7 +18,8 @@ impl Reconciler {
             let new = new.virtual_clusters.iter().find(|new| new.name == v.config.name)?;
             (new.routes != v.config.routes).then(|| self.reroutes_of(v, new))
         });
-        changed.flatten().collect()
+        let how = if self.fleet.is_some() { "; stop all instances first" } else { "" };
+        changed.flatten().map(|line| line + how).collect()
     }
 
     fn reroutes_of(&self, old: &VirtualCluster, new: &VirtualClusterConfig) -> Vec<String> {

@@ -123,7 +123,9 @@ impl Reconciler {
             Event::Answered(id, generation) => self.with_chain(&id, |this, at| {
                 this.chains[at].settled = generation.max(this.chains[at].settled);
             }),
-            Event::MissedSwitch(id, known) => self.on_missed_switch(&id, known),
+            Event::Witnessed(id, cluster, known, has_later) => {
+                self.with_chain(&id, |this, at| this.on_witnessed(at, &cluster, known, has_later));
+            }
             Event::Fleet(news) => self.on_news(*news),
             Event::Passed(generation) => self.on_passed(generation),
             Event::Behind(id, generation) => {

@@ -4,7 +4,7 @@ mod clusters;
 mod credentials;
 mod routes;
 
-use super::{Config, Failback, Positions, Replication, StateConfig, VirtualClusterConfig};
+use super::{Config, Failback, OnStateLoss, Positions, Replication, StateConfig, VirtualClusterConfig};
 
 const NO_STATE: &str = "state: none: after a restart Pointsman does not know which cluster was active, and begins with the first one \
                         that has quorum; clients that were connected must be restarted; write state: { file: FILE }";
@@ -26,11 +26,24 @@ impl Config {
             .warning()
             .into_iter()
             .chain(state)
+            .chain(replicas_without_etcd(self))
             .chain(credentials::warnings(self))
             .chain(clusters)
             .chain(routes::warnings(self));
         own.chain(self.virtual_clusters.iter().flat_map(of)).collect()
     }
+}
+
+fn replicas_without_etcd(config: &Config) -> Option<String> {
+    let StateConfig::Etcd(etcd) = &config.state else { return None };
+    let replicated = config.virtual_clusters.iter().find(|v| v.replication.keeps_offsets())?;
+    (etcd.fleet.as_ref()?.on_state_loss == OnStateLoss::Serve).then(|| {
+        format!(
+            "state.fleet.on_state_loss: an instance without etcd notices a switch late, and the logs of virtual cluster {} then no longer \
+             have identical offsets; write on_state_loss: fence",
+            replicated.name
+        )
+    })
 }
 
 /// Some clients take all nodes at one address for one node.

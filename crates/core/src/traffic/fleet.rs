@@ -82,7 +82,7 @@ impl SharedRules {
     /// The commands and states of breakers that have changed since the last call; or `all`, for an instance that is new.
     pub fn changes(&mut self, traffic: &Traffic, all: bool, unix_ms: u64) -> Vec<Update> {
         let rules = traffic.rules();
-        let changed = self.compare(&rules, unix_ms);
+        let changed = self.compare(&rules, traffic.now(), unix_ms);
         let commands = self.commands.iter().filter(|(rule, _)| all || changed.contains(rule));
         let commanded = |(rule, (version, command)): (&String, &(u64, Option<Command>))| {
             let (command, until) = command.clone().unzip();
@@ -109,7 +109,7 @@ impl SharedRules {
     }
 
     /// Gives changed commands a new version, and returns their rules.
-    fn compare(&mut self, rules: &Rules, unix_ms: u64) -> Vec<String> {
+    fn compare(&mut self, rules: &Rules, now: Now, unix_ms: u64) -> Vec<String> {
         let mut changed = Vec::new();
         let is_first = match self.revision.replace(rules.revision) {
             Some(before) if before == rules.revision => return changed,
@@ -127,8 +127,10 @@ impl SharedRules {
                     // It comes from `overrides_file`, and the fleet may know better.
                     _ if is_first => 0,
                     // A breaker that has run out must not close one that was opened again elsewhere.
-                    None => version.saturating_add(1),
-                    Some(_) => version.saturating_add(2).max(unix_ms),
+                    None if matches!(known, Some((_, Some(until))) if *until <= now) => {
+                        version.saturating_add(1)
+                    }
+                    _ => version.saturating_add(2).max(unix_ms),
                 };
                 *known = command;
                 changed.push(rule.clone());

@@ -47,7 +47,10 @@ impl Reconciler {
             // Without etcd a drain lasts until `end_drains` ends it.
             let is_alone = match saved.trailing {
                 true => notes.ended_alone == saved.since,
-                false => fleet.member.lease() == Lease::ServingWithout,
+                false => {
+                    fleet.member.lease() == Lease::ServingWithout
+                        && (saved.active.is_some() || notes.may_resume)
+                }
             };
             let saved = if is_alone { saved.without_etcd() } else { saved.clone() };
             let point = chain.handover.point.generation;

@@ -49,6 +49,7 @@ impl Reconciler {
         let (chain, notes) = (&self.chains[at], &mut fleet.chains[at]);
         let Some((newest, _)) = switches(&fleet.state, &chain.id).next() else { return };
         let is_alone = fleet.member.lease() == Lease::ServingWithout;
+        notes.may_resume &= is_alone;
         let purpose = (newest, is_alone);
         if chain.clusters.len() < 2 || notes.witnesses.as_ref().is_some_and(|(known, _)| *known == purpose) {
             return;
@@ -72,16 +73,29 @@ impl Reconciler {
         notes.witnesses = Some((purpose, stop.drop_guard()));
     }
 
-    pub(in super::super) fn on_missed_switch(&mut self, chain: &ChainId, known: u64) {
+    pub(in super::super) fn on_witnessed(
+        &mut self,
+        at: usize,
+        cluster: &Arc<str>,
+        known: u64,
+        has_later: bool,
+    ) {
         let Some(fleet) = &mut self.fleet else { return };
-        if switches(&fleet.state, chain).next().is_some_and(|(newest, _)| newest == known) {
-            if fleet.member.lease() == Lease::ServingWithout {
-                tracing::error!(
-                    virtual_cluster = chain.name(),
-                    "the fleet has switched without this instance"
-                );
-            }
+        let (chain, notes) = (&self.chains[at], &mut fleet.chains[at]);
+        let is_current = notes.witnesses.as_ref().is_some_and(|(purpose, _)| *purpose == (known, true));
+        if !is_current || fleet.member.lease() != Lease::ServingWithout {
+            return;
+        }
+        if has_later {
+            tracing::error!(
+                virtual_cluster = chain.id.name(),
+                "the fleet has switched without this instance"
+            );
             fleet.member.on_missed_switch();
+        } else if chain.machine.switching() && chain.machine.last() == Some(cluster) && !notes.may_resume {
+            notes.may_resume = true;
+            tracing::warn!(virtual_cluster = chain.id.name(), "the switch is suspended until etcd answers");
+            self.adopt_decisions();
         }
     }
 }
@@ -98,12 +112,15 @@ impl Witness {
         let mut failures = 0_u32;
         loop {
             match self.compare().await {
-                Ok(true) => return events.send(Event::MissedSwitch(self.chain, self.switches[0].0)),
-                Ok(false) if !is_alone => return,
-                Ok(false) => failures = 0,
+                Ok(_) if !is_alone => return,
+                Ok(has_later) => {
+                    failures = 0;
+                    self.report(has_later, &events);
+                }
                 Err(error) => {
                     failures = failures.saturating_add(1);
                     if failures == TOLERATED {
+                        self.report(false, &events);
                         tracing::warn!(
                             cluster = &*self.cluster,
                             "topic {}: {error}. An instance without etcd cannot learn of switches from this cluster",
@@ -112,8 +129,17 @@ impl Witness {
                     }
                 }
             }
-            sleep(POLL * (1 << failures.min(if is_alone { 2 } else { 7 }))).await;
+            sleep(POLL * (1 << failures.min(if is_alone { 1 } else { 3 }))).await;
         }
+    }
+
+    fn report(&self, has_later: bool, events: &Events) {
+        events.send(Event::Witnessed(
+            self.chain.clone(),
+            self.cluster.clone(),
+            self.switches[0].0,
+            has_later,
+        ));
     }
 
     /// Writes the list if the cluster lacks the newest switch. Returns whether it has a later one.
