@@ -132,8 +132,11 @@ pub fn unverified(token: &Secret, subject: &str) -> Option<Claims> {
 
 /// Checks a token. `now` is the time since 1970.
 pub fn verify(token: &Secret, keys: &Keys, rules: &TokenRules, now: Duration) -> Result<Token, TokenFault> {
-    let header =
-        decode_header(token.expose()).map_err(|_| TokenFault::Malformed("it is not a signed JWT"))?;
+    let header = decode_header(token.expose()).map_err(|_| {
+        TokenFault::Malformed(
+            "it is not a JWT signed with RS256 to RS512, PS256 to PS512, ES256, ES384 or EdDSA",
+        )
+    })?;
     let mut validation = Validation::new(header.alg);
     // The time is an argument here, and the audience is only looked at where the rules name one.
     validation.validate_exp = false;
@@ -151,6 +154,10 @@ pub fn verify(token: &Secret, keys: &Keys, rules: &TokenRules, now: Duration) ->
     for key in keys.candidates(header.kid.as_deref(), header.alg) {
         match decode::<Map<String, Value>>(token.expose(), key, &validation) {
             Ok(data) => return claims(&data.claims, rules, now),
+            Err(_) if !signatures::has_supported_size(key) => {
+                fault = TokenFault::Malformed("the issuer's RSA key must have 2048 to 8192 bits");
+                continue;
+            }
             Err(error) => fault = fault_of(error.kind()),
         }
         if fault != TokenFault::Signature {

@@ -22,6 +22,14 @@ pub(super) fn install() {
     PROVIDER.install_default().ok();
 }
 
+/// Whether ring checks signatures with a key of this size.
+pub(super) fn has_supported_size(key: &DecodingKey) -> bool {
+    match key.kind() {
+        DecodingKeyKind::RsaModulusExponent { n, .. } => (2048..=8192).contains(&(unpadded(n).len() * 8)),
+        DecodingKeyKind::SecretOrDer(_) => true,
+    }
+}
+
 struct PublicKey {
     algorithm: Algorithm,
     key: DecodingKey,

@@ -101,3 +101,43 @@ fn a_set_without_public_keys_is_refused() {
         assert!(Keys::parse(bad).is_err(), "{bad}");
     }
 }
+
+/// A JWKS, with tokens that OpenSSL 3.0 has signed (`dgst -sign`, `pkeyutl -sign`). `padded` has a zero before its RSA
+/// modulus, and `short` has 1024 bits.
+const VECTORS: &str = include_str!("vectors.json");
+
+fn vector(name: &str) -> String {
+    let vectors: Value = serde_json::from_str(VECTORS).expect("JSON");
+    vectors["tokens"][name].as_str().expect("a token").to_owned()
+}
+
+fn subject_of(token: String) -> Result<String, TokenFault> {
+    let keys = Keys::parse(VECTORS).expect("a JWKS");
+    verify(&Secret::new(token), &keys, &TokenRules::default(), NOW).map(|token| token.subject)
+}
+
+#[test]
+fn each_algorithm_accepts_its_signature_and_no_other() {
+    let names = ["RS256", "RS384", "RS512", "PS256", "PS384", "PS512", "ES256", "ES384", "EdDSA", "padded"];
+    for name in names {
+        let token = vector(name);
+        assert_eq!(subject_of(token.clone()), Ok("billing".into()), "{name}");
+        let [header, payload, signature] = token.split('.').collect::<Vec<_>>()[..] else {
+            panic!("{token}")
+        };
+        let mut flipped = URL_SAFE_NO_PAD.decode(signature).expect("Base64");
+        flipped[20] ^= 1;
+        let (flipped, other) = (URL_SAFE_NO_PAD.encode(flipped), URL_SAFE_NO_PAD.encode(claims("")));
+        for wrong in [[header, &other, signature], [header, payload, &flipped], [header, payload, ""]] {
+            assert_eq!(subject_of(wrong.join(".")), Err(TokenFault::Signature), "{name}");
+        }
+    }
+}
+
+#[test]
+fn an_unsupported_algorithm_or_key_size_is_named() {
+    for (name, cure) in [("ES512", "ES256, ES384"), ("short", "2048 to 8192 bits")] {
+        let fault = subject_of(vector(name)).expect_err("it is refused").to_string();
+        assert!(fault.contains(cure), "{name}: {fault}");
+    }
+}
