@@ -58,6 +58,6 @@ fn explain(error: &Error, name: &str) -> String {
             | AlertDescription::UnknownCA,
         ) => "it wants a certificate that it knows: set `tls.cert_file` and `tls.key_file`".into(),
         Error::InvalidMessage(_) => "the port does not speak TLS: remove `tls`".into(),
-        other => other.to_string(),
+        other => tls::explain_algorithms(other).unwrap_or_else(|| other.to_string()),
     }
 }

@@ -19,7 +19,10 @@ use std::{
 };
 use tokio::time::Instant;
 
-use super::names::AnyName;
+use super::{
+    keys::{self, KeyFault},
+    names::AnyName,
+};
 
 /// Time between two checks of the files.
 const MAX_AGE: Duration = Duration::from_secs(1);
@@ -161,7 +164,8 @@ impl Reads for ClientTls {
         };
         let Some((certificate, key)) = &self.identity else { return Ok(builder.with_no_client_auth()) };
         let chain = certificates("cert_file", certificate, CLIENT_CHAIN)?;
-        builder.with_client_auth_cert(chain, private_key(key)?).map_err(|e| misfit(key, certificate, &e))
+        let private = private_key(key, certificate, &chain[0])?;
+        builder.with_client_auth_cert(chain, private).map_err(|e| misfit(key, certificate, &e))
     }
 }
 
@@ -204,7 +208,9 @@ impl Reads for ListenerTls {
             }
             _ => builder.with_no_client_auth(),
         };
-        let config = builder.with_single_cert(chain(&self.cert_file)?, private_key(&self.key_file)?);
+        let chain = chain(&self.cert_file)?;
+        let private = private_key(&self.key_file, &self.cert_file, &chain[0])?;
+        let config = builder.with_single_cert(chain, private);
         let mut config = config.map_err(|e| misfit(&self.key_file, &self.cert_file, &e))?;
         // Clients can resume a session without a full handshake, also after a restart of their application.
         config.ticketer = ring::Ticketer::new().map_err(internal)?;
@@ -272,9 +278,27 @@ pub(super) fn revocations(path: &Path) -> Result<Vec<CertificateRevocationListDe
     if found.is_empty() { Err(fault("crl_file", path, "has no revocation list", CRL)) } else { Ok(found) }
 }
 
-fn private_key(path: &Path) -> Result<PrivateKeyDer<'static>, FileFault> {
+/// The key of `certificate`, which is the first one in `cert_file`.
+fn private_key(
+    path: &Path,
+    cert_file: &Path,
+    certificate: &[u8],
+) -> Result<PrivateKeyDer<'static>, FileFault> {
     let text = content("key_file", path, KEY)?;
-    PrivateKeyDer::from_pem_slice(&text).map_err(|_| fault("key_file", path, "has no private key", KEY))
+    let key = PrivateKeyDer::from_pem_slice(&text)
+        .map_err(|_| fault("key_file", path, "has no private key", KEY))?;
+    keys::usable(key, certificate).map_err(|why| match why {
+        KeyFault::Mismatch => misfit(path, cert_file, &rustls::InconsistentKeys::KeyMismatch.into()),
+        KeyFault::Unsupported => {
+            let remedy = format!("issue the certificate for a key that is {}", keys::SUPPORTED);
+            fault(
+                "key_file",
+                path,
+                "has a key whose kind or size is not supported, or a damaged one",
+                &remedy,
+            )
+        }
+    })
 }
 
 fn content(key: &'static str, path: &Path, remedy: &str) -> Result<Vec<u8>, FileFault> {

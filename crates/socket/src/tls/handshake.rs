@@ -1,7 +1,8 @@
 //! The TLS handshake for clients and servers. The caller sets the deadline.
 
 use super::{
-    buffers::{Buffer, READ},
+    buffers::Buffer,
+    keys::explain_algorithms,
     session::{Progress, Session},
     stream::TlsStream,
 };
@@ -9,11 +10,8 @@ use rustls::{
     CertificateError, ClientConfig, Error, ServerConfig, client::UnbufferedClientConnection,
     pki_types::ServerName, server::UnbufferedServerConnection,
 };
-use std::{fmt, io, sync::Arc};
-use tokio::{
-    io::{AsyncReadExt, AsyncWriteExt},
-    net::TcpStream,
-};
+use std::{fmt, future::poll_fn, io, sync::Arc};
+use tokio::{io::AsyncWriteExt, net::TcpStream};
 
 /// First byte of a handshake record. A Kafka request that begins with it would have 369 MB.
 const HANDSHAKE: u8 = 0x16;
@@ -40,7 +38,10 @@ impl fmt::Display for HandshakeError {
             Self::Tls(Error::InvalidCertificate(CertificateError::UnknownRevocationStatus)) => f.write_str(
                 "the TLS handshake failed: `crl_file` has no list of a CA that the other side's certificate is from",
             ),
-            Self::Tls(error) => write!(f, "the TLS handshake failed: {error}"),
+            Self::Tls(error) => {
+                let why = explain_algorithms(error).unwrap_or_else(|| error.to_string());
+                write!(f, "the TLS handshake failed: {why}")
+            }
         }
     }
 }
@@ -98,17 +99,17 @@ async fn handshake(
     read: &[u8],
 ) -> Result<TlsStream, HandshakeError> {
     let (mut incoming, mut outgoing, mut plain) = (Buffer::default(), Buffer::default(), Buffer::default());
-    incoming.tail().extend_from_slice(read);
+    incoming.extend(read);
     let mut first = read.first().copied();
     loop {
-        let taken =
-            session.process(&mut incoming, &mut outgoing, |payload| plain.tail().extend_from_slice(payload));
+        let taken = session.process(&mut incoming, &mut outgoing, |payload| plain.extend(payload));
         // If the handshake fails, this is an alert. Then an error of the write does not matter.
         let written = socket.write_all(outgoing.filled()).await;
         if taken.is_ok() {
             written?;
         }
         outgoing.consume(outgoing.filled().len());
+        outgoing.release();
         match taken {
             Ok(Progress::Handshaking) => {}
             Ok(_) => break,
@@ -117,14 +118,11 @@ async fn handshake(
             }
             Err(error) => return Err(error.into()),
         }
-        let tail = incoming.tail();
-        tail.reserve(READ);
-        if socket.read_buf(tail).await? == 0 {
+        if poll_fn(|cx| incoming.poll_fill(&mut socket, cx)).await? == 0 {
             return Err(io::Error::from(io::ErrorKind::UnexpectedEof).into());
         }
-        first = first.or(tail.first().copied());
+        first = first.or(incoming.filled().first().copied());
     }
-    outgoing.release();
     incoming.release();
     Ok(TlsStream::new(socket, session, incoming, plain))
 }

@@ -8,6 +8,7 @@ mod certificate;
 mod detect;
 mod files;
 mod handshake;
+mod keys;
 mod names;
 mod session;
 mod stream;
@@ -17,11 +18,14 @@ pub use certificate::{principal, unnamed, validity_of_chain, validity_of_lists};
 pub use detect::speaks_tls;
 pub use files::{FileFault, Reads, Stamp, Watched};
 pub use handshake::{HandshakeError, accept, connect, refuse_name};
+pub(crate) use keys::explain_algorithms;
 pub use stream::TlsStream;
 pub use x509::Validity;
 
 #[cfg(test)]
 mod client_certificate_tests;
+#[cfg(test)]
+mod keys_tests;
 #[cfg(test)]
 mod tests;
 #[cfg(test)]

@@ -1,6 +1,6 @@
 //! The state of a TLS connection, without its socket.
 
-use super::buffers::Buffer;
+use super::buffers::{Buffer, RECORD};
 use rustls::{
     CommonState, Error,
     client::UnbufferedClientConnection,
@@ -12,8 +12,6 @@ use std::fmt;
 
 /// Largest overhead of an encrypted record.
 const OVERHEAD: usize = 128;
-/// Largest number of plain bytes in a record.
-const RECORD: usize = 16 << 10;
 
 pub(super) enum Session {
     Client(Box<UnbufferedClientConnection>),
@@ -95,13 +93,12 @@ impl Session {
 
     /// Writes a `close_notify` alert.
     pub(super) fn close_notify(&mut self, outgoing: &mut Buffer) {
-        let room = append(outgoing, OVERHEAD);
+        let room = outgoing.room(OVERHEAD);
         let written = match self {
-            Self::Client(c) => write_close_notify(c.process_tls_records(&mut []), room.1),
-            Self::Server(c) => write_close_notify(c.process_tls_records(&mut []), room.1),
+            Self::Client(c) => write_close_notify(c.process_tls_records(&mut []), room),
+            Self::Server(c) => write_close_notify(c.process_tls_records(&mut []), room),
         };
-        let at = room.0;
-        outgoing.tail().truncate(at + written);
+        outgoing.commit(written);
     }
 }
 
@@ -136,9 +133,8 @@ fn step<Data>(
         ConnectionState::EncodeTlsData(mut data) => {
             let mut room = RECORD + OVERHEAD;
             loop {
-                let (at, space) = append(outgoing, room);
-                let encoded = data.encode(space);
-                outgoing.tail().truncate(at + encoded.as_ref().copied().unwrap_or(0));
+                let encoded = data.encode(outgoing.room(room));
+                outgoing.commit(encoded.as_ref().copied().unwrap_or(0));
                 match encoded {
                     Ok(_) => break,
                     Err(EncodeError::InsufficientSize(needs)) => room = needs.required_size,
@@ -171,9 +167,8 @@ fn write<Data>(
     };
     let mut room = data.len() + (data.len() / RECORD + 1) * OVERHEAD;
     loop {
-        let (at, space) = append(outgoing, room);
-        let written = traffic.encrypt(data, space);
-        outgoing.tail().truncate(at + written.as_ref().copied().unwrap_or(0));
+        let written = traffic.encrypt(data, outgoing.room(room));
+        outgoing.commit(written.as_ref().copied().unwrap_or(0));
         match written {
             Ok(_) => return Ok(()),
             Err(EncryptError::InsufficientSize(needs)) => room = needs.required_size,
@@ -190,12 +185,4 @@ fn write_close_notify<Data>(
         Ok(ConnectionState::WriteTraffic(mut traffic)) => traffic.queue_close_notify(space).unwrap_or(0),
         _ => 0,
     }
-}
-
-/// Extends the buffer. Returns the position of the new part, and the part itself.
-fn append(buffer: &mut Buffer, room: usize) -> (usize, &mut [u8]) {
-    let tail = buffer.tail();
-    let at = tail.len();
-    tail.resize(at + room, 0);
-    (at, &mut tail[at..])
 }

@@ -1,7 +1,7 @@
 //! A TLS connection as a stream of application data.
 
 use super::{
-    buffers::{Buffer, READ},
+    buffers::Buffer,
     session::{Progress, Session},
 };
 use rustls::pki_types::CertificateDer;
@@ -17,7 +17,7 @@ use tokio::{
 
 /// Largest number of plain bytes that are encrypted before they are sent.
 const WRITE: usize = 64 << 10;
-/// Slices of this size or more are encrypted in place. Smaller ones are combined, so that small frames share a record.
+/// Slices of this size or more get their own records. Smaller ones are combined, so that small frames share a record.
 const OWN_RECORD: usize = 4 << 10;
 
 /// An open TLS connection.
@@ -87,20 +87,26 @@ impl TlsStream {
             let room = if plain.is_empty() { out.remaining().min(payload.len()) } else { 0 };
             out.put_slice(&payload[..room]);
             if room < payload.len() {
-                plain.tail().extend_from_slice(&payload[room..]);
+                plain.extend(&payload[room..]);
             }
         };
         let progress = self.session.process(&mut self.incoming, &mut self.outgoing, take);
+        // The next write reuses this memory while it is in the CPU cache.
+        self.incoming.release();
         self.peer_closed |= progress.map_err(invalid)? == Progress::PeerClosed;
         Ok(())
     }
 
     fn encrypt(&mut self, slices: &[IoSlice<'_>]) -> io::Result<()> {
+        if let [only] = slices {
+            self.promised = only.len().min(WRITE);
+            return self.session.encrypt(&only[..self.promised], &mut self.outgoing).map_err(invalid);
+        }
         let mut gathered = Buffer::default();
         for slice in slices {
             let data = &slice[..slice.len().min(WRITE - self.promised)];
             if data.len() < OWN_RECORD {
-                gathered.tail().extend_from_slice(data);
+                gathered.extend(data);
             } else {
                 self.encrypt_gathered(&mut gathered)?;
                 self.session.encrypt(data, &mut self.outgoing).map_err(invalid)?;
@@ -143,23 +149,11 @@ impl AsyncRead for TlsStream {
             if out.filled().len() > before || this.peer_closed || out.remaining() == 0 {
                 return Poll::Ready(Ok(()));
             }
-            let tail = this.incoming.tail();
-            let (held, room) = (tail.len(), READ);
-            tail.resize(held + room, 0);
-            let mut space = ReadBuf::new(&mut tail[held..]);
-            let read = Pin::new(&mut this.socket).poll_read(cx, &mut space);
-            let n = space.filled().len();
-            tail.truncate(held + n);
-            match read {
-                Poll::Pending => {
-                    this.incoming.release();
-                    return Poll::Pending;
-                }
-                Poll::Ready(Err(error)) => return Poll::Ready(Err(error)),
+            if ready!(this.incoming.poll_fill(&mut this.socket, cx))? == 0 {
                 // Kafka frames have a length, so a missing `close_notify` cannot hide lost data.
-                Poll::Ready(Ok(())) if n == 0 => return Poll::Ready(Ok(())),
-                Poll::Ready(Ok(())) => this.decrypt(out)?,
+                return Poll::Ready(Ok(()));
             }
+            this.decrypt(out)?;
             if !this.outgoing.is_empty() && this.promised == 0 {
                 // Responses of the protocol, such as to a key update. The next write sends the rest.
                 let _ = this.poll_outgoing(cx)?;

@@ -31,7 +31,7 @@ fn configs(versions: &[&'static rustls::SupportedProtocolVersion]) -> (Arc<Serve
     (Arc::new(server), Arc::new(client))
 }
 
-async fn sockets() -> (TcpStream, TcpStream) {
+pub(super) async fn sockets() -> (TcpStream, TcpStream) {
     let listener = TcpListener::bind("127.0.0.1:0").await.expect("a port");
     let address = listener.local_addr().expect("bound");
     let (near, far) = tokio::join!(TcpStream::connect(address), listener.accept());

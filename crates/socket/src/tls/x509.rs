@@ -35,6 +35,8 @@ pub struct Validity {
 pub(super) struct Certificate {
     pub(super) validity: Validity,
     pub(super) subject: Name,
+    /// Its `SubjectPublicKeyInfo`, encoded.
+    pub(super) public_key: Vec<u8>,
     extensions: Option<Vec<u8>>,
 }
 
@@ -55,7 +57,7 @@ impl Certificate {
     pub(super) fn read(der: &[u8]) -> Option<Self> {
         let fields = signed_fields(der)?;
         let has_version = starts_with(fields.first()?, VERSION);
-        let [_serial, _algorithm, _issuer, validity, subject, _key, rest @ ..] =
+        let [_serial, _algorithm, _issuer, validity, subject, key, rest @ ..] =
             fields.get(usize::from(has_version)..)?
         else {
             return None;
@@ -64,6 +66,7 @@ impl Certificate {
         Some(Self {
             validity: Validity { from: time(from)?, until: time(until)? },
             subject: name(subject)?,
+            public_key: key.clone(),
             extensions: rest.iter().find(|field| starts_with(field, EXTENSIONS)).cloned(),
         })
     }
@@ -110,7 +113,13 @@ fn signed_fields(der: &[u8]) -> Option<Vec<Vec<u8>>> {
     elements(elements(der)?.first()?)
 }
 
-fn elements(sequence: &[u8]) -> Option<Vec<Vec<u8>>> {
+/// The content of an octet string.
+pub(super) fn octets(der: &[u8]) -> Option<Vec<u8>> {
+    parse_ber(der, tagged).ok()?.as_bytes().map(<[u8]>::to_vec)
+}
+
+/// The elements of a sequence, encoded.
+pub(super) fn elements(sequence: &[u8]) -> Option<Vec<Vec<u8>>> {
     parse_ber(sequence, |reader| reader.collect_sequence_of(whole)).ok()
 }
 
