@@ -312,11 +312,9 @@ impl Connection {
     fn serve_upstream(&mut self, peer: Peer, cx: &mut Context<'_>) -> bool {
         let Some(upstream) = self.upstreams.get_mut(peer) else { return false };
         let (session, shared) = (&self.session, &self.shared);
-        let receiving = session.is_receiving();
-        let renews = !receiving
-            && upstream.has_renewal()
-            && upstream.renew(session.responses_awaited(peer), || dialer(peer, session, shared));
-        let written = match upstream.poll_write(receiving, cx) {
+        let renews = upstream.has_renewal()
+            && upstream.pace(session.responses_awaited(peer), || dialer(peer, session, shared));
+        let written = match upstream.poll_write(cx) {
             Ok(written) => written,
             Err(error) => return self.upstream_failed(peer, &error),
         };
@@ -441,8 +439,8 @@ impl Connection {
             }
         }
         if let Some(peer) = effects.log_in.take() {
-            upstreams.each(|upstream| upstream.reauthenticate(false));
-            upstreams.get_or_insert(peer, || connect(peer, session, shared)).reauthenticate(true);
+            upstreams.each(Upstream::outdate_login);
+            upstreams.get_or_insert(peer, || connect(peer, session, shared)).await_login();
         }
         for outgoing in effects.sends.drain(..) {
             let to = outgoing.to;

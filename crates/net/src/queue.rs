@@ -38,9 +38,24 @@ impl WriteQueue {
     /// Writes as much as the socket accepts, and registers the task for the rest. Returns the number of frames that
     /// have been sent completely.
     pub(crate) fn poll_write(&mut self, stream: &mut Transport, cx: &mut Context<'_>) -> io::Result<usize> {
+        self.poll_write_first(self.frames(), stream, cx)
+    }
+
+    /// Number of frames that wait.
+    pub(crate) fn frames(&self) -> usize {
+        self.frames.len()
+    }
+
+    /// Like [`poll_write`](Self::poll_write), for the first `count` frames.
+    pub(crate) fn poll_write_first(
+        &mut self,
+        count: usize,
+        stream: &mut Transport,
+        cx: &mut Context<'_>,
+    ) -> io::Result<usize> {
         let mut sent = 0;
-        while !self.is_empty() {
-            match self.poll_write_once(Pin::new(&mut *stream), cx) {
+        while sent < count && !self.is_empty() {
+            match self.poll_write_once(count - sent, Pin::new(&mut *stream), cx) {
                 Poll::Pending => break,
                 Poll::Ready(Ok(0)) => return Err(io::ErrorKind::WriteZero.into()),
                 Poll::Ready(Ok(n)) => sent += self.advance(n),
@@ -51,9 +66,14 @@ impl WriteQueue {
         Ok(sent)
     }
 
-    fn poll_write_once(&self, stream: Pin<&mut Transport>, cx: &mut Context<'_>) -> Poll<io::Result<usize>> {
+    fn poll_write_once(
+        &self,
+        count: usize,
+        stream: Pin<&mut Transport>,
+        cx: &mut Context<'_>,
+    ) -> Poll<io::Result<usize>> {
         let first = &self.frames[0][self.written..];
-        if self.frames.len() == 1 {
+        if count == 1 {
             // `send` has a shorter path through the kernel than `writev`.
             return stream.poll_write(cx, first);
         }
@@ -61,7 +81,7 @@ impl WriteQueue {
         for (slice, frame) in slices.iter_mut().zip(&self.frames).skip(1) {
             *slice = IoSlice::new(frame);
         }
-        stream.poll_write_vectored(cx, &slices[..self.frames.len().min(BATCH)])
+        stream.poll_write_vectored(cx, &slices[..count.min(BATCH)])
     }
 
     fn advance(&mut self, n: usize) -> usize {

@@ -1,21 +1,24 @@
 //! A connection to a broker. It belongs to one client connection.
 
+mod login;
+mod requests;
+
 use crate::{
     dial,
     input::{self, Room},
     pipes::Pipes,
-    queue::WriteQueue,
     splice::{Splice, SpliceError, Spliced},
     workers::WorkerSlot,
 };
 use bytes::BytesMut;
+use login::Login;
 use pointsman_core::{
     limits,
     session::{Outgoing, Peer, stream::Stream},
 };
 use pointsman_socket::{Dialer, Opened, Transport};
+use requests::Requests;
 use std::{
-    collections::VecDeque,
     future::Future,
     io,
     pin::Pin,
@@ -33,21 +36,6 @@ enum State {
     Open(Transport),
 }
 
-/// The login at the broker.
-#[derive(Default)]
-struct Login {
-    /// The login has the credentials of the client, so only the client can renew it.
-    is_clients: bool,
-    /// Whether the login expires.
-    ends: bool,
-    /// When it has to be renewed.
-    renews_at: Option<Instant>,
-    /// The session waits for the result.
-    awaited: bool,
-    /// The lifetime of the last login, until the session has read it. The inner `None`: it does not expire.
-    lifetime: Option<Option<Duration>>,
-}
-
 /// A connection to a broker with its queues.
 pub(crate) struct Upstream {
     peer: Peer,
@@ -63,14 +51,8 @@ pub(crate) struct Upstream {
     pub(crate) spliced: bool,
     /// The next response has to wait for its turn. Meanwhile nothing is read.
     pub(crate) paused: bool,
-    output: WriteQueue,
-    /// Whether each queued frame gets a response.
-    answered: VecDeque<bool>,
+    output: Requests,
     login: Login,
-    /// Nothing is sent until all responses have come, so that the login can be renewed.
-    renewing: bool,
-    /// Part of a request may have been sent.
-    mid_request: bool,
 }
 
 impl Upstream {
@@ -85,63 +67,69 @@ impl Upstream {
             up: Splice::default(),
             spliced: false,
             paused: false,
-            output: WriteQueue::default(),
-            answered: VecDeque::new(),
-            login: Login { is_clients, ..Login::default() },
-            renewing: false,
-            mid_request: false,
+            output: Requests::default(),
+            login: Login::new(is_clients),
         }
     }
 
     /// Whether the login has to be renewed at some time.
     pub(crate) fn has_renewal(&self) -> bool {
-        self.login.renews_at.is_some()
+        self.login.has_renewal()
     }
 
-    /// Logs in again with new credentials of the client, when all responses have come. `awaited`: the session waits for
-    /// the result.
-    pub(crate) fn reauthenticate(&mut self, awaited: bool) {
-        if awaited {
-            (self.login.awaited, self.login.lifetime) = (true, None);
-        }
-        if matches!(self.state, State::Open(_)) && (awaited || self.login.ends) {
-            self.login.renews_at = Some(Instant::now());
-        }
+    /// Notes that the client has sent new credentials. If the login expires, it is renewed with them.
+    pub(crate) fn outdate_login(&mut self) {
+        self.login.outdate();
+    }
+
+    /// Notes that the session waits for a login with the present credentials of the client.
+    pub(crate) fn await_login(&mut self) {
+        self.login.await_result();
     }
 
     /// The lifetime of a new login, if the session waits for it.
     pub(crate) fn take_login(&mut self) -> Option<Option<Duration>> {
-        let lifetime = self.login.lifetime.take().filter(|_| self.login.awaited)?;
-        self.login.awaited = false;
-        Some(lifetime)
+        matches!(self.state, State::Open(_)).then(|| self.login.take_result())?
     }
 
-    /// Whether the login has to be renewed now.
-    fn is_renewal_due(&self) -> bool {
-        self.login.renews_at.is_some_and(|at| at <= Instant::now())
-    }
-
-    /// Starts to renew the login when half of its lifetime has passed, and returns whether it did. Kafka
-    /// accepts no other request during a login (KIP-368), so no request may be in flight. `awaited`: the number of
-    /// missing responses, including those to queued requests.
-    pub(crate) fn renew(&mut self, awaited: usize, dialer: impl FnOnce() -> Option<Dialer>) -> bool {
-        self.renewing |= self.is_renewal_due() && !self.mid_request && !self.up.is_holding();
-        if !self.renewing || awaited > self.unsent() || !matches!(self.state, State::Open(_)) {
+    /// Releases the requests for which the login lasts, or starts to renew it. Returns whether it started. `awaited`: the
+    /// number of missing responses, including those to queued requests.
+    pub(crate) fn pace(&mut self, awaited: usize, dialer: impl FnOnce() -> Option<Dialer>) -> bool {
+        if !matches!(self.state, State::Open(_)) {
             return false;
         }
+        let (now, mut in_flight) = (Instant::now(), awaited.saturating_sub(self.output.held()));
+        if self.login.is_due(!self.output.is_empty(), now) {
+            // Kafka accepts no other request during a login.
+            return in_flight == 0 && self.is_between_frames() && self.renew(dialer);
+        }
+        while self.login.outlasts(in_flight, now)
+            && let Some((key, answered)) = self.output.release_next()
+        {
+            self.login.note_request(key, in_flight);
+            in_flight += usize::from(answered);
+        }
+        false
+    }
+
+    /// Whether no request is partly written, and no response partly read.
+    fn is_between_frames(&self) -> bool {
+        self.output.is_between_requests() && !self.up.is_holding() && self.stream.is_none()
+    }
+
+    fn renew(&mut self, dialer: impl FnOnce() -> Option<Dialer>) -> bool {
         let Some(dialer) = dialer() else { return false };
         let gone: Connecting = Box::pin(async { Err(io::ErrorKind::NotConnected.into()) });
         if let State::Open(transport) = std::mem::replace(&mut self.state, State::Connecting(gone)) {
             let renewing = async move { dial::renew(&dialer, transport).await };
             self.state = State::Connecting(Box::pin(renewing));
         }
-        (self.renewing, self.login.renews_at) = (false, None);
+        self.login.begin();
         true
     }
 
     pub(crate) fn push(&mut self, outgoing: Outgoing) {
-        self.answered.push_back(outgoing.answered);
-        self.output.push(outgoing.frame);
+        self.output.push(outgoing);
     }
 
     /// Whether nothing is in flight in either direction.
@@ -156,21 +144,27 @@ impl Upstream {
     /// Number of queued requests that expect a response and have not been sent completely. No broker has carried them
     /// out.
     pub(crate) fn unsent(&self) -> usize {
-        self.answered.iter().filter(|answered| **answered).count()
+        self.output.unsent()
     }
 
     /// The socket, once it is open.
     fn poll_open<'a>(
         state: &'a mut State,
         login: &mut Login,
+        output: &mut Requests,
         cx: &mut Context<'_>,
     ) -> Poll<io::Result<&'a mut Transport>> {
         if let State::Connecting(connecting) = state {
             let opened = ready!(connecting.as_mut().poll(cx))?;
-            login.ends = opened.lifetime.is_some();
-            let renews_after = opened.renews_after().filter(|_| !login.is_clients);
-            login.renews_at = renews_after.map(|time| Instant::now() + time);
-            login.lifetime = Some(opened.lifetime);
+            login.accepted(&opened);
+            // Each login serves one request, however short it is.
+            if let Some((key, _)) = output.release_next() {
+                login.note_request(key, 0);
+            }
+            if login.has_renewal() {
+                // Waiting requests and newer credentials need another round.
+                cx.waker().wake_by_ref();
+            }
             *state = State::Open(opened.transport);
         }
         match state {
@@ -179,34 +173,25 @@ impl Upstream {
         }
     }
 
-    /// Writes as much as the socket accepts. Returns whether that was anything. `receiving`: the client is still
-    /// sending a request.
-    pub(crate) fn poll_write(&mut self, receiving: bool, cx: &mut Context<'_>) -> io::Result<bool> {
-        let written = self.write_queued(cx)?;
-        self.mid_request = receiving || (self.mid_request && !self.output.is_empty());
-        Ok(written)
-    }
-
-    fn write_queued(&mut self, cx: &mut Context<'_>) -> io::Result<bool> {
-        let before = self.output.len;
+    /// Writes as much as the socket accepts. Returns whether that was anything.
+    pub(crate) fn poll_write(&mut self, cx: &mut Context<'_>) -> io::Result<bool> {
         // Bytes in the pipe have to be sent first.
-        if before == 0 || self.renewing || self.up.is_holding() {
+        if self.output.is_empty() || self.up.is_holding() {
             return Ok(false);
         }
-        let Poll::Ready(stream) = Self::poll_open(&mut self.state, &mut self.login, cx) else {
+        let Poll::Ready(stream) = Self::poll_open(&mut self.state, &mut self.login, &mut self.output, cx)?
+        else {
             return Ok(false);
         };
-        let stream = stream?;
-        // Also a request of which the socket takes nothing now has begun: TLS has encrypted it.
-        self.mid_request = true;
-        let frames = self.output.poll_write(stream, cx)?;
-        self.answered.drain(..frames);
-        Ok(self.output.len < before)
+        if !self.login.has_renewal() {
+            self.output.release_all();
+        }
+        self.output.poll_write(stream, cx)
     }
 
     /// Reads once. The end of the stream is an error.
     pub(crate) fn poll_read(&mut self, cx: &mut Context<'_>) -> Poll<io::Result<usize>> {
-        let stream = ready!(Self::poll_open(&mut self.state, &mut self.login, cx))?;
+        let stream = ready!(Self::poll_open(&mut self.state, &mut self.login, &mut self.output, cx))?;
         let room = match &self.stream {
             None if self.spliced && self.input.is_empty() => Room::Head,
             None => Room::Frame(input::missing(&self.input)),
@@ -273,14 +258,16 @@ impl Upstream {
         cx: &mut Context<'_>,
     ) -> (Spliced, Result<(), SpliceError>) {
         // Writes nothing while the pipe holds bytes.
-        if let Err(error) = self.poll_write(true, cx) {
+        if let Err(error) = self.poll_write(cx) {
             return (Spliced::default(), Err(SpliceError::Sink(error)));
         }
         let waits = !self.output.is_empty() && !self.up.is_holding();
         let (false, State::Open(Transport::Plain(broker))) = (waits, &self.state) else {
             return (Spliced::default(), Ok(()));
         };
-        self.up.advance(client, broker, left, pipes, cx)
+        let (moved, result) = self.up.advance(client, broker, left, pipes, cx);
+        self.output.note_passed(moved.read);
+        (moved, result)
     }
 }
 
@@ -308,11 +295,6 @@ impl Upstreams {
 
     pub(crate) fn remove(&mut self, peer: Peer) -> Option<Upstream> {
         self.find(peer).ok().map(|at| self.0.remove(at))
-    }
-
-    /// Whether one of them has to renew its login before the next request.
-    pub(crate) fn is_renewal_due(&self) -> bool {
-        self.0.iter().any(Upstream::is_renewal_due)
     }
 
     /// Whether all of them are open.
@@ -347,54 +329,9 @@ impl Upstreams {
 
     /// Number of bytes that wait for brokers, including those in pipes.
     pub(crate) fn queued(&self) -> usize {
-        self.0.iter().map(|u| u.output.len + u.up.held()).sum()
+        self.0.iter().map(|u| u.output.len() + u.up.held()).sum()
     }
 }
 
 #[cfg(test)]
-mod tests {
-    use super::*;
-    use pointsman_socket::tls::{self, TlsStream};
-    use rustls::{ClientConfig, RootCertStore, ServerConfig, crypto::ring::default_provider};
-    use std::{sync::Arc, task::Waker};
-    use tokio::net::TcpListener;
-
-    /// Both ends of a connection.
-    async fn encrypted() -> (TlsStream, TlsStream) {
-        let made = rcgen::generate_simple_self_signed(vec!["localhost".into()]).expect("a certificate");
-        let (certificate, key) = (made.cert.der().clone(), made.signing_key.serialize_der());
-        let provider = Arc::new(default_provider());
-        let server =
-            ServerConfig::builder_with_provider(provider.clone()).with_safe_default_protocol_versions();
-        let server = server.expect("versions").with_no_client_auth();
-        let server = server.with_single_cert(vec![certificate.clone()], key.try_into().expect("a key"));
-        let mut roots = RootCertStore::empty();
-        roots.add(certificate).expect("a root");
-        let client = ClientConfig::builder_with_provider(provider).with_safe_default_protocol_versions();
-        let client = client.expect("versions").with_root_certificates(roots).with_no_client_auth();
-        let listener = TcpListener::bind("127.0.0.1:0").await.expect("a port");
-        let address = listener.local_addr().expect("bound");
-        let (near, far) = tokio::join!(TcpStream::connect(address), listener.accept());
-        let name = "localhost".try_into().expect("a name");
-        let near = tls::connect(near.expect("connects"), client.into(), name);
-        let far = tls::accept(far.expect("accepts").0, server.expect("a pair").into(), &[]);
-        let (near, far) = tokio::join!(near, far);
-        (near.expect("a client"), far.expect("a server"))
-    }
-
-    #[tokio::test]
-    async fn a_login_is_not_renewed_while_tls_holds_a_part_of_a_request() {
-        let (near, _reads_nothing) = encrypted().await;
-        let (peer, mut cx) = (Peer { since: 1, node: 1, chain: 0 }, Context::from_waker(Waker::noop()));
-        // given a login that is over at once
-        let opened = Opened { transport: near.into(), lifetime: Some(Duration::ZERO) };
-        let mut upstream = Upstream::new(peer, Box::pin(async { Ok(opened) }), false);
-        // when requests come until the socket takes no more
-        while upstream.output.is_empty() {
-            upstream.push(Outgoing { to: peer, frame: vec![0; 4096].into(), answered: true });
-            upstream.poll_write(false, &mut cx).expect("it is open");
-        }
-        // then
-        assert!(!upstream.renew(upstream.unsent(), || panic!("only between two requests")));
-    }
-}
+mod tests;

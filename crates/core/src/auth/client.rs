@@ -90,10 +90,10 @@ impl Client {
     }
 
     /// Takes the broker's answer to the last message.
-    pub fn next(self, message: &[u8]) -> Result<Next, Refusal> {
+    pub fn next(self, message: &[u8], cache: &scram::Cache) -> Result<Next, Refusal> {
         match self.0 {
             State::Scram(client) => {
-                let (proved, message) = client.prove(message)?;
+                let (proved, message) = client.prove(message, cache)?;
                 Ok(Next::Send(Self(State::Proved(proved)), message))
             }
             State::Proved(proved) => proved.verify(message).map(|()| Next::Done),

@@ -60,7 +60,10 @@ fn log_in(rig: &mut Rig, mechanism: Mechanism, user: &str, password: &str) -> Op
     loop {
         rig.ask(36, 2, &Struct::new().with("AuthBytes", Bytes::from(message)));
         let reply = rig.replies().pop()?;
-        match client.next(reply.body.bytes("AuthBytes").expect("bytes")).expect("a good server") {
+        match client
+            .next(reply.body.bytes("AuthBytes").expect("bytes"), &Default::default())
+            .expect("a good server")
+        {
             Next::Done => return Some(reply.body),
             Next::Send(next, more) => (client, message) = (next, more),
         }

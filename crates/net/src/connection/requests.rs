@@ -21,17 +21,7 @@ impl Connection {
     /// responses.
     fn has_room(&self) -> bool {
         let answers = self.session.is_receiving() || self.output.len < limits::DOWNSTREAM_QUEUE;
-        answers && self.upstreams.queued() < limits::UPSTREAM_QUEUE && !self.awaits_login()
-    }
-
-    /// Whether the next request is a large one and has to wait until a login is renewed. A large request cannot be
-    /// interrupted once it has begun.
-    fn awaits_login(&self) -> bool {
-        if self.session.is_receiving() || !self.upstreams.is_renewal_due() {
-            return false;
-        }
-        let size = self.input.first_chunk::<4>().map(|prefix| u32::from_be_bytes(*prefix) as usize);
-        size.zip(self.next_key()).is_some_and(|(size, key)| Session::passes(key, size))
+        answers && self.upstreams.queued() < limits::UPSTREAM_QUEUE
     }
 
     /// The api key of the next request.

@@ -25,6 +25,11 @@ const AUTHENTICATE: i16 = 36;
 /// Takes in the next request, and answers it. A login counts for `lifetime`. Returns the api key.
 async fn serve(broker: &mut Peer, lifetime: Duration) -> i16 {
     let size = broker.size().await;
+    serve_rest(broker, size, lifetime).await
+}
+
+/// The same for a request whose size has been read.
+async fn serve_rest(broker: &mut Peer, size: usize, lifetime: Duration) -> i16 {
     let head = broker.read(8).await;
     if head[..2] == PRODUCE.to_be_bytes() {
         take_rest(broker, size, &head, 1).await;
@@ -75,6 +80,27 @@ async fn a_request_after_a_long_pause_waits_for_a_new_login() {
         keys.push(serve(&mut broker, LIFETIME).await);
     }
     assert_eq!(keys, [HANDSHAKE, AUTHENTICATE, PRODUCE]);
+}
+
+#[tokio::test]
+async fn the_time_of_a_slow_login_counts_towards_its_lifetime() {
+    const LIFETIME: Duration = Duration::from_secs(30);
+    let world = with_logins(World::with_test_clock().await);
+    let mut client = world.client().await;
+    let pieces = heads(&[1], SMALL, -1);
+    let (mut broker, ()) = tokio::join!(world.broker(1), send(&mut client, &pieces, SMALL));
+    while serve(&mut broker, LIFETIME).await != HANDSHAKE {}
+    // given a response to SaslAuthenticate that takes 6 s, so that 24 s are left
+    let size = broker.size().await;
+    advance(Duration::from_secs(6)).await;
+    assert_eq!(serve_rest(&mut broker, size, LIFETIME).await, AUTHENTICATE);
+    assert_eq!(serve(&mut broker, LIFETIME).await, PRODUCE);
+    client.reply(0, 9).await;
+    // when
+    advance(Duration::from_secs(12)).await;
+    send(&mut client, &pieces, SMALL).await;
+    // then
+    assert_eq!(serve(&mut broker, LIFETIME).await, HANDSHAKE);
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

@@ -9,6 +9,7 @@ use pointsman_core::{
         Mechanism, Refusal,
         client::{Client, Credentials, Next},
         oauthbearer::Extensions,
+        scram,
     },
     config::{self, ClusterSasl, SecretSource},
     limits::MAX_LOGIN_FRAME,
@@ -19,7 +20,10 @@ use std::{
     sync::atomic::{AtomicI16, Ordering},
     time::Duration,
 };
-use tokio::io::{AsyncReadExt, AsyncWriteExt};
+use tokio::{
+    io::{AsyncReadExt, AsyncWriteExt},
+    time::Instant,
+};
 
 const API_VERSIONS: i16 = 18;
 const HANDSHAKE: i16 = 17;
@@ -33,6 +37,7 @@ const AUTHENTICATION_FAILED: i16 = 58;
 #[derive(Debug)]
 pub(super) struct Login {
     proof: Proof,
+    cache: scram::Cache,
 }
 
 /// The version of SaslAuthenticate that the brokers of a cluster support, once it is known.
@@ -62,17 +67,24 @@ impl Login {
                 Proof::Token { tokens: Tokens::new(source, connector), extensions }
             }
         };
-        Self { proof }
+        Self { proof, cache: scram::Cache::default() }
     }
 
-    /// Logs in. Returns the lifetime of the login.
+    pub(super) fn describe(&self) -> String {
+        match &self.proof {
+            Proof::Password { mechanism, user, .. } => format!("{mechanism} as {user}"),
+            Proof::Token { .. } => Mechanism::OAuthBearer.to_string(),
+        }
+    }
+
+    /// Logs in. Returns the remaining lifetime of the login.
     pub(super) async fn run(
         &self,
         version: &Version,
         transport: &mut Transport,
     ) -> Result<Option<Duration>, AccessError> {
         let credentials = self.credentials().await?;
-        let done = authenticate(&credentials, version, transport).await;
+        let done = authenticate(&credentials, &self.cache, version, transport).await;
         if let (Err(AccessError::Credentials(..)), Proof::Token { tokens, .. }) = (&done, &self.proof) {
             tokens.refused();
         }
@@ -94,9 +106,10 @@ impl Login {
     }
 }
 
-/// Logs in with credentials. Returns the lifetime of the login.
+/// Logs in with credentials. Returns the remaining lifetime of the login.
 pub(super) async fn authenticate(
     credentials: &Credentials,
+    cache: &scram::Cache,
     version: &Version,
     transport: &mut Transport,
 ) -> Result<Option<Duration>, AccessError> {
@@ -118,6 +131,7 @@ pub(super) async fn authenticate(
     let (mut client, mut message) = Client::begin(credentials, &nonce()?);
     loop {
         let request = Struct::new().with("AuthBytes", Bytes::from(message));
+        let sent = Instant::now();
         let answer = exchange.call(AUTHENTICATE, version, &request).await?;
         match answer.i16("ErrorCode") {
             0 => {}
@@ -130,10 +144,15 @@ pub(super) async fn authenticate(
             }
         }
         let auth_bytes = answer.bytes("AuthBytes").cloned().unwrap_or_default();
-        match client.next(&auth_bytes).map_err(|refusal| AccessError::Credentials(mechanism, refusal))? {
+        match client
+            .next(&auth_bytes, cache)
+            .map_err(|refusal| AccessError::Credentials(mechanism, refusal))?
+        {
             Next::Done => {
                 let lifetime = u64::try_from(answer.int("SessionLifetimeMs")).unwrap_or(0);
-                return Ok((lifetime > 0).then(|| Duration::from_millis(lifetime)));
+                // The broker counts from when it has checked the request, however late its response is read here.
+                let remaining = Duration::from_millis(lifetime).saturating_sub(sent.elapsed());
+                return Ok((lifetime > 0).then_some(remaining));
             }
             Next::Send(next, more) => (client, message) = (next, more),
         }

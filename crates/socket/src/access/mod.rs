@@ -16,7 +16,7 @@ pub use secrets::read as read_secret;
 use crate::{connect::Connector, encrypt::encrypt, error::AccessError, tls::Watched, transport::Transport};
 use login::{Login, Version};
 use pointsman_core::{
-    auth::client::OnBehalf,
+    auth::{client::OnBehalf, scram},
     config::{ClientTls, ClusterAccess, ClusterSasl},
 };
 use std::{collections::HashMap, sync::Arc, time::Duration};
@@ -72,6 +72,11 @@ impl Access {
         self.tls.is_none() && self.login.is_none()
     }
 
+    /// The mechanism and the user of the login for a principal; `None`: there is no login.
+    pub fn describe_login(&self, principal: Option<&str>) -> Option<String> {
+        principal.and_then(|name| self.credentials.get(name)).or(self.login.as_ref()).map(Login::describe)
+    }
+
     /// Starts TLS and logs in on a new TCP connection to `host`.
     ///
     /// # Errors
@@ -93,7 +98,8 @@ impl Access {
             OnBehalf::Pointsman => None,
             OnBehalf::Principal(name) => self.credentials.get(name),
             OnBehalf::Client(credentials) => {
-                let shown = login::authenticate(credentials, &self.version, &mut transport).await;
+                let cache = scram::Cache::default();
+                let shown = login::authenticate(credentials, &cache, &self.version, &mut transport).await;
                 let lifetime = shown.map_err(|error| error.of_client(None))?;
                 return Ok(Opened { transport, lifetime });
             }

@@ -103,11 +103,16 @@ async fn enter(offered: &[Mechanism], mechanism: Mechanism, password: &str) -> R
     entered
 }
 
+/// The broker grants 60 s, of which the login has used a part.
+fn assert_lifetime(opened: &Opened) {
+    assert!(opened.lifetime.is_some_and(|left| (30..=60).contains(&left.as_secs())), "{opened:?}");
+}
+
 #[tokio::test]
 async fn each_mechanism_logs_in_and_learns_for_how_long() {
     for mechanism in [Mechanism::Plain, Mechanism::ScramSha256, Mechanism::ScramSha512] {
         let opened = enter(&Mechanism::ALL, mechanism, "secret").await.expect("the right password");
-        assert_eq!(opened.lifetime, Some(Duration::from_secs(60)));
+        assert_lifetime(&opened);
     }
 }
 
@@ -165,5 +170,5 @@ async fn a_login_that_outlasts_its_caller_is_resumed_by_the_next_one() {
     let both = async { tokio::join!(dialer.open(&address, PATIENCE), serve(realm(&Mechanism::ALL), stream)) };
     let (opened, _) = timeout(PATIENCE, both).await.expect("no other connection is needed");
     // then
-    assert_eq!(opened.expect("the right password").lifetime, Some(Duration::from_secs(60)));
+    assert_lifetime(&opened.expect("the right password"));
 }

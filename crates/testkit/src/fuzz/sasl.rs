@@ -152,7 +152,7 @@ fn frame(login: &mut Option<Login>, auth_bytes: &[u8], rng: &mut Rng) -> Vec<u8>
             *login = Some((client, None));
             first
         }
-        None => match client.next(auth_bytes) {
+        None => match client.next(auth_bytes, &Default::default()) {
             Ok(Next::Send(client, message)) => {
                 *login = Some((client, None));
                 message

@@ -33,7 +33,7 @@ fn conversation(hash: Hash) -> [Vec<u8>; 4] {
     let (client, first) = Client::begin(hash, USER, Secret::new(PASSWORD.to_owned()), CLIENT);
     let mut sent = challenge(&first, SERVER, |name| find(hash, name)).expect("the first message is sound");
     let asked = std::mem::take(&mut sent.message);
-    let (_, proof) = client.prove(&asked).expect("the challenge is sound");
+    let (_, proof) = client.prove(&asked, &Default::default()).expect("the challenge is sound");
     let last = sent.verify(&proof).expect("the password is right");
     [first, asked, proof, last]
 }
@@ -58,7 +58,7 @@ pub(super) fn run(data: &[u8]) {
         }
     }
     let (client, _) = Client::begin(hash, USER, Secret::new(PASSWORD.to_owned()), CLIENT);
-    if let Ok((proved, answer)) = client.prove(asked) {
+    if let Ok((proved, answer)) = client.prove(asked, &Default::default()) {
         assert!(answer.starts_with(b"c=biws,r=client-nonce"), "the proof is for this conversation");
         if proved.verify(last).is_ok() {
             assert_eq!(asked, genuine(hash)[1], "a challenge that nobody signed is not believed");

@@ -24,7 +24,7 @@ fn talk(realm: &Realm, credentials: &Credentials) -> Result<Identity, Refusal> {
     loop {
         let answer = match login.next(realm, &message, HOST, Now::ZERO) {
             Outcome::Done(identity, last) => {
-                assert!(matches!(client.next(&last), Ok(Next::Done)));
+                assert!(matches!(client.next(&last, &Default::default()), Ok(Next::Done)));
                 return Ok(identity);
             }
             Outcome::Refused(refusal) => return Err(refusal),
@@ -34,7 +34,9 @@ fn talk(realm: &Realm, credentials: &Credentials) -> Result<Identity, Refusal> {
                 answer
             }
         };
-        let Next::Send(next, more) = client.next(&answer)? else { panic!("the server has not accepted yet") };
+        let Next::Send(next, more) = client.next(&answer, &Default::default())? else {
+            panic!("the server has not accepted yet")
+        };
         (client, message) = (next, more);
     }
 }

@@ -1,7 +1,7 @@
 //! The client's side: a name, then a proof, then the check that the server knows the password too.
 
 use super::{
-    Hash,
+    Cache, Hash,
     message::{attribute, escaped, text},
     xor,
 };
@@ -37,7 +37,7 @@ impl Client {
     }
 
     /// Answers the server's challenge with a proof.
-    pub fn prove(self, challenge: &[u8]) -> Result<(Proved, Vec<u8>), Refusal> {
+    pub fn prove(self, challenge: &[u8], cache: &Cache) -> Result<(Proved, Vec<u8>), Refusal> {
         let malformed = Refusal::Malformed;
         let challenge = text(challenge)?;
         let (nonce, rest) = attribute('r', challenge).ok_or(malformed("the nonce is missing"))?;
@@ -50,7 +50,7 @@ impl Client {
         let iterations = iterations.parse::<NonZeroU32>().ok().filter(|n| *n <= SCRAM_MOST_ASKED);
         let iterations = iterations.ok_or(malformed("the number of iterations is out of range"))?;
         let Self { hash, password, bare, .. } = self;
-        let salted = hash.salted(password.expose(), &salt, iterations);
+        let salted = cache.salted((hash, password, salt, iterations));
         let client_key = hash.hmac(&salted, b"Client Key");
         let unsigned = format!("c=biws,r={nonce}");
         let signed = format!("{bare},{challenge},{unsigned}");

@@ -1,10 +1,12 @@
 //! SCRAM (RFC 5802, RFC 7677) as Kafka uses it: no channel binding, and names and passwords as plain UTF-8 without SASLprep.
 
+mod cache;
 mod client;
 mod credential;
 mod message;
 mod server;
 
+pub use cache::Cache;
 pub use client::{Client, Proved};
 pub use credential::{Credential, allowed};
 pub use server::{Challenge, challenge};

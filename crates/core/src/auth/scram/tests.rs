@@ -24,7 +24,7 @@ fn the_example_of_the_rfc_gives_the_same_messages() {
     .expect("a challenge");
     let expected = "r=rOprNGfwEbeRWgbNEkqO%hvYDpWUa2RaTCAfuxFIlj)hNlF$k0,s=W22ZaJ0SNY7soEsUEjb6gQ==,i=4096";
     assert_eq!(sent.message, expected.as_bytes());
-    let (proved, proof) = client.prove(&sent.message).expect("a proof");
+    let (proved, proof) = client.prove(&sent.message, &Default::default()).expect("a proof");
     let expected = "c=biws,r=rOprNGfwEbeRWgbNEkqO%hvYDpWUa2RaTCAfuxFIlj)hNlF$k0,\
                     p=dHzbZapWIk4jUhN+Ute9ytag9zjfMHgsqmmiz7AndVQ=";
     assert_eq!(proof, expected.as_bytes());
@@ -41,7 +41,7 @@ fn a_wrong_password_and_an_unknown_user_are_refused_alike() {
         let (client, first) = Client::begin(Hash::Sha512, "a,b=c", Secret::new("wrong".into()), CLIENT_NONCE);
         let sent = challenge(&first, SERVER_NONCE, |name| credential(name)).expect("a challenge");
         assert_eq!(sent.user, "a,b=c");
-        let (_, proof) = client.prove(&sent.message).expect("a proof");
+        let (_, proof) = client.prove(&sent.message, &Default::default()).expect("a proof");
         sent.verify(&proof)
     };
     assert_eq!(attempt(&|_| pencil(Hash::Sha512)), Err(Refusal::Credentials));
@@ -82,9 +82,9 @@ fn a_server_that_asks_for_endless_work_is_refused() {
     for bad in
         ["r=abcd,s=AAAA,i=2000000000", "r=abcd,s=AAAA,i=0", "r=abc,s=AAAA,i=4096", "r=xyzw,s=AAAA,i=4096"]
     {
-        assert!(begin().prove(bad.as_bytes()).is_err(), "{bad}");
+        assert!(begin().prove(bad.as_bytes(), &Default::default()).is_err(), "{bad}");
     }
-    assert!(begin().prove(b"r=abcd,s=AAAA,i=4096").is_ok());
+    assert!(begin().prove(b"r=abcd,s=AAAA,i=4096", &Default::default()).is_ok());
 }
 
 #[test]

@@ -1,0 +1,91 @@
+//! The requests that wait for a broker. The queue can stop between any two of them, so that a login can be renewed.
+
+use crate::queue::WriteQueue;
+use pointsman_core::session::Outgoing;
+use pointsman_socket::Transport;
+use pointsman_wire::ApiKey;
+use std::{collections::VecDeque, io, task::Context};
+
+/// A request, or a piece of a large one.
+struct Piece {
+    /// The API of the request, if this is its first piece.
+    begins: Option<ApiKey>,
+    answered: bool,
+}
+
+#[derive(Default)]
+pub(super) struct Requests {
+    bytes: WriteQueue,
+    pieces: VecDeque<Piece>,
+    /// Number of pieces at the front that may be written. They cannot be taken back: TLS may have encrypted them.
+    released: usize,
+    /// Bytes of the last request that have been neither queued nor spliced.
+    missing: usize,
+}
+
+impl Requests {
+    pub(super) fn push(&mut self, Outgoing { frame, answered, .. }: Outgoing) {
+        let mut begins = None;
+        if let (0, Some(&[a, b, c, d, high, low])) = (self.missing, frame.first_chunk()) {
+            self.missing = u32::from_be_bytes([a, b, c, d]) as usize + 4;
+            begins = Some(ApiKey(i16::from_be_bytes([high, low])));
+        } else if self.released == self.pieces.len() {
+            self.released += 1;
+        }
+        self.note_passed(frame.len());
+        self.pieces.push_back(Piece { begins, answered });
+        self.bytes.push(frame);
+    }
+
+    /// Notes that more bytes of the last request are on their way.
+    pub(super) fn note_passed(&mut self, len: usize) {
+        self.missing = self.missing.saturating_sub(len);
+    }
+
+    /// Number of bytes that wait.
+    pub(super) fn len(&self) -> usize {
+        self.bytes.len
+    }
+
+    pub(super) fn is_empty(&self) -> bool {
+        self.bytes.is_empty()
+    }
+
+    /// Number of queued requests that expect a response.
+    pub(super) fn unsent(&self) -> usize {
+        self.pieces.iter().filter(|piece| piece.answered).count()
+    }
+
+    /// Number of those that are not released.
+    pub(super) fn held(&self) -> usize {
+        self.pieces.range(self.released..).filter(|piece| piece.answered).count()
+    }
+
+    /// Whether every released request has been written completely.
+    pub(super) fn is_between_requests(&self) -> bool {
+        self.released == 0 && (self.missing == 0 || !self.pieces.is_empty())
+    }
+
+    /// Releases the next request. Returns its API, and whether it expects a response.
+    pub(super) fn release_next(&mut self) -> Option<(ApiKey, bool)> {
+        let mut held = self.pieces.range(self.released..);
+        let first = held.next()?;
+        self.released += 1 + held.take_while(|piece| piece.begins.is_none()).count();
+        Some((first.begins?, first.answered))
+    }
+
+    pub(super) fn release_all(&mut self) {
+        self.released = self.pieces.len();
+    }
+
+    /// Writes as much of the released requests as the socket accepts. Returns whether that was anything.
+    pub(super) fn poll_write(&mut self, stream: &mut Transport, cx: &mut Context<'_>) -> io::Result<bool> {
+        let before = self.bytes.len;
+        let result = self.bytes.poll_write_first(self.released, stream, cx);
+        // Also after an error: the broker may have carried out what was written before it.
+        let written = self.pieces.len() - self.bytes.frames();
+        self.pieces.drain(..written);
+        self.released -= written;
+        result.map(|_| self.bytes.len < before)
+    }
+}
