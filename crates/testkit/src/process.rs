@@ -13,7 +13,7 @@ use std::process::{Child, ChildStderr, ChildStdin, ChildStdout, Command, ExitSta
 use std::sync::{Mutex, OnceLock};
 use std::time::{Duration, Instant, SystemTime};
 
-use rustix::process::{Pid, Signal, kill_process};
+use rustix::process::{Pid, Resource, Rlimit, Signal, getrlimit, kill_process, setrlimit};
 
 /// What the guard runs: `+ pid` and `- pid` lines keep its list; at the end of input it kills the process
 /// groups still on it and removes the directories of this run.
@@ -235,6 +235,21 @@ pub fn wait_for<T>(limit: Duration, mut check: impl FnMut() -> Result<T, String>
             Err(_) => std::thread::sleep(Duration::from_millis(10)),
         }
     }
+}
+
+/// Raises the limit of open files as far as it is allowed; children inherit it. Returns what it is now, if there is one.
+pub fn allow_files() -> Option<u64> {
+    /// Open files that ten thousand connections need on both sides, here and in a proxy.
+    const FILES: u64 = 65_536;
+    let Rlimit { current, maximum } = getrlimit(Resource::Nofile);
+    for wanted in [Some(FILES), maximum] {
+        let higher = wanted > current && wanted.is_some();
+        let maximum = maximum.max(wanted);
+        if higher && setrlimit(Resource::Nofile, Rlimit { current: wanted, maximum }).is_ok() {
+            return wanted;
+        }
+    }
+    current
 }
 
 #[cfg(test)]

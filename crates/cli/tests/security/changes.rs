@@ -136,7 +136,7 @@ async fn who_guesses_passwords_gets_nowhere_and_stops_nobody() {
         let begun = Instant::now();
         let mut refused = 0;
         while refused <= 100 {
-            let outcome = guesses::play(address, 1000, Duration::from_secs(2));
+            let outcome = guesses::play(address, 70, Duration::from_secs(2));
             assert_eq!((outcome.accepted, &outcome.failures), (0, &Vec::new()), "others are served");
             refused += outcome.refused;
             assert!(begun.elapsed() < LIMIT, "{refused} guesses were refused");

@@ -27,7 +27,6 @@ use std::io::Write;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, SystemTime};
 
-use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 use serde::Serialize;
 
 use crate::help;
@@ -39,8 +38,6 @@ use subject::Prepared;
 
 /// How long a process may take to end.
 const STOP_LIMIT: Duration = Duration::from_secs(20);
-/// Open files that ten thousand connections need on both sides, here and in a proxy.
-const FILES: u64 = 65_536;
 /// Connections up to which the loops of the floor are measured: they have two threads for each.
 const FLOOR_CONNECTIONS: usize = 4000;
 
@@ -300,7 +297,8 @@ fn results_dir() -> Result<PathBuf, String> {
 /// As many idle connections as the limit of open files leaves room for: of each, both ends are here.
 fn within_limits(options: &Options, skipped: &mut Vec<String>) -> Options {
     const SPARE: usize = 500;
-    let room = allow_files().map_or(usize::MAX, |files| usize::try_from(files).unwrap_or(usize::MAX));
+    let room = crate::process::allow_files()
+        .map_or(usize::MAX, |files| usize::try_from(files).unwrap_or(usize::MAX));
     let connections = options.connections.min(room.saturating_sub(SPARE) / 2);
     if connections < options.connections && options.workloads.contains(&Workload::Idle) {
         let wanted = options.connections;
@@ -310,19 +308,6 @@ fn within_limits(options: &Options, skipped: &mut Vec<String>) -> Options {
         ));
     }
     Options { connections, ..options.clone() }
-}
-
-/// Raises the limit of open files as far as it is allowed; children inherit it. Returns what it is now, if there is one.
-fn allow_files() -> Option<u64> {
-    let Rlimit { current, maximum } = getrlimit(Resource::Nofile);
-    for wanted in [Some(FILES), maximum] {
-        let higher = wanted > current && wanted.is_some();
-        let maximum = maximum.max(wanted);
-        if higher && setrlimit(Resource::Nofile, Rlimit { current: wanted, maximum }).is_ok() {
-            return wanted;
-        }
-    }
-    current
 }
 
 fn print(text: &str) -> Result<(), String> {

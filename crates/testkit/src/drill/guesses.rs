@@ -25,8 +25,8 @@ cargo xtask drill guesses [options]
   --binary FILE         the pointsman to test, default: cargo build --profile dist";
 
 const METHOD: Method = Method { transport: Transport::Plain, login: Some(Mechanism::Plain) };
-/// Each waits for its answer, which comes after a pause, or for the end of its connection.
-const GUESSERS: u32 = 200;
+/// Each thread guesses once in so many seconds. It waits up to 2 s for its answer, or for the end of its connection.
+const GAP: u32 = 3;
 const STACK: usize = 64 << 10;
 const SILENCE: Duration = Duration::from_secs(60);
 /// Between two requests of somebody who works.
@@ -92,6 +92,7 @@ impl Outcome {
 /// Runs the drill and prints a table. An error says which promises did not hold.
 pub fn run(options: &Options) -> Result<(), String> {
     let binary = options.binary.clone().map_or_else(build::pointsman, Ok)?;
+    crate::process::allow_files();
     let place = Place::free(&binary, 1)?;
     let files = Files::make(&binary, &place.dir.join("files"))?;
     let cluster = Cluster::start(&Kafka::install()?, ClusterSpec::new("guesses", 1))?;
@@ -117,13 +118,13 @@ pub fn run(options: &Options) -> Result<(), String> {
 /// Guesses at a Pointsman that the caller has started, `rate` times per second, while somebody with the right password works there.
 pub fn play(address: SocketAddr, rate: u32, length: Duration) -> Outcome {
     let (refused, accepted) = (AtomicU64::new(0), AtomicU64::new(0));
-    let end = Instant::now() + length;
+    let (start, guessers) = (Instant::now(), rate.saturating_mul(GAP));
+    let end = start + length;
     let guess = |number: u32| {
-        let gap = Duration::from_secs(1) * GUESSERS / rate;
-        let mut due = Instant::now() + gap * number / GUESSERS;
+        let gap = Duration::from_secs(GAP.into());
+        let mut due = start + gap * number / guessers;
         for guess in 0.. {
-            thread::sleep(due.saturating_duration_since(Instant::now()));
-            // Answers come late: who waits for them does not reach the rate.
+            thread::sleep(due.min(end).saturating_duration_since(Instant::now()));
             if Instant::now() >= end {
                 return;
             }
@@ -135,7 +136,7 @@ pub fn play(address: SocketAddr, rate: u32, length: Duration) -> Outcome {
         }
     };
     let (worked, failures) = thread::scope(|scope| {
-        for number in 0..if rate == 0 { 0 } else { GUESSERS } {
+        for number in 0..guessers {
             let thread = thread::Builder::new().stack_size(STACK);
             thread.spawn_scoped(scope, move || guess(number)).expect("a thread");
         }
