@@ -130,6 +130,7 @@ async fn a_principal_reaches_the_cluster_with_its_own_credentials() {
         if named && counted { Ok(()) } else { Err(log) }
     };
     block_in_place(|| wait_for(LIMIT, reported)).expect("a line in the log, and a count");
+    assert!(outer.log().contains("upstream=\"inner: PLAIN as audit\""), "{}", outer.log());
     let config = outer.scratch.0.join("pointsman.yaml");
     let check =
         Command::new(BINARY).args(["check", "--live", "-c"]).arg(config).output().expect("the binary");

@@ -7,6 +7,7 @@ use pointsman_sandbox::{Cluster, ClusterSpec};
 use pointsman_testkit::{
     clients::{ClientKind, Driver, DriverSpec, Event, Mode, Program, install},
     kafka::free_ports,
+    process::wait_for,
     skip::kafka_or_skip,
 };
 use pointsman_wire::value::{Struct, Value, decode_response, encode_request};
@@ -227,6 +228,24 @@ async fn status_and_log_say_who_a_client_with_a_certificate_is() {
     // Without a certificate there is no handshake.
     ask(&mut stage.secured(stage.connect(CERTIFIED), "kafka.test", None)).expect_err("refused");
     stage.proxy.until_logged(&["virtual_cluster=certified", "tls_failed"]);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_certificate_stays_when_its_file_breaks_and_status_and_log_say_so() {
+    let stage = Stage::start().await;
+    let certificate = || stage.proxy.status()["certificates"][0].clone();
+    // when, before any client has connected
+    fs::write(certificate()["file"].as_str().expect("a path"), "").expect("written");
+    // then
+    let noticed = || {
+        let mut client = stage.secured(stage.connect(CERTIFIED), "kafka.test", Some("Billing"));
+        ask(&mut client).expect("served");
+        let (note, log) = (certificate()["note"].to_string(), stage.proxy.log());
+        let is_named = [&note, &log].iter().all(|text| text.contains("kafka.test.pem has no certificate"));
+        if is_named { Ok(()) } else { Err(note + &log) }
+    };
+    block_in_place(|| wait_for(LIMIT, noticed)).expect("status and log name the file");
+    assert_eq!(certificate()["expires_at_ms"], 0);
 }
 
 /// Java, with its own table of hosts: the names lead nowhere else.

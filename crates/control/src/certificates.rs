@@ -2,10 +2,10 @@
 
 use crate::handle::Handle;
 use pointsman_core::{
-    config::{ClientTls, Config, ConfigError, ProbeKind, VirtualClusterConfig, fault_at},
+    config::{ClientTls, Config, ConfigError, ListenerTls, ProbeKind, VirtualClusterConfig, fault_at},
     status::CertificateStatus,
 };
-use pointsman_socket::tls::{self, Validity};
+use pointsman_socket::tls::{self, Reads, Validity};
 use std::{
     collections::BTreeSet,
     path::PathBuf,
@@ -27,17 +27,31 @@ pub(crate) struct Source {
     /// The key below that.
     key: &'static str,
     file: PathBuf,
+    /// The listener that has this certificate.
+    listener: Option<ListenerTls>,
 }
 
 /// All files except CA certificates, which are renewed elsewhere.
 pub(crate) fn sources(config: &Config) -> Vec<Source> {
     let admin = config.admin.tls.as_ref().map(|tls| tls.cert_file.clone());
-    let admin = admin.map(|file| Source { of: "admin", name: "".into(), key: "tls.cert_file", file });
+    let admin = admin.map(|file| Source {
+        of: "admin",
+        name: "".into(),
+        key: "tls.cert_file",
+        file,
+        listener: config.admin.tls.clone(),
+    });
     let mut found: Vec<Source> = admin.into_iter().collect();
     for cluster in &config.clusters {
         let mut add = |key, tls: Option<&ClientTls>| {
             if let Some((file, _)) = tls.and_then(|tls| tls.identity.as_ref()) {
-                found.push(Source { of: "cluster", name: cluster.name.clone(), key, file: file.clone() });
+                found.push(Source {
+                    of: "cluster",
+                    name: cluster.name.clone(),
+                    key,
+                    file: file.clone(),
+                    listener: None,
+                });
             }
         };
         add("tls.cert_file", cluster.access.tls.as_ref());
@@ -47,12 +61,12 @@ pub(crate) fn sources(config: &Config) -> Vec<Source> {
     }
     for virtual_cluster in &config.virtual_clusters {
         let Some(tls) = &virtual_cluster.security.tls else { continue };
-        let mut add = |key, file: &PathBuf| {
+        let mut add = |key, file: &PathBuf, listener| {
             let name = virtual_cluster.name.clone();
-            found.push(Source { of: "virtual_cluster", name, key, file: file.clone() });
+            found.push(Source { of: "virtual_cluster", name, key, file: file.clone(), listener });
         };
-        add("tls.cert_file", &tls.cert_file);
-        tls.crl_file.iter().for_each(|file| add("tls.crl_file", file));
+        add("tls.cert_file", &tls.cert_file, Some(tls.clone()));
+        tls.crl_file.iter().for_each(|file| add("tls.crl_file", file, None));
     }
     found
 }
@@ -69,11 +83,17 @@ impl Source {
 
     /// The entry in the status.
     fn status(&self, now: Duration) -> Option<CertificateStatus> {
-        let Validity { from, until } = self.validity()?;
+        let fault = self.listener.as_ref().and_then(|listener| listener.read().err());
+        // The listener keeps a certificate whose end is not known here. Zero makes the alert fire.
+        let unknown = Validity { from: Duration::ZERO, until: Duration::ZERO };
+        let Validity { from, until } = if fault.is_some() { unknown } else { self.validity()? };
         let left = until.checked_sub(now);
         let soon = if self.is_list() { Duration::ZERO } else { SOON.min(until.saturating_sub(from) / 3) };
         let renew_at = until.saturating_sub(soon);
         let note = match left {
+            _ if fault.is_some() => {
+                fault.map(|fault| format!("is not reloaded, and the former one stays: {fault}"))
+            }
             None if self.is_list() => Some(format!(
                 "out of date since {}: what was revoked later is accepted; fetch the newest list",
                 days(now - until)

@@ -163,12 +163,30 @@ impl Acceptor {
             metrics.closed_list.closed(visitor, close.reason, &close.detail, unix_ms());
             let (via, principal, mechanism) =
                 (via.map(display), who.as_ref().map(|w| &*w.name), who.as_ref().map(|w| w.by));
-            let span = info_span!(parent: &listener, "connection", virtual_cluster = %name, slot, %peer, via, principal, mechanism);
+            let upstream = acceptor.upstream_logins(principal);
+            let span = info_span!(parent: &listener, "connection", virtual_cluster = %name, slot, %peer, via, principal, mechanism, upstream);
             span.in_scope(|| log_close(&close, acceptor.passthrough));
             // Counted last, so that a connection in this counter is also in the list and in the log's queue.
             metrics.closed[close.reason as usize].add(1);
         };
         self.tasks.spawn_on(connection, &thread);
+    }
+
+    /// How Pointsman logs in to the active clusters for a principal, for the log. `None`: it does not.
+    fn upstream_logins(&self, principal: Option<&str>) -> Option<String> {
+        let snapshot = self.snapshots.borrow().clone();
+        let virtual_cluster = snapshot.virtual_cluster(&self.shared.name).filter(|_| !self.passthrough)?;
+        if virtual_cluster.realm.as_ref().is_some_and(|realm| realm.load().forwards) {
+            return Some("forwarded".into());
+        }
+        let logins = virtual_cluster.chains.iter().filter_map(|chain| {
+            let cluster = &chain.active.as_ref()?.cluster.name;
+            Some(format!(
+                "{cluster}: {}",
+                self.shared.dialer.of(cluster).access()?.describe_login(principal)?
+            ))
+        });
+        logins.reduce(|all, next| format!("{all}, {next}"))
     }
 
     /// Serves a client until its connection ends. Futures of very different sizes are boxed, so that no client pays for
@@ -225,6 +243,9 @@ impl Acceptor {
     ) -> Result<Transport, Close> {
         let failed = |detail: String| Close { reason: CloseReason::TlsFailed, detail };
         let config = files.current().map_err(|fault| failed(fault.to_string()))?;
+        if let Some(fault) = files.fault() {
+            warn!(virtual_cluster = %self.shared.name, "the former certificate stays: {fault}");
+        }
         let shaking = async {
             let (name, head) = hello::read(&mut stream).await?;
             if let Some((names, name)) = files.rules().names.as_ref().zip(name) {

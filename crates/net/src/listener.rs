@@ -184,7 +184,8 @@ impl DataPlane {
             signals: self.signals.clone(),
             pipes: self.pipes.clone(),
             spread: Spread::default(),
-            tls: listener.tls.map(Watched::from),
+            // Read now, so that there is a certificate to keep if the files break before the first client comes.
+            tls: listener.tls.map(Watched::from).inspect(|files| drop(files.current())),
             proxy_protocol: listener.proxy_protocol,
             permit: self.permit.clone(),
             listeners: tokio::runtime::Handle::current(),
