@@ -27,8 +27,14 @@ pub(crate) struct Source {
     /// The key below that.
     key: &'static str,
     file: PathBuf,
-    /// The listener that has this certificate.
-    listener: Option<ListenerTls>,
+    /// The settings that are reloaded together with this certificate.
+    settings: Option<Settings>,
+}
+
+#[derive(Debug, Clone)]
+enum Settings {
+    Listener(Box<ListenerTls>),
+    Client(ClientTls),
 }
 
 /// All files except CA certificates, which are renewed elsewhere.
@@ -39,7 +45,7 @@ pub(crate) fn sources(config: &Config) -> Vec<Source> {
         name: "".into(),
         key: "tls.cert_file",
         file,
-        listener: config.admin.tls.clone(),
+        settings: config.admin.tls.clone().map(Box::new).map(Settings::Listener),
     });
     let mut found: Vec<Source> = admin.into_iter().collect();
     for cluster in &config.clusters {
@@ -50,7 +56,7 @@ pub(crate) fn sources(config: &Config) -> Vec<Source> {
                     name: cluster.name.clone(),
                     key,
                     file: file.clone(),
-                    listener: None,
+                    settings: tls.cloned().map(Settings::Client),
                 });
             }
         };
@@ -61,11 +67,11 @@ pub(crate) fn sources(config: &Config) -> Vec<Source> {
     }
     for virtual_cluster in &config.virtual_clusters {
         let Some(tls) = &virtual_cluster.security.tls else { continue };
-        let mut add = |key, file: &PathBuf, listener| {
+        let mut add = |key, file: &PathBuf, settings| {
             let name = virtual_cluster.name.clone();
-            found.push(Source { of: "virtual_cluster", name, key, file: file.clone(), listener });
+            found.push(Source { of: "virtual_cluster", name, key, file: file.clone(), settings });
         };
-        add("tls.cert_file", &tls.cert_file, Some(tls.clone()));
+        add("tls.cert_file", &tls.cert_file, Some(Settings::Listener(Box::new(tls.clone()))));
         tls.crl_file.iter().for_each(|file| add("tls.crl_file", file, None));
     }
     found
@@ -83,8 +89,11 @@ impl Source {
 
     /// The entry in the status.
     fn status(&self, now: Duration) -> Option<CertificateStatus> {
-        let fault = self.listener.as_ref().and_then(|listener| listener.read().err());
-        // The listener keeps a certificate whose end is not known here. Zero makes the alert fire.
+        let fault = self.settings.as_ref().and_then(|settings| match settings {
+            Settings::Listener(tls) => tls.read().err(),
+            Settings::Client(tls) => tls.read().err(),
+        });
+        // The process keeps a certificate whose end is not known here. Zero makes the alert fire.
         let unknown = Validity { from: Duration::ZERO, until: Duration::ZERO };
         let Validity { from, until } = if fault.is_some() { unknown } else { self.validity()? };
         let left = until.checked_sub(now);

@@ -50,7 +50,7 @@ pub struct CertificateStatus {
     pub key: &'static str,
     /// The file.
     pub file: String,
-    /// Unix time in milliseconds; 0 if a listener cannot reload its files.
+    /// Unix time in milliseconds; 0 if its files cannot be reloaded.
     pub expires_at_ms: u64,
     /// From then on it is time to renew a certificate: 30 days before its end, or in the last third of a shorter life. Of a revocation list:
     /// `expires_at_ms`.

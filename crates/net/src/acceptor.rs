@@ -78,6 +78,8 @@ struct Client {
     certified: Option<String>,
     /// The principal that the client had when its connection ended.
     who: Option<Who>,
+    /// The last login at a cluster for this client.
+    upstream: Option<String>,
 }
 
 impl Client {
@@ -152,41 +154,24 @@ impl Acceptor {
         // The span is created for the last log message only: entering it at each wake-up would cost more than a small
         // frame.
         let connection = async move {
-            let mut client = Client { peer, via: None, slot: acceptor.slot, certified: None, who: None };
+            let mut client =
+                Client { peer, via: None, slot: acceptor.slot, certified: None, who: None, upstream: None };
             let (Ok(close) | Err(close)) = acceptor.serve(stream, &mut client, worker).await;
             let (metrics, name) = (&acceptor.shared.metrics, &acceptor.shared.name);
             metrics.connections.dec();
             acceptor.clients.dec();
-            let Client { peer, via, slot, who, .. } = client;
+            let Client { peer, via, slot, who, upstream, .. } = client;
             let visitor =
                 Visitor { client: peer.ip(), principal: who.as_ref().map(|w| w.name.clone()), slot };
             metrics.closed_list.closed(visitor, close.reason, &close.detail, unix_ms());
             let (via, principal, mechanism) =
                 (via.map(display), who.as_ref().map(|w| &*w.name), who.as_ref().map(|w| w.by));
-            let upstream = acceptor.upstream_logins(principal);
             let span = info_span!(parent: &listener, "connection", virtual_cluster = %name, slot, %peer, via, principal, mechanism, upstream);
             span.in_scope(|| log_close(&close, acceptor.passthrough));
             // Counted last, so that a connection in this counter is also in the list and in the log's queue.
             metrics.closed[close.reason as usize].add(1);
         };
         self.tasks.spawn_on(connection, &thread);
-    }
-
-    /// How Pointsman logs in to the active clusters for a principal, for the log. `None`: it does not.
-    fn upstream_logins(&self, principal: Option<&str>) -> Option<String> {
-        let snapshot = self.snapshots.borrow().clone();
-        let virtual_cluster = snapshot.virtual_cluster(&self.shared.name).filter(|_| !self.passthrough)?;
-        if virtual_cluster.realm.as_ref().is_some_and(|realm| realm.load().forwards) {
-            return Some("forwarded".into());
-        }
-        let logins = virtual_cluster.chains.iter().filter_map(|chain| {
-            let cluster = &chain.active.as_ref()?.cluster.name;
-            Some(format!(
-                "{cluster}: {}",
-                self.shared.dialer.of(cluster).access()?.describe_login(principal)?
-            ))
-        });
-        logins.reduce(|all, next| format!("{all}, {next}"))
     }
 
     /// Serves a client until its connection ends. Futures of very different sizes are boxed, so that no client pays for
@@ -219,8 +204,8 @@ impl Acceptor {
         let gone =
             || Close { reason: CloseReason::Drained, detail: "the virtual cluster was removed".into() };
         let connection = Box::new(self.connection(transport, client, worker).ok_or_else(gone)?);
-        let (close, who) = Box::pin(connection.serve()).await;
-        client.who = who;
+        let (close, logins) = Box::pin(connection.serve()).await;
+        (client.who, client.upstream) = (logins.client, logins.upstream);
         Ok(close)
     }
 

@@ -27,7 +27,7 @@ use crate::{
     workers::WorkerSlot,
 };
 use bytes::BytesMut;
-use moves::{End, Stop};
+use moves::{End, Logins, Stop};
 use paused::Paused;
 use pointsman_core::{
     Now,
@@ -72,6 +72,8 @@ pub(crate) struct Connection {
     input: BytesMut,
     output: WriteQueue,
     upstreams: Upstreams,
+    /// The cluster of the newest connection to a broker.
+    dialed: Option<Arc<str>>,
     /// The output of the session. It is reused to save allocations.
     effects: Output,
     timer: Timer,
@@ -130,6 +132,7 @@ impl Connection {
             input: BytesMut::new(),
             output: WriteQueue::default(),
             upstreams: Upstreams::default(),
+            dialed: None,
             effects: Output::default(),
             timer: Timer::default(),
             closing: None,
@@ -160,7 +163,16 @@ impl Connection {
         }
         self.shared.metrics.upstreams.sub(self.upstreams.len() as u64);
         self.paused.end(self.now, &self.shared.metrics);
-        End::Closed(close, self.session.identity().map(Into::into))
+        End::Closed(
+            close,
+            Logins { client: self.session.identity().map(Into::into), upstream: self.upstream_login() },
+        )
+    }
+
+    fn upstream_login(&self) -> Option<String> {
+        let cluster = self.dialed.as_ref()?;
+        let login = self.shared.dialer.of(cluster).access()?.describe_login(&self.session.on_behalf())?;
+        Some(format!("{cluster}: {login}"))
     }
 
     fn poll(&mut self, cx: &mut Context<'_>) -> Poll<Stop> {
@@ -319,13 +331,15 @@ impl Connection {
             Err(error) => return self.upstream_failed(peer, &error),
         };
         // Requests that waited for the renewal can be sent now.
-        let written = written || renews;
+        let mut written = written || renews;
         if self.output.len >= limits::DOWNSTREAM_QUEUE {
             return written;
         }
         // Responses that were held back are processed now if their turn has come.
         if std::mem::take(&mut upstream.paused) {
             self.consume(peer);
+            // A request may have waited for these responses.
+            written |= self.upstreams.get_mut(peer).is_some_and(|upstream| !upstream.paused);
         }
         if let Some(moved) = self.move_down(peer, cx) {
             return moved || written;
@@ -432,7 +446,11 @@ impl Connection {
 
     /// Carries out what the session has decided.
     fn apply(&mut self) {
-        let Self { effects, upstreams, shared, session, .. } = self;
+        let Self { effects, upstreams, shared, session, dialed, .. } = self;
+        let mut open = |peer| {
+            *dialed = session.cluster(peer).cloned();
+            connect(peer, session, shared)
+        };
         for peer in effects.drop_links.drain(..) {
             if upstreams.remove(peer).is_some() {
                 shared.metrics.upstreams.dec();
@@ -440,11 +458,11 @@ impl Connection {
         }
         if let Some(peer) = effects.log_in.take() {
             upstreams.each(Upstream::outdate_login);
-            upstreams.get_or_insert(peer, || connect(peer, session, shared)).await_login();
+            upstreams.get_or_insert(peer, || open(peer)).await_login();
         }
         for outgoing in effects.sends.drain(..) {
             let to = outgoing.to;
-            upstreams.get_or_insert(to, || connect(to, session, shared)).push(outgoing);
+            upstreams.get_or_insert(to, || open(to)).push(outgoing);
         }
         for reply in effects.replies.drain(..) {
             self.output.push(reply);

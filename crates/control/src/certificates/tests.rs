@@ -130,3 +130,15 @@ fn secrets_that_every_user_can_read_are_warned_of() {
     );
     assert!(warnings[1].starts_with("virtual_clusters.main.tls.key_file: "), "{warnings:?}");
 }
+
+#[test]
+fn a_certificate_whose_key_no_longer_fits_is_reported_for_listeners_and_clusters() {
+    let files = Files::new("broken");
+    let text = fs::read_to_string(files.config()).expect("a configuration");
+    let tls = "tls: { ca_file: own.pem, cert_file: own.pem, key_file: own.key }, sasl:";
+    let config = reload::check(&files.write("pointsman.yaml", &text.replace("sasl:", tls))).expect("valid");
+    files.write("own.key", &KeyPair::generate().expect("a key").serialize_pem());
+    let found = statuses(&sources(&config), BEGIN);
+    assert_eq!(warnings(&found).filter(|warning| warning.contains("own.key does not fit")).count(), 2);
+    assert!(found.iter().all(|certificate| certificate.renew_at_ms == 0), "{found:?}");
+}

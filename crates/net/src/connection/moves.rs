@@ -12,10 +12,18 @@ use std::{io, panic::resume_unwind};
 use tokio::task::JoinError;
 use tokio_util::task::AbortOnDropHandle;
 
+/// Both logins of a connection, for the log.
+#[derive(Default)]
+pub(crate) struct Logins {
+    pub(crate) client: Option<Who>,
+    /// The cluster that was dialed last, with mechanism and user.
+    pub(crate) upstream: Option<String>,
+}
+
 /// Why a task has ended.
 pub(super) enum End {
-    /// The connection has ended; with the principal of the client.
-    Closed(Close, Option<Who>),
+    /// The connection has ended.
+    Closed(Close, Logins),
     /// The connection continues on another thread.
     Moves(Box<Connection>, WorkerSlot),
 }
@@ -27,13 +35,13 @@ pub(super) enum Stop {
 }
 
 impl Connection {
-    /// Serves the client until the connection ends. Returns the reason and the principal. The connection is boxed,
+    /// Serves the client until the connection ends. Returns the reason and the logins. The connection is boxed,
     /// because a future that takes it and passes it on would hold it twice.
-    pub(crate) async fn serve(self: Box<Self>) -> (Close, Option<Who>) {
+    pub(crate) async fn serve(self: Box<Self>) -> (Close, Logins) {
         let mut end = self.run().await;
         loop {
             let (connection, worker) = match end {
-                End::Closed(close, who) => return (close, who),
+                End::Closed(close, logins) => return (close, logins),
                 End::Moves(connection, worker) => (connection, worker),
             };
             let thread = worker.handle().clone();
@@ -43,7 +51,7 @@ impl Connection {
                 Err(Ok(panic)) => resume_unwind(panic),
                 Err(Err(_)) => {
                     let detail = "its thread has ended".into();
-                    End::Closed(Close { reason: CloseReason::Drained, detail }, None)
+                    End::Closed(Close { reason: CloseReason::Drained, detail }, Logins::default())
                 }
             };
         }
@@ -57,7 +65,7 @@ impl Connection {
             Err(error) => {
                 metrics.upstreams.sub(upstreams as u64);
                 let detail = format!("its sockets cannot be used on another thread: {error}");
-                End::Closed(Close { reason: CloseReason::OutOfResources, detail }, None)
+                End::Closed(Close { reason: CloseReason::OutOfResources, detail }, Logins::default())
             }
         }
     }

@@ -73,8 +73,13 @@ impl Access {
     }
 
     /// The mechanism and the user of the login for a principal; `None`: there is no login.
-    pub fn describe_login(&self, principal: Option<&str>) -> Option<String> {
-        principal.and_then(|name| self.credentials.get(name)).or(self.login.as_ref()).map(Login::describe)
+    pub fn describe_login(&self, who: &OnBehalf) -> Option<String> {
+        let own = match who {
+            OnBehalf::Pointsman => None,
+            OnBehalf::Principal(name) => self.credentials.get(name),
+            OnBehalf::Client(credentials) => return Some(format!("{}, forwarded", credentials.mechanism())),
+        };
+        own.or(self.login.as_ref()).map(Login::describe)
     }
 
     /// Starts TLS and logs in on a new TCP connection to `host`.
