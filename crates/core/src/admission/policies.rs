@@ -10,8 +10,17 @@ use crate::{
     routes::TopicPattern,
     traffic::label,
 };
-use pointsman_wire::value::{Struct, Value};
+use pointsman_wire::{
+    ApiKey,
+    value::{Struct, Value},
+};
 
+const CREATE_TOPICS: ApiKey = ApiKey(19);
+const ALTER_CONFIGS: ApiKey = ApiKey(33);
+const CREATE_PARTITIONS: ApiKey = ApiKey(37);
+const INCREMENTAL_ALTER_CONFIGS: ApiKey = ApiKey(44);
+const SHARE_GROUP_HEARTBEAT: ApiKey = ApiKey(76);
+const STREAMS_GROUP_HEARTBEAT: ApiKey = ApiKey(88);
 const INVALID_GROUP_ID: i16 = 24;
 /// `ResourceType` of a topic.
 const TOPIC: i64 = 2;
@@ -34,10 +43,15 @@ pub(crate) struct Policies<'a> {
 
 /// Whether a policy may object to a request of this API.
 pub(crate) fn concerns(policy: &Policy, key: i16) -> bool {
-    match key {
-        3 => !policy.topic_names.is_empty(),
-        19 | 33 | 37 | 44 => true,
-        8 | 11 | 28 | 68 | 76 | 88 => !policy.group_ids.is_empty(),
+    match ApiKey(key) {
+        ApiKey::METADATA => !policy.topic_names.is_empty(),
+        CREATE_TOPICS | ALTER_CONFIGS | CREATE_PARTITIONS | INCREMENTAL_ALTER_CONFIGS => true,
+        ApiKey::OFFSET_COMMIT
+        | ApiKey::JOIN_GROUP
+        | ApiKey::TXN_OFFSET_COMMIT
+        | ApiKey::CONSUMER_GROUP_HEARTBEAT
+        | SHARE_GROUP_HEARTBEAT
+        | STREAMS_GROUP_HEARTBEAT => !policy.group_ids.is_empty(),
         _ => false,
     }
 }
@@ -45,15 +59,17 @@ pub(crate) fn concerns(policy: &Policy, key: i16) -> bool {
 impl Policies<'_> {
     /// Judges a request of an API that [`concerns`] the policies, and takes out what is refused.
     pub(crate) fn judge(&self, key: i16, request: &mut Struct) -> Ruling {
-        match key {
-            3 => self.auto_creation(request),
-            19 => self.sift(&CREATED, request, new_topic),
-            37 => self.sift(&GROWN, request, |policy, topic| {
+        match ApiKey(key) {
+            ApiKey::METADATA => self.auto_creation(request),
+            CREATE_TOPICS => self.sift(&CREATED, request, new_topic),
+            CREATE_PARTITIONS => self.sift(&GROWN, request, |policy, topic| {
                 count("partitions", policy.partitions.as_ref(), topic.int("Count"))
             }),
-            33 | 44 => self.sift(&CONFIGURED, request, |policy, resource| {
-                configs(policy, resource).filter(|_| resource.int("ResourceType") == TOPIC)
-            }),
+            ALTER_CONFIGS | INCREMENTAL_ALTER_CONFIGS => {
+                self.sift(&CONFIGURED, request, |policy, resource| {
+                    configs(policy, resource).filter(|_| resource.int("ResourceType") == TOPIC)
+                })
+            }
             _ => self.group(key, request),
         }
     }
@@ -111,7 +127,9 @@ impl Policies<'_> {
         let group = request.str("GroupId");
         match self.refusal("group", group, &|policy| named(&policy.group_ids, group)) {
             None => Ruling::Pass,
-            Some(_) if matches!(key, 8 | 28) => TOPICS.refuse_all(request, INVALID_GROUP_ID),
+            Some(_) if matches!(ApiKey(key), ApiKey::OFFSET_COMMIT | ApiKey::TXN_OFFSET_COMMIT) => {
+                TOPICS.refuse_all(request, INVALID_GROUP_ID)
+            }
             Some(message) => Ruling::Answer(
                 Struct::new().with("ErrorCode", INVALID_GROUP_ID).with("ErrorMessage", &*message),
             ),
