@@ -1,13 +1,12 @@
-//! What is remembered of transactional producers from one connection to the next: commits that were asked for and not answered,
-//! time-outs, and [who holds](crate::chain::holders) which transactional id.
+//! The state of transactional producers that outlives a connection: unanswered commits, time-outs, and the [holder](crate::chain::holders)
+//! of each transactional id.
 //!
-//! Whether the old cluster carried such a commit out is not known when a switch comes between. Its producer asks again, on any connection;
-//! told to abort, the application would believe that nothing was committed, and read it all the same. So Pointsman remembers
-//! what is in doubt, and then says that the producer is fenced: of that every application knows that the end is open. It is kept with each
-//! switch, so that this holds over a restart too.
+//! A commit that a switch interrupts is *in doubt*: the old cluster may have applied it. Its producer retries on any connection. An error
+//! that asks for an abort would wrongly promise that nothing was committed. So Pointsman answers that the producer is fenced, which
+//! applications treat as an unknown outcome. Commits in doubt are stored at each switch, so they survive a restart.
 //!
-//! A producer that aborts what another cluster has is given an id of the active one, which wants to know its time-out. The producer said
-//! it on another connection, as a rule.
+//! A producer that aborts a transaction of another cluster gets an id from the active cluster. That request needs the producer's time-out,
+//! which usually arrived on another connection.
 
 use crate::chain::{holders::Holders, pending::PendingOffsets};
 use std::{
@@ -15,10 +14,10 @@ use std::{
     sync::{Mutex, MutexGuard, PoisonError},
 };
 
-/// Commits remembered; beyond it the oldest is not: 8 bytes each, and a producer has one at a time.
+/// Most commits in doubt; beyond that the oldest is forgotten. Each takes 8 bytes, and a producer has one at a time.
 const CAPACITY: usize = 10_000;
-/// Bytes for time-outs; beyond them that of another producer is taken for the default. Only those that are not the default take room. A
-/// client chooses its id, of up to 32 KiB, and whether a broker takes it is not known yet.
+/// Bytes for time-outs other than the default; beyond that another producer falls back to the default. The limit is in bytes because
+/// clients choose ids of up to 32 KiB, which are stored before a broker accepts them.
 const TIMEOUTS: usize = 8 << 20;
 /// What an entry takes beside its id.
 const TIMEOUT_ENTRY: usize = 60;
@@ -53,7 +52,7 @@ impl Commits {
         self.timeouts.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// A producer said its `transaction.timeout.ms`.
+    /// Records a producer's `transaction.timeout.ms`.
     pub fn set_timeout(&self, transactional_id: &str, ms: i32) {
         let mut timeouts = self.timeouts();
         let needed = transactional_id.len() + TIMEOUT_ENTRY;
@@ -73,14 +72,14 @@ impl Commits {
         self.timeouts().by_id.get(transactional_id).copied().unwrap_or(DEFAULT_TIMEOUT_MS)
     }
 
-    /// Those that were in doubt before a restart.
+    /// Restores the commits that were in doubt before a restart.
     pub fn restore(producers: &[i64]) -> Self {
         let newest = producers.len().saturating_sub(CAPACITY);
         let in_doubt = Mutex::new(producers[newest..].iter().copied().collect());
         Self { in_doubt, ..Self::default() }
     }
 
-    /// Those in doubt, oldest first.
+    /// The producers whose commits are in doubt, oldest first.
     pub fn all(&self) -> Vec<i64> {
         self.table().iter().copied().collect()
     }
@@ -95,12 +94,12 @@ impl Commits {
         table.push_back(producer);
     }
 
-    /// It was answered, or its producer aborts.
+    /// Ends the doubt: the commit was answered, or its producer aborts.
     pub fn settled(&self, producer: i64) {
         self.table().retain(|id| *id != producer);
     }
 
-    /// Whether what became of it is not known.
+    /// Whether the outcome of a producer's commit is unknown.
     pub fn in_doubt(&self, producer: i64) -> bool {
         self.table().contains(&producer)
     }

@@ -1,9 +1,9 @@
 //! Who holds each transactional id, whether its transaction is open, and under which id the active cluster knows its producer.
 //!
-//! A transactional producer keeps its id from one transaction to the next, but another cluster has never heard of it. So before its first
-//! transaction after a switch Pointsman gets an id of the active cluster for it (a *renewal*), and sends that one from then on: the
-//! client notices nothing. Only who held the transactional id last is served so: who lost it is a zombie, and one whose transaction was
-//! open at the switch has to abort first.
+//! A transactional producer keeps its id from one transaction to the next, but no other cluster knows that id. Before its first transaction
+//! after a switch, Pointsman gets an id from the active cluster (a *renewal*) and substitutes it from then on. The client notices nothing.
+//! Only the last holder of a transactional id gets a renewal; earlier holders are zombies. A producer whose transaction was open at the
+//! switch must abort first.
 //!
 //! Before a planned switch transactions are *held*: those that are open may end, and no other begins. Both are decided under one lock, so
 //! from then on the number of open ones only falls.
@@ -19,11 +19,11 @@ use std::{
     time::Duration,
 };
 
-/// What an entry takes beside its transactional id, which stands in two tables.
+/// Bytes of an entry without its transactional id, which is stored in two tables.
 const ENTRY: usize = 200;
 /// What an entry takes for each partition that it writes to under a renewed id.
 const PARTITION: usize = 80;
-/// A renewal that was not answered by then is asked for again.
+/// A renewal is retried if it has no answer after this time.
 const RENEWAL: Duration = Duration::from_secs(1);
 
 /// The transactional producers of one virtual cluster, as far as their requests went through here.
@@ -80,16 +80,16 @@ struct Open {
 enum Renewal {
     None,
     Asked(Now),
-    /// The cluster of this term knows the producer so.
+    /// The producer's identity on the cluster of this term.
     Done(i64, Identity),
 }
 
-/// Whether a request of a transaction goes on.
+/// Whether a request of a transaction is forwarded.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Next {
-    /// It does.
+    /// Forward it.
     Pass,
-    /// Not yet: its client is told to try again.
+    /// Not yet: the client gets a retriable error.
     Later,
     /// Not yet, and the caller gets an id of the active cluster for this transactional id.
     Renew(Arc<str>),
@@ -182,7 +182,7 @@ impl Holders {
         }
     }
 
-    /// The cluster of this term has given an id for a producer; none: it has not, and the next request asks again.
+    /// Records the id that the cluster of this term assigned to a producer. With `None` the next request retries the renewal.
     pub fn renewed(&self, producer: Identity, term: i64, here: Option<Identity>) {
         let mut table = self.table();
         let asked = table.producers.get_mut(&producer.id).filter(|h| h.epoch == producer.epoch);
@@ -193,7 +193,7 @@ impl Holders {
         }
     }
 
-    /// No id can be had for this producer.
+    /// The renewal for this producer has failed permanently.
     pub fn forget(&self, producer: i64) {
         self.table().forget(producer);
     }
@@ -304,7 +304,7 @@ impl Table {
         self.bytes -= ENTRY + holder.name.len() + PARTITION * holder.begun.len();
     }
 
-    /// Beyond the limit the older half of what was seen is forgotten: these producers abort once after a switch.
+    /// Beyond the limit the least recently seen half of the producers is forgotten. They abort once after a switch.
     fn make_room(&mut self, name: usize, now: Now) {
         while self.bytes + ENTRY + name > TRANSACTIONAL_IDS && !self.producers.is_empty() {
             let oldest = self.producers.values().map(|h| h.seen).min().unwrap_or(now);

@@ -11,8 +11,7 @@ pub(crate) mod reported;
 use crate::cluster::NodeId;
 use std::fmt;
 
-/// A broker of the cluster that a chain is on since a switch. A node id alone does not say which cluster is meant: while one is drained,
-/// two of them serve.
+/// A broker in one term of a chain. A node id alone is ambiguous, because two clusters serve during a consumer drain.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Peer {
     /// Generation of the switch that made its cluster active.

@@ -1,14 +1,13 @@
 //! Keeps the order of an idempotent producer's batches when some of them were failed here.
 //!
-//! A broker without state for a producer takes any first sequence. If batches n and n+1 were failed by a switch and n+2, already on its
-//! way, reached the new cluster first, that cluster would refuse n from then on. So a batch that was failed or refused here, or that a
-//! broker did not take although it can be sent again, is remembered for its (producer, partition), and what comes after it in sequence
-//! waits until it has come again. Then they may follow it on the same way to the same broker; another connection could be faster, so
-//! there they wait until a broker has taken it. A higher epoch passes, and ends the lower ones. A batch that does not come again is
-//! forgotten after a deadline.
+//! A broker without state for a producer accepts any first sequence. Suppose a switch fails batches n and n+1 while n+2 is in flight. If
+//! n+2 reached the new cluster first, that cluster would refuse n forever. So the guard records, by producer and partition, each batch that
+//! Pointsman or a broker failed with a retriable error. Later batches wait until it is resent, and may then follow it on the same
+//! connection. On another connection they could overtake it, so there they wait until a broker has accepted it. A higher epoch passes and
+//! ends the lower ones. A batch that is never resent expires.
 //!
-//! For the same reason every batch is followed for a while when a cluster begins to serve: leaders may just be moving, and a batch
-//! that went to the new leader would overtake the one before it, which the former leader does not take.
+//! The guard also tracks every batch for a while after a switch. Leaders may be moving then, and a batch for the new leader could overtake
+//! an earlier one that the former leader refuses.
 
 mod fleet;
 
@@ -29,12 +28,12 @@ use std::{
     time::Duration,
 };
 
-/// Batches of one entry. Producers have at most five under way to a partition.
+/// Batches of one entry. Producers have at most five in flight to a partition.
 const BATCHES: usize = 16;
 /// A producer that has not come back by then has given the batch up (`delivery.timeout.ms` is two minutes by default).
 const DEADLINE: Duration = limits::ORDER_GUARD.unused;
-/// Every batch is followed for so long after a switch. By then producers that were at work have state on the new cluster, which keeps their
-/// order itself.
+/// Every batch is tracked for this long after a switch. By then active producers have state on the new cluster, which enforces their order
+/// itself.
 const WATCH: Duration = Duration::from_secs(30);
 /// Bytes of the batches of an entry: producers have at most five in flight.
 const BATCH_BYTES: usize = 8 * size_of::<Pending>();
@@ -61,7 +60,7 @@ impl Producer {
 /// The order guard of a chain.
 #[derive(Debug, Default)]
 pub struct OrderGuard {
-    /// How much there is to look at: entries, and one more while every batch is followed.
+    /// The number of entries, plus one while every batch is tracked.
     closed: AtomicUsize,
     /// Generation of the switch that made the newest cluster active; 0 before the first.
     term: AtomicU64,
@@ -75,7 +74,7 @@ pub struct OrderGuard {
 struct Table {
     /// An entry is used whenever a batch is noted, so those of producers that gave up expire.
     entries: table::Table<Key, Entry>,
-    /// Every batch is followed until then.
+    /// Every batch is tracked until then.
     watch: Option<Now>,
     /// Until then a client may resend a batch that a leader has written without enough replicas.
     unreplicated: Now,
@@ -125,7 +124,7 @@ struct Entry {
 #[derive(Debug, Clone, Copy)]
 struct Pending {
     sequence: i32,
-    /// It has come again, and went this way.
+    /// The connection on which it was resent.
     way: Option<Way>,
     /// The producer has given it up by then.
     until: Now,
@@ -156,7 +155,7 @@ impl Entry {
     }
 }
 
-/// A connection to a broker: what takes the same way arrives in order.
+/// A connection to a broker. Batches on the same connection arrive in order.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Way {
     /// The client connection that it belongs to; see [`OrderGuard::enter`].
@@ -205,7 +204,7 @@ impl OrderGuard {
         self.sessions.fetch_add(1, Ordering::Relaxed)
     }
 
-    /// A cluster serves producers since this generation. Only a cluster that another one gave way to is without their state.
+    /// Records that a cluster serves producers since this generation. Only a cluster that replaces another lacks their state.
     pub fn serves(&self, term: u64, now: Now) {
         let known = self.term.load(Ordering::Relaxed) >= term;
         if known && self.is_open() {
@@ -242,7 +241,7 @@ impl OrderGuard {
                 .any(|(key, entry)| *key.1 == *topic && entry.batches.iter().any(|b| b.until > now))
     }
 
-    /// Whether no batch is waited for: then nothing needs to be told.
+    /// Whether the guard waits for no batch. Callers need not report answers then.
     pub fn is_open(&self) -> bool {
         self.closed.load(Ordering::Acquire) == 0
     }
@@ -262,8 +261,8 @@ impl OrderGuard {
         self.closed.store(table.len(), Ordering::Release);
     }
 
-    /// Whether a batch may pass this way: if every one before it that was failed has come again and went the same way. If it may not, it
-    /// is waited for like them.
+    /// Whether a batch may pass on this connection. It may if all earlier failed batches were resent on the same one. Otherwise it is
+    /// recorded as failed too.
     pub fn admit(&self, producer: Producer, topic: &Arc<str>, partition: i32, way: Way, now: Now) -> Pass {
         if self.is_open() || Mechanism::OrderGuard.is_off() {
             return Pass::Admitted;
@@ -293,9 +292,8 @@ impl OrderGuard {
         if passes { Pass::Admitted } else { Pass::Early }
     }
 
-    /// A client is answered this error code for a batch, 0 for none, by a broker or by Pointsman: every such answer is told here. What
-    /// waited for this batch waits no more, unless the batch will come again: after a switch no broker has state yet that would keep
-    /// the order.
+    /// Records the error code (0 for none) that a client gets for a batch, from a broker or from Pointsman. Every answer must be reported.
+    /// It releases later batches unless the client will resend this one: after a switch no broker has the state to enforce the order.
     pub fn answered(&self, producer: Producer, topic: &Arc<str>, partition: i32, error: i16, now: Now) {
         if SENT_AGAIN.contains(&error) {
             return self.close(producer, topic, partition, now);
@@ -306,7 +304,7 @@ impl OrderGuard {
             table.unreplicated = now + DEADLINE;
         }
         let Some(entry) = table.entries.peek_mut(&key).filter(|e| e.epoch == producer.epoch) else { return };
-        // After an error that is for good the client decides anew what comes next.
+        // After a permanent error the client chooses its next sequence.
         let settled =
             |b: &Pending| b.sequence == producer.sequence && (WRITTEN.contains(&error) || b.way.is_some());
         entry.batches.retain(|b| !settled(b));

@@ -1,5 +1,5 @@
-//! Offsets of groups that open transactions will commit (`positions: one_log`). What has to be written on other clusters than the
-//! transaction's follows when it has.
+//! Group offsets that open transactions will commit (`positions: one_log`). Other clusters get their entries after the transaction has
+//! committed.
 //!
 //! TxnOffsetCommit goes to the coordinator of the group and EndTxn to that of the transaction: over two connections, as a rule.
 

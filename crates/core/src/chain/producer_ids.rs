@@ -170,7 +170,7 @@ impl ProducerIds {
         (left << HALF_BITS | right).cast_signed()
     }
 
-    /// The keys for ids of a term. They are others for each pair of chains: there is no room for chains in what is mixed.
+    /// The permutation keys of a term. They differ for each pair of chains, because the permuted bits have no room for chains.
     fn keys_for(&self, term: i64) -> [u64; ROUNDS] {
         let (own, other) = (self.term >> TERM_BITS, term >> TERM_BITS);
         match (own << CHAIN_BITS | other).cast_unsigned() {

@@ -1,4 +1,4 @@
-//! Where members of a group were told to go on, in logs over several clusters (`positions: one_log`).
+//! The positions that Pointsman reported to the members of a group (`positions: one_log`).
 
 use crate::{
     Now,
@@ -9,7 +9,7 @@ use std::{
     sync::Arc,
 };
 
-/// What is remembered of a position that a member was told, until the next one is told for the partition.
+/// The last position that was reported to a member for one partition.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct Reported {
     /// What its commits need.
@@ -18,8 +18,8 @@ pub(crate) struct Reported {
     pub(crate) is_new: bool,
     /// When the entries on all clusters were written last.
     pub(crate) written: Now,
-    /// Where it was told to go on, or what it has committed since. Commits in transactions count when they enter another span, or are on a
-    /// siding. `None`: the group was told nothing.
+    /// The reported position, or the last commit since. Commits in transactions count when they enter another span or are on a siding.
+    /// `None`: no position was reported.
     pub(crate) at: Option<Position>,
 }
 

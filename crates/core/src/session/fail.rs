@@ -59,7 +59,7 @@ impl Session {
                 Purpose::Spare { .. } | Purpose::Leave { .. } | Purpose::Renew(_) | Purpose::Expired => {}
             }
         }
-        // What Pointsman asked for itself is taken back before anything is routed anew.
+        // Pointsman's own requests are cancelled before anything is rerouted.
         drop(link);
         self.login_lost(peer, out);
         self.route_waiting(now, out);
@@ -84,7 +84,7 @@ impl Session {
         idle
     }
 
-    /// Everything under way to the old cluster ends: each request gets the error that makes its client try again at once.
+    /// Fails all in-flight requests to the old cluster, each with an error that its client retries at once.
     pub(crate) fn switch(&mut self, switched: Switched, now: Now, out: &mut Output) {
         if switched.consume {
             self.reads.end_sessions();
@@ -138,8 +138,8 @@ impl Session {
         }
     }
 
-    /// Whether the cluster that a request was routed to serves its side no more, and the answer that says so can be given: while
-    /// another cluster is about to follow, it cannot name the new leaders yet.
+    /// Whether a request's cluster no longer serves its side, and the request can be refused now. During the fence it cannot, because the
+    /// error must name the new leaders.
     fn is_orphan(&self, id: ExchangeId) -> bool {
         let Some(exchange) = self.exchange_of(id) else { return false };
         let serving = self.serving(exchange.side).map(|a| a.since);
@@ -151,8 +151,8 @@ impl Session {
         self.links.get(peer).is_some_and(|link| link.exchanges().any(|id| self.is_orphan(id)))
     }
 
-    /// Takes out the connections to brokers of clusters that serve nothing any more, and those of a cluster that only consumers stay on
-    /// which carry produces: their answers must not come.
+    /// Removes the connections whose answers must not reach the client: those to inactive clusters, and those that carry Produce requests
+    /// to a draining cluster.
     fn ended_links(&mut self) -> Vec<(Peer, Link)> {
         let serves = |peer: &Peer| match self.views.of(*peer).map(|cx| cx.side) {
             Some(Side::Produce) => true,
@@ -163,7 +163,7 @@ impl Session {
         ended.into_iter().filter_map(|peer| Some((peer, self.links.remove(&peer)?))).collect()
     }
 
-    /// What consumers had under way on a connection that ends because of produces is as if its broker had gone away.
+    /// Treats consumer requests as if their broker had failed, when their connection is closed because of Produce requests.
     fn abandon(&mut self, peer: Peer, link: &Link, now: Now, out: &mut Output) {
         if self.views.of(peer).is_none() {
             return;
@@ -184,7 +184,7 @@ impl Session {
         self.route_waiting(now, out);
     }
 
-    /// A request, or a part of one, whose broker is gone, perhaps with it.
+    /// Handles a request, or a part of one, whose broker has failed and may have received it.
     pub(crate) fn lost(&mut self, id: ExchangeId, peer: Peer, sent: bool, now: Now, out: &mut Output) {
         let Some(exchange) = self.exchange(id) else { return };
         let part = match &mut exchange.state {
@@ -254,7 +254,7 @@ impl Session {
             exchange.tried.clear();
         }
         let side = exchange.side;
-        // What changes something and may have been done has ended the connection before.
+        // A request with side effects that may have been applied has already closed the connection.
         let is_harmless = cause == Cause::Broker || matches!(exchange.rule.fail, Fail::Replay);
         let again = exchange.original.clone().filter(|_| is_harmless);
         let Some(original) = again.filter(|_| self.serving(side).is_some()) else {

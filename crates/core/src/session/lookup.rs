@@ -1,5 +1,5 @@
-//! What a request lacks before it can be routed: leaders, topic ids and coordinators. Coordinators are asked for here; for everything
-//! else the control plane is told that its topology is old.
+//! Lookups that routing needs: leaders, topic ids and coordinators. The session asks for coordinators itself. For the others it signals the
+//! control plane that the topology is stale.
 
 use super::{
     ExchangeId, Output, Peer, Session,
@@ -19,7 +19,7 @@ use pointsman_wire::{ApiKey, error::DecodeError, header, value};
 use std::sync::Arc;
 
 impl Session {
-    /// What is known of a request's topics is old. `unknown`: only those are in question that are not known at all.
+    /// Reports the metadata of a request's topics as stale. With `unknown`, only that of unknown topics.
     pub(crate) fn stale_topics(&self, id: ExchangeId, unknown: bool, out: &mut Output) {
         let Some(exchange) = self.exchange_of(id) else { return };
         let known = &self.topology(exchange.side).topics;
@@ -31,7 +31,7 @@ impl Session {
         self.stale_holders(id, out);
     }
 
-    /// What is known of these topics of the cluster that serves a side is old; none: it may be any.
+    /// Reports the metadata of these topics as stale, on the cluster that serves a side. Without topics, any may be stale.
     pub(crate) fn stale_topology(&self, side: Side, topics: Vec<Arc<str>>, out: &mut Output) {
         if let Some(active) = self.serving(side) {
             out.signals.push(Signal::TopologyStale { cluster: active.cluster.name.clone(), topics });
@@ -126,7 +126,7 @@ impl Session {
         }
     }
 
-    /// Where the coordinators are that a request names is not known any more.
+    /// Forgets the coordinators of the keys in a request.
     pub(crate) fn forget_coordinators(&self, id: ExchangeId) {
         let Some(exchange) = self.exchange_of(id) else { return };
         let (Route::Coordinator(kind) | Route::Coordinators(kind, _)) = exchange.rule.route else { return };

@@ -32,8 +32,7 @@ pub(crate) enum Cause {
 }
 
 impl Session {
-    /// Gives an answer that was made here. What the api's response does not have is left out, so that one builder serves all apis
-    /// of a shape.
+    /// Answers locally. Fields that the API's response lacks are omitted, so one builder serves all APIs of the same shape.
     pub(crate) fn answer(&mut self, id: ExchangeId, body: &Struct, out: &mut Output) {
         let Some(exchange) = self.exchange(id) else { return };
         let (key, version) = exchange.stands_for.unwrap_or((exchange.rule.key, exchange.version));
@@ -114,8 +113,8 @@ impl Session {
     }
 }
 
-/// The response of an api and version that says so, or `None` when it has no error that does: then the connection is closed.
-/// `soften` says an error in the words that the client's library keeps to itself.
+/// The error response for an API and version. `None`: it has no suitable error, so the connection is closed. `soften` maps an error to one
+/// that the client's library handles without the application.
 pub(crate) fn response(
     rule: &Rule,
     api: (ApiKey, i16),
@@ -285,7 +284,7 @@ pub(crate) fn no_member(response: Struct) -> Struct {
     response.with("MemberEpoch", -1).with("GenerationId", -1).with("ProducerId", -1).with("ProducerEpoch", -1)
 }
 
-/// Whether a number is among the chosen ones, which are in ascending order; none were chosen: all are.
+/// Whether a number is among the chosen ones, which are in ascending order. `None` chooses all.
 pub(crate) fn is_chosen(chosen: Option<&[usize]>, number: usize) -> bool {
     chosen.is_none_or(|c| c.binary_search(&number).is_ok())
 }

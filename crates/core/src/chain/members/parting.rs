@@ -7,9 +7,9 @@ use super::{Join, Member, Members, Standing};
 use crate::Now;
 use std::{sync::Arc, time::Duration};
 
-/// Longest time for all of it. Applications commit between two polls, and brokers know a member that they do not hear for 45 s by default.
+/// Longest wait for all members. Applications commit between two polls, and brokers keep a silent member for 45 s by default.
 const LIMIT: Duration = Duration::from_secs(15);
-/// Who was silent for so long is not waited for: members send a heartbeat every 5 s by default.
+/// Nobody waits for a member that has been silent this long. Members send a heartbeat every 5 s by default.
 const LIVES: Duration = Duration::from_secs(10);
 
 /// The partitions of a member.

@@ -1,4 +1,4 @@
-//! The batches of a connection at the [`OrderGuard`]: which of them it keeps back, and what it has to know of the others.
+//! Applies the [`OrderGuard`] to a connection: refuses the batches that must wait, and reports the answers to the others.
 
 use crate::{
     Now,
@@ -81,7 +81,7 @@ impl Session {
         }
     }
 
-    /// Tells the order guard what a batch is answered. Of a topic that no cluster has, nothing is waited for: names can be made up without end.
+    /// Reports the answer to a batch to the order guard. Unknown topics are not tracked, because clients can invent any number of names.
     pub(crate) fn note_answer(&self, producer: Producer, topic: &Arc<str>, index: i32, code: i16, now: Now) {
         let has = |topology: &Topology| topology.topics.contains_key(topic);
         let mut clusters = self.virtual_cluster.home().clusters.iter();

@@ -32,8 +32,8 @@ use pointsman_wire::{
 };
 use std::{num::NonZero, time::Duration};
 
-/// A Java client that has its commit queued behind this request looks at it again when its network does something: the end of this
-/// connection, or else nothing for 30 s (`request.timeout.ms`).
+/// A Java client that has queued its commit behind this request wakes only at a network event. Unless this connection closes, it waits for
+/// 30 s (`request.timeout.ms`).
 fn wake(out: &mut Output) {
     let detail =
         "a transaction of another cluster was refused; its client opens a new connection at once".into();
@@ -192,7 +192,7 @@ impl Session {
         self.ask(to, Purpose::Renew(renewal), frame, out);
     }
 
-    /// The active cluster has answered to that.
+    /// Handles the active cluster's answer to a renewal.
     pub(crate) fn identity_response(
         &self,
         peer: Peer,
@@ -256,8 +256,8 @@ impl Session {
         }
     }
 
-    /// Each cluster hands out ids for transactions of its own, and must get them back as they are; in a log that is copied as it is
-    /// two producers would meet under one.
+    /// Each cluster assigns its own producer ids for transactions, and must get them back unchanged. In a log that is copied byte for byte,
+    /// two producers could then share one id.
     fn refuse_transactions(&self, out: &mut Output) -> Intercepted {
         out.signals.push(Signal::TransactionsRefused { virtual_cluster: self.virtual_cluster.name.clone() });
         let answer = Struct::new()

@@ -1,9 +1,9 @@
 //! Share sessions (KIP-932): the client has one on this connection, and each broker behind its slot has one for the partitions that it leads.
 //!
-//! A broker keeps one share session for each member and counts its requests, so two connections of a member must never ask the same broker
-//! under one id. A partition is served on the connection to its leader's slot, and who asks for it elsewhere is told where the leader is,
-//! as by a broker. That cannot be told with one port for all slots, nor while consumers stay on a cluster that produces have left, because
-//! metadata is the other one's: there a broker knows the member by an id of this connection's own.
+//! A broker keeps one share session for each member and counts its requests. So two connections of a member must never use the same member
+//! id at one broker. A partition is served on the connection to its leader's slot; on other connections the client is redirected there. A
+//! redirect is impossible with one port for all slots, and during a consumer drain, when metadata describes the other cluster. In those
+//! cases each connection uses its own alias as the member id.
 //!
 //! ```text
 //!  client: epoch 4, orders 0 and 1 ─┬─▶ broker 1: epoch 4, orders 0
@@ -79,7 +79,7 @@ struct Known {
     by_alias: bool,
 }
 
-/// What one broker is told. Partitions are by topic id and index.
+/// The content of a request to one broker. Partitions are keyed by topic id and index.
 #[derive(Debug, Default)]
 struct Errand {
     /// New partitions, and those with acknowledgements, as the client names them.
@@ -166,7 +166,7 @@ impl ShareSession {
     }
 }
 
-/// Groups what stands side by side.
+/// Groups adjacent entries.
 fn by_topic<T>(entries: impl Iterator<Item = (Uuid, T)>) -> Vec<(Uuid, Vec<T>)> {
     let mut topics: Vec<(Uuid, Vec<T>)> = Vec::new();
     for (topic, entry) in entries {
@@ -284,7 +284,7 @@ impl Session {
         }
     }
 
-    /// An id that no other connection of the member has, be it to another process.
+    /// An id that no other connection of the member has, even one to another process.
     fn alias(&self, member: &str, now: Now) -> Box<str> {
         let connection = format!("{member} {} {}", self.client.number, now.as_nanos());
         Uuid::new_v5(&Uuid::NAMESPACE_OID, connection.as_bytes()).to_string().into()

@@ -66,7 +66,7 @@ impl Session {
         if seen.stale_leader {
             self.stale_topology(Side::Consume, Vec::new(), out);
         }
-        // One without records says only what was so at an earlier time.
+        // An answer without records is stale by the next Fetch.
         let found = found(version, std::slice::from_ref(&answer)).filter(|bytes| *bytes > 0);
         if let Some(link) = self.links.get_mut(&peer) {
             link.keep(found.map(|_| (poll, answer)));
@@ -112,7 +112,7 @@ pub(crate) fn found(version: i16, parts: &[Answer]) -> Option<usize> {
     (!failed).then_some(bytes)
 }
 
-/// The one answer that parts make. They are all there, but for those of a Fetch: of anything else, what nobody answered did not happen.
+/// Merges the answers of the parts. Only a Fetch may lack some; for other APIs an unanswered entry counts as not applied.
 fn merged(exchange: &Exchange, parts: Vec<Answer>) -> Result<Answer, Unmergeable> {
     let (rule, version) = (exchange.rule, exchange.version);
     let message = exchange.response()?;

@@ -21,12 +21,12 @@ struct RequestedTopic<'a> {
     /// Its marker, where topics have such.
     marker: usize,
     partitions: Range<usize>,
-    /// How many of these are told of.
+    /// How many of these the answer includes.
     count: usize,
 }
 
-/// The body that tells of those partitions that `is_included` says, with `root` for what stands outside. A topic of which nothing is told is
-/// left out, unless `empty`.
+/// Encodes a body with the partitions that `is_included` selects, and the top-level fields of `root`. A topic without such partitions is
+/// omitted, unless `empty` is set.
 pub(crate) fn write(
     pieces: &Pieces,
     shape: &Partitions,

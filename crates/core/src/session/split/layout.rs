@@ -1,7 +1,7 @@
-//! Where things stand in a body that is taken apart or put together: places in its bytes, never values made of them.
+//! The byte ranges of the items in a body that is split or merged. Nothing is decoded into values.
 //!
-//! Requests are split, and answers are merged, by copying ranges. Beside the bytes themselves that takes 4 bytes for an item without
-//! entries, 40 for one with them, 8 for an entry, and 28 for what items stand in where that is not the root.
+//! Splitting and merging copy ranges. The index takes 4 bytes for an item without entries, 40 for one with entries, 8 for an entry, and 28
+//! for a group of items.
 
 use pointsman_wire::{
     cursor::{Event, Kind},
@@ -16,11 +16,11 @@ use uuid::Uuid;
 /// The fields that matter, by name. Where there is none, the name is empty.
 #[derive(Debug, Clone, Copy, Default)]
 pub(crate) struct Names {
-    /// The array at the root that items stand in, each of its elements with an array of them. Without one that array is at the root.
+    /// The top-level array of groups, each with an array of items. Without groups the items are at the top level.
     pub(crate) within: &'static str,
     /// The array of items.
     pub(crate) items: &'static str,
-    /// In an item: its name. If it has a topic id too, that goes before.
+    /// An item's name. Its topic id takes precedence, if it has one.
     pub(crate) name: &'static str,
     /// In an item: an array. Without one, items are not looked into.
     pub(crate) entries: &'static str,
@@ -75,7 +75,7 @@ pub(crate) struct Layout {
     array: Span,
     /// Where its first element begins.
     first_at: u32,
-    /// What items stand in, unless it is the root.
+    /// The groups of items. Empty if the items are at the top level.
     groups: Vec<Group>,
     /// The items, if they are looked into.
     items: Vec<Item>,
@@ -98,7 +98,7 @@ impl Span {
     }
 }
 
-/// An element that items stand in: a marker of a producer's.
+/// A group of items: one producer's transaction marker.
 #[derive(Debug, Clone, Copy)]
 struct Group {
     whole: Span,

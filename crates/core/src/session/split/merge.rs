@@ -25,9 +25,9 @@ pub(crate) type Answer = Bytes;
 /// Why answers cannot be put together.
 #[derive(Debug)]
 pub(crate) enum Unmergeable {
-    /// One of them is none.
+    /// An answer is malformed.
     Answer(DecodeError),
-    /// The whole cannot be written.
+    /// The merged answer cannot be encoded.
     Whole(EncodeError),
 }
 
@@ -67,7 +67,7 @@ pub(crate) struct Spots<'a> {
     scan: &'a Scan,
     /// Topics (indices into the scan) by their keys.
     topics: Vec<u32>,
-    /// By topic: its place among these; of topics that are called alike, that of the first one.
+    /// The rank of each topic in that order. Topics with equal keys share the first one's rank.
     ranks: Vec<u32>,
     /// Partitions (indices into the scan) by spot.
     order: Vec<u32>,
@@ -101,14 +101,13 @@ impl<'a> Spots<'a> {
         (self.ranks[topic], index)
     }
 
-    /// The rank of what is called so.
+    /// The rank of the topic with this key.
     pub(crate) fn rank(&self, key: Key<'_>) -> Option<u32> {
         let place = self.topics.partition_point(|topic| key_of(self.scan, *topic as usize) < key);
         self.topics.get(place).filter(|t| key_of(self.scan, **t as usize) == key).map(|_| short(place))
     }
 
-    /// The partition at a spot. Of one that the request names several times, the first that nothing was told of yet: what is told is
-    /// told of them one after the other.
+    /// The partition at a spot. If the request names it several times, this is the first occurrence that has no answer yet.
     pub(crate) fn next(&self, spot: Spot, is_included: impl Fn(usize) -> bool) -> Option<usize> {
         let from = self.order.partition_point(|number| self.of(*number) < spot);
         let rest = &self.order[from..];
@@ -143,7 +142,7 @@ impl<'a> Found<'a> {
         }
     }
 
-    /// What was told of a partition once is told of it wherever the request names it.
+    /// Copies a partition's answer to its other occurrences in the request.
     fn spread(&mut self) {
         for pair in self.spots.order.windows(2) {
             let [before, number] = [pair[0], pair[1]];
@@ -226,7 +225,7 @@ pub(crate) fn by_array(
     Ok(body)
 }
 
-/// What stands outside the arrays: the longest throttle, the first error, every node endpoint once.
+/// The top-level fields: the longest throttle time, the first error, and each node endpoint once.
 fn head(parts: Vec<Struct>) -> Struct {
     let mut merged: Option<Struct> = None;
     let mut endpoints: Vec<Value> = Vec::new();

@@ -215,8 +215,8 @@ impl<'a> Whole<'a> {
     }
 }
 
-/// A Fetch as its parts are: without a session, answered by its broker as soon as there is anything, soon also if there is nothing, and
-/// with a share of the bytes, because parts are collected.
+/// Rewrites a Fetch for its parts. Each has no session and a short wait, and is answered as soon as there are records. It gets only a share
+/// of the bytes, because answers are buffered.
 fn as_poll(
     message: &'static Message,
     version: i16,
