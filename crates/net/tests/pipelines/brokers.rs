@@ -26,6 +26,7 @@ pub(crate) async fn serve(listener: TcpListener, brokers: Arc<[SocketAddr]>) {
 /// Ends with the other side. A reset leaves no socket behind that the system remembers for a minute.
 async fn connection(mut socket: TcpStream, brokers: Arc<[SocketAddr]>) -> io::Result<()> {
     SockRef::from(&socket).set_linger(Some(Duration::ZERO))?;
+    socket.set_nodelay(true)?;
     loop {
         let mut frame = vec![0; socket.read_u32().await? as usize];
         socket.read_exact(&mut frame).await?;

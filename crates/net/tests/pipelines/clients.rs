@@ -6,10 +6,10 @@ use crate::{
     world::{Access, PARTITIONS, TOPIC},
 };
 use bytes::Bytes;
-use pointsman_core::rules;
+use pointsman_core::{cluster::api_versions::ApiVersions, rules};
 use pointsman_wire::value::{self, Struct, Value};
 use socket2::SockRef;
-use std::time::Duration;
+use std::{sync::LazyLock, time::Duration};
 use tokio::{io::AsyncReadExt, net::TcpStream};
 
 const API_VERSIONS: i16 = 18;
@@ -18,6 +18,8 @@ const PRODUCE_BY_ID: i16 = 13;
 const FETCH_BY_ID: i16 = 13;
 /// Where sizes are treated differently.
 const EDGES: [usize; 5] = [61, 4 << 10, 64 << 10, 128 << 10, 1 << 20];
+
+static OFFERED: LazyLock<ApiVersions> = LazyLock::new(rules::ours);
 
 /// What was asked, and how its answer is judged.
 struct Asked {
@@ -32,6 +34,7 @@ pub(crate) async fn client(access: Access, mut random: Random) -> Result<(), Str
     let mut socket = TcpStream::connect(random.pick(&access.addresses)).await.map_err(|e| e.to_string())?;
     // A reset leaves no socket behind that the system remembers for a minute.
     SockRef::from(&socket).set_linger(Some(Duration::ZERO)).map_err(|e| e.to_string())?;
+    socket.set_nodelay(true).map_err(|e| e.to_string())?;
     let count = 2 + random.below(7);
     let client_id = random.below(1 << 30).to_string();
     let asked: Vec<Asked> = (1..).take(count).map(|number| request(&access, &mut random, number)).collect();
@@ -109,7 +112,7 @@ fn is_part(got: &Struct, whole: &Struct) -> bool {
 fn request(access: &Access, random: &mut Random, correlation: i32) -> Asked {
     let key =
         random.pick(&[PRODUCE, PRODUCE, PRODUCE, FETCH, FETCH, FETCH, LIST_OFFSETS, HEARTBEAT, API_VERSIONS]);
-    let (oldest, newest) = rules::ours().apis[&key];
+    let (oldest, newest) = OFFERED.apis[&key];
     // Version 0 of ListOffsets asks for several offsets.
     let oldest = if key == LIST_OFFSETS { 1 } else { oldest };
     let version =
