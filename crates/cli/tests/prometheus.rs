@@ -132,7 +132,7 @@ async fn every_panel_has_data_over_a_failover_and_the_alert_for_it_fires() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn an_open_breaker_reaches_a_webhook() {
-    let (program, alertmanager) = match (tools::prometheus(), tools::alertmanager()) {
+    let (program, mut command) = match (tools::prometheus(), tools::alertmanager()) {
         (Ok([program, _]), Ok(alertmanager)) => (program, alertmanager),
         (Err(why), _) | (_, Err(why)) => return skipped("an_open_breaker_reaches_a_webhook", &why),
     };
@@ -144,7 +144,6 @@ async fn an_open_breaker_reaches_a_webhook() {
     let config = example.replace("https://alerts.example.com", &url).replace("30s", "0s");
     assert!(config.contains(&url));
     fs::write(scratch.0.join("config.yaml"), config).expect("a writable directory");
-    let mut command = Command::new(alertmanager);
     command.args([
         "--config.file=config.yaml",
         "--storage.path=data",

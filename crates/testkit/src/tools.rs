@@ -51,10 +51,21 @@ pub fn prometheus() -> Result<[PathBuf; 2], String> {
     Ok(programs.map(|name| dir.join("usr/bin").join(name)))
 }
 
-/// Alertmanager, if Debian's package is installed. Unpacking is not enough: it reads its templates from `/usr/share`.
-pub fn alertmanager() -> Result<PathBuf, String> {
+/// Alertmanager. Debian's build reads its templates from `/usr/share` only, so an unpacked one runs in a mount namespace of its own.
+pub fn alertmanager() -> Result<Command, String> {
     const NAME: &str = "prometheus-alertmanager";
-    run(NAME, Command::new(NAME).arg("--version")).map(|_| NAME.into())
+    if run(NAME, Command::new(NAME).arg("--version")).is_ok() {
+        return Ok(Command::new(NAME));
+    }
+    let dir = debian::unpack(NAME)?;
+    let command = || {
+        let mut command = Command::new("unshare");
+        command.args((!rustix::process::geteuid().is_root()).then_some("--map-root-user"));
+        command.args(["--mount", "sh", "-c", r#"mount --bind "$0" /usr/share && exec "$@""#]);
+        command.arg(dir.join("usr/share")).arg(dir.join("usr/bin").join(NAME));
+        command
+    };
+    run(NAME, command().arg("--version")).map(|_| command())
 }
 
 /// etcd.
