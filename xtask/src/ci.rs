@@ -1,11 +1,21 @@
-//! `cargo xtask ci`: the one gate. Plain cargo is enough; what needs more is skipped, and every skip is counted and said.
+//! `cargo xtask ci`: the one gate. Plain cargo is enough. Tests that need more are skipped, and every skip is listed and counted.
+//!
+//! Lints, documentation and the installation compile at the lowest priority while the tests run, because most tests wait.
 
+mod lanes;
+mod programs;
 mod report;
 
-use crate::{installed::Installation, tidy};
+use crate::{
+    command::{Priority, cargo},
+    installed::Installation,
+    tidy,
+};
+use lanes::Job;
+use programs::{Plan, Program};
 use report::Report;
 use std::{
-    ffi::OsString,
+    fs,
     io::{BufRead, BufReader},
     process::{Command, Stdio},
     time::Instant,
@@ -18,7 +28,9 @@ const SKIP_FILE: &str = "POINTSMAN_SKIPPED_TESTS";
 #[derive(Default)]
 struct Gate {
     report: Report,
-    /// Compiles while the tests run, because most of them wait.
+    /// Cargo's options that select test programs. Empty for all of them.
+    selection: Vec<String>,
+    plan: Plan,
     installation: Option<Installation>,
 }
 
@@ -28,76 +40,54 @@ struct Step {
     run: fn(&mut Gate) -> Result<(), String>,
 }
 
-const STEPS: [Step; 7] = [
-    Step { name: "format", run: |_| silent(&mut cargo(&["fmt", "--all", "--check"])) },
+const BUILD: Step = Step { name: "build", run: build };
+
+const STEPS: [Step; 6] = [
+    Step {
+        name: "format",
+        run: |_| read(&mut cargo("fmt --all --check", Priority::Normal), |line| println!("{line}")),
+    },
     Step { name: "tidy", run: |_| tidy::run(&[]) },
-    Step {
-        name: "clippy",
-        run: |_| {
-            silent(&mut cargo(&[
-                "clippy",
-                "--quiet",
-                "--workspace",
-                "--all-targets",
-                "--",
-                "-D",
-                "warnings",
-            ]))?;
-            // Without the demo and the tools for tests.
-            let lean = ["clippy", "--quiet", "--package", "pointsman", "--no-default-features"];
-            silent(cargo(&lean).args(["--", "-D", "warnings"]))
-        },
-    },
     Step { name: "generated pages", run: |gate| generated(&mut gate.report) },
+    BUILD,
     Step {
-        name: "tests",
+        name: "tests and lints",
         run: |gate| {
-            gate.installation = Some(Installation::begin(true)?);
-            tests(&mut gate.report)
-        },
-    },
-    Step {
-        name: "documentation",
-        run: |_| {
-            let args = ["doc", "--quiet", "--workspace", "--no-deps", "--document-private-items"];
-            silent(cargo(&args).env("RUSTDOCFLAGS", "-D warnings"))
+            gate.installation = Some(Installation::begin(Priority::Idle)?);
+            tests(gate, cargo_checks())
         },
     },
     Step { name: "installation", run: installation },
 ];
 
-/// Runs every step until one fails, and says how each ended.
+/// Runs the whole gate.
 pub(crate) fn run(args: &[String]) -> Result<(), String> {
     if let Some(word) = args.first() {
         return Err(format!("expected nothing after `ci`, got {word}"));
     }
-    let mut gate = Gate::default();
-    let mut failed = None;
-    for step in &STEPS {
+    run_steps(Gate::default(), &STEPS)
+}
+
+/// `cargo xtask test`: runs only test programs, as the gate does.
+pub(crate) fn run_tests(selection: &[String]) -> Result<(), String> {
+    if !selection.chunks(2).all(|pair| matches!(pair, [flag, _] if flag == "--test")) {
+        return Err(format!("expected only `--test NAME` after `test`, got {}", selection.join(" ")));
+    }
+    let gate = Gate { selection: selection.to_vec(), ..Gate::default() };
+    run_steps(gate, &[BUILD, Step { name: "tests", run: |gate| tests(gate, Vec::new()) }])
+}
+
+/// Runs every step until one fails, and prints the result of each.
+fn run_steps(mut gate: Gate, steps: &[Step]) -> Result<(), String> {
+    let outcome = steps.iter().try_for_each(|step| {
         println!("==> {}", step.name);
         let begun = Instant::now();
         let outcome = (step.run)(&mut gate);
         gate.report.step(step.name, begun.elapsed(), outcome.is_ok());
-        if let Err(message) = outcome {
-            failed = Some(format!("{} failed: {message}", step.name));
-            break;
-        }
-    }
+        outcome.map_err(|message| format!("{} failed: {message}", step.name))
+    });
     print!("\n{}", gate.report);
-    failed.map_or(Ok(()), Err)
-}
-
-fn cargo(args: &[&str]) -> Command {
-    let program = std::env::var_os("CARGO").unwrap_or_else(|| OsString::from("cargo"));
-    let mut command = Command::new(program);
-    command.args(args).current_dir(tidy::root());
-    command
-}
-
-/// Runs a program whose output is for people.
-fn silent(command: &mut Command) -> Result<(), String> {
-    let status = command.status().map_err(|error| format!("{:?}: {error}", command.get_program()))?;
-    if status.success() { Ok(()) } else { Err(status.to_string()) }
+    outcome
 }
 
 /// Whether what generators wrote is what they would write now. A generator that cannot run here says so and is skipped.
@@ -111,26 +101,59 @@ fn generated(report: &mut Report) -> Result<(), String> {
     })
 }
 
+fn build(gate: &mut Gate) -> Result<(), String> {
+    let args = "test --quiet --workspace --no-run --message-format json-render-diagnostics";
+    let mut programs = Vec::new();
+    read(cargo(args, Priority::Normal).args(&gate.selection), |line| programs.extend(Program::parse(line)))?;
+    // A few selected programs install only the tools that they need.
+    programs.retain(|program| program.is_test || gate.selection.is_empty());
+    if !programs.iter().any(|program| program.is_test) {
+        return Err("cargo built no test program".into());
+    }
+    gate.plan = Plan::new(programs);
+    Ok(())
+}
+
+/// The checks that cargo runs. They share a lane, because cargo locks the target directory.
+fn cargo_checks() -> Vec<Job> {
+    let job = |name: &str, args| Job { name: name.into(), command: cargo(args, Priority::Idle) };
+    let mut documentation =
+        job("documentation", "doc --quiet --workspace --no-deps --document-private-items");
+    documentation.command.env("RUSTDOCFLAGS", "-D warnings");
+    vec![
+        job("clippy", "clippy --quiet --workspace --all-targets -- -D warnings"),
+        job(
+            "clippy without the demo",
+            "clippy --quiet --package pointsman --no-default-features -- -D warnings",
+        ),
+        documentation,
+        job("doc tests", "test --quiet --workspace --doc --no-fail-fast"),
+    ]
+}
+
+/// Runs the test programs, and `checks` beside them. An error names every job that failed.
+fn tests(gate: &mut Gate, checks: Vec<Job>) -> Result<(), String> {
+    let logs = tidy::root().join(format!("target/ci/{}", std::process::id()));
+    // An earlier run may have had the same process id.
+    drop(fs::remove_dir_all(&logs));
+    let skips = logs.join("skipped");
+    let Plan { timed, background } = std::mem::take(&mut gate.plan);
+    let mut lanes = vec![timed, background, checks];
+    for job in lanes.iter_mut().flatten() {
+        job.command.env(SKIP_FILE, &skips);
+    }
+    let mut failed = Vec::new();
+    lanes::run(lanes, &logs, |finished| {
+        println!("{}", gate.report.job(&finished));
+        failed.extend(finished.outcome.is_err().then_some(finished.name));
+    });
+    fs::read_to_string(&skips).unwrap_or_default().lines().for_each(|line| gate.report.skip(line));
+    if failed.is_empty() { Ok(()) } else { Err(failed.join(", ")) }
+}
+
 /// This checkout, as users install it: it starts outside of the checkout, and the demo keeps its promises.
 fn installation(gate: &mut Gate) -> Result<(), String> {
     gate.installation.take().ok_or("the tests did not run")?.finish()
-}
-
-fn tests(report: &mut Report) -> Result<(), String> {
-    let file = std::env::temp_dir().join(format!("pointsman-skipped-{}", std::process::id()));
-    // Of an earlier run whose process had the same id.
-    drop(std::fs::remove_file(&file));
-    let args = ["test", "--workspace", "--no-fail-fast", "--", "--show-output"];
-    let outcome = read(cargo(&args).env(SKIP_FILE, &file), |line| {
-        for shown in report.test_line(line) {
-            println!("{shown}");
-        }
-    });
-    for line in std::fs::read_to_string(&file).unwrap_or_default().lines() {
-        report.skip(line);
-    }
-    drop(std::fs::remove_file(&file));
-    outcome
 }
 
 /// Runs a program and looks at each line of its output as it comes.

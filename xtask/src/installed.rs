@@ -2,9 +2,11 @@
 //!
 //! The repository is made for this. That of the checkout may be a shallow clone or belong to another user, and cargo reads neither.
 
-use crate::tidy;
+use crate::{
+    command::{Priority, cargo},
+    tidy,
+};
 use std::{
-    ffi::OsString,
     fs,
     path::{Path, PathBuf},
     process::{Child, Command, ExitStatus},
@@ -14,7 +16,7 @@ pub(crate) fn run(args: &[String]) -> Result<(), String> {
     if let Some(word) = args.first() {
         return Err(format!("expected nothing after `installed`, got {word}"));
     }
-    Installation::begin(false)?.finish()
+    Installation::begin(Priority::Normal)?.finish()
 }
 
 /// An installation in a directory of its own. When it is dropped, cargo is ended and the directory removed.
@@ -24,13 +26,13 @@ pub(crate) struct Installation {
 }
 
 impl Installation {
-    /// Starts cargo. `beside`: everything else on this machine goes first.
-    pub(crate) fn begin(beside: bool) -> Result<Self, String> {
+    /// Starts cargo.
+    pub(crate) fn begin(priority: Priority) -> Result<Self, String> {
         let away = std::env::temp_dir().join(format!("pointsman-installed-{}", std::process::id()));
         fs::create_dir_all(&away).map_err(|error| format!("{}: {error}", away.display()))?;
         let target = tidy::root().join("target/installed");
         let repository = repository(&target)?;
-        let cargo = install(&away, &repository, &target, beside)
+        let cargo = install(&away, &repository, &target, priority)
             .spawn()
             .map_err(|error| format!("cargo install: {error}"))?;
         Ok(Self { away, cargo })
@@ -66,17 +68,10 @@ fn repository(target: &Path) -> Result<PathBuf, String> {
     Ok(repository)
 }
 
-fn install(away: &Path, repository: &Path, target: &Path, beside: bool) -> Command {
-    let cargo = std::env::var_os("CARGO").unwrap_or_else(|| OsString::from("cargo"));
-    let mut install = if beside {
-        let mut nice = Command::new("nice");
-        nice.args(["-n", "19"]).arg(cargo);
-        nice
-    } else {
-        Command::new(cargo)
-    };
+fn install(away: &Path, repository: &Path, target: &Path, priority: Priority) -> Command {
+    let mut install = cargo("install --quiet --locked", priority);
     let repository = format!("file://{}", repository.display());
-    install.args(["install", "--quiet", "--locked", "--git", &repository, "pointsman", "--root"]);
+    install.args(["--git", &repository, "pointsman", "--root"]);
     // Elsewhere, cargo would read this project's own settings. The next installation finds the crates of others built.
     install.arg(away).current_dir(away).env("CARGO_TARGET_DIR", target);
     install

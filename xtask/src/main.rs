@@ -2,10 +2,12 @@
 
 mod bench;
 mod ci;
+mod command;
 mod coverage;
 mod deb;
 mod fuzz;
 mod installed;
+mod messages;
 mod release;
 mod tables;
 mod testkit;
@@ -18,15 +20,17 @@ cargo xtask <TASK> [OPTIONS]
 
 Tasks:
   bench            The benchmark against other proxies; --help lists its options
-  ci               The gate: format, tidy, clippy, generated pages, tests, documentation, installation
+  ci               The gate: format, tidy, generated pages, tests, clippy, documentation, installation
   coverage         Write docs/coverage.md
   deb [BINARY] [--version VERSION]  The Debian package of the release, or of another binary
   drill            Failovers of real Kafka under load; --help lists drills and options
   fuzz             Hostile bytes by seed; --help lists targets and options
   installed        Install this checkout as users do, and run the demo outside of the checkout
   matrix           Real clients through Pointsman; --help lists clients and options
+  messages [--check]  Write the snapshot of all messages, or list those that differ from it
   release          Build the binary that is shipped, guided by a profile
   tables [--check] Write the tables of Kafka's messages, or say whether they are stale
+  test [--test NAME]...  Run test programs as the gate does; their output stays in target/ci
   tidy             House rules that neither rustfmt nor clippy knows
 ";
 
@@ -48,8 +52,10 @@ fn main() -> ExitCode {
         "fuzz" => fuzz::run(rest),
         "installed" => installed::run(rest),
         "matrix" => testkit::matrix(rest),
+        "messages" => messages::run(rest),
         "release" => release::run(rest),
         "tables" => tables::run(rest),
+        "test" => ci::run_tests(rest),
         "tidy" => tidy::run(rest),
         _ => Err(format!("expected a task, got {name:?}\n{HELP}")),
     };

@@ -7,6 +7,7 @@ mod docs;
 mod layout;
 mod rust;
 
+pub(crate) use rust::is_test_file;
 use std::{
     fs,
     path::{Path, PathBuf},
@@ -55,7 +56,7 @@ fn faults(root: &Path, files: &[File]) -> Faults {
 }
 
 /// Every text file that people edit, in order.
-fn files(root: &Path) -> Result<Vec<File>, String> {
+pub(crate) fn files(root: &Path) -> Result<Vec<File>, String> {
     let mut found = Vec::new();
     walk(root, root, &mut found)?;
     found.sort_by(|a: &File, b: &File| a.path.cmp(&b.path));

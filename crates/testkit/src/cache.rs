@@ -30,11 +30,8 @@ pub fn ensure(
     inputs: &[&str],
     build: impl FnOnce(&Path) -> Result<(), String>,
 ) -> Result<PathBuf, String> {
-    let base = dir()?;
-    let target = base.join(name);
-    fs::create_dir_all(&base).map_err(|e| format!("{}: {e}", base.display()))?;
-    let lock = File::create(base.join(format!("{name}.lock"))).map_err(|e| format!("{name}.lock: {e}"))?;
-    lock.lock().map_err(|e| format!("{name}.lock: {e}"))?;
+    let target = dir()?.join(name);
+    let _lock = lock(name)?;
     let stamp = target.join("complete");
     let wanted = fingerprint(inputs);
     if fs::read_to_string(&stamp).is_ok_and(|have| have == wanted) {
@@ -45,6 +42,15 @@ pub fn ensure(
     build(&target)?;
     write(&stamp, &wanted)?;
     Ok(target)
+}
+
+/// Waits for a lock that all processes share. It is held until the file is dropped.
+pub(crate) fn lock(name: &str) -> Result<File, String> {
+    let base = dir()?;
+    fs::create_dir_all(&base).map_err(|e| format!("{}: {e}", base.display()))?;
+    let lock = File::create(base.join(format!("{name}.lock"))).map_err(|e| format!("{name}.lock: {e}"))?;
+    lock.lock().map_err(|e| format!("{name}.lock: {e}"))?;
+    Ok(lock)
 }
 
 /// Writes a file, with its path in the error.

@@ -2,6 +2,7 @@
 //!
 //! A test that cannot run here passes for cargo; it says `SKIPPED: reason` or `SKIPPED name: reason`, and counts as skipped.
 
+use super::lanes::Finished;
 use std::{collections::BTreeSet, fmt, time::Duration};
 
 /// The counts so far.
@@ -14,8 +15,6 @@ pub(crate) struct Report {
     skips: BTreeSet<String>,
     /// Skips that no test counted as passed, e.g. of a generator.
     outside: usize,
-    /// Output of the test program that runs now.
-    program: Vec<String>,
 }
 
 impl Report {
@@ -32,26 +31,31 @@ impl Report {
         self.outside += usize::from(!line.starts_with("SKIPPED"));
     }
 
-    /// Takes one line of `cargo test`; returns what people should see of it now.
-    pub(crate) fn test_line(&mut self, line: &str) -> Vec<String> {
+    /// Counts the tests of a job. Returns one line about it, after its whole output if it failed.
+    pub(super) fn job(&mut self, job: &Finished) -> String {
+        let (passed, failed) = (self.passed, self.failed);
+        job.output.lines().for_each(|line| self.count(line));
+        let head = format!("{:32} {:7.1} s", job.name, job.duration.as_secs_f64());
+        match (&job.outcome, self.passed - passed) {
+            (Ok(()), 0) => format!("{head}  ok"),
+            (Ok(()), tests) => format!("{head}  ok, tests: {tests}"),
+            (Err(why), _) => {
+                // A lint, or a program that crashes, reports no failed test.
+                self.failed = self.failed.max(failed + 1);
+                format!("---- {}\n{}\n{head}  FAILED ({why})", job.name, job.output.trim_end())
+            }
+        }
+    }
+
+    fn count(&mut self, line: &str) {
         if line.starts_with("SKIPPED") {
             self.skip(line);
         }
-        if line.starts_with("running ") {
-            self.program.clear();
-        }
-        self.program.push(line.to_owned());
-        let Some(result) = line.strip_prefix("test result: ") else { return Vec::new() };
-        let counts: Vec<usize> = result.split_whitespace().filter_map(|word| word.parse().ok()).collect();
-        let [passed, failed, ignored, ..] = counts[..] else { return vec![line.to_owned()] };
-        self.passed += passed;
-        self.failed += failed;
-        self.ignored += ignored;
-        let output = std::mem::take(&mut self.program);
-        match (failed, passed + ignored) {
-            (0, 0) => Vec::new(),
-            (0, _) => vec![line.to_owned()],
-            _ => output,
+        let Some(result) = line.strip_prefix("test result: ") else { return };
+        let counts = result.split_whitespace().filter_map(|word| word.parse::<usize>().ok());
+        for (total, count) in [&mut self.passed, &mut self.failed, &mut self.ignored].into_iter().zip(counts)
+        {
+            *total += count;
         }
     }
 }
@@ -89,7 +93,7 @@ mod tests {
             "running 2 tests",
             "test result: FAILED. 1 passed; 1 failed; 0 ignored; 0 measured; 0 filtered out; finished in 0.01s",
         ] {
-            report.test_line(line);
+            report.count(line);
         }
         report.skip("tables: skipped, java is needed");
         report.step("tests", Duration::from_millis(1_500), false);
@@ -105,16 +109,22 @@ tests                1.5 s  FAILED
     }
 
     #[test]
-    fn the_output_of_a_program_is_shown_only_when_it_failed() {
+    fn output_is_shown_only_after_a_failure_and_a_crash_counts_as_one() {
         let mut report = Report::default();
-        let result = |word: &str, failed: usize| {
-            format!("test result: {word}. 1 passed; {failed} failed; 0 ignored; 0 measured; 0 filtered out")
+        let mut shown = |output: &str, outcome| {
+            report.job(&Finished {
+                name: "a".into(),
+                duration: Duration::from_secs(2),
+                output: output.into(),
+                outcome,
+            })
         };
-        assert!(report.test_line("running 1 test").is_empty());
-        assert_eq!(report.test_line(&result("ok", 0)), [result("ok", 0)]);
-        report.test_line("running 2 tests");
-        report.test_line("thread 'x' panicked");
-        let expected = ["running 2 tests".to_owned(), "thread 'x' panicked".into(), result("FAILED", 1)];
-        assert_eq!(report.test_line(&result("FAILED", 1)), expected);
+        let good = shown("noise\ntest result: ok. 3 passed; 0 failed; 0 ignored", Ok(()));
+        assert!(good.starts_with("a ") && good.ends_with(" 2.0 s  ok, tests: 3"), "{good}");
+        for output in ["panicked\ntest result: FAILED. 1 passed; 2 failed; 0 ignored", "stack overflow"] {
+            let bad = shown(output, Err("why".into()));
+            assert!(bad.contains(output) && bad.ends_with("FAILED (why)"), "{bad}");
+        }
+        assert_eq!(report.to_string(), "4 passed, 3 failed, 0 skipped\n");
     }
 }

@@ -53,7 +53,7 @@ pub(super) fn check(file: &File) -> Faults {
     faults
 }
 
-pub(super) fn is_test_file(path: &str) -> bool {
+pub(crate) fn is_test_file(path: &str) -> bool {
     let name = path.rsplit('/').next().unwrap_or_default();
     path.contains("/tests/") || name == "tests.rs" || name.ends_with("_tests.rs")
 }

@@ -31,6 +31,7 @@ pub(crate) fn program(
     let name = if artifact == CLIENTS { "java" } else { artifact };
     let jars = cache::ensure(&format!("{name}-{version}"), &[&pom], |dir| {
         cache::write(&dir.join("pom.xml"), &pom)?;
+        let _lock = cache::lock("maven")?;
         let mut mvn = Command::new("mvn");
         mvn.current_dir(dir).args(["-q", "-B", "dependency:copy-dependencies"]);
         mvn.args(["-DincludeScope=runtime", "-DoutputDirectory=libs"]);

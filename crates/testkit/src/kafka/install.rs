@@ -51,6 +51,8 @@ fn java_version() -> Result<String, String> {
 
 pub(super) fn fetch_jars(dir: &Path, pom: &str) -> Result<(), String> {
     cache::write(&dir.join("pom.xml"), pom)?;
+    // Maven does not lock its local repository.
+    let _lock = cache::lock("maven")?;
     let mut mvn = Command::new("mvn");
     mvn.current_dir(dir).args(["-q", "-B", "dependency:copy-dependencies"]);
     mvn.args(["-DincludeScope=runtime", "-DoutputDirectory=libs"]);

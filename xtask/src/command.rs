@@ -1,0 +1,42 @@
+//! Commands with a CPU priority, which start in the root of the checkout.
+
+use crate::tidy;
+use std::{ffi::OsStr, process::Command};
+
+/// The share of a busy CPU that a process gets.
+#[derive(Clone, Copy)]
+pub(crate) enum Priority {
+    Normal,
+    /// A tenth of a normal process's share.
+    Low,
+    /// Hardly any. Only for work without a deadline.
+    Idle,
+}
+
+pub(crate) fn command(program: impl AsRef<OsStr>, priority: Priority) -> Command {
+    let nice = |level| {
+        let mut nice = Command::new("nice");
+        nice.args(["-n", level]).arg(&program);
+        nice
+    };
+    let mut command = match priority {
+        Priority::Normal => Command::new(&program),
+        Priority::Low => nice("10"),
+        Priority::Idle => nice("19"),
+    };
+    command.current_dir(tidy::root());
+    command
+}
+
+/// Cargo with these arguments, which are separated by spaces.
+pub(crate) fn cargo(args: &str, priority: Priority) -> Command {
+    let mut cargo = command(std::env::var_os("CARGO").unwrap_or_else(|| "cargo".into()), priority);
+    // These describe xtask itself. The build script of ring watches them, so they would cause a rebuild after plain cargo.
+    for (name, _) in std::env::vars_os() {
+        if ["CARGO_MANIFEST_", "CARGO_PKG_"].iter().any(|prefix| name.to_string_lossy().starts_with(prefix)) {
+            cargo.env_remove(name);
+        }
+    }
+    cargo.args(args.split_whitespace());
+    cargo
+}
