@@ -29,7 +29,7 @@ pub enum Fact {
     Reset(Box<str>),
     /// A member has joined in this generation; by a heartbeat of this API, or else by JoinGroup.
     Joined(GroupMember, u64, Option<i16>),
-    /// The same for an instance that has missed it. The member may be stale by now.
+    /// A join, repeated for an instance that has missed it. The member may be stale by now.
     JoinedEarlier(GroupMember, u64, Option<i16>),
     /// A member has left.
     Left(GroupMember),

@@ -88,7 +88,7 @@ pub const ENTRY_TIMEOUT: Duration = LOGIN_WAIT;
 /// A request is sent behind others only if the login at the broker lasts this long for each of them. A login of 30 s is renewed with 15 s left,
 /// so it always allows the 5 requests in flight of the Java client; one of 26 minutes allows [`IN_FLIGHT`].
 pub const REQUEST_ALLOWANCE: Duration = Duration::from_secs(3);
-/// The same if one of them is a long poll: by default a JoinGroup can take 5 minutes (`max.poll.interval.ms`).
+/// The allowance if a request in flight is a long poll: by default a JoinGroup can take 5 minutes (`max.poll.interval.ms`).
 pub const LONG_POLL_ALLOWANCE: Duration = Duration::from_secs(5 * 60 + 3);
 /// Descriptors that traffic leaves free for probes (some six for each broker), the state file and [`ADMIN_CONNECTIONS`]; a quarter of them
 /// where the process may have fewer than 1,024.

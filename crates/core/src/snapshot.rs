@@ -232,7 +232,7 @@ impl Branches {
         Self { state, ..Self::default() }
     }
 
-    /// The same with migrated topics.
+    /// Adds the migrated topics.
     #[must_use]
     pub fn with_migrated(self, migrated: Option<Arc<Migrated>>) -> Self {
         Self { migrated, ..self }

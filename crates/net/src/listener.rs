@@ -72,7 +72,7 @@ impl VirtualListener {
         Self::bind_in(config, &mut Ports::default())
     }
 
-    /// The same with ports that pass from one process to the next.
+    /// Like [`Self::bind`], with ports that pass from one process to the next.
     pub fn bind_in(config: &VirtualClusterConfig, ports: &mut Ports) -> Result<Self, BindError> {
         let (first, last) = config.ports;
         let rules = config.mode.passthrough();

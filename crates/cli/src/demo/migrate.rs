@@ -2,7 +2,7 @@
 //!
 //! It runs the commands that an operator would type. The verdict comes from the clients and from the logs of both clusters.
 
-use super::{ground::Ground, say, tell};
+use super::{ground::Ground, print_line, say};
 use crate::{
     args::{self, Command},
     http::Server,
@@ -80,9 +80,9 @@ pub(super) async fn run(real: bool, as_json: bool) -> Result<bool, String> {
         say(&line);
         let clusters = json!({ "old": old, "new": new });
         let summary = json!({ "acked": acked, "consumed": read, "misplaced": misplaced, "app_errors": errors, "clusters": clusters, "moves": moves });
-        tell(&summary.to_string());
+        print_line(&summary.to_string());
     } else {
-        tell(&line);
+        print_line(&line);
     }
     Ok(acked == read && acked == old + new && new > 0 && misplaced + errors == 0)
 }

@@ -70,7 +70,7 @@ pub(crate) fn highest_lags(of: &VirtualCluster, count: usize) -> Vec<(u64, Strin
                 for same in positions.chunk_by(|a, b| a.topic == b.topic) {
                     let mut group = Group::default();
                     same.iter().for_each(|position| group.add(chain, position, false));
-                    let follows = chain.one_log.is_some() || chain.staying().is_some();
+                    let follows = chain.one_log.is_some() || chain.draining().is_some();
                     let elsewhere = Some(group.unread_elsewhere).filter(|unread| follows && *unread > 0);
                     for lag in group.lag.into_iter().chain(elsewhere) {
                         let sum = lags.entry((name.into(), same[0].topic.clone())).or_default();

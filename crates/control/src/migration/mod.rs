@@ -59,7 +59,7 @@ pub(crate) struct Run {
     cancel: CancellationToken,
 }
 
-/// Of a process without clusters.
+/// The migrations of a process without clusters.
 impl Default for Migrations {
     fn default() -> Self {
         let empty = Snapshot { generation: 0, clusters: Vec::new(), virtual_clusters: Vec::new() };

@@ -162,7 +162,7 @@ impl Placements {
         }
     }
 
-    /// Of the offsets that a former cluster has: how many are in spans, and how many were written behind the last one.
+    /// How many offsets of a former cluster are in spans, and how many were written behind the last one.
     pub fn remains(
         &self,
         topic: &str,

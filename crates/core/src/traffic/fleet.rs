@@ -54,7 +54,7 @@ pub struct SharedRules {
     revision: Option<u64>,
     /// With their versions. Removed ones stay, or an instance that has missed the removal would bring them back.
     commands: BTreeMap<String, (u64, Option<Command>)>,
-    /// Of the breakers with triggers.
+    /// The states of the breakers with triggers.
     states: BTreeMap<String, State>,
 }
 

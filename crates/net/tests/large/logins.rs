@@ -28,7 +28,7 @@ async fn serve(broker: &mut Peer, lifetime: Duration) -> i16 {
     serve_rest(broker, size, lifetime).await
 }
 
-/// The same for a request whose size has been read.
+/// Serves a request whose size has been read.
 async fn serve_rest(broker: &mut Peer, size: usize, lifetime: Duration) -> i16 {
     let head = broker.read(8).await;
     if head[..2] == PRODUCE.to_be_bytes() {

@@ -49,7 +49,7 @@ pub struct Setup {
     times: Option<usize>,
     outage: Duration,
     kills_instance: bool,
-    /// Of the pauses between faults.
+    /// The seed of the pauses between faults.
     seed: u64,
 }
 

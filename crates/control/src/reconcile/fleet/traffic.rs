@@ -49,12 +49,12 @@ impl Reconciler {
         } else if notes.received.is_empty() && !fleet.is_leaving {
             return;
         }
-        let is_heard = fleet.member.lease() == Lease::Held && fleet.member.others().next().is_some();
+        let has_peers = fleet.member.lease() == Lease::Held && fleet.member.others().next().is_some();
         let all = std::mem::take(&mut notes.has_newcomer);
         for (name, metrics) in &self.around.metrics {
             let Some(journal) = fleet.journals.get(name) else { continue };
             let (traffic, shared) = (&metrics.traffic, notes.rules.entry(name.clone()).or_default());
-            let samples = is_due.then(|| traffic.samples(now)).filter(|_| is_heard).unwrap_or_default();
+            let samples = is_due.then(|| traffic.samples(now)).filter(|_| has_peers).unwrap_or_default();
             for update in samples.into_iter().chain(shared.changes(traffic, all, Clock::unix_ms())) {
                 journal.note(Fact::Traffic(Box::new(update)));
             }

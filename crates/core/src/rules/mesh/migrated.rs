@@ -165,18 +165,18 @@ fn is_newest(placement: &Placement, partition: &Struct) -> bool {
 }
 
 /// What the request asks of the group of an answer.
-fn asked_of<'a>(request: &'a Struct, told: &Struct) -> &'a Struct {
-    request.structs("Groups").find(|group| group.str("GroupId") == told.str("GroupId")).unwrap_or(request)
+fn asked_of<'a>(request: &'a Struct, reported: &Struct) -> &'a Struct {
+    request.structs("Groups").find(|group| group.str("GroupId") == reported.str("GroupId")).unwrap_or(request)
 }
 
 /// Completes the answer of the present clusters with the commits that groups have made before a migration.
 fn ask_former(asked: Asked, migrated: Arc<Migrated>, request: Struct, mut answer: Struct) -> Next {
     let (mut calls, mut called): (Vec<Call>, Vec<(usize, ClusterId)>) = (Vec::new(), Vec::new());
-    for (number, told) in
-        groups(&answer).into_iter().enumerate().filter(|(_, told)| told.int("ErrorCode") == 0)
+    for (number, reported) in
+        groups(&answer).into_iter().enumerate().filter(|(_, reported)| reported.int("ErrorCode") == 0)
     {
-        let group = asked_of(&request, told);
-        let in_doubt = told.structs("Topics").filter_map(|topic| {
+        let group = asked_of(&request, reported);
+        let in_doubt = reported.structs("Topics").filter_map(|topic| {
             let placement = migrated.get(&asked.name_of(topic, "Name")?)?;
             topic.structs("Partitions").any(|partition| !is_newest(placement, partition)).then_some(placement)
         });
@@ -190,9 +190,11 @@ fn ask_former(asked: Asked, migrated: Arc<Migrated>, request: Struct, mut answer
         }
     }
     let then = move |answers: Answers| {
-        let told: Vec<&mut Struct> =
+        let reported: Vec<&mut Struct> =
             if answer.has("Groups") { answer.structs_mut("Groups").collect() } else { vec![&mut answer] };
-        for (number, told) in told.into_iter().enumerate().filter(|(_, told)| told.int("ErrorCode") == 0) {
+        for (number, reported) in
+            reported.into_iter().enumerate().filter(|(_, reported)| reported.int("ErrorCode") == 0)
+        {
             let former = called.iter().zip(&answers).filter(|((of, _), _)| *of == number);
             let former = former.filter_map(|((_, cluster), answer)| Some((*cluster, answer.as_ref()?)));
             let former =
@@ -200,10 +202,10 @@ fn ask_former(asked: Asked, migrated: Arc<Migrated>, request: Struct, mut answer
             let merge = Merge {
                 asked: &asked,
                 migrated: &migrated,
-                group: asked_of(&request, told),
+                group: asked_of(&request, reported),
                 former: former.collect(),
             };
-            if merge.complete(told).is_none() {
+            if merge.complete(reported).is_none() {
                 return Next::Answer(unavailable(&asked, &request));
             }
         }
@@ -224,12 +226,12 @@ struct Merge<'a> {
 
 impl Merge<'_> {
     /// Puts the newest commit of each partition into an answer. `None`: one is not known.
-    fn complete(&self, told: &mut Struct) -> Option<()> {
+    fn complete(&self, reported: &mut Struct) -> Option<()> {
         let all = is_all(self.group);
         if all {
-            self.add_partitions(told);
+            self.add_partitions(reported);
         }
-        for topic in told.structs_mut("Topics") {
+        for topic in reported.structs_mut("Topics") {
             let Some(name) = self.asked.name_of(topic, "Name") else { continue };
             let Some(placement) = self.migrated.get(&name) else { continue };
             for partition in topic.structs_mut("Partitions").filter(|p| p.int("ErrorCode") == 0) {
@@ -246,7 +248,7 @@ impl Merge<'_> {
             }
             keep(topic, "Partitions", |p| !all || p.int("CommittedOffset") >= 0 || p.int("ErrorCode") != 0);
         }
-        keep(told, "Topics", |topic| !all || !topic.array("Partitions").is_empty());
+        keep(reported, "Topics", |topic| !all || !topic.array("Partitions").is_empty());
         Some(())
     }
 
@@ -279,9 +281,9 @@ impl Merge<'_> {
     }
 
     /// Adds empty entries for partitions that only former clusters know.
-    fn add_partitions(&self, told: &mut Struct) {
+    fn add_partitions(&self, reported: &mut Struct) {
         let of = &self.asked.virtual_cluster;
-        let mut topics: Vec<Struct> = told.structs("Topics").cloned().collect();
+        let mut topics: Vec<Struct> = reported.structs("Topics").cloned().collect();
         for old in self.former.iter().flat_map(|(_, answer)| answer.structs("Topics")) {
             let name = old.str("Name");
             let chain = self.migrated.get(name).and_then(|placement| self.migrated.chain_of(placement.on));
@@ -303,6 +305,6 @@ impl Merge<'_> {
             let partitions: Vec<Struct> = topic.structs("Partitions").cloned().chain(empty).collect();
             topics.push(topic.with("Partitions", partitions));
         }
-        told.set("Topics", topics);
+        reported.set("Topics", topics);
     }
 }

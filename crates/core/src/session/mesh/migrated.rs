@@ -187,7 +187,7 @@ impl Session {
         self.on_branches(out, |branch, _, _| branch.reads.end_fetch_sessions());
     }
 
-    /// Of a branch: whether a Fetch may read a topic that has just left its cluster. Further records there would get the offsets of others.
+    /// Whether a branch's Fetch may read a topic that has just left its cluster. Further records there would get the offsets of others.
     pub(crate) fn reads_departed(&self, scan: &Scan, before: &VirtualCluster) -> bool {
         let Some(migrated) = self.virtual_cluster.migrated() else { return false };
         let has_left = |topic: &Arc<str>| {
