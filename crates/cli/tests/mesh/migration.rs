@@ -143,11 +143,11 @@ fn member(ground: &Ground, group: &str) -> Consumer {
 }
 
 /// Reads the values of [`produce_until`]: each must come once, and in the order of its partition.
-async fn reads_exactly(consumer: &mut Consumer, mut came: Vec<String>, count: usize) {
+async fn reads_exactly(consumer: &mut Consumer, mut received: Vec<String>, count: usize) {
     let last = (count - PARTITIONS..count).map(|number| format!("live-{number}"));
-    came.extend(read(consumer, &last.filter(|value| !came.contains(value)).collect()).await);
+    received.extend(read(consumer, &last.filter(|value| !received.contains(value)).collect()).await);
     let mut numbers: Vec<usize> =
-        came.iter().filter_map(|value| value.strip_prefix("live-")?.parse().ok()).collect();
+        received.iter().filter_map(|value| value.strip_prefix("live-")?.parse().ok()).collect();
     let mut expected: Vec<usize> = (0..count).collect();
     [&mut numbers, &mut expected].into_iter().for_each(|all| all.sort_by_key(|number| number % PARTITIONS));
     assert_eq!(numbers, expected);
@@ -174,8 +174,8 @@ async fn a_fast_and_a_slow_group_get_every_record_once_and_in_order_there_and_ba
     stop.send_replace(true);
     let count = producer.await.expect("all are acknowledged");
     ground.produce("end", PARTITIONS).await;
-    let (came, mut fast) = following.await.expect("it reads");
-    reads_exactly(&mut fast, came, count).await;
+    let (received, mut fast) = following.await.expect("it reads");
+    reads_exactly(&mut fast, received, count).await;
     reads_exactly(&mut slow, Vec::new(), count).await;
     ground.until_committed("slow", &mut slow).await;
 }
