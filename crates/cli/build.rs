@@ -1,6 +1,6 @@
 //! The version that `pointsman --version` prints: with the commit where that can be known, in builds for release.
 //!
-//! A debug build has none: it would be linked anew after every commit.
+//! A debug build has none: it would be linked anew after every commit. Optimized builds also get the linker script `layout.ld`.
 
 use std::{env, fs, path::Path};
 
@@ -25,6 +25,18 @@ fn main() {
     let quick =
         env::var("PROFILE").as_deref() == Ok("release") && env::var("OPT_LEVEL").as_deref() != Ok("3");
     println!("cargo::rustc-env=POINTSMAN_BUILD={}", if quick { "quick" } else { "full" });
+    if env::var("OPT_LEVEL").as_deref() == Ok("3") && has_default_linker() {
+        println!("cargo::rerun-if-changed=layout.ld");
+        println!("cargo::rustc-link-arg-bins=-T{}", root.join("crates/cli/layout.ld").display());
+    }
+}
+
+/// Whether the linker is GNU ld or LLD. Others, such as mold, do not read linker scripts.
+fn has_default_linker() -> bool {
+    let flags = env::var("CARGO_ENCODED_RUSTFLAGS").unwrap_or_default();
+    env::var("CARGO_CFG_TARGET_OS").as_deref() == Ok("linux")
+        && env::var_os("RUSTC_LINKER").is_none()
+        && !flags.contains("link")
 }
 
 /// The commit of an archive, or of the repository in this directory. Git itself need not be installed.

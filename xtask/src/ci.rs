@@ -157,7 +157,7 @@ fn installation(gate: &mut Gate) -> Result<(), String> {
 }
 
 /// Runs a program and looks at each line of its output as it comes.
-fn read(command: &mut Command, mut line: impl FnMut(&str)) -> Result<(), String> {
+pub(crate) fn read(command: &mut Command, mut line: impl FnMut(&str)) -> Result<(), String> {
     let program = command.get_program().to_owned();
     let failed = |error: std::io::Error| format!("{program:?}: {error}");
     let mut child = command.stdout(Stdio::piped()).spawn().map_err(failed)?;
