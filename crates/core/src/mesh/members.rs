@@ -41,6 +41,14 @@ impl Members {
         self.table().peek(group)?.members.get(id).cloned()
     }
 
+    /// Whether a group has no room for this member.
+    pub(crate) fn is_full(&self, group: &str, id: &str, now: Now) -> bool {
+        let table = self.table();
+        let members = table.peek(group).into_iter().flat_map(|group| &group.members);
+        members.filter(|(other, member)| ***other != *id && takes_room(member, now)).count()
+            >= limits::MESH_GROUP_MEMBERS
+    }
+
     /// Stores a member, or (`None`) removes it.
     pub(crate) fn set(&self, name: &str, id: &str, member: Option<Member>, now: Now) {
         let mut table = self.table();
@@ -56,7 +64,11 @@ impl Members {
             group.bytes += id.len() + member.weight();
             group.members.insert(id.into(), Arc::new(member));
         }
-        if now >= group.sweep {
+        let is_crowded = group.members.len() > limits::MESH_GROUP_MEMBERS;
+        if is_crowded {
+            group.members.retain(|_, member| takes_room(member, now));
+        }
+        if is_crowded || now >= group.sweep {
             group.sweep = now + limits::MESH_SESSION;
             group.members.retain(|_, member| member.last_heartbeat + limits::MESH_MEMBERS.unused > now);
             group.bytes = group.members.iter().map(|(id, member)| id.len() + member.weight()).sum();
@@ -90,4 +102,9 @@ impl Members {
         let mut members = table.peek(group).into_iter().flat_map(|group| &group.members);
         members.any(|(id, member)| member.last_heartbeat + limits::MESH_SESSION > now && fits(id, member))
     }
+}
+
+/// Members that are silent, or that no broker has accepted, give way when their group is full.
+fn takes_room(member: &Member, now: Now) -> bool {
+    !member.chains.is_empty() && member.last_heartbeat + limits::MESH_SESSION > now
 }

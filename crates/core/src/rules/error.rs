@@ -30,6 +30,8 @@ pub const UNRELEASED_INSTANCE_ID: i16 = 111;
 pub const STALE_MEMBER_EPOCH: i16 = 113;
 /// The regular expression of a subscription is invalid.
 pub const INVALID_REGULAR_EXPRESSION: i16 = 128;
+/// The group has no room for another member.
+pub const GROUP_MAX_SIZE_REACHED: i16 = 81;
 /// There is no such group.
 pub const GROUP_ID_NOT_FOUND: i16 = 69;
 /// Members of the group read the topic, so the group's offset of it cannot be deleted.

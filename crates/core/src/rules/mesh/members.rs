@@ -13,6 +13,7 @@ use super::{Answers, Asked, Call, Next, Then, by_topic_id, is_retriable, partiti
 use crate::{
     acl::Operation,
     chain::members::Place,
+    limits,
     mesh::{
         member::{Member, Partitions},
         subscription::Source,
@@ -68,6 +69,9 @@ pub(super) fn heartbeat(asked: &Asked, mut request: Struct) -> Next {
             "the group has classic members: in a mesh they have to stop first",
         );
     }
+    if let Some(refusal) = refusal_if_full(asked, &request) {
+        return Next::Answer(refusal);
+    }
     let known = asked.state().members.get(request.str("GroupId"), request.str("MemberId"));
     let member = match known {
         _ if epoch < JOIN => return leave(asked, request, known.as_deref()),
@@ -112,6 +116,16 @@ fn leave(asked: &Asked, request: Struct, member: Option<&Member>) -> Next {
         Next::Answer(Struct::new().with("MemberId", id).with("MemberEpoch", request.i32("MemberEpoch")))
     };
     Next::Ask(calls, Then::new(then))
+}
+
+/// Each coordinator limits only the members that it knows.
+fn refusal_if_full(asked: &Asked, request: &Struct) -> Option<Struct> {
+    let is_full = request.i32("MemberEpoch") == JOIN
+        && asked.state().members.is_full(request.str("GroupId"), request.str("MemberId"), asked.now);
+    is_full.then(|| {
+        let text = format!("a group in a mesh may have {} members at most", limits::MESH_GROUP_MEMBERS);
+        Struct::new().with("ErrorCode", error::GROUP_MAX_SIZE_REACHED).with("ErrorMessage", text)
+    })
 }
 
 fn refused(code: i16, text: &str) -> Next {
@@ -314,7 +328,8 @@ impl Heartbeat {
         let has_joined = self.member.chains.values().any(|membership| membership.epoch() != JOIN);
         self.failure
             .take_if(|failure| has_joined && failure.i16("ErrorCode") == error::UNRELEASED_INSTANCE_ID);
-        let answer = match self.failure.take() {
+        // Others may have filled the group meanwhile.
+        let answer = match self.failure.take().or_else(|| refusal_if_full(&self.asked, &self.request)) {
             // The client takes itself for no member, and will not leave the chains that have accepted it.
             Some(failure) if joins => {
                 let joined = self.member.chains.iter().filter(|(_, membership)| membership.epoch() != JOIN);

@@ -352,3 +352,19 @@ fn a_group_is_described_once_with_the_partitions_of_all_chains() {
         .filter_map(|member| Some(member.nested("Assignment")?.array("TopicPartitions").len()));
     assert_eq!((group.str("GroupState"), topics.collect()), ("Reconciling", vec![2]));
 }
+
+#[test]
+fn a_full_group_takes_no_member_until_one_is_silent() {
+    let mut world = World::new();
+    let join = |world: &mut World, id: usize, topic: &str| {
+        let request = Client::new("", &[topic]).changed.with("GroupId", "g").with("MemberId", id.to_string());
+        world.ask(1, &request).i16("ErrorCode")
+    };
+    let most = limits::MESH_GROUP_MEMBERS;
+    assert_eq!(join(&mut world, most + 1, "cherries"), 0, "it is on no chain, and takes no room");
+    (0..most).for_each(|id| assert_eq!(join(&mut world, id, ALL[id % 2]), 0));
+    assert_eq!((join(&mut world, most, "bananas"), world.members()), (81, [most / 2, most / 2, 0]));
+    assert_eq!(join(&mut world, 0, "apples"), 0, "a member may join again");
+    world.rig.now += limits::MESH_SESSION;
+    assert_eq!(join(&mut world, most, "bananas"), 0);
+}
