@@ -62,6 +62,8 @@ struct Holder {
     timeout: Duration,
     seen: Now,
     open: Option<Open>,
+    /// In a mesh: a topic of the open transaction, for the log.
+    topic: Option<Arc<str>>,
     renewal: Renewal,
     /// By partition, the sequence number at which the client was when its id was renewed. A cluster takes a new epoch from 0 only.
     begun: HashMap<(Arc<str>, i32), i32>,
@@ -122,7 +124,8 @@ impl Holders {
         table.bytes += ENTRY + name.len();
         table.names.insert(name.clone(), producer.id);
         let (open, renewal, begun) = (None, Renewal::None, HashMap::new());
-        let holder = Holder { name, epoch: producer.epoch, timeout, seen: now, open, renewal, begun };
+        let holder =
+            Holder { name, epoch: producer.epoch, timeout, seen: now, open, topic: None, renewal, begun };
         table.producers.insert(producer.id, holder);
     }
 
@@ -178,7 +181,7 @@ impl Holders {
     /// The transaction of this producer has ended.
     pub fn ended(&self, producer: i64) {
         if let Some(holder) = self.table().producers.get_mut(&producer) {
-            holder.open = None;
+            (holder.open, holder.topic) = (None, None);
         }
     }
 
@@ -232,6 +235,18 @@ impl Holders {
     /// The term of the cluster that has the open transaction of a producer.
     pub fn open_in(&self, producer: i64) -> Option<i64> {
         self.table().producers.get(&producer)?.open.map(|open| open.term)
+    }
+
+    /// The open transaction of a producer has this topic.
+    pub(crate) fn note_topic(&self, producer: i64, topic: &Arc<str>) {
+        if let Some(holder) = self.table().producers.get_mut(&producer) {
+            holder.topic = Some(topic.clone());
+        }
+    }
+
+    pub(crate) fn topic_of(&self, name: &str) -> Option<Box<str>> {
+        let table = self.table();
+        table.producers.get(table.names.get(name)?)?.topic.as_deref().map(Into::into)
     }
 
     /// A new producer with this id takes the transactional id over.

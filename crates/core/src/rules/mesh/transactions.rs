@@ -130,7 +130,7 @@ fn over_chains(asked: &Asked, id: &str, topics: &[Value], open: Option<ChainInde
     let places = topics.filter_map(|topic| Some((topic.str("Name"), asked.chain_of(topic, "Name")?)));
     let places: Vec<(&str, ChainIndex)> = places.collect();
     let (with, has) = match open {
-        Some(chain) => (None, chain),
+        Some(chain) => (asked.virtual_cluster.home().commits.holders.topic_of(id), chain),
         None => places.first().map(|(topic, chain)| (Some((*topic).into()), *chain))?,
     };
     let (topic, chain) = places.into_iter().find(|(_, chain)| *chain != has)?;

@@ -101,6 +101,16 @@ impl Session {
         true
     }
 
+    /// Remembers a topic of a transaction. Only a known one, whose name takes no memory of its own.
+    pub(crate) fn note_transaction_topic(&self, id: ExchangeId, producer: i64) {
+        let known = self.exchange_of(id).and_then(|exchange| {
+            self.topology(exchange.side).topics.get(exchange.scan.topics.first()?.name.as_ref()?)
+        });
+        if let Some(topic) = known {
+            self.virtual_cluster.home().commits.holders.note_topic(producer, &topic.name);
+        }
+    }
+
     /// Logs a refused batch if its transaction is open on another chain. Since KIP-890 no AddPartitionsToTxn comes before it.
     pub(crate) fn report_second_chain(&self, id: ExchangeId, number: usize, producer: i64, out: &mut Output) {
         let signal = || {
@@ -110,11 +120,12 @@ impl Session {
                 self.virtual_cluster.cluster_of_other(ProducerIds::chain_of(holders.open_in(producer)?))?;
             let scan = &self.exchange_of(id)?.scan;
             let topic = scan.topics.get(scan.partitions.get(number)?.topic)?.name.as_deref()?;
+            let name = holders.name_of(producer)?;
             Some(Signal::TransactionOverChains {
                 virtual_cluster: self.virtual_cluster.name.clone(),
-                id: (*holders.name_of(producer)?).into(),
+                id: (*name).into(),
                 topic: (topic.into(), chain.last.as_ref()?.cluster.name.clone()),
-                with: (None, other.name.clone()),
+                with: (holders.topic_of(&name), other.name.clone()),
             })
         };
         out.signals.extend(signal());

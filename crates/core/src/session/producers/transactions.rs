@@ -162,7 +162,12 @@ impl Session {
         let begins = transactions::begins(key, version);
         let commits = self.virtual_cluster.home().commits.clone();
         match commits.holders.next(producer, ids.term(), foreign, begins, now) {
-            Next::Pass => return Ok(()),
+            Next::Pass => {
+                if self.client.is_branch && begins {
+                    self.note_transaction_topic(id, producer.id);
+                }
+                return Ok(());
+            }
             Next::Lost => return Err(transactions::lost(key, version)),
             Next::Later => {}
             Next::Renew(transactional_id) => self.ask_identity(id, producer, &transactional_id, out),

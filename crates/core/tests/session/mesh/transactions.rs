@@ -142,7 +142,7 @@ fn a_transaction_over_two_chains_is_refused_before_anything_is_written() {
     add(&mut rig, producer, &["apples"]);
     assert!(rig.sent().is_empty());
     assert_eq!(added(&rig.reply()), [("apples".into(), INVALID_TXN_STATE)]);
-    assert_eq!(rig.signals, [over_chains(("apples", "c1"), (None, "c2"))]);
+    assert_eq!(rig.signals, [over_chains(("apples", "c1"), (Some("apricots"), "c2"))]);
 }
 
 #[test]
