@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 use pointsman_sandbox::client::batch::{self, Record, Stamp};
-use pointsman_wire::{Struct, Value, encode_request};
+use pointsman_wire::{Struct, Value, decode_request, encode_request};
 
 /// Api keys and the versions that are sent: those of the Java client of Kafka 4, which names topics by their id.
 pub(super) const PRODUCE: (i16, i16) = (0, 13);
@@ -88,7 +88,19 @@ pub(super) fn metadata(topic: &str) -> Result<Vec<u8>, String> {
     encode(METADATA, &body)
 }
 
-fn encode((key, version): (i16, i16), body: &Struct) -> Result<Vec<u8>, String> {
+/// The same Produce or Fetch, with half of its partitions in another topic.
+pub(super) fn with_second_topic(frame: Vec<u8>, topic: [u8; 16]) -> Result<Vec<u8>, String> {
+    let (key, version, _, _, body) =
+        decode_request(&Bytes::from(frame).slice(4..)).map_err(|e| e.to_string())?;
+    let (topics, partitions) =
+        if key == FETCH.0 { ("Topics", "Partitions") } else { ("TopicData", "PartitionData") };
+    let mut first = body.structs(topics).next().cloned().unwrap_or_default();
+    let half = first.array_mut(partitions).map(|all| all.split_off(all.len() / 2));
+    let second = Struct::new().with("TopicId", topic).with(partitions, half);
+    encode((key, version), &body.with(topics, vec![first, second]))
+}
+
+pub(super) fn encode((key, version): (i16, i16), body: &Struct) -> Result<Vec<u8>, String> {
     encode_request(key, version, 0, Some(CLIENT), body)
         .map_err(|e| format!("api {key} version {version}: {e}"))
 }
@@ -96,7 +108,6 @@ fn encode((key, version): (i16, i16), body: &Struct) -> Result<Vec<u8>, String> 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use pointsman_wire::decode_request;
 
     #[test]
     fn a_batch_is_as_long_as_asked_and_valid() {

@@ -12,6 +12,7 @@ mod floor;
 mod frames;
 mod goals;
 mod load;
+mod mesh;
 mod options;
 mod proc;
 mod profile;
@@ -54,6 +55,9 @@ pub fn main(args: &[String]) -> Result<(), String> {
 }
 
 fn run(options: &Options) -> Result<(), String> {
+    if options.mesh {
+        return print(&format!("{}\n\n{}", proc::machine(), mesh::run(options)?));
+    }
     let dir = results_dir()?;
     let mut outcome = Outcome::default();
     let options = &within_limits(options, &mut outcome.skipped);

@@ -14,6 +14,7 @@ cargo xtask bench [options]
   --quick               one round of 1 s on the sink: produce, fetch, small, latency (about a minute)
   --tls                 what TLS costs, beside proxies that terminate it: ten rounds of 1 s on the sides tls and tls-tls (about
                         12 minutes; with --sides and --workloads after it, a part of them)
+  --mesh                what a mesh costs beside a single cluster, and Metadata of 20 clusters: ten rounds of 1 s (about 3 minutes)
   --rounds N            rounds, default 3; published figures need 10
   --seconds S           length of one measurement, default 3
   --subjects a,b        of direct, splice, copy, pointsman, switched, passthrough, nginx, haproxy, envoy; default all
@@ -165,6 +166,8 @@ pub(super) struct Options {
     pub(super) profile: Option<Workload>,
     /// Only what the goals are about.
     pub(super) goals: bool,
+    /// The goals of a mesh, instead of subjects and workloads.
+    pub(super) mesh: bool,
 }
 
 impl Default for Options {
@@ -180,6 +183,7 @@ impl Default for Options {
             binary: None,
             profile: None,
             goals: false,
+            mesh: false,
         }
     }
 }
@@ -195,6 +199,9 @@ impl Options {
             match name.as_str() {
                 "--quick" => options.quick(),
                 "--goals" => options.goals(),
+                "--mesh" => {
+                    (options.mesh, options.rounds, options.seconds) = (true, 10, Duration::from_secs(1))
+                }
                 "--tls" => {
                     options.tls();
                     subjects = Some(Subject::ALL.iter().copied().filter(|s| s.terminates_tls()).collect());

@@ -6,7 +6,7 @@ mod idle;
 mod open;
 
 use std::net::SocketAddr;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use pointsman_sandbox::client::batch::Stamp;
 
@@ -76,6 +76,16 @@ pub(super) struct Measured {
     pub(super) held: Option<(usize, f64)>,
 }
 
+impl Measured {
+    /// Only latencies.
+    pub(super) fn of_times(times: &[Duration]) -> Self {
+        let mut latencies: Vec<u64> =
+            times.iter().map(|time| time.as_nanos().try_into().unwrap_or(u64::MAX)).collect();
+        latencies.sort_unstable();
+        Self { latencies, ..Self::default() }
+    }
+}
+
 /// A request that is repeated.
 #[derive(Clone, Copy, Debug)]
 struct Shape {
@@ -84,15 +94,17 @@ struct Shape {
     /// Bytes of one batch, or the most that is fetched of one partition.
     size: usize,
     record: usize,
+    /// Half of the partitions are in the other topic.
+    both_topics: bool,
 }
 
 impl Shape {
     const fn produce(partitions: i32, size: usize, record: usize) -> Self {
-        Self { api: PRODUCE, partitions, size, record }
+        Self { api: PRODUCE, partitions, size, record, both_topics: false }
     }
 
     const fn fetch(partitions: i32, max: i32) -> Self {
-        Self { api: FETCH, partitions, size: max.unsigned_abs() as usize, record: 0 }
+        Self { api: FETCH, partitions, size: max.unsigned_abs() as usize, record: 0, both_topics: false }
     }
 
     const fn topic(&self) -> &'static str {
@@ -104,7 +116,11 @@ impl Shape {
         let topic = client.greet(self.topic())?;
         let writes = self.api.0 == PRODUCE.0;
         let stamp = if writes && target.idempotent { client.producer()? } else { Stamp::NONE };
-        self.encode(topic, stamp)
+        let frame = self.encode(topic, stamp)?;
+        if !self.both_topics {
+            return Ok(frame);
+        }
+        frames::with_second_topic(frame, client.greet(if writes { FETCH_TOPIC.0 } else { PRODUCE_TOPIC.0 })?)
     }
 
     fn encode(&self, topic: [u8; 16], stamp: Stamp) -> Result<Vec<u8>, String> {
@@ -162,6 +178,33 @@ pub(super) fn run(workload: Workload, target: &Target) -> Result<Measured, Strin
         Workload::Idle => idle::run(target, SMALL),
         Workload::Handshakes => handshakes::run(target),
     }
+}
+
+/// [`Workload::Fetch`] or [`Workload::Produce`] with two topics in each request.
+pub(super) fn run_on_both_topics(workload: Workload, target: &Target) -> Result<Measured, String> {
+    let (shape, pipeline) = match workload {
+        Workload::Fetch => (Shape::fetch(4, FETCH_PARTITION), ONE),
+        _ => (Shape::produce(16, BATCH, RECORD), PIPELINE),
+    };
+    closed::run(target, Shape { both_topics: true, ..shape }, CONNECTIONS, pipeline)
+}
+
+/// The times until a consumer of two topics has two batches. A mesh may answer a Fetch with the first, so that can take two requests.
+pub(super) fn fetch_both_topics(target: &Target) -> Result<Measured, String> {
+    let mut client = Client::connect(target)?;
+    let frame = Shape { both_topics: true, ..Shape::fetch(2, 1) }.begin(&mut client, target)?;
+    let (end, mut times) = (Instant::now() + target.length, Vec::new());
+    while Instant::now() < end {
+        let (begun, mut bytes) = (Instant::now(), 0);
+        while bytes < BATCH * 3 / 2 {
+            client.send(&frame)?;
+            bytes += Some(client.receive()?.len)
+                .filter(|len| *len > BATCH / 2)
+                .ok_or("a Fetch found no records")?;
+        }
+        times.push(begun.elapsed());
+    }
+    Ok(Measured::of_times(&times))
 }
 
 /// A consumer that asks for more than all buffers on its way hold, and does not read it.

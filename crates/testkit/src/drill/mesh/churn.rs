@@ -34,6 +34,9 @@ pub(super) fn run(stage: &mut Stage, options: &Options) -> Result<Vec<String>, S
     run.wait_read(&run.readable(stage, dead)?.0)?;
     run.wait_stable()?;
     let failover = killed..now_ns();
+    // The same time and load without a failover, for comparison.
+    thread::sleep(Duration::from_nanos(failover.end - killed));
+    let calm = failover.end..now_ns();
 
     run.churn(options.lasting / 2)?;
     let (readable, on_killed) = run.readable(stage, dead)?;
@@ -47,11 +50,13 @@ pub(super) fn run(stage: &mut Stage, options: &Options) -> Result<Vec<String>, S
     for (kind, group) in &run.groups {
         faults.extend(run.judge(kind, group, [&readable, &on_killed], &failover)?);
     }
-    let [during, before] =
-        [failover.clone(), 2 * killed - failover.end..killed].map(|time| run.longest_gap_ms(&time));
+    let [during, without] = [failover, calm].map(|time| run.longest_gap_ms(&time));
     print(&format!(
-        "Longest gap between acknowledgements on other chains: {during} ms in the failover, {before} ms before."
+        "Longest gap between acknowledgements on other chains: {during} ms in the failover, {without} ms without one."
     ))?;
+    if let Some(percent) = options.gap.filter(|percent| during * 100 > without * *percent as u64) {
+        faults.push(format!("the gap of {during} ms is more than {percent} % of {without} ms"));
+    }
     Ok(faults)
 }
 

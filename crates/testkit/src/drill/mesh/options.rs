@@ -14,6 +14,9 @@ cargo xtask drill mesh [options]
                         share, or none; default all, with six members each
   --lasting SECONDS     how long members join and leave, default 300; a chain fails over in the middle
   --fail c1|c2          the cluster that is killed, default c2; c1 is in the home chain
+  --rate N              records per second of each producer, default 6
+  --gap PERCENT         fail if the longest gap between acknowledgements on the other chains exceeds so much of that
+                        without a failover; the goal is 120, on a quiet machine
   --brokers N           of each of the four clusters, default 1
   --ports N             of Pointsman, default 1
   --binary FILE         the pointsman to test, default: cargo build --profile dist";
@@ -26,6 +29,9 @@ pub struct Options {
     pub(super) lasting: Duration,
     /// Index of the chain that fails over.
     pub(super) failing: usize,
+    pub(super) rate: u32,
+    /// In per cent.
+    pub(super) gap: Option<usize>,
     pub(super) brokers: usize,
     pub(super) ports: u16,
     pub(super) binary: Option<PathBuf>,
@@ -39,6 +45,8 @@ impl Options {
             groups: KINDS.iter().collect(),
             lasting: Duration::from_secs(300),
             failing: 1,
+            rate: 6,
+            gap: None,
             brokers: 1,
             ports: 1,
             binary: None,
@@ -55,6 +63,10 @@ impl Options {
                 ("--lasting", _) => options.lasting = seconds(name, value)?,
                 ("--fail", "c1") => options.failing = 0,
                 ("--fail", "c2") => options.failing = 1,
+                ("--rate", _) => {
+                    options.rate = number(name, value)?.try_into().map_err(|e| format!("{name}: {e}"))?;
+                }
+                ("--gap", _) => options.gap = Some(number(name, value)?),
                 ("--brokers", _) => options.brokers = number(name, value)?,
                 ("--ports", _) => {
                     options.ports = number(name, value)?.try_into().map_err(|e| format!("{name}: {e}"))?;

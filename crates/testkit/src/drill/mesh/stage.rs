@@ -19,11 +19,13 @@ pub(super) struct Stage {
     pub(super) place: Place,
     pub(super) clusters: Vec<Cluster>,
     pub(super) kafka: Kafka,
+    /// Records per second of each producer.
+    rate: u32,
 }
 
 impl Stage {
     /// The chain `failing` gets the standby.
-    pub(super) fn start(place: Place, brokers: usize, failing: usize) -> Result<Self, String> {
+    pub(super) fn start(place: Place, brokers: usize, failing: usize, rate: u32) -> Result<Self, String> {
         let kafka = Kafka::install()?;
         let keys = ["consumer.", "consumer.min.", "share.", "share.min."];
         let properties = keys.map(|key| (format!("group.{key}heartbeat.interval.ms"), "1000".to_owned()));
@@ -52,7 +54,7 @@ impl Stage {
             let standby = if chain == failing { ", standby" } else { "" };
             config += &format!("      - {{ topics: '{topics}', chain: [{}{standby}] }}\n", CLUSTERS[chain]);
         }
-        Ok(Self { proxy: Pointsman::start_with(&place, &config, "mesh.log")?, place, clusters, kafka })
+        Ok(Self { proxy: Pointsman::start_with(&place, &config, "mesh.log")?, place, clusters, kafka, rate })
     }
 
     /// A producer or consumer of one topic, through Pointsman.
@@ -64,7 +66,7 @@ impl Stage {
         topic: &str,
     ) -> Result<Driver, String> {
         let spec = DriverSpec::new(mode, &format!("{name}-{topic}"), &self.place.bootstrap(), topic);
-        Driver::start(program, &DriverSpec { rate: 6, partitions: PARTITIONS, ..spec })
+        Driver::start(program, &DriverSpec { rate: self.rate, partitions: PARTITIONS, ..spec })
     }
 
     /// The values in a topic, read from the cluster itself.
