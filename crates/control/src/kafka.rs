@@ -11,6 +11,7 @@ use pointsman_core::{
     },
     config::Address,
     limits::{MAX_CONTROL_RESPONSE, READ_CHUNK},
+    renaming::Renamer,
 };
 use pointsman_socket::{AccessError, DialError, Dialer, Opened, Transport, is_shortage};
 use pointsman_wire::{
@@ -109,7 +110,11 @@ impl From<DialError> for CallError {
 impl From<Opened> for Connection {
     fn from(opened: Opened) -> Self {
         let until = opened.renews_after().map(|time| Instant::now() + time);
-        Self { until, ..Self::new(opened.transport) }
+        Self {
+            until,
+            renamer: opened.renaming.map(|renaming| Box::new(Renamer::new(renaming))),
+            ..Self::new(opened.transport)
+        }
     }
 }
 
@@ -124,6 +129,7 @@ pub struct Connection {
     /// The API versions of the broker.
     api_versions: ApiVersions,
     metadata_offset: Option<i64>,
+    renamer: Option<Box<Renamer>>,
 }
 
 impl Connection {
@@ -136,6 +142,7 @@ impl Connection {
             correlation: 0,
             api_versions: ApiVersions::default(),
             metadata_offset: None,
+            renamer: None,
         }
     }
 
@@ -294,17 +301,27 @@ impl Connection {
         self.correlation = self.correlation.wrapping_add(1);
         let frame = encode_request(key, version, self.correlation, Some(CLIENT), request);
         let frame = frame.map_err(|e| CallError::Protocol(e.to_string()))?;
+        // ApiVersions has no names, and its response may have another version than its request.
+        if self.renamer.is_some() && key != API_VERSIONS {
+            return Ok(self.relay(&frame).await?.freeze().slice(SIZE_LEN..));
+        }
         self.stream.write_all(&frame).await?;
         self.read_frame().await
     }
 
     /// Sends a frame that a session has made, and returns the response. Both include their size.
     pub(crate) async fn relay(&mut self, frame: &[u8]) -> Result<BytesMut, CallError> {
-        self.stream.write_all(frame).await?;
+        let renamed =
+            self.renamer.as_mut().map(|renamer| renamer.request(Bytes::copy_from_slice(frame), true));
+        let renamed = renamed.transpose().map_err(CallError::Protocol)?;
+        self.stream.write_all(renamed.as_deref().unwrap_or(frame)).await?;
         let body = self.read_frame().await?;
         let mut response = BytesMut::from(&u32::try_from(body.len()).unwrap_or(u32::MAX).to_be_bytes()[..]);
         response.extend_from_slice(&body);
-        Ok(response)
+        match &mut self.renamer {
+            Some(renamer) => renamer.response(response).map_err(CallError::Protocol),
+            None => Ok(response),
+        }
     }
 
     async fn read_frame(&mut self) -> Result<Bytes, CallError> {

@@ -30,6 +30,7 @@ pub mod one_log;
 pub mod passthrough;
 pub mod plan;
 pub mod proxy_protocol;
+pub mod renaming;
 pub mod reset;
 pub mod routes;
 pub mod rules;

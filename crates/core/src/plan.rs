@@ -326,7 +326,10 @@ fn plan_virtual_cluster(old: &VirtualClusterConfig, new: &VirtualClusterConfig, 
 
 fn plan_chains(old: &VirtualClusterConfig, new: &VirtualClusterConfig, plan: &mut Plan) {
     let name = &new.name;
-    if old.chain != new.chain {
+    if old.renames_unlike(new) {
+        let words = format!("virtual cluster {name}: another `as` in routes");
+        plan.push(Effect::Home(name.clone(), new.chain.clone()), words);
+    } else if old.chain != new.chain {
         let [before, after] = [old, new].map(|v| v.chain.join(", "));
         let further = |v: &VirtualClusterConfig, name: &str| v.chains()[1..].iter().any(|c| *c.name == *name);
         let (words, effect) = if further(old, &new.home().name) || further(new, &old.home().name) {

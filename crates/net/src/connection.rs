@@ -34,6 +34,7 @@ use pointsman_core::{
     auth::client::OnBehalf,
     limits,
     metrics::{CloseReason, Side},
+    renaming::Renamer,
     session::{
         Close, Output, Peer, Session, Switched,
         stream::{Intake, STREAM_HEAD},
@@ -384,11 +385,13 @@ impl Connection {
                 Ok(size) => size,
                 Err(error) => return self.close(CloseReason::BadResponse, format!("broker {peer}: {error}")),
             };
-            match self.session.intake(peer, size) {
+            match upstream.intake(self.session.intake(peer, size), size) {
                 Intake::Collect if upstream.input.len() >= size + 4 => {
                     upstream.spliced = false;
-                    let frame = upstream.input.split_to(size + 4);
-                    self.session.response(peer, frame, self.now, &mut self.effects);
+                    match upstream.take_response(size + 4) {
+                        Ok(frame) => self.session.response(peer, frame, self.now, &mut self.effects),
+                        Err(error) => self.close(CloseReason::BadResponse, format!("broker {peer}: {error}")),
+                    }
                     self.apply();
                 }
                 Intake::Collect => return,
@@ -462,7 +465,9 @@ impl Connection {
         }
         for outgoing in effects.sends.drain(..) {
             let to = outgoing.to;
-            upstreams.get_or_insert(to, || open(to)).push(outgoing);
+            if let Err(detail) = upstreams.get_or_insert(to, || open(to)).push(outgoing) {
+                effects.close.get_or_insert(Close { reason: CloseReason::BadRequest, detail });
+            }
         }
         for reply in effects.replies.drain(..) {
             self.output.push(reply);
@@ -552,11 +557,12 @@ fn dialer(peer: Peer, session: &Session, shared: &Shared) -> Option<Dialer> {
 fn connect(peer: Peer, session: &Session, shared: &Arc<Shared>) -> Upstream {
     shared.metrics.upstreams.inc();
     let broker = session.address(peer).zip(dialer(peer, session, shared));
+    let renamer = broker.as_ref().and_then(|(_, dialer)| dialer.renaming()).map(Renamer::new);
     let connecting = async move {
         let (address, dialer) =
             broker.ok_or_else(|| io::Error::other("the address of the broker is unknown"))?;
         dial::open(&dialer, &address).await
     };
     let is_clients = matches!(session.on_behalf(), OnBehalf::Client(_));
-    Upstream::new(peer, Box::pin(connecting), is_clients)
+    Upstream::new(peer, Box::pin(connecting), is_clients, renamer)
 }

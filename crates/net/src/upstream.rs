@@ -14,7 +14,11 @@ use bytes::BytesMut;
 use login::Login;
 use pointsman_core::{
     limits,
-    session::{Outgoing, Peer, stream::Stream},
+    renaming::Renamer,
+    session::{
+        Outgoing, Peer,
+        stream::{Intake, Stream},
+    },
 };
 use pointsman_socket::{Dialer, Opened, Transport};
 use requests::Requests;
@@ -53,11 +57,18 @@ pub(crate) struct Upstream {
     pub(crate) paused: bool,
     output: Requests,
     login: Login,
+    /// Only for a renamed cluster.
+    renamer: Option<Box<Renamer>>,
 }
 
 impl Upstream {
     /// `is_clients`: the login uses the credentials of the client.
-    pub(crate) fn new(peer: Peer, connecting: Connecting, is_clients: bool) -> Self {
+    pub(crate) fn new(
+        peer: Peer,
+        connecting: Connecting,
+        is_clients: bool,
+        renamer: Option<Renamer>,
+    ) -> Self {
         Self {
             peer,
             state: State::Connecting(connecting),
@@ -69,6 +80,7 @@ impl Upstream {
             paused: false,
             output: Requests::default(),
             login: Login::new(is_clients),
+            renamer: renamer.map(Box::new),
         }
     }
 
@@ -128,8 +140,27 @@ impl Upstream {
         true
     }
 
-    pub(crate) fn push(&mut self, outgoing: Outgoing) {
+    /// Queues a frame. An error says why it cannot be renamed.
+    pub(crate) fn push(&mut self, mut outgoing: Outgoing) -> Result<(), String> {
+        if let Some(renamer) = &mut self.renamer {
+            outgoing.frame = renamer.request(outgoing.frame, outgoing.answered)?;
+        }
         self.output.push(outgoing);
+        Ok(())
+    }
+
+    /// How to take in the next response, for which the session has `wanted`.
+    pub(crate) fn intake(&self, wanted: Intake, size: usize) -> Intake {
+        self.renamer.as_ref().map_or(wanted, |renamer| renamer.intake(wanted, size))
+    }
+
+    /// Takes a complete response of `len` bytes from the input. An error says why it cannot be renamed.
+    pub(crate) fn take_response(&mut self, len: usize) -> Result<BytesMut, String> {
+        let frame = self.input.split_to(len);
+        match &mut self.renamer {
+            Some(renamer) => renamer.response(frame),
+            None => Ok(frame),
+        }
     }
 
     /// Whether nothing is in flight in either direction.
@@ -208,6 +239,9 @@ impl Upstream {
 
     /// Starts to stream a response.
     pub(crate) fn begin_stream(&mut self, stream: Stream) {
+        if let Some(renamer) = &mut self.renamer {
+            renamer.skip_response();
+        }
         self.stream = Some(stream);
         self.spliced = false;
     }
@@ -267,6 +301,9 @@ impl Upstream {
         };
         let (moved, result) = self.up.advance(client, broker, left, pipes, cx);
         self.output.note_passed(moved.read);
+        if let Some(renamer) = &mut self.renamer {
+            renamer.moved(moved.read);
+        }
         (moved, result)
     }
 }

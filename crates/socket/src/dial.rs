@@ -10,6 +10,7 @@ use crate::{
 use pointsman_core::{
     auth::client::OnBehalf,
     config::{Address, ClusterAccess},
+    renaming::Renaming,
 };
 use std::{
     collections::HashMap,
@@ -78,6 +79,11 @@ impl Dialer {
         accesses.get(self.cluster.as_ref()?).cloned()
     }
 
+    /// How names change on connections to the cluster, if they do.
+    pub fn renaming(&self) -> Option<Arc<Renaming>> {
+        self.access()?.renaming.clone()
+    }
+
     /// Connects to a broker and logs in. The caller ends the attempt after `patience`. If the login is still in progress then, the next call
     /// resumes it.
     ///
@@ -105,7 +111,7 @@ impl Dialer {
     pub async fn enter(&self, socket: TcpStream, address: &Address) -> Result<Opened, DialError> {
         match self.access() {
             Some(access) => access.enter(socket, &address.host, &self.who).await.map_err(DialError::from),
-            None => Ok(Opened { transport: socket.into(), lifetime: None }),
+            None => Ok(Opened { transport: socket.into(), lifetime: None, renaming: None }),
         }
     }
 
@@ -116,7 +122,7 @@ impl Dialer {
     pub async fn renew(&self, transport: Transport) -> Result<Opened, DialError> {
         match self.access() {
             Some(access) => Ok(access.log_in(transport, &self.who).await?),
-            None => Ok(Opened { transport, lifetime: None }),
+            None => Ok(Opened { transport, lifetime: None, renaming: None }),
         }
     }
 }

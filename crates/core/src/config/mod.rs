@@ -17,6 +17,7 @@ mod place;
 mod probe;
 mod produce;
 mod read;
+mod renaming;
 mod routes;
 mod security;
 mod shown;
@@ -39,6 +40,7 @@ pub use passthrough::{Mode, OnSwitch, OutlierRules, Passthrough, Scope, SniNames
 pub use place::{fault_at, place};
 pub use produce::ProduceConfig;
 pub use read::{duration_text, parse_duration};
+pub use renaming::split_cluster_name;
 pub use routes::{ChainConfig, RouteConfig};
 pub use security::{
     AclRules, AdminConfig, Authorization, AwsMskIam, ClientAuth, ClientTls, ClusterAccess, ClusterSasl,

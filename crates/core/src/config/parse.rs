@@ -10,6 +10,7 @@ use super::{
     error::{Mark, Problems},
     listen::{Listener, check_overlaps, read_listen},
     read::{Field, Keys, Table},
+    renaming::{check_prefixes, with_renamed},
     security::read_admin,
     state::read_state,
     virtual_clusters::read_virtual_clusters,
@@ -90,6 +91,8 @@ fn read_root(root: &Table<'_>, own: &Path, problems: &mut Problems) -> Config {
     let limits = read_limits(root, problems);
     let clusters = read_clusters(root, base_dir, &mut listeners, problems);
     let virtual_clusters = read_virtual_clusters(root, &clusters, base_dir, &mut listeners, problems);
+    check_prefixes(root, &virtual_clusters, problems);
+    let clusters = with_renamed(clusters, &virtual_clusters);
     let state = read_state(root, own, &virtual_clusters, problems);
     check_overlaps(&listeners, problems);
     Config { admin, metrics, state, log, limits, clusters, virtual_clusters }

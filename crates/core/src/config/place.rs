@@ -3,6 +3,7 @@
 use super::{
     ConfigError,
     error::Mark,
+    renaming::split_cluster_name,
     yaml::{self, Value},
 };
 
@@ -12,7 +13,11 @@ pub fn place(text: &str, keys: &[&str]) -> Mark {
     let mut node = &root;
     for key in keys {
         let Value::Mapping(entries) = &node.value else { break };
-        let Some((_, value)) = entries.iter().find(|(k, _)| k.text == *key) else { break };
+        let Some((_, value)) =
+            entries.iter().find(|(k, _)| k.text == *key || k.text == split_cluster_name(key).0)
+        else {
+            break;
+        };
         node = value;
     }
     node.mark

@@ -6,6 +6,7 @@ use super::{
     error::{Problems, closest},
     passthrough::Mode,
     read::{Field, Keys, Table, words},
+    renaming::read_as,
 };
 use crate::routes::{ChainIndex, IdRules, Routes, TopicPattern};
 use std::sync::Arc;
@@ -98,7 +99,7 @@ impl VirtualClusterConfig {
     }
 }
 
-const ROUTE: Keys = Keys { known: &["topics", "chain", "name", "groups", "transactions"], later: &["as"] };
+const ROUTE: Keys = Keys { known: &["topics", "chain", "name", "groups", "transactions", "as"], later: &[] };
 const CHAIN: &str = "write chain: [primary, secondary]";
 const ROUTES: &str = "write routes: [{ topics: \"orders*\", chain: [primary, secondary] }, …]";
 const TOPICS: &str =
@@ -150,6 +151,7 @@ fn read_route(
     let table = field.table(&ROUTE, "a mapping with `topics` and `chain`", ROUTES, problems)?;
     let topics = table.require("topics", TOPICS, problems).map(|field| read_topics(field, problems));
     let clusters = read_chain(table.require("chain", CHAIN, problems), known, problems);
+    let clusters = read_as(&table, topics.as_deref().unwrap_or_default(), clusters, problems);
     let name = table.get("name").and_then(|field| Some((field, read_name(field, problems)?)));
     let [groups, transactions] = ["groups", "transactions"].map(|key| read_ids(&table, key, problems));
     if clusters.is_empty() {

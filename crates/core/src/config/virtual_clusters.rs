@@ -8,6 +8,7 @@ use super::{
     listen::Listener,
     passthrough::{self, Mode, SniNames},
     read::{Field, Keys, Table},
+    renaming::split_cluster_name,
     routes::read_chains,
     security::{Security, read_proxy_protocol, read_security},
     traffic::read_traffic,
@@ -279,7 +280,12 @@ fn default_slots(names: &[&Arc<str>], clusters: &[ClusterConfig]) -> u16 {
         Bootstrap::Static(servers) => servers.len(),
         _ => SLOTS_OF_UNKNOWN,
     };
-    let most = clusters.iter().filter(|c| names.contains(&&c.name)).map(count).max().unwrap_or(1);
+    let most = clusters
+        .iter()
+        .filter(|c| names.iter().any(|name| *split_cluster_name(name).0 == *c.name))
+        .map(count)
+        .max()
+        .unwrap_or(1);
     u16::try_from(most).unwrap_or(MAX_SLOTS).clamp(1, MAX_SLOTS)
 }
 

@@ -56,6 +56,9 @@ impl fmt::Display for Quorum {
 /// How Pointsman gets into a cluster, without any secret.
 impl fmt::Display for ClusterAccess {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        if let Some(renaming) = &self.renaming {
+            write!(f, "topics {renaming}, ")?;
+        }
         let certificate = self.tls.as_ref().and_then(|tls| tls.identity.as_ref());
         match (&self.tls, certificate) {
             (None, _) => f.write_str("no TLS")?,

@@ -9,6 +9,7 @@
 
 mod coverage;
 mod identifiers;
+mod renaming;
 mod requests;
 mod responses;
 mod reviewed;

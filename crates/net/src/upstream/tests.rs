@@ -35,8 +35,8 @@ const LIFETIME: Duration = Duration::from_secs(30);
 /// A connection whose login succeeds at the first poll, and the broker's end of it.
 async fn connecting(is_clients: bool) -> (Upstream, TlsStream) {
     let (near, far) = encrypted().await;
-    let opened = Opened { transport: near.into(), lifetime: Some(LIFETIME) };
-    (Upstream::new(PEER, Box::pin(async { Ok(opened) }), is_clients), far)
+    let opened = Opened { transport: near.into(), lifetime: Some(LIFETIME), renaming: None };
+    (Upstream::new(PEER, Box::pin(async { Ok(opened) }), is_clients, None), far)
 }
 
 fn request(key: ApiKey, size: u32, answered: bool) -> Outgoing {
@@ -57,7 +57,7 @@ fn round(upstream: &mut Upstream, awaited: usize) -> bool {
 #[tokio::test(start_paused = true)]
 async fn a_backlog_is_not_sent_to_a_broker_that_would_read_it_after_the_login_has_expired() {
     let (mut upstream, _broker) = connecting(false).await;
-    (0..200).for_each(|_| upstream.push(request(ApiKey::PRODUCE, 10, true)));
+    (0..200).for_each(|_| upstream.push(request(ApiKey::PRODUCE, 10, true))).expect("queued");
     // when the broker needs two seconds for each request
     let (begun, mut awaited) = (Instant::now(), 200);
     round(&mut upstream, awaited);
@@ -72,8 +72,8 @@ async fn a_backlog_is_not_sent_to_a_broker_that_would_read_it_after_the_login_ha
 #[tokio::test(start_paused = true)]
 async fn a_request_behind_a_long_poll_waits_for_its_response_and_a_new_login() {
     let (mut upstream, _broker) = connecting(false).await;
-    upstream.push(request(ApiKey::JOIN_GROUP, 10, true));
-    upstream.push(request(ApiKey::METADATA, 10, true));
+    upstream.push(request(ApiKey::JOIN_GROUP, 10, true)).expect("queued");
+    upstream.push(request(ApiKey::METADATA, 10, true)).expect("queued");
     assert!(!round(&mut upstream, 2));
     advance(2 * LIFETIME).await;
     assert!(!round(&mut upstream, 2));
@@ -88,12 +88,12 @@ async fn a_login_is_renewed_between_two_requests_of_a_queue_that_never_empties()
     let (mut upstream, mut broker) = connecting(false).await;
     let mut sent = 0;
     while upstream.output.is_empty() {
-        upstream.push(request(ApiKey::PRODUCE, 1 << 20, false));
+        upstream.push(request(ApiKey::PRODUCE, 1 << 20, false)).expect("queued");
         sent += (1 << 20) + 4;
         round(&mut upstream, 0);
     }
     advance(LIFETIME / 2).await;
-    upstream.push(request(ApiKey::PRODUCE, 10, false));
+    upstream.push(request(ApiKey::PRODUCE, 10, false)).expect("queued");
     assert!(!upstream.pace(0, || panic!("TLS holds a part of a request")));
     // when the broker reads
     let mut received = vec![0; sent];

@@ -18,6 +18,7 @@ use login::{Login, Version};
 use pointsman_core::{
     auth::{client::OnBehalf, scram},
     config::{ClientTls, ClusterAccess, ClusterSasl},
+    renaming::Renaming,
 };
 use std::{collections::HashMap, sync::Arc, time::Duration};
 use tokio::net::TcpStream;
@@ -31,6 +32,7 @@ pub struct Access {
     credentials: HashMap<Arc<str>, Login>,
     /// The API version of the cluster's brokers, once it is known.
     version: Version,
+    pub(crate) renaming: Option<Arc<Renaming>>,
 }
 
 /// A connection that accepts requests.
@@ -40,6 +42,8 @@ pub struct Opened {
     pub transport: Transport,
     /// The broker expects another login after this time; `None`: never.
     pub lifetime: Option<Duration>,
+    /// The renaming that the owner of the connection has to apply to every request and response.
+    pub renaming: Option<Arc<Renaming>>,
 }
 
 impl Opened {
@@ -59,6 +63,7 @@ impl Access {
             login: rules.sasl.as_ref().map(login),
             credentials: rules.credentials.iter().map(|(name, rules)| (name.clone(), login(rules))).collect(),
             version: Version::default(),
+            renaming: rules.renaming.clone(),
         }
     }
 
@@ -106,7 +111,7 @@ impl Access {
                 let cache = scram::Cache::default();
                 let shown = login::authenticate(credentials, &cache, &self.version, &mut transport).await;
                 let lifetime = shown.map_err(|error| error.of_client(None))?;
-                return Ok(Opened { transport, lifetime });
+                return Ok(Opened { transport, lifetime, renaming: self.renaming.clone() });
             }
         };
         let lifetime = match (own, &self.login) {
@@ -117,7 +122,7 @@ impl Access {
             (None, Some(login)) => login.run(&self.version, &mut transport).await?,
             (None, None) => None,
         };
-        Ok(Opened { transport, lifetime })
+        Ok(Opened { transport, lifetime, renaming: self.renaming.clone() })
     }
 }
 

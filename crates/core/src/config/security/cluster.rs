@@ -5,7 +5,10 @@ use super::{
     login::{ClusterSasl, read_credentials, read_login},
     source::SecretSource,
 };
-use crate::config::{error::Problems, read::Table};
+use crate::{
+    config::{error::Problems, read::Table},
+    renaming::Renaming,
+};
 use std::{collections::BTreeMap, path::Path, sync::Arc};
 
 const TLS_REMEDY: &str = "write tls: { ca_file: ca.pem }, or tls: {} for a certificate of a public CA";
@@ -19,6 +22,8 @@ pub struct ClusterAccess {
     pub sasl: Option<ClusterSasl>,
     /// Credentials for the requests of these principals, instead of `sasl`. By name, without `User:`.
     pub credentials: BTreeMap<Arc<str>, ClusterSasl>,
+    /// How names change on each connection, from `as` of a route.
+    pub renaming: Option<Arc<Renaming>>,
 }
 
 impl ClusterAccess {
@@ -38,5 +43,5 @@ pub(crate) fn read_access(table: &Table<'_>, base_dir: &Path, problems: &mut Pro
     let tls = table.get("tls").and_then(|field| read_client_tls(field, base_dir, TLS_REMEDY, problems));
     let sasl = table.get("sasl").and_then(|field| read_login(field, None, base_dir, problems));
     let credentials = read_credentials(table, sasl.as_ref(), base_dir, problems);
-    ClusterAccess { tls, sasl, credentials }
+    ClusterAccess { tls, sasl, credentials, renaming: None }
 }

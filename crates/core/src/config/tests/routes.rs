@@ -146,3 +146,49 @@ fn produce_settings_are_read_or_refused_with_their_key() {
         assert!(read(&format!("{key}: {value}")).expect_err(value).to_string().contains(key));
     }
 }
+
+fn renamed(topics: &str, to: &str) -> crate::config::Config {
+    let route = format!("{{ topics: '{topics}', as: '{to}', chain: [c2] }}");
+    parse(&format!("{CLUSTERS}  main: {{ listen: 127.0.0.1:9092, routes: [{route}] }}")).expect("valid")
+}
+
+#[test]
+fn as_replaces_a_cluster_with_a_renamed_one() {
+    for (topics, to, name, renaming) in [
+        ("*", "a.*", "c2@a.", Some("* as a.*")),
+        ("app*", "a.app*", "c2@a.", Some("* as a.*")),
+        ("eu.app*", "app*", "c2~eu.", Some("eu.* as *")),
+        ("a.*", "beta.*", "c2~a.@beta.", Some("a.* as beta.*")),
+        ("app*", "app*", "c2", None),
+    ] {
+        let config = renamed(topics, to);
+        let (cluster, main) = (&config.clusters[2], &config.virtual_clusters[0]);
+        assert_eq!((&*cluster.name, &*main.chain[0], main.slots, config.clusters.len()), (name, name, 2, 4));
+        assert_eq!(cluster.access.renaming.as_ref().map(ToString::to_string).as_deref(), renaming);
+    }
+}
+
+#[test]
+fn another_prefix_needs_a_restart() {
+    let refused = crate::plan::plan(&renamed("*", "a.*"), &renamed("*", "b.*")).refused();
+    assert_eq!(refused, ["virtual cluster main: another `as` in routes: needs a restart"]);
+}
+
+#[test]
+fn prefixes_are_checked() {
+    for (route, problem) in [
+        ("topics: '*', as: b.", "as: expected `*`, or a prefix and `*`"),
+        ("topics: '*-eu', as: 'b.*'", "`as` needs one pattern"),
+        ("topics: ['b*', 'c*'], as: 'b.*'", "`as` needs one pattern"),
+        ("topics: '*', as: 'b*'", "ends with `.`"),
+        ("topics: '*', as: '__b.*'", "begins with a letter"),
+        ("topics: '*', as: 'b@.*'", "characters of a topic name"),
+        ("topics: '*', as: 'a_b.*'", "the prefixes `a.` and `a_b.` overlap on the cluster c1"),
+        ("topics: 'y.*', as: 'a.*'", "would share their groups"),
+    ] {
+        let found = faults(&format!(
+            "routes: [{{ topics: 'x.*', as: 'a.*', chain: [c1] }}, {{ {route}, chain: [c1] }}]"
+        ));
+        assert!(found.len() == 1 && found[0].contains(problem), "{route}: {found:?}");
+    }
+}

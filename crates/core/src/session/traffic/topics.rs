@@ -6,7 +6,10 @@ use crate::{
     Now,
     chain::order_guard::Producer,
     cluster::NodeId,
-    config::traffic::{Flow, Quantity},
+    config::{
+        split_cluster_name,
+        traffic::{Flow, Quantity},
+    },
     limits,
     one_log::OPEN,
     rules::{Side, View, Views},
@@ -322,8 +325,12 @@ impl Topics {
             if !self.breakers.iter().any(|known| Arc::ptr_eq(known, breaker)) {
                 self.breakers.push(breaker.clone());
             }
-            let serves =
-                |cluster: &Arc<str>| cx.as_ref().is_some_and(|cx| cx.active.cluster.name == *cluster);
+            let serves = |cluster: &Arc<str>| {
+                cx.as_ref().is_some_and(|cx| {
+                    let name = &*cx.active.cluster.name;
+                    [name, split_cluster_name(name).0].contains(&&**cluster)
+                })
+            };
             if breaker.rule.cluster.as_ref().is_none_or(serves) {
                 breakers.push(breaker.clone());
             }

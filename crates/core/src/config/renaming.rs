@@ -1,0 +1,150 @@
+//! `as` on a route. Each cluster of its chain becomes a renamed cluster, which the rest of Pointsman treats as a cluster of its own.
+//!
+//! It is called `CLUSTER[~STRIPPED][@ADDED]`. The stored state is kept by cluster name, so it never applies to another prefix.
+
+use super::{
+    ClusterConfig, VirtualClusterConfig,
+    clusters::is_name,
+    error::Problems,
+    read::{Field, Table},
+};
+use crate::{renaming::Renaming, routes::TopicPattern};
+use std::sync::Arc;
+
+const STRIPPED: char = '~';
+const ADDED: char = '@';
+const SEPARATORS: [char; 3] = ['.', '_', '-'];
+const REMEDY: &str = "write e.g. { topics: \"*\", as: \"team-a.*\" } or { topics: \"eu.*\", as: \"*\" }";
+
+/// The name of a cluster in the file, and what `as` has appended to it.
+pub fn split_cluster_name(name: &str) -> (&str, &str) {
+    name.split_at(name.find([STRIPPED, ADDED]).unwrap_or(name.len()))
+}
+
+fn renaming_of(cluster: &str) -> Renaming {
+    let suffix = split_cluster_name(cluster).1;
+    let (strip, add) = suffix.split_once(ADDED).unwrap_or((suffix, ""));
+    Renaming { strip: strip.trim_start_matches(STRIPPED).into(), add: add.into() }
+}
+
+/// The clusters of a route, renamed if it has `as`.
+pub(super) fn read_as(
+    route: &Table<'_>,
+    topics: &[TopicPattern],
+    clusters: Vec<Arc<str>>,
+    problems: &mut Problems,
+) -> Vec<Arc<str>> {
+    match route.get("as").and_then(|field| read_suffix(field, topics, problems)) {
+        Some(suffix) => clusters.iter().map(|name| format!("{name}{suffix}").into()).collect(),
+        None => clusters,
+    }
+}
+
+fn read_suffix(field: &Field<'_>, topics: &[TopicPattern], problems: &mut Problems) -> Option<String> {
+    let expected = "`*`, or a prefix and `*`";
+    let Some(to) = field.text(expected, REMEDY, problems)?.strip_suffix('*') else {
+        field.expected(expected, REMEDY, problems);
+        return None;
+    };
+    let suffix = match (topics.first()?.prefix(), topics.len()) {
+        (Some(from), 1) => suffix(from, to),
+        _ => Err(format!("`as` needs one pattern in `topics`: {expected}")),
+    };
+    suffix.map_err(|problem| problems.add(field.node.mark, &field.path, problem, REMEDY)).ok()
+}
+
+fn suffix(from: &str, to: &str) -> Result<String, String> {
+    let is_prefix = |text: &&str| {
+        text.is_empty() || is_name(text) && !text.starts_with(SEPARATORS) && text.ends_with(SEPARATORS)
+    };
+    // `app*` as `team.app*` only adds `team.`.
+    let adds = to.strip_suffix(from).filter(is_prefix).map(|add| ["", add]);
+    let strips = from.strip_suffix(to).filter(is_prefix).map(|strip| [strip, ""]);
+    let prefixes = adds.or(strips).unwrap_or([from, to]);
+    if !prefixes.iter().all(is_prefix) {
+        return Err("a prefix that is stripped or added has up to 100 characters of a topic name, begins with a letter or digit, \
+                    and ends with `.`, `_` or `-`"
+            .into());
+    }
+    let parts = [STRIPPED, ADDED].into_iter().zip(prefixes).filter(|(_, prefix)| !prefix.is_empty());
+    Ok(parts.map(|(mark, prefix)| format!("{mark}{prefix}")).collect())
+}
+
+/// Adds the renamed clusters. They replace their original, unless that is used too.
+pub(super) fn with_renamed(
+    clusters: Vec<ClusterConfig>,
+    virtual_clusters: &[VirtualClusterConfig],
+) -> Vec<ClusterConfig> {
+    let mut used: Vec<Arc<str>> = virtual_clusters.iter().flat_map(VirtualClusterConfig::clusters).collect();
+    used.sort();
+    used.dedup();
+    let mut all = Vec::new();
+    for cluster in clusters {
+        let names =
+            used.iter().filter(|name| **name != cluster.name && *split_cluster_name(name).0 == *cluster.name);
+        let renamed = names.map(|name| {
+            let mut renamed =
+                ClusterConfig { name: name.clone(), health_listeners: Vec::new(), ..cluster.clone() };
+            renamed.access.renaming = Some(Arc::new(renaming_of(name)));
+            renamed
+        });
+        let renamed: Vec<ClusterConfig> = renamed.collect();
+        let stays =
+            renamed.is_empty() || used.contains(&cluster.name) || !cluster.health_listeners.is_empty();
+        all.extend(stays.then_some(cluster).into_iter().chain(renamed));
+    }
+    all
+}
+
+/// Refuses prefixes on one cluster that do not keep their names apart.
+pub(super) fn check_prefixes(
+    root: &Table<'_>,
+    virtual_clusters: &[VirtualClusterConfig],
+    problems: &mut Problems,
+) {
+    let Some(field) = root.get("virtual_clusters") else { return };
+    let uses =
+        virtual_clusters.iter().flat_map(|v| v.clusters().into_iter().map(|cluster| (&v.name, cluster)));
+    let uses: Vec<_> = uses.collect();
+    for (at, (name, cluster)) in uses.iter().enumerate() {
+        if let Some(problem) = uses[..at].iter().find_map(|(of, other)| conflict(other, cluster, of == name))
+        {
+            let path = format!("virtual_clusters.{name}.routes");
+            problems.add(field.key, &path, problem, "choose another prefix in `as`");
+        }
+    }
+}
+
+fn conflict(one: &str, other: &str, in_one_mesh: bool) -> Option<String> {
+    let cluster = split_cluster_name(one).0;
+    if one == other || cluster != split_cluster_name(other).0 {
+        return None;
+    }
+    let [a, b] = [one, other].map(|name| renaming_of(name).add);
+    if a == b {
+        // A member would join one coordinator twice, with different subscriptions.
+        return in_one_mesh.then(|| {
+            format!(
+                "`{one}` and `{other}` would share their groups, because they add the same prefix or none"
+            )
+        });
+    }
+    // In Kafka, topics collide that differ only in `.` and `_`.
+    let [x, y] = [&a, &b].map(|prefix| prefix.replace('.', "_"));
+    let overlap = !x.is_empty() && !y.is_empty() && (x.starts_with(&y) || y.starts_with(&x));
+    overlap.then(|| format!("the prefixes `{a}` and `{b}` overlap on the cluster {cluster}"))
+}
+
+impl VirtualClusterConfig {
+    /// Whether a chain that both have renames differently. Its topics would be replaced by others.
+    pub(crate) fn renames_unlike(&self, other: &Self) -> bool {
+        let renaming = |clusters: &[Arc<str>]| clusters.first().map(|name| renaming_of(name));
+        let others = other.chains();
+        renaming(&self.chain) != renaming(&other.chain)
+            || self.chains().iter().any(|chain| {
+                others.iter().any(|other| {
+                    other.name == chain.name && renaming(&other.clusters) != renaming(&chain.clusters)
+                })
+            })
+    }
+}
