@@ -244,8 +244,8 @@ pub const MEMBERS_OF_GROUP: usize = 1_000;
 /// Members of KIP-848 groups and share groups, per mesh: about 400 bytes for a member, 350 for each of its chains and 150 for a partition, so
 /// 20,000 members with ten partitions on three chains. Sessions time out long before an entry does.
 pub const MESH_MEMBERS: Bound = Bound { bytes: 64 << 20, unused: Duration::from_secs(600) };
-/// Members of one such group: 3 MiB, so that one group does not evict the others. A join looks through all of them.
-pub const MESH_GROUP_MEMBERS: usize = 1_000;
+/// Members of one such group: a quarter of that, so that one group does not evict the others. A join looks through all of them.
+pub const MESH_GROUP_MEMBERS: usize = 5_000;
 /// How long such a member keeps the partitions of a chain whose coordinator does not answer: Kafka's default session timeout.
 pub const MESH_SESSION: Duration = Duration::from_secs(45);
 /// Bytes of the compiled regular expression of a subscription. It is dropped after each search.

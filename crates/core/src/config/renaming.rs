@@ -1,6 +1,6 @@
 //! `as` on a route. Each cluster of its chain becomes a renamed cluster, which the rest of Pointsman treats as a cluster of its own.
 //!
-//! It is called `CLUSTER[~STRIPPED][@ADDED]`. The stored state is kept by cluster name, so it never applies to another prefix.
+//! It is called `CLUSTER[~STRIPPED][@ADDED]`.
 
 use super::{
     ClusterConfig, VirtualClusterConfig,
@@ -9,7 +9,7 @@ use super::{
     read::{Field, Table},
 };
 use crate::{renaming::Renaming, routes::TopicPattern};
-use std::sync::Arc;
+use std::{collections::BTreeMap, sync::Arc};
 
 const STRIPPED: char = '~';
 const ADDED: char = '@';
@@ -110,7 +110,7 @@ pub(super) fn check_prefixes(
         if let Some(problem) = uses[..at].iter().find_map(|(of, other)| conflict(other, cluster, of == name))
         {
             let path = format!("virtual_clusters.{name}.routes");
-            problems.add(field.key, &path, problem, "choose another prefix in `as`");
+            problems.add(field.key, &path, problem, "give each use of the cluster its own prefix with `as`");
         }
     }
 }
@@ -129,22 +129,41 @@ fn conflict(one: &str, other: &str, in_one_mesh: bool) -> Option<String> {
             )
         });
     }
+    if a.is_empty() || b.is_empty() {
+        return in_one_mesh.then(|| format!("the cluster {cluster} is used with the prefix `{a}{b}` and without one, which shows the names of all tenants"));
+    }
     // In Kafka, topics collide that differ only in `.` and `_`.
     let [x, y] = [&a, &b].map(|prefix| prefix.replace('.', "_"));
-    let overlap = !x.is_empty() && !y.is_empty() && (x.starts_with(&y) || y.starts_with(&x));
+    let overlap = x.starts_with(&y) || y.starts_with(&x);
     overlap.then(|| format!("the prefixes `{a}` and `{b}` overlap on the cluster {cluster}"))
 }
 
+/// Warns of virtual clusters with the same prefix on one cluster. Two listeners for one tenant are allowed.
+pub(super) fn shared_prefixes(virtual_clusters: &[VirtualClusterConfig]) -> Vec<String> {
+    let (mut owners, mut warnings) = (BTreeMap::new(), Vec::new());
+    for of in virtual_clusters {
+        for name in of.clusters().iter().filter(|name| name.contains(ADDED)) {
+            let (cluster, prefix) = (split_cluster_name(name).0, renaming_of(name).add);
+            if let Some(other) = owners.insert((cluster.to_owned(), prefix.clone()), &of.name) {
+                warnings.push(format!(
+                    "virtual_clusters.{}.routes: {other} also adds `{prefix}` on {cluster}, so they share topics, groups and \
+                     transactions; for another tenant write another `as`", of.name));
+            }
+        }
+    }
+    warnings
+}
+
 impl VirtualClusterConfig {
-    /// Whether a chain that both have renames differently. Its topics would be replaced by others.
+    /// Whether a chain or route that both have renames differently. Its topics would be replaced by others.
     pub(crate) fn renames_unlike(&self, other: &Self) -> bool {
         let renaming = |clusters: &[Arc<str>]| clusters.first().map(|name| renaming_of(name));
-        let others = other.chains();
+        let mut pairs = self.routes.iter().flat_map(|a| other.routes.iter().map(move |b| (a, b)));
         renaming(&self.chain) != renaming(&other.chain)
-            || self.chains().iter().any(|chain| {
-                others.iter().any(|other| {
-                    other.name == chain.name && renaming(&other.clusters) != renaming(&chain.clusters)
+            || self.routes != other.routes
+                && pairs.any(|(a, b)| {
+                    (a.chain.name == b.chain.name || a.topics == b.topics)
+                        && renaming(&a.chain.clusters) != renaming(&b.chain.clusters)
                 })
-            })
     }
 }

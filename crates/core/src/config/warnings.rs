@@ -29,6 +29,7 @@ impl Config {
             .chain(replicas_without_etcd(self))
             .chain(credentials::warnings(self))
             .chain(clusters)
+            .chain(super::renaming::shared_prefixes(&self.virtual_clusters))
             .chain(routes::warnings(self));
         own.chain(self.virtual_clusters.iter().flat_map(of)).collect()
     }

@@ -44,7 +44,8 @@ impl Members {
     /// Whether a group has no room for this member.
     pub(crate) fn is_full(&self, group: &str, id: &str, now: Now) -> bool {
         let table = self.table();
-        let members = table.peek(group).into_iter().flat_map(|group| &group.members);
+        let large = table.peek(group).filter(|group| group.members.len() >= limits::MESH_GROUP_MEMBERS);
+        let members = large.into_iter().flat_map(|group| &group.members);
         members.filter(|(other, member)| ***other != *id && takes_room(member, now)).count()
             >= limits::MESH_GROUP_MEMBERS
     }

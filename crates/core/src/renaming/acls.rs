@@ -3,7 +3,7 @@
 use super::names::{Direction, Named, Renaming};
 use pointsman_wire::Struct;
 
-const ANY: i64 = 1;
+pub(super) const ANY: i64 = 1;
 const TOPIC: i64 = 2;
 const GROUP: i64 = 3;
 const TRANSACTIONAL_ID: i64 = 5;

@@ -55,6 +55,13 @@ impl Walk<'_> {
         let named = match (self.key, field.name) {
             // FindCoordinator. Transactional ids get the same prefix.
             (10, "Key" | "CoordinatorKeys") => Some(Named::Group),
+            // A wildcard has another pattern type on the cluster. So all types are listed, and the mesh selects.
+            (29, "ResourceNameFilter")
+                if of.get(field.name).is_null() && of.int("PatternTypeFilter") > acls::ANY =>
+            {
+                of.set("PatternTypeFilter", acls::ANY);
+                None
+            }
             (29..=31, "ResourceName" | "ResourceNameFilter") => {
                 return acls::rename(self.renaming, self.direction, of, field.name);
             }

@@ -9,6 +9,7 @@
 
 mod coverage;
 mod identifiers;
+mod prefixes;
 mod renaming;
 mod requests;
 mod responses;

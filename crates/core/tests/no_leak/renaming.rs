@@ -209,6 +209,9 @@ fn a_wildcard_acl_covers_the_prefix_only() {
         assert_eq!(created, Some(acl(stored, "ResourcePatternType")));
         assert_eq!(listed(&renaming, stored), Some(acl(shown, "PatternType")));
     }
+    let mut literal = Struct::new().with("ResourceNameFilter", Value::Null).with("PatternTypeFilter", 3);
+    renaming("", "team.").rename(messages(29, 3)[0], &mut literal).expect("renamed");
+    assert_eq!(literal.int("PatternTypeFilter"), 1, "it has to find the wildcard, too");
     for of_operator in [("*", 3), ("te", 4)] {
         assert_eq!(listed(&renaming("", "team."), of_operator), None);
     }

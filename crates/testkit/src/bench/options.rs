@@ -200,7 +200,7 @@ impl Options {
                 "--quick" => options.quick(),
                 "--goals" => options.goals(),
                 "--mesh" => {
-                    (options.mesh, options.rounds, options.seconds) = (true, 10, Duration::from_secs(1))
+                    (options.mesh, options.rounds, options.seconds) = (true, 10, Duration::from_secs(1));
                 }
                 "--tls" => {
                     options.tls();

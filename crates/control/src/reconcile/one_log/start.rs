@@ -14,7 +14,7 @@ use crate::{
     tasks::Tasks,
 };
 use pointsman_core::{
-    config::{ChainConfig, ClusterConfig, Config, Positions, Replication},
+    config::{ChainConfig, ClusterConfig, Config, Positions, Replication, split_cluster_name},
     limits::{COPY_START_WAIT, COPY_TIMEOUT, EPOCH_MARGIN, MAX_STATE},
     rules::error,
 };
@@ -66,6 +66,17 @@ pub(in super::super) async fn restore(
                 own.and_then(|own| own.one_log.as_ref()).is_some_and(|saved| !saved.logs.is_empty());
             if of.positions != Positions::OneLog && has_spans {
                 return Err(needs_one_log(&id));
+            }
+            let is_renamed = |was: &&str| {
+                chain.clusters.iter().all(|now| split_cluster_name(now).1 != split_cluster_name(was).1)
+            };
+            if has_spans
+                && let Some(was) = own.and_then(|own| own.failover.active.as_deref()).filter(is_renamed)
+            {
+                return Err(format!(
+                    "virtual cluster {id}: routes: its stored logs belong to {was}, and with another `as` their offsets would mean other \
+                     records; keep `as`, or see \"Leaving one log\" in docs/one-log.md"
+                ));
             }
             if of.replication == Replication::MirrorMaker2 && own.is_some_and(has_closed_spans) {
                 return Err(format!(

@@ -19,6 +19,14 @@ fn belongs(asked: &Asked, chain: ChainIndex, of: &Struct, [kind, name, pattern]:
         .is_none_or(|topic| asked.shows(chain, topic))
 }
 
+/// Whether a resource has the pattern type that a filter without a name asks for. A renamed cluster lists all types.
+fn has_pattern_type(filter: &Struct, resource: &Struct) -> bool {
+    let wanted = filter.int("PatternTypeFilter");
+    wanted < LITERAL
+        || !filter.get("ResourceNameFilter").is_null()
+        || resource.get("PatternType").as_int().unwrap_or(LITERAL) == wanted
+}
+
 const CREATION: [&str; 3] = ["ResourceType", "ResourceName", "ResourcePatternType"];
 const RESOURCE: [&str; 3] = ["ResourceType", "ResourceName", "PatternType"];
 const FILTER: [&str; 3] = ["ResourceTypeFilter", "ResourceNameFilter", "PatternTypeFilter"];
@@ -45,12 +53,14 @@ fn acl_key(acl: &Struct) -> String {
 }
 
 pub(super) fn describe(asked: &Asked, request: Struct) -> Next {
-    let of = asked.clone();
+    let (of, filter) = (asked.clone(), request.clone());
     lists::every(asked, request, move |mut answers| {
         for (chain, answer) in of.chains().zip(&mut answers) {
-            answer
-                .iter_mut()
-                .for_each(|answer| keep(answer, "Resources", |r| belongs(&of, chain, r, RESOURCE)));
+            answer.iter_mut().for_each(|answer| {
+                keep(answer, "Resources", |r| {
+                    belongs(&of, chain, r, RESOURCE) && has_pattern_type(&filter, r)
+                })
+            });
         }
         let answer = lists::listed(answers, "Resources");
         let mut resources: BTreeMap<String, Struct> = BTreeMap::new();
@@ -124,16 +134,17 @@ pub(super) fn delete(asked: &Asked, request: Struct) -> Next {
     for (number, filter) in request.structs("Filters").enumerate() {
         for chain in asked.chains().filter(|chain| belongs(asked, *chain, filter, FILTER)) {
             calls.push(asked.call_api(chain, DESCRIBE_ACLS, i16::MAX, filter.clone()));
-            called.push((number, chain));
+            called.push((number, chain, filter.clone()));
         }
     }
     let asked = asked.clone();
     let then = move |answers: Answers| {
         let mut results = vec![result(0, None).with("MatchingAcls", Vec::<Struct>::new()); count];
         let mut by_chain: BTreeMap<ChainIndex, Vec<(usize, Struct)>> = BTreeMap::new();
-        for ((number, chain), answer) in called.into_iter().zip(&answers) {
+        for ((number, chain, filter), answer) in called.into_iter().zip(&answers) {
             note_error(&mut results[number], answer.as_ref());
             let resources = answer.iter().flat_map(|answer| answer.structs("Resources"));
+            let resources = resources.filter(|resource| has_pattern_type(&filter, resource));
             for resource in resources.filter(|resource| belongs(&asked, chain, resource, RESOURCE)) {
                 let filters = resource.structs("Acls").map(|acl| (number, exact_filter(resource, acl)));
                 by_chain.entry(chain).or_default().extend(filters);

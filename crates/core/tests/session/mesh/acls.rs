@@ -73,3 +73,15 @@ fn quotas_and_configurations_of_groups_are_changed_everywhere_and_one_failure_is
         assert_eq!((sent.len(), codes(&mut rig, answered)), (2, vec![8]), "api {key}");
     }
 }
+
+#[test]
+fn a_filter_for_prefixed_acls_finds_no_literal_one_that_a_renamed_cluster_lists() {
+    let (mut rig, filter) =
+        (mesh(), Struct::new().with("ResourceNameFilter", Value::Null).with("PatternTypeFilter", 4));
+    rig.ask(29, 3, &filter);
+    describe(&mut rig);
+    assert!(rig.reply().array("Resources").is_empty());
+    rig.ask(31, 3, &Struct::new().with("Filters", vec![filter]));
+    describe(&mut rig);
+    assert!(rig.sent().is_empty());
+}
