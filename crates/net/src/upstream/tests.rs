@@ -57,7 +57,7 @@ fn round(upstream: &mut Upstream, awaited: usize) -> bool {
 #[tokio::test(start_paused = true)]
 async fn a_backlog_is_not_sent_to_a_broker_that_would_read_it_after_the_login_has_expired() {
     let (mut upstream, _broker) = connecting(false).await;
-    (0..200).for_each(|_| upstream.push(request(ApiKey::PRODUCE, 10, true))).expect("queued");
+    (0..200).for_each(|_| upstream.push(request(ApiKey::PRODUCE, 10, true)).expect("queued"));
     // when the broker needs two seconds for each request
     let (begun, mut awaited) = (Instant::now(), 200);
     round(&mut upstream, awaited);
