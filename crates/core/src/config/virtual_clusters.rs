@@ -149,22 +149,7 @@ fn read_virtual_cluster(
         failover.consumer_drain = Duration::ZERO;
     }
     let max_connections = table.get("max_connections").and_then(|f| f.integer(1..=u32::MAX, problems));
-    let security = match mode {
-        Mode::Kafka => {
-            let mut security = read_security(&table, base_dir, problems);
-            if let Some(names) = listen.as_ref().and_then(|l| l.names.clone()) {
-                set_names(names, &mut security, &table, problems);
-            }
-            security
-        }
-        Mode::Passthrough(_) => {
-            for field in ["tls", "sasl", "authorization"].iter().filter_map(|key| table.get(key)) {
-                let problem = "with `mode: passthrough` clients authenticate at the brokers";
-                problems.add(field.key, &field.path, problem, "remove it, or remove `mode: passthrough`");
-            }
-            Security { proxy_protocol: read_proxy_protocol(&table, problems), ..Security::default() }
-        }
-    };
+    let security = read_security_of_mode(&table, &mode, listen.as_ref(), base_dir, problems);
     let traffic = read_traffic(&table, mode.passthrough().is_some(), known, base_dir, problems);
     let nowhere = || Listen { bind: Ipv4Addr::UNSPECIFIED.into(), ports: (0, 0), names: None };
     let listen = listen.unwrap_or_else(nowhere);
@@ -184,6 +169,31 @@ fn read_virtual_cluster(
         security,
         traffic,
     })
+}
+
+fn read_security_of_mode(
+    table: &Table<'_>,
+    mode: &Mode,
+    listen: Option<&Listen>,
+    base_dir: &Path,
+    problems: &mut Problems,
+) -> Security {
+    match mode {
+        Mode::Kafka => {
+            let mut security = read_security(table, base_dir, problems);
+            if let Some(names) = listen.and_then(|l| l.names.clone()) {
+                set_names(names, &mut security, table, problems);
+            }
+            security
+        }
+        Mode::Passthrough(_) => {
+            for field in ["tls", "sasl", "authorization"].iter().filter_map(|key| table.get(key)) {
+                let problem = "with `mode: passthrough` clients authenticate at the brokers";
+                problems.add(field.key, &field.path, problem, "remove it, or remove `mode: passthrough`");
+            }
+            Security { proxy_protocol: read_proxy_protocol(table, problems), ..Security::default() }
+        }
+    }
 }
 
 /// The server name is part of the TLS handshake, so slots with names need TLS.
