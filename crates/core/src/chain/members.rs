@@ -259,6 +259,14 @@ impl Members {
         })
     }
 
+    /// Whether a member had the empty assignment when its cluster was left.
+    pub(crate) fn was_unassigned(&self, group: &str, id: &str) -> bool {
+        let mut table = self.table();
+        let left: Vec<Arc<str>> = table.left.keys().cloned().collect();
+        left.iter()
+            .any(|cluster| table.find(cluster, group, id).is_some_and(|m| m.standing == Standing::Unassigned))
+    }
+
     /// Whether a cluster's group has a member that need not join again.
     pub(crate) fn has_some(&self, cluster: &Arc<str>, group: &str) -> bool {
         let mut table = self.table();

@@ -235,6 +235,15 @@ fn kafka_python_gets_no_partitions_until_a_heartbeat_proves_that_it_applied_the_
 }
 
 #[test]
+fn the_empty_assignment_counts_also_if_the_next_switch_comes_before_the_heartbeat() {
+    let mut rig = lost_in_join();
+    assert!(!asks_for_partitions(&mut rig, ""));
+    rig.switch_back();
+    assert_eq!(reported(&mut rig, HEARTBEAT, &member("new")), UNKNOWN_MEMBER_ID);
+    assert!(asks_for_partitions(&mut rig, ""));
+}
+
+#[test]
 fn a_refused_heartbeat_proves_nothing_and_a_commit_of_the_new_member_does() {
     let mut rig = of_library("kafka-python");
     joined(&mut rig, "old");

@@ -68,17 +68,7 @@ impl Session {
         let hides_positions = rule.key == ApiKey::JOIN_GROUP && self.hides_positions(group);
         match place {
             Place::Elsewhere if rule.key == ApiKey::OFFSET_COMMIT && self.may_commit(group, member) => Ok(()),
-            Place::Elsewhere => {
-                if rule.key == ApiKey::JOIN_GROUP {
-                    self.member.keeps_positions =
-                        self.begin_rejoin(group, member).filter(|_| elsewhere == 0).unwrap_or(0);
-                }
-                self.note_removed(rule.key, group);
-                // From its commits too franz-go concludes that the membership is lost.
-                let commits = rule.key == ApiKey::OFFSET_COMMIT && self.client.library == Library::FranzGo;
-                let code = if commits { error::REBALANCE_IN_PROGRESS } else { error::UNKNOWN_MEMBER_ID };
-                Err(self.refuse_member(id, rule, code))
-            }
+            Place::Elsewhere => Err(self.refuse_former_member(id, rule, (group, member), elsewhere)),
             Place::Here(Standing::Unassigned)
                 if matches!(rule.key, ApiKey::OFFSET_COMMIT | ApiKey::HEARTBEAT) =>
             {
@@ -104,6 +94,28 @@ impl Session {
             }
             _ => Ok(()),
         }
+    }
+
+    /// Answers a member that joined on another cluster. `elsewhere`: the last switch of another chain that its group reads; 0: none.
+    fn refuse_former_member(
+        &mut self,
+        id: ExchangeId,
+        rule: &Rule,
+        (group, member): (&str, &str),
+        elsewhere: u64,
+    ) -> Intercepted {
+        if rule.key == ApiKey::JOIN_GROUP {
+            self.member.keeps_positions =
+                self.begin_rejoin(group, member).filter(|_| elsewhere == 0).unwrap_or(0);
+        }
+        if rule.key == ApiKey::HEARTBEAT && self.members().was_unassigned(group, member) {
+            self.note_stable(group);
+        }
+        self.note_removed(rule.key, group);
+        // From its commits too franz-go concludes that the membership is lost.
+        let commits = rule.key == ApiKey::OFFSET_COMMIT && self.client.library == Library::FranzGo;
+        let code = if commits { error::REBALANCE_IN_PROGRESS } else { error::UNKNOWN_MEMBER_ID };
+        self.refuse_member(id, rule, code)
     }
 
     fn refuse_member(&mut self, id: ExchangeId, rule: &Rule, code: i16) -> Intercepted {
