@@ -375,6 +375,18 @@ fn read_failover(
     failover.automatic = automatic.unwrap_or(failover.automatic);
     failover.failback = failback.unwrap_or(failover.failback);
     failover.hold = hold.unwrap_or(failover.hold);
+    read_waits(&table, replication, mode, &mut failover, problems);
+    failover
+}
+
+/// Reads how long a planned switch waits for replication, consumers and transactions.
+fn read_waits(
+    table: &Table<'_>,
+    replication: Replication,
+    mode: &Mode,
+    failover: &mut FailoverConfig,
+    problems: &mut Problems,
+) {
     if let Some(field) = table.get("catch_up") {
         let catch_up = field.duration(Duration::ZERO..=LONGEST_CATCH_UP, problems);
         if replication != Replication::None {
@@ -415,5 +427,4 @@ fn read_failover(
             Some(_) => {}
         }
     }
-    failover
 }
