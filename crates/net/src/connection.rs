@@ -298,7 +298,7 @@ impl Connection {
     /// Whether a deadline has passed. If not, the task is woken at the next one.
     fn poll_timer(&mut self, cx: &mut Context<'_>) -> bool {
         let due = self.deadline();
-        let is_due = self.timer.poll(due, &self.shared, cx);
+        let is_due = self.timer.poll(due, self.now, &self.shared, cx);
         if is_due {
             self.now = self.shared.now();
             self.tick();

@@ -2,11 +2,9 @@
 
 use crate::shared::Shared;
 use pointsman_core::Now;
-use std::{future::Future, pin::Pin, task::Context, time::Duration};
-use tokio::{
-    task::coop::unconstrained,
-    time::{Sleep, sleep_until},
-};
+use std::{task::Context, time::Duration};
+use tokio::time::sleep_until;
+use tokio_util::task::AbortOnDropHandle;
 
 /// A deadline that is at least this far away waits on the runtime of the listeners. Every connection has one, for its idle limit. On its
 /// own runtime that would make the kernel start and cancel a timer each time that the thread sleeps.
@@ -16,25 +14,28 @@ const DISTANT: Duration = Duration::from_secs(60);
 /// only when that has passed. A needless wake-up costs less than setting the timer for each wait.
 #[derive(Debug, Default)]
 pub(crate) struct Timer {
-    /// The deadline for which the task's waker is registered.
-    set: Option<(Now, Pin<Box<Sleep>>)>,
+    /// The deadline, and a task that waits for it. Polling a `Sleep` here would panic once the other runtime has ended.
+    set: Option<(Now, AbortOnDropHandle<()>)>,
 }
 
 impl Timer {
-    /// Whether `due` has passed. If not, the task is woken by then.
+    /// Whether `due` has passed. If not, the task is woken by then. `now` must have been read after the task was woken.
     #[inline]
-    pub(crate) fn poll(&mut self, due: Now, shared: &Shared, cx: &mut Context<'_>) -> bool {
-        let is_set = self.set.as_ref().is_some_and(|(at, sleep)| *at <= due && !sleep.is_elapsed());
-        !is_set && self.start(due, shared, cx)
+    pub(crate) fn poll(&mut self, due: Now, now: Now, shared: &Shared, cx: &Context<'_>) -> bool {
+        if now < due && !self.set.as_ref().is_some_and(|(at, _)| now < *at && *at <= due) {
+            self.start(due, now, shared, cx);
+        }
+        due <= now
     }
 
     #[cold]
-    fn start(&mut self, due: Now, shared: &Shared, cx: &mut Context<'_>) -> bool {
-        let _runtime = (due >= shared.now() + DISTANT).then(|| shared.listeners.enter());
-        let mut sleep = Box::pin(sleep_until(shared.instant(due)));
-        // A task that has used up its budget would not be registered.
-        let has_passed = Pin::new(&mut unconstrained(sleep.as_mut())).poll(cx).is_ready();
-        self.set = (!has_passed).then_some((due, sleep));
-        has_passed
+    fn start(&mut self, due: Now, now: Now, shared: &Shared, cx: &Context<'_>) {
+        let (at, waker) = (shared.instant(due), cx.waker().clone());
+        let wake = async move {
+            sleep_until(at).await;
+            waker.wake();
+        };
+        let task = if due >= now + DISTANT { shared.listeners.spawn(wake) } else { tokio::spawn(wake) };
+        self.set = Some((due, AbortOnDropHandle::new(task)));
     }
 }

@@ -304,7 +304,7 @@ fn the_walk_over_a_whole_body_has_the_events_and_errors_of_the_cursor() {
             }
             let (mut expected, mut found) = (Vec::new(), Vec::new());
             let by_cursor = walk(case.message, case.version, &body, |e, _| {
-                expected.push((e.field.id, e.kind, e.at, e.len))
+                expected.push((e.field.id, e.kind, e.at, e.len));
             });
             let whole = pointsman_wire::whole::visit(case.message, case.version, &body, |e, _| {
                 found.push((e.field.id, e.kind, e.at, e.len));
