@@ -143,7 +143,7 @@ async fn prometheus_sees_quorum_recovery_mode_and_where_slots_lead() {
     control.until_brokers(0, "recovery", 1).await;
 
     let (status, metrics) = (control.status().await, [("main".into(), Arc::default())]);
-    let page = prometheus::render(prometheus::Input { status: &status, metrics: &metrics });
+    let page = prometheus::render(prometheus::Input { status: &status, metrics: &metrics, lags: &[] });
     let broker = &primary.addresses()[0];
     for line in [
         format!("pointsman_broker_recovery{{cluster=\"primary\",broker=\"{broker}\"}} 1"),

@@ -173,7 +173,7 @@ impl World {
             6 => self.rejoin()?,
             7 | 8 => {
                 cluster.start =
-                    cluster.records.partition_point(|value| *value < self.committed.1).try_into().unwrap()
+                    cluster.records.partition_point(|value| *value < self.committed.1).try_into().unwrap();
             }
             9 => cluster.epoch += 700,
             10 => self.retire(),

@@ -59,7 +59,7 @@ pub(super) fn describe(asked: &Asked, request: Struct) -> Next {
             answer.iter_mut().for_each(|answer| {
                 keep(answer, "Resources", |r| {
                     belongs(&of, chain, r, RESOURCE) && has_pattern_type(&filter, r)
-                })
+                });
             });
         }
         let answer = lists::listed(answers, "Resources");
