@@ -1,14 +1,16 @@
-//! Seeded fuzzing of the readers of certificates and revocation lists.
+//! Seeded fuzzing of the readers of certificates, private keys and revocation lists.
 
 use super::{
+    keys::usable,
     principal,
     tests::bytes,
-    x509::{Certificate, validity_of_list},
+    x509::{Certificate, elements, octets, validity_of_list},
 };
 use pointsman_core::auth::principal::{CertificateName, PrincipalRules};
 use rcgen::{
     CertificateParams, CertificateRevocationListParams, CertifiedIssuer, KeyIdMethod, KeyPair, date_time_ymd,
 };
+use rustls::pki_types::PrivateKeyDer;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 
 const SEEDS: u64 = 20_000;
@@ -72,6 +74,31 @@ fn damaged_certificates_and_lists_never_cause_a_panic() {
             readable += u64::from(read.unwrap_or_else(|_| panic!("seed {seed}: {der:02x?}")));
         }
         assert!((SEEDS / 10..SEEDS * 9 / 10).contains(&readable), "{readable} of {SEEDS} were readable");
+    }
+}
+
+#[test]
+fn damaged_keys_never_cause_a_panic() {
+    let pair = KeyPair::generate().expect("a P-256 key");
+    let certificate = CertificateParams::default().self_signed(&pair).expect("a certificate").der().to_vec();
+    // Without the public part, so that the key is completed from the certificate.
+    let fields = elements(&pair.serialize_der()).expect("PKCS #8");
+    let inner = elements(&octets(&fields[2]).expect("octets")).expect("SEC 1");
+    let sec1 = [&b"\x30\x25"[..], &inner[0][..], &inner[1][..]].concat();
+    let pkcs8 = [&b"\x30\x41"[..], &fields[0][..], &fields[1][..], &b"\x04\x27"[..], &sec1[..]].concat();
+    let is_usable = |key: &[u8], certificate: &[u8]| {
+        let forms = [PrivateKeyDer::Sec1(key.to_vec().into()), PrivateKeyDer::Pkcs8(key.to_vec().into())];
+        catch_unwind(AssertUnwindSafe(|| forms.into_iter().any(|key| usable(key, certificate).is_ok())))
+            .unwrap_or_else(|_| panic!("key {key:02x?}, certificate {certificate:02x?}"))
+    };
+    for key in [sec1, pkcs8] {
+        assert!(is_usable(&key, &certificate));
+        assert!((0..key.len()).all(|len| !is_usable(&key[..len], &certificate)));
+        for seed in 0..SEEDS / 40 {
+            let damaged = mutated(&key, seed);
+            assert!(!is_usable(&damaged, &certificate) || damaged.ends_with(&inner[1]), "seed {seed}");
+            is_usable(&key, &mutated(&certificate, seed));
+        }
     }
 }
 
