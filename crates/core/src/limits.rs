@@ -420,7 +420,15 @@ pub const GUESS_INTERVAL: Duration = Duration::from_millis(200);
 pub const WRONG_LOGINS: u32 = 10_000;
 /// One of them is forgotten after so long. Applications with an old password try again once a second, so only who guesses keeps others out.
 pub const WRONG_LOGIN_INTERVAL: Duration = Duration::from_millis(1);
-/// Addresses that guess, per virtual cluster: about 50 bytes each, in two tables.
+/// Wrong passwords for one user that an address may have hashed at once. Fewer than [`GUESSES`], so that other users keep the rest.
+pub const USER_GUESSES: u32 = 20;
+/// One more may be hashed after so long: 2 of the address's 5 per second.
+pub const USER_GUESS_INTERVAL: Duration = Duration::from_millis(500);
+/// Wrong passwords for one user from one address until that user cannot log in from there: a tenth of [`WRONG_LOGINS`].
+pub const USER_WRONG_LOGINS: u32 = 1_000;
+/// One of them is forgotten after so long, so that 100 clients may retry an old password once a second.
+pub const USER_WRONG_LOGIN_INTERVAL: Duration = Duration::from_millis(10);
+/// Addresses that guess, or pairs of address and user, per virtual cluster: about 50 bytes each, in four tables.
 pub const GUESSERS: usize = 10_000;
 /// Iterations of an operator's password for the admin API: 0.1 s of CPU time, because a switch moves everybody.
 pub const ADMIN_ITERATIONS: NonZeroU32 = NonZeroU32::new(210_000).unwrap();

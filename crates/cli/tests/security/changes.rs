@@ -116,8 +116,9 @@ async fn log_in_again(connection: &Connection) -> Result<(), String> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn who_guesses_passwords_gets_nowhere_and_stops_nobody() {
+async fn who_guesses_passwords_gets_nowhere_and_stops_no_other_user() {
     let files = Scratch::new();
+    pointsman(&files, &["users", "add", guesses::TARGET, "-f", "users.scram"], PASSWORD);
     pointsman(&files, &["users", "add", USER, "-f", "users.scram"], PASSWORD);
     let cluster = Cluster::start(ClusterSpec::new("primary", 1)).await.expect("a cluster");
     let rules = format!(

@@ -5,6 +5,7 @@
 use crate::{Now, limits};
 use std::{
     collections::HashMap,
+    hash::{BuildHasher, RandomState},
     net::{IpAddr, Ipv4Addr},
     sync::{Mutex, PoisonError},
     time::Duration,
@@ -19,6 +20,18 @@ pub struct Attempts {
     interval: Duration,
     most: u32,
     guessers: Mutex<HashMap<IpAddr, Now>>,
+}
+
+/// Failed logins by address and user name, whether or not the user exists.
+///
+/// Pairs that find no room are limited by their address only. With a shared entry, invented names could lock everybody out.
+#[derive(Debug)]
+pub(super) struct UserFailures {
+    interval: Duration,
+    most: u32,
+    /// Pairs are stored as keyed hashes, so that a long name takes no more memory.
+    hasher: RandomState,
+    forgotten: Mutex<HashMap<u64, Now>>,
 }
 
 /// For logins of clients.
@@ -59,6 +72,36 @@ impl Attempts {
     }
 }
 
+impl UserFailures {
+    /// Allows `most` at once, and one more each `interval`.
+    pub(super) fn new(interval: Duration, most: u32) -> Self {
+        Self { interval, most, hasher: RandomState::new(), forgotten: Mutex::default() }
+    }
+
+    /// Whether the pair has reached its limit.
+    pub(super) fn is_stopped(&self, from: IpAddr, user: &str, now: Now) -> bool {
+        let pair = self.hasher.hash_one((from, user));
+        let table = self.forgotten.lock().unwrap_or_else(PoisonError::into_inner);
+        table.get(&pair).is_some_and(|at| at.saturating_sub(now) + self.interval > self.interval * self.most)
+    }
+
+    /// Counts a failure.
+    pub(super) fn count(&self, from: IpAddr, user: &str, now: Now) {
+        let pair = self.hasher.hash_one((from, user));
+        let mut table = self.forgotten.lock().unwrap_or_else(PoisonError::into_inner);
+        if let Some(forgotten) = table.get_mut(&pair) {
+            *forgotten = (*forgotten).max(now) + self.interval;
+            return;
+        }
+        if table.len() >= limits::GUESSERS {
+            table.retain(|_, forgotten| *forgotten > now);
+        }
+        if table.len() < limits::GUESSERS {
+            table.insert(pair, now + self.interval);
+        }
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -74,6 +117,19 @@ mod tests {
         assert!(!stopped(other, Now::ZERO) && attempts.allow(other, Now::ZERO));
         assert!(attempts.allow(guesser, limits::GUESS_INTERVAL));
         assert!(!attempts.allow(guesser, limits::GUESS_INTERVAL));
+    }
+
+    #[test]
+    fn invented_names_take_bounded_memory_and_lock_nobody_out() {
+        let (second, from) = (Duration::from_secs(1), IpAddr::from([10, 0, 0, 1]));
+        let failures = UserFailures::new(second, 1);
+        for number in 0..limits::GUESSERS + 10 {
+            failures.count(from, &number.to_string(), Now::ZERO);
+        }
+        assert_eq!(failures.forgotten.lock().expect("no panic").len(), limits::GUESSERS);
+        assert!(failures.is_stopped(from, "0", Now::ZERO) && !failures.is_stopped(from, "alice", Now::ZERO));
+        failures.count(from, "alice", second);
+        assert!(failures.is_stopped(from, "alice", second), "expired entries make room");
     }
 
     #[test]

@@ -2,7 +2,7 @@
 
 use super::{
     Mechanism, Refusal,
-    attempts::Attempts,
+    attempts::{Attempts, UserFailures},
     client::Credentials,
     jwt::{TokenFault, TokenRules, unverified, verify},
     keys::KeysCell,
@@ -61,6 +61,10 @@ pub struct Realm {
     attempts: Arc<Attempts>,
     /// Wrong passwords, also those that were not worth a check.
     wrong: Arc<Attempts>,
+    /// Wrong passwords that were hashed, by address and user.
+    hashed_by_user: Arc<UserFailures>,
+    /// All wrong passwords, by address and user.
+    wrong_by_user: Arc<UserFailures>,
     nonces: Arc<AtomicU64>,
 }
 
@@ -97,8 +101,14 @@ impl RealmCell {
     pub fn store(&self, realm: Realm) {
         let mut newest = self.newest.lock().unwrap_or_else(PoisonError::into_inner);
         // Guesses stay counted, and no nonce is used twice.
-        let (attempts, wrong) = (newest.attempts.clone(), newest.wrong.clone());
-        *newest = Arc::new(Realm { attempts, wrong, nonces: newest.nonces.clone(), ..realm });
+        *newest = Arc::new(Realm {
+            attempts: newest.attempts.clone(),
+            wrong: newest.wrong.clone(),
+            hashed_by_user: newest.hashed_by_user.clone(),
+            wrong_by_user: newest.wrong_by_user.clone(),
+            nonces: newest.nonces.clone(),
+            ..realm
+        });
     }
 }
 
@@ -163,6 +173,11 @@ impl Realm {
             right: Mutex::default(),
             attempts: Arc::default(),
             wrong: Arc::new(Attempts::new(limits::WRONG_LOGIN_INTERVAL, limits::WRONG_LOGINS)),
+            hashed_by_user: Arc::new(UserFailures::new(limits::USER_GUESS_INTERVAL, limits::USER_GUESSES)),
+            wrong_by_user: Arc::new(UserFailures::new(
+                limits::USER_WRONG_LOGIN_INTERVAL,
+                limits::USER_WRONG_LOGINS,
+            )),
             nonces: Arc::default(),
         }
     }
@@ -204,14 +219,21 @@ impl Realm {
         }
     }
 
-    /// Has a password or proof checked, unless its address has guessed too often.
-    fn limited(&self, host: IpAddr, now: Now, check: impl FnOnce() -> Result<Outcome, Refusal>) -> Outcome {
-        if self.wrong.is_stopped(host, now) {
+    /// Has a password or proof checked, unless its address has guessed too often, in total or for this user.
+    fn limited(
+        &self,
+        name: &str,
+        host: IpAddr,
+        now: Now,
+        check: impl FnOnce() -> Result<Outcome, Refusal>,
+    ) -> Outcome {
+        if self.wrong.is_stopped(host, now) || self.wrong_by_user.is_stopped(host, name, now) {
             return Outcome::Refused(Refusal::TooOften);
         }
         check().unwrap_or_else(|refusal| {
             if matches!(refusal, Refusal::Credentials | Refusal::TooOften) {
                 self.wrong.allow(host, now);
+                self.wrong_by_user.count(host, name, now);
             }
             Outcome::Refused(refusal)
         })
@@ -223,17 +245,18 @@ impl Realm {
         if known.is_some_and(|known| equal(known.as_ref(), tag.as_ref())) {
             return Ok(());
         }
-        if !self.attempts.allow(host, now) {
+        if self.hashed_by_user.is_stopped(host, name, now) || !self.attempts.allow(host, now) {
             return Err(Refusal::TooOften);
         }
-        let Some(user) = self.users.0.get(name) else {
-            // As long as for somebody who exists.
+        let user = self.users.0.get(name);
+        if !user.is_some_and(|user| user.fits(password.expose())) {
+            // A refusal costs every hash, also if the user is unknown or has only one.
             for hash in Hash::ALL {
-                let _ = self.credential(hash, name).fits(password.expose());
+                if user.and_then(|user| user.credential(hash)).is_none() {
+                    let _ = self.credential(hash, name).fits(password.expose());
+                }
             }
-            return Err(Refusal::Credentials);
-        };
-        if !user.fits(password.expose()) {
+            self.hashed_by_user.count(host, name, now);
             return Err(Refusal::Credentials);
         }
         let mut right = self.right.lock().unwrap_or_else(PoisonError::into_inner);
@@ -252,11 +275,13 @@ impl Login {
             State::Begun(mechanism) if realm.forwards => {
                 forwarded(mechanism, message).unwrap_or_else(Outcome::Refused)
             }
-            State::Begun(mechanism @ Mechanism::Plain) => realm.limited(host, now, || {
-                let (name, password) = plain::read(message)?;
-                realm.check(&name, &password, host, now)?;
-                Ok(Outcome::Done(Identity::of(name, mechanism), Vec::new()))
-            }),
+            State::Begun(mechanism @ Mechanism::Plain) => match plain::read(message) {
+                Ok((name, password)) => realm.limited(&name, host, now, || {
+                    realm.check(&name, &password, host, now)?;
+                    Ok(Outcome::Done(Identity::of(name.clone(), mechanism), Vec::new()))
+                }),
+                Err(refusal) => Outcome::Refused(refusal),
+            },
             State::Begun(Mechanism::OAuthBearer) => token(realm, message, now),
             State::Begun(mechanism) => {
                 let hash = if mechanism == Mechanism::ScramSha256 { Hash::Sha256 } else { Hash::Sha512 };
@@ -268,11 +293,13 @@ impl Login {
                     Err(refusal) => Outcome::Refused(refusal),
                 }
             }
-            State::Challenged(mechanism, mut sent) => realm.limited(host, now, || {
+            State::Challenged(mechanism, mut sent) => {
                 let name = std::mem::take(&mut sent.user);
-                let last = sent.verify(message)?;
-                Ok(Outcome::Done(Identity::of(name, mechanism), last))
-            }),
+                realm.limited(&name, host, now, || {
+                    let last = sent.verify(message)?;
+                    Ok(Outcome::Done(Identity::of(name.clone(), mechanism), last))
+                })
+            }
             State::TokenRefused => Outcome::Refused(Refusal::Credentials),
         }
     }

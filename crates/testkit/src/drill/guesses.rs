@@ -24,6 +24,9 @@ cargo xtask drill guesses [options]
   --rate N              wrong passwords per second, default 1000
   --binary FILE         the pointsman to test, default: cargo build --profile dist";
 
+/// The user whose password is guessed.
+pub const TARGET: &str = "shipping";
+
 const METHOD: Method = Method { transport: Transport::Plain, login: Some(Mechanism::Plain) };
 /// Each thread guesses once in so many seconds. It waits up to 2 s for its answer, or for the end of its connection.
 const GAP: u32 = 3;
@@ -95,6 +98,7 @@ pub fn run(options: &Options) -> Result<(), String> {
     crate::process::allow_files();
     let place = Place::free(&binary, 1)?;
     let files = Files::make(&binary, &place.dir.join("files"))?;
+    files.add_user(&binary, TARGET)?;
     let cluster = Cluster::start(&Kafka::install()?, ClusterSpec::new("guesses", 1))?;
     let secured = Secured { clusters: vec![String::new()], clients: files.of_clients(&[METHOD], "") };
     let chain = [("only", cluster.bootstrap())];
@@ -115,7 +119,7 @@ pub fn run(options: &Options) -> Result<(), String> {
     if faults.is_empty() { Ok(()) } else { Err(faults.join("\n")) }
 }
 
-/// Guesses at a Pointsman that the caller has started, `rate` times per second, while somebody with the right password works there.
+/// Guesses at a Pointsman that the caller has started, `rate` times per second, while another user works there.
 pub fn play(address: SocketAddr, rate: u32, length: Duration) -> Outcome {
     let (refused, accepted) = (AtomicU64::new(0), AtomicU64::new(0));
     let (start, guessers) = (Instant::now(), rate.saturating_mul(GAP));
@@ -129,8 +133,8 @@ pub fn play(address: SocketAddr, rate: u32, length: Duration) -> Outcome {
                 return;
             }
             // A connection that is closed without an answer has not let anybody in.
-            let entered =
-                Client::connect(address).and_then(|mut client| client.log_in(&format!("{number} {guess}")));
+            let entered = Client::connect(address)
+                .and_then(|mut client| client.log_in(TARGET, &format!("{number} {guess}")));
             if entered.is_ok() { &accepted } else { &refused }.fetch_add(1, Ordering::Relaxed);
             due += gap;
         }
@@ -150,7 +154,7 @@ fn work(address: SocketAddr, end: Instant) -> (Vec<u64>, Vec<String>) {
     let (mut worked, mut failures) = (Vec::new(), Vec::new());
     while Instant::now() < end && failures.len() < 10 {
         let connected =
-            Client::connect(address).and_then(|mut client| client.log_in(PASSWORD).map(|()| client));
+            Client::connect(address).and_then(|mut client| client.log_in(USER, PASSWORD).map(|()| client));
         let mut client = match connected {
             Ok(client) => client,
             Err(error) => {
@@ -190,10 +194,10 @@ impl Client {
     }
 
     /// Logs in as the user by PLAIN.
-    fn log_in(&mut self, password: &str) -> Result<(), String> {
+    fn log_in(&mut self, user: &str, password: &str) -> Result<(), String> {
         let mechanism = Mechanism::Plain.name().as_bytes();
         self.ask(HANDSHAKE, &[&[0, 5], mechanism].concat()).and_then(|answer| code(&answer))?;
-        let message = format!("\0{USER}\0{password}");
+        let message = format!("\0{user}\0{password}");
         let size = u32::try_from(message.len()).map_err(|e| e.to_string())?;
         self.ask(AUTHENTICATE, &[&size.to_be_bytes(), message.as_bytes()].concat())
             .and_then(|answer| code(&answer))

@@ -66,11 +66,16 @@ impl Files {
         let certs = ["certs", "--force", "--out", ".", "--broker", BROKER, "--client", USER];
         run(binary, dir, certs.into_iter().chain(names), "")?;
         let _ = fs::remove_file(dir.join("users.scram"));
-        run(binary, dir, ["users", "add", USER, "-f", "users.scram"], PASSWORD)?;
         let files = Self { dir: dir.to_owned(), issuer: Issuer::new()? };
+        files.add_user(binary, USER)?;
         cache::write(&files.path("jwks.json"), &files.issuer.keys())?;
         files.renew_token(LIFETIME)?;
         Ok(files)
+    }
+
+    /// Adds a user of Pointsman, with [`PASSWORD`].
+    pub fn add_user(&self, binary: &Path, name: &str) -> Result<(), String> {
+        run(binary, &self.dir, ["users", "add", name, "-f", "users.scram"], PASSWORD)
     }
 
     /// One of them.

@@ -144,7 +144,7 @@ fn guesses_are_refused_unheard_and_a_known_password_is_not() {
         let guess = password(Mechanism::Plain, "alice", &number.to_string());
         assert!(talk(&realm, &guess).is_err());
     }
-    assert!(!realm.attempts.allow(HOST, Now::ZERO));
+    assert!(realm.hashed_by_user.is_stopped(HOST, "alice", Now::ZERO));
     assert!(talk(&realm, &alice).is_ok());
 }
 
@@ -164,6 +164,36 @@ fn nobody_guesses_without_end() {
         let elsewhere = IpAddr::from([10, 0, 0, 1]);
         assert!(!realm.wrong.is_stopped(elsewhere, Now::ZERO));
         assert!(!realm.wrong.is_stopped(HOST, limits::WRONG_LOGIN_INTERVAL));
+    }
+}
+
+#[test]
+fn hashing_is_limited_per_address_and_user_whether_or_not_the_user_exists() {
+    let cell = RealmCell::new(realm(), None);
+    let guess = |user: &str| talk(&cell.load(), &password(Mechanism::Plain, user, "guess"));
+    for user in ["alice", "nobody"] {
+        assert!((0..limits::USER_GUESSES).all(|_| guess(user) == Err(Refusal::Credentials)), "{user}");
+        cell.store(realm());
+        assert!((0..limits::GUESSES).all(|_| guess(user) == Err(Refusal::TooOften)), "{user}");
+    }
+    let hashed = (0..limits::GUESSES).filter(|n| guess(&n.to_string()) == Err(Refusal::Credentials)).count();
+    assert_eq!(hashed, (limits::GUESSES - 2 * limits::USER_GUESSES) as usize, "the rest is for other users");
+    let (right, elsewhere) = (Secret::new("wonderland".into()), IpAddr::from([10, 0, 0, 1]));
+    assert_eq!(cell.load().check("alice", &right, elsewhere, Now::ZERO), Ok(()));
+}
+
+#[test]
+fn wrong_passwords_stop_one_user_at_one_address_for_a_time() {
+    for mechanism in [Mechanism::Plain, Mechanism::ScramSha256] {
+        let realm = realm();
+        for user in ["nobody", "alice"] {
+            (1..limits::USER_WRONG_LOGINS).for_each(|_| realm.wrong_by_user.count(HOST, user, Now::ZERO));
+            assert!(talk(&realm, &password(mechanism, "alice", "wonderland")).is_ok(), "{mechanism}");
+            assert_eq!(talk(&realm, &password(mechanism, user, "guess")), Err(Refusal::Credentials));
+            assert_eq!(talk(&realm, &password(mechanism, user, "wonderland")), Err(Refusal::TooOften));
+            assert!(!realm.wrong_by_user.is_stopped(IpAddr::from([10, 0, 0, 1]), user, Now::ZERO));
+            assert!(!realm.wrong_by_user.is_stopped(HOST, user, limits::USER_WRONG_LOGIN_INTERVAL));
+        }
     }
 }
 
