@@ -39,7 +39,11 @@ async fn ground() -> Ground {
         )
     };
     let ground = Ground { primary, secondary, proxy: block_in_place(|| Proxy::start_on(vec![port], text)) };
-    ground.until_polled(&[0, 1]);
+    ground.until("both chains serve", |status| {
+        let main = &status["virtual_clusters"][0];
+        main["active"] == "old" && main["further_chains"][0]["active"] == "new"
+    });
+    ground.until_polled(&[0]);
     ground
 }
 
