@@ -191,6 +191,7 @@ fn failed(cases: &[&ClientCase], why: &str) -> Vec<Finding> {
 
 fn play(program: &Program, task: &Task<'_>) -> Vec<Finding> {
     let (begun, prefix) = (Instant::now(), task.prefix);
+    eprintln!("{prefix}: running {} cases", task.cases.len());
     let findings = run(program, task);
     eprintln!("{prefix}: {} cases in {:.1} s", findings.len(), begun.elapsed().as_secs_f64());
     for Finding { case, outcome } in &findings {

@@ -83,12 +83,18 @@ func (s *suite) run(name string) {
 	os.Stdout.Write(append(text, '\n'))
 }
 
-func (s *suite) client(more ...kgo.Opt) (*kgo.Client, error) {
+// access returns the options that every client needs to reach the cluster.
+func (s *suite) access() ([]kgo.Opt, error) {
 	opts, err := s.Credentials.options()
+	return append(opts, kgo.SeedBrokers(strings.Split(s.Bootstrap, ",")...)), err
+}
+
+func (s *suite) client(more ...kgo.Opt) (*kgo.Client, error) {
+	opts, err := s.access()
 	if err != nil {
 		return nil, err
 	}
-	opts = append(opts, kgo.SeedBrokers(strings.Split(s.Bootstrap, ",")...), kgo.RecordPartitioner(kgo.ManualPartitioner()))
+	opts = append(opts, kgo.RecordPartitioner(kgo.ManualPartitioner()))
 	return kgo.NewClient(append(opts, more...)...)
 }
 

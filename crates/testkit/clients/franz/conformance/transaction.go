@@ -169,7 +169,11 @@ func txnOffsets(ctx context.Context, s *suite, f facts) error {
 		return err
 	}
 	group := s.name("txn-offsets")
-	opts := append(s.groupOptions(topic, group), kgo.SeedBrokers(strings.Split(s.Bootstrap, ",")...),
+	access, err := s.access()
+	if err != nil {
+		return err
+	}
+	opts := append(s.groupOptions(topic, group, access...),
 		kgo.TransactionalID(s.name("txn-offsets")), kgo.RequireStableFetchOffsets())
 	session, err := kgo.NewGroupTransactSession(opts...)
 	if err != nil {
