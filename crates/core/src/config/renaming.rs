@@ -34,9 +34,11 @@ pub(super) fn read_as(
     clusters: Vec<Arc<str>>,
     problems: &mut Problems,
 ) -> Vec<Arc<str>> {
-    match route.get("as").and_then(|field| read_suffix(field, topics, problems)) {
+    let Some(field) = route.get("as") else { return clusters };
+    match read_suffix(field, topics, problems) {
         Some(suffix) => clusters.iter().map(|name| format!("{name}{suffix}").into()).collect(),
-        None => clusters,
+        // A faulty route must not count as a use without a prefix.
+        None => Vec::new(),
     }
 }
 
