@@ -34,7 +34,9 @@ impl Log {
 
     /// `None`: these are not the spans of a log.
     pub(super) fn of(spans: Vec<Span>) -> Option<Self> {
-        let sound = spans.iter().all(|span| span.first >= 0 && (0..=span.end).contains(&span.real));
+        // `Span::number` saturates at `OPEN`, so a span that begins there could overlap the one before it.
+        let sound =
+            spans.iter().all(|span| (0..OPEN).contains(&span.first) && (0..=span.end).contains(&span.real));
         let ordered = sound
             && spans.windows(2).all(|two| {
                 two[0].end < OPEN && two[0].first < two[1].first && two[0].number(two[0].end) <= two[1].first
