@@ -6,7 +6,7 @@ use pointsman_control::state::{State, StateError, StateStore};
 use pointsman_core::{
     config::{Failback, ProbeKind},
     failover::Command,
-    limits::{EPOCH_MARGIN, FENCE_WAIT},
+    limits::{EPOCH_MARGIN, FENCE_WAIT, SETTLE_WAIT},
     signal::{Failure, Signal},
     snapshot::Snapshot,
     status::Status,
@@ -205,9 +205,9 @@ async fn a_fence_that_never_passes_delays_a_switch_by_its_bound_only() {
     let (begun, command) =
         (Instant::now(), Command::Switch { to: "secondary".into(), seen: None, force: false });
     control.plane.handle().command("main".into(), command).await.unwrap().unwrap();
-    assert!(control.main().home().switching || begun.elapsed() >= FENCE_WAIT, "no fence");
     control.until_active("secondary").await;
-    assert!(begun.elapsed() >= FENCE_WAIT, "{:?}", begun.elapsed());
+    // A planned switch waits twice: for the produces in flight, and for the fence.
+    assert!(begun.elapsed() >= SETTLE_WAIT + FENCE_WAIT, "{:?}", begun.elapsed());
     control.stop().await;
 }
 

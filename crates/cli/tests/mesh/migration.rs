@@ -313,9 +313,13 @@ async fn while_the_former_cluster_is_down_producers_go_on_and_no_group_is_sent_p
     all.extend(ground.produce("b", 6).await);
     let topics = vec![Struct::new().with("Name", TOPIC).with("PartitionIndexes", vec![Value::from(0)])];
     let mut client = Raw::new(ground.proxy.bootstrap().parse().expect("an address"), None);
-    let answer =
-        until(|| client.call(9, 7, &Struct::new().with("GroupId", "idle").with("Topics", topics.clone())));
-    assert_eq!(answer.int("ErrorCode"), 14);
+    let request = Struct::new().with("GroupId", "idle").with("Topics", topics);
+    // The present cluster has had no group yet, so at first it has no coordinator.
+    let code = until(|| match client.call(9, 7, &request)?.int("ErrorCode") {
+        15 | 16 => Err("no coordinator".into()),
+        code => Ok(code),
+    });
+    assert_eq!(code, 14);
     let admin = ground.proxy.admin;
     let waiting = std::thread::spawn(move || run(admin, "migrate back orders"));
     shows(&ground, "migrate status", "running");

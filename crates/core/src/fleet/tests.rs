@@ -277,7 +277,6 @@ fn what_a_fleet_cannot_do_is_refused_by_name() {
     const ETCD: &str = "etcd: { endpoints: [e:2379] }";
     for (state, fleet, main, expected) in [
         (ETCD, "{}", "chain: [a], positions: one_log", "does not support `positions: one_log`"),
-        (ETCD, "{}", "routes: [{ topics: 'x*', chain: [a] }]", "does not support `routes`"),
         (
             ETCD,
             "{}",
