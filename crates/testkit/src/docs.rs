@@ -99,27 +99,14 @@ mod tests {
     #[cfg(feature = "drills")]
     #[test]
     fn drills_and_matrix_know_the_options_that_the_documentation_names() {
-        use crate::{
-            drill::{self, calm, guesses, logins, mesh, pingpong, transactions},
-            matrix,
-        };
+        use crate::{drill, matrix};
         let mut read = 0;
         for Documented { place, line } in commands().expect("the pages") {
             let Some(args) = line.strip_prefix("cargo xtask ") else { continue };
             let args: Vec<String> = args.split_whitespace().map(str::to_owned).collect();
-            let outcome = match (&*args[0], args.get(1).map(String::as_str)) {
-                ("matrix", _) => matrix::Options::parse(&args[1..]).map(drop),
-                ("drill", Some("failover")) => drill::Options::parse(&args[2..]).map(drop),
-                ("drill", Some("pingpong")) => pingpong::Options::parse(&args[2..]).map(drop),
-                ("drill", Some("mesh")) => mesh::Options::parse(&args[2..]).map(drop),
-                ("drill", Some("fleet")) => drill::fleet::Drill::parse(&args[2..]).map(drop),
-                ("drill", Some("calm")) => calm::Options::parse(&args[2..]).map(drop),
-                ("drill", Some("transactions")) => transactions::options(&args[2..]).map(drop),
-                ("drill", Some("logins")) => logins::Options::parse(&args[2..]).map(drop),
-                ("drill", Some("reset")) => crate::drill::reset::Options::parse(&args[2..]).map(drop),
-                ("drill", Some("traffic")) => crate::drill::traffic::Options::parse(&args[2..]).map(drop),
-                ("drill", Some("guesses")) => guesses::Options::parse(&args[2..]).map(drop),
-                ("drill", other) => Err(format!("no drill {other:?}")),
+            let outcome = match &*args[0] {
+                "matrix" => matrix::Options::parse(&args[1..]).map(drop),
+                "drill" => drill::list::prepare(&args[1..]).map(drop),
                 _ => continue,
             };
             outcome.unwrap_or_else(|e| panic!("{place}: {line}: {e}"));

@@ -11,6 +11,7 @@ mod clients;
 mod envoy;
 pub mod fleet;
 pub mod guesses;
+pub mod list;
 pub mod logins;
 pub mod mesh;
 mod options;

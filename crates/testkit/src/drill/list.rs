@@ -1,0 +1,87 @@
+//! The list of all drills. The command and the test of the documentation both read it.
+
+use super::{calm, fleet, guesses, logins, mesh, pingpong, reset, traffic, transactions};
+
+/// A drill whose options have been read.
+pub type Prepared = Box<dyn FnOnce() -> Result<(), String>>;
+
+struct Drill {
+    name: &'static str,
+    usage: &'static str,
+    prepare: fn(&[String]) -> Result<Prepared, String>,
+}
+
+const DRILLS: [Drill; 11] = [
+    Drill {
+        name: "failover",
+        usage: super::USAGE,
+        prepare: |args| with(super::Options::parse(args)?, super::failover),
+    },
+    Drill {
+        name: "pingpong",
+        usage: pingpong::USAGE,
+        prepare: |args| with(pingpong::Options::parse(args)?, pingpong::run),
+    },
+    Drill { name: "calm", usage: calm::USAGE, prepare: |args| with(calm::Options::parse(args)?, calm::run) },
+    Drill { name: "mesh", usage: mesh::USAGE, prepare: |args| with(mesh::Options::parse(args)?, mesh::run) },
+    Drill {
+        name: "transactions",
+        usage: transactions::USAGE,
+        prepare: |args| with(transactions::options(args)?, transactions::run),
+    },
+    Drill {
+        name: "fleet",
+        usage: fleet::USAGE,
+        prepare: |args| with(fleet::Drill::parse(args)?, fleet::Drill::run),
+    },
+    Drill {
+        name: "traffic",
+        usage: traffic::USAGE,
+        prepare: |args| with(traffic::Options::parse(args)?, traffic::run),
+    },
+    Drill {
+        name: "logins",
+        usage: logins::USAGE,
+        prepare: |args| with(logins::Options::parse(args)?, logins::run),
+    },
+    Drill {
+        name: "guesses",
+        usage: guesses::USAGE,
+        prepare: |args| with(guesses::Options::parse(args)?, guesses::run),
+    },
+    Drill {
+        name: "reset",
+        usage: reset::USAGE,
+        prepare: |args| with(reset::Options::parse(args)?, reset::run),
+    },
+    Drill {
+        name: "migrate",
+        usage: pingpong::migrate::USAGE,
+        prepare: |args| with(pingpong::migrate::options(args)?, pingpong::run),
+    },
+];
+
+/// The usage of the drill that the first argument names, or else of all drills.
+pub fn usage(args: &[String]) -> String {
+    named(args).map_or_else(|| DRILLS.map(|drill| drill.usage).join("\n"), |drill| drill.usage.to_owned())
+}
+
+/// Reads the name of a drill and its options. It starts nothing.
+pub fn prepare(args: &[String]) -> Result<Prepared, String> {
+    let Some(drill) = named(args) else {
+        return Err(format!(
+            "expected one of {}\n{}",
+            DRILLS.map(|drill| drill.name).join(", "),
+            usage(args)
+        ));
+    };
+    (drill.prepare)(&args[1..])
+}
+
+fn named(args: &[String]) -> Option<&'static Drill> {
+    DRILLS.iter().find(|drill| args.first().is_some_and(|name| name == drill.name))
+}
+
+fn with<O: 'static, T: 'static>(options: O, run: fn(&O) -> Result<T, String>) -> Result<Prepared, String> {
+    Ok(Box::new(move || run(&options).map(drop)))
+}
