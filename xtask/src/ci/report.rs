@@ -15,7 +15,12 @@ pub(crate) struct Report {
     skips: BTreeSet<String>,
     /// Skips that no test counted as passed, e.g. of a generator.
     outside: usize,
+    /// The panic messages of failed jobs. They are repeated at the end, because viewers cut the middle of a long log.
+    panics: Vec<String>,
 }
+
+/// Lines of one panic that are repeated.
+const PANIC_LINES: usize = 6;
 
 impl Report {
     pub(crate) fn step(&mut self, name: &'static str, duration: Duration, good: bool) {
@@ -42,6 +47,7 @@ impl Report {
             (Err(why), _) => {
                 // A lint, or a program that crashes, reports no failed test.
                 self.failed = self.failed.max(failed + 1);
+                self.panics.extend(panics(&job.output));
                 format!("---- {}\n{}\n{head}  FAILED ({why})", job.name, job.output.trim_end())
             }
         }
@@ -60,8 +66,21 @@ impl Report {
     }
 }
 
+/// The place and message of each panic in the output of a test program, without backtraces.
+fn panics(output: &str) -> impl Iterator<Item = String> {
+    let failures = output.split_once("\nfailures:\n").map_or("", |(_, failures)| failures);
+    failures.split("\nthread '").skip(1).map(|panic| {
+        let is_message = |line: &&str| !line.is_empty() && !line.starts_with("stack backtrace:");
+        let lines: Vec<&str> = panic.lines().take_while(is_message).take(PANIC_LINES).collect();
+        format!("'{}", lines.join("\n    "))
+    })
+}
+
 impl fmt::Display for Report {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        for panic in &self.panics {
+            writeln!(f, "failed: {panic}")?;
+        }
         for line in &self.skips {
             writeln!(f, "skipped: {}", line.trim_start_matches("SKIPPED").trim_start_matches([':', ' ']))?;
         }
@@ -105,6 +124,19 @@ skipped: tables: skipped, java is needed
 tests                1.5 s  FAILED
 2 passed, 1 failed, 4 skipped
 ";
+        assert_eq!(report.to_string(), expected);
+    }
+
+    #[test]
+    fn the_summary_repeats_why_tests_failed() {
+        let output = "successes:\n\nthread 'good' panicked at a.rs:1:1:\nexpected\n\nfailures:\n\n---- bad stdout ----\n\n\
+                      thread 'bad' panicked at a.rs:2:1:\nno fence\nstack backtrace:\n   0: begin\n";
+        let mut report = Report::default();
+        let outcome = Err("why".into());
+
+        report.job(&Finished { name: "a".into(), duration: Duration::ZERO, output: output.into(), outcome });
+
+        let expected = "failed: 'bad' panicked at a.rs:2:1:\n    no fence\n0 passed, 1 failed, 0 skipped\n";
         assert_eq!(report.to_string(), expected);
     }
 
