@@ -557,6 +557,8 @@ def log_dirs(facts):
     name = topic("log-dirs", 2)
     look = lambda: json.dumps(with_admin(lambda a: a.describe_log_dirs([name])), default=str)
     facts["brokers"] = len(with_admin(lambda a: a.describe_log_dirs([name])))
+    if '"log_dir"' not in look():
+        raise RuntimeError("no broker names a log directory")
     # A broker may not have made its replica yet.
     facts["replicas"] = seen("every replica", lambda: look().count('"partition_index"'), 6)
 

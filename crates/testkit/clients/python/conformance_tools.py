@@ -43,7 +43,10 @@ def until(what, run, holds):
             found[0] = str(e)
         return holds(found[0])
 
-    eventually(f"{what}: {found[0]}", check, LIMIT)
+    try:
+        eventually(what, check, LIMIT)
+    except TimeoutError:
+        raise TimeoutError(f"{what}: {found[0]}") from None
     return found[0]
 
 
@@ -145,6 +148,8 @@ def tool_offsets(facts):
 def tool_log_dirs(facts):
     name = topic("dirs", 2)
     look = lambda: tool("LogDirsCommand", "--describe", "--topic-list", name)
+    # A refusal is final, so it is not retried.
+    look()
     # A broker may not have made its replica yet.
     described = until("every replica", look, lambda text: text.count('"partition":') == 6)
     facts["brokers"] = len(re.findall(r'"broker":', described))

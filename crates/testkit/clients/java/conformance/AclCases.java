@@ -84,6 +84,8 @@ final class AclCases {
         String topic = c.topic("log-dirs", 2, Map.of());
         LogCases.fill(c, topic, 1);
         List<Integer> brokers = brokers();
+        // A refusal is final, so it is not retried.
+        replicasOnDisk(topic, brokers);
         int replicas = Conformance.settled(found -> found == 6, () -> replicasOnDisk(topic, brokers));
         facts.put("brokers", brokers.size()).put("replicas", replicas);
     }
@@ -123,7 +125,8 @@ final class AclCases {
     private void deleteGroupOffsets(ObjectNode facts) throws Exception {
         TopicPartition at = Conformance.at(c.topic("delete-offsets", 1, Map.of()), 0);
         String group = c.name("delete-offsets");
-        Conformance.get(c.admin.alterConsumerGroupOffsets(group, Map.of(at, new OffsetAndMetadata(7))).all());
+        // The coordinator may not know the topic yet.
+        Conformance.settled(done -> true, () -> Conformance.get(c.admin.alterConsumerGroupOffsets(group, Map.of(at, new OffsetAndMetadata(7))).all()));
         facts.put("before", Conformance.get(c.admin.listConsumerGroupOffsets(group).partitionsToOffsetAndMetadata()).get(at).offset());
         Conformance.get(c.admin.deleteConsumerGroupOffsets(group, Set.of(at)).all());
         facts.put("after", Conformance.get(c.admin.listConsumerGroupOffsets(group).partitionsToOffsetAndMetadata()).get(at) == null);

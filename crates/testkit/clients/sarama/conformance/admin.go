@@ -1,6 +1,7 @@
 package main
 
 import (
+	"errors"
 	"slices"
 	"strconv"
 
@@ -264,6 +265,9 @@ func logDirs(s *suite, f facts) error {
 		described, err := s.admin.DescribeLogDirs(ids)
 		replicas := 0
 		for _, dirs := range described {
+			if len(dirs) == 0 {
+				return false, errors.New("a broker names no log directory")
+			}
 			for _, dir := range dirs {
 				for _, of := range dir.Topics {
 					if of.Topic == topic {
