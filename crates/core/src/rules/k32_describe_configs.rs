@@ -25,8 +25,7 @@ pub(super) const LIST: Rule =
 
 /// The real node that the first resource names, if it names one.
 pub(crate) fn node(request: &Struct) -> Option<i32> {
-    let mut nodes = request.structs("Resources").filter(|r| NODE_RESOURCES.contains(&r.int("ResourceType")));
-    nodes.find_map(|r| r.str("ResourceName").parse().ok())
+    request.structs("Resources").find_map(number)
 }
 
 /// The answer to a translated request whose broker cannot be reached.
@@ -40,6 +39,35 @@ pub(crate) fn refusal(request: &Struct, code: i16, cx: &Context<'_>) -> Struct {
     };
     let results: Vec<Struct> = request.structs("Resources").map(refused).collect();
     Struct::new().with("Responses", results.clone()).with("Results", results)
+}
+
+/// Gives the nodes of a translated answer the names in the client's request. Several slots can stand for one broker, and clients find
+/// their results by name.
+pub(crate) fn name_as_asked(answer: &mut Struct, request: &Struct, cx: &Context<'_>) {
+    for array in ["Results", "Responses"] {
+        let mut unanswered: Vec<&Struct> =
+            request.structs("Resources").filter(|r| number(r).is_some()).collect();
+        for result in answer.structs_mut(array) {
+            let is_its = |asked: &&Struct| {
+                asked.int("ResourceType") == result.int("ResourceType")
+                    && number(asked).map(|asked| cx.slot(cx.node(asked))) == number(result)
+            };
+            if let Some(at) = unanswered.iter().position(is_its) {
+                let name = unanswered.remove(at).str("ResourceName");
+                result.set("ResourceName", name);
+                configs::hide(result, name);
+            }
+        }
+    }
+}
+
+/// The number in the name of a resource that is a node.
+fn number(resource: &Struct) -> Option<i32> {
+    resource
+        .str("ResourceName")
+        .parse()
+        .ok()
+        .filter(|_| NODE_RESOURCES.contains(&resource.int("ResourceType")))
 }
 
 fn to_real(request: &mut Struct, cx: &Context<'_>) {
@@ -61,10 +89,7 @@ fn to_virtual(response: &mut Struct, cx: &Context<'_>) {
 }
 
 fn rename(resource: &mut Struct, translate: impl Fn(i32) -> i32) {
-    if !NODE_RESOURCES.contains(&resource.int("ResourceType")) {
-        return;
-    }
-    if let Ok(node) = resource.str("ResourceName").parse::<i32>() {
+    if let Some(node) = number(resource) {
         resource.set("ResourceName", translate(node).to_string());
     }
 }

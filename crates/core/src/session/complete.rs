@@ -307,6 +307,7 @@ fn edited(
     let mut body = value::decode(message, version, &frame.split_off(at).freeze())?;
     if let Some(edit) = exchange.rule.edit_response {
         edit(&mut body, cx);
+        exchange.name_brokers(&mut body, cx);
     }
     let positions = if group_offsets::concern(key) { positions::look(exchange, &mut body, cx) } else { None };
     let mut edited = frame.to_vec();

@@ -124,7 +124,9 @@ impl Session {
             Route::ConfigResources if !exchange.tried.is_empty() => {
                 let request = exchange.decode(frame)?;
                 k32_describe_configs::node(&request).map(|node| cx.peer(node)).filter(is_lost)?;
-                Some(k32_describe_configs::refusal(&request, error::BROKER_NOT_AVAILABLE, cx))
+                let mut refusal = k32_describe_configs::refusal(&request, error::BROKER_NOT_AVAILABLE, cx);
+                exchange.name_brokers(&mut refusal, cx);
+                Some(refusal)
             }
             _ => None,
         }

@@ -152,6 +152,24 @@ fn a_number_that_is_no_slot_names_nobody_and_not_the_broker_that_has_it() {
 }
 
 #[test]
+fn configurations_are_answered_under_the_name_of_the_slot_that_was_asked() {
+    let resource = |name: &str| Struct::new().with("ResourceType", 4).with("ResourceName", name);
+    for (key, version, array) in [(32, 4, "Results"), (33, 2, "Responses"), (44, 1, "Responses")] {
+        // Slot 2 has no broker of its own, and 7 is no slot.
+        for (slot, node) in [("1", "9"), ("2", "5"), ("7", "-1")] {
+            let mut rig = Rig::with(with_brokers(&[5, 9]), Some(0));
+            rig.ask(key, version, &Struct::new().with("Resources", vec![resource(slot)]));
+            let sent = rig.sent_one();
+            assert_eq!(sent.body.structs("Resources").next().expect("one").str("ResourceName"), node);
+
+            rig.answer(&sent, &Struct::new().with(array, vec![resource(node)]));
+
+            assert_eq!(rig.reply().structs(array).next().expect("one").str("ResourceName"), slot, "{key}");
+        }
+    }
+}
+
+#[test]
 fn before_any_broker_is_known_a_slot_names_nobody() {
     let mut rig = Rig::with(cluster("primary", None), Some(0));
     assert_eq!(assigned(&mut rig, &[0, 1]), [-1, -1]);

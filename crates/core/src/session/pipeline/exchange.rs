@@ -5,8 +5,9 @@ use crate::{
     admission::{Amendment, Late},
     chain::Peer,
     rules::{
-        Rule, Side,
+        Context, Route, Rule, Side,
         group_offsets::Work,
+        k32_describe_configs,
         mesh::{Answers, Then},
         request::Scan,
     },
@@ -206,6 +207,14 @@ impl Exchange {
         let header = header::request_header(&frame[4..]).ok()?;
         let message = self.rule.key.request(self.version).ok()?;
         value::decode(message, self.version, &Bytes::copy_from_slice(&frame[4 + header.len..])).ok()
+    }
+
+    /// Gives the brokers in an answer about configurations the names that the client has used.
+    pub(crate) fn name_brokers(&self, answer: &mut Struct, cx: &Context<'_>) {
+        let original = self.original.as_ref().filter(|_| matches!(self.rule.route, Route::ConfigResources));
+        if let Some(request) = original.and_then(|frame| self.decode(frame)) {
+            k32_describe_configs::name_as_asked(answer, &request, cx);
+        }
     }
 
     /// The schema of its answer.
