@@ -1,7 +1,10 @@
 //! Lists that all chains contribute to. A chain without a cluster is left out: what is known is answered.
 
 use super::{Answers, Asked, Next, Then, join, keep};
-use crate::{rules::error, snapshot::ChainIndex};
+use crate::{
+    rules::{Route, error, rule},
+    snapshot::ChainIndex,
+};
 use pointsman_wire::value::Struct;
 use std::{cmp::Reverse, collections::HashSet};
 
@@ -108,7 +111,8 @@ pub(super) fn resource_key(resource: &Struct) -> String {
 
 /// The directories of the broker behind the client's slot, with topics that clients may see.
 pub(super) fn log_dirs(asked: &Asked, request: Struct) -> Next {
-    let chain = asked.slot.map_or(ChainIndex::HOME, |slot| asked.chain_of_slot(slot));
+    let Some(slot) = asked.slot else { return without_slot(asked, &request) };
+    let chain = asked.chain_of_slot(slot);
     let (calls, of) = (vec![asked.call(chain, request)], asked.clone());
     let then = move |answers: Answers| {
         let answer = answers.into_iter().flatten().next();
@@ -123,6 +127,15 @@ pub(super) fn log_dirs(asked: &Asked, request: Struct) -> Next {
 }
 
 /// Moves replicas of the broker behind the client's slot.
-pub(super) fn alter_log_dirs(asked: &Asked, _: Struct) -> Next {
-    Next::Pass(asked.slot.map_or(ChainIndex::HOME, |slot| asked.chain_of_slot(slot)))
+#[expect(clippy::needless_pass_by_value, reason = "the table has one type of functions")]
+pub(super) fn alter_log_dirs(asked: &Asked, request: Struct) -> Next {
+    asked.slot.map_or_else(|| without_slot(asked, &request), |slot| Next::Pass(asked.chain_of_slot(slot)))
+}
+
+/// Refuses a request about "this broker" on a port that all slots share. A chain with one broker would take it for its own.
+fn without_slot(asked: &Asked, request: &Struct) -> Next {
+    match rule(asked.key.0).map(|rule| rule.route) {
+        Some(Route::Slot(refusal)) => Next::Answer(refusal(request, error::INVALID_REQUEST)),
+        _ => Next::Pass(ChainIndex::HOME),
+    }
 }

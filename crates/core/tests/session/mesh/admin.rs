@@ -200,3 +200,20 @@ fn a_group_is_deleted_nowhere_while_one_coordinator_is_unavailable() {
     assert!(rig.sent().is_empty());
     assert_eq!(results(&rig.reply(), "Results", "GroupId"), [("g".into(), 14)]);
 }
+
+#[test]
+fn log_directories_are_refused_on_a_port_that_all_slots_share() {
+    let mut rig = mesh();
+    rig.session = pointsman_core::session::Session::new(rig.view.clone(), None, Default::default());
+    let topic = Struct::new().with("Name", "apples").with("Partitions", vec![Value::from(0)]);
+    let directory = Struct::new().with("Path", "/data").with("Topics", vec![topic]);
+
+    rig.ask(35, 3, &Struct::new().with("Topics", Value::Null));
+    assert_eq!(rig.reply().i16("ErrorCode"), 42);
+    rig.ask(34, 2, &Struct::new().with("Dirs", vec![directory]));
+    let reply = rig.reply();
+
+    let partitions = reply.structs("Results").flat_map(|topic| topic.structs("Partitions"));
+    assert_eq!(partitions.map(|partition| partition.i16("ErrorCode")).collect::<Vec<_>>(), [42]);
+    assert!(rig.sent().is_empty());
+}
