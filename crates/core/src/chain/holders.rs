@@ -64,6 +64,8 @@ struct Holder {
     open: Option<Open>,
     /// In a mesh: a topic of the open transaction, for the log.
     topic: Option<Arc<str>>,
+    /// In a mesh: the client has begun a transaction without naming a topic.
+    deferred: bool,
     renewal: Renewal,
     /// By partition, the sequence number at which the client was when its id was renewed. A cluster takes a new epoch from 0 only.
     begun: HashMap<(Arc<str>, i32), i32>,
@@ -124,8 +126,8 @@ impl Holders {
         table.bytes += ENTRY + name.len();
         table.names.insert(name.clone(), producer.id);
         let (open, renewal, begun) = (None, Renewal::None, HashMap::new());
-        let holder =
-            Holder { name, epoch: producer.epoch, timeout, seen: now, open, topic: None, renewal, begun };
+        let (epoch, topic, deferred) = (producer.epoch, None, false);
+        let holder = Holder { name, epoch, timeout, seen: now, open, topic, deferred, renewal, begun };
         table.producers.insert(producer.id, holder);
     }
 
@@ -181,7 +183,7 @@ impl Holders {
     /// The transaction of this producer has ended.
     pub fn ended(&self, producer: i64) {
         if let Some(holder) = self.table().producers.get_mut(&producer) {
-            (holder.open, holder.topic) = (None, None);
+            (holder.open, holder.topic, holder.deferred) = (None, None, false);
         }
     }
 
@@ -235,6 +237,20 @@ impl Holders {
     /// The term of the cluster that has the open transaction of a producer.
     pub fn open_in(&self, producer: i64) -> Option<i64> {
         self.table().producers.get(&producer)?.open.map(|open| open.term)
+    }
+
+    /// Begins a transaction that no cluster has yet. Returns false if one is open, or may be open without this table knowing it.
+    pub(crate) fn defer(&self, producer: Identity) -> bool {
+        let mut table = self.table();
+        let is_shared = table.is_shared;
+        let holder = table.producers.get_mut(&producer.id).filter(|h| h.epoch == producer.epoch);
+        holder.filter(|h| !is_shared && h.open.is_none()).map(|h| h.deferred = true).is_some()
+    }
+
+    /// Whether no cluster has the transaction of this producer.
+    pub(crate) fn is_deferred(&self, producer: Identity) -> bool {
+        let is_deferred = |h: &Holder| h.epoch == producer.epoch && h.deferred && h.open.is_none();
+        self.table().producers.get(&producer.id).is_some_and(is_deferred)
     }
 
     /// The open transaction of a producer has this topic.

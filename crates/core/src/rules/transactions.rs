@@ -11,9 +11,9 @@ use pointsman_wire::ApiKey;
 const TRANSACTION_ABORTABLE: i16 = 120;
 /// The producer id is not known: clients abort and ask for a new one (KIP-360). Not the answer to a batch: librdkafka takes it
 /// for data loss there.
-const UNKNOWN_PRODUCER_ID: i16 = 59;
+pub(crate) const UNKNOWN_PRODUCER_ID: i16 = 59;
 /// Another producer has the transactional id. The application makes its producer anew, and does not know the end of its commit.
-const PRODUCER_FENCED: i16 = 90;
+pub(crate) const PRODUCER_FENCED: i16 = 90;
 /// What clients that do not know 90 are told for it.
 const INVALID_PRODUCER_EPOCH: i16 = 47;
 /// The coordinator has not carried the request out, or is still about it: the client asks again.

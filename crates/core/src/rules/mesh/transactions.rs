@@ -1,14 +1,19 @@
 //! Transactions: each is one chain's, whichever its first partition is on. A producer that has had its id from another chain gets one there
 //! without noticing it, as after a switch (`chain/holders.rs`).
+//!
+//! AddOffsetsToTxn names no topic. If it begins a transaction, it is answered here, and sent when TxnOffsetCommit has named the chain.
 
 use super::{
-    Asked, Next, Then,
+    Answers, Asked, Next, Then,
     offsets::{Member, as_committer, failed, has_moved, without_member},
     renewal,
 };
 use crate::{
     chain::{holders::Identity, producer_ids::ProducerIds},
-    rules::error,
+    rules::{
+        error,
+        transactions::{self, END_GIVES_ID, PRODUCER_FENCED, UNKNOWN_PRODUCER_ID},
+    },
     signal::Signal,
     snapshot::ChainIndex,
 };
@@ -21,7 +26,7 @@ use std::collections::BTreeSet;
 const INVALID_TXN_STATE: i16 = 48;
 const ILLEGAL_GENERATION: i16 = 22;
 const OPERATION_NOT_ATTEMPTED: i16 = 55;
-/// Versions of AddPartitionsToTxn that clients send.
+/// The last version of AddPartitionsToTxn that clients send, and of AddOffsetsToTxn before KIP-890.
 const ADDED_BY_CLIENTS: i16 = 3;
 
 pub(super) fn begin(asked: &Asked, request: Struct) -> Next {
@@ -29,8 +34,8 @@ pub(super) fn begin(asked: &Asked, request: Struct) -> Next {
         id: request.get("ProducerId").as_int().unwrap_or(-1),
         epoch: request.i16("ProducerEpoch"),
     };
-    let is_replaced =
-        || producer.id >= 0 && asked.virtual_cluster.home().commits.holders.is_replaced(producer);
+    let holders = &asked.virtual_cluster.home().commits.holders;
+    let is_replaced = || producer.id >= 0 && holders.is_replaced(producer);
     match asked.key {
         // Whatever else it sends ends in one of these two, with which it would take the transactional id back.
         ApiKey::INIT_PRODUCER_ID if is_replaced() => fenced(asked.version >= 4),
@@ -41,6 +46,10 @@ pub(super) fn begin(asked: &Asked, request: Struct) -> Next {
         }
         ApiKey::ADD_PARTITIONS_TO_TXN => add_partitions(asked, &request),
         ApiKey::WRITE_TXN_MARKERS => write_markers(asked, &request),
+        ApiKey::ADD_OFFSETS_TO_TXN if holders.defer(producer) => Next::Answer(Struct::new()),
+        ApiKey::END_TXN if asked.version < END_GIVES_ID && holders.is_deferred(producer) => {
+            Next::Answer(Struct::new())
+        }
         ApiKey::TXN_OFFSET_COMMIT => commit_offsets(asked, request),
         _ => {
             let open = open_on(asked, request.int("ProducerId"));
@@ -50,7 +59,6 @@ pub(super) fn begin(asked: &Asked, request: Struct) -> Next {
 }
 
 fn fenced(knows_producer_fenced: bool) -> Next {
-    const PRODUCER_FENCED: i16 = 90;
     let code = if knows_producer_fenced { PRODUCER_FENCED } else { error::INVALID_PRODUCER_EPOCH };
     Next::Answer(Struct::new().with("ErrorCode", code).with("ProducerId", -1).with("ProducerEpoch", -1))
 }
@@ -174,73 +182,105 @@ fn write_markers(asked: &Asked, request: &Struct) -> Next {
     Next::Answer(Struct::new().with("Markers", request.structs("Markers").map(refused).collect::<Vec<_>>()))
 }
 
-/// Offsets in a transaction are written where it is. The home chain of a classic group says whether the member may.
+/// The answer to TxnOffsetCommit with these errors, by topic.
+fn offsets_answer(codes: impl IntoIterator<Item = i16>, request: &Struct) -> Struct {
+    let topics = request.structs("Topics").zip(codes).map(|(topic, code)| {
+        let entry = |partition: &Struct| {
+            Struct::new().with("PartitionIndex", partition.i32("PartitionIndex")).with("ErrorCode", code)
+        };
+        let partitions: Vec<Struct> = topic.structs("Partitions").map(entry).collect();
+        Struct::new().with("Name", topic.str("Name")).with("Partitions", partitions)
+    });
+    Struct::new().with("Topics", topics.collect::<Vec<_>>())
+}
+
+fn refuse_offsets(code: i16, request: &Struct) -> Next {
+    Next::Answer(offsets_answer(std::iter::repeat(code), request))
+}
+
+/// Offsets in a transaction are written where it is.
 fn commit_offsets(asked: &Asked, request: Struct) -> Next {
-    let answer = |codes: &[i16], request: &Struct| {
-        let topics = request.structs("Topics").zip(codes).map(|(topic, code)| {
-            let entry = |partition: &Struct| {
-                Struct::new().with("PartitionIndex", partition.i32("PartitionIndex")).with("ErrorCode", *code)
-            };
-            let partitions: Vec<Struct> = topic.structs("Partitions").map(entry).collect();
-            Struct::new().with("Name", topic.str("Name")).with("Partitions", partitions)
-        });
-        Struct::new().with("Topics", topics.collect::<Vec<_>>())
-    };
     let open = open_on(asked, request.int("ProducerId"));
     let chain = match one_chain(asked, request.str("TransactionalId"), request.array("Topics"), open) {
         Ok(chain) => chain,
         Err(refusal) => {
-            let answer = answer(&refusal.codes, &request);
+            let answer = offsets_answer(refusal.codes.iter().copied(), &request);
             return refusal.answer(answer);
         }
     };
-    let refused = move |code: i16, request: &Struct| {
-        Next::Answer(answer(&vec![code; request.array("Topics").len()], request))
+    if transactions::begins(asked.key, asked.version) {
+        return write_offsets(asked, chain, request);
+    }
+    // Always sent, because a restart forgets what was deferred. A coordinator that has the group already writes nothing.
+    let add = ["TransactionalId", "ProducerId", "ProducerEpoch", "GroupId"]
+        .into_iter()
+        .fold(Struct::new(), |add, field| add.with(field, request.get(field).clone()));
+    let (add, asked) =
+        (asked.call_api(chain, ApiKey::ADD_OFFSETS_TO_TXN, ADDED_BY_CLIENTS, add), asked.clone());
+    let then = move |answers: Answers| {
+        let answer = answers.into_iter().flatten().next();
+        match answer.map_or(error::COORDINATOR_NOT_AVAILABLE, |answer| answer.i16("ErrorCode")) {
+            0 => write_offsets(&asked, chain, request),
+            code => refuse_offsets(as_error_of_offsets(code, asked.version), &request),
+        }
     };
+    Next::Ask(vec![add], Then::new(then))
+}
+
+/// An error of AddOffsetsToTxn as one that clients expect of TxnOffsetCommit.
+fn as_error_of_offsets(code: i16, version: i16) -> i16 {
+    match code {
+        PRODUCER_FENCED => error::INVALID_PRODUCER_EPOCH,
+        UNKNOWN_PRODUCER_ID => transactions::lost(ApiKey::TXN_OFFSET_COMMIT, version),
+        _ if transactions::is_final(code) => code,
+        _ => transactions::later(ApiKey::TXN_OFFSET_COMMIT),
+    }
+}
+
+/// Writes the offsets of a transaction. The home chain of a classic group says whether the member may.
+fn write_offsets(asked: &Asked, chain: ChainIndex, request: Struct) -> Next {
     let group = request.str("GroupId");
     if let Some(member) = asked.state().members.get(group, request.str("MemberId")) {
         let committer = member.committer(chain, request.i32("GenerationId"));
         // Producers do not know the errors of KIP-848.
-        let Ok(body) = as_committer(&request, committer) else {
-            return refused(ILLEGAL_GENERATION, &request);
+        return match as_committer(&request, committer) {
+            Ok(body) => send_offsets(asked, chain, body),
+            Err(_) => refuse_offsets(ILLEGAL_GENERATION, &request),
         };
-        let then = move |answers: Vec<Option<Struct>>| {
-            let written = answers.into_iter().flatten().next();
-            written.map_or_else(|| refused(error::COORDINATOR_LOAD_IN_PROGRESS, &request), Next::Answer)
-        };
-        return Next::Ask(vec![asked.call(chain, body)], Then::new(then));
     }
     if !renewal::admits(asked, &request) {
-        return refused(error::COORDINATOR_LOAD_IN_PROGRESS, &request);
+        return refuse_offsets(error::COORDINATOR_LOAD_IN_PROGRESS, &request);
     }
     let member = Member::of(asked, &request, "GenerationId");
-    let Some(member) = member.filter(|_| chain != asked.home_of(group)) else { return Next::Pass(chain) };
+    let Some(member) = member.filter(|_| chain != asked.home_of(group)) else {
+        return send_offsets(asked, chain, request);
+    };
     if has_moved(asked, &request) {
-        return refused(error::UNKNOWN_MEMBER_ID, &request);
+        return refuse_offsets(error::UNKNOWN_MEMBER_ID, &request);
     }
-    let asked = asked.clone();
-    let first = member.call();
-    Next::Ask(
-        vec![first],
-        Then::new(move |answers| {
-            if let Some(code) = Member::refusal(answers.first().and_then(Option::as_ref)) {
-                return refused(code, &request);
-            }
-            let call = asked.call(chain, without_member(&request));
-            let then = move |answers: Vec<Option<Struct>>| {
-                let Some(written) = answers.into_iter().next().flatten() else {
-                    return refused(error::COORDINATOR_LOAD_IN_PROGRESS, &request);
+    let (asked, before, after) = (asked.clone(), member.call(), member.call());
+    let then = move |answers: Answers| {
+        if let Some(code) = Member::refusal(answers.first().and_then(Option::as_ref)) {
+            return refuse_offsets(code, &request);
+        }
+        send_offsets(&asked, chain, without_member(&request)).and_then(move |written| {
+            let check =
+                move |answers: Answers| match Member::refusal(answers.first().and_then(Option::as_ref)) {
+                    // Its client aborts, and with that what was written.
+                    Some(code) => refuse_offsets(code, &request),
+                    None => Next::Answer(written),
                 };
-                let check = move |answers: Vec<Option<Struct>>| {
-                    match Member::refusal(answers.first().and_then(Option::as_ref)) {
-                        // Its client aborts, and with that what was written.
-                        Some(code) => refused(code, &request),
-                        None => Next::Answer(written),
-                    }
-                };
-                Next::Ask(vec![member.call()], Then::new(check))
-            };
-            Next::Ask(vec![call], Then::new(then))
-        }),
-    )
+            Next::Ask(vec![after], Then::new(check))
+        })
+    };
+    Next::Ask(vec![before], Then::new(then))
+}
+
+fn send_offsets(asked: &Asked, chain: ChainIndex, request: Struct) -> Next {
+    let call = asked.call(chain, request.clone());
+    let then = move |answers: Answers| {
+        let written = answers.into_iter().flatten().next();
+        written.map_or_else(|| refuse_offsets(error::COORDINATOR_LOAD_IN_PROGRESS, &request), Next::Answer)
+    };
+    Next::Ask(vec![call], Then::new(then))
 }

@@ -9,7 +9,11 @@ use crate::{
     bodies::errors,
     harness::{Rig, cluster, observation, topic},
 };
-use pointsman_core::{cluster::topology::CoordinatorKind::Group, limits, signal::Signal};
+use pointsman_core::{
+    cluster::topology::CoordinatorKind::{Group, Transaction},
+    limits,
+    signal::Signal,
+};
 use pointsman_wire::value::{Struct, Value};
 use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher};
 use uuid::Uuid;
@@ -144,7 +148,10 @@ fn offsets_in_a_transaction_get_the_epoch_of_their_chain() {
     let (mut world, client) = World::with_member();
     let mut request = commit(&["apples"]).with("TransactionalId", "tx").with("GenerationId", client.epoch);
     request.remove("GenerationIdOrMemberEpoch");
+    world.rig.view.home().clusters[0].topology.set_coordinator(Transaction, "tx", Some(1));
     world.rig.ask(28, 3, &request);
+    let add = world.rig.sent_one();
+    world.rig.answer(&add, &Struct::new());
     assert_eq!(world.rig.sent_one().body.i32("GenerationId"), 11);
 }
 

@@ -91,6 +91,81 @@ fn begin_elsewhere(rig: &mut Rig) -> i64 {
     producer
 }
 
+/// A request of the producer about group `g`.
+fn of_group(producer: i64) -> Struct {
+    Struct::new().with("TransactionalId", "tx").with("GroupId", "g").with("ProducerId", producer)
+}
+
+/// A TxnOffsetCommit without a member.
+fn offsets(producer: i64, topic: &str) -> Struct {
+    let partition = Struct::new().with("PartitionIndex", 0).with("CommittedOffset", 7);
+    let topic = Struct::new().with("Name", topic).with("Partitions", vec![partition]);
+    of_group(producer)
+        .with("GenerationId", -1)
+        .with("GroupInstanceId", Value::Null)
+        .with("Topics", vec![topic])
+}
+
+fn written(topic: &str) -> Struct {
+    let entry = Struct::new().with("PartitionIndex", 0);
+    Struct::new().with("Topics", vec![Struct::new().with("Name", topic).with("Partitions", vec![entry])])
+}
+
+/// Sends AddOffsetsToTxn as the first request of a transaction.
+fn begin_with_offsets(rig: &mut Rig) -> i64 {
+    let (_, producer) = init(rig, 5);
+    rig.ask(25, 3, &of_group(producer));
+    assert!(rig.sent().is_empty(), "no topic has named the chain yet");
+    assert_eq!(rig.reply().i16("ErrorCode"), 0);
+    producer
+}
+
+#[test]
+fn a_transaction_that_begins_with_offsets_is_on_the_chain_of_their_topic() {
+    let mut rig = rig();
+    let producer = begin_with_offsets(&mut rig);
+
+    rig.ask(28, 3, &offsets(producer, "apricots"));
+    let sent = rig.sent_one();
+    assert_eq!((sent.key, sent.to.chain), (22, 1));
+    assert_eq!(errors(8, &rig.reply()), [code("apricots", 0, 14)], "its client retries");
+    rig.answer(&sent, &Struct::new().with("ProducerId", 900).with("ProducerEpoch", 0));
+    rig.ask(28, 3, &offsets(producer, "apricots"));
+
+    for (key, answer) in [(25, Struct::new()), (28, written("apricots"))] {
+        let sent = rig.sent_one();
+        assert_eq!((sent.key, sent.to.chain, sent.body.int("ProducerId")), (key, 1, 900));
+        assert_eq!(sent.body.str("GroupId"), "g");
+        rig.answer(&sent, &answer);
+    }
+    assert_eq!(errors(8, &rig.reply()), [code("apricots", 0, 0)]);
+    assert_eq!(end(&mut rig, producer).to.chain, 1);
+}
+
+#[test]
+fn offsets_are_not_written_if_their_group_cannot_be_added_to_the_transaction() {
+    for (of_coordinator, for_client) in [(CONCURRENT_TRANSACTIONS, 14), (90, 47), (59, 25), (30, 30)] {
+        let mut rig = rig();
+        let producer = begin_with_offsets(&mut rig);
+        rig.ask(28, 3, &offsets(producer, "apples"));
+        let sent = rig.sent_one();
+        rig.answer(&sent, &Struct::new().with("ErrorCode", of_coordinator));
+        assert!(rig.sent().is_empty());
+        assert_eq!(errors(8, &rig.reply()), [code("apples", 0, for_client)]);
+    }
+}
+
+#[test]
+fn a_transaction_that_no_cluster_has_ends_here_also_when_its_end_is_retried() {
+    let mut rig = rig();
+    let producer = begin_with_offsets(&mut rig);
+    for _ in 0..2 {
+        rig.ask(26, 3, &Struct::new().with("TransactionalId", "tx").with("ProducerId", producer));
+        assert!(rig.sent().is_empty());
+        assert_eq!(rig.reply().i16("ErrorCode"), 0);
+    }
+}
+
 #[test]
 fn a_transaction_on_another_chain_needs_no_abort() {
     let mut rig = rig();
@@ -158,22 +233,19 @@ fn a_topic_without_a_route_is_in_no_transaction() {
 fn offsets_in_a_transaction_are_written_on_its_chain_if_the_home_chain_knows_the_member() {
     let mut rig = rig();
     let producer = begin_elsewhere(&mut rig);
-    let partition = Struct::new().with("PartitionIndex", 0).with("CommittedOffset", 7);
-    let topic = |name: &str| Struct::new().with("Name", name).with("Partitions", vec![partition.clone()]);
-    let body = Struct::new().with("TransactionalId", "tx").with("GroupId", "g").with("ProducerId", producer);
-    let body = body.with("GenerationId", 4).with("MemberId", "m").with("GroupInstanceId", Value::Null);
-    rig.ask(28, 3, &body.clone().with("Topics", vec![topic("apricots")]));
+    let body = |topic| offsets(producer, topic).with("GenerationId", 4).with("MemberId", "m");
+    rig.ask(28, 3, &body("apricots"));
+    let sent = rig.sent_one();
+    assert_eq!((sent.key, sent.to.chain), (25, 1));
+    rig.answer(&sent, &Struct::new());
     for number in 0..3 {
         let sent = rig.sent_one();
         let expected = if number == 1 { (28, 1, "") } else { (12, 0, "m") };
         assert_eq!((sent.key, sent.to.chain, sent.body.str("MemberId")), expected);
-        let entry = Struct::new().with("PartitionIndex", 0);
-        let reported = Struct::new().with("Name", "apricots").with("Partitions", vec![entry]);
-        let written = Struct::new().with("Topics", vec![reported]);
-        rig.answer(&sent, &if number == 1 { written } else { Struct::new() });
+        rig.answer(&sent, &if number == 1 { written("apricots") } else { Struct::new() });
     }
     assert_eq!(errors(8, &rig.reply()), [code("apricots", 0, 0)]);
-    rig.ask(28, 3, &body.with("Topics", vec![topic("apples")]));
+    rig.ask(28, 3, &body("apples"));
     assert!(rig.sent().is_empty());
     assert_eq!(
         errors(8, &rig.reply()),
