@@ -20,6 +20,9 @@ use pointsman_wire::{
 };
 use std::{collections::BTreeMap, sync::Arc};
 
+/// Bytes of a partition in a list of all topics, and of a topic without its name, at most.
+const ENTRY: usize = 34;
+
 pub(super) fn begin(asked: &Asked, request: Struct) -> Next {
     let all = match request.get("Topics") {
         Value::Null => true,
@@ -99,21 +102,24 @@ fn everything(asked: &Asked, fresh: &BTreeMap<ChainIndex, Struct>) -> Option<Vec
         .collect();
     chains.first()?;
     let root = with_brokers(asked, Struct::new());
-    let topics = || {
+    let topics =
         chains.iter().filter(|(known, _)| !fresh.contains_key(&known.chain)).flat_map(|(known, cx)| {
             let shown = known.topology.topics.values().filter(|topic| asked.shows(known.chain, &topic.name));
             shown.map(move |topic| (topic, known.is_served, cx))
-        })
-    };
+        });
+    let topics: Vec<_> = topics.collect();
     let fresh = fresh.iter().flat_map(|(chain, answer)| {
         answer.structs("Topics").filter(|topic| asked.shows(*chain, topic.str("Name")))
     });
     let fresh: Vec<&Struct> = fresh.collect();
     let pieces = Pieces::new(tables::response(3, asked.version)?, asked.version);
-    let body = pieces.root(&root, ("Topics", fresh.len() + topics().count()), &mut |fields, out| {
+    let body = pieces.root(&root, ("Topics", fresh.len() + topics.len()), &mut |fields, out| {
+        out.reserve(
+            topics.iter().map(|(topic, ..)| topic.name.len() + ENTRY * (1 + topic.partitions.len())).sum(),
+        );
         fresh.iter().try_for_each(|topic| pieces.element(fields, topic, out))?;
-        topics().try_for_each(|(topic, is_served, cx)| {
-            write(topic, is_served, asked.version, &pieces, fields, cx, out)
+        topics.iter().try_for_each(|(topic, is_served, cx)| {
+            write(topic, *is_served, asked.version, &pieces, fields, cx, out)
         })
     });
     body.ok()
