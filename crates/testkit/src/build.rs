@@ -14,7 +14,7 @@ pub(crate) fn given(path: &str) -> PathBuf {
 }
 
 /// Builds Pointsman as it is shipped, without a profile of its use, and says where it is.
-pub(crate) fn pointsman() -> Result<PathBuf, String> {
+pub fn pointsman() -> Result<PathBuf, String> {
     build(&["--profile", "dist"])
 }
 

@@ -10,7 +10,7 @@ pub mod bench;
 #[cfg(feature = "shipped")]
 pub mod browser;
 #[cfg(feature = "launch")]
-mod build;
+pub mod build;
 pub mod cache;
 #[cfg(feature = "drills")]
 pub mod clients;

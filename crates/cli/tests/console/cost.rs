@@ -2,24 +2,23 @@
 
 use crate::{
     stage::{cluster, old_consumer, servers},
-    support::BINARY,
     workbench::Workbench,
 };
 use pointsman_testkit::{
-    browser,
+    browser, build,
     pointsman::{Place, Pointsman},
 };
-use std::path::Path;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "a measurement: run it with --profile dist"]
+#[ignore = "a measurement of the dist build, which takes minutes"]
 async fn cost_of_an_open_console() {
+    let binary = build::pointsman().expect("the dist build");
     pointsman_socket::raise_limit().expect("open files");
     let clusters = [cluster("a", 1).await, cluster("b", 1).await];
     for cluster in &clusters {
         (0..10_000).for_each(|n| cluster.create_topic(&format!("topic-{n}"), 1, 1, &[]).expect("a topic"));
     }
-    let place = Place::free(Path::new(BINARY), 1).expect("ports");
+    let place = Place::free(&binary, 1).expect("ports");
     let (admin, port, [a, b]) = (place.admin_port, place.ports[0], clusters.each_ref().map(servers));
     let config = format!(
         "admin: {{ listen: 127.0.0.1:{admin} }}\nstate: none\nclusters: {{ a: {a}, b: {b} }}\n\
