@@ -30,11 +30,13 @@ thread_local! {
 pub(crate) enum Room {
     /// As much as possible. The value is the number of missing bytes of the first frame.
     Frame(usize),
+    /// The same, for a response that is collected. It gets its memory at once, so that it is not copied while it grows.
+    Response(usize),
     /// Little, because the next bytes are probably records, which the kernel can splice.
     Head,
 }
 
-/// Reads once into `input`. It reserves room for the missing bytes of a frame, but never more than have already
+/// Reads once into `input`. It reserves room for the missing bytes of a client's frame, but never more than have already
 /// arrived, so that a false length costs no memory. The end of the stream is [`io::ErrorKind::UnexpectedEof`].
 pub(crate) fn poll_read(
     stream: &mut Transport,
@@ -44,6 +46,10 @@ pub(crate) fn poll_read(
 ) -> Poll<io::Result<usize>> {
     let (room, most) = match room {
         Room::Frame(missing) => (limits::READ_CHUNK.max(missing.min(input.len())), usize::MAX),
+        Room::Response(missing) if input.len() + missing > limits::READ_CHUNK && missing > 0 => {
+            (missing.min(input.len().max(limits::SPLIT_FETCH.unsigned_abs() as usize)), usize::MAX)
+        }
+        Room::Response(_) => (limits::READ_CHUNK, usize::MAX),
         Room::Head => (limits::HEAD_CHUNK, limits::HEAD_CHUNK),
     };
     if input.capacity() == 0 {

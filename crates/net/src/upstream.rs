@@ -225,7 +225,7 @@ impl Upstream {
         let stream = ready!(Self::poll_open(&mut self.state, &mut self.login, &mut self.output, cx))?;
         let room = match &self.stream {
             None if self.spliced && self.input.is_empty() => Room::Head,
-            None => Room::Frame(input::missing(&self.input)),
+            None => Room::Response(input::missing(&self.input)),
             Some(_) if self.spliced => Room::Head,
             Some(_) => Room::Frame(0),
         };

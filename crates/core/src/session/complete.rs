@@ -49,7 +49,7 @@ impl Session {
             Purpose::Coordinator { kind, key, version } => {
                 self.coordinator_response(peer, (kind, key.as_deref()), version, &frame, now, out)
             }
-            Purpose::Spare { version, poll } => self.spare_response(peer, version, poll, &frame, out),
+            Purpose::Spare { version, poll } => self.spare_response(peer, version, poll, frame, out),
             Purpose::Call { id, number, api, group } => {
                 self.call_response(peer, (id, number), api, &group, frame, now, out)
             }
@@ -98,8 +98,7 @@ impl Session {
         out: &mut Output,
     ) -> Result<(), DecodeError> {
         let Some(exchange) = self.exchange_of(id) else { return Ok(()) };
-        let (part, seen) = translated(exchange, &frame, cx)?;
-        drop(frame);
+        let (part, seen) = translated(exchange, frame, cx)?;
         let part = self.numbered(id, peer, part)?;
         self.note(id, &seen, out);
         self.note_written(id, &part, &seen, now)?;
@@ -127,7 +126,7 @@ impl Session {
         }
         let Some((exchange, editor)) = self.pipeline.with_editor(id) else { return Ok(()) };
         if exchange.stands_for.is_some() {
-            let (answer, seen) = translated(exchange, &frame, cx)?;
+            let (answer, seen) = translated(exchange, frame, cx)?;
             let answer = value::decode(exchange.response()?, exchange.version, &answer)?;
             self.note(id, &seen, out);
             self.answer(id, &self.unfit(&seen, out).unwrap_or(answer), out);
@@ -223,36 +222,42 @@ impl Session {
 /// An answer's body in virtual identifiers.
 fn translated(
     exchange: &Exchange,
-    frame: &[u8],
+    frame: BytesMut,
     cx: &Context<'_>,
 ) -> Result<(Answer, Translated), DecodeError> {
     let (key, version) = (exchange.rule.key, exchange.version);
     let (mut body, mut seen) = translate_body(key, version, frame, &exchange.scan.foreign_ids, cx)?;
     if group_offsets::concern(key) {
         let message = exchange.response()?;
-        let mut value = value::decode(message, version, &Bytes::from(std::mem::take(&mut body)))?;
+        let mut value = value::decode(message, version, &body)?;
         seen.positions = positions::look(exchange, &mut value, cx);
-        value::encode(message, version, &value, &mut body)
+        let mut edited = Vec::new();
+        value::encode(message, version, &value, &mut edited)
             .map_err(|_| DecodeError::Truncated { needed: 1, left: 0 })?;
+        body = edited.into();
     }
-    Ok((body.into(), seen))
+    Ok((body, seen))
 }
 
 pub(crate) fn translate_body(
     key: ApiKey,
     version: i16,
-    frame: &[u8],
+    mut frame: BytesMut,
     foreign: &[uuid::Uuid],
     cx: &Context<'_>,
-) -> Result<(Vec<u8>, Translated), DecodeError> {
+) -> Result<(Answer, Translated), DecodeError> {
     let message = key.response(version)?;
-    let at = body_at(key, version, frame)?;
+    let at = body_at(key, version, &frame)?;
     let mut editor = Editor::new();
     let seen = response::translate(message, version, &frame[at..], foreign, cx, &mut editor)?;
     let edits = editor.edits();
+    // A small part is copied, so that it does not keep a whole read buffer while it waits for the others.
+    if frame.len() >= limits::READ_CHUNK && edits.apply_in_place(&mut frame[at..]) {
+        return Ok((frame.freeze().slice(at..), seen));
+    }
     let mut body = Vec::with_capacity(edits.new_len(frame.len() - at));
     edits.apply(&frame[at..], &mut body);
-    Ok((body, seen))
+    Ok((body.into(), seen))
 }
 
 /// Notes in `editor` what must change in the body of an answer.

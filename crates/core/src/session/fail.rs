@@ -123,7 +123,7 @@ impl Session {
                 State::Streaming => {
                     close(CloseReason::Switched, "a response was cut by the switch".into(), out);
                 }
-                State::Late(_) | State::Ready(_) | State::Silent => {}
+                State::Late(_) | State::Ready(_) | State::Gathered(_) | State::Silent => {}
             }
         }
         self.flush(now, out);

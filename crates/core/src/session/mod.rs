@@ -58,6 +58,7 @@ use pipeline::{
     Pipeline,
     exchange::{Exchange, ExchangeId, State, Waiting},
 };
+use pointsman_wire::ApiKey;
 use reads::Reads;
 use std::{collections::BTreeMap, net::Ipv4Addr, sync::Arc};
 use stream::produce::Incoming;
@@ -437,6 +438,11 @@ impl Session {
             if let Some(api) = self.api_metrics(done.rule.key.0) {
                 api.latency.record(now.saturating_sub(done.received));
             }
+            if let State::Gathered(pieces) = &done.state
+                && self.reads_response(&done)
+            {
+                done.state = State::Ready(pieces.concat().into());
+            }
             if self.client.meter.is_some() {
                 self.meter_response(&mut done, now);
             }
@@ -449,10 +455,12 @@ impl Session {
             }
             self.track_producer(&done);
             self.pipeline.spares.give(done.scan);
-            if let State::Ready(frame) = done.state {
-                out.of_produces |= done.side == Side::Produce;
-                out.replies.push(frame);
+            match done.state {
+                State::Ready(frame) => out.replies.push(frame),
+                State::Gathered(pieces) => out.replies.extend(pieces),
+                _ => continue,
             }
+            out.of_produces |= done.side == Side::Produce;
         }
         if let Some(forgotten) = self.pipeline.iter().next().filter(|first| !self.is_awaited(first)) {
             // Those behind it would wait for ever.
@@ -462,6 +470,12 @@ impl Session {
             );
             close(CloseReason::UpstreamFailed, detail, out);
         }
+    }
+
+    /// Whether a complete response is read again before it reaches the client. Only a Fetch response may leave in pieces.
+    fn reads_response(&self, done: &Exchange) -> bool {
+        let is_checked = self.client.meter.is_some() || done.amendment.is_some();
+        is_checked || self.client.is_branch || done.rule.key != ApiKey::FETCH
     }
 
     /// Whether something will still answer the first request: a broker, a deadline, or the end of a switch.
@@ -485,6 +499,7 @@ impl Session {
             | State::Held { .. }
             | State::Late(_)
             | State::Ready(_)
+            | State::Gathered(_)
             | State::Silent => true,
         }
     }

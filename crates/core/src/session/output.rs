@@ -10,7 +10,7 @@ use pointsman_wire::{ApiKey, schema::Message};
 pub struct Output {
     /// Frames for brokers, in order.
     pub sends: Vec<Outgoing>,
-    /// Frames for the client, in order.
+    /// Frames for the client, in order. A merged Fetch response may be several pieces.
     pub replies: Vec<Bytes>,
     /// Whether one of the replies is on the side of produces, so that a switch of only that side makes it old.
     pub of_produces: bool,

@@ -4,8 +4,15 @@ use crate::{
     bodies::{TopicPartitions, code, each, errors, fetch, good, produce, with_data},
     harness::{MS, Rig, Sent},
 };
-use pointsman_core::session::stream::Intake;
-use pointsman_wire::value::Struct;
+use bytes::{Bytes, BytesMut};
+use pointsman_core::{
+    limits,
+    session::{Output, stream::Intake},
+};
+use pointsman_wire::{
+    sample::record_batch,
+    value::{self, Struct},
+};
 use std::time::Duration;
 
 /// `orders` 0 lives on broker 1, `lines` 0 on broker 2.
@@ -41,6 +48,56 @@ fn it_is_answered_as_soon_as_one_broker_has_data() {
     assert_eq!(has_data(&reply), [false, true]);
     assert_eq!(errors(1, &reply), [code("orders", 0, 0), code("lines", 0, 0)]);
     assert_eq!(reply.i32("SessionId"), 0);
+}
+
+/// An answer in which each partition has so many bytes of records, which differ by broker.
+fn with_records(sent: &Sent, len: usize) -> Struct {
+    let batch = record_batch(i64::from(sent.node), 3);
+    let records: Bytes = batch.iter().copied().cycle().take(len).collect();
+    let mut body = good(sent);
+    let partitions = body.structs_mut("Responses").flat_map(|topic| topic.structs_mut("Partitions"));
+    partitions.for_each(|partition| partition.set("Records", records.clone()));
+    body
+}
+
+fn records(body: &Struct) -> Vec<Option<Bytes>> {
+    let partitions = body.structs("Responses").flat_map(|topic| topic.structs("Partitions"));
+    partitions.map(|partition| partition.bytes("Records").cloned()).collect()
+}
+
+#[test]
+fn records_of_every_size_arrive_as_their_brokers_gave_them() {
+    let sizes = [100, limits::SHARED_ENTRY, 3 * limits::READ_CHUNK];
+    for version in [4, 11, 12] {
+        for sizes in sizes.iter().flat_map(|first| sizes.map(|second| [*first, second])) {
+            let mut rig = Rig::new();
+            rig.ask(1, version, &fetch(TWO).with("MinBytes", 0));
+            let sent = rig.sent();
+            let answers = [0, 1].map(|part| with_records(&sent[part], sizes[part]));
+
+            [1, 0].into_iter().for_each(|part| rig.answer(&sent[part], &answers[part]));
+
+            assert!(
+                records(&rig.reply()) == answers.each_ref().map(records).concat(),
+                "{version}: {sizes:?}"
+            );
+        }
+    }
+}
+
+#[test]
+fn large_records_are_not_copied() {
+    let mut rig = Rig::new();
+    let sent = ask(&mut rig, &fetch(TWO)).remove(0);
+    let answer = with_records(&sent, limits::READ_CHUNK);
+    let frame =
+        BytesMut::from(&value::encode_response(1, 12, sent.correlation, &answer).expect("encodes")[..]);
+    let (memory, mut out) = (frame.as_ptr_range(), Output::default());
+
+    rig.session.response(sent.to, frame, rig.now, &mut out);
+
+    let shared = out.replies.iter().filter(|piece| memory.contains(&piece.as_ptr()));
+    assert!(shared.map(Bytes::len).sum::<usize>() >= limits::READ_CHUNK);
 }
 
 #[test]

@@ -221,7 +221,14 @@ impl Rig {
 
     fn absorb(&mut self, out: Output) {
         self.sends.extend(out.sends);
-        self.replies.extend(out.replies);
+        let mut pieces = out.replies.into_iter();
+        while let Some(mut frame) = pieces.next() {
+            let size = frame.first_chunk().map_or(0, |size| 4 + u32::from_be_bytes(*size) as usize);
+            while frame.len() < size {
+                frame = [frame, pieces.next().expect("the rest of the frame")].concat().into();
+            }
+            self.replies.push(frame);
+        }
         self.log_in = out.log_in.or(self.log_in);
         self.ended.extend(&out.drop_links);
         self.dropped.extend(out.drop_links.iter().map(|peer| peer.node));

@@ -105,6 +105,8 @@ pub(crate) enum State {
     Streaming,
     /// Complete: the frame for the client.
     Ready(Bytes),
+    /// Complete: the pieces of the frame for the client.
+    Gathered(Vec<Bytes>),
     /// Complete, and the client expects nothing.
     Silent,
 }
@@ -194,6 +196,7 @@ impl Exchange {
     pub(crate) fn holds(&self) -> usize {
         let answer = match &self.state {
             State::Ready(frame) => frame.len(),
+            State::Gathered(pieces) => pieces.iter().map(Bytes::len).sum(),
             State::Held { frame, .. } => frame.len(),
             State::Merging(merge) => merge.parts.iter().map(Bytes::len).sum(),
             _ => 0,
@@ -223,6 +226,6 @@ impl Exchange {
     }
 
     pub(crate) fn is_complete(&self) -> bool {
-        matches!(self.state, State::Ready(_) | State::Silent)
+        matches!(self.state, State::Ready(_) | State::Gathered(_) | State::Silent)
     }
 }

@@ -1,6 +1,9 @@
 //! From the answers to the parts of a request to the one answer for the client.
 
-use super::merge::{self, Answer, Unmergeable};
+use super::{
+    gathered::Gathered,
+    merge::{self, Answer, Unmergeable},
+};
 use crate::{
     Now,
     metrics::CloseReason,
@@ -17,6 +20,7 @@ use crate::{
         refuse,
     },
 };
+use bytes::BytesMut;
 use pointsman_wire::{ApiKey, cursor::Kind, edit::walk, error::DecodeError};
 use std::collections::VecDeque;
 
@@ -37,9 +41,10 @@ impl Session {
         let version = exchange.version;
         let left = std::mem::take(&mut merge.outstanding);
         match merged(exchange, parts) {
-            Ok(body) => self.answer_with(id, &body, out),
+            Ok(state) => exchange.state = state,
             Err(error) => close(CloseReason::BadResponse, error.to_string(), out),
         }
+        self.pipeline.weigh(id);
         self.leave_polls(id, version, &left);
     }
 
@@ -57,12 +62,11 @@ impl Session {
         peer: Peer,
         version: i16,
         poll: Poll,
-        frame: &[u8],
+        frame: BytesMut,
         out: &mut Output,
     ) -> Result<(), DecodeError> {
         let Some(view) = View::of(&self.views, peer) else { return Ok(()) };
         let (answer, seen) = translate_body(ApiKey::FETCH, version, frame, &[], &view.context())?;
-        let answer = Answer::from(answer);
         if seen.stale_leader {
             self.stale_topology(Side::Consume, Vec::new(), out);
         }
@@ -113,10 +117,13 @@ pub(crate) fn found(version: i16, parts: &[Answer]) -> Option<usize> {
 }
 
 /// Merges the answers of the parts. Only a Fetch may lack some; for other APIs an unanswered entry counts as not applied.
-fn merged(exchange: &Exchange, parts: Vec<Answer>) -> Result<Answer, Unmergeable> {
+fn merged(exchange: &Exchange, parts: Vec<Answer>) -> Result<State, Unmergeable> {
+    if exchange.scan.no_response {
+        return Ok(State::Silent);
+    }
     let (rule, version) = (exchange.rule, exchange.version);
     let message = exchange.response()?;
-    let body = match rule.route {
+    let body: Gathered = match rule.route {
         Route::Leaders(shape) => {
             let parts = combine((rule.key, version), &exchange.scan, parts)?;
             let missing = match rule.fail {
@@ -130,10 +137,13 @@ fn merged(exchange: &Exchange, parts: Vec<Answer>) -> Result<Answer, Unmergeable
                 }
             })?
         }
-        Route::Coordinators(_, keys) => merge::by_array(message, version, keys.results, &parts)?,
-        Route::All(array) => merge::by_array(message, version, array, &parts)?,
-        Route::ShareSession(shape) => merge::by_array(message, version, shape.response_topics, &parts)?,
-        _ => return Ok(parts.into_iter().next().unwrap_or_default()),
+        Route::Coordinators(_, keys) => merge::by_array(message, version, keys.results, &parts)?.into(),
+        Route::All(array) => merge::by_array(message, version, array, &parts)?.into(),
+        Route::ShareSession(shape) => {
+            merge::by_array(message, version, shape.response_topics, &parts)?.into()
+        }
+        _ => Vec::from(parts.into_iter().next().unwrap_or_default()).into(),
     };
-    Ok(body.into())
+    let mut pieces = body.frame(exchange.stands_for.unwrap_or((rule.key, version)), exchange.correlation)?;
+    Ok(if pieces.len() == 1 { State::Ready(pieces.remove(0)) } else { State::Gathered(pieces) })
 }

@@ -1,6 +1,6 @@
 //! Puts several brokers' answers together into the one that a single broker would have given.
 //!
-//! Answers are bodies in the client's version and identifiers. What they hold of partitions is copied from one body to the other.
+//! Answers are bodies in the client's version and identifiers. The entries of partitions are taken over without decoding them.
 
 use crate::{
     rules::{
@@ -9,6 +9,7 @@ use crate::{
     },
     session::{
         split::encode::{self, marker_of},
+        split::gathered::Gathered,
         split::layout::{Key, Layout, Names},
     },
 };
@@ -163,7 +164,7 @@ pub(crate) fn by_partition(
     answers: &[Answer],
     missing: impl Fn(i32) -> Struct,
     finish: impl FnOnce(&mut Struct),
-) -> Result<Vec<u8>, Unmergeable> {
+) -> Result<Gathered, Unmergeable> {
     let names = Names {
         within: shape.within,
         items: shape.response_topics,
@@ -191,15 +192,17 @@ pub(crate) fn by_partition(
     let mut root = head(envelopes);
     finish(&mut root);
     let pieces = Pieces::new(message, version);
-    let body = encode::write(&pieces, shape, scan, &root, true, &|_| true, &mut |_, number, fields, out| {
+    let mut gathered = Gathered::default();
+    let rest = encode::write(&pieces, shape, scan, &root, true, &|_| true, &mut |_, number, fields, out| {
         let Place { answer, from, to } = found.places[number];
         match answers.get(answer as usize).filter(|_| to > 0) {
-            Some(body) => out.extend_from_slice(&body[from as usize..to as usize]),
+            Some(body) => gathered.append(body.slice(from as usize..to as usize), out),
             None => pieces.element(fields, &missing(scan.partitions[number].index), out)?,
         }
         Ok(())
     })?;
-    Ok(body)
+    gathered.rest = rest;
+    Ok(gathered)
 }
 
 /// Merges answers whose results stand in one array.

@@ -2,6 +2,7 @@
 
 pub(super) mod answers;
 pub(super) mod encode;
+mod gathered;
 pub(super) mod layout;
 pub(super) mod merge;
 pub(super) mod parts;
