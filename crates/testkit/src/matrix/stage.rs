@@ -48,9 +48,9 @@ impl Logins {
     }
 }
 
-/// sarama has no SCRAM of its own.
+/// sarama has no SCRAM of its own, and Kafka 4 refuses that of librdkafka 2.0.2 in Debian's kcat.
 fn method(library: Library) -> Method {
-    if library == Library::Sarama { PLAIN } else { SCRAM }
+    if matches!(library, Library::Sarama | Library::Kcat) { PLAIN } else { SCRAM }
 }
 
 impl Stage {
