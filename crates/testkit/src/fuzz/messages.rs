@@ -101,7 +101,7 @@ pub(super) fn response(data: &[u8]) {
 
 /// What goes to a client can be decoded by it.
 fn check_replies(replies: &[Bytes], key: i16, version: i16) {
-    for reply in replies {
+    for reply in &super::replies::frames(replies) {
         let size = u32::from_be_bytes([reply[0], reply[1], reply[2], reply[3]]);
         assert_eq!(size as usize + 4, reply.len(), "a frame says how long it is");
         let answered = decode_response(key, version, &reply.slice(4..));

@@ -12,6 +12,7 @@ mod make;
 mod messages;
 mod one_log;
 mod proxy_header;
+mod replies;
 mod sasl;
 mod scram;
 mod session;

@@ -245,7 +245,7 @@ impl Play {
             partial.extend_from_slice(&outgoing.frame);
             self.leave(outgoing.to, outgoing.answered);
         }
-        for reply in out.replies {
+        for reply in super::replies::frames(&out.replies) {
             self.check_reply(&reply);
         }
         self.closed |= out.close.is_some();
