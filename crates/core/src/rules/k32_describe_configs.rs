@@ -5,6 +5,7 @@
 
 use super::{Context, Fail, Route, Rule, configs};
 use pointsman_wire::value::Struct;
+use std::collections::{HashMap, VecDeque};
 
 /// Resource types that name a node: BROKER and BROKER_LOGGER.
 const NODE_RESOURCES: [i64; 2] = [4, 8];
@@ -44,16 +45,19 @@ pub(crate) fn refusal(request: &Struct, code: i16, cx: &Context<'_>) -> Struct {
 /// Gives the nodes of a translated answer the names in the client's request. Several slots can stand for one broker, and clients find
 /// their results by name.
 pub(crate) fn name_as_asked(answer: &mut Struct, request: &Struct, cx: &Context<'_>) {
+    let mut names: HashMap<(i64, i32), VecDeque<&str>> = HashMap::new();
+    for asked in request.structs("Resources") {
+        if let Some(slot) = number(asked) {
+            let answered_as = (asked.int("ResourceType"), cx.slot(cx.node(slot)));
+            names.entry(answered_as).or_default().push_back(asked.str("ResourceName"));
+        }
+    }
     for array in ["Results", "Responses"] {
-        let mut unanswered: Vec<&Struct> =
-            request.structs("Resources").filter(|r| number(r).is_some()).collect();
+        let mut unanswered = names.clone();
         for result in answer.structs_mut(array) {
-            let is_its = |asked: &&Struct| {
-                asked.int("ResourceType") == result.int("ResourceType")
-                    && number(asked).map(|asked| cx.slot(cx.node(asked))) == number(result)
-            };
-            if let Some(at) = unanswered.iter().position(is_its) {
-                let name = unanswered.remove(at).str("ResourceName");
+            let names =
+                number(result).and_then(|slot| unanswered.get_mut(&(result.int("ResourceType"), slot)));
+            if let Some(name) = names.and_then(VecDeque::pop_front) {
                 result.set("ResourceName", name);
                 configs::hide(result, name);
             }
