@@ -62,7 +62,8 @@ pub const UPSTREAM_QUEUE: usize = 2 << 20;
 /// Bytes read at once from a socket.
 pub const READ_CHUNK: usize = 64 << 10;
 /// From this size on, the entry of a partition is not copied into a merged Fetch response, but written from the broker's response. Below
-/// it a copy costs less than one more piece in `writev`.
+/// it a copy costs less than one more piece in `writev`. A shared entry keeps the buffer of its whole part until it is sent; [`HELD`] counts
+/// only the entry.
 pub const SHARED_ENTRY: usize = 8 << 10;
 /// Records from this size on are moved by the kernel, without a copy, where both sides are plain sockets. A region costs three or four
 /// system calls more than to read and write it with what stands around it.

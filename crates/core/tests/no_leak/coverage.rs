@@ -45,7 +45,7 @@ const TAIL: &str = "
 - If there are more brokers than slots, several brokers share a slot. A slot in a request then means the first of them, and ListGroups and
   ListTransactions ask all of them. If there are more slots than brokers, only one slot lists the groups of a broker.
 - DescribeLogDirs and AlterReplicaLogDirs go to the broker behind the slot that the client is connected to. One port for all slots does not
-  say which slot that is, so with more than one broker the answer is 42 `INVALID_REQUEST`.
+  say which slot that is, so with several brokers or in a mesh the answer is 42 `INVALID_REQUEST`.
 - DescribeQuorum numbers controllers that are not brokers above the slots, and hides their listeners.
 - In configurations addresses are null, `node.id` and `broker.id` are the slot, and brokers in
   `leader.` and `follower.replication.throttled.replicas` are translated in both directions.

@@ -111,7 +111,7 @@ pub(super) fn resource_key(resource: &Struct) -> String {
 
 /// The directories of the broker behind the client's slot, with topics that clients may see.
 pub(super) fn log_dirs(asked: &Asked, request: Struct) -> Next {
-    let Some(slot) = asked.slot else { return without_slot(asked, &request) };
+    let Some(slot) = slot(asked) else { return without_slot(asked, &request) };
     let chain = asked.chain_of_slot(slot);
     let (calls, of) = (vec![asked.call(chain, request)], asked.clone());
     let then = move |answers: Answers| {
@@ -129,7 +129,11 @@ pub(super) fn log_dirs(asked: &Asked, request: Struct) -> Next {
 /// Moves replicas of the broker behind the client's slot.
 #[expect(clippy::needless_pass_by_value, reason = "the table has one type of functions")]
 pub(super) fn alter_log_dirs(asked: &Asked, request: Struct) -> Next {
-    asked.slot.map_or_else(|| without_slot(asked, &request), |slot| Next::Pass(asked.chain_of_slot(slot)))
+    slot(asked).map_or_else(|| without_slot(asked, &request), |slot| Next::Pass(asked.chain_of_slot(slot)))
+}
+
+fn slot(asked: &Asked) -> Option<usize> {
+    asked.slot.or((asked.virtual_cluster.slots.len() == 1).then_some(0))
 }
 
 /// Refuses a request about "this broker" on a port that all slots share. A chain with one broker would take it for its own.
