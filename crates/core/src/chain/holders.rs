@@ -64,7 +64,7 @@ struct Holder {
     open: Option<Open>,
     /// In a mesh: a topic of the open transaction, for the log.
     topic: Option<Arc<str>>,
-    /// In a mesh: the client has begun a transaction without naming a topic.
+    /// In a mesh: the client has begun a transaction without naming a topic, and no coordinator has confirmed it yet.
     deferred: bool,
     renewal: Renewal,
     /// By partition, the sequence number at which the client was when its id was renewed. A cluster takes a new epoch from 0 only.
@@ -177,6 +177,7 @@ impl Holders {
     pub fn opened(&self, producer: i64, term: i64, now: Now) {
         if let Some(holder) = self.table().producers.get_mut(&producer) {
             holder.open.get_or_insert(Open { term, until: now + holder.timeout });
+            holder.deferred = false;
         }
     }
 
@@ -247,10 +248,16 @@ impl Holders {
         holder.filter(|h| !is_shared && h.open.is_none()).map(|h| h.deferred = true).is_some()
     }
 
-    /// Whether no cluster has the transaction of this producer.
+    /// Whether no coordinator has confirmed the transaction that this producer has begun.
     pub(crate) fn is_deferred(&self, producer: Identity) -> bool {
-        let is_deferred = |h: &Holder| h.epoch == producer.epoch && h.deferred && h.open.is_none();
-        self.table().producers.get(&producer.id).is_some_and(is_deferred)
+        self.table().producers.get(&producer.id).is_some_and(|h| h.epoch == producer.epoch && h.deferred)
+    }
+
+    /// Whether this producer is known to be between two transactions.
+    pub(crate) fn is_idle(&self, producer: Identity) -> bool {
+        let table = self.table();
+        let is_idle = |h: &Holder| h.epoch == producer.epoch && !h.deferred && h.open.is_none();
+        !table.is_shared && table.producers.get(&producer.id).is_some_and(is_idle)
     }
 
     /// The open transaction of a producer has this topic.

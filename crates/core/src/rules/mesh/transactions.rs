@@ -12,7 +12,7 @@ use crate::{
     chain::{holders::Identity, producer_ids::ProducerIds},
     rules::{
         error,
-        transactions::{self, END_GIVES_ID, PRODUCER_FENCED, UNKNOWN_PRODUCER_ID},
+        transactions::{self, PRODUCER_FENCED, UNKNOWN_PRODUCER_ID},
     },
     signal::Signal,
     snapshot::ChainIndex,
@@ -30,36 +30,65 @@ const OPERATION_NOT_ATTEMPTED: i16 = 55;
 const ADDED_BY_CLIENTS: i16 = 3;
 
 pub(super) fn begin(asked: &Asked, request: Struct) -> Next {
-    let producer = Identity {
-        id: request.get("ProducerId").as_int().unwrap_or(-1),
-        epoch: request.i16("ProducerEpoch"),
-    };
-    let holders = &asked.virtual_cluster.home().commits.holders;
-    let is_replaced = || producer.id >= 0 && holders.is_replaced(producer);
+    let (producer, holders) = (producer(&request), &asked.virtual_cluster.home().commits.holders);
+    // With any request that a coordinator accepts, such a producer would take the transactional id back.
+    let is_replaced = producer.id >= 0 && holders.is_replaced(producer);
     match asked.key {
-        // Whatever else it sends ends in one of these two, with which it would take the transactional id back.
-        ApiKey::INIT_PRODUCER_ID if is_replaced() => fenced(asked.version >= 4),
-        ApiKey::END_TXN if is_replaced() => fenced(asked.version >= 2),
+        ApiKey::INIT_PRODUCER_ID if is_replaced => fenced(asked.version >= 4),
+        ApiKey::END_TXN | ApiKey::ADD_OFFSETS_TO_TXN if is_replaced => fenced(asked.version >= 2),
+        ApiKey::TXN_OFFSET_COMMIT if is_replaced => refuse_offsets(error::INVALID_PRODUCER_EPOCH, &request),
         ApiKey::INIT_PRODUCER_ID => Next::Pass(of_producer(asked, request.opt_str("TransactionalId"))),
         ApiKey::ADD_PARTITIONS_TO_TXN if asked.version > ADDED_BY_CLIENTS => {
             Next::Answer(Struct::new().with("ErrorCode", error::CLUSTER_AUTHORIZATION_FAILED))
         }
+        ApiKey::ADD_PARTITIONS_TO_TXN if is_replaced => {
+            Next::Answer(partitions_answer(std::iter::repeat(fence_code(asked.version >= 2)), &request))
+        }
         ApiKey::ADD_PARTITIONS_TO_TXN => add_partitions(asked, &request),
         ApiKey::WRITE_TXN_MARKERS => write_markers(asked, &request),
         ApiKey::ADD_OFFSETS_TO_TXN if holders.defer(producer) => Next::Answer(Struct::new()),
-        ApiKey::END_TXN if asked.version < END_GIVES_ID && holders.is_deferred(producer) => {
-            Next::Answer(Struct::new())
-        }
         ApiKey::TXN_OFFSET_COMMIT => commit_offsets(asked, request),
         _ => {
-            let open = open_on(asked, request.int("ProducerId"));
-            Next::Pass(open.unwrap_or_else(|| of_producer(asked, request.opt_str("TransactionalId"))))
+            let open = open_on(asked, producer.id);
+            let chain = open.unwrap_or_else(|| of_producer(asked, request.opt_str("TransactionalId")));
+            let aborts = asked.key == ApiKey::END_TXN && !request.bool("Committed");
+            if aborts && holders.is_deferred(producer) {
+                abort_deferred(asked, chain, request)
+            } else {
+                Next::Pass(chain)
+            }
         }
     }
 }
 
+fn producer(request: &Struct) -> Identity {
+    let [id, epoch] = match request.has("V3AndBelowProducerId") {
+        true => ["V3AndBelowProducerId", "V3AndBelowProducerEpoch"],
+        false => ["ProducerId", "ProducerEpoch"],
+    };
+    Identity { id: request.get(id).as_int().unwrap_or(-1), epoch: request.i16(epoch) }
+}
+
+/// Aborts a transaction that its coordinator may never have seen. The client would take the error for that as fatal.
+fn abort_deferred(asked: &Asked, chain: ChainIndex, request: Struct) -> Next {
+    let then = |answers: Answers| {
+        let unavailable = || Struct::new().with("ErrorCode", error::COORDINATOR_NOT_AVAILABLE);
+        let answer = answers.into_iter().flatten().next().unwrap_or_else(unavailable);
+        Next::Answer(if answer.i16("ErrorCode") == INVALID_TXN_STATE {
+            answer.with("ErrorCode", 0)
+        } else {
+            answer
+        })
+    };
+    Next::Ask(vec![asked.call(chain, request)], Then::new(then))
+}
+
+fn fence_code(knows_producer_fenced: bool) -> i16 {
+    if knows_producer_fenced { PRODUCER_FENCED } else { error::INVALID_PRODUCER_EPOCH }
+}
+
 fn fenced(knows_producer_fenced: bool) -> Next {
-    let code = if knows_producer_fenced { PRODUCER_FENCED } else { error::INVALID_PRODUCER_EPOCH };
+    let code = fence_code(knows_producer_fenced);
     Next::Answer(Struct::new().with("ErrorCode", code).with("ProducerId", -1).with("ProducerEpoch", -1))
 }
 
@@ -158,15 +187,20 @@ fn add_partitions(asked: &Asked, request: &Struct) -> Next {
         Ok(chain) => return Next::Pass(chain),
         Err(refusal) => refusal,
     };
-    let refused = topics.iter().filter_map(Value::as_struct).zip(&refusal.codes).map(|(topic, code)| {
+    let answer = partitions_answer(refusal.codes.iter().copied(), request);
+    refusal.answer(answer)
+}
+
+/// The answer to AddPartitionsToTxn with these errors, by topic.
+fn partitions_answer(codes: impl IntoIterator<Item = i16>, request: &Struct) -> Struct {
+    let topics = request.structs("V3AndBelowTopics").zip(codes).map(|(topic, code)| {
         let entry = |index: &Value| {
-            Struct::new().with("PartitionIndex", index.clone()).with("PartitionErrorCode", *code)
+            Struct::new().with("PartitionIndex", index.clone()).with("PartitionErrorCode", code)
         };
         let partitions: Vec<Struct> = topic.array("Partitions").iter().map(entry).collect();
         Struct::new().with("Name", topic.str("Name")).with("ResultsByPartition", partitions)
     });
-    let answer = Struct::new().with("ResultsByTopicV3AndBelow", refused.collect::<Vec<_>>());
-    refusal.answer(answer)
+    Struct::new().with("ResultsByTopicV3AndBelow", topics.collect::<Vec<_>>())
 }
 
 /// An administrator aborts a hanging transaction. Its topics must be on one chain.
@@ -208,10 +242,12 @@ fn commit_offsets(asked: &Asked, request: Struct) -> Next {
             return refusal.answer(answer);
         }
     };
-    if transactions::begins(asked.key, asked.version) {
+    // A late request of a transaction that has ended must not open another one.
+    let is_late = asked.virtual_cluster.home().commits.holders.is_idle(producer(&request));
+    if is_late || transactions::begins(asked.key, asked.version) {
         return write_offsets(asked, chain, request);
     }
-    // Always sent, because a restart forgets what was deferred. A coordinator that has the group already writes nothing.
+    // Also sent for an unknown producer, because a restart forgets what was deferred. A coordinator that has the group already writes nothing.
     let add = ["TransactionalId", "ProducerId", "ProducerEpoch", "GroupId"]
         .into_iter()
         .fold(Struct::new(), |add, field| add.with(field, request.get(field).clone()));

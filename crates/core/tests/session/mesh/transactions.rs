@@ -156,14 +156,33 @@ fn offsets_are_not_written_if_their_group_cannot_be_added_to_the_transaction() {
 }
 
 #[test]
-fn a_transaction_that_no_cluster_has_ends_here_also_when_its_end_is_retried() {
+fn a_transaction_that_no_coordinator_has_can_be_aborted_but_not_committed() {
+    for (commits, for_client) in [(false, 0), (true, INVALID_TXN_STATE)] {
+        let mut rig = rig();
+        let producer = begin_with_offsets(&mut rig);
+        rig.ask(28, 3, &offsets(producer, "apples"));
+        let sent = rig.sent_one();
+        rig.answer(&sent, &Struct::new().with("ErrorCode", 30));
+        rig.reply();
+
+        let end = Struct::new().with("TransactionalId", "tx").with("ProducerId", producer);
+        rig.ask(26, 3, &end.with("Committed", commits));
+        let sent = rig.sent_one();
+        rig.answer(&sent, &Struct::new().with("ErrorCode", INVALID_TXN_STATE));
+
+        assert_eq!(rig.reply().i16("ErrorCode"), for_client);
+    }
+}
+
+#[test]
+fn late_offsets_of_a_transaction_that_has_ended_open_no_other_one() {
     let mut rig = rig();
     let producer = begin_with_offsets(&mut rig);
-    for _ in 0..2 {
-        rig.ask(26, 3, &Struct::new().with("TransactionalId", "tx").with("ProducerId", producer));
-        assert!(rig.sent().is_empty());
-        assert_eq!(rig.reply().i16("ErrorCode"), 0);
-    }
+    end(&mut rig, producer);
+
+    rig.ask(28, 3, &offsets(producer, "apples"));
+
+    assert_eq!(rig.sent_one().key, 28);
 }
 
 #[test]
@@ -286,7 +305,7 @@ fn a_producer_whose_successor_has_another_id_is_fenced_and_cannot_take_its_place
     let mut rig = rig();
     let (_, zombie) = init(&mut rig, 7);
     init(&mut rig, 8);
-    for ((key, version), code) in [((26, 5), 90), ((26, 1), 47), ((22, 4), 90)] {
+    for ((key, version), code) in [((26, 5), 90), ((26, 1), 47), ((22, 4), 90), ((25, 3), 90)] {
         rig.ask(
             key,
             version,
@@ -295,4 +314,9 @@ fn a_producer_whose_successor_has_another_id_is_fenced_and_cannot_take_its_place
         assert!(rig.sent().is_empty());
         assert_eq!(rig.reply().i16("ErrorCode"), code);
     }
+    add(&mut rig, zombie, &["apples"]);
+    assert_eq!(added(&rig.reply()), [("apples".into(), 90)]);
+    rig.ask(28, 3, &offsets(zombie, "apples"));
+    assert_eq!(errors(8, &rig.reply()), [code("apples", 0, 47)]);
+    assert!(rig.sent().is_empty());
 }
