@@ -128,6 +128,8 @@ pub const LOOKUPS: usize = 100;
 /// Bytes that all parts of a split Fetch may answer together: parts are collected, and a client that wants more asks again.
 /// One batch may exceed it.
 pub const SPLIT_FETCH: i32 = 8 << 20;
+/// Free memory that the allocator keeps at the end of each thread's heap: the parts of two merged Fetch responses.
+pub const FREE_HEAP: i32 = 2 * SPLIT_FETCH;
 /// Group and transaction coordinators that are remembered per cluster: about 200 bytes each, so 80,000.
 pub const COORDINATORS: Bound = Bound { bytes: 16 << 20, unused: Duration::from_secs(3_600) };
 /// How long the parts of a split Fetch wait for records, in milliseconds: twice what clients wait by default (`fetch.max.wait.ms`). A Fetch

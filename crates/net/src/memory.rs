@@ -16,6 +16,7 @@ pub(crate) struct MemoryGuard {
 
 impl MemoryGuard {
     pub(crate) fn new(limit: MemoryLimit) -> Self {
+        sys::keep_large_buffers();
         let limit = limit.bytes(cgroup_memory_limit());
         PROCESS.memory_limit.set(limit.unwrap_or(0));
         Self { limit, ..Self::default() }

@@ -13,3 +13,21 @@ pub(crate) fn trim_heap() {
         malloc_trim(0);
     }
 }
+
+/// Makes glibc reuse the buffers of merged Fetch responses. By default it returns them to the kernel, and each page of the next one faults.
+/// With other C libraries it does nothing.
+pub(crate) fn keep_large_buffers() {
+    #[cfg(all(target_os = "linux", target_env = "gnu"))]
+    {
+        use pointsman_core::limits::{FREE_HEAP, SPLIT_FETCH};
+        use std::ffi::c_int;
+        const M_TRIM_THRESHOLD: c_int = -1;
+        const M_MMAP_THRESHOLD: c_int = -3;
+        // SAFETY: this is the signature in <malloc.h>. The function takes the allocator's lock, and ignores values that it cannot use.
+        unsafe extern "C" {
+            safe fn mallopt(parameter: c_int, value: c_int) -> c_int;
+        }
+        mallopt(M_MMAP_THRESHOLD, SPLIT_FETCH);
+        mallopt(M_TRIM_THRESHOLD, FREE_HEAP);
+    }
+}
