@@ -12,6 +12,9 @@
 //! and 56 times its bytes while one is decoded because text in it must change (configurations) or positions are put in (offsets of
 //! groups).
 //!
+//! A mesh keeps its list of all topics for each version of Metadata that clients use, 14 at most: 34 bytes for each partition, and as much
+//! and its name for each topic.
+//!
 //! N connections can take N times that. `max_connections` limits their number, and above `limits.memory` (by default
 //! [`MEMORY_PERCENT`] of the cgroup's limit) new clients are refused. Open connections can still grow beyond it.
 

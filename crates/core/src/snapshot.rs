@@ -20,7 +20,7 @@ use crate::{
         topology::{Slots, Topology},
     },
     config::{Address, Positions, ProduceConfig, Replication},
-    mesh::MeshState,
+    mesh::{MeshState, topic_lists::TopicLists},
     offsets::{Groups, Readers, SwitchPoint},
     passthrough::View,
     routes::Routes,
@@ -186,7 +186,7 @@ impl VirtualCluster {
                     elsewhere: others.filter_map(|(_, other)| other.seen_from_home()).collect(),
                     state: self.branches.state.clone(),
                     migrated: self.branches.migrated.clone(),
-                    each: OnceLock::new(),
+                    ..Branches::default()
                 };
                 let chain = chain.in_mesh(number, self.home());
                 Arc::new(Self {
@@ -222,6 +222,7 @@ pub struct Branches {
     elsewhere: Vec<Elsewhere>,
     each: OnceLock<Vec<Arc<VirtualCluster>>>,
     migrated: Option<Arc<Migrated>>,
+    pub(crate) topic_lists: TopicLists,
     /// What the mesh remembers. Shared between snapshots.
     pub state: Arc<MeshState>,
 }

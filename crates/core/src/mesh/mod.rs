@@ -4,6 +4,7 @@ pub(crate) mod idle_offsets;
 pub(crate) mod member;
 pub(crate) mod members;
 pub(crate) mod subscription;
+pub(crate) mod topic_lists;
 
 use crate::{Now, limits, migration::BoundReaders, routes::ChainIndex, table::Usage};
 use idle_offsets::IdleOffsets;

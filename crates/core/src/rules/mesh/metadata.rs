@@ -8,6 +8,7 @@ use super::{
 };
 use crate::{
     cluster::topology::{Topic, Topology},
+    mesh::topic_lists::TopicList,
     rules::{Context, Side, View, Views, error, k03_metadata},
     snapshot::ChainIndex,
 };
@@ -20,8 +21,8 @@ use pointsman_wire::{
 };
 use std::{collections::BTreeMap, sync::Arc};
 
-/// Bytes of a partition in a list of all topics, and of a topic without its name, at most.
-const ENTRY: usize = 34;
+/// Bytes of the fields behind `Topics`, at most.
+const BEHIND_TOPICS: usize = 8;
 
 pub(super) fn begin(asked: &Asked, request: Struct) -> Next {
     let all = match request.get("Topics") {
@@ -68,7 +69,6 @@ fn with_brokers(asked: &Asked, answer: Struct) -> Struct {
 /// What is known of a chain.
 struct Known {
     chain: ChainIndex,
-    views: Arc<Views>,
     topology: Arc<Topology>,
     /// Whether one of its clusters serves.
     is_served: bool,
@@ -80,7 +80,7 @@ fn everything(asked: &Asked, fresh: &BTreeMap<ChainIndex, Struct>) -> Option<Vec
         let branch = asked.virtual_cluster.branch(chain);
         let serving = branch.home().serving(Side::Produce);
         let topology = serving.or(branch.home().last.as_ref())?.cluster.topology.load();
-        Some(Known { chain, views: Views::new(branch.clone()), topology, is_served: serving.is_some() })
+        Some(Known { chain, topology, is_served: serving.is_some() })
     };
     let known: Vec<Known> = asked.chains().filter_map(known).collect();
     for Known { chain, topology, .. } in &known {
@@ -89,40 +89,54 @@ fn everything(asked: &Asked, fresh: &BTreeMap<ChainIndex, Struct>) -> Option<Vec
             asked.state().confirm_topics(*chain, asked.now);
         }
     }
-    let views: Vec<View> =
-        known.iter().map(|known| View::new(&known.views, ChainIndex::HOME, Side::Produce)).collect();
-    let chains: Vec<(&Known, Context<'_>)> = known
-        .iter()
-        .zip(&views)
-        .map(|(known, view)| {
-            let cx = view.context();
-            let term = cx.chain.serving(Side::Produce).or(cx.chain.last.as_ref()).unwrap_or(cx.active);
-            (known, cx.in_term(term, &known.topology))
-        })
-        .collect();
-    chains.first()?;
-    let root = with_brokers(asked, Struct::new());
-    let topics =
-        chains.iter().filter(|(known, _)| !fresh.contains_key(&known.chain)).flat_map(|(known, cx)| {
-            let shown = known.topology.topics.values().filter(|topic| asked.shows(known.chain, &topic.name));
-            shown.map(move |topic| (topic, known.is_served, cx))
-        });
-    let topics: Vec<_> = topics.collect();
+    known.first()?;
+    let pieces = Pieces::new(tables::response(3, asked.version)?, asked.version);
+    let polled = known.iter().filter(|known| !fresh.contains_key(&known.chain));
+    let lists = polled.map(|known| known.list(asked, &pieces)).collect::<Option<Vec<_>>>()?;
     let fresh = fresh.iter().flat_map(|(chain, answer)| {
         answer.structs("Topics").filter(|topic| asked.shows(*chain, topic.str("Name")))
     });
     let fresh: Vec<&Struct> = fresh.collect();
-    let pieces = Pieces::new(tables::response(3, asked.version)?, asked.version);
-    let body = pieces.root(&root, ("Topics", fresh.len() + topics.len()), &mut |fields, out| {
-        out.reserve(
-            topics.iter().map(|(topic, ..)| topic.name.len() + ENTRY * (1 + topic.partitions.len())).sum(),
-        );
+    let count = fresh.len() + lists.iter().map(|list| list.count).sum::<usize>();
+    let body = pieces.root(&with_brokers(asked, Struct::new()), ("Topics", count), &mut |fields, out| {
         fresh.iter().try_for_each(|topic| pieces.element(fields, topic, out))?;
-        topics.iter().try_for_each(|(topic, is_served, cx)| {
-            write(topic, *is_served, asked.version, &pieces, fields, cx, out)
-        })
+        out.reserve(lists.iter().map(|list| list.encoded.len()).sum::<usize>() + BEHIND_TOPICS);
+        lists.iter().for_each(|list| out.extend_from_slice(&list.encoded));
+        Ok(())
     });
     body.ok()
+}
+
+impl Known {
+    /// The topics of the chain that clients may see.
+    fn list(&self, asked: &Asked, pieces: &Pieces) -> Option<Arc<TopicList>> {
+        let of = &asked.virtual_cluster;
+        let source = (self.topology.revision, of.topic_ids.raised());
+        of.branches
+            .topic_lists
+            .get_or_encode((self.chain, asked.version), source, || self.encode(asked, pieces))
+    }
+
+    fn encode(&self, asked: &Asked, pieces: &Pieces) -> Option<TopicList> {
+        let view = View::new(
+            &Views::new(asked.virtual_cluster.branch(self.chain).clone()),
+            ChainIndex::HOME,
+            Side::Produce,
+        );
+        let cx = view.context();
+        let term = cx.chain.serving(Side::Produce).or(cx.chain.last.as_ref()).unwrap_or(cx.active);
+        let cx = cx.in_term(term, &self.topology);
+        let topics =
+            tables::response(3, asked.version)?.fields.iter().find(|field| field.name == "Topics")?;
+        let mut list = TopicList { count: 0, encoded: Vec::new() };
+        for topic in self.topology.topics.values().filter(|topic| asked.shows(self.chain, &topic.name)) {
+            write(topic, self.is_served, asked.version, pieces, topics.ty.fields(), &cx, &mut list.encoded)
+                .ok()?;
+            list.count += 1;
+        }
+        list.encoded.shrink_to_fit();
+        Some(list)
+    }
 }
 
 fn write(
