@@ -138,7 +138,9 @@ pub(super) struct Member(Call);
 
 impl Member {
     pub(super) fn of(asked: &Asked, request: &Struct, generation: &'static str) -> Option<Self> {
-        let is_member = !request.str("MemberId").is_empty() || request.i32(generation) >= 0;
+        // Old versions have no generation.
+        let has_generation = request.has(generation) && request.i32(generation) >= 0;
+        let is_member = !request.str("MemberId").is_empty() || has_generation;
         let heartbeat = Struct::new()
             .with("GroupId", request.str("GroupId"))
             .with("GenerationId", request.i32(generation))

@@ -143,6 +143,22 @@ fn a_transaction_that_begins_with_offsets_is_on_the_chain_of_their_topic() {
 }
 
 #[test]
+fn offsets_of_versions_without_a_generation_are_those_of_no_member() {
+    for version in 0..3 {
+        let mut rig = rig();
+        let producer = begin_elsewhere(&mut rig);
+        let mut request = offsets(producer, "apricots");
+        request.remove("GenerationId");
+        rig.ask(28, version, &request);
+        let add = rig.sent_one();
+
+        rig.answer(&add, &Struct::new());
+
+        assert_eq!(rig.sent_one().key, 28, "the home chain is not asked about a member");
+    }
+}
+
+#[test]
 fn offsets_are_not_written_if_their_group_cannot_be_added_to_the_transaction() {
     for (of_coordinator, for_client) in [(CONCURRENT_TRANSACTIONS, 14), (90, 47), (59, 25), (30, 30)] {
         let mut rig = rig();
