@@ -53,14 +53,20 @@ impl Place {
 
     /// Makes a cluster active, by command.
     pub fn switch(&self, to: &str) -> Result<(), String> {
-        switch(&self.binary, SocketAddr::from((Ipv4Addr::LOCALHOST, self.admin_port)), to)
+        self.run_switch(to, &[])
+    }
+
+    /// Runs `pointsman switch` with further options.
+    pub(crate) fn run_switch(&self, to: &str, options: &[&str]) -> Result<(), String> {
+        switch(&self.binary, SocketAddr::from((Ipv4Addr::LOCALHOST, self.admin_port)), to, options)
     }
 }
 
 /// Tells the instance with this admin API to make a cluster active.
-pub(crate) fn switch(binary: &Path, admin: SocketAddr, to: &str) -> Result<(), String> {
+pub(crate) fn switch(binary: &Path, admin: SocketAddr, to: &str, options: &[&str]) -> Result<(), String> {
     let output = Command::new(binary)
         .args(["switch", "--to", to, "--accept-differences", "--admin", &admin.to_string()])
+        .args(options)
         .output();
     let output = output.map_err(|e| format!("{}: {e}", binary.display()))?;
     if output.status.success() {
@@ -81,6 +87,8 @@ pub struct Spec<'a> {
     /// Whether it only forwards bytes: its brokers advertise its ports, and are probed by connecting to them, which is what can
     /// be done where they speak TLS.
     pub passthrough: bool,
+    /// Whether probes wait for 20 s, so that a busy machine causes no failover.
+    pub patient: bool,
     /// Patterns of topics, one for each cluster, which makes it a chain of its own. Empty: the clusters are one chain.
     pub routes: &'a [&'a str],
     /// Whether the clusters hold the same logs.
@@ -118,6 +126,7 @@ impl<'a> Spec<'a> {
             hold,
             log,
             passthrough: false,
+            patient: false,
             routes: &[],
             mirrored: false,
             mirrormaker: false,
@@ -233,7 +242,11 @@ impl Pointsman {
 
 pub(crate) fn config_text(place: &Place, spec: &Spec<'_>) -> String {
     let names: Vec<&str> = spec.chain.iter().map(|(name, _)| *name).collect();
-    let health = if spec.passthrough { ", health: { probe: tcp }" } else { "" };
+    let health = match (spec.passthrough, spec.patient) {
+        (true, _) => ", health: { probe: tcp }",
+        (false, true) => ", health: { timeout: 20s }",
+        (false, false) => "",
+    };
     let access = |place: usize| spec.secured.and_then(|s| s.clusters.get(place)).map_or("", String::as_str);
     let cluster = |(place, (name, bootstrap)): (usize, &(&str, String))| {
         let (servers, access) = (bootstrap.replace(',', ", "), access(place));

@@ -80,7 +80,7 @@ impl Prepared {
             .map_err(|e| format!("{}: {e}", self.subject.name()))?;
         if other.is_some() {
             // Refused until the cluster has been seen.
-            wait_for(START_LIMIT, || pointsman::switch(&self.program, way.admin, configs::BROKER))?;
+            wait_for(START_LIMIT, || pointsman::switch(&self.program, way.admin, configs::BROKER, &[]))?;
             wait_for(START_LIMIT, || running.answers(&log))?;
         }
         Ok(running)

@@ -131,11 +131,13 @@ fn spawn(binary: &Path, config: &Path, options: &[&str]) -> Result<Process, Stri
 #[cfg(feature = "launch")]
 pub fn switch(binary: &Path, admins: &[SocketAddr], to: &str) -> Result<(), String> {
     let mut admins = admins.iter().cycle();
-    wait_for(LIMIT, || match crate::pointsman::switch(binary, *admins.next().ok_or("no instance")?, to) {
-        Err(why) if !why.contains("is active already") => {
-            std::thread::sleep(Duration::from_millis(200));
-            Err(why)
+    wait_for(LIMIT, || {
+        match crate::pointsman::switch(binary, *admins.next().ok_or("no instance")?, to, &[]) {
+            Err(why) if !why.contains("is active already") => {
+                std::thread::sleep(Duration::from_millis(200));
+                Err(why)
+            }
+            _ => Ok(()),
         }
-        _ => Ok(()),
     })
 }

@@ -89,7 +89,9 @@ impl Ground {
         clusters.iter_mut().try_for_each(Cluster::wait_ready)?;
         let chain = [("primary", clusters[0].bootstrap()), ("secondary", clusters[1].bootstrap())];
         let place = Place::free(binary, brokers)?;
-        let pointsman = Pointsman::start(&place, &Spec::new(&chain, HOLD, "log"))?;
+        let pointsman = Pointsman::start(&place, &Spec { patient: true, ..Spec::new(&chain, HOLD, "log") })?;
+        // Clients are served as soon as the primary is known. The versions of the secondary count only after its first probe.
+        wait_for(LIMIT, || place.run_switch("secondary", &["--dry-run"]))?;
         Ok(Self { kafka, clusters, place, _pointsman: pointsman })
     }
 
