@@ -269,6 +269,8 @@ fn as_error_of_offsets(code: i16, version: i16) -> i16 {
         PRODUCER_FENCED => error::INVALID_PRODUCER_EPOCH,
         UNKNOWN_PRODUCER_ID => transactions::lost(ApiKey::TXN_OFFSET_COMMIT, version),
         _ if transactions::is_final(code) => code,
+        // Every client of these versions retries this error, and kafkajs no other.
+        _ if version < 2 => error::UNKNOWN_TOPIC_OR_PARTITION,
         _ => transactions::later(ApiKey::TXN_OFFSET_COMMIT),
     }
 }

@@ -160,10 +160,15 @@ fn offsets_of_versions_without_a_generation_are_those_of_no_member() {
 
 #[test]
 fn offsets_are_not_written_if_their_group_cannot_be_added_to_the_transaction() {
-    for (of_coordinator, for_client) in [(CONCURRENT_TRANSACTIONS, 14), (90, 47), (59, 25), (30, 30)] {
+    let retried = [(3, CONCURRENT_TRANSACTIONS, 14), (1, CONCURRENT_TRANSACTIONS, 3)];
+    for (version, of_coordinator, for_client) in
+        retried.into_iter().chain([(3, 90, 47), (3, 59, 25), (3, 30, 30)])
+    {
         let mut rig = rig();
         let producer = begin_with_offsets(&mut rig);
-        rig.ask(28, 3, &offsets(producer, "apples"));
+        let mut request = offsets(producer, "apples");
+        request.remove("GenerationId");
+        rig.ask(28, version, &request);
         let sent = rig.sent_one();
         rig.answer(&sent, &Struct::new().with("ErrorCode", of_coordinator));
         assert!(rig.sent().is_empty());
