@@ -29,7 +29,7 @@ use tokio::{
 const TICK: Duration = Duration::from_millis(250);
 /// Ticks between two `traffic` events.
 const TRAFFIC_TICKS: u32 = 4;
-/// Ticks between two `status` events without a new snapshot. A status compares all topics of all clusters.
+/// Ticks between two `status` events without a new snapshot.
 const STATUS_TICKS: u32 = 12;
 
 struct Events(mpsc::Receiver<Bytes>);

@@ -1,6 +1,9 @@
 //! A chain of clusters: its failover machine, its history, and what outlives its switches.
 
-use super::{cluster::ClusterMonitor, handover::Handover, one_log::ChainLogs, passthrough::Passthrough};
+use super::{
+    cluster::ClusterMonitor, comparison::Differences, handover::Handover, one_log::ChainLogs,
+    passthrough::Passthrough,
+};
 use crate::{chain_id::ChainId, clock::Clock, handle::Order, state::ChainState};
 use pointsman_core::{
     Now,
@@ -47,6 +50,7 @@ pub(crate) struct Chain {
     pub(crate) switches_by_cause: BTreeMap<Reason, u64>,
     /// Number of consumer drains by how they ended. Has every end.
     pub(crate) drains: BTreeMap<Ended, u64>,
+    pub(super) differences: Differences,
 }
 
 impl Chain {
@@ -89,6 +93,7 @@ impl Chain {
             switches_total: state.map_or(0, |s| s.switches_total),
             switches_by_cause: by_cause,
             drains: Ended::ALL.map(|ended| (ended, 0)).into(),
+            differences: Differences::default(),
         }
     }
 

@@ -1,8 +1,14 @@
 //! The status for `GET /v1/status`.
 
 use super::{
-    chain::Chain, cluster::ClusterMonitor, passthrough::broker_of, reconciler::Reconciler, shadowed::Shadows,
-    tables, virtual_cluster::VirtualCluster,
+    chain::Chain,
+    cluster::ClusterMonitor,
+    comparison::{Differences, Topologies},
+    passthrough::broker_of,
+    reconciler::Reconciler,
+    shadowed::Shadows,
+    tables,
+    virtual_cluster::VirtualCluster,
 };
 use crate::{certificates, clock::Clock};
 use pointsman_core::{
@@ -10,7 +16,7 @@ use pointsman_core::{
     clients::Who,
     cluster::{
         api_versions::{ApiVersions, compare_offers},
-        topology::{Topology, compare_topics},
+        topology::Topology,
     },
     config::{Address, RouteConfig},
     failover::Consumers,
@@ -18,13 +24,13 @@ use pointsman_core::{
     passthrough::{Slot, View},
     status::{
         AclStatus, BrokerStatus, ChainStatus, ClusterStatus, DrainingStatus, FailbackStatus,
-        FurtherChainStatus, OneLogStatus, PrincipalStatus, RouteStatus, ShadowedTopics, SlotStatus,
-        StandbyDifferences, Status, Stranded, TokenKeysStatus, VirtualClusterStatus,
+        FurtherChainStatus, OneLogStatus, PrincipalStatus, RouteStatus, ShadowedTopics, SlotStatus, Status,
+        Stranded, TokenKeysStatus, VirtualClusterStatus,
     },
 };
 use std::sync::Arc;
 
-/// Longest list of topic differences or principals.
+/// Longest list of principals.
 const LISTED: usize = 100;
 
 /// The part of the status that is found quickly. [`finish`](Self::finish) adds the rest, outside of the reconcile loop.
@@ -47,8 +53,8 @@ struct Rest {
 /// What the status of a chain still needs.
 struct ChainRest {
     stranded: Box<dyn FnOnce() -> Vec<Stranded> + Send>,
-    /// Its clusters, in order of preference.
-    topologies: Vec<(Arc<str>, Arc<Topology>)>,
+    topologies: Topologies,
+    differences: Differences,
 }
 
 impl Draft {
@@ -109,6 +115,7 @@ impl ChainRest {
         Self {
             stranded: Box::new(chain.handover.stranded()),
             topologies: members.map(|c| (c.config.name.clone(), c.shared.topology.load())).collect(),
+            differences: chain.differences.clone(),
         }
     }
 
@@ -120,7 +127,7 @@ impl ChainRest {
             one_log.unread = chain.stranded.extract_if(.., is_live).collect();
             one_log.unread.retain(|left| Some(&*left.cluster) != active);
         }
-        chain.topic_differences = differences(&self.topologies);
+        chain.topic_differences = self.differences.of(&self.topologies);
     }
 }
 
@@ -329,19 +336,4 @@ fn active(chain: &Chain) -> Option<Arc<str>> {
         None => chain.serving().cloned(),
         Some(first) => first.filter(|_| actives.all(|other| other == first)).cloned(),
     }
-}
-
-/// The topics of each standby cluster that differ from the preferred cluster. Clusters without known brokers are left
-/// out.
-fn differences(chain: &[(Arc<str>, Arc<Topology>)]) -> Vec<StandbyDifferences> {
-    let Some(((_, preferred), standbys)) = chain.split_first() else { return Vec::new() };
-    let seen = |t: &Topology| !t.brokers.is_empty();
-    let compare = |(cluster, standby): &(Arc<str>, Arc<Topology>)| {
-        let both = seen(preferred) && seen(standby);
-        let mut topics = if both { compare_topics(preferred, standby) } else { Vec::new() };
-        let total = topics.len();
-        topics.truncate(LISTED);
-        StandbyDifferences { cluster: cluster.clone(), topics, total }
-    };
-    standbys.iter().map(compare).collect()
 }

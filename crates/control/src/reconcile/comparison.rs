@@ -1,0 +1,96 @@
+//! The topics in which standby clusters differ from the preferred one.
+//!
+//! A comparison reads every topic, and an open console asks for the status every few seconds. So the result is kept until a topology changes.
+
+use pointsman_core::{
+    cluster::topology::{Topology, compare_topics},
+    status::StandbyDifferences,
+};
+use std::sync::{Arc, Mutex, PoisonError, Weak};
+
+/// Longest list of differences.
+const LISTED: usize = 100;
+
+/// The clusters of a chain, in order of preference.
+pub(super) type Topologies = Vec<(Arc<str>, Arc<Topology>)>;
+
+/// The last comparison of a chain's clusters. Clones share it.
+#[derive(Debug, Clone, Default)]
+pub(super) struct Differences(Arc<Mutex<Compared>>);
+
+#[derive(Debug, Default)]
+struct Compared {
+    /// Weak, so that they keep their addresses but not their topics.
+    topologies: Vec<Weak<Topology>>,
+    found: Vec<StandbyDifferences>,
+}
+
+impl Differences {
+    /// The differences of each standby. A cluster without known brokers has none.
+    pub(super) fn of(&self, chain: &Topologies) -> Vec<StandbyDifferences> {
+        let mut last = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let addresses = chain.iter().map(|(_, topology)| Arc::as_ptr(topology));
+        if !last.topologies.iter().map(Weak::as_ptr).eq(addresses) {
+            let topologies = chain.iter().map(|(_, topology)| Arc::downgrade(topology)).collect();
+            *last = Compared { topologies, found: compare(chain) };
+        }
+        last.found.clone()
+    }
+}
+
+fn compare(chain: &Topologies) -> Vec<StandbyDifferences> {
+    let Some(((_, preferred), standbys)) = chain.split_first() else { return Vec::new() };
+    let seen = |t: &Topology| !t.brokers.is_empty();
+    let compare = |(cluster, standby): &(Arc<str>, Arc<Topology>)| {
+        let both = seen(preferred) && seen(standby);
+        let mut topics = if both { compare_topics(preferred, standby) } else { Vec::new() };
+        let total = topics.len();
+        topics.truncate(LISTED);
+        StandbyDifferences { cluster: cluster.clone(), topics, total }
+    };
+    standbys.iter().map(compare).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use pointsman_core::{
+        Now,
+        cluster::{
+            Cluster,
+            topology::{Observation, Partition, Topic},
+        },
+    };
+
+    fn observe(cluster: &Cluster, topics: &[&str]) {
+        let topic = |name: &&str| Topic {
+            name: (*name).into(),
+            id: uuid::Uuid::nil(),
+            partitions: vec![Partition::UNKNOWN],
+        };
+        let seen = Observation {
+            cluster_id: None,
+            controller: None,
+            brokers: vec![(1, "broker:9092".parse().unwrap(), None)],
+            topics: topics.iter().map(topic).collect(),
+            all_topics: true,
+        };
+        cluster.topology.merge(&seen, Now::ZERO);
+    }
+
+    #[test]
+    fn a_change_of_either_cluster_shows_at_once() {
+        let (clusters, differences) = ([Cluster::default(), Cluster::default()], Differences::default());
+        clusters.iter().for_each(|cluster| observe(cluster, &["a"]));
+
+        let totals =
+            [(0, &["a"][..]), (0, &["a", "b"]), (0, &["a", "b"]), (1, &["a", "b"])].map(|(at, topics)| {
+                observe(&clusters[at], topics);
+                let chain =
+                    clusters.iter().map(|cluster| (cluster.name.clone(), cluster.topology.load())).collect();
+                differences.of(&chain)[0].total
+            });
+
+        assert_eq!(totals, [0, 1, 1, 0]);
+    }
+}
