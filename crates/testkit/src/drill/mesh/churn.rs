@@ -12,6 +12,9 @@ use crate::process::wait_for;
 /// A group is stable after so long without a change: two heartbeats of a classic member.
 const STABLE_NS: u64 = 6_000_000_000;
 
+/// Gaps between acknowledgements are compared over this time, with and without a failover. Groups rejoin within it.
+const GAP_WINDOW: Duration = Duration::from_secs(8);
+
 struct Run {
     /// By topic.
     producers: Vec<Driver>,
@@ -31,12 +34,11 @@ pub(super) fn run(stage: &mut Stage, options: &Options) -> Result<Vec<String>, S
     let killed = now_ns();
     stage.clusters[options.failing].kill(&(0..options.brokers).collect::<Vec<_>>());
     let dead = now_ns();
+    let after_kill = killed..idle().end;
     run.wait_read(&run.readable(stage, dead)?.0)?;
     run.wait_stable()?;
     let failover = killed..now_ns();
-    // The same time and load without a failover, for comparison.
-    thread::sleep(Duration::from_nanos(failover.end - killed));
-    let calm = failover.end..now_ns();
+    let calm = idle();
 
     run.churn(options.lasting / 2)?;
     let (readable, on_killed) = run.readable(stage, dead)?;
@@ -50,7 +52,7 @@ pub(super) fn run(stage: &mut Stage, options: &Options) -> Result<Vec<String>, S
     for (kind, group) in &run.groups {
         faults.extend(run.judge(kind, group, [&readable, &on_killed], &failover)?);
     }
-    let [during, without] = [failover, calm].map(|time| run.longest_gap_ms(&time));
+    let [during, without] = [after_kill, calm].map(|time| run.longest_gap_ms(&time));
     print(&format!(
         "Longest gap between acknowledgements on other chains: {during} ms in the failover, {without} ms without one."
     ))?;
@@ -58,6 +60,13 @@ pub(super) fn run(stage: &mut Stage, options: &Options) -> Result<Vec<String>, S
         faults.push(format!("the gap of {during} ms is more than {percent} % of {without} ms"));
     }
     Ok(faults)
+}
+
+/// Lets [`GAP_WINDOW`] pass. The drill does nothing meanwhile, because reading logs and events would take CPU time from the brokers.
+fn idle() -> Range<u64> {
+    let begun = now_ns();
+    thread::sleep(GAP_WINDOW);
+    begun..now_ns()
 }
 
 impl Run {
