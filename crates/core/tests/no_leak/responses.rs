@@ -87,7 +87,7 @@ fn configurations_show_neither_addresses_nor_real_ids() {
     let configs = [
         ("advertised.listeners", Value::Null),
         ("host.name", Value::Null),
-        ("node.id", Value::from("0")),
+        ("node.id", Value::from("876")),
         ("follower.replication.throttled.replicas", Value::from("0:0,1:1")),
         ("num.io.threads", Value::from("0:7701,1:7702")),
     ];

@@ -151,6 +151,9 @@ impl World {
             let value = no_error.then(|| 0.into());
             // Version 0 lists client metrics only.
             let metrics = (key, version, field.name) == (74, 0, "ResourceName");
+            // Clients find the configuration of a node by the name that they asked for.
+            let is_echo = face == Face::Shown && matches!(key, 32 | 33 | 44) && field.name == "ResourceName";
+            let face = if is_echo { Face::Asked } else { face };
             value
                 .or_else(|| metrics.then(|| "metrics".into()))
                 .or_else(|| face.value(key, path, field, self.virtual_topic))
