@@ -19,15 +19,18 @@ pub(crate) struct TopicList {
 /// What a list was made from: the revision of the topology, and how often topics have got new ids.
 pub(crate) type Source = (u64, u64);
 
-/// The newest list for each chain and version of Metadata.
+/// A chain, and a version of Metadata.
+type Key = (ChainIndex, i16);
+
+/// The newest list for each chain and version.
 #[derive(Debug, Default)]
-pub(crate) struct TopicLists(Mutex<HashMap<(ChainIndex, i16), (Source, Arc<TopicList>)>>);
+pub(crate) struct TopicLists(Mutex<HashMap<Key, (Source, Arc<TopicList>)>>);
 
 impl TopicLists {
     /// The list that was made from `source`. `encode` runs without the lock, so other threads do not wait for it.
     pub(crate) fn get_or_encode(
         &self,
-        key: (ChainIndex, i16),
+        key: Key,
         source: Source,
         encode: impl FnOnce() -> Option<TopicList>,
     ) -> Option<Arc<TopicList>> {
