@@ -394,7 +394,10 @@ impl Connection {
                     }
                     self.apply();
                 }
-                Intake::Collect => return,
+                Intake::Collect => {
+                    upstream.collects = true;
+                    return;
+                }
                 Intake::Stream if upstream.input.len() >= STREAM_HEAD => self.begin_stream(peer),
                 Intake::Stream => return,
                 Intake::Wait => {

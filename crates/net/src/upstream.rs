@@ -53,6 +53,8 @@ pub(crate) struct Upstream {
     up: Splice,
     /// The kernel has moved records of the last large response.
     pub(crate) spliced: bool,
+    /// The session has decided to collect the response that `input` begins with.
+    pub(crate) collects: bool,
     /// The next response has to wait for its turn. Meanwhile nothing is read.
     pub(crate) paused: bool,
     output: Requests,
@@ -77,6 +79,7 @@ impl Upstream {
             down: Splice::default(),
             up: Splice::default(),
             spliced: false,
+            collects: false,
             paused: false,
             output: Requests::default(),
             login: Login::new(is_clients),
@@ -156,6 +159,7 @@ impl Upstream {
 
     /// Takes a complete response of `len` bytes from the input. An error says why it cannot be renamed.
     pub(crate) fn take_response(&mut self, len: usize) -> Result<BytesMut, String> {
+        self.collects = false;
         let frame = self.input.split_to(len);
         match &mut self.renamer {
             Some(renamer) => renamer.response(frame),
@@ -225,7 +229,8 @@ impl Upstream {
         let stream = ready!(Self::poll_open(&mut self.state, &mut self.login, &mut self.output, cx))?;
         let room = match &self.stream {
             None if self.spliced && self.input.is_empty() => Room::Head,
-            None => Room::Response(input::missing(&self.input)),
+            None if self.collects => Room::Response(input::missing(&self.input)),
+            None => Room::Frame(input::missing(&self.input)),
             Some(_) if self.spliced => Room::Head,
             Some(_) => Room::Frame(0),
         };
@@ -243,7 +248,7 @@ impl Upstream {
             renamer.skip_response();
         }
         self.stream = Some(stream);
-        self.spliced = false;
+        (self.spliced, self.collects) = (false, false);
     }
 
     /// Whether the kernel can splice this connection.
