@@ -244,7 +244,7 @@ fn chain(chain: &Chain, reconciler: &Reconciler) -> ChainStatus {
             at_ms: reconciler.around.clock.unix_ms_at(at),
         }),
         failback_after_s: chain.machine.failback_after().map(|after| after.as_secs_f64()),
-        draining: draining(chain, reconciler.fleet.is_some()),
+        draining: draining(chain),
         drains: chain.drains.clone(),
         switches_total: chain.switches_total,
         switches_by_cause: chain.switches_by_cause.clone(),
@@ -273,14 +273,14 @@ fn principal((who, connections): (Who, u64)) -> PrincipalStatus {
     PrincipalStatus { principal: who.name, mechanism: who.by, connections }
 }
 
-fn draining(chain: &Chain, in_fleet: bool) -> Option<DrainingStatus> {
+fn draining(chain: &Chain) -> Option<DrainingStatus> {
     match chain.machine.consumers() {
         Consumers::Stay { on, leaving } => Some(DrainingStatus { cluster: on.cluster.clone(), leaving }),
-        // There the last step takes long enough for a next command to meet it.
-        Consumers::Wait if in_fleet => {
+        // Commands are refused until the last step is over, so a caller must be able to wait for it.
+        Consumers::Wait => {
             Some(DrainingStatus { cluster: chain.switches.front()?.from.as_deref()?.into(), leaving: true })
         }
-        Consumers::Together | Consumers::Wait => None,
+        Consumers::Together => None,
     }
 }
 
