@@ -134,8 +134,14 @@ impl Process {
         self.exit
     }
 
-    /// SIGKILL, without waiting for the end.
+    /// SIGKILL. Returns when the process has ended: until then it holds its ports and locks, and may write files.
     pub fn kill(&mut self) {
+        self.begin_kill();
+        let _ = self.wait_exit(Duration::from_secs(60));
+    }
+
+    /// SIGKILL without waiting, so that several processes die at once.
+    pub(crate) fn begin_kill(&mut self) {
         self.signal(Signal::KILL);
     }
 
@@ -195,7 +201,6 @@ impl Process {
 impl Drop for Process {
     fn drop(&mut self) {
         self.kill();
-        let _ = self.wait_exit(Duration::from_secs(60));
     }
 }
 

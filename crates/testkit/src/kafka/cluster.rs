@@ -141,8 +141,8 @@ impl Cluster {
 
     /// Kills brokers with SIGKILL, all at once, and waits until they are gone.
     pub fn kill(&mut self, brokers: &[usize]) {
+        self.each(brokers, Process::begin_kill);
         self.each(brokers, Process::kill);
-        self.each(brokers, |p| drop(p.wait_exit(Duration::from_secs(60))));
     }
 
     /// Freezes brokers (SIGSTOP): their connections stay open and nothing answers.
@@ -285,7 +285,7 @@ impl Cluster {
 impl Drop for Cluster {
     fn drop(&mut self) {
         for broker in self.brokers.iter_mut().flatten() {
-            broker.kill();
+            broker.begin_kill();
         }
         self.brokers.clear();
         self.zookeeper = None;
