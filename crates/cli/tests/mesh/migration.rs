@@ -17,7 +17,7 @@ use pointsman_sandbox::{
 };
 use pointsman_testkit::{kafka::free_ports, process::wait_for};
 use pointsman_wire::{Struct, Value};
-use std::{fs, process::Command, time::Duration};
+use std::{collections::HashSet, fs, process::Command, time::Duration};
 use tokio::{sync::watch, task::block_in_place};
 
 /// `orders` is on the cluster `old`, which is the primary. `new` does not have it.
@@ -147,11 +147,18 @@ fn member(ground: &Ground, group: &str) -> Consumer {
 }
 
 /// Reads the values of [`produce_until`]: each must come once, and in the order of its partition.
-async fn reads_exactly(consumer: &mut Consumer, mut received: Vec<String>, count: usize) {
+async fn reads_exactly(consumer: &mut Consumer, received: Vec<String>, count: usize) {
+    assert_in_order(read_numbers(consumer, received, count).await, count);
+}
+
+/// Reads until the last value of each partition has come.
+async fn read_numbers(consumer: &mut Consumer, mut received: Vec<String>, count: usize) -> Vec<usize> {
     let last = (count - PARTITIONS..count).map(|number| format!("live-{number}"));
     received.extend(read(consumer, &last.filter(|value| !received.contains(value)).collect()).await);
-    let mut numbers: Vec<usize> =
-        received.iter().filter_map(|value| value.strip_prefix("live-")?.parse().ok()).collect();
+    received.iter().filter_map(|value| value.strip_prefix("live-")?.parse().ok()).collect()
+}
+
+fn assert_in_order(mut numbers: Vec<usize>, count: usize) {
     let mut expected: Vec<usize> = (0..count).collect();
     [&mut numbers, &mut expected].into_iter().for_each(|all| all.sort_by_key(|number| number % PARTITIONS));
     assert_eq!(numbers, expected);
@@ -297,7 +304,13 @@ async fn after_kill_9_all_topics_are_old_or_all_are_new() {
 
     stop.send_replace(true);
     let count = producer.await.expect("all are acknowledged");
-    reads_exactly(&mut member(&ground, "late"), Vec::new(), count).await;
+    let mut numbers = read_numbers(&mut member(&ground, "late"), Vec::new(), count).await;
+    let in_logs = written(&ground.primary, TOPIC).await + written(&ground.secondary, TOPIC).await;
+    assert_eq!(i64::try_from(numbers.len()), Ok(in_logs), "each record of both clusters is read once");
+    // A batch whose acknowledgement was lost in a kill is written again if its retry comes after the next migration (docs/migration.md).
+    let mut seen = HashSet::new();
+    numbers.retain(|number| seen.insert(*number));
+    assert_in_order(numbers, count);
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
