@@ -3,6 +3,7 @@
 
 mod security {
     mod changes;
+    mod spares;
 }
 mod support;
 

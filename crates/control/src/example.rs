@@ -64,6 +64,7 @@ fn cluster(name: &str, brokers: Vec<BrokerStatus>) -> ClusterStatus {
         access: "TLS, SCRAM-SHA-512 as pointsman".into(),
         topics: 2,
         offsets_age_s: Some(0.5),
+        spare_connections: 12,
         notes,
     }
 }

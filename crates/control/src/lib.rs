@@ -36,6 +36,7 @@ pub mod replication;
 pub mod reset;
 mod rights;
 mod security_files;
+mod spares;
 pub mod state;
 mod statuses;
 pub mod tasks;

@@ -232,6 +232,11 @@ pub const FAMILIES: &[Family] = &[
                 .for_each(|(c, age)| p.sample(&[("cluster", &c.name)], age));
         },
     ),
+    family("pointsman_spare_connections", "gauge", "Connections that wait for a switch.", |i, p| {
+        for cluster in &i.status.clusters {
+            p.sample(&[("cluster", &cluster.name)], count(cluster.spare_connections));
+        }
+    }),
     family("pointsman_open_transactions", "gauge", "Transactions of clients that are open now.", |i, p| {
         chains(i, p, |chain| Some(count(chain.open_transactions)));
     }),

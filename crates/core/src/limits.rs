@@ -92,6 +92,12 @@ pub const CONNECT_TIMEOUT: Duration = Duration::from_secs(2);
 /// Deadline of TLS and a login on it: the kernel accepts for a broker that is busy, but cannot do these. An attempt that is given up costs the
 /// broker as much as one that succeeds, and the next one begins anew.
 pub const ENTRY_TIMEOUT: Duration = LOGIN_WAIT;
+/// Default of `spare_connections`: idle connections to all brokers of a standby together. With TLS each takes 16 KiB here.
+pub const SPARE_CONNECTIONS: u32 = 128;
+/// A spare connection is replaced at this age. Brokers close idle connections after 10 minutes, and load balancers from 4 minutes on.
+pub const SPARE_AGE: Duration = Duration::from_secs(200);
+/// Time between two new spare connections to a cluster. Hosted clusters limit the rate of new connections.
+pub const SPARE_PACE: Duration = Duration::from_millis(25);
 /// A request is sent behind others only if the login at the broker lasts this long for each of them. A login of 30 s is renewed with 15 s left,
 /// so it always allows the 5 requests in flight of the Java client; one of 26 minutes allows [`IN_FLIGHT`].
 pub const REQUEST_ALLOWANCE: Duration = Duration::from_secs(3);

@@ -93,6 +93,8 @@ pub struct ClusterStatus {
     pub brokers: Vec<BrokerStatus>,
     /// How Pointsman gets in: over TLS or not, and as whom.
     pub access: String,
+    /// Idle connections that have passed TLS and the login, for clients after a switch.
+    pub spare_connections: usize,
     /// Topics known.
     pub topics: usize,
     /// Seconds since the last poll of its end offsets that every broker answered; `None`: there was none.

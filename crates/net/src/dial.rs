@@ -6,8 +6,11 @@ use rustix::io::Errno;
 use std::{io, time::Duration};
 use tokio::{net::TcpStream, time::timeout};
 
-/// Connects to a broker and logs in.
+/// Connects to a broker and logs in, unless a spare connection has done that.
 pub(crate) async fn open(dialer: &Dialer, address: &Address) -> io::Result<Opened> {
+    if let Some(opened) = dialer.take_spare(address) {
+        return Ok(opened);
+    }
     let socket = dial(dialer, address, limits::CONNECT_TIMEOUT).await?;
     enter(dialer.enter(socket, address)).await
 }

@@ -84,6 +84,11 @@ impl Dialer {
         self.access()?.renaming.clone()
     }
 
+    /// Takes a connection that was opened in advance, if there is one with the right credentials.
+    pub fn take_spare(&self, address: &Address) -> Option<Opened> {
+        self.access().filter(|access| access.has_own_login_for(&self.who))?.spares.take(address)
+    }
+
     /// Connects to a broker and logs in. The caller ends the attempt after `patience`. If the login is still in progress then, the next call
     /// resumes it.
     ///

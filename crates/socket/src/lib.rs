@@ -21,7 +21,7 @@ pub mod tls;
 mod transport;
 mod unfinished;
 
-pub use access::{Access, Opened, read_secret};
+pub use access::{Access, Opened, Spares, read_secret};
 pub use connect::Connector;
 pub use descriptors::{leaves_reserve, raise_limit};
 pub use dial::Dialer;

@@ -10,6 +10,7 @@ use crate::{
     metadata::{Refreshed, Refresher},
     offsets::{LeaderCheck, Poller},
     probe::{BrokerInfo, Prober, Report},
+    spares::Keeper,
     state::ClusterState,
     tasks::Tasks,
 };
@@ -46,6 +47,7 @@ pub(crate) struct ClusterMonitor {
     pub(crate) shared: Arc<Cluster>,
     pub(crate) refresher: Refresher,
     pub(crate) poller: Poller,
+    pub(super) spares: Keeper,
     probers: BTreeMap<Address, Prober>,
     /// API versions that each broker reported last, by `host:port`. Restored after a restart.
     api_versions: BTreeMap<String, ApiVersions>,
@@ -113,6 +115,7 @@ impl ClusterMonitor {
             health,
             refresher,
             poller,
+            spares: Keeper::start(dialer.clone(), &tasks),
             probers: BTreeMap::new(),
             api_versions: state.map(|s| s.api_versions.clone()).unwrap_or_default(),
             notes: BTreeMap::new(),
@@ -150,6 +153,10 @@ impl ClusterMonitor {
             self.probers.clear();
             self.health.set_rules(config.health.clone(), self.clock.now());
         }
+    }
+
+    pub(super) fn spare_connections(&self) -> usize {
+        self.dialer.access().map_or(0, |access| access.spares.total())
     }
 
     fn watch_bootstrap(&mut self) {

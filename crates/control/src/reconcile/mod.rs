@@ -26,6 +26,7 @@ mod run;
 mod settling;
 mod shadowed;
 mod slots;
+mod spares;
 mod status;
 mod survey;
 mod tables;

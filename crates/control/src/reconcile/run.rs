@@ -86,6 +86,7 @@ impl Reconciler {
             self.step_slot_timers(at, now);
         }
         self.check_migrated_topics();
+        self.want_spares();
         self.evictions.update(now, tables::all(&self.clusters, &self.virtual_clusters, &self.chains));
         self.save_news();
         self.end_fleet_tick();

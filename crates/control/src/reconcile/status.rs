@@ -147,6 +147,7 @@ fn cluster(cluster: &ClusterMonitor, reconciler: &Reconciler, now: Now) -> Clust
         brokers,
         access: cluster.config.access.to_string(),
         offsets_age_s: cluster.shared.ends.polled().map(|at| now.saturating_sub(at).as_secs_f64()),
+        spare_connections: cluster.spare_connections(),
         topics: topology.topics.size(),
         notes,
     }

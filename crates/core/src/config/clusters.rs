@@ -20,6 +20,7 @@ const CLUSTER: Keys = Keys {
         "tls",
         "sasl",
         "credentials",
+        "spare_connections",
         "produce",
     ],
     later: &[],

@@ -9,9 +9,11 @@
 
 mod login;
 mod secrets;
+mod spares;
 mod tokens;
 
 pub use secrets::read as read_secret;
+pub use spares::Spares;
 
 use crate::{connect::Connector, encrypt::encrypt, error::AccessError, tls::Watched, transport::Transport};
 use login::{Login, Version};
@@ -33,6 +35,8 @@ pub struct Access {
     /// The API version of the cluster's brokers, once it is known.
     version: Version,
     pub(crate) renaming: Option<Arc<Renaming>>,
+    /// Connections that wait for a client.
+    pub spares: Spares,
 }
 
 /// A connection that accepts requests.
@@ -64,6 +68,7 @@ impl Access {
             credentials: rules.credentials.iter().map(|(name, rules)| (name.clone(), login(rules))).collect(),
             version: Version::default(),
             renaming: rules.renaming.clone(),
+            spares: Spares::default(),
         }
     }
 
@@ -75,6 +80,15 @@ impl Access {
     /// Whether a new TCP connection accepts requests without TLS and login.
     pub fn is_open(&self) -> bool {
         self.tls.is_none() && self.login.is_none()
+    }
+
+    /// Whether connections for somebody have Pointsman's own credentials.
+    pub(crate) fn has_own_login_for(&self, who: &OnBehalf) -> bool {
+        match who {
+            OnBehalf::Pointsman => true,
+            OnBehalf::Principal(name) => !self.credentials.contains_key(name),
+            OnBehalf::Client(_) => false,
+        }
     }
 
     /// The mechanism and the user of the login for a principal; `None`: there is no login.

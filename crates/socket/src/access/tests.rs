@@ -6,6 +6,7 @@ use bytes::Bytes;
 use pointsman_core::{
     auth::{
         Mechanism,
+        client::Credentials,
         login::{Outcome, Realm},
         scram::{Credential, Hash},
         users::Users,
@@ -171,4 +172,30 @@ async fn a_login_that_outlasts_its_caller_is_resumed_by_the_next_one() {
     let (opened, _) = timeout(PATIENCE, both).await.expect("no other connection is needed");
     // then
     assert_lifetime(&opened.expect("the right password"));
+}
+
+#[tokio::test]
+async fn a_spare_connection_serves_only_those_for_whom_pointsman_logs_in_as_itself() {
+    let mut rules = rules(Mechanism::Plain, "secret");
+    rules.credentials.insert("billing".into(), rules.sasl.clone().expect("a login"));
+    let (name, broker) = (Arc::<str>::from("standby"), Address { host: "127.0.0.1".into(), port: 1 });
+    let dialer = Dialer::default().of(&name);
+    dialer.set_access(name.clone(), &rules);
+    let listener = TcpListener::bind("127.0.0.1:0").await.expect("a port");
+    let add = async || {
+        let socket = TcpStream::connect(listener.local_addr().expect("bound")).await.expect("connects");
+        let opened = Opened { transport: socket.into(), lifetime: None, renaming: None };
+        dialer.access().expect("it is set").spares.add(&broker, opened);
+    };
+    let takes = |who| dialer.clone().on_behalf(who).take_spare(&broker).is_some();
+    let password = Secret::new("theirs".into());
+    let forwarded = Credentials::Password { mechanism: Mechanism::Plain, user: "audit".into(), password };
+
+    add().await;
+    assert!(!takes(OnBehalf::Principal("billing".into())), "it has credentials of its own");
+    assert!(!takes(OnBehalf::Client(forwarded.into())), "the cluster has to judge it");
+    assert!(takes(OnBehalf::Principal("audit".into())));
+    add().await;
+    dialer.set_access(name, &rules);
+    assert!(!takes(OnBehalf::Pointsman), "a reload ends those with the former credentials");
 }

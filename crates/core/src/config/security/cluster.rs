@@ -22,6 +22,8 @@ pub struct ClusterAccess {
     pub sasl: Option<ClusterSasl>,
     /// Credentials for the requests of these principals, instead of `sasl`. By name, without `User:`.
     pub credentials: BTreeMap<Arc<str>, ClusterSasl>,
+    /// Idle connections that are kept while the cluster is a standby; `None`: [`SPARE_CONNECTIONS`](crate::limits::SPARE_CONNECTIONS).
+    pub spare_connections: Option<u32>,
     /// How names change on each connection, from `as` of a route.
     pub renaming: Option<Arc<Renaming>>,
 }
@@ -43,5 +45,7 @@ pub(crate) fn read_access(table: &Table<'_>, base_dir: &Path, problems: &mut Pro
     let tls = table.get("tls").and_then(|field| read_client_tls(field, base_dir, TLS_REMEDY, problems));
     let sasl = table.get("sasl").and_then(|field| read_login(field, None, base_dir, problems));
     let credentials = read_credentials(table, sasl.as_ref(), base_dir, problems);
-    ClusterAccess { tls, sasl, credentials, renaming: None }
+    let spare_connections =
+        table.get("spare_connections").and_then(|field| field.integer(0..=4096, problems));
+    ClusterAccess { tls, sasl, credentials, spare_connections, renaming: None }
 }
