@@ -195,11 +195,6 @@ impl Driver {
         &self.client
     }
 
-    /// The process id.
-    pub fn pid(&self) -> u32 {
-        self.process.id()
-    }
-
     /// What it does.
     pub fn mode(&self) -> Mode {
         self.mode

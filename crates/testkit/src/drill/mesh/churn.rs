@@ -19,6 +19,8 @@ struct Run {
     /// By topic.
     producers: Vec<Driver>,
     groups: Vec<(&'static Kind, Driver)>,
+    /// Producers that write to the other chains' clusters without Pointsman. Their gaps are those of the machine and the brokers.
+    direct: Vec<Driver>,
     churn_file: PathBuf,
     failing: usize,
 }
@@ -52,12 +54,17 @@ pub(super) fn run(stage: &mut Stage, options: &Options) -> Result<Vec<String>, S
     for (kind, group) in &run.groups {
         faults.extend(run.judge(kind, group, [&readable, &on_killed], &failover)?);
     }
-    let [during, without] = [after_kill, calm].map(|time| run.longest_gap_ms(&time));
+    let windows = [after_kill, calm];
+    let [during, without] = windows.each_ref().map(|time| longest_gap_ms(run.other_producers(), time));
+    let [direct_during, direct_without] = windows.each_ref().map(|time| longest_gap_ms(&run.direct, time));
     print(&format!(
-        "Longest gap between acknowledgements on other chains: {during} ms in the failover, {without} ms without one."
+        "Longest gap between acknowledgements on other chains: {during} ms in the failover, {without} ms without one. \
+         Directly on their clusters: {direct_during} and {direct_without} ms."
     ))?;
-    if let Some(percent) = options.gap.filter(|percent| during * 100 > without * *percent as u64) {
-        faults.push(format!("the gap of {during} ms is more than {percent} % of {without} ms"));
+    // A pause that clients without a proxy have at the same time is not caused by Pointsman.
+    let usual = without.max(direct_during);
+    if let Some(percent) = options.gap.filter(|percent| during * 100 > usual * *percent as u64) {
+        faults.push(format!("the gap of {during} ms is more than {percent} % of {usual} ms"));
     }
     Ok(faults)
 }
@@ -75,7 +82,11 @@ impl Run {
         let groups = options.groups.iter().map(|kind| Ok((*kind, kind.start(stage, &churn_file)?)));
         let groups = groups.collect::<Result<_, String>>()?;
         let producers = TOPICS.iter().map(|(topic, _)| stage.driver(&program, Mode::Produce, "load", topic));
+        let others = (0..STANDBY).filter(|cluster| *cluster != options.failing);
         Ok(Self {
+            direct: others
+                .map(|cluster| stage.direct_producer(&program, cluster))
+                .collect::<Result<_, _>>()?,
             producers: producers.collect::<Result<_, _>>()?,
             groups,
             churn_file,
@@ -203,16 +214,18 @@ impl Run {
         Ok(faults.iter().filter_map(words).collect())
     }
 
-    /// The longest pause among the producers whose chains do not fail.
-    fn longest_gap_ms(&self, time: &Range<u64>) -> u64 {
+    /// The producers whose chains do not fail.
+    fn other_producers(&self) -> impl Iterator<Item = &Driver> {
         let others = TOPICS.iter().zip(&self.producers).filter(|((_, chain), _)| *chain != self.failing);
-        let longest = others.filter_map(|(_, producer)| {
-            let acks = acknowledged(producer);
-            acks.windows(2)
-                .filter(|pair| time.contains(&pair[1].0))
-                .map(|pair| pair[1].0.saturating_sub(pair[0].0))
-                .max()
-        });
-        longest.max().unwrap_or(0) / 1_000_000
+        others.map(|(_, producer)| producer)
     }
+}
+
+fn longest_gap_ms<'a>(producers: impl IntoIterator<Item = &'a Driver>, time: &Range<u64>) -> u64 {
+    let longest = producers.into_iter().filter_map(|producer| {
+        let acks = acknowledged(producer);
+        let within = acks.windows(2).filter(|pair| time.contains(&pair[1].0));
+        within.map(|pair| pair[1].0.saturating_sub(pair[0].0)).max()
+    });
+    longest.max().unwrap_or(0) / 1_000_000
 }

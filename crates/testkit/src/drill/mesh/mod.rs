@@ -23,8 +23,7 @@ const LIMIT: Duration = Duration::from_secs(120);
 pub fn run(options: &Options) -> Result<(), String> {
     let binary = options.binary.clone().map_or_else(build::pointsman, Ok)?;
     let binary = std::path::absolute(&binary).map_err(|e| format!("{}: {e}", binary.display()))?;
-    let mut stage =
-        Stage::start(Place::free(&binary, options.ports)?, options.brokers, options.failing, options.rate)?;
+    let mut stage = Stage::start(Place::free(&binary, options.ports)?, options)?;
     let mut faults = routes::run(&stage, &options.clients)?;
     if !options.groups.is_empty() {
         faults.extend(churn::run(&mut stage, options).unwrap_or_else(|fault| vec![fault]));

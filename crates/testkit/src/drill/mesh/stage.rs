@@ -2,6 +2,7 @@
 
 use std::collections::HashSet;
 
+use super::Options;
 use crate::clients::{Driver, DriverSpec, Event, Mode, Program};
 use crate::kafka::{Cluster, ClusterSpec, Kafka};
 use crate::pointsman::{Place, Pointsman};
@@ -14,6 +15,9 @@ pub(super) const TOPICS: [(&str, usize); 5] =
 pub(super) const UNROUTED: &str = "cherries";
 pub(super) const PARTITIONS: u32 = 6;
 
+/// With their usual small heap, brokers collect garbage every few seconds, and stand still for 100 ms or more each time.
+const RARE_COLLECTIONS: [&str; 4] = ["-Xms1g", "-Xmx1g", "-Xmn800m", "-XX:MetaspaceSize=256m"];
+
 pub(super) struct Stage {
     pub(super) proxy: Pointsman,
     pub(super) place: Place,
@@ -25,11 +29,17 @@ pub(super) struct Stage {
 
 impl Stage {
     /// The chain `failing` gets the standby.
-    pub(super) fn start(place: Place, brokers: usize, failing: usize, rate: u32) -> Result<Self, String> {
+    pub(super) fn start(place: Place, options: &Options) -> Result<Self, String> {
+        let (&Options { brokers, failing, rate, .. }, is_timed) = (options, options.gap.is_some());
         let kafka = Kafka::install()?;
         let keys = ["consumer.", "consumer.min.", "share.", "share.min."];
         let properties = keys.map(|key| (format!("group.{key}heartbeat.interval.ms"), "1000".to_owned()));
-        let spec = |name| ClusterSpec { properties: properties.to_vec(), ..ClusterSpec::new(name, brokers) };
+        let jvm_args = if is_timed { RARE_COLLECTIONS.map(String::from).to_vec() } else { Vec::new() };
+        let spec = |name| ClusterSpec {
+            properties: properties.to_vec(),
+            jvm_args: jvm_args.clone(),
+            ..ClusterSpec::new(name, brokers)
+        };
         let spawned = CLUSTERS.map(|name| Cluster::spawn(&kafka, spec(name)));
         let mut clusters = spawned.into_iter().collect::<Result<Vec<_>, _>>()?;
         let mut config =
@@ -66,6 +76,13 @@ impl Stage {
         topic: &str,
     ) -> Result<Driver, String> {
         let spec = DriverSpec::new(mode, &format!("{name}-{topic}"), &self.place.bootstrap(), topic);
+        Driver::start(program, &DriverSpec { rate: self.rate, partitions: PARTITIONS, ..spec })
+    }
+
+    /// A producer that writes to a cluster without Pointsman.
+    pub(super) fn direct_producer(&self, program: &Program, cluster: usize) -> Result<Driver, String> {
+        let (name, servers) = (format!("direct-{}", CLUSTERS[cluster]), self.clusters[cluster].bootstrap());
+        let spec = DriverSpec::new(Mode::Produce, &name, &servers, UNROUTED);
         Driver::start(program, &DriverSpec { rate: self.rate, partitions: PARTITIONS, ..spec })
     }
 
