@@ -85,10 +85,10 @@ async fn serve(config: Config, file: &Path, shown: Shown, takeover: bool) -> Res
     let running =
         Running::start_with(config, file.to_owned(), shown, opened).await.map_err(|e| e.to_string())?;
     info!("{started}");
+    service::ready();
     running
         .tasks
         .spawn(running.stop.clone().run_until_cancelled_owned(service::feed_watchdog(running.handle())));
-    service::ready();
     let (ended_by, drain) = tokio::select! {
         _ = terminate.recv() => ("SIGTERM".into(), DRAIN),
         _ = interrupt.recv() => ("SIGINT".into(), DRAIN),
