@@ -45,9 +45,16 @@ fn draining(snapshot: &Snapshot) -> Option<(&str, bool)> {
 
 /// The latest switch, once consumers have moved.
 async fn followed(control: &Control) -> SwitchStatus {
-    let over = |s: &Status| s.virtual_clusters[0].switches[0].drain.is_some();
+    let over = |s: &Status| {
+        let main = &s.virtual_clusters[0];
+        main.switches[0].drain.is_some() && main.draining.is_none()
+    };
     let status = control.until_status("a drain that is over", over).await;
-    assert!(status.virtual_clusters[0].draining.is_none());
+    let consumers = control.main().home().consumers.clone();
+    assert!(
+        matches!(consumers, Consumers::Together),
+        "the status shows a drain until its last step: {consumers:?}"
+    );
     status.virtual_clusters[0].switches[0].clone()
 }
 
