@@ -114,7 +114,7 @@ fn read_target(
             target.read_all();
             v.read_all();
             report.missed.push(format!(
-                "{name} (line {}): routes by topic are not in this version of Pointsman",
+                "{name} (line {}): routers are not converted: write `routes` by hand (docs/mesh.md)",
                 v.line
             ));
             return Ok(None);

@@ -96,10 +96,9 @@ fn what_of_kroxylicious_has_no_counterpart_at_all_is_refused_with_its_line() {
         made(ConvertFrom::Kroxylicious(file.0.clone()), None).map(|_| ()).expect_err(text)
     };
     let routed = "virtualClusters: [{ name: v, target: { router: r }, gateways: [] }]";
-    assert!(
-        of("routed", routed)
-            .contains(":1: virtualClusters: nothing of it can be carried over: v (line 1): routes by topic")
-    );
+    assert!(of("routed", routed).contains(
+        ":1: virtualClusters: nothing of it can be carried over: v (line 1): routers are not converted"
+    ));
     let apart = KROXYLICIOUS.replace("nodeStartPort: 9489", "nodeStartPort: 9600");
     assert!(
         of("apart", &apart).contains(
