@@ -144,7 +144,8 @@ impl Session {
             };
             chosen.push(number);
         }
-        if scan.no_response && !refused.is_empty() {
+        // Only a closed connection could report the error. It would also lose the records of topics that have a route.
+        if scan.no_response && groups.is_empty() {
             let detail = "a Produce request with acks=0 for a topic that does not exist".to_owned();
             return close(CloseReason::BadRequest, detail, out);
         }

@@ -88,6 +88,15 @@ fn a_request_for_nothing_but_unknown_topics_reaches_no_cluster() {
 }
 
 #[test]
+fn without_acks_a_topic_without_a_route_costs_only_its_own_records() {
+    let mut rig = mesh();
+    rig.ask(0, 9, &produce(&[("cherries", &[0]), ("apricots", &[1])], 0, None));
+    let sent = rig.sent_one();
+    assert_eq!((sent.to.chain, named(&sent)), (1, vec![at("apricots", 1)]));
+    assert!(rig.close.is_none());
+}
+
+#[test]
 fn topics_by_id_go_to_the_chain_that_has_their_name() {
     let mut rig = mesh();
     let by_id = |rig: &Rig, body: Struct| {
