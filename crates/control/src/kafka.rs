@@ -15,7 +15,7 @@ use pointsman_core::{
 };
 use pointsman_socket::{AccessError, DialError, Dialer, Opened, Transport, is_shortage};
 use pointsman_wire::{
-    Struct, Value, decode_response, encode_request,
+    ApiKey, Struct, Value, decode_response, encode_request,
     frame::{SIZE_LEN, frame_size},
     tables,
 };
@@ -26,10 +26,6 @@ use tokio::{
 };
 use uuid::Uuid;
 
-const LIST_OFFSETS: i16 = 2;
-const METADATA: i16 = 3;
-const API_VERSIONS: i16 = 18;
-const DESCRIBE_QUORUM: i16 = 55;
 const UNSUPPORTED_VERSION: i16 = 35;
 const LEADER_NOT_AVAILABLE: i16 = 5;
 const NOT_LEADER: i16 = 6;
@@ -167,8 +163,9 @@ impl Connection {
     /// # Errors
     /// There was no valid response.
     pub async fn api_versions(&mut self) -> Result<ApiVersions, CallError> {
-        let ours = tables::api(API_VERSIONS).map_or(0, |a| a.versions.max).min(4);
-        let version = self.api_versions.apis.get(&API_VERSIONS).map_or(ours, |(_, max)| ours.min(*max));
+        let ours = tables::api(ApiKey::API_VERSIONS.0).map_or(0, |a| a.versions.max).min(4);
+        let version =
+            self.api_versions.apis.get(&ApiKey::API_VERSIONS.0).map_or(ours, |(_, max)| ours.min(*max));
         let answer = match self.ask_versions(version).await? {
             Versions::Answer(answer) => answer,
             Versions::Unsupported(max) => match self.ask_versions(max.clamp(0, ours)).await? {
@@ -193,7 +190,7 @@ impl Connection {
     /// # Errors
     /// There was no valid response.
     pub async fn metadata(&mut self, all_topics: bool) -> Result<Observation, CallError> {
-        let version = self.version(METADATA)?;
+        let version = self.version(ApiKey::METADATA.0)?;
         // In version 0 an empty list means all topics.
         let topics = if all_topics && version > 0 { Value::Null } else { Value::Array(Vec::new()) };
         self.ask_metadata(version, topics, all_topics || version == 0).await
@@ -204,7 +201,7 @@ impl Connection {
     /// # Errors
     /// There was no valid response.
     pub async fn metadata_of(&mut self, topics: &[Arc<str>]) -> Result<Observation, CallError> {
-        let version = self.version(METADATA)?;
+        let version = self.version(ApiKey::METADATA.0)?;
         let topic = |name: &Arc<str>| Value::Struct(Struct::new().with("Name", &**name));
         self.ask_metadata(version, Value::Array(topics.iter().map(topic).collect()), false).await
     }
@@ -216,7 +213,7 @@ impl Connection {
         all_topics: bool,
     ) -> Result<Observation, CallError> {
         let request = Struct::new().with("Topics", topics).with("AllowAutoTopicCreation", false);
-        let answer = self.call(METADATA, version, &request).await?;
+        let answer = self.call(ApiKey::METADATA.0, version, &request).await?;
         match answer.i16("ErrorCode") {
             0 => Ok(observation(&answer, all_topics)),
             code => Err(CallError::Code(code)),
@@ -228,11 +225,11 @@ impl Connection {
     /// # Errors
     /// There was no valid response.
     pub async fn offsets(&mut self, partitions: &[Log], at: LogPlace) -> Result<Offsets, CallError> {
-        let version = self.version(LIST_OFFSETS)?;
+        let version = self.version(ApiKey::LIST_OFFSETS.0)?;
         if version == 0 {
             return Err(CallError::Protocol("ListOffsets version 0 has no offset to give".into()));
         }
-        let answer = self.call(LIST_OFFSETS, version, &offsets_request(partitions, at)).await?;
+        let answer = self.call(ApiKey::LIST_OFFSETS.0, version, &offsets_request(partitions, at)).await?;
         Ok(offsets_of(partitions, &answer))
     }
 
@@ -241,16 +238,16 @@ impl Connection {
     /// # Errors
     /// There was no valid response, or an error code. 29 and 31 mean that the credentials do not allow the request.
     pub async fn quorum_leader(&mut self) -> Result<Option<i32>, CallError> {
-        if !self.api_versions.apis.contains_key(&DESCRIBE_QUORUM) {
+        if !self.api_versions.apis.contains_key(&ApiKey::DESCRIBE_QUORUM.0) {
             return Ok(None);
         }
-        let version = self.version(DESCRIBE_QUORUM)?;
+        let version = self.version(ApiKey::DESCRIBE_QUORUM.0)?;
         let partition = Struct::new().with("PartitionIndex", 0);
         let topic = Struct::new()
             .with("TopicName", "__cluster_metadata")
             .with("Partitions", Value::Array(vec![Value::Struct(partition)]));
         let request = Struct::new().with("Topics", Value::Array(vec![Value::Struct(topic)]));
-        let answer = self.call(DESCRIBE_QUORUM, version, &request).await?;
+        let answer = self.call(ApiKey::DESCRIBE_QUORUM.0, version, &request).await?;
         let partition = answer.structs("Topics").flat_map(|t| t.structs("Partitions")).next();
         let inner = partition.map_or(0, |p| p.i16("ErrorCode"));
         match (answer.i16("ErrorCode"), inner) {
@@ -281,13 +278,13 @@ impl Connection {
         version: i16,
         request: &Struct,
     ) -> Result<Struct, CallError> {
-        let frame = self.exchange(key, version, request).await?;
-        self.decode(key, version, &frame)
+        let frame = self.exchange(ApiKey(key), version, request).await?;
+        self.decode(ApiKey(key), version, &frame)
     }
 
-    fn decode(&self, key: i16, version: i16, frame: &Bytes) -> Result<Struct, CallError> {
+    fn decode(&self, key: ApiKey, version: i16, frame: &Bytes) -> Result<Struct, CallError> {
         let (correlation, answer) =
-            decode_response(key, version, frame).map_err(|e| CallError::Protocol(e.to_string()))?;
+            decode_response(key.0, version, frame).map_err(|e| CallError::Protocol(e.to_string()))?;
         if correlation != self.correlation {
             return Err(CallError::Protocol(format!(
                 "correlation id {correlation}, expected {}",
@@ -297,12 +294,12 @@ impl Connection {
         Ok(answer)
     }
 
-    async fn exchange(&mut self, key: i16, version: i16, request: &Struct) -> Result<Bytes, CallError> {
+    async fn exchange(&mut self, key: ApiKey, version: i16, request: &Struct) -> Result<Bytes, CallError> {
         self.correlation = self.correlation.wrapping_add(1);
-        let frame = encode_request(key, version, self.correlation, Some(CLIENT), request);
+        let frame = encode_request(key.0, version, self.correlation, Some(CLIENT), request);
         let frame = frame.map_err(|e| CallError::Protocol(e.to_string()))?;
         // ApiVersions has no names, and its response may have another version than its request.
-        if self.renamer.is_some() && key != API_VERSIONS {
+        if self.renamer.is_some() && key != ApiKey::API_VERSIONS {
             return Ok(self.relay(&frame).await?.freeze().slice(SIZE_LEN..));
         }
         self.stream.write_all(&frame).await?;
@@ -345,15 +342,15 @@ impl Connection {
         let request = Struct::new()
             .with("ClientSoftwareName", CLIENT)
             .with("ClientSoftwareVersion", env!("CARGO_PKG_VERSION"));
-        let frame = self.exchange(API_VERSIONS, version, &request).await?;
+        let frame = self.exchange(ApiKey::API_VERSIONS, version, &request).await?;
         // A broker that does not support the version answers in version 0 with its own versions.
         let code = frame.get(4..6).map_or(0, |b| i16::from_be_bytes([b[0], b[1]]));
         if code == UNSUPPORTED_VERSION {
-            let answer = self.decode(API_VERSIONS, 0, &frame)?;
-            let max = parse_versions(&answer).apis.get(&API_VERSIONS).map_or(0, |(_, max)| *max);
+            let answer = self.decode(ApiKey::API_VERSIONS, 0, &frame)?;
+            let max = parse_versions(&answer).apis.get(&ApiKey::API_VERSIONS.0).map_or(0, |(_, max)| *max);
             return Ok(Versions::Unsupported(max));
         }
-        let answer = self.decode(API_VERSIONS, version, &frame)?;
+        let answer = self.decode(ApiKey::API_VERSIONS, version, &frame)?;
         if code == 0 { Ok(Versions::Answer(answer)) } else { Err(CallError::Code(code)) }
     }
 }

@@ -13,10 +13,6 @@ use pointsman_socket::Dialer;
 use pointsman_wire::{ApiKey, Struct, Value, tables};
 use std::{collections::BTreeMap, ops::RangeInclusive, sync::Arc};
 
-const LIST_GROUPS: ApiKey = ApiKey(16);
-const CREATE_TOPICS: ApiKey = ApiKey(19);
-const DESCRIBE_CONFIGS: ApiKey = ApiKey(32);
-const DESCRIBE_SHARE_GROUP_OFFSETS: ApiKey = ApiKey(90);
 const INVALID_TOPIC: i16 = 17;
 /// Errors that no retry ends: a group with members, missing rights, invalid topic settings, policies.
 const FINAL: [i16; 8] = [25, 29, 30, 31, 37, 38, 40, 44];
@@ -173,8 +169,9 @@ impl Requests {
             .with("ResourceType", TOPIC)
             .with("ResourceName", topic)
             .with("ConfigurationKeys", Value::Null);
-        let answer =
-            self.call(DESCRIBE_CONFIGS, 1..=4, Struct::new().with("Resources", vec![resource])).await?;
+        let answer = self
+            .call(ApiKey::DESCRIBE_CONFIGS, 1..=4, Struct::new().with("Resources", vec![resource]))
+            .await?;
         let setting = |of: &Struct| {
             (of.str("Name").into(), (of.str("Value").into(), of.int("ConfigSource") == SET_ON_TOPIC))
         };
@@ -203,12 +200,12 @@ impl Requests {
             .with("ReplicationFactor", replicas.and_then(|count| i16::try_from(count).ok()).unwrap_or(0))
             .with("Configs", settings);
         let request = Struct::new().with("Topics", vec![new]).with("validateOnly", validate_only);
-        self.call(CREATE_TOPICS, 2..=7, request).await.map(drop)
+        self.call(ApiKey::CREATE_TOPICS, 2..=7, request).await.map(drop)
     }
 
     /// All groups with their protocol types.
     pub(super) async fn groups(&mut self) -> Result<Vec<(String, String)>, Stop> {
-        let answer = self.call(LIST_GROUPS, 0..=5, Struct::new()).await?;
+        let answer = self.call(ApiKey::LIST_GROUPS, 0..=5, Struct::new()).await?;
         Ok(answer
             .structs("Groups")
             .map(|group| (group.str("GroupId").into(), group.str("ProtocolType").into()))
@@ -217,8 +214,9 @@ impl Requests {
 
     pub(super) async fn share_group_reads(&mut self, group: &str, topic: &str) -> Result<bool, Stop> {
         let groups = vec![Struct::new().with("GroupId", group).with("Topics", Value::Null)];
-        let answer =
-            self.call(DESCRIBE_SHARE_GROUP_OFFSETS, 0..=1, Struct::new().with("Groups", groups)).await?;
+        let answer = self
+            .call(ApiKey::DESCRIBE_SHARE_GROUP_OFFSETS, 0..=1, Struct::new().with("Groups", groups))
+            .await?;
         Ok(answer
             .structs("Groups")
             .flat_map(|group| group.structs("Topics"))

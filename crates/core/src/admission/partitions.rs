@@ -13,22 +13,20 @@ use crate::{
     rules::request::{Scan, TopicRef},
 };
 use pointsman_wire::{
+    ApiKey,
     cursor::{Cursor, Kind},
     tables::{self, produce_request},
 };
 use std::num::NonZero;
 
-const PRODUCE: i16 = 0;
-const OFFSET_FOR_LEADER_EPOCH: i16 = 23;
-
 /// Marks the partitions of a request that the client has no right to. `body`: the request's. Returns whether there are any.
-pub fn judge_partitions(key: i16, version: i16, body: &[u8], scan: &mut Scan, guard: &mut Guard) -> bool {
-    let Some(Check::Topics(operation)) = check(key) else { return false };
+pub fn judge_partitions(key: ApiKey, version: i16, body: &[u8], scan: &mut Scan, guard: &mut Guard) -> bool {
+    let Some(Check::Topics(operation)) = check(key.0) else { return false };
     // Replicas ask it too.
-    if key == OFFSET_FOR_LEADER_EPOCH && guard.has(ClusterAction, Cluster, CLUSTER) {
+    if key == ApiKey::OFFSET_FOR_LEADER_EPOCH && guard.has(ClusterAction, Cluster, CLUSTER) {
         return false;
     }
-    if key == PRODUCE && scan.partitions.iter().any(|partition| partition.transactional) {
+    if key == ApiKey::PRODUCE && scan.partitions.iter().any(|partition| partition.transactional) {
         let id = transactional_id(version, body);
         if !id.is_some_and(|id| guard.may(Write, TransactionalId, id)) {
             let code = NonZero::new(error::TRANSACTIONAL_ID);
@@ -78,7 +76,8 @@ fn refusal(topic: &TopicRef, operation: Operation, guard: &mut Guard) -> Option<
 
 /// The transactional id that a Produce request begins with. `body`: its beginning, at least up to the topics.
 pub fn transactional_id(version: i16, body: &[u8]) -> Option<&str> {
-    let event = Cursor::new(tables::request(PRODUCE, version)?, version, body.len()).next(body).ok()??;
+    let event =
+        Cursor::new(tables::request(ApiKey::PRODUCE.0, version)?, version, body.len()).next(body).ok()??;
     match event.kind {
         Kind::Text { prefix, null: false } if event.field.id == produce_request::TRANSACTIONAL_ID => {
             std::str::from_utf8(&body[event.at + usize::from(prefix)..event.at + event.len]).ok()

@@ -6,18 +6,13 @@ use super::{
     users::{User, Users},
 };
 use crate::admission::{Late, UNFINISHED};
-use pointsman_wire::value::Struct;
+use pointsman_wire::{ApiKey, value::Struct};
 use std::{
     collections::{BTreeMap, BTreeSet},
     mem::take,
     net::IpAddr,
     sync::Arc,
 };
-
-/// The key of DescribeUserScramCredentials.
-pub(crate) const DESCRIBE: i16 = 50;
-/// The key of AlterUserScramCredentials.
-pub(crate) const ALTER: i16 = 51;
 
 /// The users file cannot be read or written.
 const FILE_FAILED: i16 = -1;
@@ -39,7 +34,7 @@ type Fault = (i16, String);
 pub struct UsersRequest {
     client: String,
     host: IpAddr,
-    key: i16,
+    key: ApiKey,
     request: Struct,
     response: Struct,
     answer: Arc<Late>,
@@ -47,7 +42,7 @@ pub struct UsersRequest {
 
 impl UsersRequest {
     /// From a client, by its name and address.
-    pub(crate) fn new((client, host): (String, IpAddr), key: i16, request: Struct) -> Self {
+    pub(crate) fn new((client, host): (String, IpAddr), key: ApiKey, request: Struct) -> Self {
         Self { client, host, key, request, response: Struct::new(), answer: Arc::default() }
     }
 
@@ -68,13 +63,13 @@ impl UsersRequest {
 
     /// Whether it is to change anything.
     pub fn changes(&self) -> bool {
-        self.key == ALTER
+        self.key == ApiKey::ALTER_USER_SCRAM_CREDENTIALS
     }
 
     /// What it makes of the users, to be stored.
     pub fn apply(&mut self, users: &Users) -> Changes {
         let (changes, response) = match self.key {
-            ALTER => alter(users, &self.request),
+            ApiKey::ALTER_USER_SCRAM_CREDENTIALS => alter(users, &self.request),
             _ => (Changes::new(), describe(users, &self.request)),
         };
         self.response = response;

@@ -7,11 +7,22 @@ use std::{
 };
 
 /// Features that users know by a name, and the apis that they consist of.
-const NAMED: [(&str, &[i16]); 4] = [
-    ("client telemetry", &[71, 72]),
-    ("consumer groups of KIP-848", &[68, 69]),
-    ("share groups", &[76, 77, 78, 79, 90, 91, 92]),
-    ("streams groups", &[88, 89]),
+const NAMED: [(&str, &[ApiKey]); 4] = [
+    ("client telemetry", &[ApiKey::GET_TELEMETRY_SUBSCRIPTIONS, ApiKey::PUSH_TELEMETRY]),
+    ("consumer groups of KIP-848", &[ApiKey::CONSUMER_GROUP_HEARTBEAT, ApiKey::CONSUMER_GROUP_DESCRIBE]),
+    (
+        "share groups",
+        &[
+            ApiKey::SHARE_GROUP_HEARTBEAT,
+            ApiKey::SHARE_GROUP_DESCRIBE,
+            ApiKey::SHARE_FETCH,
+            ApiKey::SHARE_ACKNOWLEDGE,
+            ApiKey::DESCRIBE_SHARE_GROUP_OFFSETS,
+            ApiKey::ALTER_SHARE_GROUP_OFFSETS,
+            ApiKey::DELETE_SHARE_GROUP_OFFSETS,
+        ],
+    ),
+    ("streams groups", &[ApiKey::STREAMS_GROUP_HEARTBEAT, ApiKey::STREAMS_GROUP_DESCRIBE]),
 ];
 
 /// Versions and features, of a broker, a cluster, or as offered to clients.
@@ -125,7 +136,7 @@ pub fn compare_offers(members: &[(Arc<str>, ApiVersions)], ours: &ApiVersions) -
 const INTERNAL: [&str; 3] = ["metadata.version", "kraft.version", "eligible.leader.replicas.version"];
 
 fn feature(key: i16) -> String {
-    let named = NAMED.iter().find(|(_, keys)| keys.contains(&key)).map(|(name, _)| *name);
+    let named = NAMED.iter().find(|(_, keys)| keys.contains(&ApiKey(key))).map(|(name, _)| *name);
     named.or_else(|| tables::api(key).map(|api| api.name)).map_or_else(|| format!("api {key}"), Into::into)
 }
 

@@ -5,10 +5,7 @@ use super::{
     consumer_protocol::{self, Layout},
     names::{Direction, Named, Renaming},
 };
-use pointsman_wire::{Entity, Field, Message, Struct, Value};
-
-/// Its topic is the metadata log, which belongs to the whole cluster.
-const DESCRIBE_QUORUM: i16 = 55;
+use pointsman_wire::{ApiKey, Entity, Field, Message, Struct, Value};
 
 impl Renaming {
     /// Gives a request the cluster's names, or a response the client's. A response loses all entries outside the prefix.
@@ -16,10 +13,12 @@ impl Renaming {
     /// # Errors
     /// The request cannot be confined to the prefix, and must not be sent.
     pub fn rename(&self, message: &Message, body: &mut Struct) -> Result<(), String> {
-        if message.key == DESCRIBE_QUORUM {
+        let key = ApiKey(message.key);
+        // Its topic is the metadata log, which belongs to the whole cluster.
+        if key == ApiKey::DESCRIBE_QUORUM {
             return Ok(());
         }
-        let walk = Walk { renaming: self, key: message.key, direction: direction(message) };
+        let walk = Walk { renaming: self, key, direction: direction(message) };
         walk.structure(message.fields, body)
             .ok_or_else(|| format!("it has a pattern that cannot be renamed ({self})"))
     }
@@ -42,7 +41,7 @@ pub(super) fn named(field: &Field) -> Option<Named> {
 /// Each step returns `None` if its value has no equivalent on the other side.
 struct Walk<'a> {
     renaming: &'a Renaming,
-    key: i16,
+    key: ApiKey,
     direction: Direction,
 }
 
@@ -53,16 +52,19 @@ impl Walk<'_> {
 
     fn field(&self, field: &Field, of: &mut Struct) -> Option<()> {
         let named = match (self.key, field.name) {
-            // FindCoordinator. Transactional ids get the same prefix.
-            (10, "Key" | "CoordinatorKeys") => Some(Named::Group),
+            // Transactional ids get the same prefix.
+            (ApiKey::FIND_COORDINATOR, "Key" | "CoordinatorKeys") => Some(Named::Group),
             // A wildcard has another pattern type on the cluster. So all types are listed, and the mesh selects.
-            (29, "ResourceNameFilter")
+            (ApiKey::DESCRIBE_ACLS, "ResourceNameFilter")
                 if of.get(field.name).is_null() && of.int("PatternTypeFilter") > acls::ANY =>
             {
                 of.set("PatternTypeFilter", acls::ANY);
                 None
             }
-            (29..=31, "ResourceName" | "ResourceNameFilter") => {
+            (
+                ApiKey::DESCRIBE_ACLS | ApiKey::CREATE_ACLS | ApiKey::DELETE_ACLS,
+                "ResourceName" | "ResourceNameFilter",
+            ) => {
                 return acls::rename(self.renaming, self.direction, of, field.name);
             }
             // Configurations.

@@ -52,7 +52,7 @@ impl Session {
                 if let Some(frame) = self.authorize(id, frame, 4 + len, out)
                     && let Some(frame) = self.govern(id, frame, 4 + len, now, out)
                 {
-                    if self.is_about_users(key) {
+                    if self.is_about_users(ApiKey(key)) {
                         self.manage_users(id, &frame.freeze(), 4 + len, out);
                     } else if self.mesh.is_some() {
                         self.distribute(id, frame, 4 + len, now, out);

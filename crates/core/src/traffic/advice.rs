@@ -17,7 +17,13 @@ const DEFAULT_FULL: std::ops::RangeInclusive<u64> = 15_000..=16_384;
 /// Batches and Fetch responses below this size are mostly overhead.
 const SMALL: u64 = 1_000;
 /// The lowest versions that Kafka 4 accepts, by API key (KIP-896).
-const KAFKA_4: [(i16, i16); 5] = [(0, 3), (1, 4), (2, 1), (8, 2), (9, 1)];
+const KAFKA_4: [(ApiKey, i16); 5] = [
+    (ApiKey::PRODUCE, 3),
+    (ApiKey::FETCH, 4),
+    (ApiKey::LIST_OFFSETS, 1),
+    (ApiKey::OFFSET_COMMIT, 2),
+    (ApiKey::OFFSET_FETCH, 1),
+];
 /// Topics of an application whose partitions are compared, and topics of its subscription.
 const TOPICS: usize = 8;
 
@@ -151,7 +157,7 @@ impl Window {
     pub(crate) fn note_request(&mut self, key: ApiKey, version: i16) {
         self.metadata += u64::from(key == ApiKey::METADATA);
         self.commits += u64::from(key == ApiKey::OFFSET_COMMIT);
-        if KAFKA_4.iter().any(|(api, lowest)| *api == key.0 && version < *lowest) {
+        if KAFKA_4.iter().any(|(api, lowest)| *api == key && version < *lowest) {
             self.old_version = Some((key.0, version));
         }
     }

@@ -11,8 +11,6 @@ use crate::{
 use pointsman_wire::value::{Struct, Value};
 use std::collections::BTreeMap;
 
-pub(crate) const DESCRIBE: i16 = 48;
-pub(crate) const ALTER: i16 = 49;
 const KEYS: [(&str, Quantity); 2] =
     [("producer_byte_rate", Quantity::Produce), ("consumer_byte_rate", Quantity::Fetch)];
 

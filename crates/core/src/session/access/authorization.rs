@@ -125,7 +125,7 @@ impl Session {
         let Some(side) = self.exchange_of(id).map(|exchange| exchange.side) else { return Ok(()) };
         let mut guard = self.guard(&acls, side);
         let Some(exchange) = self.exchange(id) else { return Ok(()) };
-        let (key, version) = (exchange.rule.key.0, exchange.version);
+        let (key, version) = (exchange.rule.key, exchange.version);
         let refused = admission::judge_partitions(key, version, body, &mut exchange.scan, &mut guard);
         let silent = exchange.scan.no_response;
         self.note_denials(&acls, &mut guard);

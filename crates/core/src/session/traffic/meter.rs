@@ -15,7 +15,15 @@ use pointsman_wire::{ApiKey, batch::BatchHeader};
 use std::{collections::VecDeque, sync::Arc, time::Duration};
 
 /// Requests that keep a member in its group. Limits never count them.
-const MEMBERSHIP: [i16; 7] = [11, 12, 13, 14, 68, 76, 88];
+const MEMBERSHIP: [ApiKey; 7] = [
+    ApiKey::JOIN_GROUP,
+    ApiKey::HEARTBEAT,
+    ApiKey::LEAVE_GROUP,
+    ApiKey::SYNC_GROUP,
+    ApiKey::CONSUMER_GROUP_HEARTBEAT,
+    ApiKey::SHARE_GROUP_HEARTBEAT,
+    ApiKey::STREAMS_GROUP_HEARTBEAT,
+];
 
 #[derive(Debug)]
 pub(crate) struct Meter {
@@ -144,7 +152,7 @@ impl State {
             self.counted.get_or_insert_with(|| observed.connect(scope.virtual_cluster.slots.len(), now));
             observed.window(now).note_request(key, version);
         }
-        if !binding.quotas(Quantity::Requests).is_empty() && !MEMBERSHIP.contains(&key.0) {
+        if !binding.quotas(Quantity::Requests).is_empty() && !MEMBERSHIP.contains(&key) {
             // A request passes after each pause, so with many connections the debt would grow without end.
             let tokens = u64::from(binding.debt(Quantity::Requests, now) <= limits::MUTE);
             self.mute.throttle(binding.charge(Quantity::Requests, tokens, now).min(limits::MUTE), now);

@@ -24,7 +24,7 @@ use super::{
         exchange::{Asked, Exchange, State},
     },
 };
-use crate::{Now, limits, metrics::CloseReason, traffic::client_quotas};
+use crate::{Now, limits, metrics::CloseReason};
 use bytes::BytesMut;
 use pointsman_wire::{ApiKey, edit::walk_mut, header};
 use std::time::Duration;
@@ -103,7 +103,9 @@ impl Session {
         match self.exchange_of(id)?.rule.key {
             ApiKey::PRODUCE => Some(frame),
             ApiKey::FETCH => self.govern_fetch(id, frame, at, now, out),
-            ApiKey(client_quotas::DESCRIBE | client_quotas::ALTER) => self.serve_quotas(id, frame, at, out),
+            ApiKey::DESCRIBE_CLIENT_QUOTAS | ApiKey::ALTER_CLIENT_QUOTAS => {
+                self.serve_quotas(id, frame, at, out)
+            }
             _ => {
                 let frame = self.apply_policies(id, frame, at, out)?;
                 self.note_groups(id, &frame[at..]);

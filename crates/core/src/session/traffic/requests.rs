@@ -59,16 +59,16 @@ impl Session {
             .as_ref()
             .is_some_and(|realm| realm.load().admins.contains(&identity.name));
         let may_alter = is_admin || self.virtual_cluster.acls.is_some();
-        let key = self.exchange_of(id)?.rule.key.0;
+        let key = self.exchange_of(id)?.rule.key;
         self.apply_ruling(id, frame, at, out, &mut |session, request| {
             let traffic = &session.metrics.traffic;
             Ruling::Answer(match key {
-                client_quotas::DESCRIBE => client_quotas::describe(traffic, request),
+                ApiKey::DESCRIBE_CLIENT_QUOTAS => client_quotas::describe(traffic, request),
                 _ if may_alter => {
                     client_quotas::alter(traffic, request, &label(session.principal().as_bytes()))
                 }
                 _ => admission::refusal(
-                    key,
+                    key.0,
                     request,
                     error::CLUSTER_AUTHORIZATION_FAILED,
                     "only `sasl.user_admins` may change quotas",
