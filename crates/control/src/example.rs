@@ -107,12 +107,8 @@ fn chain(cluster: &str) -> ChainStatus {
     }
 }
 
-/// After a failover from `primary` to `secondary`.
-pub(crate) fn status() -> Status {
-    let topic = StrandedTopic { topic: "orders".into(), records: 12, group: "billing".into() };
-    let stranded = Stranded { cluster: "primary".into(), records: 12, topics: vec![topic], topics_total: 1 };
-    let point = SwitchPointStatus { generation: 7, cluster: "secondary".into(), partitions: 6 };
-    let switch = SwitchStatus {
+fn switch(stranded: Stranded) -> SwitchStatus {
+    SwitchStatus {
         generation: 7,
         at_ms: 1_700_000_000_500,
         from: Some("primary".into()),
@@ -121,14 +117,65 @@ pub(crate) fn status() -> Status {
         reason: "primary lost quorum".into(),
         caller: Some("pointsman (alice@web-1)".into()),
         decided_in_ms: Some(250.0),
-        stranded: Some(stranded.clone()),
+        stranded: Some(stranded),
         drain: Some(DrainStatus { took_ms: 2000.0, ended: Ended::Deadline }),
         transactions: Some(WaitStatus { took_ms: 10_000.0, aborted: 1 }),
-    };
+    }
+}
+
+fn one_log_status(stranded: &Stranded) -> OneLogStatus {
+    OneLogStatus {
+        topics: 3,
+        uncopied: vec![pointsman_core::status::Uncopied {
+            from: "secondary".into(),
+            to: "tertiary".into(),
+            records: 9,
+            at_ms: 1,
+        }],
+        copy_faults: vec![pointsman_core::status::CopyFault {
+            cluster: "tertiary".into(),
+            error: "timed out".into(),
+        }],
+        left_out: vec!["primary".into()],
+        unread: vec![Stranded { cluster: "tertiary".into(), records: 5, ..stranded.clone() }],
+    }
+}
+
+fn home_chain() -> ChainStatus {
+    let topic = StrandedTopic { topic: "orders".into(), records: 12, group: "billing".into() };
+    let stranded = Stranded { cluster: "primary".into(), records: 12, topics: vec![topic], topics_total: 1 };
+    let point = SwitchPointStatus { generation: 7, cluster: "secondary".into(), partitions: 6 };
     let differences = vec![
         TopicDifference::Missing { topic: "orders".into() },
         TopicDifference::Partitions { topic: "users".into(), expected: 6, found: 3 },
     ];
+    ChainStatus {
+        chain: vec!["primary".into(), "secondary".into()],
+        active: Some("secondary".into()),
+        pinned: false,
+        open_transactions: 2,
+        switching_to: Some("primary".into()),
+        failback: Some(FailbackStatus { to: "primary".into(), in_s: 21.5, at_ms: 1_700_000_021_500 }),
+        failback_after_s: Some(30.0),
+        draining: Some(DrainingStatus { cluster: "primary".into(), leaving: true }),
+        drains: Ended::ALL.map(|e| (e, u64::from(e == Ended::Deadline))).into(),
+        switches_total: 1,
+        switches_by_cause: Reason::ALL.map(|r| (r, u64::from(r == Reason::QuorumLost))).into(),
+        switches: vec![switch(stranded.clone())],
+        one_log: Some(one_log_status(&stranded)),
+        groups_seen: 2,
+        absent_groups: AbsentGroups { total: 1, groups: vec!["shipping".into()] },
+        switch_point: Some(point),
+        stranded: vec![stranded],
+        topic_differences: vec![StandbyDifferences {
+            cluster: "secondary".into(),
+            topics: differences,
+            total: 2,
+        }],
+    }
+}
+
+fn virtual_cluster() -> VirtualClusterStatus {
     let slot = |slot, broker: Option<&str>| SlotStatus {
         slot,
         advertised: format!("kafka.example.com:{}", 9092 + slot),
@@ -144,6 +191,43 @@ pub(crate) fn status() -> Status {
         clusters: vec!["tertiary".into()],
     };
     let further = FurtherChainStatus { name: "bills".into(), status: chain("tertiary") };
+    VirtualClusterStatus {
+        name: "main".into(),
+        mode: "passthrough",
+        scope: Some(Scope::Cluster),
+        listen: "0.0.0.0:9092-9093".into(),
+        home: home_chain(),
+        routes: vec![route],
+        shadowed_topics: ShadowedTopics {
+            total: 1,
+            topics: vec![ShadowedTopic {
+                topic: "bills".into(),
+                cluster: "secondary".into(),
+                served_by: "tertiary".into(),
+            }],
+        },
+        further_chains: vec![further],
+        connections: 1,
+        principals: vec![PrincipalStatus {
+            principal: "billing".into(),
+            mechanism: "certificate",
+            connections: 1,
+        }],
+        principals_total: 1,
+        slots: vec![slot(0, Some("4@b0:9092")), slot(1, None)],
+        replication: Replication::None,
+        positions: Positions::SwitchPoint,
+        feature_differences: vec![FeatureDifferences {
+            cluster: "secondary".into(),
+            missing: ["client telemetry".into()].into(),
+        }],
+        acls: Some(AclStatus { entries: 12, fault: Some("acls.yaml cannot be read".into()) }),
+        token_keys: Some(TokenKeysStatus { known: 2, fault: Some("HTTP status 503".into()) }),
+    }
+}
+
+/// After a failover from `primary` to `secondary`.
+pub(crate) fn status() -> Status {
     Status {
         version: "0.1.0",
         generation: 7,
@@ -172,75 +256,6 @@ pub(crate) fn status() -> Status {
             limit: 1_000,
             evicted: 3,
         }],
-        virtual_clusters: vec![VirtualClusterStatus {
-            name: "main".into(),
-            mode: "passthrough",
-            scope: Some(Scope::Cluster),
-            listen: "0.0.0.0:9092-9093".into(),
-            home: ChainStatus {
-                chain: vec!["primary".into(), "secondary".into()],
-                active: Some("secondary".into()),
-                pinned: false,
-                open_transactions: 2,
-                switching_to: Some("primary".into()),
-                failback: Some(FailbackStatus { to: "primary".into(), in_s: 21.5, at_ms: 1_700_000_021_500 }),
-                failback_after_s: Some(30.0),
-                draining: Some(DrainingStatus { cluster: "primary".into(), leaving: true }),
-                drains: Ended::ALL.map(|e| (e, u64::from(e == Ended::Deadline))).into(),
-                switches_total: 1,
-                switches_by_cause: Reason::ALL.map(|r| (r, u64::from(r == Reason::QuorumLost))).into(),
-                switches: vec![switch],
-                one_log: Some(OneLogStatus {
-                    topics: 3,
-                    uncopied: vec![pointsman_core::status::Uncopied {
-                        from: "secondary".into(),
-                        to: "tertiary".into(),
-                        records: 9,
-                        at_ms: 1,
-                    }],
-                    copy_faults: vec![pointsman_core::status::CopyFault {
-                        cluster: "tertiary".into(),
-                        error: "timed out".into(),
-                    }],
-                    left_out: vec!["primary".into()],
-                    unread: vec![Stranded { cluster: "tertiary".into(), records: 5, ..stranded.clone() }],
-                }),
-                groups_seen: 2,
-                absent_groups: AbsentGroups { total: 1, groups: vec!["shipping".into()] },
-                switch_point: Some(point),
-                stranded: vec![stranded],
-                topic_differences: vec![StandbyDifferences {
-                    cluster: "secondary".into(),
-                    topics: differences,
-                    total: 2,
-                }],
-            },
-            routes: vec![route],
-            shadowed_topics: ShadowedTopics {
-                total: 1,
-                topics: vec![ShadowedTopic {
-                    topic: "bills".into(),
-                    cluster: "secondary".into(),
-                    served_by: "tertiary".into(),
-                }],
-            },
-            further_chains: vec![further],
-            connections: 1,
-            principals: vec![PrincipalStatus {
-                principal: "billing".into(),
-                mechanism: "certificate",
-                connections: 1,
-            }],
-            principals_total: 1,
-            slots: vec![slot(0, Some("4@b0:9092")), slot(1, None)],
-            replication: Replication::None,
-            positions: Positions::SwitchPoint,
-            feature_differences: vec![FeatureDifferences {
-                cluster: "secondary".into(),
-                missing: ["client telemetry".into()].into(),
-            }],
-            acls: Some(AclStatus { entries: 12, fault: Some("acls.yaml cannot be read".into()) }),
-            token_keys: Some(TokenKeysStatus { known: 2, fault: Some("HTTP status 503".into()) }),
-        }],
+        virtual_clusters: vec![virtual_cluster()],
     }
 }

@@ -2,6 +2,7 @@
 
 use super::*;
 use crate::example;
+use pointsman_core::metrics::CloseReason;
 use pointsman_testkit::{skip::skipped, tools};
 use std::{
     io::Write,
