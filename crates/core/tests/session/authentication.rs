@@ -33,7 +33,7 @@ use std::{
 
 const FAILED: i16 = 58;
 
-fn realm() -> Realm {
+pub(crate) fn realm() -> Realm {
     let mut users = Users::default();
     for name in ["alice", "bob"] {
         let user = users.0.entry(name.into()).or_default();
@@ -51,7 +51,7 @@ fn one(rig: &mut Rig) -> Reply {
 }
 
 /// The conversation as a client leads it; the last answer, or none while it is kept back.
-fn log_in(rig: &mut Rig, mechanism: Mechanism, user: &str, password: &str) -> Option<Struct> {
+pub(crate) fn log_in(rig: &mut Rig, mechanism: Mechanism, user: &str, password: &str) -> Option<Struct> {
     rig.ask(17, 1, &Struct::new().with("Mechanism", mechanism.name()));
     assert_eq!(one(rig).body.i16("ErrorCode"), 0);
     let (user, password) = (user.into(), Secret::new(password.into()));

@@ -150,15 +150,11 @@ impl Rig {
 
     fn guarded(realm: Option<RealmCell>, acls: Option<(AclsCell, &str)>) -> Self {
         let mut rig = Self::new();
-        let ruled = |(cell, text): (AclsCell, &str)| {
-            cell.store(acls::parse(text, "acls.yaml").expect("ACLs"));
-            Arc::new(cell)
-        };
         if realm.is_some() {
             rig.offered = Arc::new(rules::ours().with_logins().with_users());
         }
         let view = rig.seen(Some(first(&rig.primary)), false);
-        rig.view = Arc::new(VirtualCluster { realm: realm.map(Arc::new), acls: acls.map(ruled), ..view });
+        rig.view = Arc::new(VirtualCluster { realm: realm.map(Arc::new), acls: acls.map(filled), ..view });
         rig.reconnect();
         rig
     }
@@ -528,6 +524,12 @@ impl Rig {
     pub(crate) fn virtual_id(&self, topic: &str) -> Uuid {
         self.topic_ids.to_virtual(&self.primary.name, topic, Uuid::nil())
     }
+}
+
+/// The cell with the ACLs of this text.
+fn filled((cell, text): (AclsCell, &str)) -> Arc<AclsCell> {
+    cell.store(acls::parse(text, "acls.yaml").expect("ACLs"));
+    Arc::new(cell)
 }
 
 fn virtual_cluster(chain: Chain, topic_ids: &Arc<TopicIds>, offered: &Arc<ApiVersions>) -> VirtualCluster {

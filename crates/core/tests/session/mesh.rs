@@ -14,6 +14,7 @@ mod lists;
 mod members;
 mod metadata;
 mod partitions;
+mod rights;
 mod samples;
 mod share;
 mod switches;

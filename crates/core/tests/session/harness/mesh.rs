@@ -1,14 +1,17 @@
 //! A virtual cluster with several chains of one cluster each.
 
-use super::{Rig, first, taking_over, virtual_cluster};
+use super::{Rig, filled, first, taking_over, virtual_cluster};
 use pointsman_core::{
+    acl::AclsCell,
+    auth::login::{Realm, RealmCell},
     cluster::Cluster,
     config::Address,
     routes::Routes,
+    rules,
     session::{Output, Session},
     snapshot::{Branches, Chain, Term, VirtualCluster},
 };
-use std::sync::Arc;
+use std::{collections::BTreeSet, sync::Arc};
 
 impl Rig {
     /// A chain for each cluster, which is active.
@@ -40,15 +43,31 @@ impl Rig {
         self.adopt_mesh(self.view.chains.clone(), routes);
     }
 
-    fn adopt_mesh(&mut self, chains: Vec<Chain>, routes: Option<Arc<Routes>>) {
-        let view = VirtualCluster {
+    /// Adds logins and ACLs to a mesh. The client has a new connection, and has not logged in.
+    pub(crate) fn secure_mesh(&mut self, realm: Realm, acls: &str) {
+        self.offered = Arc::new(rules::ours().with_logins());
+        self.view = Arc::new(VirtualCluster {
+            realm: Some(Arc::new(RealmCell::new(realm, None))),
+            acls: Some(filled((AclsCell::new(BTreeSet::new(), false, None), acls))),
+            ..self.mesh_view(self.view.chains.clone(), self.view.routes.clone())
+        });
+        self.reconnect();
+    }
+
+    fn mesh_view(&self, chains: Vec<Chain>, routes: Option<Arc<Routes>>) -> VirtualCluster {
+        VirtualCluster {
+            realm: self.view.realm.clone(),
+            acls: self.view.acls.clone(),
             slots: self.view.slots.clone(),
             chains,
             routes,
             branches: Branches::new(self.view.branches.state.clone()),
             ..virtual_cluster(Chain::default(), &self.topic_ids, &self.offered)
-        };
-        self.view = Arc::new(view);
+        }
+    }
+
+    fn adopt_mesh(&mut self, chains: Vec<Chain>, routes: Option<Arc<Routes>>) {
+        self.view = Arc::new(self.mesh_view(chains, routes));
         let mut out = Output::default();
         self.session.adopt(self.view.clone(), self.now, &mut out);
         self.absorb(out);

@@ -4,6 +4,7 @@ use super::{
     c1, c2, c3,
     coordinator::{Coordinator, Partitions, decode, encode},
     groups::{commit, committed, group},
+    rights::logged_in,
 };
 use crate::{
     bodies::errors,
@@ -219,6 +220,17 @@ fn a_regular_expression_matches_routed_topics_also_new_ones() {
         client.changed.set("SubscribedTopicRegex", invalid);
         assert_eq!(world.heartbeat(&mut client), 128, "{invalid}");
     }
+}
+
+#[test]
+fn a_regular_expression_does_not_match_denied_topics() {
+    let mut world = World { rig: logged_in(group(), "alice"), ..World::new() };
+    let mut client = Client::new("m", &[]);
+    client.changed.set("SubscribedTopicRegex", ".*");
+    assert_eq!(world.step(&mut client), "apples-0 apples-1 apricots-0 apricots-1");
+    // A filtered answer is not enough: coordinators would assign partitions that the member never reads.
+    assert_eq!(world.chains[0].members["m"].topics, [Value::from("apples")]);
+    assert_eq!(world.members(), [1, 1, 0]);
 }
 
 #[test]

@@ -8,7 +8,7 @@ use crate::{
 use pointsman_core::Now;
 use pointsman_wire::value::{Struct, Value};
 
-fn names(reply: &Struct) -> Vec<String> {
+pub(super) fn names(reply: &Struct) -> Vec<String> {
     let mut names: Vec<_> = reply.structs("Topics").map(|topic| topic.str("Name").to_owned()).collect();
     names.sort_unstable();
     names
