@@ -12,7 +12,8 @@ use rcgen::{
     date_time_ymd,
 };
 use rustls::{
-    ClientConfig, RootCertStore, SupportedProtocolVersion,
+    ClientConfig, ConfigBuilder, RootCertStore, SupportedProtocolVersion,
+    client::WantsClientCert,
     crypto::ring::default_provider,
     pki_types::{CertificateDer, PrivateKeyDer},
     version::{TLS12, TLS13},
@@ -61,6 +62,26 @@ impl Authority {
     }
 
     fn client_of(&self, serial: u64, version: &'static SupportedProtocolVersion) -> Arc<ClientConfig> {
+        self.certify(serial, self.trusting(version))
+    }
+
+    /// A client that trusts this CA, and has no certificate yet.
+    fn trusting(
+        &self,
+        version: &'static SupportedProtocolVersion,
+    ) -> ConfigBuilder<ClientConfig, WantsClientCert> {
+        let mut roots = RootCertStore::empty();
+        roots.add(self.ca.der().clone()).expect("a root");
+        let config = ClientConfig::builder_with_provider(Arc::new(default_provider()));
+        config.with_protocol_versions(&[version]).expect("versions").with_root_certificates(roots)
+    }
+
+    /// Gives a client a certificate of this CA.
+    fn certify(
+        &self,
+        serial: u64,
+        config: ConfigBuilder<ClientConfig, WantsClientCert>,
+    ) -> Arc<ClientConfig> {
         let mut params = CertificateParams::default();
         params.distinguished_name = DistinguishedName::new();
         params.distinguished_name.push(DnType::OrganizationName, "Example");
@@ -70,12 +91,7 @@ impl Authority {
             .to_vec();
         params.serial_number = Some(SerialNumber::from(serial));
         let (certificate, key) = self.issue(&params);
-        let mut roots = RootCertStore::empty();
-        roots.add(self.ca.der().clone()).expect("a root");
         let key = PrivateKeyDer::try_from(key.serialize_der()).expect("a key");
-        let config = ClientConfig::builder_with_provider(Arc::new(default_provider()));
-        let config =
-            config.with_protocol_versions(&[version]).expect("versions").with_root_certificates(roots);
         Arc::new(config.with_client_auth_cert(vec![certificate.der().clone()], key).expect("a pair"))
     }
 
@@ -100,12 +116,16 @@ impl Authority {
     }
 
     fn listener(&self) -> Watched<ListenerTls> {
+        self.listener_with(ClientAuth::Required)
+    }
+
+    fn listener_with(&self, client_auth: ClientAuth) -> Watched<ListenerTls> {
         let [cert_file, key_file] = ["own.pem", "own.key"].map(|name| self.file(name));
         ListenerTls {
             cert_file,
             key_file,
             client_ca_file: Some(self.file("ca.pem")),
-            client_auth: ClientAuth::Required,
+            client_auth,
             crl_file: Some(self.file("revoked.pem")),
             principal: None,
             names: None,
@@ -206,4 +226,38 @@ async fn a_certificate_names_its_principal_by_the_rules() {
     let none = of(CertificateName::Subject, "RULE:CN=x/y/").expect_err("no rule");
     assert!(none.contains("fits \"CN=Billing,O=Example\""), "{none}");
     assert!(of(CertificateName::Email, "DEFAULT").expect_err("no name").contains("`tls.principal_from`"));
+}
+
+#[tokio::test]
+async fn a_client_without_a_certificate_connects_only_where_it_is_optional() {
+    let authority = Authority::new("optional-none");
+    for version in [&TLS13, &TLS12] {
+        let client = Arc::new(authority.trusting(version).with_no_client_auth());
+        let (_, far) = connected(&authority.listener_with(ClientAuth::Optional), &client).await;
+        assert!(far.expect("a server").peer_certificates().is_none_or(<[_]>::is_empty), "{version:?}");
+        connected(&authority.listener(), &client).await.1.expect_err("a certificate is required");
+    }
+}
+
+#[tokio::test]
+async fn an_optional_certificate_names_its_principal() {
+    let authority = Authority::new("optional-good");
+    let rules = PrincipalRules { from: CertificateName::Subject, mapping: "DEFAULT".parse().expect("rules") };
+    for version in [&TLS13, &TLS12] {
+        let listener = authority.listener_with(ClientAuth::Optional);
+        let far = connected(&listener, &authority.client_of(7, version)).await.1.expect("a server");
+        let certificate = &far.peer_certificates().expect("certificates")[0];
+        assert_eq!(principal(certificate, &rules).as_deref(), Ok("CN=Billing,O=Example"), "{version:?}");
+    }
+}
+
+#[tokio::test]
+async fn an_optional_certificate_of_a_foreign_ca_is_refused() {
+    let (authority, foreign) = (Authority::new("optional-own"), Authority::new("optional-foreign"));
+    for version in [&TLS13, &TLS12] {
+        let client = foreign.certify(7, authority.trusting(version));
+        let (_, far) = connected(&authority.listener_with(ClientAuth::Optional), &client).await;
+        let refused = far.expect_err("a foreign CA").to_string();
+        assert!(refused.contains("certificate"), "{version:?}: {refused}");
+    }
 }
