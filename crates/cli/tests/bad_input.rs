@@ -54,6 +54,23 @@ fn a_port_in_use_is_named_and_ends_the_start() {
 }
 
 #[test]
+fn a_listener_whose_certificate_cannot_be_read_is_named_and_ends_the_start() {
+    let ports = free_ports(2).expect("ports");
+    let config = format!(
+        "admin: {{ listen: 127.0.0.1:{} }}\nclusters: {{ a: {} }}\nvirtual_clusters:\n  main:\n    \
+         listen: 127.0.0.1:{}\n    chain: [a]\n    tls: {{ cert_file: missing.pem, key_file: missing.key }}\n",
+        ports[0],
+        nobody(),
+        ports[1]
+    );
+    let (code, message) = run(&config);
+    assert_eq!(code, Some(1), "{message}");
+    for words in ["virtual_clusters.main.tls.cert_file: ", "missing.pem cannot be read"] {
+        assert!(message.contains(words), "{message}");
+    }
+}
+
+#[test]
 fn a_second_instance_with_the_same_state_file_is_told_who_has_it() {
     let proxy = Proxy::start(&[("a", nobody())], &Listen::One, "");
     let line = proxy.until_logged(&["the state is in "]);
