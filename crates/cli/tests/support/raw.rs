@@ -59,10 +59,15 @@ impl Raw {
     }
 
     fn exchange(&mut self, key: i16, version: i16, body: &Struct) -> Result<Struct, String> {
+        let frame = encode_request(key, version, 1, Some("raw"), body).map_err(|e| e.to_string())?;
+        self.exchange_frame(key, version, &frame)
+    }
+
+    /// Sends any bytes on the open connection, and reads the answer of this API.
+    pub(crate) fn exchange_frame(&mut self, key: i16, version: i16, frame: &[u8]) -> Result<Struct, String> {
         let failed = |e: std::io::Error| format!("api {key} version {version}: {e}");
         let stream = self.stream.as_mut().ok_or("no connection")?;
-        let frame = encode_request(key, version, 1, Some("raw"), body).map_err(|e| e.to_string())?;
-        stream.write_all(&frame).map_err(failed)?;
+        stream.write_all(frame).map_err(failed)?;
         let mut size = [0; 4];
         stream.read_exact(&mut size).map_err(failed)?;
         let mut frame = vec![0; usize::try_from(u32::from_be_bytes(size)).map_err(|e| e.to_string())?];

@@ -17,9 +17,9 @@ use pointsman_core::{
     limits::{
         FAILED_LOGIN_PAUSE, GUESSES, KEYS_WAIT, LOGIN_WAIT, SCRAM_MIN_ITERATIONS, UNCHECKED_LOGIN_PAUSE,
     },
-    metrics::CloseReason,
+    metrics::{CloseReason, VirtualClusterMetrics},
     secret::Secret,
-    session::Peer,
+    session::{Peer, Session},
 };
 use pointsman_wire::value::{self, Struct};
 use ring::{
@@ -109,6 +109,9 @@ fn a_wrong_password_is_told_after_a_pause_and_ends_the_connection() {
         [(Mechanism::Plain, "alice"), (Mechanism::ScramSha256, "alice"), (Mechanism::Plain, "nobody")]
     {
         let mut rig = Rig::letting_in(realm());
+        let metrics = Arc::<VirtualClusterMetrics>::default();
+        let session = Session::new(rig.view.clone(), Some(0), metrics.clone());
+        rig.session = session.with_client([127, 0, 0, 1].into(), rig.now);
         assert!(log_in(&mut rig, mechanism, user, "guess").is_none());
         assert!(!rig.session.accepts() && rig.close.is_none());
         rig.wait(FAILED_LOGIN_PAUSE - MS);
@@ -116,6 +119,7 @@ fn a_wrong_password_is_told_after_a_pause_and_ends_the_connection() {
         rig.wait(MS);
         assert_eq!(one(&mut rig).body.i16("ErrorCode"), FAILED);
         assert_eq!(rig.close.map(|close| close.reason), Some(CloseReason::NotAuthenticated));
+        assert_eq!(metrics.failed_logins.value(), 1);
     }
 }
 
