@@ -5,6 +5,7 @@ mod support;
 
 use pointsman_sandbox::{Cluster, ClusterSpec};
 use pointsman_testkit::{kafka::free_ports, process::wait_for};
+use pointsman_wire::Struct;
 use std::{
     fmt::Write as _,
     fs,
@@ -14,7 +15,11 @@ use std::{
     process::{Command, Stdio},
     time::Duration,
 };
-use support::{BINARY, Proxy};
+use support::{
+    BINARY, Proxy,
+    provider::{CLIENT, Provider},
+    raw::{PASSWORD, Raw},
+};
 use tokio::task::block_in_place;
 
 const LIMIT: Duration = Duration::from_secs(180);
@@ -22,6 +27,10 @@ const LIMIT: Duration = Duration::from_secs(180);
 const WORD: &str = "hunter2";
 /// `alice:hunter2`.
 const LOGIN: &str = "YWxpY2U6aHVudGVyMg==";
+/// `pointsman:hunter2`, as a token endpoint gets it.
+const PROVIDER_LOGIN: &str = "cG9pbnRzbWFuOmh1bnRlcjI=";
+/// `https://kafka.e`, the start of a token for Amazon MSK. The token contains the session token.
+const AWS_TOKEN: &str = "aHR0cHM6Ly9rYWZrYS5l";
 /// Everything, of every library.
 const LOG: (&str, &str) = ("RUST_LOG", "trace");
 
@@ -61,7 +70,7 @@ fn everything(mut proxy: Proxy) -> String {
 /// Fails when the word is there, with its surroundings.
 fn assert_silent(what: &str, text: &str) {
     assert!(!text.is_empty(), "{what} says nothing");
-    for secret in [WORD, LOGIN] {
+    for secret in [WORD, LOGIN, PROVIDER_LOGIN, AWS_TOKEN] {
         if let Some(at) = text.find(secret) {
             let (before, after) = (text[..at].chars().rev().take(300), text[at..].chars().take(100));
             let before: String = before.collect::<Vec<char>>().into_iter().rev().collect();
@@ -77,29 +86,40 @@ async fn a_planted_secret_is_nowhere_to_be_read() {
     block_in_place(|| look_everywhere(&bootstrap));
 }
 
-fn look_everywhere(bootstrap: &str) {
-    let prepare = |directory: &Path| {
-        run(directory, &["users", "add", "billing", "-f", "users.scram"], &[], WORD);
-        run(directory, &["admins", "add", "alice", "--role", "operator", "-f", "admin.users"], &[], WORD);
-    };
-    let admin = |port: u16, dir: &Path| {
-        let dir = dir.display();
-        format!(
-            "admin: {{ listen: 127.0.0.1:{port}, users_file: {dir}/admin.users, audit_file: {dir}/audit.log }}\n"
-        )
-    };
-    // It checks passwords of clients.
+/// Writes the users `billing` and `alice`. Returns the configuration of the admin API.
+fn prepare(admin: u16, dir: &Path, password_of_billing: &str) -> String {
+    run(dir, &["users", "add", "billing", "-f", "users.scram"], &[], password_of_billing);
+    run(dir, &["admins", "add", "alice", "--role", "operator", "-f", "admin.users"], &[], WORD);
+    let dir = dir.display();
+    format!(
+        "admin: {{ listen: 127.0.0.1:{admin}, users_file: {dir}/admin.users, audit_file: {dir}/audit.log }}\n"
+    )
+}
+
+/// A process that checks the logins of clients. `sasl`: keys of its `sasl`.
+fn start_inner(bootstrap: &str, sasl: &str) -> Proxy {
     let port = free_ports(1).expect("a port")[0];
-    let inner = Proxy::start_with(&[LOG], vec![port], |own, dir| {
-        prepare(dir);
+    Proxy::start_with(&[LOG], vec![port], |own, dir| {
         format!(
-            "{}clusters: {{ primary: {{ bootstrap_servers: [{bootstrap}] }} }}\nvirtual_clusters:\n  main:\n    \
+            "{}clusters: {{ primary: {{ bootstrap_servers: [{bootstrap}], health: {{ timeout: 20s }} }} }}\n\
+             virtual_clusters:\n  main:\n    \
              listen: 127.0.0.1:{port}\n    chain: [primary]\n    authorization: allow_everything\n    \
-             sasl: {{ mechanisms: [PLAIN, SCRAM-SHA-256], users_file: {}/users.scram }}\n",
-            admin(own, dir),
+             sasl: {{ {sasl}, users_file: {}/users.scram }}\n",
+            prepare(own, dir, WORD),
             dir.display()
         )
-    });
+    })
+}
+
+/// The clusters in the status.
+fn clusters(proxy: &Proxy) -> serde_json::Value {
+    let status = get(proxy.admin, "/v1/status");
+    let body = status.split_once("\r\n\r\n").map_or("", |(_, body)| body);
+    serde_json::from_str::<serde_json::Value>(body).unwrap_or_default()["clusters"].clone()
+}
+
+fn look_everywhere(bootstrap: &str) {
+    let inner = start_inner(bootstrap, "mechanisms: [PLAIN, SCRAM-SHA-256]");
     // It has passwords from every source, one of them a wrong one.
     let sources = [
         ("text", WORD.to_owned()),
@@ -111,9 +131,8 @@ fn look_everywhere(bootstrap: &str) {
     let listen = free_ports(1).expect("a port")[0];
     let mut configuration = String::new();
     let outer = Proxy::start_with(&[LOG, ("PLANTED", WORD)], vec![listen], |own, dir| {
-        prepare(dir);
         fs::write(dir.join("planted"), WORD).expect("a writable directory");
-        configuration = format!("# {WORD}\n{}clusters:\n", admin(own, dir));
+        configuration = format!("# {WORD}\n{}clusters:\n", prepare(own, dir, WORD));
         for (number, (name, source)) in sources.iter().enumerate() {
             let mechanism = ["PLAIN", "SCRAM-SHA-256"][number % 2];
             let sasl = format!("{{ mechanism: {mechanism}, username: billing, password: {source} }}");
@@ -126,12 +145,10 @@ fn look_everywhere(bootstrap: &str) {
         configuration.clone()
     });
     let logged_in = || {
-        let status = get(outer.admin, "/v1/status");
-        let body = status.split_once("\r\n\r\n").map_or("", |(_, body)| body);
-        let status: serde_json::Value = serde_json::from_str(body).unwrap_or_default();
-        let good = (0..3).all(|at| status["clusters"][at]["quorum"] == true);
-        let refused = status["clusters"][3].to_string().contains("refuses the SCRAM-SHA-256 credentials");
-        if good && refused { Ok(()) } else { Err(status["clusters"].to_string()) }
+        let clusters = clusters(&outer);
+        let good = (0..3).all(|at| clusters[at]["quorum"] == true);
+        let refused = clusters[3].to_string().contains("refuses the SCRAM-SHA-256 credentials");
+        if good && refused { Ok(()) } else { Err(clusters.to_string()) }
     };
     wait_for(LIMIT, logged_in).unwrap_or_else(|e| panic!("{e}"));
 
@@ -168,6 +185,81 @@ fn look_everywhere(bootstrap: &str) {
     }
 
     assert!(get(outer.admin, "/v1/config").contains("[secret]"));
+    assert_silent("the audit log", &fs::read_to_string(dir.join("audit.log")).expect("an audit log"));
+    assert_silent("the outer process", &everything(outer));
+    assert_silent("the inner process", &everything(inner));
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn planted_tokens_aws_keys_and_credentials_of_principals_are_nowhere_to_be_read() {
+    let cluster = Cluster::start(ClusterSpec::new("primary", 1)).await.expect("a cluster");
+    let bootstrap = cluster.bootstrap();
+    block_in_place(|| look_for_other_secrets(&bootstrap));
+}
+
+/// A process with the word in every secret of a cluster. Only the first cluster accepts its login.
+fn start_with_other_secrets(inner: &Proxy, provider: &Provider, variables: &[(&str, &str)]) -> Proxy {
+    let listen = free_ports(1).expect("a port")[0];
+    let servers = format!("bootstrap_servers: [{}], health: {{ timeout: 20s }}", inner.bootstrap());
+    let plain = format!("sasl: {{ mechanism: PLAIN, username: billing, password: {WORD} }}");
+    let bearer = format!("{servers}, sasl: {{ mechanism: OAUTHBEARER");
+    let endpoint = format!("url: 'http://127.0.0.1:{}/token', client_id: {CLIENT}", provider.port);
+    Proxy::start_with(variables, vec![listen], |own, dir| {
+        let keys = format!(
+            "[default]\naws_access_key_id = AKIDEXAMPLE\naws_secret_access_key = {WORD}\naws_session_token = {WORD}\n"
+        );
+        fs::write(dir.join("aws"), keys).expect("a writable directory");
+        format!(
+            "{}clusters:
+  plain: {{ {servers}, {plain}, credentials: {{ 'User:billing': {{ username: audit, password: {WORD} }} }} }}
+  token: {{ {bearer}, token: {WORD} }} }}
+  endpoint: {{ {bearer}, token_endpoint: {{ {endpoint}, client_secret: {WORD} }} }} }}
+  aws-file: {{ {bearer}, aws_msk_iam: {{ region: eu-west-1, credentials: {{ file: aws }} }} }} }}
+  aws-variables: {{ {bearer}, aws_msk_iam: {{ region: eu-west-1 }} }} }}
+virtual_clusters:
+  outer:
+    listen: 127.0.0.1:{listen}
+    chain: [plain, token, endpoint, aws-file, aws-variables]
+    authorization: allow_everything
+    sasl: {{ mechanisms: [PLAIN], users_file: users.scram }}
+",
+            prepare(own, dir, PASSWORD)
+        )
+    })
+}
+
+fn look_for_other_secrets(bootstrap: &str) {
+    let provider = Provider::start(Duration::from_secs(600));
+    let keys = format!("jwks_url: 'http://127.0.0.1:{}/keys', expected_audience: kafka", provider.port);
+    let inner =
+        start_inner(bootstrap, &format!("mechanisms: [PLAIN, OAUTHBEARER], oauthbearer: {{ {keys} }}"));
+    let aws =
+        [("AWS_ACCESS_KEY_ID", "AKIDEXAMPLE"), ("AWS_SECRET_ACCESS_KEY", WORD), ("AWS_SESSION_TOKEN", WORD)];
+    let outer = start_with_other_secrets(&inner, &provider, &[&aws[..], &[LOG]].concat());
+
+    // Each secret is used and refused.
+    let refused = "refuses the OAUTHBEARER credentials";
+    outer.until(|| {
+        let clusters = clusters(&outer);
+        let mut reasons = [refused, "HTTP status 401", refused, refused].into_iter().zip(1_usize..);
+        let used = reasons.all(|(reason, at)| clusters[at].to_string().contains(reason));
+        if used && clusters[0]["quorum"] == true { Ok(()) } else { Err(clusters.to_string()) }
+    });
+    outer.until(|| {
+        let mut billing = Raw::new(outer.bootstrap().parse().expect("an address"), Some("billing"));
+        let answer = billing.call(3, 9, &Struct::new());
+        if outer.log().contains("does not let billing in") { Ok(()) } else { Err(format!("{answer:?}")) }
+    });
+
+    let (dir, address) = (&outer.scratch.0, format!("127.0.0.1:{}", outer.admin));
+    let alice = [("POINTSMAN_ADMIN", &*address), ("POINTSMAN_USER", "alice"), ("POINTSMAN_PASSWORD", WORD)];
+    let command = |args: &[&str]| run(dir, args, &[alice, aws].concat(), "");
+    assert_silent("a check", &command(&["check", "-c", "pointsman.yaml"]));
+    assert_silent("a live check", &command(&["check", "-c", "pointsman.yaml", "--live"]));
+    let configuration = fs::read_to_string(dir.join("pointsman.yaml")).expect("the configuration");
+    fs::write(dir.join("pointsman.yaml"), configuration.replace(WORD, &format!("{WORD}-{WORD}")))
+        .expect("a writable file");
+    assert_silent("a reload with other secrets", &command(&["reload"]));
     assert_silent("the audit log", &fs::read_to_string(dir.join("audit.log")).expect("an audit log"));
     assert_silent("the outer process", &everything(outer));
     assert_silent("the inner process", &everything(inner));
