@@ -7,8 +7,9 @@ use crate::{
         places as named, produce, with_data,
     },
     harness::{MS, Rig},
+    producer_ids::{id_of, produce_records, records, sound},
 };
-use pointsman_core::{limits, metrics::CloseReason};
+use pointsman_core::{chain::producer_ids::ProducerIds, limits, metrics::CloseReason};
 use pointsman_wire::value::{Struct, Value};
 
 #[test]
@@ -201,20 +202,19 @@ fn producers_of_the_home_chain_are_others_on_other_clusters() {
 fn a_batch_arrives_byte_for_byte_but_for_the_producer_and_its_checksum() {
     let mut rig = mesh();
     rig.ask(0, 9, &produce(&[("apples", &[0]), ("apricots", &[0])], -1, None));
-    for sent in rig.sent() {
-        let topic = sent.body.structs("TopicData").next().expect("a topic").clone();
-        let records = topic.structs("PartitionData").next().and_then(|p| p.bytes("Records").cloned());
-        assert_eq!(records, Some(batch(None)));
-    }
-    let producer = Some((5, 2, 9));
-    rig.ask(0, 9, &produce(&[("apricots", &[0])], -1, producer));
-    let sent = rig.sent_one();
-    let topic = sent.body.structs("TopicData").next().expect("a topic").clone();
-    let records =
-        topic.structs("PartitionData").next().and_then(|p| p.bytes("Records").cloned()).expect("records");
-    let original = batch(producer);
+    let sent = rig.sent();
+    assert_eq!(places(&sent), [(0, 1), (1, 1)]);
+    assert_eq!(sent.iter().flat_map(records).collect::<Vec<_>>(), [batch(None), batch(None)]);
+
+    let original = sound(5, 9, 0, 700);
+    rig.ask(0, 9, &produce_records(&[("apricots", &[0])], &original));
+    let arrived = records(&rig.sent_one()).remove(0);
+    // `id_of` verifies the CRC.
+    let id = id_of(&arrived);
+    assert_ne!(id, 5, "the id of the home chain");
+    assert_eq!(id, ProducerIds::new("main", 0).on_chain(1).upstream(5));
     assert_eq!(
-        (&records[..17], &records[21..43], &records[51..]),
+        (&arrived[..17], &arrived[21..43], &arrived[51..]),
         (&original[..17], &original[21..43], &original[51..])
     );
 }
