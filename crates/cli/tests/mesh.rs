@@ -191,6 +191,64 @@ fn first<'a>(of: &'a Struct, array: &str) -> &'a Struct {
     of.structs(array).next().unwrap_or_else(|| panic!("no {array} in {of:?}"))
 }
 
+/// Repeats a Metadata request for these topics until it shows these numbers of partitions. Null asks for all topics.
+async fn until_partitions(raw: &Raw, topics: Value, expected: &[(&str, usize)]) {
+    let mut shown = Vec::new();
+    let all = async {
+        while !shown
+            .iter()
+            .map(|(name, count): &(String, usize)| (name.as_str(), *count))
+            .eq(expected.iter().copied())
+        {
+            let request = Struct::new().with("Topics", topics.clone()).with("AllowAutoTopicCreation", false);
+            let answer = raw.call(3, 12, request).await;
+            let public = answer.structs("Topics").filter(|topic| !topic.str("Name").starts_with("__"));
+            shown =
+                public.map(|topic| (topic.str("Name").to_owned(), topic.array("Partitions").len())).collect();
+            shown.sort();
+        }
+    };
+    let in_time = timeout(LIMIT, all).await.is_ok();
+    assert!(in_time, "Metadata shows {shown:?}, expected {expected:?}");
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn topics_and_partitions_that_are_created_on_a_cluster_appear_without_a_reload() {
+    // given
+    let clusters = [cluster("c1", &["apples"]).await, cluster("c2", &["bananas"]).await];
+    let [c1, c2] = clusters.each_ref().map(|cluster| {
+        format!("{{ bootstrap_servers: [{}], health: {{ timeout: 20s }} }}", cluster.bootstrap())
+    });
+    let listen = free_ports(1).expect("a port")[0];
+    let text = |admin| {
+        format!(
+            "admin: {{ listen: 127.0.0.1:{admin} }}\nclusters: {{ c1: {c1}, c2: {c2} }}\nvirtual_clusters:\n  main:\n    \
+             listen: 127.0.0.1:{listen}\n    routes: [{{ topics: 'a*', chain: [c1] }}, {{ topics: 'b*', chain: [c2] }}]\n"
+        )
+    };
+    let proxy = block_in_place(|| Proxy::start_on(vec![listen], text));
+    proxy.until(|| {
+        let main = &proxy.status()["virtual_clusters"][0];
+        let active = main["active"] == "c1" && main["further_chains"][0]["active"] == "c2";
+        if active { Ok(()) } else { Err(main.to_string()) }
+    });
+    let raw = Raw::open(&ClientConfig::new([proxy.bootstrap()])).await;
+    until_partitions(&raw, Value::Null, &[("apples", 2), ("bananas", 2)]).await;
+
+    // when
+    clusters[0].create_topic("apricots", 1, 3, &[]).expect("a topic");
+    let second = Raw::open(&ClientConfig::new([clusters[1].addresses()[0].to_string()])).await;
+    let more = Struct::new().with("Name", "bananas").with("Count", 3).with("Assignments", Value::Null);
+    let grown = second.call(37, 1, Struct::new().with("Topics", vec![more]).with("TimeoutMs", 30_000)).await;
+    assert_eq!(first(&grown, "Results").i16("ErrorCode"), 0, "{grown:?}");
+
+    // then
+    let named = ["apricots", "bananas"].map(|name| Value::from(Struct::new().with("Name", name)));
+    until_partitions(&raw, Value::Array(named.to_vec()), &[("apricots", 1), ("bananas", 3)]).await;
+    // Those answers have updated the topology. Without them the list would wait for `limits::ALL_TOPICS_INTERVAL`.
+    until_partitions(&raw, Value::Null, &[("apples", 2), ("apricots", 1), ("bananas", 3)]).await;
+}
+
 /// Two tenants with one port each. The second has TLS, a standby, and the topics of another cluster under `eu.`.
 fn tenants(clusters: &[Cluster; 3]) -> (Proxy, [ClientConfig; 2]) {
     let made = rcgen::generate_simple_self_signed(vec!["127.0.0.1".into()]).expect("a certificate");
