@@ -3,7 +3,8 @@
 use crate::{
     bodies::{fetch, good, produce},
     counting::calls,
-    harness::{Rig, Sent},
+    harness::{Rig, SLOTS, Sent, cluster, primary_topics, secondary_topics},
+    mesh::routes,
 };
 use bytes::BytesMut;
 use pointsman_core::{limits::LOOKUP_WAIT, session::Output};
@@ -160,4 +161,32 @@ fn governed_traffic_takes_no_memory() {
         allocations_of(governed(), 1, 12, &fetch(places), |sent| crate::bodies::with_data(sent, 3)),
         [0; 7]
     );
+}
+
+/// Two chains. `orders` is on the one with this index.
+fn mesh(chain: usize) -> Rig {
+    let mut clusters =
+        [cluster("primary", Some(primary_topics())), cluster("secondary", Some(secondary_topics()))];
+    clusters.swap(0, chain);
+    Rig::mesh(&clusters, routes(&[("orders", chain), ("lines", 1 - chain)]), 2 * SLOTS)
+}
+
+#[test]
+fn a_produce_for_one_chain_of_a_mesh_takes_no_memory() {
+    let body = produce(&[("orders", &[0, 2])], -1, Some((7, 0, 3)));
+    let with_ids = by_id(body.clone(), "TopicData", "Name");
+    for chain in [0, 1] {
+        assert_eq!(allocations_of(mesh(chain), 0, 9, &body, good), [0; 7], "chain {chain}");
+        assert_eq!(allocations_of(mesh(chain), 0, 13, &with_ids, good), [0; 7], "chain {chain}");
+    }
+}
+
+#[test]
+fn a_fetch_for_one_chain_of_a_mesh_takes_no_memory() {
+    let body = fetch(&[("orders", &[0, 2])]);
+    let with_ids = by_id(body.clone(), "Topics", "Topic");
+    for chain in [0, 1] {
+        assert_eq!(allocations_of(mesh(chain), 1, 12, &body, good), [0; 7], "chain {chain}");
+        assert_eq!(allocations_of(mesh(chain), 1, 17, &with_ids, good), [0; 7], "chain {chain}");
+    }
 }

@@ -46,7 +46,7 @@ fn c3() -> Vec<Topic> {
     vec![topic("bananas", 0xc1, &[1], 7)]
 }
 
-fn routes(patterns: &[(&str, usize)]) -> Routes {
+pub(crate) fn routes(patterns: &[(&str, usize)]) -> Routes {
     let route = |(pattern, chain): &(&str, usize)| {
         (pattern.parse::<TopicPattern>().expect("a pattern"), ChainIndex(*chain))
     };
