@@ -53,7 +53,7 @@ fn carry_out(AdminsArgs { file, action }: &AdminsArgs) -> Result<String, String>
     }
 }
 
-/// The user with another password or token, and what is said of it.
+/// Returns the user with a new password or token, and the message to print.
 fn with(mut user: Admin, name: &str, secret: &NewSecret) -> Result<(Admin, String), String> {
     let mut random = [0; 32];
     SystemRandom::new().fill(&mut random).map_err(|_| "the system has no random numbers")?;

@@ -97,7 +97,7 @@ pub(crate) struct StatusArgs {
     pub(crate) admin: AdminArgs,
     /// Whether to ask again every second.
     pub(crate) watch: bool,
-    /// Whether to print what the API said.
+    /// Whether to print the API's response as it is.
     pub(crate) json: bool,
     /// Whether to say only if clients can be served.
     pub(crate) ready: bool,

@@ -148,7 +148,7 @@ fn count(number: usize, thing: &str) -> String {
     format!("{number} {thing}{}", if number == 1 { "" } else { "s" })
 }
 
-/// Who tells clients where to connect, and what.
+/// Describes the addresses that clients connect to, and who advertises them.
 fn describe_addresses(v: &VirtualClusterConfig) -> String {
     let Some(rules) = v.mode.passthrough() else { return format!("advertised as {}", v.advertise) };
     let alone = if rules.scope == Scope::Broker { ", each alone" } else { "" };

@@ -60,7 +60,7 @@ fn switch_off() {
     }
 }
 
-/// Said at a start of a build with `--release`, which compiles quickly and runs slowly.
+/// Logged at the start of a build with `--release`, which compiles quickly and runs slowly.
 const QUICK: &str =
     "this build is for a first look, not for speed; for production, build with --profile dist";
 
@@ -146,7 +146,7 @@ pub(crate) enum StartError {
     Audit(AuditError),
     /// The port of metrics and probes.
     Metrics(std::net::SocketAddr, io::Error),
-    /// A port that tells of a cluster's quorum.
+    /// A port that reports a cluster's quorum.
     Health(ListenError),
     /// The control plane.
     Control(control::StartError),

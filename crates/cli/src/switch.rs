@@ -137,7 +137,7 @@ fn chain_of<'a>(virtual_cluster: &'a Value, decided: &Value) -> Option<&'a Value
     list(&virtual_cluster["further_chains"]).iter().find(|chain| chain["name"] == name)
 }
 
-/// What the status says of the switch; `None`: it is still under way. The history has a switch when its cluster is active, and
+/// What the status says of the switch; `None`: it is still in progress. The history has a switch when its cluster is active, and
 /// that is after no connection uses anything older any more; consumers follow when nothing is drained.
 fn outcome(status: &str, name: &str, decided: &Value, begun: Instant) -> Option<Outcome> {
     let status: Value = serde_json::from_str(status).unwrap_or_default();

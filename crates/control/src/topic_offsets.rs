@@ -34,7 +34,7 @@ pub struct TopicOffsets {
 pub struct PartitionOffsets {
     /// Its number.
     pub partition: i32,
-    /// The offset that clients see as its end; `None`: the active cluster has not said where its log ends.
+    /// The offset that clients see as its end; `None`: the active cluster has not reported its end offset.
     pub end: Option<i64>,
     /// Its spans, in the order in which consumers read them.
     pub spans: Vec<SpanOffsets>,

@@ -1,6 +1,6 @@
 //! What it costs to let a frame pass: time and memory of the session alone, without sockets. `cargo bench -p pointsman-core`.
 //!
-//! Each line is a request and its answer, five of which are under way together, as producers have them. Times are the least of many
+//! Each line is a request and its answer, five of which are in flight together, as producers have them. Times are the least of many
 //! rounds: what else the machine does only ever adds to them.
 
 #![allow(unsafe_code, reason = "a counting allocator cannot be written without")]

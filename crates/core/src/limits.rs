@@ -74,7 +74,7 @@ pub const SPLICE_LEAST: usize = 64 << 10;
 /// Bytes of a pipe, and of one call that fills it: what Linux lets everybody have (`fs.pipe-max-size`). The more goes at once, the less
 /// often the other side is woken.
 pub const SPLICE_CHUNK: usize = 1 << 20;
-/// Pipes of the process: two file descriptors, and their bytes in the kernel's memory while they are under way. Beyond that bytes are
+/// Pipes of the process: two file descriptors, and their bytes in the kernel's memory while they are in flight. Beyond that bytes are
 /// copied.
 pub const SPLICE_PIPES: usize = 1024;
 /// Pipes that hold [`SPLICE_CHUNK`]. A pipe is lent for longer than a call only where a reader is slow, and to a slow one large
@@ -248,7 +248,7 @@ pub const LOG_SPANS: usize = 40;
 pub const MAX_STATE: usize = 128 << 20;
 /// The highest generation that can be: a number that every reader of JSON keeps exactly. At a thousand a second it takes 285,000 years.
 pub const MAX_GENERATION: u64 = (1 << 53) - 1;
-/// Members of classic groups that were heard of lately, per virtual cluster: about 250 bytes each, so 60,000. Who has been silent for so long is
+/// Members of classic groups that were recently active, per virtual cluster: about 250 bytes each, so 60,000. Who has been silent for so long is
 /// not waited for when its cluster is drained: members send a heartbeat every 3 s by default.
 pub const LIVE_MEMBERS: Bound = Bound { bytes: 16 << 20, unused: Duration::from_secs(10) };
 /// Who joined which group on which cluster, per virtual cluster: about 150 bytes for a member and 250 for a group, and names. 150,000 groups of one
@@ -275,7 +275,7 @@ pub const IDLE_OFFSETS: Bound = Bound { bytes: 64 << 20, unused: Duration::from_
 pub const MESH_TOPIC_CHANGE: Duration = Duration::from_secs(35);
 /// How long a heartbeat or a list waits for one chain of a mesh. Two rounds end before a client gives up, which is after 30 s by default.
 pub const MESH_CALL: Duration = Duration::from_secs(10);
-/// Transactional producers of a mesh that are remembered as replaced, 16 bytes each. An older one is told to abort instead of being fenced.
+/// Transactional producers of a mesh that are remembered as replaced, 16 bytes each. An older one has to abort instead of being fenced.
 pub const REPLACED_PRODUCERS: usize = 10_000;
 /// Filters in a DeleteAcls request to a mesh. Each is a request to each chain, whose answer is held until all have come.
 pub const MESH_ACL_FILTERS: usize = 100;
@@ -292,7 +292,7 @@ pub const PENDING_OFFSETS: Bound = Bound { bytes: 16 << 20, unused: Duration::fr
 /// for so long is forgotten.
 pub const TOPIC_IDS: Bound = Bound { bytes: 128 << 20, unused: Duration::from_secs(7 * 86_400) };
 /// Fetch sessions of one client connection, 8 bytes each. A client has one for each broker; the oldest one goes, and its client, if it still
-/// uses it, is told to begin a new one.
+/// uses it, has to begin a new one.
 pub const FETCH_SESSIONS: usize = 256;
 /// Bytes of log lines that wait for who reads standard error, and as many again that are being written; further lines are dropped and
 /// counted. Some 5,000 lines.
@@ -377,8 +377,8 @@ pub const MAX_LOGIN_FRAME: usize = 512 << 10;
 pub const MAX_SECRET: usize = 64 << 10;
 /// A client has so long to log in after it has connected.
 pub const LOGIN_WAIT: Duration = Duration::from_secs(10);
-/// A client is told of its login that it ends so much earlier, but not by more than half: it logs in again when up to 95 % of what it was told have
-/// passed, and on a busy machine its message is read seconds after that. Of long logins it is a fifth.
+/// The login lifetime that a client receives is shorter by this margin, but by at most half. The client logs in again after up to 95 % of that
+/// lifetime, and on a busy machine its message is read seconds later. For long logins the margin is a fifth.
 pub const REAUTH_MARGIN: Duration = Duration::from_secs(30);
 /// A refused login is answered after so long: Kafka's `connection.failed.authentication.delay.ms`.
 pub const FAILED_LOGIN_PAUSE: Duration = Duration::from_millis(100);
@@ -431,7 +431,7 @@ pub const GUESSES: u32 = 50;
 /// One more may be checked after so long: 2.5 % of a core for each address that guesses.
 pub const GUESS_INTERVAL: Duration = Duration::from_millis(200);
 /// Wrong passwords from one address, checked or not, until none from there is looked at: to compare one with a password that was right before,
-/// or to check a proof of SCRAM, costs next to nothing and tells a guesser as much.
+/// or to check a proof of SCRAM, costs next to nothing and reveals as much to a guesser.
 pub const WRONG_LOGINS: u32 = 10_000;
 /// One of them is forgotten after so long. Applications with an old password try again once a second, so only who guesses keeps others out.
 pub const WRONG_LOGIN_INTERVAL: Duration = Duration::from_millis(1);
@@ -452,7 +452,7 @@ pub const ADMIN_GUESSES: u32 = 10;
 /// One more may be checked after so long: 5 % of a core for each address that guesses, and one is checked at a time.
 pub const ADMIN_GUESS_INTERVAL: Duration = Duration::from_secs(2);
 /// Wrong passwords from one address, checked or not, until none from there is looked at, not even one that was right before: to compare with
-/// that costs nothing, and tells a guesser as much. One is forgotten each [`ADMIN_GUESS_INTERVAL`].
+/// that costs nothing, and reveals as much to a guesser. One is forgotten each [`ADMIN_GUESS_INTERVAL`].
 pub const ADMIN_WRONG: u32 = 100;
 /// Addresses and users whose refused requests are counted for the audit log: some 200 bytes each.
 pub const AUDIT_REFUSED: usize = 1_000;

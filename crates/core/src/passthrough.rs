@@ -37,7 +37,7 @@ pub enum Slot {
         /// The last switch left a cluster that had quorum: what is left on it may be drained.
         planned: bool,
     },
-    /// Nowhere for a moment, because a switch is under way.
+    /// Nowhere for a moment, because a switch is in progress.
     Wait {
         /// As in [`Slot::To`].
         planned: bool,

@@ -1,4 +1,4 @@
-//! What the data plane tells the control plane. A signal speeds a decision up; it never is one.
+//! Signals from the data plane to the control plane. A signal speeds a decision up; it never is one.
 
 use crate::config::Address;
 use std::sync::Arc;

@@ -256,7 +256,7 @@ pub struct Chain {
     pub active: Option<Term>,
     /// The newest term, also when it is over. While no cluster serves, Metadata is answered from what is known of this one.
     pub last: Option<Term>,
-    /// Without an active cluster: a switch is under way and another one follows within a moment, so requests wait for it.
+    /// Without an active cluster: a switch is in progress and another one follows within a moment, so requests wait for it.
     /// Otherwise no cluster is available, and requests are refused at once.
     pub switching: bool,
     /// The active cluster still answers the produces that are in flight, and no other request begins. A planned switch follows.

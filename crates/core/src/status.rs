@@ -322,7 +322,7 @@ pub struct TokenKeysStatus {
 pub struct AclStatus {
     /// ACLs in force.
     pub entries: usize,
-    /// Why the file cannot be used as it is now. What it said before counts.
+    /// Why the file cannot be used as it is now. Its previous content still applies.
     pub fault: Option<String>,
 }
 
@@ -405,7 +405,7 @@ pub struct FailbackStatus {
     pub at_ms: u64,
 }
 
-/// A drain under way.
+/// A drain in progress.
 #[derive(Debug, Clone, Serialize)]
 pub struct DrainingStatus {
     /// The cluster.

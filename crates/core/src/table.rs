@@ -1,8 +1,8 @@
 //! Tables that forget: what is remembered of clients and clusters, bounded by bytes and by time.
 //!
 //! Every entry weighs what it takes, names included. An entry that nobody has used for [`Bound::unused`] is removed. When the rest exceeds
-//! [`Bound::bytes`], those that have not been used for longest are evicted, and counted: [`Usage`] is what metrics and the log tell of it. Time
-//! is what [`Table::at`] was told last.
+//! [`Bound::bytes`], those that have not been used for longest are evicted, and counted: [`Usage`] has the figures for metrics and the log.
+//! Time is the last value passed to [`Table::at`].
 //!
 //! [`Kind`] lists all tables of this sort. One that clients can fill gets an entry only for what a broker has answered.
 
@@ -26,7 +26,7 @@ pub enum Kind {
     Coordinators,
     /// Where groups are on each cluster.
     GroupPositions,
-    /// Members of classic groups that were heard of lately.
+    /// Members of classic groups that were recently active.
     LiveMembers,
     /// Who joined which group on which cluster.
     GroupMembers,
@@ -268,7 +268,7 @@ impl<K: Hash + Eq, V> Table<K, V> {
         self.entries.is_empty()
     }
 
-    /// What the table tells of itself.
+    /// The table's usage counters.
     pub fn usage(&self) -> &Arc<Usage> {
         &self.usage
     }

@@ -30,7 +30,7 @@ thread_local! {
 pub(crate) enum Room {
     /// As much as possible. The value is the number of missing bytes of the first frame.
     Frame(usize),
-    /// The same, for a response that is collected. It gets its memory at once, so that it is not copied while it grows.
+    /// As much as possible of a collected response. It gets its memory at once, so that it is not copied while it grows.
     Response(usize),
     /// Little, because the next bytes are probably records, which the kernel can splice.
     Head,

@@ -29,7 +29,7 @@ async fn a_member_with_a_name_takes_its_old_place_and_waits_for_no_ghost() {
     };
     let mut gone = Consumer::start(config.clone());
     let first = timeout(LIMIT, assigned(&mut gone)).await.expect("a place");
-    // Without a farewell: the group believes that it is still there.
+    // Without a LeaveGroup, the group still lists the member.
     drop(gone);
 
     let mut back = Consumer::start(config);

@@ -1,6 +1,6 @@
 //! File descriptors: how many the process may open, and how many are reserved.
 //!
-//! The system always assigns the lowest free number. So the number of a new socket tells how many descriptors are in
+//! The system always assigns the lowest free number. So the number of a new socket shows how many descriptors are in
 //! use, without a counter.
 
 use pointsman_core::limits;

@@ -41,7 +41,7 @@ pub const HEADER_LEN: usize = 61;
 
 /// `baseOffset` and `batchLength`: what `batchLength` does not count.
 pub const LOG_OVERHEAD: usize = 12;
-/// Bytes up to and with the format, which tells how to read the rest.
+/// Bytes up to and including the format, which determines how to read the rest.
 const UP_TO_MAGIC: usize = MAGIC_AT + 1;
 
 /// `attributes`: the batch belongs to a transaction.
@@ -132,7 +132,7 @@ pub fn patch_partition_leader_epoch(batch: &mut [u8], epoch: i32) -> bool {
 }
 
 /// Overwrites `producerId`, `producerEpoch` and `baseSequence` of the batch of format 2 whose header stands at the start of `header`, and makes its CRC
-/// fit again; false when too few bytes are there. The new CRC follows from the old one and the length that the header tells: no record
+/// fit again; false when too few bytes are there. The new CRC follows from the old one and the length in the header: no record
 /// is read, and a CRC that was wrong stays wrong.
 #[must_use]
 pub fn patch_producer(header: &mut [u8], id: i64, epoch: i16, sequence: i32) -> bool {

@@ -21,7 +21,7 @@ pub(crate) enum AclsArgs {
     Check(PathBuf, About),
 }
 
-/// Who does what with what, as far as it was said.
+/// The principal, operation and resource, as far as the arguments give them.
 #[derive(Debug, Default, PartialEq, Eq)]
 pub(crate) struct About {
     pub(crate) principal: Option<String>,

@@ -12,7 +12,7 @@ pub(crate) struct OffsetsArgs {
     pub(crate) group: Option<String>,
     /// The virtual cluster.
     pub(crate) virtual_cluster: String,
-    /// Whether to print what the API said.
+    /// Whether to print the API's response as it is.
     pub(crate) json: bool,
     /// The admin API.
     pub(crate) admin: AdminArgs,

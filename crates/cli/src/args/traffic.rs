@@ -13,7 +13,7 @@ pub(crate) struct TrafficArgs {
     pub(crate) action: Option<String>,
     /// By their names in the admin API.
     pub(crate) parameters: BTreeMap<String, String>,
-    /// Whether to print what the API said.
+    /// Whether to print the API's response as it is.
     pub(crate) json: bool,
     /// The admin API.
     pub(crate) admin: AdminArgs,

@@ -35,7 +35,7 @@ pub(crate) struct Authority {
 impl Authority {
     pub(crate) fn new() -> Result<Self, String> {
         let key = KeyPair::generate().map_err(failed)?;
-        // A name of its own, so that whoever trusts an older one is told that this one is unknown, and not that it is broken.
+        // With a unique name, a client that trusts an older CA reports this one as unknown, not as broken.
         let id: String =
             params("").key_identifier(&key).iter().take(4).map(|byte| format!("{byte:02x}")).collect();
         let mut params = params(&format!("Pointsman trial CA {id}"));

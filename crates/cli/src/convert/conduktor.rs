@@ -10,9 +10,9 @@ use super::{
 };
 use settings::{Cluster, Setting, Settings};
 
-/// Where the gateway listens, if nothing else is said.
+/// The gateway's default port.
 const PORT: u16 = 6969;
-/// Where scripts call its API, if nothing else is said.
+/// The default port of its admin API.
 const ADMIN: u16 = 8888;
 
 /// Settings that are read below.

@@ -1,11 +1,11 @@
-//! What a conversion tells its user: what was carried over, what was not, and why.
+//! The report of a conversion: what was carried over, what was not, and why.
 
 /// In the order of the file.
 #[derive(Debug, Default)]
 pub(super) struct Report {
     /// What has its counterpart, where that is not plain to see.
     pub(super) taken: Vec<String>,
-    /// What is missing, and changes what clients can do or who can read what. Also said on standard error.
+    /// What is missing, and changes what clients can do or who can read what. Also printed to standard error.
     pub(super) missed: Vec<String>,
     /// What is not there and not needed.
     pub(super) left: Vec<String>,

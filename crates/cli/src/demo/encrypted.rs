@@ -52,7 +52,7 @@ impl Encrypted {
         Ok(Self { tls, ca_file, registry_port, reserved, ports, keystores, registries })
     }
 
-    /// What the brokers of a cluster must be told, besides.
+    /// The additional settings that the brokers of a cluster need.
     pub(super) fn spec(&self, cluster: usize) -> ClusterSpec {
         let (name, brokers) = CLUSTERS[cluster];
         let pair = |key: &str, value: &str| (key.to_owned(), value.to_owned());

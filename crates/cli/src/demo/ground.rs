@@ -31,7 +31,7 @@ const IN_SYNC: Duration = Duration::from_secs(60);
 /// The clusters.
 pub(super) struct Ground {
     clusters: Vec<Arc<Brokers>>,
-    /// What sandbox brokers tell clients to connect to; none: their own ports.
+    /// The ports that sandbox brokers advertise; none: their own ports.
     advertised: Vec<u16>,
     /// What real brokers behind passthrough have besides.
     pub(super) encrypted: Option<Encrypted>,
@@ -93,7 +93,7 @@ impl Ground {
         Ok(Self { clusters, advertised: Vec::new(), encrypted: None, secure: None })
     }
 
-    /// From now on clients are told these ports, by place.
+    /// Makes the brokers advertise these ports from now on, by ordinal.
     pub(super) fn advertise(&mut self, ports: Vec<u16>) {
         self.advertised = ports;
         (0..self.clusters.len()).for_each(|cluster| self.advertise_on(cluster, &self.advertised));

@@ -55,7 +55,7 @@ pub(super) async fn show(stage: Stage) -> Result<String, String> {
     shown.map(|()| summary)
 }
 
-/// Tells the scene why Pointsman switched, and makes a model of everything, again and again.
+/// Periodically updates the scene with the reasons for switches, and builds a model of everything.
 pub(super) fn observe(stage: &Stage, mut sink: impl FnMut(Model) + Send + 'static) -> JoinHandle<()> {
     let (scene, handle) = (stage.scene.clone(), stage.running.handle());
     let (snapshots, first_port, admin) = (stage.running.snapshots(), stage.first_port, stage.admin);
@@ -180,7 +180,7 @@ fn model(
     }
 }
 
-/// What to try next, while no story is told. At most 78 characters, the width of the narrowest screen.
+/// What to try next, while no story is playing. At most 78 characters, the width of the narrowest screen.
 fn hint(notes: &Notes, pinned: bool) -> &'static str {
     let broken = notes.brokers.iter().flatten().any(|state| *state != BrokerState::Up);
     match (notes.active(), broken) {

@@ -98,7 +98,7 @@ pub(crate) fn run(options: Options) -> ExitCode {
     }
 }
 
-/// Waits until the process is told to end.
+/// Waits for SIGTERM or SIGINT.
 async fn ended() -> &'static str {
     let signals = (signal(SignalKind::terminate()), signal(SignalKind::interrupt()));
     let (Ok(mut terminate), Ok(mut interrupt)) = signals else { return pending().await };

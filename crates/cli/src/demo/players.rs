@@ -99,7 +99,7 @@ impl Part {
                     Ok(acked) => {
                         scene.acked(index, partition, offset(acked.offset), value, acked.after.into());
                     }
-                    // Told to stop, it gave up what was under way: nobody relied on that.
+                    // The producer was stopped and dropped its in-flight records, which nobody relied on.
                     Err(ProduceError::Closed) => {}
                     Err(error) => scene.failed(index, &error.to_string()),
                 }

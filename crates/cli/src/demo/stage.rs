@@ -258,7 +258,7 @@ impl Proxy {
         })
     }
 
-    /// Starts on the first range of ports from 9092 on that nobody uses. Whether that is so, only opening them tells: another
+    /// Starts on the first range of ports from 9092 on that nobody uses. Only binding them proves that, because another
     /// demo may be looking for ports too.
     async fn start(ground: &mut Ground, passthrough: bool) -> Result<Self, String> {
         let chosen = ground.encrypted.as_mut().map(Encrypted::leave_ports);

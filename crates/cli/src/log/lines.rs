@@ -26,7 +26,7 @@ struct State {
     /// The writer has taken lines and is not done with them.
     writing: bool,
     ended: bool,
-    /// Lines that were dropped and not told of yet.
+    /// Dropped lines that have not been reported yet.
     dropped: u64,
 }
 

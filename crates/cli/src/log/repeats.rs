@@ -22,7 +22,7 @@ use tracing::{
 };
 use tracing_subscriber::{Layer, layer::Context, registry::LookupSpan};
 
-/// What was said since the last interval began, and what was not.
+/// The events that were logged or suppressed in the current interval.
 #[derive(Clone, Default)]
 pub(super) struct Repeats(Arc<Mutex<HashMap<u64, Kind>>>);
 
@@ -30,7 +30,7 @@ pub(super) struct Repeats(Arc<Mutex<HashMap<u64, Kind>>>);
 struct Kind {
     lines: u32,
     suppressed: u64,
-    /// The first of those that were not said.
+    /// The first suppressed event.
     example: String,
     grave: bool,
 }
@@ -61,7 +61,7 @@ impl Repeats {
         true
     }
 
-    /// Ends an interval: says how much was not said.
+    /// Ends an interval, and logs how many events were suppressed.
     pub(super) fn report_suppressed(&self) {
         let mut summaries = Vec::new();
         self.kinds().retain(|_, kind| {

@@ -1,6 +1,6 @@
 //! `pointsman top`: the routing monitor, a live view of a running process from its admin API.
 //!
-//! A thread asks `/v1/status` and `/metrics` again and again and tells [`Monitor`], which makes the [`Model`] that [`Ui`] draws.
+//! A thread polls `/v1/status` and `/metrics` and updates [`Monitor`], which makes the [`Model`] that [`Ui`] draws.
 //! It only looks: it must never change anything in the process that it watches.
 
 mod draw;

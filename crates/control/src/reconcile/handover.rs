@@ -82,7 +82,7 @@ impl Handover {
         }
     }
 
-    /// Tells the tables that they belong to a fleet. Returns the journal in which they note what other instances need.
+    /// Shares the tables with a fleet. Returns the journal in which they note what other instances need.
     pub(crate) fn share(&self) -> Arc<Journal> {
         let journal = Arc::<Journal>::default();
         self.groups.share(journal.clone());

@@ -108,7 +108,7 @@ impl Reconciler {
         }
     }
 
-    /// Tells the clusters how the virtual clusters use them, and which cluster ids are Pointsman's own.
+    /// Updates each cluster with how the virtual clusters use it, and with Pointsman's own cluster ids.
     pub(super) fn update_uses(&mut self) {
         let names = self.config.virtual_clusters.iter().map(|v| v.name.clone());
         let ids: BTreeMap<_, _> = names.map(|name| (cluster_id(&name), name)).collect();

@@ -129,7 +129,7 @@ impl AclsCell {
         self.keeper.is_some()
     }
 
-    /// Has the entries changed and stored; the change is told how that ended.
+    /// Submits a change to be applied and stored. The change receives the result.
     pub fn change(&self, change: Box<dyn Change>, client: Client) {
         match &self.keeper {
             Some(keeper) => keeper(change, client),

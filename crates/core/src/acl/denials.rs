@@ -20,7 +20,7 @@ pub struct Denial {
     pub name: Box<str>,
 }
 
-/// The refusals of one client and right that were not told yet.
+/// The refusals of one client and right that have not been logged yet.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Refusals {
     /// Who lacked it, with the type.
@@ -66,8 +66,8 @@ impl Denials {
         (count.host, count.suppressed) = (host, count.suppressed + 1);
     }
 
-    /// What is to be told now, at most [`limits::DENIAL_LINES`] of it: what is new, and what went on since it was told
-    /// [`limits::LOG_INTERVAL`] ago.
+    /// The refusals to log now, at most [`limits::DENIAL_LINES`]: new ones, and those that have recurred since they were
+    /// logged [`limits::LOG_INTERVAL`] ago.
     pub fn due(&self, now: Now) -> Vec<Refusals> {
         let mut due = Vec::new();
         let mut counts = self.0.lock().unwrap_or_else(PoisonError::into_inner);

@@ -49,7 +49,7 @@ impl Acls {
         self.rights_beside(&self.common().into(), principal, host)
     }
 
-    /// What is said to every user.
+    /// The entries that apply to every user.
     fn common(&self) -> Index {
         Index::of(&self.entries, Entry::is_for_everybody, self.open)
     }

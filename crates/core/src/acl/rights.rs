@@ -79,14 +79,14 @@ impl Index {
         Self(resources)
     }
 
-    /// What is said of a resource.
+    /// What the entries allow and deny on a resource.
     fn says(&self, resource: Resource, name: &str) -> Says {
         let Some(names) = self.0.get(&resource) else { return Says::default() };
         let literal = names.literal.get(name).copied().unwrap_or_default();
         names.beginnings_of(name).fold(names.all.and(literal), Says::and)
     }
 
-    /// What is said of everything that begins so.
+    /// What the entries allow and deny on all names with this prefix.
     fn says_of_all(&self, resource: Resource, beginning: &str) -> Says {
         let Some(names) = self.0.get(&resource) else { return Says::default() };
         names.beginnings_of(beginning).fold(names.all, Says::and)
@@ -100,9 +100,9 @@ pub struct Rights {
     everything: bool,
     /// Everything is allowed with what no entry names.
     open: bool,
-    /// What is said to everybody. All clients share it: there may be many of them, and many entries.
+    /// The entries for everybody. Clients share the index: there may be many of them, and many entries.
     common: Arc<Index>,
-    /// What is said to this client alone.
+    /// The entries for this client alone.
     own: Index,
 }
 
@@ -167,7 +167,7 @@ impl Rights {
 }
 
 impl Names {
-    /// What is said for the beginnings of a name, the name itself among them.
+    /// What the entries allow and deny for each prefix of a name, including the name itself.
     fn beginnings_of(&self, name: &str) -> impl Iterator<Item = Says> {
         // All of them stand between the empty name and this one; those in between that are none are skipped by a look at the last found.
         let mut rest = name;

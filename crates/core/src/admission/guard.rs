@@ -79,7 +79,8 @@ impl Guard {
             .map_or_else(|| self.topology.topics.contains_key(topic), |mesh| mesh.has_topic(topic))
     }
 
-    /// The name of a topic that is named by its name or by the id that clients know; `None`: nobody was told that id.
+    /// The name of a topic that is named by its name or by the id that clients know; `None`: no client received that
+    /// id.
     pub(super) fn topic_of(&self, named: &Struct, key: &str) -> Option<Arc<str>> {
         match (named.opt_str(key).filter(|name| !name.is_empty()), named.get("TopicId")) {
             (Some(name), _) => Some(name.into()),

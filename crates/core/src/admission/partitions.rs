@@ -68,7 +68,7 @@ fn refusal(topic: &TopicRef, operation: Operation, guard: &mut Guard) -> Option<
     let code = match &topic.name {
         Some(name) if guard.may(operation, Topic, name) => return None,
         Some(_) => error::TOPIC,
-        // Nobody was told this id, so it may be one of the cluster's own.
+        // No client received this id, so it may be one of the cluster's own.
         None => error::UNKNOWN_TOPIC_ID,
     };
     NonZero::new(code)

@@ -93,7 +93,7 @@ fn show_topics(answer: &mut Struct, all: bool, with_operations: bool, guard: &Gu
     }
     for topic in answer.structs_mut("Topics") {
         if !visible(topic) {
-            // A topic that was asked for by an id that nobody was told.
+            // A topic that was requested by an id that no client received.
             let id = topic.get("TopicId").clone();
             *topic =
                 Struct::new().with("ErrorCode", error::TOPIC).with("Name", Value::Null).with("TopicId", id);

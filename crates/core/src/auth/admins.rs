@@ -131,7 +131,7 @@ impl Admins {
     pub fn by_token(&self, token: &str) -> Option<(&str, Role)> {
         let hash = token_hash(token);
         let has = |user: &Admin| user.token.as_ref().is_some_and(|kept| equal(kept, &hash));
-        // All are compared, so that the time tells nothing about the order.
+        // All are compared, so that the timing reveals nothing about the order.
         let found = self.0.iter().filter(|(_, user)| has(user)).fold(None, |_, found| Some(found));
         found.map(|(name, user)| (name.as_str(), user.role))
     }

@@ -36,7 +36,7 @@ pub enum Credentials {
     Token {
         /// The token.
         token: Secret,
-        /// What the broker is told besides it.
+        /// The SASL extensions that are sent with it.
         extensions: Extensions,
     },
 }
@@ -59,7 +59,7 @@ pub struct Client(State);
 enum State {
     Scram(scram::Client),
     Proved(scram::Proved),
-    /// Everything was said in the first message.
+    /// The first message contained everything.
     Sent,
 }
 

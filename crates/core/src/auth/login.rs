@@ -137,7 +137,7 @@ pub struct Login(State);
 enum State {
     Begun(Mechanism),
     Challenged(Mechanism, Challenge),
-    /// A token was refused, and the client has been told: whatever it says ends the conversation.
+    /// A token was refused, and the client has received the error. Its next message ends the conversation.
     TokenRefused,
 }
 

@@ -65,14 +65,14 @@ impl fmt::Display for Mechanism {
     }
 }
 
-/// Why an authentication failed. It names what was wrong with the conversation, never what was said in it.
+/// Why an authentication failed. It names what was wrong with the conversation, never its content.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Refusal {
     /// The message does not have the form that the mechanism asks for.
     Malformed(&'static str),
     /// Unknown user, wrong password, or a token that is not accepted: deliberately the same for all.
     Credentials,
-    /// Too many wrong passwords have come from the client's address, so this one was not looked at. The client is told as for a wrong one.
+    /// Too many wrong passwords have come from the client's address, so this one was not looked at. The response is that for a wrong one.
     TooOften,
     /// The other side did not prove that it knows the password.
     ServerProof,

@@ -103,7 +103,7 @@ impl MappingRules {
             Rule::Default => Some(name.to_owned()),
             Rule::Replace(replace) => replace.apply(name),
         };
-        // Nobody can be told from a client without a name.
+        // An empty principal could not be distinguished from a client without a name.
         self.rules.iter().find_map(apply).filter(|principal| !principal.is_empty())
     }
 }

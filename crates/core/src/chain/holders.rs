@@ -106,8 +106,8 @@ impl Holders {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// The active cluster has said that this producer, as the client knows it, holds the transactional id. It aborts transactions that take
-    /// longer than `timeout`.
+    /// The active cluster confirmed that this producer, as the client knows it, holds the transactional id. It aborts transactions that
+    /// take longer than `timeout`.
     pub fn holds(&self, name: &str, producer: Identity, timeout: Duration, now: Now) {
         let mut table = self.table();
         let former = table.names.get(name).copied();
@@ -173,7 +173,7 @@ impl Holders {
         Next::Pass
     }
 
-    /// The cluster of this term has said that a transaction of this producer is open.
+    /// The cluster of this term has confirmed that a transaction of this producer is open.
     pub fn opened(&self, producer: i64, term: i64, now: Now) {
         if let Some(holder) = self.table().producers.get_mut(&producer) {
             holder.open.get_or_insert(Open { term, until: now + holder.timeout });

@@ -7,7 +7,7 @@
 //! replace themselves.
 //!
 //! The same table says whether a member belongs to another cluster than the one it asks, and how far it is with joining this one: see
-//! `session/groups/rejoin.rs`. With `positions: one_log` it also has the positions that members of a group were told.
+//! `session/groups/rejoin.rs`. With `positions: one_log` it also has the positions that members of a group received.
 
 mod fleet;
 mod interruptions;
@@ -40,7 +40,7 @@ pub struct Members {
 
 #[derive(Debug)]
 struct Table {
-    /// Whoever was heard of last stands last.
+    /// Ordered by last activity, the most recent last.
     groups: table::Table<Key, Group>,
     /// The cluster that was active last, and the generation of the switch that made it so.
     active: Option<(Arc<str>, u64)>,
@@ -316,7 +316,7 @@ impl Members {
         }
     }
 
-    /// What a member of a cluster's group was told about a partition.
+    /// The position that a member of a cluster's group received for a partition.
     pub(crate) fn reported(
         &self,
         cluster: &Arc<str>,
@@ -327,7 +327,7 @@ impl Members {
         self.table().groups.get(&(cluster.clone(), group.into()))?.reported.get(topic, partition)
     }
 
-    /// A member of a cluster's group was told a position, or has committed since.
+    /// Records that a member of a cluster's group received a position, or has committed since.
     pub(crate) fn set_reported(
         &self,
         cluster: &Arc<str>,

@@ -176,7 +176,7 @@ const SENT_AGAIN: [i16; 12] = [2, 3, 5, 6, 7, 10, 19, 51, 56, 74, 75, 100];
 pub enum Pass {
     /// It goes on to its broker.
     Admitted,
-    /// It waits for an earlier one: the client is told to send it again.
+    /// It waits for an earlier one: the client gets an error and resends it.
     Early,
     /// Its producer has a higher epoch by now: whoever sent this one is a zombie.
     Fenced,
@@ -376,7 +376,7 @@ mod tests {
     }
 
     #[test]
-    fn a_broker_that_does_not_take_it_closes_the_gate_again() {
+    fn a_broker_that_does_not_take_it_closes_the_order_guard_again() {
         let (guard, topic) = closed_at(10);
         assert!(admits(&guard, batch(0, 10), &topic, 0, WAY, Now::ZERO));
         guard.answered(batch(0, 10), &topic, 0, 6, Now::ZERO);

@@ -30,7 +30,7 @@ pub(crate) struct Offset {
     /// The client's own.
     pub(crate) metadata: String,
     pub(crate) commit: Commit,
-    /// What the group was told before.
+    /// The position that the group received before.
     pub(crate) reported: Reported,
 }
 

@@ -1,4 +1,4 @@
-//! What ApiVersions offers: the intersection of Pointsman's tables and of what every cluster of the chain last said.
+//! What ApiVersions offers: the intersection of Pointsman's tables and of what every cluster of the chain last reported.
 
 use pointsman_wire::{ApiKey, tables};
 use std::{

@@ -97,9 +97,9 @@ impl Partition {
 /// What one Metadata response says.
 #[derive(Debug, Clone, Default)]
 pub struct Observation {
-    /// The real cluster id, if told.
+    /// The real cluster id, if reported.
     pub cluster_id: Option<Arc<str>>,
-    /// The controller, if told.
+    /// The controller, if reported.
     pub controller: Option<NodeId>,
     /// The live brokers: (node id, address, rack). Never empty in a sound answer.
     pub brokers: Vec<(NodeId, Address, Option<Arc<str>>)>,

@@ -276,7 +276,7 @@ pub struct VirtualClusterConfig {
     /// Number of virtual nodes. A port range has one per port; a single port has `slots` of them (default: the
     /// most bootstrap servers that a cluster of the chain has).
     pub slots: u16,
-    /// Host name or address that clients are told to connect to, perhaps with `{slot}` for the number of the slot. Default: `bind`,
+    /// Host name or address that is advertised to clients, perhaps with `{slot}` for the number of the slot. Default: `bind`,
     /// if that is not a wildcard.
     pub advertise: Arc<str>,
     /// The home chain: names of clusters, in order of preference; one or more, each at most once.

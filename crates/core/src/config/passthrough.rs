@@ -1,6 +1,6 @@
 //! `mode: passthrough`: the keys that only it has, and those that have no meaning in it.
 //!
-//! Behind passthrough Pointsman reads nothing and tells clients nothing: the brokers advertise the ports or names of the slots
+//! Behind passthrough Pointsman reads nothing and advertises nothing: the brokers advertise the ports or names of the slots
 //! themselves. So a broker without a slot is a broker that its clients cannot reach, and is refused here.
 
 use super::{
@@ -77,7 +77,7 @@ pub struct SniNames {
     pub host: Arc<str>,
     /// Name that stands for any slot; in lower case.
     pub bootstrap: Arc<str>,
-    /// Port that clients are told; `None`: the one that is listened on. Behind passthrough it is the brokers that tell them.
+    /// The advertised port; `None`: the one that is listened on. Behind passthrough the brokers advertise it.
     pub port: Option<u16>,
 }
 
@@ -148,7 +148,7 @@ pub(super) fn read_mode(table: &Table<'_>, problems: &mut Problems) -> Mode {
     let passthrough = field.and_then(|f| f.choice(&[("kafka", false), ("passthrough", true)], problems));
     if passthrough != Some(true) {
         let stray = ONLY_HERE.iter().filter_map(|key| Some((key, table.get(key)?)));
-        // With a mode that is not understood nothing can be said of its keys.
+        // The keys of an unknown mode cannot be checked.
         for (key, field) in stray.filter(|_| field.is_none() || passthrough.is_some()) {
             let problem = format!("`{key}` needs `mode: passthrough`");
             problems.add(field.key, &field.path, problem, "remove it, or write mode: passthrough");

@@ -60,7 +60,7 @@ fn behind(key: &str, value: &Node, masked: &mut bool) -> Json {
             *masked = true;
             MASK.into()
         }
-        // A program may be told a secret.
+        // The arguments of a program may contain a secret.
         Value::List(words) if key == "exec" => {
             *masked |= words.len() > 1;
             let program = words.first().map(|word| tree(word, masked));

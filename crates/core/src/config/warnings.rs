@@ -94,7 +94,7 @@ fn fails_back_to_copy(v: &VirtualClusterConfig) -> Option<String> {
     })
 }
 
-/// Java sends no server name without a dot, and without one nothing tells which slot is meant.
+/// Java sends no server name without a dot, and without one the slot cannot be identified.
 fn short_names(v: &VirtualClusterConfig) -> Option<String> {
     let names = v.mode.passthrough()?.sni.as_ref()?;
     let short: Vec<&str> =

@@ -97,7 +97,7 @@ impl VirtualClusterConfig {
         }
     }
 
-    /// What clients connect to, slot by slot. Behind passthrough it is the brokers that tell them so.
+    /// What clients connect to, slot by slot. Behind passthrough the brokers advertise these addresses.
     pub fn slot_addresses(&self) -> Arc<[Address]> {
         let (first, last) = self.ports;
         let names = self.server_names();

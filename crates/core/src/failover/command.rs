@@ -53,7 +53,7 @@ pub enum Refusal {
     },
     /// No cluster that is preferred to the active one has quorum.
     NothingPreferred,
-    /// A switch is under way.
+    /// A switch is in progress.
     Switching,
     /// No command holds the active cluster.
     NotPinned,

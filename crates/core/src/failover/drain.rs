@@ -112,7 +112,7 @@ pub(super) struct Drain {
     /// Epoch base that is reserved for when consumers follow: a restart may come right after that.
     epoch_base: i32,
     pub(super) leaving: bool,
-    /// What the control plane said.
+    /// What the control plane reported.
     read: bool,
     committed: bool,
 }

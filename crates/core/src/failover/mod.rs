@@ -57,7 +57,7 @@ pub struct Moment<'a> {
     pub max_epoch: i32,
 }
 
-/// What a machine is told.
+/// An input to the machine.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Input {
     /// A cluster's standing changed.
@@ -259,7 +259,7 @@ impl Machine {
         self.last.as_ref()
     }
 
-    /// Whether no cluster is active for a moment only, because a switch is under way.
+    /// Whether no cluster is active for a moment only, because a switch is in progress.
     pub fn switching(&self) -> bool {
         matches!(&self.phase, Phase::Closing(left, _) if left.wanted.is_some())
     }
@@ -288,7 +288,7 @@ impl Machine {
         (self.rules.failback == Failback::Automatic && !self.pinned()).then_some(self.rules.hold)
     }
 
-    /// The clusters that a switch under way leaves and is meant for, if nothing forces it.
+    /// The clusters that a switch in progress leaves and is meant for, if nothing forces it.
     pub fn planned(&self) -> Option<[&Arc<str>; 2]> {
         let Phase::Closing(left, _) = &self.phase else { return None };
         let (from, to) = left.from.as_ref().zip(left.wanted.as_ref()).filter(|_| left.is_planned())?;
@@ -324,7 +324,7 @@ impl Machine {
         }
     }
 
-    /// Gives the fence of a switch under way until this time, if that is longer.
+    /// Gives the fence of a switch in progress until this time, if that is longer.
     pub fn extend_fence(&mut self, until: Now) {
         if let Phase::Closing(_, deadline) = &mut self.phase {
             *deadline = until.max(*deadline);
@@ -426,7 +426,7 @@ impl Machine {
             return;
         }
         if left.is_planned() && !self.rules.catch_up.is_zero() {
-            // Nobody has said that the other cluster has everything.
+            // Nothing has confirmed that the other cluster has all records.
             return self.stay();
         }
         self.pass_fence();

@@ -30,7 +30,7 @@ pub enum Reason {
     QuorumBack,
     /// A preferred cluster had quorum for the hold time.
     Failback,
-    /// An operator said so.
+    /// An operator requested it.
     Command,
     /// The configuration took the active cluster out of the chain.
     Reconfigured,

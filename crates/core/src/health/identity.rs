@@ -1,9 +1,9 @@
 //! Which cluster the brokers of a configured cluster belong to.
 //!
-//! A broker that belongs to another one answers every probe well, and its metadata leads clients astray. The id that most brokers say is the
-//! cluster's; in a tie it stays what it was. A cluster that was built anew at the same addresses has another id: when one broker
-//! changes what it says, what others said more than [`FRESH`] ago is void. An id that Pointsman itself shows is that of one of its listeners,
-//! which would lead in a circle.
+//! A broker that belongs to another one answers every probe well, and its metadata leads clients astray. The id that most brokers report is
+//! the cluster's; in a tie it stays what it was. A cluster that was built anew at the same addresses has another id: when one broker reports
+//! a new id, reports of others older than [`FRESH`] are discarded. An id that Pointsman itself shows is that of one of its listeners, which
+//! would lead in a circle.
 
 use crate::{Now, config::Address};
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
@@ -11,7 +11,7 @@ use std::{collections::BTreeMap, sync::Arc, time::Duration};
 /// Longer than between two probes of a broker that is up.
 const FRESH: Duration = Duration::from_secs(10);
 
-/// What brokers said of their cluster.
+/// The cluster ids that brokers reported.
 #[derive(Debug, Default)]
 pub struct Identity {
     reported: BTreeMap<Address, (Arc<str>, Now)>,
@@ -27,12 +27,12 @@ impl Identity {
         self.count();
     }
 
-    /// The id of the cluster, once a broker has said one.
+    /// The id of the cluster, once a broker has reported one.
     pub fn id(&self) -> Option<&Arc<str>> {
         self.id.as_ref()
     }
 
-    /// A broker has said the id of its cluster. Returns whether the cluster's id changed.
+    /// Records the cluster id that a broker reported. Returns whether the cluster's id changed.
     pub fn observe(&mut self, broker: &Address, id: &Arc<str>, now: Now) -> bool {
         let before = self.reported.insert(broker.clone(), (id.clone(), now));
         if before.is_some_and(|(before, _)| before != *id) {

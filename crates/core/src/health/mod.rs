@@ -1,9 +1,9 @@
 //! The health of a cluster: which brokers answer, and whether enough of them do.
 //!
-//! Pure: it is told what probes found, and says which probes are due and what follows for the cluster. A broker becomes
-//! unhealthy after `unhealthy_after` consecutive failures, healthy after `healthy_after` consecutive successes; a refused
-//! connection is conclusive at once. Passive observations only ask for probes, they never count as results.
-//! The verdict has three values, so that a process that has just started neither claims a quorum nor its loss.
+//! Pure: it receives the results of probes, and returns which probes are due and what follows for the cluster. A broker
+//! becomes unhealthy after `unhealthy_after` consecutive failures, healthy after `healthy_after` consecutive successes; a
+//! refused connection is conclusive at once. Passive observations only ask for probes, they never count as results. The
+//! verdict has three values, so that a process that has just started neither claims a quorum nor its loss.
 
 mod broker;
 mod identity;
@@ -182,7 +182,7 @@ impl ClusterHealth {
         }
     }
 
-    /// Sets the bootstrap servers, as configured or as their source last said. Known brokers keep their state.
+    /// Sets the bootstrap servers, as configured or as their source last reported. Known brokers keep their state.
     pub fn set_bootstrap(&mut self, servers: &[Address], now: Now) {
         self.sourced = true;
         for broker in self.brokers.values_mut() {

@@ -25,9 +25,9 @@ pub use positions::GroupPosition;
 pub use report::Unread;
 pub use saved::SavedGroups;
 
-/// A group that has not been heard of for so long is not waited for when its cluster is drained.
+/// A group that has been inactive for so long is not waited for when its cluster is drained.
 const LIVES: Duration = limits::LIVE_MEMBERS.unused;
-/// For so long the copy of a commit may still be under way between clusters that hold the same logs.
+/// For so long the copy of a commit may still be in flight between clusters that hold the same logs.
 const LATELY: Duration = Duration::from_secs(60);
 /// Groups that are worked on at a time while sessions wait.
 const CHUNK: usize = 256;
@@ -42,7 +42,7 @@ pub struct Groups {
 #[derive(Debug)]
 struct Table {
     groups: table::Table<Box<str>, Group>,
-    /// Members of classic groups that were heard of lately.
+    /// Members of classic groups that were recently active.
     members: table::Table<(Box<str>, Box<str>), ()>,
     /// (group, partition) pairs that were first seen in a stay of traffic on a cluster.
     sightings: u64,
@@ -135,8 +135,8 @@ impl Groups {
         table.set(group, topic, partition, cluster, since, offset);
     }
 
-    /// A group has an offset under way in a transaction, which may yet be aborted. The first one of a pair says no more than that the group
-    /// is there; from the second one on there is a commit near it.
+    /// A group has a pending offset in a transaction, which may yet be aborted. The first one of a pair says no more than that the
+    /// group is there; from the second one on there is a commit near it.
     pub fn saw_pending(
         &self,
         group: &str,
@@ -176,7 +176,7 @@ impl Groups {
         self.table().members.remove(&(group.into(), member.into()));
     }
 
-    /// Members that were heard of lately and have not left.
+    /// Members that were recently active and have not left.
     pub fn members(&self) -> usize {
         self.table().members.iter().count()
     }

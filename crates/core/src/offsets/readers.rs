@@ -16,7 +16,7 @@ pub struct Readers {
 
 #[derive(Debug, Default)]
 struct Reader {
-    /// A Fetch from before the drain is under way, and none has come since: where it reads is not known.
+    /// A Fetch from before the drain is in flight, and none has come since: where it reads is not known.
     unknown: bool,
     /// The offset that it asked for last, by partition.
     at: LogOffsets,
@@ -34,7 +34,7 @@ impl Readers {
         self.readers.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Enters a connection. `fetching`: a Fetch of it is under way.
+    /// Enters a connection. `fetching`: a Fetch of it is in flight.
     pub fn enter(self: &Arc<Self>, fetching: bool) -> Reading {
         let number = self.next.fetch_add(1, std::sync::atomic::Ordering::Relaxed);
         self.table().insert(number, Reader { unknown: fetching, at: LogOffsets::default() });

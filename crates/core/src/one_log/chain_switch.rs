@@ -16,9 +16,9 @@ pub struct ChainSwitch {
     pub from: ClusterId,
     /// The cluster that they go to: the same one, if others are only taken in.
     pub to: ClusterId,
-    /// The topics of `from`, each with its number of partitions; `None`: it has not said which it has.
+    /// The topics of `from`, each with its number of partitions; `None`: it has not listed them.
     pub topics: Option<BTreeMap<Arc<str>, usize>>,
-    /// The topics of `to`. They stand for those of `from` if it has not said which it has, for example since the start of this process.
+    /// The topics of `to`. They stand for those of `from` if it has not listed its own, for example since the start of this process.
     pub likely: BTreeMap<Arc<str>, usize>,
     /// Where the logs of `from` end, if they were polled after its last answer.
     pub exact: LogOffsets,

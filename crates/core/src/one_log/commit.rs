@@ -3,13 +3,13 @@
 use super::{ClusterId, Clusters, Entry, Generation, Log, Position, Stamp, Standing, log::Place};
 use smallvec::SmallVec;
 
-/// What Pointsman remembers of a member at a partition since it told it a position.
+/// What Pointsman remembers of a member at a partition since the member received a position.
 ///
 /// After a restart, the group's entry on the coordinator says it. If not all groups had joined again since the last cluster was taken in, the
 /// member has to.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Member {
-    /// The generation in which it was told.
+    /// The generation in which it received the position.
     pub generation: Generation,
     /// The cluster whose coordinator it joined.
     pub home: ClusterId,
@@ -39,7 +39,7 @@ pub struct Commit {
 }
 
 /// The member must join again before it commits (25 for classic groups, 110 for KIP-848): it stands on records of a cluster that was taken in
-/// after it had been told its position, or of one that has gone.
+/// after it had received its position, or of one that has gone.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct JoinAgain;
 
@@ -105,7 +105,7 @@ impl Log {
         next.filter(|_| !at.siding).map(place)
     }
 
-    /// Entries to write before a member is told its position: where a cluster does not know the group, its entry has expired, or a
+    /// Entries to write before a member receives its position: where a cluster does not know the group, its entry has expired, or a
     /// transaction's `others` were not written. That on the coordinator is written as the member.
     pub fn repairs(
         &self,

@@ -15,7 +15,7 @@ pub struct Entry {
 /// The position that a commit was about.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Stamp {
-    /// When the member that committed was told its position: it has read on from there, on the clusters that were live then.
+    /// When the member that committed received its position: it has read on from there, on the clusters that were live then.
     pub generation: Generation,
     /// Whether this is the entry on the group's own coordinator. It is written with each commit, and within a transaction, so within one
     /// generation it is the newest.

@@ -7,7 +7,7 @@ const SIDING: i64 = 1 << 52;
 /// A place in a partition's log.
 ///
 /// On a *siding* a reader stops at the end of the span. A member gets such a position if it has committed records that come later in the
-/// log: it joins its group again at the end, and is told where to go on.
+/// log: it joins its group again at the end, and receives its next position.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Position {
     /// The number of the next record.

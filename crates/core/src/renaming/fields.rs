@@ -118,7 +118,7 @@ impl Walk<'_> {
     }
 }
 
-/// Of bytes in JoinGroup, SyncGroup and DescribeGroups.
+/// The layout of a bytes field in JoinGroup, SyncGroup and DescribeGroups.
 fn layout(field: &Field) -> Option<Layout> {
     match field.name {
         "Metadata" | "MemberMetadata" => Some(Layout::Subscription),

@@ -1,4 +1,4 @@
-//! Transactions that began on another cluster: what their clients are told, so that they abort and go on.
+//! Transactions that began on another cluster: the errors that their clients receive, so that they abort and go on.
 //!
 //! The active cluster knows nothing of such a transaction, and its own words for that end many clients for good. The answers here
 //! are those after which clients abort: where the protocol can give the client a new id with the answer to its abort (EndTxn 5), the
@@ -14,7 +14,7 @@ const TRANSACTION_ABORTABLE: i16 = 120;
 pub(crate) const UNKNOWN_PRODUCER_ID: i16 = 59;
 /// Another producer has the transactional id. The application makes its producer anew, and does not know the end of its commit.
 pub(crate) const PRODUCER_FENCED: i16 = 90;
-/// What clients that do not know 90 are told for it.
+/// The replacement for error 90, for clients that do not know it.
 const INVALID_PRODUCER_EPOCH: i16 = 47;
 /// The coordinator has not carried the request out, or is still about it: the client asks again.
 const ASK_AGAIN: [i16; 4] = [
@@ -73,7 +73,7 @@ pub fn lost(key: ApiKey, version: i16) -> i16 {
     match (key, version) {
         (ApiKey::PRODUCE, ..11) => INVALID_TXN_STATE,
         (ApiKey::TXN_OFFSET_COMMIT, ..4) => UNKNOWN_MEMBER_ID,
-        // The administrator is told what it is: the active cluster knows no producer by that id.
+        // The administrator receives the real cause: the active cluster knows no producer by that id.
         (ApiKey::WRITE_TXN_MARKERS, _) => UNKNOWN_PRODUCER_ID,
         // These clients keep their id when they abort: only this error makes them ask for another.
         (ApiKey::ADD_PARTITIONS_TO_TXN | ApiKey::ADD_OFFSETS_TO_TXN, _)

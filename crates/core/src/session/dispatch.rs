@@ -38,7 +38,7 @@ impl Session {
         match rule.route {
             Route::Local if rule.key == ApiKey::SASL_HANDSHAKE => self.handshake(id, &frame, out),
             Route::Local if rule.key == ApiKey::SASL_AUTHENTICATE => self.authenticate(id, &frame, now, out),
-            // An empty offer would tell the client that nothing is supported, which some take as final.
+            // An empty offer would mean that nothing is supported, which some clients take as final.
             Route::Local if self.virtual_cluster.api_versions.apis.is_empty() => {
                 close(CloseReason::NoCluster, "no cluster of the chain has been reached yet".into(), out);
             }

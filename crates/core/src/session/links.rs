@@ -18,7 +18,7 @@ pub(crate) struct Link {
     last_correlation: i32,
     /// The answer of a poll whose Fetch was answered without it, for the next Fetch that asks the same.
     spare: Option<(Poll, Answer)>,
-    /// Requests without an answer were sent: nothing but the end of the client's connection would tell that they were lost.
+    /// Requests that get no response were sent. Only closing the client's connection can signal their loss.
     unanswered: bool,
 }
 

@@ -1,7 +1,7 @@
 //! One client connection, without its sockets: from the client's frames to frames for brokers, and back.
 //!
 //! The caller feeds complete request frames, complete response frames and events, and carries out what [`Output`] says. Answers leave in the
-//! order of the requests, whoever gave them; a split request has one answer; a switch ends everything that was under way to the old
+//! order of the requests, whoever gave them; a split request has one answer; a switch ends everything that was in flight to the old
 //! cluster. Large Fetch responses are not collected (see [`stream`]), nor are large Produce requests (see [`Session::receive`]).
 //!
 //! ```text
@@ -345,7 +345,7 @@ impl Session {
         self.flush(now, out);
     }
 
-    /// Takes a new snapshot's view. When the active cluster changed, everything under way to the old one ends.
+    /// Takes a new snapshot's view. When the active cluster changed, everything in flight to the old one ends.
     pub fn adopt(&mut self, virtual_cluster: Arc<VirtualCluster>, now: Now, out: &mut Output) -> Switched {
         if self.mesh.is_some() || virtual_cluster.routes.is_some() {
             return self.adopt_mesh(virtual_cluster, now, out);
@@ -384,7 +384,7 @@ impl Session {
             self.members().activated(&active.cluster.name, active.since);
             let joined = self.joined_now(active);
             if joined > active.since {
-                // Clusters were taken in. What members were told says nothing about them.
+                // Clusters were taken in. The positions that members received do not cover them.
                 self.members().recall_all(&active.cluster.name, joined);
             }
         }

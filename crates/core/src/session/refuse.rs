@@ -76,7 +76,7 @@ impl Session {
         }
         self.note_failed(&scan, None, now);
         if scan.no_response {
-            // Without a response only a closed connection tells the producer.
+            // Without a response, closing the connection is the only way to notify the producer.
             return close(
                 CloseReason::UpstreamFailed,
                 "a Produce request with acks=0 could not be forwarded".into(),

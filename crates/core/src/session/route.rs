@@ -157,7 +157,7 @@ impl Session {
     }
 
     /// The broker that has answered what any can answer, as long as it is listed. Brokers learn of changes one after the other: another
-    /// one might not know yet what this one has told the client.
+    /// one might not know yet what this one has returned to the client.
     fn kept(&self, cx: &Context<'_>) -> Option<Peer> {
         let home = self.client.home.filter(|home| home.since == cx.active.since)?;
         let listed = cx.topology.brokers.get(&home.node).is_some_and(|b| b.listed);
@@ -192,7 +192,7 @@ impl Session {
         kept.or_else(connected).or_else(own).or_else(brokers).or_else(bootstrap)
     }
 
-    /// Whether a later request is under way to `peer`. A request that is tried again must not queue behind it: a large answer to
+    /// Whether a later request is in flight to `peer`. A request that is tried again must not queue behind it: a large answer to
     /// the later one would wait for this one, and this one behind it, for ever.
     fn is_overtaken(&self, id: ExchangeId, peer: Peer) -> bool {
         self.links.get(&peer).is_some_and(|link| link.exchanges().any(|other| other > id))

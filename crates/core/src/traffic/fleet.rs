@@ -1,4 +1,5 @@
-//! Limits and circuit breakers in a fleet. Each instance has all budgets and breakers, and tells the others what it has added to them.
+//! Limits and circuit breakers in a fleet. Each instance has all budgets and breakers, and reports to the others what it has added to
+//! them.
 //!
 //! No request waits for that. What passes before the others know of it becomes their debt, so a rate holds on average.
 
@@ -20,7 +21,7 @@ use std::{collections::BTreeMap, time::Duration};
 /// Commands that are remembered: all limits and breakers, and as many that were removed.
 const REMEMBERED: usize = 4 * TRAFFIC_RULES;
 
-/// What one instance tells the others.
+/// What one instance reports to the others.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Update(Change);
 

@@ -10,7 +10,7 @@ use bytes::BytesMut;
 use pointsman_core::{limits::LOOKUP_WAIT, session::Output};
 use pointsman_wire::value::{self, Struct};
 
-/// Requests that are under way together, as producers have them.
+/// Requests that are in flight together, as producers have them.
 const PIPELINE: usize = 5;
 /// Frames before the memory that stays has been made.
 const FIRST: usize = 3;
@@ -26,7 +26,7 @@ impl Socket {
         Self { buffer: BytesMut::with_capacity(2 * PIPELINE * frame.len()), frame }
     }
 
-    /// As many frames as are under way come at once, the numbered ones.
+    /// As many frames as are in flight come at once, the numbered ones.
     fn read(&mut self, correlations: impl Iterator<Item = [u8; 4]>) {
         self.buffer.reserve(PIPELINE * self.frame.len());
         for correlation in correlations {

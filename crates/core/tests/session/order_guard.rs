@@ -99,7 +99,7 @@ fn a_producer_that_another_epoch_has_followed_is_fenced() {
 }
 
 #[test]
-fn every_error_after_which_a_client_sends_a_batch_again_closes_the_gate() {
+fn every_error_after_which_a_client_sends_a_batch_again_closes_the_order_guard() {
     for error in [2, 3, 5, 6, 7, 10, 19, 51, 56] {
         let mut rig = Rig::new();
         rig.switch();
@@ -299,7 +299,7 @@ fn producers_without_idempotence_pass() {
 }
 
 #[test]
-fn a_lost_broker_closes_the_gate_of_its_own_partitions_only() {
+fn a_lost_broker_closes_the_order_guard_of_its_own_partitions_only() {
     let mut rig = Rig::new();
     send(&mut rig, &[("orders", &[0, 1])], 10);
     let sent = rig.sent();

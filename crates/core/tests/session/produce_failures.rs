@@ -63,7 +63,7 @@ fn a_switch_in_the_midst_drops_the_rest_and_refuses_all_of_it() {
             assert!(rig.replies().is_empty() && rig.session.reads());
             input.extend_from_slice(&whole[cut..]);
             assert!(rig.receive(&mut input));
-            // A header that had not come yet is no request that was under way.
+            // A header that had not come yet is no request that was in flight.
             if rig.sent_bytes().is_empty() {
                 let reply = rig.reply();
                 assert_eq!(
@@ -137,7 +137,7 @@ fn a_topic_that_stays_unknown_goes_to_any_broker_after_a_while() {
 
 #[test]
 fn nothing_else_is_sent_into_the_midst_of_a_frame() {
-    // given a request under way elsewhere, and half a frame to broker 2
+    // given a request in flight elsewhere, and half a frame to broker 2
     let mut rig = Rig::new();
     rig.ask(3, 9, &crate::bodies::metadata());
     let first = rig.sent_one();

@@ -163,7 +163,7 @@ fn what_is_no_batch_passes_as_it_is() {
 }
 
 #[test]
-fn the_gate_knows_producers_by_the_id_that_clients_have() {
+fn the_order_guard_knows_producers_by_the_id_that_clients_have() {
     let mut rig = Rig::new();
     let batch = |sequence| produce_records(ONE, &sound(5, sequence, 0, 20));
     rig.ask(0, 9, &batch(10));

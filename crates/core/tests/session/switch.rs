@@ -1,4 +1,4 @@
-//! A switch: everything under way to the old cluster ends with the answer that makes each client try again at once.
+//! A switch: everything in flight to the old cluster ends with the answer that makes each client try again at once.
 
 use crate::{
     bodies::{batch, each, errors, fetch, good, list_offsets, metadata, offset_for_leader_epoch, produce},

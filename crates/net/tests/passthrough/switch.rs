@@ -192,7 +192,7 @@ fn full_listener(world: &mut World) -> Vec<socket2::Socket> {
     for _ in 0..4 {
         let filler = kind();
         filler.set_nonblocking(true).expect("it is open");
-        // Those beyond the queue stay under way for ever.
+        // Those beyond the queue stay in progress for ever.
         let _ = filler.connect(&address);
         held.push(filler);
     }

@@ -9,7 +9,7 @@ use std::collections::{HashMap, HashSet};
 use tokio::time::timeout;
 use world::{A, B, DEADLINE, PARTITIONS, Remembered, World};
 
-/// Records of each partition while a cluster is active, and again while a switch is under way.
+/// Records of each partition while a cluster is active, and again while a switch is in progress.
 const RECORDS: usize = 40;
 
 /// Everything that was queued, with where it was acknowledged.
@@ -42,7 +42,7 @@ impl Sent {
     }
 }
 
-/// An idempotent producer through A → B → A → B, with records under way at each switch. Returns what is wrong.
+/// An idempotent producer through A → B → A → B, with records in flight at each switch. Returns what is wrong.
 async fn four_stays(translated: bool) -> Result<Vec<Remembered>, String> {
     let mut world = World::new(translated).await;
     let (producer, mut sent) = (world.producer(), Sent::default());

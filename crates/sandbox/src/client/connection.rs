@@ -71,7 +71,7 @@ struct Expected {
     answer: oneshot::Sender<Arrival>,
 }
 
-/// An answer under way. Dropping it forgets the answer, not the request.
+/// An answer in flight. Dropping it forgets the answer, not the request.
 #[derive(Debug)]
 pub struct Answer {
     key: i16,

@@ -45,7 +45,7 @@ pub struct MirrorConfig {
     pub topic: String,
     /// Groups whose committed offsets are copied.
     pub groups: Vec<String>,
-    /// Batches of a partition that are under way to the target at once. With more than one, a broker that refuses one of them ends the
+    /// Batches of a partition that are in flight to the target at once. With more than one, a broker that refuses one of them ends the
     /// mirror with an error, because the next one may have taken its place.
     pub pipeline: usize,
 }

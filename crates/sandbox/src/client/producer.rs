@@ -1,4 +1,4 @@
-//! An idempotent producer (KIP-98): acks=all, batches per partition, up to five of them under way, never out of order.
+//! An idempotent producer (KIP-98): acks=all, batches per partition, up to five of them in flight, never out of order.
 //!
 //! What is queued is delivered once, in the order of queueing within its partition, or fails with the reason. Across
 //! leader changes and broken connections a batch keeps its sequence number, so a broker that has it already says so.
@@ -48,7 +48,7 @@ pub struct ProducerConfig {
     pub batch_size: usize,
     /// Bytes of records that are not delivered yet; [`Producer::queue`] waits for room. Default 32 MiB; above 0.
     pub buffer: usize,
-    /// Batches of a partition, and requests to a broker, that are under way at once. Default 5; from 1 to 5.
+    /// Batches of a partition, and requests to a broker, that are in flight at once. Default 5; from 1 to 5.
     pub max_in_flight: usize,
     /// How long a record may take from being queued to being acknowledged. Default 120 s; above 0. A record whose
     /// request is out then is given up when that request ends, at most one request time-out later.

@@ -19,7 +19,7 @@ enum Due {
 }
 
 impl Group {
-    /// A rebalance begins, or, when one is under way, the join phase ends if everybody is there.
+    /// A rebalance begins, or, when one is in progress, the join phase ends if everybody is there.
     pub(super) fn rebalance(&mut self, turn: &mut Turn<'_>) {
         if self.state == State::PreparingRebalance {
             self.end_join_phase_if_complete(turn);

@@ -17,7 +17,7 @@ pub struct Visit {
     pub side: Side,
     /// The moment before it was commanded, wall clock in nanoseconds: what was acknowledged earlier is not of this visit.
     pub begun: u64,
-    /// The end offset of each partition of its log when the visit began. What an earlier visit left under way may have come
+    /// The end offset of each partition of its log when the visit began. What an earlier visit left in flight may have come
     /// in later than its end, but not later than this.
     pub starts: Vec<u64>,
 }
@@ -114,7 +114,7 @@ impl SequenceInput<'_> {
         }
     }
 
-    /// Whether a copy in a visit may have been under way when its cluster was left before: the next visit, to the other cluster,
+    /// Whether a copy in a visit may have been in flight when its cluster was left before: the next visit, to the other cluster,
     /// acknowledged the record soon after it began, and the copy was appended, or became readable, after all that time only.
     /// Brokers of a busy machine do both.
     fn left_over(&self, copy: usize, acknowledging: usize, ack: &Ack) -> bool {
@@ -334,7 +334,7 @@ mod tests {
         assert_eq!(run.check(), SequenceReport { again_after_ack: 1, ..good_report() });
     }
 
-    /// Record 2 was under way to the primary when that was left, and comes to stand there at the beginning of the next visit.
+    /// Record 2 was in flight to the primary when that was left, and comes to stand there at the beginning of the next visit.
     #[test]
     fn a_copy_that_its_broker_appended_late_is_no_new_one() {
         let mut run = Run::good();

@@ -257,7 +257,7 @@ fn by_name(
     Ok((sorted, Listen::Names { port, host: pattern, bootstrap }))
 }
 
-/// What clients are told to connect to, with `{slot}` where each port has a name of its own.
+/// The advertised host, with `{slot}` where each port has a name of its own.
 fn advertised(ports: &[Port], listeners: &Part<'_>, asked: &mut Option<&str>) -> Result<String, Fault> {
     let announced = &ports[0].advertised;
     if let Some(other) = ports.iter().find(|port| port.advertised != *announced) {

@@ -69,7 +69,7 @@ struct Mapping {
     broker: Address,
     bind: IpAddr,
     port: u16,
-    /// What clients are told; `None`: all interfaces, which is no address.
+    /// The advertised host; `None`: all interfaces, which is no address.
     host: Option<String>,
 }
 

@@ -1,4 +1,4 @@
-//! One gateway: the ports of a virtual cluster, and what clients are told.
+//! One gateway: the ports of a virtual cluster, and its advertised addresses.
 
 use super::super::{
     draft::{Block, quoted},

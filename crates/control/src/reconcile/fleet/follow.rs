@@ -131,7 +131,7 @@ impl Reconciler {
     }
 }
 
-/// Tells the tables of a chain about a switch before any session sees it.
+/// Prepares the tables of a chain for a switch before any session sees it.
 fn prepare_tables(old: &snapshot::Chain, new: &snapshot::Chain, now: Now) {
     let since = |chain: &snapshot::Chain| chain.active.as_ref().map(|term| term.since);
     if let Some(left) = old.last.as_ref().filter(|_| since(old) != since(new)) {

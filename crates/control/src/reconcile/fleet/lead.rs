@@ -1,4 +1,5 @@
-//! The leader of a fleet: it proposes what its machines decide, and tells them when all instances have followed.
+//! The leader of a fleet: it proposes what its machines decide, and notifies them when all instances have
+//! followed.
 
 use super::super::{membership::Leading, reconciler::Reconciler};
 use crate::state::{Proposal, State};

@@ -24,7 +24,7 @@ const POLL: Duration = Duration::from_millis(200);
 /// Failures in a row before one is logged: a new topic needs a moment until it has a leader.
 const TOLERATED: u32 = 5;
 
-/// The generation and Unix time of a switch. The time tells it from those of another fleet, or of a state that was deleted.
+/// The generation and Unix time of a switch. The time distinguishes it from those of another fleet, or of a state that was deleted.
 type SwitchId = (u64, u64);
 
 /// Keeps the list on one cluster up to date.

@@ -213,7 +213,7 @@ impl ChainLogs {
         clusters.is_live(id)
     }
 
-    /// Whether a switch is under way.
+    /// Whether a switch is in progress.
     pub(super) fn is_switching(&self) -> bool {
         self.pending.is_some() || self.settling.is_some()
     }

@@ -92,7 +92,7 @@ impl Plan {
     }
 }
 
-/// Whether some cluster has a topic. All do as long as a cluster has not said which it has.
+/// Whether some cluster has a topic. Every topic counts as existing until all clusters have listed theirs.
 fn exists(members: &[&ClusterMonitor]) -> impl Fn(&str) -> bool + use<> {
     let is_known = members.iter().all(|cluster| cluster.has_topics);
     let known: Vec<_> = members.iter().map(|cluster| cluster.shared.topology.load()).collect();

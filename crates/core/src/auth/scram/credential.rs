@@ -33,7 +33,7 @@ impl Credential {
     }
 
     /// For a name that nobody has: it looks like a credential of that user and always the same one, and no password fits it. So an
-    /// attempt tells nothing about which users there are. Clients must not know the `key`.
+    /// attempt does not reveal which users exist. Clients must not know the `key`.
     pub fn of_nobody(hash: Hash, name: &str, key: &[u8]) -> Self {
         let salt = hash.hmac(key, name.as_bytes());
         let stored_key = hash.hmac(key, &salt);

@@ -32,7 +32,7 @@ impl Members {
         clusters.for_each(|cluster| self.recall_all(cluster, generation));
     }
 
-    /// Tells the other instances that members of a group must not rejoin with their positions.
+    /// Notifies the other instances that members of a group must not rejoin with their positions.
     pub fn share_reset(&self, group: &str) {
         if let Some(journal) = &self.table().journal {
             journal.note(Fact::Reset(group.into()));

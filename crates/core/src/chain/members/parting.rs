@@ -40,7 +40,7 @@ impl Holding {
 /// What a member has to do next.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Parting {
-    /// Give its partitions up. `again`: it was told so.
+    /// Give its partitions up. `again`: it was already asked to.
     GivesUp { again: bool },
     /// Wait for others.
     Waits,

@@ -55,7 +55,7 @@ impl TopologyCell {
         self.revision.load(Ordering::Acquire)
     }
 
-    /// Merges what was observed. What is said of another cluster is ignored, and so is an empty broker list (last good answer kept); a
+    /// Merges what was observed. Metadata of another cluster is ignored, and so is an empty broker list (last good answer kept); a
     /// partition does not go back to an older epoch of the same topic. Returns whether anything changed.
     pub fn merge(&self, observed: &Observation, now: Now) -> bool {
         // An answer that names all topics is long. What it changes is found before others are kept from changing anything.

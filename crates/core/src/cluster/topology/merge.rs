@@ -1,8 +1,8 @@
 //! What an observation changes in a topology.
 //!
 //! Leader epochs grow for as long as a topic lives, so an answer with a lower one comes from a broker that lags behind. A topic that was
-//! deleted and made again begins anew: its id tells. Where topics have no ids (Kafka before 2.8, Redpanda before 25.3) nothing does, and
-//! an older state is believed when it is said twice, a moment apart, with nothing newer between.
+//! deleted and made again starts over, as its new id shows. Where topics have no ids (Kafka before 2.8, Redpanda before 25.3) nothing shows
+//! it, and an older state is accepted when it is reported twice, a moment apart, with nothing newer between.
 
 use super::{Broker, NodeId, Observation, Partition, Topic, Topology};
 use crate::{Now, limits::METADATA_GAP};

@@ -61,7 +61,7 @@ pub enum Login {
     Token {
         /// Where it comes from.
         source: TokenSource,
-        /// What brokers are told besides it.
+        /// The SASL extensions that are sent with it.
         extensions: Extensions,
     },
 }

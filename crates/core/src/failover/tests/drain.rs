@@ -32,7 +32,7 @@ fn over(actions: &[Action]) -> Option<(Ended, Duration)> {
 }
 
 #[test]
-fn consumers_stay_in_the_era_that_produces_have_left() {
+fn consumers_stay_in_the_term_that_produces_have_left() {
     let world = draining();
     let term = Term { cluster: "a".into(), since: 2, epoch_base: 0, number: 0 };
     assert_eq!(world.machine.consumers(), Consumers::Stay { on: &term, leaving: false });

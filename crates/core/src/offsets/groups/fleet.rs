@@ -1,4 +1,4 @@
-//! Positions of groups in a fleet: what this instance tells the others, and what it learns from them.
+//! Positions of groups in a fleet: what this instance reports to the others, and what it learns from them.
 
 use super::{Groups, NOWHERE, Spot, Table};
 use crate::journal::{Fact, Journal};

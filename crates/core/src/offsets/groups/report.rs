@@ -1,4 +1,4 @@
-//! What operators are told about groups: what each has not read, and which have not come back after a switch.
+//! The report on groups for operators: what each has not read, and which have not come back after a switch.
 
 use super::{CHUNK, Groups, OnCluster};
 use crate::{Now, offsets::LogOffsets};

@@ -353,7 +353,7 @@ impl Committer {
         next.is_some()
     }
 
-    /// What the committer was told of the partition; `None`: it has to join again.
+    /// The position that the committer received for the partition; `None`: it has to join again.
     fn reported(
         &self,
         at: Position,
@@ -371,7 +371,7 @@ impl Committer {
         };
         // In a transaction older clients do not say who commits, although they have joined.
         if self.member.is_none() && self.producer.is_none() {
-            // It is where it says, whatever was told before.
+            // The committed position counts, whatever the member received before.
             let same = here.filter(|reported| reported.member.generation == newest && !reported.is_new);
             return Some(same.unwrap_or_else(|| new(newest, at.number)));
         }
@@ -385,7 +385,7 @@ impl Committer {
             return None;
         }
         let Some(mut reported) = here else {
-            // It was told before the first switch, or by a former process.
+            // It received its position before the first switch, or from a former process.
             let is_known = self.joined.is_some() || one_log.clusters.joining.is_none();
             return (is_known && !at.siding).then(|| new(self.joined.unwrap_or(newest), 0));
         };

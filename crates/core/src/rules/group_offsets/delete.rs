@@ -30,7 +30,7 @@ struct Item {
     group: Box<str>,
     /// Topic and partition; `None`: the group.
     offset: Option<(Box<str>, i32)>,
-    /// What the clusters have said so far.
+    /// The error code from the clusters' responses so far.
     code: Option<i16>,
 }
 

@@ -1,4 +1,4 @@
-//! Entries of groups on the clusters: how they are written, and what is said of that.
+//! Entries of groups on the clusters: how they are written, and the results of those writes.
 
 use super::Call;
 use crate::one_log::{ClusterId, Entry, Stamp};

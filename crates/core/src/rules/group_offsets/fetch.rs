@@ -1,7 +1,7 @@
 //! OffsetFetch: what a group has read on each live cluster becomes the place where it goes on.
 //!
-//! Members are told their next place, perhaps on a siding, and that is remembered for their commits. A request is a member's if it names
-//! partitions and its group has members. Others are told what was committed last: tools, and consumers that never join.
+//! Members receive their next position, perhaps on a siding, and that is remembered for their commits. A request is a member's if it
+//! names partitions and its group has members. Others receive what was committed last: tools, and consumers that never join.
 
 use super::{Call, Next, answered, changed, entries, generation, is_unavailable, name_of};
 use crate::{
@@ -42,7 +42,7 @@ pub(crate) struct Fetch {
     pub(super) blocked_by: Option<ClusterId>,
 }
 
-/// The partitions that clusters told of, each with the clusters that did.
+/// The partitions that clusters returned, each with the clusters that did.
 type Found<'a> = BTreeMap<(&'a str, i32), Vec<(ClusterId, &'a Struct)>>;
 
 /// The answers of a round are being taken.
@@ -234,7 +234,7 @@ impl Fetch {
         names.into_iter().map(topic).filter(|topic| !topic.array("Partitions").is_empty()).collect()
     }
 
-    /// The answer about a partition that a cluster has refused to tell of.
+    /// The answer for a partition for which a cluster returned an error.
     fn failed(&self, (topic, index): (&str, i32), found: &[(ClusterId, &Struct)]) -> Option<Struct> {
         let changed = changed(&self.one_log, topic, index).is_some();
         let counts = |cluster: ClusterId| changed || cluster == self.one_log.clusters.home;

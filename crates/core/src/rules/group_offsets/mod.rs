@@ -186,7 +186,7 @@ fn changed<'a>(one_log: &'a OneLog, topic: &str, partition: i32) -> Option<&'a L
     one_log.logs.get(topic, partition).filter(|log| !log.is_identity())
 }
 
-/// The generation in which a member is told a position now.
+/// The generation in which a member receives a position now.
 fn generation(one_log: &OneLog, log: &Log) -> Generation {
     log.spans().iter().map(|span| span.since).fold(one_log.generation(), Generation::max)
 }

@@ -1,5 +1,5 @@
 //! Offsets in transactions. TxnOffsetCommit writes on the group's coordinator alone, where the offset is committed or aborted with the output.
-//! What belongs on other clusters is written after the commit of the transaction, before its client is told of it.
+//! What belongs on other clusters is written after the commit of the transaction, before its client gets the response.
 
 use super::{Next, commit::Commit};
 use crate::{
@@ -56,8 +56,8 @@ pub(crate) struct Committed {
 }
 
 impl Committed {
-    /// What the transaction has committed on its own cluster says the same as the other clusters will. So the client is told of the commit, whatever
-    /// comes of the calls.
+    /// The transaction's commit on its own cluster is equivalent to what the other clusters will hold. So the client receives a success, whatever
+    /// the calls return.
     pub(super) fn begin(
         pending: Vec<Pending>,
         one_log: &Arc<OneLog>,

@@ -149,7 +149,8 @@ pub(super) fn describe(asked: &Asked, request: Struct) -> Next {
     )
 }
 
-/// Nothing is deleted until all coordinators answer: a client that retries a partial deletion would be told that the group does not exist.
+/// Nothing is deleted until all coordinators answer: a client that retries a partial deletion would get the error that the group does not
+/// exist.
 pub(super) fn delete(asked: &Asked, request: Struct) -> Next {
     let describe = Struct::new().with("Groups", request.get("GroupsNames").clone());
     let chains: Vec<ChainIndex> = asked.chains().collect();

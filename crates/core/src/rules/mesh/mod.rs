@@ -118,9 +118,9 @@ impl fmt::Debug for Then {
     }
 }
 
-/// What a client is told of a topic that has no route.
+/// The error message for a topic that has no route.
 const NO_ROUTE: &str = "no route leads this topic to a cluster";
-/// What it is told where no cluster of a chain can be reached.
+/// The error message when no cluster of a chain can be reached.
 const NO_CLUSTER: &str = "no cluster that has it is available";
 
 impl Asked {

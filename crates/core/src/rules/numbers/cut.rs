@@ -18,7 +18,7 @@ use pointsman_wire::{
 /// The cluster does not have the offset.
 const OFFSET_OUT_OF_RANGE: i16 = 1;
 
-/// Partitions (indices into the scan) of which nothing can be told to the client.
+/// Partitions (indices into the scan) for which nothing can be returned to the client.
 #[derive(Debug, Default, PartialEq, Eq)]
 pub(crate) struct Cut {
     /// The cluster has no record left before the end of the span.

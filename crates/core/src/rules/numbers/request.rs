@@ -19,8 +19,8 @@ use pointsman_wire::{
 };
 use std::sync::Arc;
 
-/// Positions of a client that nothing can be read from, because no record is left before the end of their span. The client cannot be told to go
-/// on without a record, so its connection remembers where they lead to.
+/// Positions of a client that nothing can be read from, because no record is left before the end of their span. A response cannot advance the
+/// client without a record, so its connection remembers where they lead to.
 #[derive(Debug, Default)]
 pub(crate) struct Finished {
     at: LogOffsets,

@@ -46,7 +46,7 @@ pub(crate) fn translate(
     })
 }
 
-/// Which partition of a request the answer tells of at the moment.
+/// The partition of the request that the current part of the response is about.
 #[derive(Debug, Default)]
 pub(super) struct Place {
     /// Index into [`Scan::topics`].

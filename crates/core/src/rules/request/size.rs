@@ -73,7 +73,7 @@ pub(super) struct Room {
 }
 
 impl Room {
-    /// Counts are told before what they count, so that nothing has been made of it yet.
+    /// A count precedes its elements, so it is checked before any of them is processed.
     pub(super) fn take(&mut self, event: &Event) -> Result<(), ScanError> {
         if let Kind::ArrayStart { count: Some(count) } | Kind::Tags { count } = event.kind {
             self.used = self.used.saturating_add(count as usize);

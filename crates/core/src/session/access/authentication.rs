@@ -32,7 +32,7 @@ const UNSUPPORTED_MECHANISM: i16 = 33;
 const FAILED: i16 = 58;
 const OTHER: Refusal = Refusal::Malformed("another principal than before");
 
-/// What a client is told of the lifetime of its login. Never zero, which would mean that it does not end.
+/// The login lifetime that a client receives. Never zero, which would mean that it does not end.
 fn reported(lifetime: Duration) -> Duration {
     let margin = limits::REAUTH_MARGIN.min(lifetime / 2).max(lifetime / 5);
     (lifetime - margin).max(Duration::from_millis(1))
@@ -63,8 +63,8 @@ struct Refused {
     id: ExchangeId,
     at: Now,
     why: String,
-    /// Nobody has looked at the password. So the client is not told that it is wrong, which would end an application for ever. Its connection ends,
-    /// and it tries again.
+    /// The password was not checked. So the client gets no authentication error, which would be fatal for an application. Its connection ends, and
+    /// it retries.
     unchecked: bool,
 }
 
@@ -322,7 +322,7 @@ impl Session {
         self.client.authentication.refused = Some(refused);
     }
 
-    /// Tells a client that it is refused, or that it took too long.
+    /// Notifies a client that its login was refused or took too long.
     pub(crate) fn complete_login(&mut self, now: Now, out: &mut Output) {
         self.complete_early(now, out);
         if self.client.authentication.deadline().is_none_or(|at| now < at) {

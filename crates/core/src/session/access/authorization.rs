@@ -186,7 +186,7 @@ impl Session {
     }
 }
 
-/// As in Kafka only a closed connection tells the producer.
+/// As in Kafka, closing the connection is the only way to notify the producer.
 fn silent_refusal() -> Close {
     let detail = "a Produce request with acks=0 that the client has no right to".into();
     Close { reason: CloseReason::NotAuthorized, detail }

@@ -11,9 +11,9 @@
 //! | lives (above 0) | 25, without asking it       | 25                                  | passes                      |
 //! | leaves (below 0) | goes to the cluster        | no error                            | no error                    |
 //!
-//! A member that is told 25 gives its partitions up and joins anew, without a word to the application. It commits nothing before. So where logs
-//! go on over a switch, consumers are first assigned nothing, as in any rebalance: they commit, give up what they had, and say so. Only then are
-//! they told 25.
+//! A member that receives error 25 gives its partitions up and rejoins, without notifying the application. It commits nothing before. So where
+//! logs go on over a switch, consumers are first assigned nothing, as in any rebalance: they commit, give up what they had, and confirm that.
+//! Only then do they receive error 25.
 
 use crate::{
     Now,
@@ -32,7 +32,7 @@ pub(crate) const LEAVES: i32 = -1;
 /// When a member that has to join again is to send its next heartbeat.
 const SOON_MS: i32 = 500;
 
-/// What a member with this epoch is told instead of `code`.
+/// The error that a member with this epoch receives instead of `code`.
 pub(crate) fn code_for(member_epoch: Option<i32>, code: i16) -> i16 {
     match (member_epoch, code) {
         (Some(epoch), error::UNKNOWN_MEMBER_ID | error::GROUP_ID_NOT_FOUND) if epoch < 0 => 0,

@@ -9,7 +9,7 @@
 use crate::{rules::error, session::Session};
 use pointsman_wire::{ApiKey, value};
 
-/// A client library that is told things in its own way.
+/// A client library that needs responses of its own.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub(crate) enum Library {
     #[default]
@@ -45,7 +45,7 @@ impl Session {
             request.map(|(.., body)| Library::named(body.str("ClientSoftwareName"))).unwrap_or_default();
     }
 
-    /// What a member that a switch has left behind is told, in words that its library keeps to itself.
+    /// The error for a member that a switch has left behind: one that its library handles internally.
     pub(crate) fn softened(&self, key: ApiKey, code: i16) -> i16 {
         let franz_go = self.client.library == Library::FranzGo;
         // Where logs go on over a switch, members commit what they have read, and then join again.

@@ -238,8 +238,8 @@ impl Session {
         self.go_on(id, asking, next, &cx, now, out);
     }
 
-    /// An EndTxn is answered. Returns whether offsets that its transaction has committed are written on other clusters before the client is told:
-    /// then its next transaction does not overtake them.
+    /// Handles the response to an EndTxn. Returns whether offsets that its transaction has committed are written on other clusters before the
+    /// client gets the response, so that its next transaction does not overtake them.
     pub(crate) fn write_committed(
         &mut self,
         id: ExchangeId,
@@ -251,7 +251,7 @@ impl Session {
         let pending = self.committed_offsets(id, reply)?;
         let (Some(one_log), false) = (&cx.chain.one_log, pending.is_empty()) else { return Ok(false) };
         if let Some(producer) = self.exchange_of(id).and_then(|exchange| exchange.scan.producer) {
-            // Should the client not be told, it must not believe that the transaction was aborted.
+            // If the client gets no response, it must not conclude that the transaction was aborted.
             cx.chain.commits.asked(producer.id);
         }
         let (work, next) = Work::committed(pending, one_log, reply.clone(), cx);
@@ -284,7 +284,7 @@ impl Session {
         self.pipeline.weigh(id);
     }
 
-    /// Tells the client of a commit although other clusters have not answered. Returns false if there is none.
+    /// Confirms a commit to the client although other clusters have not answered. Returns false if there is none.
     pub(crate) fn answer_commit_early(&mut self, id: ExchangeId) -> bool {
         let Some(State::Asking(asking)) = self.exchange_of(id).map(|exchange| &exchange.state) else {
             return false;

@@ -1,5 +1,5 @@
-//! Where groups are, from what passes: commits and fetched offsets are noted, and a group that was on another cluster is told where to
-//! begin on this one.
+//! Positions of groups, learned from traffic: commits and fetched offsets are noted, and a group that was on another cluster receives
+//! its start position on this one.
 
 use crate::{
     offsets::{self, Stay},

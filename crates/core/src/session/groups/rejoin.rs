@@ -1,14 +1,14 @@
 //! Group members of another cluster: how they join the active one, without an error for their application.
 //!
-//! A member is told at once that it is unknown, without asking the cluster: that may still list its former self, and to a static member would
-//! say that another one has taken its place, which ends it. What is told:
+//! Pointsman responds at once that the member is unknown, without asking the cluster. The cluster may still list the stale member, and would
+//! respond to a static member that another one has taken its place, which is fatal. The responses:
 //!
 //! | request | answer |
 //! | ------- | ------ |
 //! | JoinGroup | UNKNOWN_MEMBER_ID |
 //! | Heartbeat, SyncGroup, OffsetCommit | UNKNOWN_MEMBER_ID; to franz-go REBALANCE_IN_PROGRESS |
 //!
-//! franz-go reports a lost membership to its application ("unable to join group session"), and a rebalance not. After that it joins, is told that
+//! franz-go reports a lost membership to its application ("unable to join group session"), and a rebalance not. After that it joins, learns that
 //! its id is unknown, and joins without one, but keeps its partitions if its assignor is cooperative (by default it is), and would go
 //! on at the other log's offsets. A new member owns nothing: so what it claims is taken out of its first JoinGroup, together with its
 //! topics. It is assigned nothing, gives its partitions up, and joins again by itself. What it wants to commit in between are

@@ -3,7 +3,7 @@
 //! After a switch kafkajs joins once for each slot whose Fetch was refused, all at the same time and without an id, and goes on with the id that it
 //! was given last. Its group would wait for each of the others until their session times out: a broker reads nothing from a connection
 //! whose JoinGroup waits, so what would end the wait lies unread behind it. For the same reason no client has two members of a group on one
-//! connection. So those that join again meanwhile wait for the answer to the first one, and are told its id (MEMBER_ID_REQUIRED),
+//! connection. So those that join again meanwhile wait for the answer to the first one, and receive its id (MEMBER_ID_REQUIRED),
 //! which makes one member of them.
 //!
 //! Before the first switch of a chain nothing of this happens, and never to static members: they replace themselves.

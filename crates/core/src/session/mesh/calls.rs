@@ -21,7 +21,7 @@ use pointsman_wire::{
 
 /// Kafka's INVALID_REQUEST: clients show the text that comes with it.
 const REFUSED: i16 = 42;
-/// What is said of it.
+/// The error message for a request about a single cluster.
 const ONE_CLUSTER: &str =
     "this request is about one cluster, and this address stands for several: send it to the cluster itself";
 

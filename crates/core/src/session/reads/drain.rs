@@ -1,5 +1,5 @@
-//! A connection while its consumers stay on a cluster that produces have left: what it fetches is told, groups are asked to leave, and
-//! what would mix the two clusters is kept apart.
+//! A connection while its consumers stay on a cluster that produces have left: what it fetches is reported, groups are asked to leave,
+//! and what would mix the two clusters is kept apart.
 
 use crate::{
     offsets::{Groups, Readers},
@@ -73,7 +73,7 @@ impl Session {
         self.serving(Side::Produce).map(|a| a.since) != self.serving(Side::Consume).map(|a| a.since)
     }
 
-    /// Whether something that produces is under way on a connection to a broker.
+    /// Whether something that produces is in flight on a connection to a broker.
     pub(crate) fn carries_produce(&self, peer: &Peer) -> bool {
         let of_produce = |id: ExchangeId| self.exchange_of(id).is_some_and(|e| e.side == Side::Produce);
         let Some(link) = self.links.get(peer) else { return false };

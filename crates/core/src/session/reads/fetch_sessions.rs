@@ -59,7 +59,7 @@ impl Session {
     }
 
     /// A Fetch that starts anew may name the session that it had before, for the broker to end it. Another broker could have given
-    /// the same id to somebody else, so only the session's own broker is told.
+    /// the same id to somebody else, so only the session's own broker receives the id.
     pub(crate) fn end_own_session(&self, id: ExchangeId, to: Peer, frame: &mut BytesMut) {
         let Some(terms) = self.exchange_of(id).map(|exchange| exchange.scan.fetch) else { return };
         if terms.session_id == 0 || self.fetch_session(terms.session_id) == Some(to) {

@@ -19,7 +19,7 @@ pub(crate) struct Reads {
     share: Option<ShareSession>,
     /// `None`: it has only ever read from leaders.
     pub(super) followers: Option<Followers>,
-    /// Its part in the drain under way.
+    /// Its part in the drain in progress.
     drain: Option<Reading>,
     /// Positions behind which no record of their span is left.
     pub(super) finished: Finished,

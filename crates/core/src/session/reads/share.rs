@@ -296,7 +296,7 @@ impl Session {
         self.client.slot.map_or(slots.count < 2, |slot| cx.topology.slot_of(broker.node, slots) == slot)
     }
 
-    /// What each broker is told, and the partitions (indices into the scan, ascending) that have no leader behind this connection's slot.
+    /// What to send to each broker, and the partitions (indices into the scan, ascending) that have no leader behind this connection's slot.
     fn errands(
         &self,
         key: ApiKey,

@@ -2,7 +2,7 @@
 //!
 //! All identifiers inside keep their length, but for the addresses at the very end (`NodeEndpoints`). Where they are a tagged field,
 //! its tag is turned into one that no client knows; where they are an array, it becomes an empty one, and its bytes such a tagged
-//! field. The content is blanked, which tells the client nothing and keeps the frame's size.
+//! field. The content is blanked, which reveals nothing to the client and keeps the frame's size.
 
 use crate::{
     Now, limits,

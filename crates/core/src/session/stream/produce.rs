@@ -3,7 +3,7 @@
 //! The session reads only the fields before a partition's records and the header of the first batch. Then the leader is known
 //! and the records pass. A request for one partition goes to its leader as it is. Of several, each becomes a request of its own,
 //! whose length is known as soon as the length of its records is; their answers are merged. Tagged fields that no schema knows
-//! pass in the first case only, because in the second they come after the length was told.
+//! pass in the first case only, because in the second they come after the length was sent.
 //!
 //! A broker that fails, or a switch, in the midst of a frame never ends the reading of it: what is left of it is dropped, and the
 //! answer is given when all of it has come. Half a frame for a broker is only ever followed by the end of that connection.
@@ -72,7 +72,7 @@ pub(crate) struct Body {
     pub(crate) held: bool,
     /// What comes next is of a partition's records.
     pub(crate) amid_records: bool,
-    /// How many there are; none until the request has said so.
+    /// The number of topics; none until it has been read from the request.
     pub(crate) topics: Option<usize>,
     /// How many were announced so far.
     pub(crate) partitions: usize,

@@ -189,10 +189,10 @@ impl Session {
 }
 
 impl Incoming {
-    /// A piece of the frame under way, if there is one.
+    /// A piece of the frame in progress, if there is one.
     pub(crate) fn piece(&self, bytes: Bytes, out: &mut Output) {
         if let Some(to) = self.to.filter(|_| !bytes.is_empty()) {
-            // Whether an answer will come was said with the first piece.
+            // The first piece already declared whether a response will come.
             out.sends.push(Outgoing { to, frame: bytes, answered: false });
         }
     }

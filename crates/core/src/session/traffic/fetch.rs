@@ -229,7 +229,7 @@ impl State {
         let partitions = topic.structs("Partitions").map(|asked| {
             let index = asked.i32("Partition");
             let known = self.read.partition(scope, Flow::Consume, name, index).1.high_watermark;
-            // A stale high watermark at the client's position would tell it that it has read everything.
+            // A stale high watermark at the client's position would imply that it has read everything.
             let high_watermark = if known > asked.int("FetchOffset") { known } else { -1 };
             let empty = Struct::new().with("PartitionIndex", index).with("ErrorCode", code);
             empty.with("HighWatermark", high_watermark).with("Records", Bytes::new())

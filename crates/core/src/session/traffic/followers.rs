@@ -85,7 +85,7 @@ impl Table {
             Some(topic) => {
                 self.has_changed |= self.by_partition.insert((topic, partition), follower) != Some(follower);
             }
-            // The leader returns no records as long as it is told the rack.
+            // The leader returns no records as long as the request names the rack.
             None => self.has_failed = true,
         }
         if !self.peers.contains(&follower) {

@@ -143,7 +143,7 @@ impl Partition {
         self.open.pop_front()
     }
 
-    /// Takes out what is too old and not under way.
+    /// Takes out what is too old and not in flight.
     pub(super) fn expire(&mut self, now: Instant, limit: Duration) -> Vec<Batch> {
         let too_old = |batch: &Batch| now >= batch.begun + limit;
         let mut out = self.sequencer.as_mut().map(|s| s.expire(too_old)).unwrap_or_default();

@@ -238,7 +238,7 @@ impl Sender {
         connection.submit(PRODUCE, version, &request::produce(topic, id, timeout, data))
     }
 
-    /// The next batch of each partition, marked as under way.
+    /// The next batch of each partition, marked as in flight.
     fn take(&mut self, partitions: &[i32]) -> (Vec<(i32, u64)>, Vec<Struct>) {
         let mut taken = (Vec::new(), Vec::new());
         for index in partitions {
@@ -290,7 +290,7 @@ impl Sender {
         }
     }
 
-    /// Gives everything up that is not under way.
+    /// Gives everything up that is not in flight.
     fn refuse(&mut self, error: &ProduceError) {
         let now = Instant::now();
         for partition in self.partitions.values_mut() {

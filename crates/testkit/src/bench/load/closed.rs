@@ -1,4 +1,4 @@
-//! As fast as it goes: each connection keeps so many requests under way.
+//! As fast as it goes: each connection keeps so many requests in flight.
 
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Barrier, Mutex, PoisonError};

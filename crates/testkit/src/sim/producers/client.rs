@@ -19,7 +19,7 @@ pub(super) struct Client {
     pub(super) given_up: usize,
     /// It never sends again.
     pub(super) dead: bool,
-    /// The epoch rises when nothing is under way any more; nothing is sent until then.
+    /// The epoch rises when nothing is in flight any more; nothing is sent until then.
     draining: bool,
     requests: u64,
 }
@@ -131,7 +131,7 @@ impl Client {
         requests
     }
 
-    /// Whether nothing is under way any more, so that the epoch rises and what is not acknowledged is numbered anew.
+    /// Whether nothing is in flight any more, so that the epoch rises and what is not acknowledged is numbered anew.
     fn raise_epoch(&mut self) -> bool {
         if self.partitions.iter().flat_map(|queue| &queue.batches).any(Pending::flies) {
             return false;
@@ -144,7 +144,7 @@ impl Client {
         true
     }
 
-    /// Everything under way on a connection that was lost is sent again.
+    /// Everything in flight on a connection that was lost is sent again.
     pub(super) fn lost(&mut self, slot: usize, now: Now) {
         let on_it = |p: &Pending| matches!(p.state, State::Flying { slot: on, .. } if on == slot);
         for partition in 0..self.partitions.len() {

@@ -1,10 +1,10 @@
 //! Idempotent producers of four libraries through random switches, in a simulator.
 //!
 //! Small models of the clients (`rules.rs`: their differences as data), of two clusters with a broker's rules for sequence numbers,
-//! and of what Pointsman does, with its real gate, run on a virtual clock from one seed: switches to and fro, delays, connections
-//! that are lost. Judged as the ping-pong drill is: nothing acknowledged is missing, order is kept, copies only where an
-//! acknowledgement was lost, no error. `PRODUCER_SEED=n` replays one seed and prints its events; `PRODUCER_SEEDS=n` runs
-//! more of them.
+//! and of what Pointsman does, with its real order guard, run on a virtual clock from one seed: switches to and fro, delays,
+//! connections that are lost. Judged as the ping-pong drill is: nothing acknowledged is missing, order is kept, copies only where
+//! an acknowledgement was lost, no error. `PRODUCER_SEED=n` replays one seed and prints its events; `PRODUCER_SEEDS=n` runs more of
+//! them.
 //!
 //! Taken for granted: a request that left Pointsman reaches its broker before the next visit to that cluster, or never.
 
@@ -68,7 +68,7 @@ fn scenario(rng: &mut Rng, setup: Setup) -> Scenario {
     let kinds = if setup.careless_clients { &rules::ALL[..] } else { &rules::CAREFUL[..] };
     let clients: Vec<_> = (0..1 + rng.below(3)).map(|_| kinds[rng.below(kinds.len())]).collect();
     let mut at = Now::ZERO;
-    // Never shorter than what is left under way, see above.
+    // Never shorter than what is left in flight, see above.
     let mut later = |rng: &mut Rng| {
         at += rng.ms(100, 600);
         at

@@ -1,8 +1,8 @@
-//! What Pointsman does to Produce requests, connection by connection: the fence, the gate, the producer ids.
+//! What Pointsman does to Produce requests, connection by connection: the fence, the order guard, the producer ids.
 //!
-//! The gate is the real one. The rest is a model of `pointsman_core::session` and of the two phases of a switch: in the first, each
-//! connection stops what is under way to the old cluster; in the second, each fails it, then routes what has waited. Connections
-//! adopt either phase at moments of their own.
+//! The order guard is the real one. The rest is a model of `pointsman_core::session` and of the two phases of a switch: in the
+//! first, each connection stops what is in flight to the old cluster; in the second, each fails it, then routes what has waited.
+//! Connections adopt either phase at moments of their own.
 
 use super::{
     broker::{Answer, Batch, Identity},
@@ -67,7 +67,7 @@ enum State {
     Waiting,
     /// Under way to the cluster of this visit.
     Sent(usize),
-    /// It was under way when its cluster was left.
+    /// It was in flight when its cluster was left.
     Stopped,
     Ready(Answer),
 }

@@ -8,10 +8,10 @@
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) struct Rules {
     pub(super) name: &'static str,
-    /// Batches of a partition that are under way at once.
+    /// Batches of a partition that are in flight at once.
     pub(super) in_flight: usize,
     pub(super) resend: Resend,
-    /// While something of a partition is under way to one broker, nothing is sent to another.
+    /// While something of a partition is in flight to one broker, nothing is sent to another.
     pub(super) drains_before_it_moves: bool,
     /// OUT_OF_ORDER_SEQUENCE_NUMBER for the oldest batch that is not acknowledged.
     pub(super) gap_at_head: Cure,
@@ -28,7 +28,7 @@ pub(super) struct Rules {
 pub(super) enum Resend {
     /// Only the oldest one, until it is acknowledged.
     OldestAlone,
-    /// Only the oldest one, when nothing else is under way; what was sent after it is sent again too, whatever its answer said.
+    /// Only the oldest one, when nothing else is in flight; what was sent after it is sent again too, whatever its answer said.
     OldestAloneThenAll,
     /// All, the oldest first.
     InOrder,

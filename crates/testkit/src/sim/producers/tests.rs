@@ -1,4 +1,4 @@
-//! Hundreds of histories, the rules broken on purpose, and what the real gate still lets pass.
+//! Hundreds of histories, the rules broken on purpose, and what the real order guard still lets pass.
 
 use super::*;
 
@@ -62,7 +62,8 @@ fn every_broken_rule_is_noticed() {
     }
 }
 
-/// Seeds at which a gate that remembered the first failed batch alone, and forgot it when it came again, let others overtake.
+/// Seeds at which an order guard that remembered the first failed batch alone, and forgot it when it came again, let others
+/// overtake.
 #[test]
 fn histories_that_once_were_faulty_are_not() {
     for seed in [1801, 9980] {
@@ -72,8 +73,8 @@ fn histories_that_once_were_faulty_are_not() {
     }
 }
 
-/// kafka-python sends the batch that failed last first. The gate puts most of it right; what is left happens to it at any broker,
-/// when a connection is lost.
+/// kafka-python sends the batch that failed last first. The order guard puts most of it right; what is left happens to it at any
+/// broker, when a connection is lost.
 #[test]
 fn a_careless_client_is_told_of_errors_but_loses_nothing() {
     let setup = Setup { careless_clients: true, ..SETUP };
@@ -83,5 +84,5 @@ fn a_careless_client_is_told_of_errors_but_loses_nothing() {
     let errors = |fault: &&String| fault.contains("kafka-python") && fault.contains("application");
     let reported = reported.iter().filter(errors).count();
     println!("{reported} of {SEEDS} histories with errors for kafka-python");
-    assert!(reported < 30, "the gate does not put its order right: {reported}");
+    assert!(reported < 30, "the order guard does not put its order right: {reported}");
 }

@@ -280,7 +280,7 @@ impl World {
         self.send(client);
     }
 
-    /// The rest of what is under way to Pointsman and to the client is gone; of what is under way to a broker only the beginning
+    /// The rest of what is in flight to Pointsman and to the client is gone; of what is in flight to a broker only the beginning
     /// arrives.
     fn lose(&mut self, connection: usize) {
         let link = self.link(connection);

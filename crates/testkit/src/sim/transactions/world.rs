@@ -83,7 +83,7 @@ impl World {
         }
     }
 
-    /// A switch finds a request under way: it was carried out, or not, and the producer is told to send it again.
+    /// A switch finds a request in flight: it was carried out, or not, and the producer is told to send it again.
     fn interrupted(&mut self) {
         let (number, active) = (self.rng.below(self.producers.len()), self.active());
         let producer = &mut self.producers[number];

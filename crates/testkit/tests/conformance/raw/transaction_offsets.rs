@@ -76,7 +76,7 @@ fn fetch(
 
 const NOBODY: (i32, &str) = (-1, "");
 
-/// The group joins the transaction; again if the end of the one before is still under way.
+/// The group joins the transaction; again if the end of the one before is still in progress.
 fn begin(context: &Context<'_>, producer: &mut Producer<'_, '_>, group: &str) -> Result<(), String> {
     let version = context.newest(ADD_OFFSETS);
     eventually(|| same("AddOffsetsToTxn", producer.add_offsets(version, group)?, 0))

@@ -150,7 +150,7 @@ impl<'a, 'b> Producer<'a, 'b> {
     /// The partition joins the transaction, as clients of transaction version 1 ask for it.
     pub(super) fn begin(&mut self, topic: &Topic, partition: i32) -> Result<(), String> {
         let version = self.context.at_most(ADD_PARTITIONS, 3);
-        // The end of the transaction before this one may still be under way (51).
+        // The end of the transaction before this one may still be in progress (51).
         eventually(|| same("AddPartitionsToTxn", self.add(version, &[(&topic.name, &[partition])])?, vec![0]))
     }
 
