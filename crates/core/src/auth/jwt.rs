@@ -41,7 +41,7 @@ pub struct Token {
 }
 
 /// Why a token is not accepted. For the log: clients learn none of it.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum TokenFault {
     /// It is signed with a key that is not known. The issuer may have a new one: fetch its keys, and try again.
     UnknownKey,

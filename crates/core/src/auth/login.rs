@@ -138,7 +138,7 @@ enum State {
     Begun(Mechanism),
     Challenged(Mechanism, Challenge),
     /// A token was refused, and the client has received the error. Its next message ends the conversation.
-    TokenRefused,
+    TokenRefused(TokenFault),
 }
 
 /// What follows a client's message.
@@ -300,7 +300,7 @@ impl Login {
                     Ok(Outcome::Done(Identity::of(name.clone(), mechanism), last))
                 })
             }
-            State::TokenRefused => Outcome::Refused(Refusal::Credentials),
+            State::TokenRefused(fault) => Outcome::Refused(Refusal::Token(fault)),
         }
     }
 }
@@ -339,14 +339,8 @@ fn token(realm: &Realm, message: &[u8], now: Now) -> Outcome {
             Outcome::Done(identity, Vec::new())
         }
         Err(TokenFault::UnknownKey) => Outcome::UnknownKey(Login(State::Begun(mechanism))),
-        Err(_) => Login::refuse_token(),
-    }
-}
-
-impl Login {
-    /// Refuses a token as RFC 7628 wants it: with a message that the client answers.
-    pub fn refuse_token() -> Outcome {
-        Outcome::Challenge(Self(State::TokenRefused), oauthbearer::REFUSED.to_vec())
+        // RFC 7628 refuses with a message that the client answers.
+        Err(fault) => Outcome::Challenge(Login(State::TokenRefused(fault)), oauthbearer::REFUSED.to_vec()),
     }
 }
 

@@ -70,8 +70,10 @@ impl fmt::Display for Mechanism {
 pub enum Refusal {
     /// The message does not have the form that the mechanism asks for.
     Malformed(&'static str),
-    /// Unknown user, wrong password, or a token that is not accepted: deliberately the same for all.
+    /// Unknown user or wrong password: deliberately the same for both.
     Credentials,
+    /// A token is not accepted. Only the log has the reason: the response is that for a wrong password.
+    Token(jwt::TokenFault),
     /// Too many wrong passwords have come from the client's address, so this one was not looked at. The response is that for a wrong one.
     TooOften,
     /// The other side did not prove that it knows the password.
@@ -83,6 +85,7 @@ impl fmt::Display for Refusal {
         match self {
             Self::Malformed(what) => write!(f, "malformed SASL message: {what}"),
             Self::Credentials => f.write_str("invalid credentials"),
+            Self::Token(fault) => fault.fmt(f),
             Self::TooOften => {
                 f.write_str("not checked, because too many wrong passwords came from this address")
             }

@@ -132,7 +132,8 @@ fn a_refused_token_ends_after_the_clients_answer() {
         panic!("a refused token is answered first")
     };
     assert_eq!(auth_bytes, oauthbearer::REFUSED);
-    assert!(matches!(login.next(&realm, b"\x01", HOST, Now::ZERO), Outcome::Refused(Refusal::Credentials)));
+    let outcome = login.next(&realm, b"\x01", HOST, Now::ZERO);
+    assert!(matches!(outcome, Outcome::Refused(Refusal::Token(TokenFault::Malformed(_)))), "{outcome:?}");
 }
 
 #[test]

@@ -11,6 +11,7 @@ use crate::{
     auth::{
         Refusal,
         client::{Credentials, OnBehalf},
+        jwt::TokenFault,
         login::{Identity, Login, Outcome, Realm},
     },
     clients::Presence,
@@ -224,7 +225,7 @@ impl Session {
                     let until = now + limits::KEYS_WAIT;
                     self.client.authentication.early = Some(Early { id, login, message, attempts, until });
                 }
-                None => self.keep_waiting(id, &Refusal::Credentials, now),
+                None => self.keep_waiting(id, &TokenFault::UnknownKey, now),
             };
         }
         self.answer_login(id, &realm, outcome, now, out);
@@ -246,7 +247,7 @@ impl Session {
             Outcome::Done(identity, auth_bytes) => self.let_in(id, realm, identity, auth_bytes, now, out),
             Outcome::Refused(refusal @ Refusal::TooOften) => self.refuse_unchecked(id, &refusal, now),
             Outcome::Refused(refusal) => self.keep_waiting(id, &refusal, now),
-            Outcome::UnknownKey(_) => self.keep_waiting(id, &Refusal::Credentials, now),
+            Outcome::UnknownKey(_) => self.keep_waiting(id, &TokenFault::UnknownKey, now),
             Outcome::Ask(identity, _) if self.is_other(&identity) => self.keep_waiting(id, &OTHER, now),
             Outcome::Ask(identity, credentials) => self.show(id, identity, credentials, out),
         }
@@ -291,7 +292,7 @@ impl Session {
         }
         let lifetime = realm.lifetime(&identity, now);
         if lifetime.is_some_and(|left| left.is_zero()) {
-            return self.keep_waiting(id, &Refusal::Credentials, now);
+            return self.keep_waiting(id, &TokenFault::Expired, now);
         }
         self.client.authentication.until = lifetime.map(|lifetime| now + lifetime);
         self.is_now(identity);
