@@ -6,15 +6,15 @@ use pointsman_core::{
     limits::{CONNECT_TIMEOUT, ENTRY_TIMEOUT, SPARE_PACE},
 };
 use pointsman_socket::{Access, Dialer, leaves_reserve};
-use std::time::Duration;
+use std::{collections::HashMap, time::Duration};
 use tokio::{
     sync::watch,
-    time::{sleep, timeout},
+    time::{Instant, sleep, timeout},
 };
 
 /// Time between two looks at connections when none is missing.
 const IDLE: Duration = Duration::from_secs(1);
-/// The pause after a connection has failed. Probes judge the broker.
+/// A broker gets no new connection for so long after one has failed. Only probes judge its health.
 const AFTER_FAILURE: Duration = Duration::from_secs(10);
 
 /// The connections that a cluster should have.
@@ -51,36 +51,49 @@ impl Keeper {
 }
 
 async fn keep(dialer: Dialer, mut changes: watch::Receiver<Wanted>) {
+    // The brokers that are left alone, and until when.
+    let mut paused = HashMap::<Address, Instant>::new();
     while changes.changed().await.is_ok() {
         while let Some(access) = dialer.access() {
             let wanted = changes.borrow_and_update().clone();
-            access.spares.retain(&wanted.brokers);
+            // With TLS 1.3 a broker refuses a client certificate only after the handshake.
+            let closing = access.spares.retain(&wanted.brokers);
+            paused.retain(|broker, until| Instant::now() < *until && wanted.brokers.contains(broker));
+            paused.extend(closing.into_iter().map(|broker| (broker, Instant::now() + AFTER_FAILURE)));
             if wanted.brokers.is_empty() {
                 break;
             }
-            sleep(round(&dialer, &access, &wanted).await).await;
+            let lacks = |broker: &&Address| {
+                !paused.contains_key(*broker) && access.spares.count(broker) < wanted.each
+            };
+            let Some(broker) =
+                wanted.brokers.iter().filter(lacks).min_by_key(|broker| access.spares.count(broker))
+            else {
+                sleep(IDLE).await;
+                continue;
+            };
+            if let Err(why) = add(&dialer, &access, broker).await {
+                tracing::info!(%broker, "a spare connection could not be opened: {why}");
+                paused.insert(broker.clone(), Instant::now() + AFTER_FAILURE);
+            }
+            sleep(SPARE_PACE).await;
         }
     }
 }
 
-/// Opens one connection to each broker that lacks some. Returns the pause before the next round.
-async fn round(dialer: &Dialer, access: &Access, wanted: &Wanted) -> Duration {
-    let mut pause = None;
-    for broker in wanted.brokers.iter().filter(|broker| access.spares.count(broker) < wanted.each) {
-        let is_added =
-            timeout(CONNECT_TIMEOUT + ENTRY_TIMEOUT, add(dialer, access, broker)).await == Ok(Some(()));
-        pause = pause.max(Some(if is_added { Duration::ZERO } else { AFTER_FAILURE }));
-        sleep(SPARE_PACE).await;
-    }
-    pause.unwrap_or(IDLE)
-}
-
-async fn add(dialer: &Dialer, access: &Access, broker: &Address) -> Option<()> {
-    let socket =
-        dialer.dial(broker, CONNECT_TIMEOUT).await.ok().filter(|socket| leaves_reserve(socket, 0))?;
+async fn add(dialer: &Dialer, access: &Access, broker: &Address) -> Result<(), String> {
+    let open = async {
+        let socket = dialer.dial(broker, CONNECT_TIMEOUT).await.map_err(|error| error.to_string())?;
+        if !leaves_reserve(&socket, 0) {
+            return Err("too many files are open".into());
+        }
+        dialer.enter(socket, broker).await.map_err(|error| error.to_string())
+    };
+    let opened =
+        timeout(CONNECT_TIMEOUT + ENTRY_TIMEOUT, open).await.map_err(|_| "the broker is too slow")??;
     // If a reload has replaced `access` meanwhile, the connection ends with it.
-    access.spares.add(broker, dialer.enter(socket, broker).await.ok()?);
-    Some(())
+    access.spares.add(broker, opened);
+    Ok(())
 }
 
 #[cfg(test)]

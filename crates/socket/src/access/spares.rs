@@ -27,14 +27,14 @@ struct Spare {
 }
 
 impl Spare {
-    /// Whether it is young enough, and still open. A broker sends nothing unasked, so anything that can be read is its end.
-    fn is_usable(&mut self) -> bool {
-        let longest = self.opened.renews_after().map_or(SPARE_AGE, |after| after.min(SPARE_AGE));
+    fn is_young(&self) -> bool {
+        self.since.elapsed() < self.opened.renews_after().map_or(SPARE_AGE, |after| after.min(SPARE_AGE))
+    }
+
+    /// A broker sends nothing unasked, so anything that can be read is the end of the connection.
+    fn is_open(&mut self) -> bool {
         let (mut byte, mut cx) = ([0], Context::from_waker(Waker::noop()));
-        self.since.elapsed() < longest
-            && Pin::new(&mut self.opened.transport)
-                .poll_read(&mut cx, &mut ReadBuf::new(&mut byte))
-                .is_pending()
+        Pin::new(&mut self.opened.transport).poll_read(&mut cx, &mut ReadBuf::new(&mut byte)).is_pending()
     }
 
     /// The connection, registered with the caller's runtime.
@@ -60,18 +60,23 @@ impl Spares {
     pub(crate) fn take(&self, broker: &Address) -> Option<Opened> {
         loop {
             let mut spare = self.all().get_mut(broker)?.pop()?;
-            if spare.is_usable() {
+            if spare.is_young() && spare.is_open() {
                 return spare.into_opened();
             }
         }
     }
 
-    /// Closes connections that are too old or have ended, and those to other brokers than these.
-    pub fn retain(&self, brokers: &[Address]) {
-        self.all().retain(|broker, spares| {
-            spares.retain_mut(Spare::is_usable);
-            brokers.contains(broker)
-        });
+    /// Closes connections that are too old, and those to other brokers than these. Returns the brokers that have closed one themselves.
+    pub fn retain(&self, brokers: &[Address]) -> Vec<Address> {
+        let (mut all, mut closing) = (self.all(), Vec::new());
+        all.retain(|broker, _| brokers.contains(broker));
+        for (broker, spares) in all.iter_mut() {
+            spares.retain(Spare::is_young);
+            if spares.extract_if(.., |spare| !spare.is_open()).count() > 0 {
+                closing.push(broker.clone());
+            }
+        }
+        closing
     }
 
     /// The number of connections to a broker.
@@ -143,8 +148,19 @@ mod tests {
         spares.retain(&[broker(2)]);
         assert_eq!(spares.count(&broker(2)), 1);
         advance(SPARE_AGE).await;
-        spares.retain(&[broker(2)]);
+        assert!(spares.retain(&[broker(2)]).is_empty(), "its age is no fault of the broker");
         assert_eq!(spares.total(), 0);
+    }
+
+    #[tokio::test]
+    async fn a_broker_that_closes_a_connection_is_reported_once() {
+        let (spares, (opened, far)) = (Spares::default(), open(None).await);
+        drop(far);
+        opened.transport.socket().readable().await.expect("the end arrives");
+        spares.add(&broker(1), opened);
+
+        assert_eq!(spares.retain(&[broker(1)]), [broker(1)]);
+        assert_eq!((spares.retain(&[broker(1)]), spares.total()), (Vec::new(), 0));
     }
 
     #[tokio::test]
