@@ -50,7 +50,9 @@ impl Reader {
     async fn new() -> Self {
         let programs = Scratch::new();
         std::os::unix::fs::symlink(BINARY, programs.0.join("pointsman")).expect("a writable directory");
-        Self { ground: Ground::new("").await, programs }
+        let ground = Ground::new("").await;
+        ground.until("a standby with quorum", |status| status["clusters"][1]["quorum"] == true);
+        Self { ground, programs }
     }
 
     /// A reader's shell, in a directory with the files that the documentation speaks of.

@@ -141,6 +141,7 @@ async fn a_restart_goes_on_where_the_last_process_was() {
     control.until_active("primary").await;
     let common = |s: &Snapshot| s.virtual_clusters[0].api_versions.apis.get(&3) == Some(&(0, 9));
     control.until("an offer of both", common).await;
+    control.until_brokers(1, "healthy", 3).await;
     (0..3).for_each(|node| primary.kill(node));
     control.until_active("secondary").await;
     let last = control.snapshots.borrow().clone();

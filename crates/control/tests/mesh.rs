@@ -57,6 +57,7 @@ async fn each_chain_fails_over_alone_and_goes_on_after_a_restart() {
     // given
     let (brokers, config) = mesh().await;
     let mut control = Control::start(config.clone()).await;
+    control.until_brokers(3, "healthy", 1).await;
     let before = until_active(&mut control, ["primary", "third"]).await;
     let main = &before.virtual_clusters[0];
     let routes = main.routes.as_ref().expect("routes");

@@ -153,6 +153,7 @@ async fn what_was_left_unread_is_in_the_history_and_shrinks_when_the_group_reads
     primary.set_end(100);
     let mut control = Control::start(config).await;
     control.until_active("primary").await;
+    control.until_brokers(1, "healthy", 3).await;
     until_polled(&control, 0, 100).await;
     let (groups, active) =
         (control.main().home().groups.clone(), control.main().home().active.clone().unwrap());

@@ -37,6 +37,7 @@ async fn until_polled(control: &Control, cluster: usize, end: i64) {
 }
 
 async fn switch(control: &mut Control, to: &str) {
+    control.until_status("quorum", |s| s.clusters.iter().any(|c| &*c.name == to && c.quorum)).await;
     let command = Command::Switch { to: to.into(), seen: None, force: false };
     control.plane.handle().command("main".into(), command).await.expect("it runs").expect("it is done");
     control.until_active(to).await;
