@@ -116,6 +116,8 @@ async fn until_stored(control: &Control, config: &Config) {
 async fn what_is_not_committed_in_time_is_stranded() {
     let (primary, _secondary, _, control) = serving(ms(200)).await;
     primary.set_end(100);
+    let ends = control.snapshots.borrow().clusters[0].ends.clone();
+    control.until_status("polled ends", |_| ends.end("orders", 0) == Some(100)).await;
     let (groups, old) =
         (control.main().home().groups.clone(), control.main().home().active.clone().expect("active"));
     groups.saw("g", "orders", 0, &old.cluster.name, old.since, 90);
