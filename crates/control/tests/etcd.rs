@@ -147,8 +147,9 @@ async fn a_second_process_is_told_who_uses_the_state_until_that_one_ends() {
     let second = open(&etcd).await;
     assert_eq!(load(&second).unwrap(), Some(state(7, 1)));
     block_in_place(|| second.close());
-    // It gives the lease back.
-    let third = timeout(Duration::from_secs(1), open(&etcd)).await.expect("nobody waits");
+    let leader = encoded("/pointsman/leader");
+    assert!(keys(&etcd).iter().all(|entry| entry["key"] != leader.as_str()), "it gives the lease back");
+    let third = open(&etcd).await;
     assert_eq!(load(&third).unwrap(), Some(state(7, 1)));
 }
 
