@@ -11,10 +11,16 @@ use pointsman_testkit::{
     skip::kafka_or_skip,
 };
 use std::{collections::HashSet, process::Command, time::Duration};
-use support::{BINARY, Listen, Proxy, servers};
+use support::{BINARY, Listen, Proxy};
 
 /// A cluster's first share group takes some 20 s to begin, more on a machine that does other things too.
 const LIMIT: Duration = Duration::from_secs(150);
+
+/// A cluster in the configuration. A busy machine must not cost it its quorum.
+fn patient(cluster: &Cluster) -> String {
+    let servers = cluster.bootstrap().replace(',', ", ");
+    format!("{{ bootstrap_servers: [{servers}], health: {{ timeout: 20s }} }}")
+}
 
 fn values(events: &[Event]) -> HashSet<String> {
     let value = |e: &Event| match e {
@@ -104,7 +110,7 @@ fn members_by_heartbeat_read_everything_over_switches_restarts_and_one_port() {
         cluster.create_topic("one", 1, 1, &[]).expect("a topic");
         cluster.create_topic("six", 6, cluster.size(), &[]).expect("a topic");
     }
-    let clusters = [("a", servers(&a)), ("b", servers(&b))];
+    let clusters = [("a", patient(&a)), ("b", patient(&b))];
     let ports = Proxy::start(&clusters, &Listen::Range, "");
     let port = Proxy::start(&clusters, &Listen::One, "    slots: 1\n");
     ports.wait_active("a", LIMIT);

@@ -30,6 +30,12 @@ const LAST: usize = 30;
 /// Brokers are heavy: one test at a time.
 static ONE_AT_A_TIME: Mutex<()> = Mutex::new(());
 
+/// A cluster in the configuration. A busy machine must not cost it its quorum.
+fn patient(cluster: &Cluster) -> String {
+    let servers = cluster.bootstrap().replace(',', ", ");
+    format!("{{ bootstrap_servers: [{servers}], health: {{ timeout: 20s }} }}")
+}
+
 fn partitions(events: &[Event]) -> usize {
     let partition = |e: &Event| match e {
         Event::Ack { p, .. } | Event::Rec { p, .. } => Some(*p),
@@ -47,7 +53,7 @@ fn five_libraries_work_through_a_range_of_ports_and_through_one_port() {
     };
     let cluster = Cluster::start(&kafka, ClusterSpec::new("through", 3)).expect("a cluster");
     for (listen, suffix) in [(Listen::Range, "range"), (Listen::One, "one")] {
-        let proxy = Proxy::start(&[("a", servers(&cluster))], &listen, "");
+        let proxy = Proxy::start(&[("a", patient(&cluster))], &listen, "");
         proxy.wait_active("a", LIMIT);
         for kind in ClientKind::ALL {
             let program = match install(kind) {
