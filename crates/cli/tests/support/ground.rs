@@ -79,11 +79,7 @@ impl Ground {
 
     /// Waits until the ends of these clusters were polled after this call.
     pub(crate) fn until_polled(&self, clusters: &[usize]) {
-        let begun = Instant::now();
-        let young = |cluster: &Value| {
-            cluster["offsets_age_s"].as_f64().is_some_and(|age| age < begun.elapsed().as_secs_f64())
-        };
-        self.until("polled", |s| clusters.iter().all(|c| young(&s["clusters"][*c])));
+        self.proxy.until_polled(clusters);
     }
 
     /// Asking for the next event says that the last one is processed.

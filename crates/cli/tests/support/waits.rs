@@ -5,7 +5,7 @@
 
 use super::Proxy;
 use pointsman_testkit::process::wait_for;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 use tokio::task::block_in_place;
 
 const LIMIT: Duration = Duration::from_secs(180);
@@ -31,6 +31,19 @@ impl Proxy {
         self.until(|| match self.get("/metrics")? {
             page if page.lines().any(|line| line == sample) => Ok(()),
             page => Err(format!("no {sample} in\n{page}")),
+        });
+    }
+
+    /// Waits for a poll of the end offsets of these clusters that began after this call.
+    pub(crate) fn until_polled(&self, clusters: &[usize]) {
+        let begun = Instant::now();
+        self.until(|| {
+            // Before the request: if the status is late, an older poll must not pass for a new one.
+            let elapsed = begun.elapsed().as_secs_f64();
+            let status = self.status();
+            let mut ages = clusters.iter().map(|at| status["clusters"][*at]["offsets_age_s"].as_f64());
+            let are_new = ages.all(|age| age.is_some_and(|age| age < elapsed));
+            if are_new { Ok(()) } else { Err(format!("polled: {status:#}")) }
         });
     }
 
