@@ -130,6 +130,8 @@ async fn clients_are_not_moved_to_a_cluster_that_lacks_their_topics_without_a_wo
     let producer =
         Producer::start(ProducerConfig::new(ClientConfig::new([stage.proxy.bootstrap()]), "audit"));
     producer.send(0, None, Some("x".into())).await.expect("an acknowledgement");
+    // A topic counts as unused while its last poll shows no record.
+    stage.proxy.until_polled(&[0, 1]);
 
     let (code, words) = printed(&stage.switch(&["--to", "secondary", "--dry-run"]));
     assert_eq!(code, Some(1), "{words}");
