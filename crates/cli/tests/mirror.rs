@@ -147,6 +147,7 @@ async fn with_identical_offsets_a_switch_changes_nothing_but_the_leader() {
     let more = "    replication: identical_offsets\n    failover: { hold: 1h, catch_up: 20s }\n";
     let proxy = Proxy::start(&clusters, &Listen::Range, more);
     proxy.wait_active("primary", LIMIT);
+    proxy.until_quorum(1);
     let client = || ClientConfig::new([proxy.bootstrap()]).client_id(CLIENT);
     let sides = [primary.bootstrap(), secondary.bootstrap()];
     let mut ferry = block_in_place(|| Ferry::start(sides, TOPIC, vec![TOPIC.to_owned()])).expect("a mirror");

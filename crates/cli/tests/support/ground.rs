@@ -45,6 +45,7 @@ impl Ground {
         let clusters = [("primary", servers(&primary)), ("secondary", servers(&secondary))];
         let proxy = Proxy::start(&clusters, &Listen::Range, more);
         proxy.wait_active("primary", LIMIT);
+        proxy.until_quorum(1);
         Self { primary, secondary, proxy }
     }
 

@@ -34,6 +34,15 @@ impl Proxy {
         });
     }
 
+    /// Waits until the cluster at this index of the status has quorum. Until then a switch to it is refused.
+    pub(crate) fn until_quorum(&self, cluster: usize) {
+        self.until(|| {
+            let status = self.status();
+            let found = &status["clusters"][cluster];
+            if found["quorum"] == true { Ok(()) } else { Err(format!("no quorum: {found}")) }
+        });
+    }
+
     /// Waits for a poll of the end offsets of these clusters that began after this call.
     pub(crate) fn until_polled(&self, clusters: &[usize]) {
         let begun = Instant::now();
