@@ -78,7 +78,9 @@ async fn topics_of_two_chains_are_behind_one_port_and_one_fails_over_alone() {
     let listen = ports[0];
     let servers = |name: &str, cluster: &Cluster| {
         let servers = cluster.bootstrap().replace(',', ", ");
-        format!("  {name}: {{ bootstrap_servers: [{servers}], health: {{ interval: 100ms }} }}\n")
+        format!(
+            "  {name}: {{ bootstrap_servers: [{servers}], health: {{ interval: 100ms, timeout: 20s }} }}\n"
+        )
     };
     let clusters = [servers("c1", &first), servers("c1s", &standby), servers("c2", &second)].concat();
     let proxy = block_in_place(|| {

@@ -38,7 +38,7 @@ async fn start(name: &str) -> Cluster {
 
 fn servers(cluster: &Cluster) -> String {
     let listed = cluster.bootstrap().replace(',', ", ");
-    format!("{{ bootstrap_servers: [{listed}], health: {{ interval: 100ms }} }}")
+    format!("{{ bootstrap_servers: [{listed}], health: {{ interval: 100ms, timeout: 20s }} }}")
 }
 
 fn now() -> u64 {

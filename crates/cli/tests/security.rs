@@ -41,7 +41,8 @@ impl Stage {
         pointsman(&files, &["users", "add", "billing", "-f", "users.scram"], "secret\r\n");
         let cluster = Cluster::start(ClusterSpec::new("primary", 3)).await.expect("a cluster");
         cluster.create_topic(ground::TOPIC, ground::PARTITIONS, 3, &[]).expect("a topic");
-        let servers = format!("{{ bootstrap_servers: [{}] }}", cluster.bootstrap().replace(',', ", "));
+        let servers =
+            format!("{{ bootstrap_servers: [{}], health: {{ timeout: 20s }} }}", cluster.bootstrap());
         let dir = files.0.display();
         let rules = format!(
             "    tls: {{ cert_file: {dir}/127.0.0.1.pem, key_file: {dir}/127.0.0.1.key }}\n    \

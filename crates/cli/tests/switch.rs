@@ -42,7 +42,7 @@ impl Stage {
             cluster.create_topic(TOPIC, 1, 3, &[]).expect("a topic");
         }
         let servers =
-            |c: &Cluster| format!("{{ bootstrap_servers: [{}] }}", c.bootstrap().replace(',', ", "));
+            |c: &Cluster| format!("{{ bootstrap_servers: [{}], health: {{ timeout: 20s }} }}", c.bootstrap());
         let named = [("primary", servers(&clusters[0])), ("secondary", servers(&clusters[1]))];
         let proxy = block_in_place(|| Proxy::start(&named, &Listen::One, more));
         let stage = Self { clusters, proxy };

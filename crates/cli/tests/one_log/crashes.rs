@@ -185,7 +185,7 @@ async fn a_second_process_with_the_same_virtual_cluster_is_named() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_new_group_joins_and_commits_while_the_standby_is_paused() {
-    let ground = Ground::new(SETTINGS).await;
+    let ground = Ground::with_probe_timeout("1s", SETTINGS).await;
     ground.until_polled(&[0, 1]);
     block_in_place(|| switch(&ground, "secondary"));
 

@@ -126,7 +126,8 @@ async fn who_guesses_passwords_gets_nowhere_and_stops_no_other_user() {
         files.0.display()
     );
     block_in_place(|| {
-        let servers = format!("{{ bootstrap_servers: [{}] }}", cluster.bootstrap());
+        let servers =
+            format!("{{ bootstrap_servers: [{}], health: {{ timeout: 20s }} }}", cluster.bootstrap());
         let proxy = Proxy::start(&[("primary", servers)], &Listen::One, &rules);
         proxy.wait_active("primary", LIMIT);
         let address = SocketAddr::from(([127, 0, 0, 1], proxy.ports[0]));

@@ -33,12 +33,17 @@ pub(crate) struct Ground {
 }
 
 impl Ground {
-    /// `more`: lines of the virtual cluster.
+    /// `more`: lines of the virtual cluster. Probes outlast a stall of the sandbox; killed brokers fail them at once.
     pub(crate) async fn new(more: &str) -> Self {
+        Self::with_probe_timeout("20s", more).await
+    }
+
+    /// For tests in which probes have to time out.
+    pub(crate) async fn with_probe_timeout(probe_timeout: &str, more: &str) -> Self {
         let (primary, secondary) = (start("primary").await, start("secondary").await);
         let servers = |cluster: &Cluster| {
             format!(
-                "{{ bootstrap_servers: [{}], health: {{ interval: 100ms }} }}",
+                "{{ bootstrap_servers: [{}], health: {{ interval: 100ms, timeout: {probe_timeout} }} }}",
                 cluster.bootstrap().replace(',', ", ")
             )
         };
