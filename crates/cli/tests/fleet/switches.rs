@@ -2,7 +2,7 @@
 
 use super::*;
 use pointsman_sandbox::{Action, Injected};
-use pointsman_testkit::process::Process;
+use pointsman_testkit::process::{Process, wait_for};
 use std::process::Stdio;
 use tokio::{io::copy_bidirectional, net::TcpListener, task::JoinSet};
 
@@ -54,9 +54,18 @@ async fn traffic_goes_on_when_etcd_fails_at_the_fence_and_moves_when_it_is_back(
     read(&mut member, &produce(world.client(0), "before", 9).await).await;
     let mut command = Command::new(BINARY);
     command.args(["switch", "--to", "secondary", "--admin", &world.instances[0].admin.to_string()]);
-    let _switch =
-        Process::spawn("switch", command.stdout(Stdio::null()).stderr(Stdio::null())).expect("it starts");
-    world.until(0, |s| s["virtual_clusters"][0]["active"] != "primary");
+    command.stdout(Stdio::null()).stderr(Stdio::null());
+    let mut switch = Process::spawn("switch", &mut command).expect("it starts");
+    let fenced = || {
+        // A leader whose lease ends drops the command.
+        if !switch.is_alive() {
+            switch = Process::spawn("switch", &mut command)?;
+        }
+        let status = world.instances[0].get("/v1/status")?;
+        if status["virtual_clusters"][0]["active"] == "primary" { Err(status.to_string()) } else { Ok(()) }
+    };
+    block_in_place(|| wait_for(LIMIT, fenced))
+        .unwrap_or_else(|e| panic!("{e}\n{}", world.instances[0].log()));
 
     world.etcd[0].kill();
 
