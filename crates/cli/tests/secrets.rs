@@ -260,7 +260,12 @@ fn look_for_other_secrets(bootstrap: &str) {
     fs::write(dir.join("pointsman.yaml"), configuration.replace(WORD, &format!("{WORD}-{WORD}")))
         .expect("a writable file");
     assert_silent("a reload with other secrets", &command(&["reload"]));
-    assert_silent("the audit log", &fs::read_to_string(dir.join("audit.log")).expect("an audit log"));
+    // An answer waits for its entry only for `limits::AUDIT_WAIT`.
+    let audit = outer.until(|| {
+        let text = fs::read_to_string(dir.join("audit.log")).expect("an audit log");
+        if text.contains("/v1/config/reload") { Ok(text) } else { Err(format!("no reload in {text:?}")) }
+    });
+    assert_silent("the audit log", &audit);
     assert_silent("the outer process", &everything(outer));
     assert_silent("the inner process", &everything(inner));
 }
