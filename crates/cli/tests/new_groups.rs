@@ -11,16 +11,10 @@ use pointsman_testkit::{
     skip::kafka_or_skip,
 };
 use std::{collections::HashSet, process::Command, time::Duration};
-use support::{BINARY, Listen, Proxy};
+use support::{BINARY, Listen, Proxy, patient};
 
 /// A cluster's first share group takes some 20 s to begin, more on a machine that does other things too.
 const LIMIT: Duration = Duration::from_secs(150);
-
-/// A cluster in the configuration. A busy machine must not cost it its quorum.
-fn patient(cluster: &Cluster) -> String {
-    let servers = cluster.bootstrap().replace(',', ", ");
-    format!("{{ bootstrap_servers: [{servers}], health: {{ timeout: 20s }} }}")
-}
 
 fn values(events: &[Event]) -> HashSet<String> {
     let value = |e: &Event| match e {

@@ -22,19 +22,13 @@ use std::{
     thread,
     time::{Duration, Instant, SystemTime},
 };
-use support::{BINARY, Listen, Proxy, Scratch, servers};
+use support::{BINARY, Listen, Proxy, Scratch, patient, servers};
 
 const LIMIT: Duration = Duration::from_secs(180);
 /// Acknowledgements that are looked for in a log: five of each partition.
 const LAST: usize = 30;
 /// Brokers are heavy: one test at a time.
 static ONE_AT_A_TIME: Mutex<()> = Mutex::new(());
-
-/// A cluster in the configuration. A busy machine must not cost it its quorum.
-fn patient(cluster: &Cluster) -> String {
-    let servers = cluster.bootstrap().replace(',', ", ");
-    format!("{{ bootstrap_servers: [{servers}], health: {{ timeout: 20s }} }}")
-}
 
 fn partitions(events: &[Event]) -> usize {
     let partition = |e: &Event| match e {

@@ -154,6 +154,12 @@ pub(crate) fn servers(cluster: &Cluster) -> String {
     format!("{{ bootstrap_servers: [{}] }}", cluster.bootstrap().replace(',', ", "))
 }
 
+/// Like [`servers`], with probes that outlast a busy machine.
+pub(crate) fn patient(cluster: &Cluster) -> String {
+    let servers = cluster.bootstrap().replace(',', ", ");
+    format!("{{ bootstrap_servers: [{servers}], health: {{ timeout: 20s }} }}")
+}
+
 fn config_text(clusters: &[(&str, String)], ports: &[u16], admin: u16, more: &str) -> String {
     let names: Vec<&str> = clusters.iter().map(|(name, _)| *name).collect();
     let listed: String = clusters.iter().map(|(name, body)| format!("  {name}: {body}\n")).collect();
