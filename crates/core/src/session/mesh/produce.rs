@@ -16,9 +16,11 @@ use bytes::Bytes;
 use pointsman_wire::ApiKey;
 
 impl Mesh {
-    /// Whether branches have passed on what has come.
+    /// Whether branches have passed on what has come, or need more of it: a batch header passes only whole.
     pub(crate) fn takes_pieces(&self) -> bool {
-        self.each().all(|branch| branch.input.is_empty() || !branch.session.is_receiving())
+        self.each().all(|Branch { session, input, .. }| {
+            input.is_empty() || !session.is_receiving() || session.reads()
+        })
     }
 }
 

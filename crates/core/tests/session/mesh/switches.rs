@@ -6,6 +6,7 @@ use crate::{
     harness::{cluster, topic},
 };
 use bytes::BytesMut;
+use pointsman_core::limits;
 use pointsman_wire::value::{self, Struct, Value};
 
 #[test]
@@ -104,9 +105,10 @@ fn other_chains_in_the_configuration_end_the_connection() {
 /// Two partitions with large batches, of which one chain each has one.
 #[test]
 fn a_large_produce_goes_to_its_chains_while_it_arrives() {
-    for version in [8, 9] {
+    // The short pieces end within every batch header.
+    for (version, piece_len) in [(8, 100_000), (9, 100_000), (8, 37), (9, 37)] {
         let mut rig = mesh();
-        let records = large(1 << 20);
+        let records = large(2 * limits::COLLECT_REQUEST);
         let partition = Struct::new().with("Index", 0).with("Records", records.clone());
         let topic =
             |name: &str| Struct::new().with("Name", name).with("PartitionData", vec![partition.clone()]);
@@ -116,7 +118,8 @@ fn a_large_produce_goes_to_its_chains_while_it_arrives() {
         let frame = value::encode_request(0, version, 7, Some("client"), &body).expect("encodes");
         rig.begin(7, (0, version), frame.len() - 4);
         let mut input = BytesMut::new();
-        for piece in frame.chunks(100_000) {
+        for piece in frame.chunks(piece_len) {
+            assert!(rig.session.reads(), "only the client can complete what has come");
             input.extend_from_slice(piece);
             rig.receive(&mut input);
         }
