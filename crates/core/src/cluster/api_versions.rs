@@ -39,7 +39,7 @@ pub struct ApiVersions {
     pub finalized_epoch: u64,
 }
 
-/// SaslHandshake and SaslAuthenticate. Version 0 of the first is followed by bytes without frames, which no client of today needs.
+/// SaslHandshake and SaslAuthenticate. Version 0 of the first is followed by bytes without frames, which no client of today sends.
 const SASL: [(i16, (i16, i16)); 2] = [(17, (1, 1)), (36, (0, 2))];
 /// DescribeAcls, CreateAcls and DeleteAcls.
 const ACLS: std::ops::RangeInclusive<i16> = 29..=31;

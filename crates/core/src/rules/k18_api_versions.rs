@@ -2,7 +2,7 @@
 
 use super::{Fail, Route, Rule, error};
 use crate::cluster::api_versions::ApiVersions;
-use pointsman_wire::value::Struct;
+use pointsman_wire::{ApiKey, value::Struct};
 use std::sync::Arc;
 
 pub(super) const RULE: Rule = Rule::new(18, Route::Local, Fail::Close);
@@ -34,11 +34,26 @@ pub(crate) fn response(api_versions: &ApiVersions, version: i16, error: i16) -> 
         .with("FinalizedFeaturesEpoch", i64::try_from(api_versions.finalized_epoch).unwrap_or(i64::MAX))
 }
 
-/// librdkafka takes Produce without version 0 as a broker too old for message format 2, so Kafka advertises it all the same
-/// (KAFKA-18659); requests below 3 are refused.
+/// librdkafka detects features by version 0 of an API, although it sends a later one. Without Produce 0 it takes a broker as too old for message
+/// format 2 (KAFKA-18659), and without SaslHandshake 0 its release 2.0.2 does not log in. Requests in these versions are refused.
 fn advertised_min(key: i16, min: i16) -> i16 {
-    if key == 0 { 0 } else { min }
+    if matches!(ApiKey(key), ApiKey::PRODUCE | ApiKey::SASL_HANDSHAKE) { 0 } else { min }
 }
 
 /// The error of an ApiVersions request in a version that is not offered; it is answered in version 0.
 pub(crate) const UNSUPPORTED: i16 = error::UNSUPPORTED_VERSION;
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn version_0_is_advertised_where_librdkafka_detects_a_feature_by_it() {
+        let offered = ApiVersions { apis: [(0, (3, 9)), (1, (4, 12))].into(), ..ApiVersions::default() };
+
+        let answer = response(&offered.with_logins(), 3, 0);
+
+        let lowest = answer.structs("ApiKeys").map(|api| (api.i16("ApiKey"), api.i16("MinVersion")));
+        assert_eq!(lowest.collect::<Vec<_>>(), [(0, 0), (1, 4), (17, 0), (36, 0)]);
+    }
+}
