@@ -199,6 +199,19 @@ async fn moved_leader(admin: &Admin, from: i32) -> Leader {
     }
 }
 
+/// The end offsets. A new leader answers OFFSET_NOT_AVAILABLE until its high watermark has caught up.
+async fn end_offsets(admin: &Admin) -> BTreeMap<i32, i64> {
+    let deadline = Instant::now() + LIMIT;
+    let mut tick = tokio::time::interval(Duration::from_millis(50));
+    loop {
+        tick.tick().await;
+        match admin.end_offsets(TOPIC).await {
+            Ok(ends) => return ends,
+            Err(error) => assert!(Instant::now() < deadline, "there are no leaders: {error:?}"),
+        }
+    }
+}
+
 async fn scenario(cluster: &mut Cluster) {
     let begun = Instant::now();
     let admin = Admin::new(config(cluster, "admin"));
@@ -235,7 +248,7 @@ async fn scenario(cluster: &mut Cluster) {
 
     let at_move = produced();
     until("produced behind the move", || produced() > at_move + 100, state).await;
-    let acked_by_now = admin.end_offsets(TOPIC).await.expect("there are leaders");
+    let acked_by_now = end_offsets(&admin).await;
     let both = || {
         let mut ends = one.ends();
         ends.extend(two.ends().into_iter().filter(|(p, end)| one.ends().get(p).is_none_or(|o| o < end)));
@@ -246,7 +259,7 @@ async fn scenario(cluster: &mut Cluster) {
     until("alone again", || one.has(&[0, 1, 2, 3, 4, 5]), || format!("{:?}", one.words())).await;
     stop.store(true, Ordering::Relaxed);
     let acked = timeout(LIMIT, producing).await.expect("it ends").expect("everything was acknowledged");
-    let ends = admin.end_offsets(TOPIC).await.expect("there are leaders");
+    let ends = end_offsets(&admin).await;
     until("the end", || one.ends() == ends, || format!("{:?} {ends:?} {:?}", one.ends(), one.words())).await;
     eprintln!("notes: {:?}", one.words());
     let one = one.finish().await;
