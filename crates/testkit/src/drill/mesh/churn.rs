@@ -61,10 +61,8 @@ pub(super) fn run(stage: &mut Stage, options: &Options) -> Result<Vec<String>, S
         "Longest gap between acknowledgements on other chains: {during} ms in the failover, {without} ms without one. \
          Directly on their clusters: {direct_during} and {direct_without} ms."
     ))?;
-    // A pause that clients without a proxy have at the same time is not caused by Pointsman.
-    let usual = without.max(direct_during);
-    if let Some(percent) = options.gap.filter(|percent| during * 100 > usual * *percent as u64) {
-        faults.push(format!("the gap of {during} ms is more than {percent} % of {usual} ms"));
+    if let Some(percent) = options.gap.filter(|percent| during * 100 > without * *percent as u64) {
+        faults.push(format!("the gap of {during} ms is more than {percent} % of {without} ms"));
     }
     Ok(faults)
 }

@@ -16,7 +16,7 @@ cargo xtask drill mesh [options]
   --fail c1|c2          the cluster that is killed, default c2; c1 is in the home chain
   --rate N              records per second of each producer, default 6
   --gap PERCENT         fail if the longest gap between acknowledgements on the other chains exceeds so much of that
-                        without a failover, and of that of direct clients during it; the goal is 120, on a quiet machine
+                        without a failover; the goal is 120, on a quiet machine
   --brokers N           of each of the four clusters, default 1
   --ports N             of Pointsman, default 1
   --binary FILE         the pointsman to test, default: cargo build --profile dist";

@@ -15,7 +15,7 @@ pub(super) const TOPICS: [(&str, usize); 5] =
 pub(super) const UNROUTED: &str = "cherries";
 pub(super) const PARTITIONS: u32 = 6;
 
-/// With their usual small heap, brokers collect garbage every few seconds, and stand still for 100 ms or more each time.
+/// With their usual small heap, brokers have pauses of 100 ms or more, which clients without a proxy see too.
 const RARE_COLLECTIONS: [&str; 4] = ["-Xms1g", "-Xmx1g", "-Xmn800m", "-XX:MetaspaceSize=256m"];
 
 pub(super) struct Stage {
