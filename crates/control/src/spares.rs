@@ -6,7 +6,7 @@ use pointsman_core::{
     limits::{CONNECT_TIMEOUT, ENTRY_TIMEOUT, SPARE_PACE},
 };
 use pointsman_socket::{Access, Dialer, leaves_reserve};
-use std::{collections::HashMap, time::Duration};
+use std::{collections::HashMap, sync::Arc, time::Duration};
 use tokio::{
     sync::watch,
     time::{Instant, sleep, timeout},
@@ -39,9 +39,9 @@ impl Wanted {
 pub(crate) struct Keeper(watch::Sender<Wanted>);
 
 impl Keeper {
-    pub(crate) fn start(dialer: Dialer, tasks: &Tasks) -> Self {
+    pub(crate) fn start(cluster: Arc<str>, dialer: Dialer, tasks: &Tasks) -> Self {
         let (sender, wanted) = watch::channel(Wanted::default());
-        tasks.spawn(keep(dialer, wanted));
+        tasks.spawn(keep(cluster, dialer, wanted));
         Self(sender)
     }
 
@@ -50,7 +50,7 @@ impl Keeper {
     }
 }
 
-async fn keep(dialer: Dialer, mut changes: watch::Receiver<Wanted>) {
+async fn keep(cluster: Arc<str>, dialer: Dialer, mut changes: watch::Receiver<Wanted>) {
     // The brokers that are left alone, and until when.
     let mut paused = HashMap::<Address, Instant>::new();
     while changes.changed().await.is_ok() {
@@ -73,7 +73,7 @@ async fn keep(dialer: Dialer, mut changes: watch::Receiver<Wanted>) {
                 continue;
             };
             if let Err(why) = add(&dialer, &access, broker).await {
-                tracing::info!(%broker, "a spare connection could not be opened: {why}");
+                tracing::info!(cluster = &*cluster, %broker, "a spare connection could not be opened: {why}");
                 paused.insert(broker.clone(), Instant::now() + AFTER_FAILURE);
             }
             sleep(SPARE_PACE).await;
@@ -99,6 +99,8 @@ async fn add(dialer: &Dialer, access: &Access, broker: &Address) -> Result<(), S
 #[cfg(test)]
 mod tests {
     use super::*;
+    use pointsman_core::config::ClusterAccess;
+    use tokio::net::TcpListener;
 
     #[test]
     fn there_are_no_more_than_clients_can_use_and_the_limit_allows() {
@@ -106,5 +108,37 @@ mod tests {
         let each = |count, clients, limit| Wanted::new(brokers(count), clients, limit).each;
         assert_eq!([each(3, 5, 128), each(3, 500, 128), each(3, 0, 128)], [5, 42, 0]);
         assert_eq!([each(3, 5, 0), each(0, 5, 128), each(200, 5, 128)], [0; 3]);
+    }
+
+    #[tokio::test]
+    async fn a_broker_that_closes_every_connection_is_left_alone_and_delays_no_other() {
+        const EACH: usize = 20;
+        let listen = async || TcpListener::bind("127.0.0.1:0").await.expect("a port");
+        let (closing, keeping) = (listen().await, listen().await);
+        let address = |of: &TcpListener| Address {
+            host: "127.0.0.1".into(),
+            port: of.local_addr().expect("bound").port(),
+        };
+        let (name, tasks, begun) = (Arc::<str>::from("standby"), Tasks::default(), Instant::now());
+        let dialer = Dialer::default().of(&name);
+        dialer.set_access(name.clone(), &ClusterAccess::default());
+        let keeper = Keeper::start(name, dialer, &tasks);
+
+        keeper.want(Wanted { brokers: vec![address(&closing), address(&keeping)], each: EACH });
+
+        let (mut closed, mut kept) = (0, Vec::new());
+        let accept = async {
+            while kept.len() < EACH {
+                tokio::select! {
+                    _ = closing.accept() => closed += 1,
+                    accepted = keeping.accept() => kept.push(accepted.expect("a connection")),
+                }
+            }
+        };
+        timeout(Duration::from_secs(120), accept).await.expect("the other broker gets its connections");
+        // A few may be opened before the end of the first is noticed.
+        let pauses = 1 + begun.elapsed().as_secs() / AFTER_FAILURE.as_secs();
+        assert!(closed <= 10 * pauses, "{closed} connections");
+        tasks.end().await;
     }
 }

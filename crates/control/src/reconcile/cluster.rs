@@ -115,7 +115,7 @@ impl ClusterMonitor {
             health,
             refresher,
             poller,
-            spares: Keeper::start(dialer.clone(), &tasks),
+            spares: Keeper::start(config.name.clone(), dialer.clone(), &tasks),
             probers: BTreeMap::new(),
             api_versions: state.map(|s| s.api_versions.clone()).unwrap_or_default(),
             notes: BTreeMap::new(),
