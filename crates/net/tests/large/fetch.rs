@@ -81,7 +81,10 @@ async fn a_slow_reader_slows_the_broker_down() {
     let mut client = world.client().await;
     world.measure.start();
     let (mut broker, head, tail) = asked(&world, &mut client).await;
-    broker.write(&head).await;
+    // The length arrives alone, and must reserve nothing. The proxy reads it while it serves another client.
+    broker.write(&head[..4]).await;
+    assert!(world.client().await.is_served().await);
+    broker.write(&head[4..]).await;
     // when the client reads nothing
     let written = broker.write_until_full(LARGE).await;
     // then
@@ -89,25 +92,6 @@ async fn a_slow_reader_slows_the_broker_down() {
     assert!(world.measure.peak() < FLAT, "{} bytes at the peak", world.measure.peak());
     let rest = async {
         broker.write_zeros(LARGE - written).await;
-        broker.write(&tail).await;
-    };
-    tokio::join!(rest, takes(&mut client, &head, &tail));
-    assert!(world.measure.peak() < FLAT, "{} bytes at the peak", world.measure.peak());
-}
-
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_length_that_arrives_alone_reserves_no_memory() {
-    let mut world = World::new().await;
-    let mut client = world.client().await;
-    world.measure.start();
-    let (mut broker, head, tail) = asked(&world, &mut client).await;
-    broker.write(&head[..4]).await;
-    // Meanwhile the proxy has time to read these bytes alone.
-    let mut second = world.client().await;
-    assert!(second.is_served().await);
-    let rest = async {
-        broker.write(&head[4..]).await;
-        broker.write_zeros(LARGE).await;
         broker.write(&tail).await;
     };
     tokio::join!(rest, takes(&mut client, &head, &tail));
