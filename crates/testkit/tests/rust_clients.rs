@@ -207,7 +207,9 @@ async fn end_offsets(admin: &Admin) -> BTreeMap<i32, i64> {
         tick.tick().await;
         match admin.end_offsets(TOPIC).await {
             Ok(ends) => return ends,
-            Err(error) => assert!(Instant::now() < deadline, "there are no leaders: {error:?}"),
+            Err(error) => {
+                assert!(error.is_retriable() && Instant::now() < deadline, "there are no leaders: {error:?}");
+            }
         }
     }
 }
