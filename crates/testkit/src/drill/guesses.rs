@@ -6,7 +6,7 @@
 use std::io::{Read, Write};
 use std::net::{SocketAddr, TcpStream};
 use std::path::PathBuf;
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::mpsc::{self, Receiver, Sender};
 use std::thread;
 use std::time::{Duration, Instant};
 
@@ -28,9 +28,6 @@ cargo xtask drill guesses [options]
 pub const TARGET: &str = "shipping";
 
 const METHOD: Method = Method { transport: Transport::Plain, login: Some(Mechanism::Plain) };
-/// Each thread guesses once in so many seconds. It waits up to 2 s for its answer, or for the end of its connection.
-const GAP: u32 = 3;
-const STACK: usize = 64 << 10;
 const SILENCE: Duration = Duration::from_secs(60);
 /// Between two requests of somebody who works.
 const WORK: Duration = Duration::from_millis(5);
@@ -105,14 +102,19 @@ pub fn run(options: &Options) -> Result<(), String> {
     let _pointsman =
         Pointsman::start(&place, &Spec { secured: Some(&secured), ..Spec::new(&chain, HOLD, "log") })?;
     let address = place.addresses()[0];
-    let alone = play(address, 0, options.lasting / 4);
+    let cpu = || Metrics::read(place.admin_port).map(|metrics| metrics.sum("process_cpu_seconds_total"));
+    let measure = |rate, length| {
+        let (before, since) = (cpu()?, Instant::now());
+        let outcome = play(address, rate, length);
+        cpu().map(|after| (outcome, (after - before) / since.elapsed().as_secs_f64()))
+    };
+    // A broker that has just started is slow, which would flatter the ratio.
+    play(address, 0, options.lasting / 4);
+    let (alone, cores_alone) = measure(0, options.lasting / 4)?;
     // At first passwords are checked: that is what the limit ends.
     let begun = play(address, options.rate, options.lasting / 4);
-    let cpu = || Metrics::read(place.admin_port).map(|metrics| metrics.sum("process_cpu_seconds_total"));
-    let (before, since) = (cpu()?, Instant::now());
-    let then = play(address, options.rate, options.lasting * 3 / 4);
-    let cores = (cpu()? - before) / since.elapsed().as_secs_f64();
-    print(options, &alone, &then, begun.refused + then.refused, cores)?;
+    let (then, cores) = measure(options.rate, options.lasting * 3 / 4)?;
+    print(options, &alone, &then, begun.refused + then.refused, [cores_alone, cores])?;
     let accepted = begun.accepted + then.accepted;
     let mut faults = [alone.failures, begun.failures, then.failures].concat();
     faults.extend((accepted > 0).then(|| format!("{accepted} wrong passwords were accepted")));
@@ -120,33 +122,55 @@ pub fn run(options: &Options) -> Result<(), String> {
 }
 
 /// Guesses at a Pointsman that the caller has started, `rate` times per second, while another user works there.
+///
+/// Each step of a guess has one thread for all connections. A thread for each connection would take the cores from the user who works.
 pub fn play(address: SocketAddr, rate: u32, length: Duration) -> Outcome {
-    let (refused, accepted) = (AtomicU64::new(0), AtomicU64::new(0));
-    let (start, guessers) = (Instant::now(), rate.saturating_mul(GAP));
-    let end = start + length;
-    let guess = |number: u32| {
-        let gap = Duration::from_secs(GAP.into());
-        let mut due = start + gap * number / guessers;
-        for guess in 0.. {
-            thread::sleep(due.min(end).saturating_duration_since(Instant::now()));
-            if Instant::now() >= end {
-                return;
+    let end = Instant::now() + length;
+    let ((greeted, to_guess), (guessed, to_judge)) = (mpsc::channel(), mpsc::channel());
+    thread::scope(|scope| {
+        let connecting = scope.spawn(move || connect(address, rate, end, &greeted));
+        scope.spawn(move || {
+            for (number, mut client) in to_guess.iter().enumerate() {
+                let sent = client.verdict().and_then(|()| client.authenticate(TARGET, &number.to_string()));
+                let _ = guessed.send(sent.map(|()| client));
             }
-            // A connection that is closed without an answer has not let anybody in.
-            let entered = Client::connect(address)
-                .and_then(|mut client| client.log_in(TARGET, &format!("{number} {guess}")));
-            if entered.is_ok() { &accepted } else { &refused }.fetch_add(1, Ordering::Relaxed);
-            due += gap;
+        });
+        let judging = scope.spawn(move || judge(&to_judge));
+        let (worked, mut failures) = work(address, end);
+        failures.extend(connecting.join().expect("no panic").err());
+        let judged = judging.join().expect("no panic");
+        Outcome { worked, failures: [failures, judged.failures].concat(), ..judged }
+    })
+}
+
+/// Opens `rate` connections per second, and sends a SaslHandshake on each.
+fn connect(address: SocketAddr, rate: u32, end: Instant, greeted: &Sender<Client>) -> Result<(), String> {
+    let Some(gap) = Duration::from_secs(1).checked_div(rate) else { return Ok(()) };
+    let mut due = Instant::now();
+    while due < end {
+        thread::sleep(due.saturating_duration_since(Instant::now()));
+        let mut client = Client::connect(address)?;
+        client.greet()?;
+        let _ = greeted.send(client);
+        due += gap;
+    }
+    Ok(())
+}
+
+/// Counts the answers to guesses. A connection that is closed without an answer has not let anybody in.
+fn judge(guessed: &Receiver<Result<Client, String>>) -> Outcome {
+    let mut outcome = Outcome::default();
+    for client in guessed {
+        match client.map(|mut client| client.verdict()) {
+            Ok(Ok(())) => outcome.accepted += 1,
+            Ok(Err(_)) => outcome.refused += 1,
+            Err(error) if outcome.failures.is_empty() => {
+                outcome.failures.push(format!("no guess sent: {error}"))
+            }
+            Err(_) => {}
         }
-    };
-    let (worked, failures) = thread::scope(|scope| {
-        for number in 0..guessers {
-            let thread = thread::Builder::new().stack_size(STACK);
-            thread.spawn_scoped(scope, move || guess(number)).expect("a thread");
-        }
-        work(address, end)
-    });
-    Outcome { refused: refused.into_inner(), accepted: accepted.into_inner(), worked, failures }
+    }
+    outcome
 }
 
 /// Somebody with the right password: requests, and now and then a new connection.
@@ -165,7 +189,7 @@ fn work(address: SocketAddr, end: Instant) -> (Vec<u64>, Vec<String>) {
         for _ in 0..REQUESTS {
             let asked = Instant::now();
             // No topics.
-            match client.ask(METADATA, &[0; 4]) {
+            match client.send(METADATA, &[0; 4]).and_then(|()| client.receive()) {
                 Ok(_) => worked.push(u64::try_from(asked.elapsed().as_micros()).unwrap_or(u64::MAX)),
                 Err(error) => {
                     failures.push(format!("a request: {error}"));
@@ -195,45 +219,63 @@ impl Client {
 
     /// Logs in as the user by PLAIN.
     fn log_in(&mut self, user: &str, password: &str) -> Result<(), String> {
-        let mechanism = Mechanism::Plain.name().as_bytes();
-        self.ask(HANDSHAKE, &[&[0, 5], mechanism].concat()).and_then(|answer| code(&answer))?;
-        let message = format!("\0{user}\0{password}");
-        let size = u32::try_from(message.len()).map_err(|e| e.to_string())?;
-        self.ask(AUTHENTICATE, &[&size.to_be_bytes(), message.as_bytes()].concat())
-            .and_then(|answer| code(&answer))
+        self.greet()?;
+        self.verdict()?;
+        self.authenticate(user, password)?;
+        self.verdict()
     }
 
-    /// Sends a request, and returns the answer behind its correlation id.
-    fn ask(&mut self, (key, version): (i16, i16), body: &[u8]) -> Result<Vec<u8>, String> {
+    fn greet(&mut self) -> Result<(), String> {
+        self.send(HANDSHAKE, &[&[0, 5], Mechanism::Plain.name().as_bytes()].concat())
+    }
+
+    fn authenticate(&mut self, user: &str, password: &str) -> Result<(), String> {
+        let message = format!("\0{user}\0{password}");
+        let size = u32::try_from(message.len()).map_err(|e| e.to_string())?;
+        self.send(AUTHENTICATE, &[&size.to_be_bytes(), message.as_bytes()].concat())
+    }
+
+    /// Reads an answer that begins with an error code.
+    fn verdict(&mut self) -> Result<(), String> {
+        match self.receive()?.first_chunk().copied().map(i16::from_be_bytes) {
+            Some(0) => Ok(()),
+            code => Err(format!("error code {code:?}")),
+        }
+    }
+
+    fn send(&mut self, (key, version): (i16, i16), body: &[u8]) -> Result<(), String> {
         // Correlation id 7, and no client id.
         let header = [&key.to_be_bytes()[..], &version.to_be_bytes(), &[0, 0, 0, 7, 0xff, 0xff]].concat();
         let size = u32::try_from(header.len() + body.len()).map_err(|e| e.to_string())?;
-        let mut exchange = || {
-            self.0.write_all(&[&size.to_be_bytes(), &header[..], body].concat())?;
+        let frame = [&size.to_be_bytes(), &header[..], body].concat();
+        self.0.write_all(&frame).map_err(|e| format!("api {key}: {e}"))
+    }
+
+    /// The next answer, behind its correlation id.
+    fn receive(&mut self) -> Result<Vec<u8>, String> {
+        let mut read = || {
             let mut size = [0; 4];
             self.0.read_exact(&mut size)?;
             let mut answer = vec![0; usize::try_from(u32::from_be_bytes(size)).unwrap_or(0).min(1 << 16)];
             self.0.read_exact(&mut answer)?;
             Ok(answer)
         };
-        let answer = exchange().map_err(|e: std::io::Error| format!("api {key}: {e}"))?;
+        let answer = read().map_err(|e: std::io::Error| format!("no answer: {e}"))?;
         Ok(answer.get(4..).unwrap_or_default().to_vec())
     }
 }
 
-/// The error code that begins an answer.
-fn code(answer: &[u8]) -> Result<(), String> {
-    match answer.first_chunk().copied().map(i16::from_be_bytes) {
-        Some(0) => Ok(()),
-        code => Err(format!("error code {code:?}")),
-    }
-}
-
-fn print(options: &Options, alone: &Outcome, then: &Outcome, refused: u64, cores: f64) -> Result<(), String> {
+fn print(
+    options: &Options,
+    alone: &Outcome,
+    then: &Outcome,
+    refused: u64,
+    [idle, cores]: [f64; 2],
+) -> Result<(), String> {
     let text = format!(
         "{refused} wrong passwords refused in {} s, {} per second wanted\n\
          p99 of others, µs: {} without guesses, {} beside them\n\
-         CPU of Pointsman once the limit has bitten: {cores:.3} cores",
+         CPU of Pointsman, cores: {idle:.3} without guesses, {cores:.3} once the limit has bitten",
         options.lasting.as_secs(),
         options.rate,
         alone.p99(),
