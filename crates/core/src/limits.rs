@@ -426,6 +426,9 @@ pub const FLEET_COMMAND_WAIT: Duration = Duration::from_secs(7);
 /// connections gets 100 guesses per second instead of 2,000, so others from there whose passwords have to be checked are sooner in turn. No longer than
 /// [`LOGIN_WAIT`], for which a connection can be kept open anyway.
 pub const UNCHECKED_LOGIN_PAUSE: Duration = Duration::from_secs(2);
+
+/// While logins fail, a port takes its new connections at this interval. At 1,000 guesses per second 20 of them share each wake-up.
+pub const ACCEPT_INTERVAL: Duration = Duration::from_millis(20);
 /// Passwords that one address may have checked at once: 0.25 s of CPU time, because a check with both hashes of SCRAM takes 5 ms.
 pub const GUESSES: u32 = 50;
 /// One more may be checked after so long: 2.5 % of a core for each address that guesses.

@@ -7,6 +7,7 @@
 //! ```
 
 use crate::{
+    backlog::Backlog,
     connection::Connection,
     fence::Generations,
     hello,
@@ -32,13 +33,13 @@ use pointsman_socket::{
     tune,
 };
 use std::{
-    net::SocketAddr,
+    net::{self, SocketAddr},
     pin::Pin,
     sync::Arc,
     time::{Duration, SystemTime, UNIX_EPOCH},
 };
 use tokio::{
-    net::{TcpListener, TcpStream},
+    net::TcpStream,
     sync::watch,
     time::{sleep, timeout},
 };
@@ -92,16 +93,17 @@ impl Client {
 }
 
 impl Acceptor {
-    pub(crate) async fn run(self: Arc<Self>, socket: TcpListener) {
+    pub(crate) async fn run(self: Arc<Self>, socket: net::TcpListener) {
+        let mut backlog = Backlog::new(socket, &self.shared.metrics.failed_logins);
         loop {
             let accepted = tokio::select! {
-                accepted = socket.accept() => accepted,
+                accepted = backlog.accept() => accepted,
                 () = self.stop.cancelled() => return,
             };
             match accepted {
                 Ok((stream, peer)) => match self.refusal(&stream) {
                     Some(why) => self.refuse(why, Some(peer)),
-                    None => self.spawn(stream, peer),
+                    None => self.spawn(stream, peer, self.worker(backlog.logins_fail())),
                 },
                 Err(error) if is_shortage(&error) => {
                     self.refuse(Refusal::OpenFiles, None);
@@ -116,7 +118,7 @@ impl Acceptor {
     }
 
     /// Why a new client is refused; `None`: it is served.
-    fn refusal(&self, stream: &TcpStream) -> Option<Refusal> {
+    fn refusal(&self, stream: &net::TcpStream) -> Option<Refusal> {
         let metrics = &self.shared.metrics;
         let (open, brokers) = (metrics.connections.value(), metrics.upstreams.value());
         // Each client also needs a connection to a broker.
@@ -143,11 +145,20 @@ impl Acceptor {
         warn!(reason = why.word(), "client connection refused: {}", why.remedy());
     }
 
-    fn spawn(self: &Arc<Self>, stream: TcpStream, peer: SocketAddr) {
+    fn worker(&self, logins_fail: bool) -> WorkerSlot {
+        if self.passthrough {
+            self.workers.assign_fixed()
+        } else if logins_fail {
+            self.workers.assign_for_login()
+        } else {
+            self.workers.assign()
+        }
+    }
+
+    fn spawn(self: &Arc<Self>, stream: net::TcpStream, peer: SocketAddr, worker: WorkerSlot) {
         self.shared.metrics.accepted.add(1);
-        let worker = if self.passthrough { self.workers.assign_fixed() } else { self.workers.assign() };
         let thread = worker.handle().clone();
-        let Some(stream) = worker.register(stream).ok().filter(|stream| tune(stream).is_ok()) else { return };
+        let Some(stream) = worker.adopt(stream).ok().filter(|stream| tune(stream).is_ok()) else { return };
         self.shared.metrics.connections.inc();
         self.clients.inc();
         let (acceptor, listener) = (self.clone(), Span::current());

@@ -5,6 +5,7 @@
 //! never imports the control plane.
 
 mod acceptor;
+mod backlog;
 mod connection;
 mod dial;
 pub mod fence;

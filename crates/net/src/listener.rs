@@ -17,9 +17,13 @@ use pointsman_core::{
     snapshot::Snapshot,
 };
 use pointsman_socket::{Dialer, Ports, tls::Watched};
-use std::{fmt, io, net::SocketAddr, sync::Arc, time::Duration};
+use std::{
+    fmt, io,
+    net::{SocketAddr, TcpListener},
+    sync::Arc,
+    time::Duration,
+};
 use tokio::{
-    net::TcpListener,
     sync::{mpsc, watch},
     time::Instant,
 };
@@ -81,7 +85,11 @@ impl VirtualListener {
             let address = SocketAddr::new(config.bind, port);
             let slot = (!shared_port).then(|| usize::from(port - first));
             let failed = |source| BindError { address, virtual_cluster: config.name.clone(), source };
-            ports.listen(address).map(|socket| (slot, socket)).map_err(failed)
+            ports
+                .listen(address)
+                .and_then(tokio::net::TcpListener::into_std)
+                .map(|socket| (slot, socket))
+                .map_err(failed)
         };
         let sockets = (first..=last).map(open).collect::<Result<_, _>>()?;
         let (name, tls) = (config.name.clone(), config.security.tls.clone());

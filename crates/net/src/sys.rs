@@ -1,6 +1,16 @@
-//! Calls into the C library that neither the standard library nor rustix offers.
+//! The unsafe calls of the data plane: those into the C library that rustix does not offer, and one into tokio.
 
 #![allow(unsafe_code, reason = "a foreign function cannot be declared without it")]
+
+use std::{io, os::fd::BorrowedFd};
+use tokio::io::{Interest, unix::AsyncFd};
+
+/// Waits until a descriptor is readable. The runtime watches it for this time only.
+pub(crate) async fn readable(descriptor: BorrowedFd<'_>) -> io::Result<()> {
+    // SAFETY: the borrow keeps the descriptor open and unchanged for as long as the registration exists.
+    let watched = unsafe { AsyncFd::register_with_interest(descriptor, Interest::READABLE) }?;
+    watched.readable().await.map(drop)
+}
 
 /// Returns the free pages of glibc's heap to the system. With other C libraries it does nothing.
 pub(crate) fn trim_heap() {

@@ -10,6 +10,9 @@
 //! requests of some hundred bytes that costs more than the work itself. For the same reason the first connections share
 //! a thread: it is woken less often for each of them, and their shared data stays in the caches of one core. When they
 //! keep the thread busy most of the time, they move apart one by one.
+//!
+//! While logins fail, new connections begin on one further thread, the login thread, and leave it once they have logged in. So somebody
+//! who guesses passwords takes one core at most, and delays no request of a client that has logged in.
 
 use pointsman_core::Now;
 use std::{
@@ -43,6 +46,8 @@ pub(crate) struct WorkerPool {
 #[derive(Default)]
 struct Pool {
     workers: Vec<Worker>,
+    /// The login thread, if it could be started.
+    logins: Option<runtime::Handle>,
     /// Time of the next sample, in nanoseconds of [`Now`].
     next_sample: AtomicU64,
     sample: Mutex<Sample>,
@@ -75,7 +80,8 @@ struct Load {
 /// The place of one connection on a thread. It is free again when this is dropped.
 pub(crate) struct WorkerSlot {
     pool: Arc<Pool>,
-    number: usize,
+    /// `None`: the login thread.
+    number: Option<usize>,
     /// The connection does not move before this time.
     stays: Now,
 }
@@ -85,12 +91,14 @@ impl WorkerPool {
     pub(crate) fn start() -> Self {
         let end = CancellationToken::new();
         let cores = thread::available_parallelism().map_or(1, NonZero::get);
-        let started: io::Result<Vec<Worker>> = (0..cores).map(|core| Worker::start(core, &end)).collect();
+        let worker = |core| start_thread(format!("connections-{core}"), &end).map(Worker::new);
+        let started: io::Result<Vec<Worker>> = (0..cores).map(worker).collect();
         let workers = started.unwrap_or_else(|error| {
             warn!(%error, "cannot start a thread for each core; connections share those of the control plane");
             vec![Worker::new(runtime::Handle::current())]
         });
-        Self { pool: Arc::new(Pool { workers, ..Pool::default() }), _ends: end.drop_guard() }
+        let logins = start_thread("logins".into(), &end).ok();
+        Self { pool: Arc::new(Pool { workers, logins, ..Pool::default() }), _ends: end.drop_guard() }
     }
 
     /// A pool without threads of its own: connections use the current runtime.
@@ -108,6 +116,11 @@ impl WorkerPool {
     /// Assigns a thread to a connection that cannot move: the one with the fewest connections.
     pub(crate) fn assign_fixed(&self) -> WorkerSlot {
         self.pool.assign(0)
+    }
+
+    /// Assigns the login thread to a connection.
+    pub(crate) fn assign_for_login(&self) -> WorkerSlot {
+        WorkerSlot { pool: self.pool.clone(), number: None, stays: Now::ZERO }
     }
 
     /// Makes connections move after each round of work.
@@ -131,7 +144,7 @@ impl Pool {
 
     fn slot_on(self: &Arc<Self>, number: usize, stays: Now) -> WorkerSlot {
         self.workers[number].connections.fetch_add(1, Ordering::Relaxed);
-        WorkerSlot { pool: self.clone(), number, stays }
+        WorkerSlot { pool: self.clone(), number: Some(number), stays }
     }
 
     /// The load of each thread since the last sample, and the time since then; `None`: it is too early for the next
@@ -173,41 +186,52 @@ impl Worker {
     fn new(handle: runtime::Handle) -> Self {
         Self { handle, connections: AtomicUsize::new(0) }
     }
+}
 
-    fn start(core: usize, end: &CancellationToken) -> io::Result<Self> {
-        let runtime = runtime::Builder::new_current_thread().enable_all().build()?;
-        let worker = Self::new(runtime.handle().clone());
-        let end = end.clone();
-        let run = move || runtime.block_on(end.cancelled());
-        thread::Builder::new().name(format!("connections-{core}")).spawn(run)?;
-        Ok(worker)
-    }
+/// Starts a thread with its own runtime, which runs until `end`.
+fn start_thread(name: String, end: &CancellationToken) -> io::Result<runtime::Handle> {
+    let runtime = runtime::Builder::new_current_thread().enable_all().build()?;
+    let (handle, end) = (runtime.handle().clone(), end.clone());
+    thread::Builder::new().name(name).spawn(move || runtime.block_on(end.cancelled()))?;
+    Ok(handle)
 }
 
 impl WorkerSlot {
     pub(crate) fn handle(&self) -> &runtime::Handle {
-        &self.pool.workers[self.number].handle
+        match (self.number, &self.pool.logins) {
+            (None, Some(logins)) => logins,
+            (number, _) => &self.pool.workers[number.unwrap_or(0)].handle,
+        }
     }
 
-    /// Registers a socket with this thread.
+    pub(crate) fn is_for_login(&self) -> bool {
+        self.number.is_none()
+    }
+
+    /// Moves the registration of a socket to this thread.
     pub(crate) fn register(&self, stream: TcpStream) -> io::Result<TcpStream> {
-        let stream = stream.into_std()?;
+        self.adopt(stream.into_std()?)
+    }
+
+    /// Registers a new non-blocking socket with this thread.
+    pub(crate) fn adopt(&self, stream: std::net::TcpStream) -> io::Result<TcpStream> {
         let _on_it = self.handle().enter();
         TcpStream::from_std(stream)
     }
 
-    /// A slot on a less busy thread, if this one is busy. The check is cheap.
+    /// A slot on a less busy thread, if this one is busy or the login thread. The check is cheap.
     pub(crate) fn less_busy(&self, now: Now) -> Option<WorkerSlot> {
+        let Some(own) = self.number else { return Some(self.pool.assign(PACKED - 1)) };
         let threads = self.pool.workers.len();
         let (number, stays) = if threads == 1 {
             return None;
         } else if self.pool.always_move.load(Ordering::Relaxed) {
-            ((self.number + 1) % threads, now)
+            ((own + 1) % threads, now)
         } else if now < self.stays {
             return None;
         } else {
             let (since, loads) = self.pool.sample(now)?;
-            (less_busy(self.number, since, &loads)?, now + MIN_STAY)
+            (less_busy(own, since, &loads)?, now + MIN_STAY)
         };
         self.pool.moves.fetch_add(1, Ordering::Relaxed);
         Some(self.pool.slot_on(number, stays))
@@ -216,7 +240,9 @@ impl WorkerSlot {
 
 impl Drop for WorkerSlot {
     fn drop(&mut self) {
-        self.pool.workers[self.number].connections.fetch_sub(1, Ordering::Relaxed);
+        if let Some(number) = self.number {
+            self.pool.workers[number].connections.fetch_sub(1, Ordering::Relaxed);
+        }
     }
 }
 
@@ -244,6 +270,16 @@ mod tests {
         assert_eq!(loads(&workers), vec![PACKED + 3; cores]);
         drop(slots);
         assert_eq!(loads(&workers), vec![0; cores]);
+    }
+
+    #[tokio::test]
+    async fn the_login_thread_is_no_worker_and_is_left_for_one() {
+        let workers = WorkerPool::start();
+        let slot = workers.assign_for_login();
+        let name = slot.handle().spawn(async { thread::current().name().map(str::to_owned) }).await;
+        assert_eq!((name.expect("runs").as_deref(), loads(&workers).iter().sum()), (Some("logins"), 0));
+        let next = slot.less_busy(Now::ZERO).expect("a worker");
+        assert_eq!((next.is_for_login(), loads(&workers)[0]), (false, 1));
     }
 
     #[tokio::test]
@@ -289,7 +325,7 @@ mod tests {
             slots[0].handle().spawn(work).await.expect("the thread works");
         }
         let moved = slots[0].less_busy(began + SAMPLE_INTERVAL).expect("a thread with nothing to do");
-        assert_ne!(moved.number, 0);
+        assert_ne!(moved.number, Some(0));
         assert!(slots[1].less_busy(began + SAMPLE_INTERVAL).is_none(), "one at a time");
         assert_eq!((workers.moves(), moved.stays), (1, began + SAMPLE_INTERVAL + MIN_STAY));
         assert!(moved.less_busy(began + SAMPLE_INTERVAL * 2).is_none(), "it stays");

@@ -79,6 +79,7 @@ impl Connection {
 
     /// A thread with less work, if there is one. Connections to brokers that are not open yet cannot move.
     pub(super) fn less_busy_worker(&self) -> Option<WorkerSlot> {
-        if self.upstreams.are_open() { self.worker.less_busy(self.now) } else { None }
+        let logs_in = self.worker.is_for_login() && !self.session.is_known();
+        if self.upstreams.are_open() && !logs_in { self.worker.less_busy(self.now) } else { None }
     }
 }

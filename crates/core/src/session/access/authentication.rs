@@ -159,10 +159,14 @@ impl Session {
         self.identity().map_or(OnBehalf::Pointsman, principal)
     }
 
+    /// Whether the client has logged in, or does not have to.
+    pub fn is_known(&self) -> bool {
+        self.virtual_cluster.realm.is_none() || self.client.authentication.identity.is_some()
+    }
+
     /// Largest request that is taken from this client now.
     pub fn largest_request(&self) -> usize {
-        let known = self.virtual_cluster.realm.is_none() || self.client.authentication.identity.is_some();
-        if known { limits::MAX_REQUEST } else { limits::MAX_LOGIN_FRAME }
+        if self.is_known() { limits::MAX_REQUEST } else { limits::MAX_LOGIN_FRAME }
     }
 
     /// Why a request of this api is not taken from this client now.
