@@ -38,10 +38,6 @@ impl Session {
         match rule.route {
             Route::Local if rule.key == ApiKey::SASL_HANDSHAKE => self.handshake(id, &frame, out),
             Route::Local if rule.key == ApiKey::SASL_AUTHENTICATE => self.authenticate(id, &frame, now, out),
-            // An empty offer would mean that nothing is supported, which some clients take as final.
-            Route::Local if self.virtual_cluster.api_versions.apis.is_empty() => {
-                close(CloseReason::NoCluster, "no cluster of the chain has been reached yet".into(), out);
-            }
             Route::Local => {
                 self.note_software(&frame);
                 let offered = k18_api_versions::response(&self.virtual_cluster.api_versions, version, 0);
@@ -85,6 +81,11 @@ impl Session {
             return None;
         }
         let offered = &self.virtual_cluster.api_versions;
+        // Also for ApiVersions: an empty offer would mean that nothing is supported, which some clients take as final.
+        if offered.apis.is_empty() && rules::rule(key).is_some() {
+            close(CloseReason::NoCluster, "no cluster of the chain has been reached yet".into(), out);
+            return None;
+        }
         let rule =
             rules::rule(key).filter(|rule| rule.key == ApiKey::API_VERSIONS || offered.allows(key, version));
         let Some(rule) = rule else {

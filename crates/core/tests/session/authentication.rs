@@ -1,6 +1,6 @@
 //! Clients that have to log in: what they may do before, during and after it.
 
-use crate::harness::{MS, Reply, Rig};
+use crate::harness::{MS, Reply, Rig, cluster};
 use base64::{Engine, engine::general_purpose::URL_SAFE_NO_PAD};
 use bytes::Bytes;
 use pointsman_core::{
@@ -14,6 +14,7 @@ use pointsman_core::{
         scram::{Credential, Hash},
         users::Users,
     },
+    cluster::api_versions::ApiVersions,
     limits::{
         FAILED_LOGIN_PAUSE, GUESSES, KEYS_WAIT, LOGIN_WAIT, SCRAM_MIN_ITERATIONS, UNCHECKED_LOGIN_PAUSE,
     },
@@ -91,6 +92,16 @@ fn nothing_passes_before_a_login_and_everything_after_it() {
     let mut rig = Rig::letting_in(realm());
     assert!(!ask_metadata(&mut rig));
     assert_eq!(rig.close.map(|close| close.reason), Some(CloseReason::NotAuthenticated));
+}
+
+/// Some clients begin with SaslHandshake or Metadata, and not with ApiVersions.
+#[test]
+fn a_client_is_not_blamed_before_any_cluster_has_answered() {
+    for (key, version) in [(18, 3), (17, 1), (3, 12)] {
+        let mut rig = Rig::offering(cluster("primary", None), ApiVersions::default());
+        rig.ask(key, version, &Struct::new());
+        assert_eq!(rig.close.map(|close| close.reason), Some(CloseReason::NoCluster), "api {key}");
+    }
 }
 
 #[test]
