@@ -165,7 +165,7 @@ impl Connection {
         self.shared.metrics.upstreams.sub(self.upstreams.len() as u64);
         self.paused.end(self.now, &self.shared.metrics);
         End::Closed(
-            close,
+            self.session.close_reason(close),
             Logins { client: self.session.identity().map(Into::into), upstream: self.upstream_login() },
         )
     }

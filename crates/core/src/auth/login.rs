@@ -269,6 +269,14 @@ impl Realm {
 }
 
 impl Login {
+    /// Why its token was refused, while the client has yet to acknowledge that.
+    pub fn refused_token(&self) -> Option<TokenFault> {
+        match self.0 {
+            State::TokenRefused(fault) => Some(fault),
+            State::Begun(_) | State::Challenged(..) => None,
+        }
+    }
+
     /// Takes a client's message.
     pub fn next(self, realm: &Realm, message: &[u8], host: IpAddr, now: Now) -> Outcome {
         match self.0 {
@@ -282,7 +290,7 @@ impl Login {
                 }),
                 Err(refusal) => Outcome::Refused(refusal),
             },
-            State::Begun(Mechanism::OAuthBearer) => token(realm, message, now),
+            State::Begun(Mechanism::OAuthBearer) => token(realm, message, host, now),
             State::Begun(mechanism) => {
                 let hash = if mechanism == Mechanism::ScramSha256 { Hash::Sha256 } else { Hash::Sha512 };
                 match challenge(message, &realm.nonce(), |name| realm.credential(hash, name)) {
@@ -325,7 +333,10 @@ fn forwarded(mechanism: Mechanism, message: &[u8]) -> Result<Outcome, Refusal> {
     })
 }
 
-fn token(realm: &Realm, message: &[u8], now: Now) -> Outcome {
+fn token(realm: &Realm, message: &[u8], host: IpAddr, now: Now) -> Outcome {
+    if realm.wrong.is_stopped(host, now) {
+        return Outcome::Refused(Refusal::TooOften);
+    }
     let mechanism = Mechanism::OAuthBearer;
     let token = match oauthbearer::read(message) {
         Ok((token, _)) => token,
@@ -339,8 +350,11 @@ fn token(realm: &Realm, message: &[u8], now: Now) -> Outcome {
             Outcome::Done(identity, Vec::new())
         }
         Err(TokenFault::UnknownKey) => Outcome::UnknownKey(Login(State::Begun(mechanism))),
-        // RFC 7628 refuses with a message that the client answers.
-        Err(fault) => Outcome::Challenge(Login(State::TokenRefused(fault)), oauthbearer::REFUSED.to_vec()),
+        Err(fault) => {
+            realm.wrong.allow(host, now);
+            // RFC 7628 refuses with a message that the client answers.
+            Outcome::Challenge(Login(State::TokenRefused(fault)), oauthbearer::REFUSED.to_vec())
+        }
     }
 }
 

@@ -20,7 +20,7 @@ use pointsman_core::{
     },
     metrics::{CloseReason, VirtualClusterMetrics},
     secret::Secret,
-    session::{Peer, Session},
+    session::{Close, Peer, Session},
 };
 use pointsman_wire::value::{self, Struct};
 use ring::{
@@ -281,6 +281,46 @@ fn a_token_lets_in_as_long_as_clocks_may_differ() {
             assert_eq!(one(&mut rig).body.int("SessionLifetimeMs"), reported);
         }
     }
+}
+
+/// A client that has just received the refusal of its token.
+fn with_refused_token() -> (Rig, Arc<VirtualClusterMetrics>) {
+    let mut rig = Rig::letting_in(Realm::new(vec![Mechanism::OAuthBearer], [3; 32]));
+    let metrics = Arc::<VirtualClusterMetrics>::default();
+    let session = Session::new(rig.view.clone(), Some(0), metrics.clone());
+    rig.session = session.with_client([127, 0, 0, 1].into(), rig.now);
+    rig.ask(17, 1, &Struct::new().with("Mechanism", "OAUTHBEARER"));
+    one(&mut rig);
+    let message = Bytes::from_static(b"n,,\x01auth=Bearer no.token.really\x01\x01");
+    rig.ask(36, 2, &Struct::new().with("AuthBytes", message));
+    assert_eq!(one(&mut rig).body.i16("ErrorCode"), 0);
+    (rig, metrics)
+}
+
+#[test]
+fn a_refused_token_counts_once_whether_or_not_the_client_acknowledges_it() {
+    let (mut rig, metrics) = with_refused_token();
+    assert_eq!(metrics.failed_logins.value(), 1);
+    rig.ask(36, 2, &Struct::new().with("AuthBytes", Bytes::from_static(b"\x01")));
+    rig.wait(FAILED_LOGIN_PAUSE);
+    assert_eq!(one(&mut rig).body.i16("ErrorCode"), FAILED);
+    assert_eq!(metrics.failed_logins.value(), 1);
+}
+
+#[test]
+fn the_log_says_why_a_token_was_refused_if_the_client_just_leaves() {
+    let (rig, _) = with_refused_token();
+    let close = rig.session.close_reason(Close { reason: CloseReason::ClientClosed, detail: String::new() });
+    assert_eq!(close.reason, CloseReason::NotAuthenticated);
+    assert!(close.detail.contains("the token is not valid"), "{close:?}");
+}
+
+#[test]
+fn a_connection_gets_no_second_try_after_a_refused_token() {
+    let (mut rig, _) = with_refused_token();
+    rig.ask(17, 1, &Struct::new().with("Mechanism", "OAUTHBEARER"));
+    assert!(rig.replies().is_empty());
+    assert_eq!(rig.close.map(|close| close.reason), Some(CloseReason::NotAuthenticated));
 }
 
 /// Shows a password where the cluster judges it, up to the broker that is to do so.

@@ -137,6 +137,16 @@ fn a_refused_token_ends_after_the_clients_answer() {
 }
 
 #[test]
+fn refused_tokens_count_towards_the_limit_of_their_address() {
+    let realm = realm();
+    let message = oauthbearer::message(&Secret::new("no.token.really".into()), &Vec::new());
+    let show = |host| realm.begin("OAUTHBEARER").expect("offered").next(&realm, &message, host, Now::ZERO);
+    assert!((0..limits::WRONG_LOGINS).all(|_| matches!(show(HOST), Outcome::Challenge(..))));
+    assert!(matches!(show(HOST), Outcome::Refused(Refusal::TooOften)));
+    assert!(matches!(show(IpAddr::from([10, 0, 0, 1])), Outcome::Challenge(..)));
+}
+
+#[test]
 fn guesses_are_refused_unheard_and_a_known_password_is_not() {
     let realm = realm();
     let alice = password(Mechanism::Plain, "alice", "wonderland");

@@ -17,9 +17,7 @@ use crate::{
     clients::Presence,
     limits,
     metrics::CloseReason,
-    session::{
-        ExchangeId, Output, Session, access::forward::Shown, output::close, pipeline::exchange::State,
-    },
+    session::{Close, ExchangeId, Output, Session, access::forward::Shown, pipeline::exchange::State},
 };
 use bytes::{Bytes, BytesMut};
 use pointsman_wire::{
@@ -69,6 +67,13 @@ struct Refused {
     unchecked: bool,
 }
 
+impl Refused {
+    /// It is answered after a pause, as brokers do (`connection.failed.authentication.delay.ms`).
+    fn checked(id: ExchangeId, why: &dyn fmt::Display, now: Now) -> Self {
+        Self { id, at: now + limits::FAILED_LOGIN_PAUSE, why: why.to_string(), unchecked: false }
+    }
+}
+
 /// A token that the issuer's newer keys may fit.
 #[derive(Debug)]
 struct Early {
@@ -108,6 +113,11 @@ impl Authentication {
     /// Whether an answer is kept back.
     pub(crate) fn is_paused(&self) -> bool {
         self.refused.is_some() || self.early.is_some() || self.shown.is_some()
+    }
+
+    /// Why the client's token was refused, while it has yet to acknowledge that.
+    fn refused_token(&self) -> Option<TokenFault> {
+        self.login.as_ref()?.refused_token()
     }
 
     /// When something has to happen.
@@ -196,6 +206,9 @@ impl Session {
         let Some(realm) = self.virtual_cluster.realm.as_ref().map(|cell| cell.load()) else {
             return self.answer(id, &Struct::new().with("ErrorCode", ILLEGAL_STATE), out);
         };
+        if let Some(fault) = self.client.authentication.refused_token() {
+            return self.turn_away(&fault.to_string(), out);
+        }
         let wanted = self.exchange_of(id).and_then(|exchange| exchange.decode(frame));
         let mechanism = wanted.as_ref().map_or("", |request| request.str("Mechanism"));
         self.client.authentication.login = realm.begin(mechanism);
@@ -245,10 +258,15 @@ impl Session {
     ) {
         match outcome {
             Outcome::Challenge(next, auth_bytes) => {
+                // Counted now, because not every client acknowledges the refusal.
+                if next.refused_token().is_some() {
+                    self.metrics.failed_logins.add(1);
+                }
                 self.client.authentication.login = Some(next);
                 self.answer(id, &Struct::new().with("AuthBytes", Bytes::from(auth_bytes)), out);
             }
             Outcome::Done(identity, auth_bytes) => self.let_in(id, realm, identity, auth_bytes, now, out),
+            Outcome::Refused(Refusal::Token(fault)) => self.postpone(Refused::checked(id, &fault, now)),
             Outcome::Refused(refusal @ Refusal::TooOften) => self.refuse_unchecked(id, &refusal, now),
             Outcome::Refused(refusal) => self.keep_waiting(id, &refusal, now),
             Outcome::UnknownKey(_) => self.keep_waiting(id, &TokenFault::UnknownKey, now),
@@ -307,14 +325,15 @@ impl Session {
         self.answer(id, &answer, out);
     }
 
-    /// A failed attempt is answered later, as brokers do (`connection.failed.authentication.delay.ms`).
+    /// Counts a failed attempt, and answers it later.
     pub(crate) fn keep_waiting(&mut self, id: ExchangeId, why: &dyn fmt::Display, now: Now) {
-        let at = now + limits::FAILED_LOGIN_PAUSE;
-        self.postpone(Refused { id, at, why: why.to_string(), unchecked: false });
+        self.metrics.failed_logins.add(1);
+        self.postpone(Refused::checked(id, why, now));
     }
 
     /// Ends the connection of a client whose address has guessed too often, so late that guessing does not pay.
     fn refuse_unchecked(&mut self, id: ExchangeId, why: &Refusal, now: Now) {
+        self.metrics.failed_logins.add(1);
         let at = now + limits::UNCHECKED_LOGIN_PAUSE;
         self.postpone(Refused { id, at, why: why.to_string(), unchecked: true });
     }
@@ -323,7 +342,6 @@ impl Session {
         if let Some(exchange) = self.exchange(refused.id) {
             exchange.state = State::Parked;
         }
-        self.metrics.failed_logins.add(1);
         self.client.authentication.refused = Some(refused);
     }
 
@@ -345,6 +363,16 @@ impl Session {
     }
 
     fn turn_away(&mut self, why: &str, out: &mut Output) {
-        close(CloseReason::NotAuthenticated, format!("authentication failed: {why}"), out);
+        out.close_for(not_authenticated(why));
     }
+
+    /// The reason to log for a connection that ended for `reported`. A refused token comes first: some clients just leave after it.
+    pub fn close_reason(&self, reported: Close) -> Close {
+        let refused = self.client.authentication.refused_token();
+        refused.map_or(reported, |fault| not_authenticated(&fault.to_string()))
+    }
+}
+
+fn not_authenticated(why: &str) -> Close {
+    Close { reason: CloseReason::NotAuthenticated, detail: format!("authentication failed: {why}") }
 }
