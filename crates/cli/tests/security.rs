@@ -2,6 +2,7 @@
 //! a cluster, and serves clients that know nothing of it.
 
 mod security {
+    mod audit;
     mod broken_logins;
     mod changes;
     mod spares;

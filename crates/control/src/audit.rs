@@ -2,6 +2,8 @@
 //!
 //! Without `admin.audit_file` these entries go to the log of the process.
 
+pub(crate) mod clients;
+
 use crate::clock::Clock;
 use pointsman_core::{auth::admins::Role, date, limits, metrics::PROCESS};
 use serde::Serialize;
@@ -36,7 +38,7 @@ pub(crate) struct Change {
 }
 
 /// An entry for a request, or for a change that was made without the admin API.
-#[derive(Debug, Serialize)]
+#[derive(Debug, Clone, Serialize)]
 pub(crate) struct Entry {
     /// The user; `None`: the API has no users, or the request has no valid credentials.
     pub(crate) user: Option<Arc<str>>,
@@ -65,13 +67,22 @@ impl Entry {
 }
 
 #[derive(Serialize)]
-struct Line<'a> {
+struct Line {
     at: String,
     #[serde(flatten)]
-    entry: &'a Entry,
+    entry: Entry,
     /// Number of similar requests that have been refused so far.
     #[serde(skip_serializing_if = "Option::is_none")]
     count: Option<u64>,
+    /// Number of events of this kind that have no line and are in no `count`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    suppressed: Option<usize>,
+}
+
+impl Line {
+    fn new(entry: Entry) -> Self {
+        Self { at: date::utc(Clock::unix_ms()), entry, count: None, suppressed: None }
+    }
 }
 
 /// The text for the log of the process.
@@ -118,15 +129,15 @@ impl Audit {
 
     /// Writes an entry. Returns when it is on the disk, or after a time limit.
     pub(crate) async fn done(&self, entry: &Entry) {
-        self.write(entry, None).await;
+        self.write(&[Line::new(entry.clone())]).await;
     }
 
     /// Writes an entry for a refused request. Of similar ones only the 1st, 10th, 100th … is written, so that guessing
     /// does not fill the disk.
     pub(crate) async fn refused(&self, entry: &Entry) {
         let count = self.count((entry.from, entry.user.clone(), entry.status), Instant::now());
-        if count == 10_u64.saturating_pow(count.ilog10()) {
-            self.write(entry, Some(count)).await;
+        if is_power_of_ten(count) {
+            self.write(&[Line { count: Some(count), ..Line::new(entry.clone()) }]).await;
         }
     }
 
@@ -145,19 +156,25 @@ impl Audit {
         *count
     }
 
-    async fn write(&self, entry: &Entry, count: Option<u64>) {
+    async fn write(&self, lines: &[Line]) {
+        if lines.is_empty() {
+            return;
+        }
         let Some(file) = self.file.clone() else {
-            return match count {
-                Some(_) => tracing::warn!("{entry}"),
-                None => tracing::info!("{entry}"),
-            };
+            for Line { entry, count, .. } in lines {
+                match count {
+                    Some(_) => tracing::warn!("{entry}"),
+                    None => tracing::info!("{entry}"),
+                }
+            }
+            return;
         };
-        let line = serde_json::to_string(&Line { at: date::utc(Clock::unix_ms()), entry, count });
-        let line = line.unwrap_or_default() + "\n";
+        let text: String =
+            lines.iter().map(|line| serde_json::to_string(line).unwrap_or_default() + "\n").collect();
         let written = async {
             // Locked until the line is written, even if the caller gives up, so that lines never mix.
             let path = file.lock_owned().await;
-            spawn_blocking(move || append(&path, &line)).await.map_err(io::Error::other)?
+            spawn_blocking(move || append(&path, &text)).await.map_err(io::Error::other)?
         };
         let written = tokio::time::timeout(limits::AUDIT_WAIT, written).await;
         let error = match written {
@@ -165,9 +182,16 @@ impl Audit {
             Ok(Err(error)) => error.to_string(),
             Err(_) => format!("not written within {:?}", limits::AUDIT_WAIT),
         };
-        PROCESS.audit_failures.add(1);
-        tracing::error!("the audit log lacks an entry ({error}): {entry}");
+        for Line { entry, .. } in lines {
+            PROCESS.audit_failures.add(1);
+            tracing::error!("the audit log lacks an entry ({error}): {entry}");
+        }
     }
+}
+
+/// Whether a refusal with this count, from 1 on, is written.
+fn is_power_of_ten(count: u64) -> bool {
+    count == 10_u64.saturating_pow(count.ilog10())
 }
 
 /// Opens the file each time, so that it can be rotated.

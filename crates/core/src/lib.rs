@@ -7,6 +7,7 @@
 
 pub mod acl;
 pub mod admission;
+pub mod audit;
 pub mod auth;
 pub mod broken;
 pub mod chain;

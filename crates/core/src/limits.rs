@@ -457,10 +457,13 @@ pub const ADMIN_GUESS_INTERVAL: Duration = Duration::from_secs(2);
 /// Wrong passwords from one address, checked or not, until none from there is looked at, not even one that was right before: to compare with
 /// that costs nothing, and reveals as much to a guesser. One is forgotten each [`ADMIN_GUESS_INTERVAL`].
 pub const ADMIN_WRONG: u32 = 100;
-/// Addresses and users whose refused requests are counted for the audit log: some 200 bytes each.
+/// Different refusals that are counted for the audit log: of the admin API, and in each virtual cluster of logins and of requests. Some 200
+/// bytes each, and up to 1.5 KiB with the longest names.
 pub const AUDIT_REFUSED: usize = 1_000;
 /// After so long without one they are counted anew.
 pub const AUDIT_MEMORY: Duration = Duration::from_secs(600);
+/// Failed logins of a virtual cluster that reach the audit log in a second, and as many denials. Further ones are only counted.
+pub const AUDIT_CLIENT_REFUSALS: usize = 100;
 /// How long an answer waits until its entry is in the audit log: a disk that hangs holds up no switch.
 pub const AUDIT_WAIT: Duration = Duration::from_secs(1);
 /// Clients that are remembered with the reason why their connection ended, per virtual cluster: some 400 bytes each.

@@ -3,6 +3,7 @@
 pub use crate::close_reason::{CloseReason, Refusal};
 use crate::{
     acl::Resource,
+    audit::Events,
     clients::{Clients, OpenConnections},
     closed::ClosedList,
     switch_marks::SwitchMarks,
@@ -222,6 +223,8 @@ pub struct VirtualClusterMetrics {
     pub epochs_answered: Counter,
     /// Failed logins.
     pub failed_logins: Counter,
+    /// What waits for the audit log.
+    pub audit: Events,
     /// Usage, limits, circuit breakers, policies and advice.
     pub traffic: Traffic,
     /// Denied requests by [`Resource`].
@@ -258,6 +261,7 @@ impl Default for VirtualClusterMetrics {
             ejections: Counter::default(),
             epochs_answered: Counter::default(),
             failed_logins: Counter::default(),
+            audit: Events::default(),
             traffic: Traffic::default(),
             denials: array::from_fn(|_| Counter::default()),
             clients: Clients::default(),

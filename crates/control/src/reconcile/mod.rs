@@ -235,7 +235,8 @@ async fn launch(
     );
     let permit = fleet.map(|fleet| reconciler.join(fleet.0, fleet.1));
     reconciler.reserve_generations().await;
-    let Surroundings { metrics, clock, .. } = &reconciler.around;
+    let Surroundings { metrics, clock, audit, .. } = &reconciler.around;
+    crate::audit::clients::start(audit, metrics, &tasks);
     crate::traffic::start(&reconciler.config, metrics, &snapshots, *clock, &tasks).await;
     // Not `tasks.spawn`: the loop ends by itself, after it has stored the state.
     tasks.tracker.spawn(reconciler.run(events, startup.signals, requests));

@@ -150,10 +150,22 @@ pub enum Outcome {
     Done(Identity, Vec<u8>),
     /// The client is refused.
     Refused(Refusal),
+    /// The client is refused, and has named this known user. Only the audit log may tell the two apart.
+    UserRefused(String, Refusal),
     /// A broker of the cluster has to say whether the client is this one: it is to be shown these credentials.
     Ask(Identity, Credentials),
     /// A token names a key that is not known: fetch the issuer's keys, and give the same message to this again.
     UnknownKey(Login),
+}
+
+impl Outcome {
+    /// Adds the name to a refusal, if there is such a user. Any other name may be a password in the wrong field.
+    fn naming(self, name: String, users: &Users) -> Self {
+        match self {
+            Self::Refused(refusal) if users.0.contains_key(&name) => Self::UserRefused(name, refusal),
+            other => other,
+        }
+    }
 }
 
 impl Realm {
@@ -284,10 +296,12 @@ impl Login {
                 forwarded(mechanism, message).unwrap_or_else(Outcome::Refused)
             }
             State::Begun(mechanism @ Mechanism::Plain) => match plain::read(message) {
-                Ok((name, password)) => realm.limited(&name, host, now, || {
-                    realm.check(&name, &password, host, now)?;
-                    Ok(Outcome::Done(Identity::of(name.clone(), mechanism), Vec::new()))
-                }),
+                Ok((name, password)) => realm
+                    .limited(&name, host, now, || {
+                        realm.check(&name, &password, host, now)?;
+                        Ok(Outcome::Done(Identity::of(name.clone(), mechanism), Vec::new()))
+                    })
+                    .naming(name, &realm.users),
                 Err(refusal) => Outcome::Refused(refusal),
             },
             State::Begun(Mechanism::OAuthBearer) => token(realm, message, host, now),
@@ -303,10 +317,11 @@ impl Login {
             }
             State::Challenged(mechanism, mut sent) => {
                 let name = std::mem::take(&mut sent.user);
-                realm.limited(&name, host, now, || {
+                let outcome = realm.limited(&name, host, now, || {
                     let last = sent.verify(message)?;
                     Ok(Outcome::Done(Identity::of(name.clone(), mechanism), last))
-                })
+                });
+                outcome.naming(name, &realm.users)
             }
             State::TokenRefused(fault) => Outcome::Refused(Refusal::Token(fault)),
         }

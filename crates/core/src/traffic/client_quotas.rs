@@ -61,7 +61,8 @@ fn matches(entity: &Entity<'_>, request: &Struct) -> bool {
         && (!request.bool("Strict") || request.array("Components").len() == entity.len())
 }
 
-pub(crate) fn alter(traffic: &Traffic, request: &Struct, principal: &str) -> Struct {
+/// Calls `changed` with the former and the new limit of each entry that it has applied.
+pub(crate) fn alter(traffic: &Traffic, request: &Struct, changed: &dyn Fn(&Limit, &Limit)) -> Struct {
     let apply = |(number, entry): (usize, &Struct)| {
         if number >= crate::limits::TRAFFIC_RULES {
             return Err("too many entries in one request".to_owned());
@@ -69,13 +70,15 @@ pub(crate) fn alter(traffic: &Traffic, request: &Struct, principal: &str) -> Str
         let selector = selector(entry)?;
         let changes = entry.structs("Ops").map(change).collect::<Result<Vec<_>, _>>()?;
         if !request.bool("ValidateOnly") {
+            let mut edited = None;
             traffic.edit_limit(&selector, |limit| {
+                let before = limit.clone();
                 changes.iter().for_each(|(quantity, value)| limit.values[*quantity as usize] = *value);
-                traffic.notice(format!(
-                    "{principal} has changed a limit with AlterClientQuotas: {}",
-                    limit.command()
-                ));
+                edited = Some((before, limit.clone()));
             })?;
+            if let Some((before, after)) = edited {
+                changed(&before, &after);
+            }
         }
         Ok(())
     };

@@ -131,6 +131,9 @@ fn a_wrong_password_is_told_after_a_pause_and_ends_the_connection() {
         assert_eq!(one(&mut rig).body.i16("ErrorCode"), FAILED);
         assert_eq!(rig.close.map(|close| close.reason), Some(CloseReason::NotAuthenticated));
         assert_eq!(metrics.failed_logins.value(), 1);
+        let (audited, _) = metrics.audit.failed_logins.take();
+        let principals: Vec<_> = audited.iter().map(|refused| refused.principal.as_deref()).collect();
+        assert_eq!(principals, [(user == "alice").then_some("User:alice")], "only known users are named");
     }
 }
 

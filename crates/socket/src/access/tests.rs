@@ -72,9 +72,10 @@ async fn serve(realm: Realm, mut stream: TcpStream) -> io::Result<()> {
                             .with("AuthBytes", Bytes::from(auth_bytes))
                             .with("SessionLifetimeMs", 60_000_i64)
                     }
-                    Outcome::Refused(_) | Outcome::UnknownKey(_) | Outcome::Ask(..) => {
-                        Struct::new().with("ErrorCode", 58_i16)
-                    }
+                    Outcome::Refused(_)
+                    | Outcome::UserRefused(..)
+                    | Outcome::UnknownKey(_)
+                    | Outcome::Ask(..) => Struct::new().with("ErrorCode", 58_i16),
                 }
             }
         };

@@ -27,7 +27,7 @@ fn talk(realm: &Realm, credentials: &Credentials) -> Result<Identity, Refusal> {
                 assert!(matches!(client.next(&last, &Default::default()), Ok(Next::Done)));
                 return Ok(identity);
             }
-            Outcome::Refused(refusal) => return Err(refusal),
+            Outcome::Refused(refusal) | Outcome::UserRefused(_, refusal) => return Err(refusal),
             Outcome::UnknownKey(_) | Outcome::Ask(..) => return Err(Refusal::Credentials),
             Outcome::Challenge(next, answer) => {
                 login = next;

@@ -259,16 +259,16 @@ impl Session {
         match outcome {
             Outcome::Challenge(next, auth_bytes) => {
                 // Counted now, because not every client acknowledges the refusal.
-                if next.refused_token().is_some() {
-                    self.metrics.failed_logins.add(1);
+                if let Some(fault) = next.refused_token() {
+                    self.note_failed_login(None, &fault);
                 }
                 self.client.authentication.login = Some(next);
                 self.answer(id, &Struct::new().with("AuthBytes", Bytes::from(auth_bytes)), out);
             }
             Outcome::Done(identity, auth_bytes) => self.let_in(id, realm, identity, auth_bytes, now, out),
             Outcome::Refused(Refusal::Token(fault)) => self.postpone(Refused::checked(id, &fault, now)),
-            Outcome::Refused(refusal @ Refusal::TooOften) => self.refuse_unchecked(id, &refusal, now),
-            Outcome::Refused(refusal) => self.keep_waiting(id, &refusal, now),
+            Outcome::Refused(refusal) => self.refuse_login(id, None, refusal, now),
+            Outcome::UserRefused(user, refusal) => self.refuse_login(id, Some(user.as_str()), refusal, now),
             Outcome::UnknownKey(_) => self.keep_waiting(id, &TokenFault::UnknownKey, now),
             Outcome::Ask(identity, _) if self.is_other(&identity) => self.keep_waiting(id, &OTHER, now),
             Outcome::Ask(identity, credentials) => self.show(id, identity, credentials, out),
@@ -327,13 +327,17 @@ impl Session {
 
     /// Counts a failed attempt, and answers it later.
     pub(crate) fn keep_waiting(&mut self, id: ExchangeId, why: &dyn fmt::Display, now: Now) {
-        self.metrics.failed_logins.add(1);
+        self.note_failed_login(None, why);
         self.postpone(Refused::checked(id, why, now));
     }
 
-    /// Ends the connection of a client whose address has guessed too often, so late that guessing does not pay.
-    fn refuse_unchecked(&mut self, id: ExchangeId, why: &Refusal, now: Now) {
-        self.metrics.failed_logins.add(1);
+    /// `user`: the known user that the client has named.
+    fn refuse_login(&mut self, id: ExchangeId, user: Option<&str>, why: Refusal, now: Now) {
+        self.note_failed_login(user, &why);
+        if why != Refusal::TooOften {
+            return self.postpone(Refused::checked(id, &why, now));
+        }
+        // The address has guessed too often: its connection ends so late that guessing does not pay.
         let at = now + limits::UNCHECKED_LOGIN_PAUSE;
         self.postpone(Refused { id, at, why: why.to_string(), unchecked: true });
     }

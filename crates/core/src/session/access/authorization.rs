@@ -8,7 +8,7 @@
 //! The judgement itself is in [`admission`]. Without rules nothing of this costs more than a branch.
 
 use crate::{
-    acl::{ANONYMOUS, AclsCell, Rights, USER},
+    acl::{ANONYMOUS, AclsCell, Denial, Rights, USER},
     admission::{self, Amendment, Guard, Ruling},
     metrics::CloseReason,
     rules::{Side, request},
@@ -181,6 +181,8 @@ impl Session {
         let (principal, host) = (self.principal(), self.client.authentication.host());
         for denial in denials {
             self.metrics.denials[denial.resource.index()].add(1);
+            let Denial { operation, resource, name } = &denial;
+            self.audit_denial(&format_args!("no right to {operation} on {resource} {}", name.escape_debug()));
             acls.denials.note(&principal, host, denial);
         }
     }

@@ -31,6 +31,7 @@ impl Session {
         };
         let client = self.identity().map(|identity| identity.name.clone()).unwrap_or_default();
         if self.virtual_cluster.acls.is_none() && !cell.load().admins.contains(&client) {
+            self.audit_denial(&"only `sasl.user_admins` may manage users");
             let words = "Cluster authorization failed.";
             let answer = manage::refused(&request, error::CLUSTER_AUTHORIZATION_FAILED, words);
             return self.answer(id, &answer, out);

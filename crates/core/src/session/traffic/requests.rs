@@ -6,7 +6,8 @@ use crate::{
         self, Ruling,
         policies::{Policies, concerns},
     },
-    config::traffic::Policy,
+    audit::QuotaChange,
+    config::traffic::{Limit, Policy},
     rules::error,
     session::{ExchangeId, Output, Session},
     traffic::{client_quotas, label},
@@ -65,16 +66,24 @@ impl Session {
             Ruling::Answer(match key {
                 ApiKey::DESCRIBE_CLIENT_QUOTAS => client_quotas::describe(traffic, request),
                 _ if may_alter => {
-                    client_quotas::alter(traffic, request, &label(session.principal().as_bytes()))
+                    client_quotas::alter(traffic, request, &|before, after| session.note_quota(before, after))
                 }
-                _ => admission::refusal(
-                    key.0,
-                    request,
-                    error::CLUSTER_AUTHORIZATION_FAILED,
-                    "only `sasl.user_admins` may change quotas",
-                ),
+                _ => {
+                    let why = "only `sasl.user_admins` may change quotas";
+                    session.audit_denial(&why);
+                    admission::refusal(key.0, request, error::CLUSTER_AUTHORIZATION_FAILED, why)
+                }
             })
         })
+    }
+
+    /// Notes for both logs that the client has changed a limit.
+    fn note_quota(&self, before: &Limit, after: &Limit) {
+        let (principal, host) = (label(self.principal().as_bytes()), self.client.authentication.host());
+        let (before, after) = (before.command(), after.command());
+        let notice = format!("{principal} has changed a limit with AlterClientQuotas: {after}");
+        self.metrics.traffic.notice(notice);
+        self.metrics.audit.quota_changes.note(|| QuotaChange { principal, host, before, after });
     }
 
     /// Learns from offsets which group reads a topic, and from joins what a member subscribes to.

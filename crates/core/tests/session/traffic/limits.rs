@@ -168,6 +168,15 @@ fn kafkas_quota_apis_show_and_change_limits_for_those_who_may() {
     assert_eq!(client.produce(ORDERS, 1_100, None).i32("ThrottleTimeMs"), 100);
     assert_eq!(alter(&mut client, "producer_byte_rate", true), 0);
     assert_eq!(client.traffic().rules().limits.len(), 1);
+
+    let (audited, _) = client.metrics.audit.quota_changes.take();
+    let rates: Vec<_> = audited
+        .iter()
+        .map(|change| {
+            (&*change.principal, change.before["produce"].as_str(), change.after["produce"].as_str())
+        })
+        .collect();
+    assert_eq!(rates, [("User:root", None, Some("1000B/s")), ("User:root", Some("1000B/s"), None)]);
 }
 
 #[test]
