@@ -53,6 +53,7 @@ async fn ask_live(
     for cluster in &config.clusters {
         reports.push((cluster.name.clone(), ask(cluster).await));
     }
+    live::note_missing_rights(config, &mut reports).await;
     let mut out = String::new();
     let mut good = true;
     for (name, report) in &reports {

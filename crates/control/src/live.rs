@@ -1,6 +1,7 @@
 //! The checks of `pointsman check --live`: all bootstrap servers of a cluster, its topics, and the addresses that its
 //! brokers advertise.
 
+mod coordinated;
 mod schemas;
 mod settings;
 
@@ -12,6 +13,7 @@ use crate::{
     rights,
     tasks::Tasks,
 };
+pub use coordinated::{Names, note_missing_rights};
 use pointsman_core::{
     Now,
     auth::client::OnBehalf,
@@ -49,6 +51,8 @@ pub struct Report {
     pub settings: Settings,
     /// The schemas of the registry that its probe asks, if there is another cluster to compare them with.
     pub schemas: Option<Schemas>,
+    /// Its groups and transactional ids, as far as Pointsman's user may see them.
+    pub coordinated: Names,
     /// Notes for the operator.
     pub notes: Vec<String>,
     /// Principals whose own credentials the cluster refuses, with the error.
@@ -121,6 +125,7 @@ pub async fn ask(cluster: &ClusterConfig, config: &Config) -> Report {
     report.all_topics(&dialer, &cell).await;
     if role.is_read {
         report.advertised(&dialer).await;
+        report.list_coordinated(&dialer).await;
     }
     if role.is_read && role.has_standby {
         report.topic_settings(&dialer).await;

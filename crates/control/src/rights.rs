@@ -1,7 +1,7 @@
 //! The rights of Pointsman's user in a cluster, as reported by Metadata (KIP-430), for `check --live`.
 //!
 //! Requests of clients reach the cluster as this user, so it needs their rights. Metadata does not show topics without
-//! the right Describe, nor groups and transactional ids.
+//! the right Describe. `live::coordinated` checks groups and transactional ids.
 
 use crate::kafka::{CallError, Connection};
 use pointsman_wire::value::{Struct, Value};
@@ -15,7 +15,7 @@ const WRITE: (u32, &str) = (4, "Write");
 const DESCRIBE: (u32, &str) = (8, "Describe");
 /// The broker has not reported the rights.
 const UNKNOWN: i32 = i32::MIN;
-/// Longest list of topics in a message.
+/// Longest list of names in a message.
 const NAMED: usize = 5;
 
 /// Messages about missing rights.
@@ -43,20 +43,23 @@ fn missing_in(answer: &Struct) -> Vec<String> {
     }
     for operation in [READ, WRITE] {
         let topics = answer.structs("Topics").filter(|topic| !topic.bool("IsInternal"));
-        let lacking = topics.filter(|topic| lacks(topic.i32("TopicAuthorizedOperations"), operation));
-        let names: Vec<&str> = lacking.map(|topic| topic.str("Name")).collect();
-        if names.is_empty() {
-            continue;
-        }
-        let more = if names.len() > NAMED { ", …" } else { "" };
-        let (count, word) = (names.len(), if names.len() == 1 { "topic" } else { "topics" });
-        missing.push(format!(
-            "its user may not {} {count} {word}, and so no client can: {}{more}",
-            operation.1,
-            names[..count.min(NAMED)].join(", ")
-        ));
+        let denied = topics.filter(|topic| lacks(topic.i32("TopicAuthorizedOperations"), operation));
+        let names: Vec<&str> = denied.map(|topic| topic.str("Name")).collect();
+        missing.extend(lacking(operation.1, "topic", &names));
     }
     missing
+}
+
+/// The message about a right that is missing on these names, if there are any.
+pub(crate) fn lacking(right: &str, noun: &str, names: &[&str]) -> Option<String> {
+    let count = names.len();
+    let (plural, more) = (if count == 1 { "" } else { "s" }, if count > NAMED { ", …" } else { "" });
+    // Clients choose the names of groups: they may contain control characters.
+    let named: Vec<String> = names.iter().take(NAMED).map(|name| name.escape_debug().to_string()).collect();
+    let named = named.join(", ");
+    (count > 0).then(|| {
+        format!("its user may not {right} {count} {noun}{plural}, and so no client can: {named}{more}")
+    })
 }
 
 #[cfg(test)]

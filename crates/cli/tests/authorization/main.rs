@@ -1,6 +1,7 @@
 //! ACLs: the same answers as Apache Kafka gives under the same ones, and their file under a running process.
 
 mod cases;
+mod live;
 #[path = "../support/mod.rs"]
 mod support;
 
