@@ -46,6 +46,9 @@ impl Root {
         if layout > LAYOUT {
             return Err(Unusable::Newer(layout));
         }
+        if layout < LAYOUT {
+            return Err(Unusable::Damaged(format!("layout {layout} is older than that of any release")));
+        }
         serde_json::from_str(text).map_err(damaged)
     }
 }
