@@ -2,6 +2,8 @@
 
 #[path = "fleet/sharing.rs"]
 mod sharing;
+#[path = "fleet/store.rs"]
+mod store;
 mod support;
 #[path = "fleet/switches.rs"]
 mod switches;

@@ -25,6 +25,8 @@ pub struct Etcd {
     /// All members, as `--initial-cluster` lists them.
     peers: String,
     data: PathBuf,
+    /// The port for clients with TLS, its certificate and its key.
+    tls: Option<(u16, PathBuf, PathBuf)>,
     process: Option<Process>,
 }
 
@@ -53,6 +55,7 @@ impl Etcd {
                 ports: [own[0], own[1]],
                 peers: peers.join(","),
                 data,
+                tls: None,
                 process: None,
             }
         };
@@ -63,6 +66,13 @@ impl Etcd {
     /// Starts the member again, on the same ports and with its data.
     pub fn restart(&mut self) -> Result<(), String> {
         Self::restart_all(std::slice::from_mut(self))
+    }
+
+    /// Restarts the member with a second port for clients, which speaks TLS. Returns its address, as `host:port`.
+    pub fn add_tls(&mut self, cert: &Path, key: &Path) -> Result<String, String> {
+        let port = free_ports(1)?[0];
+        self.tls = Some((port, cert.to_owned(), key.to_owned()));
+        self.restart().map(|()| format!("127.0.0.1:{port}"))
     }
 
     /// Restarts several members together, because they need each other for a quorum.
@@ -76,7 +86,12 @@ impl Etcd {
         let [client, peer] = self.ports.map(|port| format!("http://127.0.0.1:{port}"));
         let mut command = Command::new(&self.program);
         command.arg("--data-dir").arg(&self.data);
-        command.args(["--listen-client-urls", &client, "--advertise-client-urls", &client]);
+        let mut listen = client.clone();
+        if let Some((port, cert, key)) = &self.tls {
+            listen = format!("{client},https://127.0.0.1:{port}");
+            command.arg("--cert-file").arg(cert).arg("--key-file").arg(key);
+        }
+        command.args(["--listen-client-urls", &listen, "--advertise-client-urls", &client]);
         command.args(["--listen-peer-urls", &peer, "--initial-advertise-peer-urls", &peer]);
         command.args([
             "--initial-cluster",
