@@ -27,7 +27,9 @@ fn run(program: &str, args: &[String]) -> Result<(), String> {
         "--bin",
         program,
     ]);
-    if args.iter().any(|arg| arg == "--mirror") {
+    if args.first().is_some_and(|drill| drill == "fleet") {
+        cargo.args(["--features", "mirror,sim"]);
+    } else if args.iter().any(|arg| arg == "--mirror") {
         cargo.args(["--features", "mirror"]);
     }
     let status =

@@ -1,7 +1,7 @@
 //! What all runs share: the two clusters, the client programs, the ports and the directory of results.
 
 use std::collections::BTreeMap;
-use std::fs::{self, File, OpenOptions};
+use std::fs::{self, File, OpenOptions, TryLockError};
 use std::io::Write;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -28,6 +28,8 @@ pub(super) struct Bench {
     /// With a fleet: the number of commands so far.
     commands: Option<AtomicUsize>,
     results: PathBuf,
+    /// Keeps other drills out of the directory.
+    _lock: File,
 }
 
 impl Bench {
@@ -39,7 +41,7 @@ impl Bench {
         for kind in &options.clients {
             programs.insert(*kind, install(*kind).map_err(|e| format!("{}: {e}", kind.name()))?);
         }
-        let dir = results_dir()?;
+        let (dir, lock) = claim(&results_dir()?.join(options.fleet.map_or("", |fleet| fleet.part)))?;
         let [ports, admin] = [free_ports(5)?, free_ports(1)?];
         let place = Place { ports, admin_port: admin[0], dir: dir.clone(), binary };
         let access =
@@ -67,6 +69,7 @@ impl Bench {
             access,
             commands: options.fleet.map(|_| AtomicUsize::new(0)),
             results,
+            _lock: lock,
         })
     }
 
@@ -130,6 +133,21 @@ fn results_dir() -> Result<PathBuf, String> {
     let dir = std::path::absolute(target.join("drill")).map_err(|e| format!("target/drill: {e}"))?;
     fs::create_dir_all(&dir).map_err(|e| format!("{}: {e}", Path::new(&dir).display()))?;
     Ok(dir)
+}
+
+/// Locks this directory, or else its first subdirectory `2`, `3`, … that no running drill has.
+fn claim(base: &Path) -> Result<(PathBuf, File), String> {
+    let (mut dir, mut number) = (base.to_owned(), 1);
+    loop {
+        let opened = fs::create_dir_all(&dir).and_then(|()| File::create(dir.join("drill.lock")));
+        let lock = opened.map_err(|e| format!("{}: {e}", dir.display()))?;
+        match lock.try_lock() {
+            Ok(()) => return Ok((dir, lock)),
+            Err(TryLockError::WouldBlock) => number += 1,
+            Err(TryLockError::Error(e)) => return Err(format!("{}: {e}", dir.display())),
+        }
+        dir = base.join(number.to_string());
+    }
 }
 
 /// The wall clock that the drivers stamp their lines with.

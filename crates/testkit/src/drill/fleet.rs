@@ -1,4 +1,13 @@
 //! The other drills through a fleet of three instances on an etcd of three members, while parts of both fail.
+//!
+//! Without the name of a drill, all goals of a fleet are measured in parts, and printed as one table.
+
+mod goals;
+mod parts;
+mod trial;
+
+pub use parts::Plan;
+pub use trial::Findings;
 
 use super::{
     Options,
@@ -10,10 +19,12 @@ use crate::{
     etcd::Etcd,
     fleet::{self, Balancer, Instance, host},
     pointsman::{Place, Spec, config_text},
+    process::wait_for,
     rng::Rng,
     tools,
 };
 use std::{
+    cell::Cell,
     net::SocketAddr,
     sync::{
         Arc, Mutex, PoisonError,
@@ -22,11 +33,17 @@ use std::{
     thread::{self, JoinHandle, sleep},
     time::{Duration, Instant},
 };
+use trial::Trial;
 
 /// How to call it.
 pub const USAGE: &str = "\
+cargo xtask drill fleet [--parts a,b] [--quick] [--binary FILE]
+  measures every goal of a fleet, and prints one table; each part adds its rows when it ends
+  --parts a,b           only these. One after the other: switch, mirror, leader, failover. Then side by side: outage, stop, clock,
+                        etcd, member, takeover, blind, simulation
+  --quick               fewer and shorter runs
 cargo xtask drill fleet [pingpong | failover | transactions] [options]
-  runs that drill, by default pingpong, through 3 instances on an etcd of 3 members
+  runs that drill, with other options by default pingpong, through 3 instances on an etcd of 3 members
   --dealt               slots are dealt to the instances; default: a load balancer spreads connections
   --faults              meanwhile, in turn: kill -9 of the leader, of an etcd member and of all of etcd, SIGSTOP, SIGTERM and
                         takeover of an instance
@@ -39,6 +56,7 @@ cargo xtask drill fleet [pingpong | failover | transactions] [options]
 const INSTANCES: u8 = 3;
 /// How long etcd is gone, or an instance is stopped: longer than a lease.
 const OUTAGE: Duration = Duration::from_secs(5);
+const LIMIT: Duration = Duration::from_secs(120);
 const FAULTS: [&str; 6] = ["leader", "member", "etcd", "stop", "term", "takeover"];
 
 /// The fleet of a drill.
@@ -52,6 +70,11 @@ pub struct Setup {
     kills_instance: bool,
     /// The seed of the pauses between faults.
     seed: u64,
+    /// The part of the table that it belongs to, and the directory of its files; empty: none.
+    pub(super) part: &'static str,
+    trial: Option<Trial>,
+    /// Whether probes outlast a busy machine.
+    patient: bool,
 }
 
 impl Setup {
@@ -95,6 +118,8 @@ impl Setup {
 /// A drill with its options.
 #[derive(Debug)]
 pub enum Drill {
+    /// All goals of a fleet.
+    Table(Plan),
     /// Switches under idempotent producers.
     Pingpong(pingpong::Options),
     /// The primary loses its quorum.
@@ -106,6 +131,9 @@ pub enum Drill {
 impl Drill {
     /// Reads the arguments after `drill fleet`.
     pub fn parse(args: &[String]) -> Result<Self, String> {
+        if Plan::is_meant(args) {
+            return Plan::parse(args).map(Self::Table);
+        }
         let mut rest = args.to_vec();
         let setup = Setup::take(&mut rest)?;
         let fleet = Some(setup);
@@ -129,6 +157,7 @@ impl Drill {
     /// Runs it. An error says which promises did not hold.
     pub fn run(&self) -> Result<(), String> {
         match self {
+            Self::Table(plan) => plan.run(),
             Self::Pingpong(options) => pingpong::run(options),
             Self::Failover(options) => super::failover(options).map(drop),
             Self::Transactions(options) => transactions::run(options).map(drop),
@@ -150,6 +179,9 @@ pub(super) struct Fleet {
     setup: Setup,
     parts: Arc<Mutex<(Vec<Instance>, Vec<Etcd>)>>,
     faults: Option<JoinHandle<Result<(), String>>>,
+    /// Chooses the victims and the moments of a trial.
+    rng: Rng,
+    findings: Findings,
     /// With dealt slots clients only bootstrap through it.
     _balancer: Balancer,
 }
@@ -157,15 +189,7 @@ pub(super) struct Fleet {
 impl Fleet {
     pub(super) fn start(setup: Setup, place: &Place, spec: &Spec<'_>) -> Result<Self, String> {
         let etcd = Etcd::cluster(&tools::etcd()?, 3)?;
-        let start = |host| {
-            let more = if setup.dealt { format!("advertise: {host}") } else { String::new() };
-            let text = config_text(place, spec)
-                .replace("listen: 127.0.0.1", &format!("listen: {host}"))
-                .replace("{ file: pointsman-state.json }", &fleet::state(&etcd, host, &more));
-            Instance::start(&place.binary, &place.dir, (host, place.admin_port).into(), &text)
-        };
-        let instances = (0..INSTANCES).map(host).map(start).collect::<Result<Vec<_>, _>>()?;
-        until_serving(&instances)?;
+        let instances = start_instances(setup, place, spec, &etcd)?;
         let parts = Arc::new(Mutex::new((instances, etcd)));
         let ((stop, stopped), shared) = (mpsc::channel(), parts.clone());
         let faults = thread::spawn(move || {
@@ -191,6 +215,8 @@ impl Fleet {
             parts,
             stop,
             faults: Some(faults),
+            rng: Rng::new(setup.seed),
+            findings: Findings::default(),
             _balancer: Balancer::start(&place.ports, INSTANCES)?,
         })
     }
@@ -210,6 +236,23 @@ impl Fleet {
             instances[run % usize::from(INSTANCES)].process.kill();
         }
     }
+
+    /// Starts the instances that were killed.
+    pub(super) fn restart_dead(&self) -> Result<(), String> {
+        let (instances, _) = &mut *self.parts.lock().unwrap_or_else(PoisonError::into_inner);
+        instances.iter_mut().try_for_each(|one| if one.process.is_alive() { Ok(()) } else { one.restart() })
+    }
+
+    /// Waits until all instances serve, and see a quorum on both clusters. Returns the name of the active one.
+    pub(super) fn until_healthy(&self) -> Result<String, String> {
+        let (instances, _) = &*self.parts.lock().unwrap_or_else(PoisonError::into_inner);
+        for instance in instances {
+            instance.until(|status| (0..2_usize).all(|at| status["clusters"][at]["quorum"] == true))?;
+        }
+        until_serving(instances)?;
+        let status = instances[0].until_serving()?;
+        Ok(status["virtual_clusters"][0]["active"].as_str().unwrap_or_default().to_owned())
+    }
 }
 
 impl Drop for Fleet {
@@ -218,7 +261,40 @@ impl Drop for Fleet {
         if let Err(why) = self.end_faults() {
             eprintln!("{why}");
         }
+        if self.setup.trial == Some(Trial::Clock) {
+            // libfaketime removes its files in /dev/shm only if its process exits by itself.
+            let (instances, _) = &mut *self.parts.lock().unwrap_or_else(PoisonError::into_inner);
+            for instance in instances {
+                instance.process.terminate();
+                drop(instance.process.wait_exit(LIMIT));
+            }
+        }
     }
+}
+
+fn start_instances(
+    setup: Setup,
+    place: &Place,
+    spec: &Spec<'_>,
+    etcd: &[Etcd],
+) -> Result<Vec<Instance>, String> {
+    let has_wrong_clocks = setup.trial == Some(Trial::Clock);
+    let start = |number: u8| {
+        let host = host(number);
+        let advertise = setup.dealt.then(|| format!("advertise: {host}"));
+        // Identical offsets need it.
+        let fence = spec.mirrored.then(|| "on_state_loss: fence".to_owned());
+        let more = advertise.into_iter().chain(fence).collect::<Vec<_>>().join(", ");
+        let text = config_text(place, &Spec { patient: setup.patient, ..spec.clone() })
+            .replace("listen: 127.0.0.1", &format!("listen: {host}"))
+            .replace("{ file: pointsman-state.json }", &fleet::state(etcd, host, &more));
+        let environment = if has_wrong_clocks { trial::wrong_clock(number)? } else { Vec::new() };
+        Instance::start_in(environment, &place.binary, &place.dir, (host, place.admin_port).into(), &text)
+    };
+    let instances = (0..INSTANCES).map(start).collect::<Result<Vec<_>, String>>()?;
+    until_serving(&instances)?;
+    instances.iter().filter(|_| has_wrong_clocks).try_for_each(trial::check_wrong_clock)?;
+    Ok(instances)
 }
 
 fn until_serving(instances: &[Instance]) -> Result<(), String> {
@@ -234,7 +310,10 @@ fn fault(
     etcd: &mut [Etcd],
 ) -> Result<String, String> {
     let what = match kind {
-        "leader" => format!("kill -9 of the leader, replaced after {:.1?}", replace_leader(instances)?),
+        "leader" => {
+            let leading = leader(instances)?;
+            format!("kill -9 of the leader, replaced after {:.1?}", replace_leader(instances, leading)?)
+        }
         "member" => etcd[one].restart().map(|()| "kill -9 of an etcd member")?.into(),
         "etcd" => {
             etcd.iter_mut().for_each(Etcd::kill);
@@ -256,12 +335,23 @@ fn fault(
     until_serving(instances).map(|()| what)
 }
 
-fn replace_leader(instances: &mut [Instance]) -> Result<Duration, String> {
-    let leader = instances.iter().position(Instance::leads).ok_or("there is no leader")?;
+fn leader(instances: &[Instance]) -> Result<usize, String> {
+    wait_for(LIMIT, || instances.iter().position(Instance::leads).ok_or_else(|| "there is no leader".into()))
+}
+
+/// Kills the leader and starts it again. Returns how long it took until another one had stored a state, which a new leader does first.
+fn replace_leader(instances: &mut [Instance], leader: usize) -> Result<Duration, String> {
     let (name, begun) = (instances[leader].admin.ip().to_string(), Instant::now());
     instances[leader].process.kill();
     let other = &instances[(leader + 1) % instances.len()];
-    other.until(|status| status["fleet"]["leader"].as_str().is_some_and(|new| new != name))?;
+    let before = Cell::new(None);
+    other.until(|status| {
+        let generation = status["fleet"]["generation"].as_u64();
+        if status["fleet"]["leader"].as_str().is_none_or(|new| new == name) {
+            before.set(generation);
+        }
+        generation > before.get()
+    })?;
     let took = begun.elapsed();
     instances[leader].restart().map(|()| took)
 }

@@ -1,5 +1,7 @@
 //! One run: steady traffic, the fault, the failover, the recovery, the failback, the verdict.
 
+pub(super) mod turns;
+
 use std::collections::HashSet;
 use std::fs::File;
 use std::thread::sleep;

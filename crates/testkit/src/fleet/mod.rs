@@ -13,6 +13,7 @@ use crate::{
 };
 use serde_json::Value;
 use std::{
+    ffi::OsString,
     fs::{self, File},
     io::{Read, Write},
     net::{Ipv4Addr, SocketAddr, TcpStream},
@@ -33,7 +34,11 @@ pub struct Instance {
     /// Its configuration file.
     pub config: PathBuf,
     binary: PathBuf,
+    environment: Environment,
 }
+
+/// Further variables for each process of an instance.
+pub type Environment = Vec<(&'static str, OsString)>;
 
 /// The address of the instance with this number, from 0 on. 127.0.0.1 is left to a load balancer.
 pub fn host(number: u8) -> Ipv4Addr {
@@ -49,21 +54,33 @@ pub fn state(etcd: &[Etcd], host: Ipv4Addr, more: &str) -> String {
 impl Instance {
     /// Starts a process with this configuration, whose admin API is at `admin`. Its files are in `dir`.
     pub fn start(binary: &Path, dir: &Path, admin: SocketAddr, text: &str) -> Result<Self, String> {
+        Self::start_in(Environment::new(), binary, dir, admin, text)
+    }
+
+    /// As [`start`](Self::start), with further environment variables.
+    pub fn start_in(
+        environment: Environment,
+        binary: &Path,
+        dir: &Path,
+        admin: SocketAddr,
+        text: &str,
+    ) -> Result<Self, String> {
         let config = dir.join(format!("instance-{}-{}.yaml", admin.ip(), admin.port()));
         cache::write(&config, text)?;
-        Ok(Self { process: spawn(binary, &config, &[])?, admin, binary: binary.to_owned(), config })
+        let process = spawn(binary, &config, &environment, &[])?;
+        Ok(Self { process, admin, binary: binary.to_owned(), config, environment })
     }
 
     /// Waits for the end of the process, and starts another one.
     pub fn restart(&mut self) -> Result<(), String> {
         self.process.wait_exit(LIMIT)?;
-        self.process = spawn(&self.binary, &self.config, &[])?;
+        self.process = spawn(&self.binary, &self.config, &self.environment, &[])?;
         Ok(())
     }
 
     /// Replaces the process with `run --takeover`. If the new one fails, the old one stays.
     pub fn take_over(&mut self) -> Result<(), String> {
-        let mut new = spawn(&self.binary, &self.config, &["--takeover"])?;
+        let mut new = spawn(&self.binary, &self.config, &self.environment, &["--takeover"])?;
         let exit = wait_for(LIMIT, || {
             new.try_exit().or_else(|| self.process.try_exit()).ok_or_else(|| "both processes run".into())
         })?;
@@ -115,7 +132,12 @@ impl Instance {
     }
 }
 
-fn spawn(binary: &Path, config: &Path, options: &[&str]) -> Result<Process, String> {
+fn spawn(
+    binary: &Path,
+    config: &Path,
+    environment: &[(&str, OsString)],
+    options: &[&str],
+) -> Result<Process, String> {
     let log = config.with_extension("log");
     let output = File::options()
         .create(true)
@@ -124,6 +146,7 @@ fn spawn(binary: &Path, config: &Path, options: &[&str]) -> Result<Process, Stri
         .map_err(|e| format!("{}: {e}", log.display()))?;
     let mut command = Command::new(binary);
     command.args(["run", "-c"]).arg(config).args(options).env("RUST_LOG", "info");
+    command.envs(environment.iter().cloned());
     Process::spawn("pointsman", command.stdin(Stdio::null()).stdout(Stdio::null()).stderr(output))
 }
 

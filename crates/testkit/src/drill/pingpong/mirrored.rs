@@ -14,9 +14,11 @@ use super::super::bench::{Bench, now_ns};
 use super::super::proxy::Proxy;
 use super::super::summary::Figure;
 use super::run::{self, TOPIC};
-use super::{Options, SwitchRecord};
+use super::{Options, SwitchRecord, Tally};
 use crate::ferry::Ferry;
-use crate::history::{ClientHistory, MirroredInput, MirroredReport, Moved, Side, check_mirrored};
+use crate::history::{
+    ClientHistory, MirroredInput, MirroredProducer, MirroredReport, Moved, Side, check_mirrored, silences,
+};
 use crate::log::ClusterLog;
 use crate::process::wait_for;
 use crate::rng::Rng;
@@ -36,6 +38,10 @@ pub(super) struct MirroredSummary {
     pub not_recovered: Vec<String>,
     /// What the logs and the clients say.
     pub report: MirroredReport,
+    /// For each producer, its longest silence at each switch, in milliseconds.
+    pub silences_ms: Vec<Vec<u64>>,
+    /// For each consumer, the errors that the application was given.
+    pub poll_errors: Vec<(String, usize)>,
 }
 
 /// The number of requested switches for each one that may be given up.
@@ -49,6 +55,23 @@ fn given_up(why: &str) -> bool {
 impl MirroredSummary {
     fn carried_out(&self) -> usize {
         self.switches.iter().filter(|s| s.failure.is_none()).count()
+    }
+
+    pub(super) fn tally(&self) -> Tally {
+        let sum =
+            |of: fn(&MirroredProducer) -> usize| -> usize { self.report.producers.iter().map(of).sum() };
+        Tally {
+            acked: sum(|p| p.acked),
+            lost: sum(|p| p.lost),
+            duplicated: sum(|p| p.again),
+            reordered: sum(|p| p.disorder),
+            send_errors: sum(|p| p.errors.values().sum()),
+            poll_errors: self.poll_errors.clone(),
+            silences_ms: self.silences_ms.clone(),
+            longest_silence_ms: self.silences_ms.iter().flatten().copied().max().unwrap_or(0),
+            broken: self.verdict().err(),
+            ..Tally::default()
+        }
     }
 
     /// Whether every promise held; an error names those that did not.
@@ -122,7 +145,10 @@ pub(super) fn run(bench: &Bench, base: &Base, options: &Options) -> Result<Mirro
         eprintln!("{error}");
     }
     let (seed, asked) = (options.seed, options.switches);
-    Ok(MirroredSummary { seed, asked, switches, not_recovered, report })
+    let begun: Vec<u64> = moves.iter().map(|moved| moved.begun).collect();
+    let silences_ms = producers.iter().map(|producer| silences(producer, &begun)).collect();
+    let poll_errors = consumers.iter().map(|c| (c.client.clone(), c.errors.len())).collect();
+    Ok(MirroredSummary { seed, asked, switches, not_recovered, report, silences_ms, poll_errors })
 }
 
 /// The client of a group, as [`run::group`] names them.

@@ -14,12 +14,14 @@ mod options;
 mod producers;
 mod report;
 mod run;
+mod tally;
 
 use std::collections::BTreeMap;
 use std::io::Write;
 
 pub use options::{Move, Options, StateFile, USAGE};
 pub use report::{ConsumerReport, ProducerReport, Summary, SwitchRecord};
+pub(super) use tally::Tally;
 
 use serde::Serialize;
 
@@ -30,19 +32,7 @@ use crate::clients::ClientKind;
 ///
 /// Without a mechanism it is the other way round: an error says that nothing was found.
 pub fn run(options: &Options) -> Result<(), String> {
-    let base = super::Options {
-        clients: options.clients.clone(),
-        binary: options.binary.clone(),
-        fleet: options.fleet,
-        consumer_drain: options.consumer_drain,
-        one_log: options.one_log,
-        mirrormaker: options.mirrormaker.is_some(),
-        mirrored: options.mirror,
-        without: options.without.clone(),
-        ..Default::default()
-    };
-    let name = if options.mirror { "mirrored-" } else { "pingpong-" };
-    let mut bench = Bench::start(&base, name, [options.brokers; 2])?;
+    let (base, mut bench) = start(options)?;
     let verdict = if options.mirror {
         mirrored(&bench, &base, options)?
     } else if let Some(how) = options.mirrormaker {
@@ -64,6 +54,46 @@ pub fn run(options: &Options) -> Result<(), String> {
         }
         Ok(()) => Err(format!("nothing was found although {} was off", options.without.join(" and "))),
     }
+}
+
+/// Runs the drill between independent or mirrored clusters for a caller that judges it. Its tables go to the error output.
+pub(super) fn tally(options: &Options) -> Result<Tally, String> {
+    let (base, bench) = start(options)?;
+    if options.mirror {
+        return mirrored_tally(&bench, &base, options);
+    }
+    let summary = run::run(&bench, &base, options)?;
+    eprintln!("{}", report::table(&summary));
+    bench.write_line(&summary).map(|()| Tally::of(&summary))
+}
+
+fn start(options: &Options) -> Result<(super::Options, Bench), String> {
+    let base = super::Options {
+        clients: options.clients.clone(),
+        binary: options.binary.clone(),
+        fleet: options.fleet,
+        consumer_drain: options.consumer_drain,
+        one_log: options.one_log,
+        mirrormaker: options.mirrormaker.is_some(),
+        mirrored: options.mirror,
+        without: options.without.clone(),
+        ..Default::default()
+    };
+    let name = if options.mirror { "mirrored-" } else { "pingpong-" };
+    let bench = Bench::start(&base, name, [options.brokers; 2])?;
+    Ok((base, bench))
+}
+
+#[cfg(feature = "mirror")]
+fn mirrored_tally(bench: &Bench, base: &super::Options, options: &Options) -> Result<Tally, String> {
+    let summary = mirrored::run(bench, base, options)?;
+    eprintln!("{}", mirrored::table(&summary));
+    bench.write_line(&summary).map(|()| summary.tally())
+}
+
+#[cfg(not(feature = "mirror"))]
+fn mirrored_tally(_: &Bench, _: &super::Options, _: &Options) -> Result<Tally, String> {
+    Err("this drill was built without the feature `mirror`; start it as `cargo xtask drill fleet`".into())
 }
 
 #[cfg(feature = "mirror")]

@@ -5,6 +5,7 @@ use std::fmt::Write;
 use serde::Serialize;
 
 use super::super::summary::{Figure, seconds};
+use crate::drill::fleet::Findings;
 use crate::history::{SequenceReport, Unread};
 
 /// One switch.
@@ -30,6 +31,8 @@ pub struct ProducerReport {
     pub silence_ms: u64,
     /// Its longest silence at each switch.
     pub silences: Figure,
+    /// The times of that figure, in milliseconds.
+    pub silences_ms: Vec<u64>,
     /// Whether every partition was acknowledged by the last cluster after the last switch.
     pub recovered: bool,
 }
@@ -73,6 +76,12 @@ pub struct Summary {
     pub producers: Vec<ProducerReport>,
     /// The consumers.
     pub consumers: Vec<ConsumerReport>,
+    /// With a fault at each switch: acknowledged records that the old cluster got after a switch had ended.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub stale_acks: Option<usize>,
+    /// What was measured on a fleet.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub fleet: Option<Findings>,
 }
 
 impl Summary {
@@ -203,9 +212,12 @@ mod tests {
                 sequence,
                 silence_ms: 40,
                 silences: Figure::of([Some(40)]),
+                silences_ms: vec![40],
                 recovered: true,
             }],
             consumers: vec![consumer],
+            stale_acks: None,
+            fleet: None,
         }
     }
 

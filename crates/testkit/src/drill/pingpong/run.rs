@@ -7,11 +7,14 @@ use std::time::{Duration, Instant};
 
 use super::super::Options as Base;
 use super::super::bench::{Bench, now_ns, write_json};
+use super::super::fleet::Fleet;
 use super::super::proxy::Proxy;
 use super::super::summary::Figure;
 use serde::Serialize;
 
-use super::{ConsumerReport, Options, ProducerReport, Summary, SwitchRecord, idempotent, migrate, one_log};
+use super::{
+    ConsumerReport, Options, ProducerReport, Summary, SwitchRecord, idempotent, migrate, one_log, tally,
+};
 use crate::clients::{ClientKind, Driver, DriverSpec, Event, Mode, Reset};
 use crate::history::{
     ClientHistory, SequenceInput, Side, Visit, check_sequence, out_of_order, silences, unread,
@@ -57,7 +60,7 @@ pub(super) fn run(bench: &Bench, base: &Base, options: &Options) -> Result<Summa
         Some(_) => Vec::new(),
         None => std::fs::read(bench.place.state_file()).map_err(|e| format!("the state file: {e}"))?,
     };
-    let mut switches = Vec::new();
+    let (mut switches, mut left) = (Vec::new(), Vec::new());
     let mut rng = Rng::new(options.seed);
     for number in 0..options.switches {
         let pause = rng.ms(options.pause.0, options.pause.1);
@@ -73,6 +76,9 @@ pub(super) fn run(bench: &Bench, base: &Base, options: &Options) -> Result<Summa
                     (state, &old_state),
                 )
             }),
+            (_, Proxy::Fleet(fleet)) if fleet.has_faults_at_switches() => {
+                switch_under_fault(bench, fleet, side, pause, &mut left)?
+            }
             _ if options.migrate => timed(bench, side, pause, |to| command(&bench.place, to)),
             _ => switch(bench, side, pause),
         };
@@ -84,6 +90,10 @@ pub(super) fn run(bench: &Bench, base: &Base, options: &Options) -> Result<Summa
         switches.push(switch);
     }
     proxy.end_faults()?;
+    let fleet = match &mut proxy {
+        Proxy::Fleet(fleet) => Some(fleet.conclude(&bench.place, &bench.primary.bootstrap())?),
+        _ => None,
+    };
     let switched_at = now_ns();
     // A producer that does not come back is a result, which the report names.
     let _ =
@@ -100,12 +110,14 @@ pub(super) fn run(bench: &Bench, base: &Base, options: &Options) -> Result<Summa
         end.iter_mut().map(|e| std::mem::take(&mut e.producer)).chain(more).collect();
     let input =
         SequenceInput { producers: &producers, primary: &primary, secondary: &secondary, visits: &visits };
+    let stale_acks = (!left.is_empty()).then(|| tally::stale_acks(&input, &left));
     let closed = end.iter().map(|end| end.closed).chain(std::iter::repeat(true));
     let sequences = check_sequence(&input).into_iter().zip(&producers).zip(closed);
     let producer = |((sequence, history), closed): ((_, &ClientHistory), bool)| ProducerReport {
         sequence,
         silence_ms: silence(history),
         silences: per_switch(history, &visits),
+        silences_ms: silences_ms(history, &visits),
         recovered: is_back(history, closed, switched_at),
     };
     let producer_reports = sequences.map(producer).collect();
@@ -122,7 +134,7 @@ pub(super) fn run(bench: &Bench, base: &Base, options: &Options) -> Result<Summa
         Ok(consumer_report(&end.consumer, &expected, logs, &committed, &visits))
     };
     let consumers = end.iter().map(consumer).collect::<Result<_, String>>()?;
-    Ok(Summary { seed: options.seed, switches, producers: producer_reports, consumers })
+    Ok(Summary { seed: options.seed, switches, producers: producer_reports, consumers, stale_acks, fleet })
 }
 
 pub(super) fn create_topics(bench: &Bench) -> Result<(), String> {
@@ -159,6 +171,22 @@ fn visit(bench: &Bench, side: Side) -> Result<Visit, String> {
 
 pub(super) fn switch(bench: &Bench, side: Side, pause: Duration) -> SwitchRecord {
     timed(bench, side, pause, |to| bench.switch(to))
+}
+
+/// Adds the end offsets that the old cluster has right after the switch to `left`. A fleet that does not recover ends the drill.
+fn switch_under_fault(
+    bench: &Bench,
+    fleet: &mut Fleet,
+    side: Side,
+    pause: Duration,
+    left: &mut Vec<Vec<u64>>,
+) -> Result<SwitchRecord, String> {
+    let old = if side == Side::Primary { &bench.secondary } else { &bench.primary };
+    let ends = || bench.kafka.admin()?.end_offsets(&old.bootstrap(), TOPIC);
+    let switch = timed(bench, side, pause, |to| {
+        fleet.switch_under_fault(&bench.place, to, ends).map(|ends| left.push(ends))
+    });
+    switch.failure.clone().map_or(Ok(switch), Err)
 }
 
 fn timed(
@@ -307,8 +335,12 @@ fn silence(history: &ClientHistory) -> u64 {
 }
 
 fn per_switch(history: &ClientHistory, visits: &[Visit]) -> Figure {
+    Figure::of(silences_ms(history, visits).into_iter().map(Some))
+}
+
+fn silences_ms(history: &ClientHistory, visits: &[Visit]) -> Vec<u64> {
     let begun: Vec<u64> = visits[1..].iter().map(|visit| visit.begun).collect();
-    Figure::of(silences(history, &begun).into_iter().map(Some))
+    silences(history, &begun)
 }
 
 /// `logs`: of the cluster that serves at the end, and of the other one. `committed`: the offsets of its group on the other one.
