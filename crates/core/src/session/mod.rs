@@ -115,6 +115,8 @@ struct Client {
     /// This connection's number at the order guard.
     number: u64,
     library: Library,
+    /// It retries a batch sooner after a leader hint than after NOT_ENOUGH_REPLICAS.
+    needs_leader_hint: bool,
     /// Its record among the open connections.
     tracker: Tracker,
     /// The broker that serves what any broker can serve.
@@ -146,6 +148,7 @@ impl Session {
                 slot,
                 number,
                 library: Library::default(),
+                needs_leader_hint: false,
                 tracker: Tracker::default(),
                 home: None,
                 granted: None,

@@ -3,8 +3,10 @@
 //! | library | what it needs | where |
 //! | --- | --- | --- |
 //! | franz-go | it reports a lost membership to its application, a rebalance not | [`softened`](Session::softened) |
+//! | franz-go | without a leader hint it retries a batch only after a metadata refresh, every 5 s | `traffic/produce.rs` |
 //! | kafka-python | it keeps its positions if it learns while it joins that it is unknown | `stale_positions.rs` |
 //! | sarama, kafkajs | they fail a batch after a few retries, so limits make them wait instead | `traffic/produce.rs` |
+//! | sarama | it sleeps for a whole throttle time, even if the limit ends meanwhile | `traffic/mod.rs` |
 
 use crate::{rules::error, session::Session};
 use pointsman_wire::{ApiKey, value};
@@ -34,12 +36,21 @@ impl Library {
     }
 }
 
+/// Whether this version of franz-go backs off at a hint that names its present leader. Earlier ones resend in a tight loop.
+fn backs_off_at_hint(version: &str) -> bool {
+    let numbers = version.trim_start_matches('v').split(['.', '-']).take(3);
+    numbers.map_while(|number| number.parse::<u32>().ok()).ge([1, 21, 7])
+}
+
 impl Session {
     /// Takes note of the library that the client uses, from an ApiVersions request.
     pub(crate) fn note_software(&mut self, frame: &[u8]) {
         let request = value::decode_request(&bytes::Bytes::copy_from_slice(&frame[4..]));
         if let Ok((.., body)) = &request {
-            self.client.tracker.software(body.str("ClientSoftwareName"), body.str("ClientSoftwareVersion"));
+            let (name, version) = (body.str("ClientSoftwareName"), body.str("ClientSoftwareVersion"));
+            self.client.tracker.software(name, version);
+            self.client.needs_leader_hint =
+                Library::named(name) == Library::FranzGo && backs_off_at_hint(version);
         }
         self.client.library =
             request.map(|(.., body)| Library::named(body.str("ClientSoftwareName"))).unwrap_or_default();

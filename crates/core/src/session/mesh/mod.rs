@@ -206,6 +206,7 @@ impl Session {
             session.client.chain_apis = name.map(|name| self.metrics.chain_apis.of(name));
             session.client.tracker = self.client.tracker.clone();
             session.client.library = self.client.library;
+            session.client.needs_leader_hint = self.client.needs_leader_hint;
             session.client.authentication = self.client.authentication.of_branch();
             *place = Some(Box::new(Branch {
                 session,

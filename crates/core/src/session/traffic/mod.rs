@@ -117,8 +117,7 @@ impl Session {
     /// Counts a response that is about to leave, and reports throttling in it.
     pub(crate) fn meter_response(&mut self, done: &mut Exchange, now: Now) {
         let (id, is_branch) = (self.pipeline.ids().start - 1, self.client.is_branch);
-        // kafkajs lets a new request overtake those that it has delayed for a throttle time.
-        let reports_throttle = self.client.library != Library::Unnamed;
+        let library = self.client.library;
         let Some((scope, state)) = self.meter() else { return };
         match done.rule.key {
             ApiKey::PRODUCE => state.count_produced(&scope, id, done, now),
@@ -131,8 +130,9 @@ impl Session {
             }
             _ => {}
         }
-        if reports_throttle && state.mute.throttled_until > now {
-            report_throttle(done, state.mute.throttled_until - now);
+        let time = throttle_time(library, done.rule.key, state.mute.throttled_until.saturating_sub(now));
+        if !time.is_zero() {
+            report_throttle(done, time);
         }
     }
 
@@ -174,6 +174,17 @@ impl Session {
         let Meter { binding, state } = client.meter.as_deref_mut()?;
         let (traffic, followers, mesh) = (&metrics.traffic, reads.followers.as_ref(), mesh.as_deref());
         Some((Scope { binding, traffic, virtual_cluster, views, followers, mesh }, state, pipeline))
+    }
+}
+
+/// The part of a pause that a response reports.
+fn throttle_time(library: Library, key: ApiKey, pause: Duration) -> Duration {
+    match library {
+        // kafkajs lets a new request overtake those that it has delayed for a throttle time.
+        Library::Unnamed => Duration::ZERO,
+        // sarama would sleep on after the limit has ended. Its next request can wait in the socket for this long without a time-out.
+        Library::Sarama if key == ApiKey::PRODUCE => pause.saturating_sub(limits::HOLD_WAIT),
+        _ => pause,
     }
 }
 

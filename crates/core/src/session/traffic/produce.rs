@@ -2,6 +2,8 @@
 //!
 //! An idempotent producer gets NOT_ENOUGH_REPLICAS for a batch above the limit of its topic. It resends the batch in order, and its other
 //! topics go on. Other producers would reorder, duplicate or drop records after an error, so their connection waits instead.
+//!
+//! franz-go would wait for its next metadata refresh after that error. It gets NOT_LEADER_OR_FOLLOWER with its present leader (KIP-951).
 
 use super::{
     meter::{self, Batch, Sent},
@@ -17,7 +19,7 @@ use crate::{
     config::traffic::{Flow, Quantity},
     limits,
     metrics::CloseReason,
-    rules::request::Scan,
+    rules::{error::NOT_LEADER_OR_FOLLOWER, request::Scan},
     session::{
         ExchangeId, Output, Session,
         groups::library::Library,
@@ -32,9 +34,11 @@ use pointsman_wire::{ApiKey, batch::BatchHeader, cursor::Kind, edit::walk, heade
 use std::{collections::BTreeMap, num::NonZero, sync::Arc, time::Duration};
 use uuid::Uuid;
 
-/// Every library retries after it, knows that nothing was written, and needs no new metadata.
+/// Every library retries after it, and knows that nothing was written.
 const NOT_ENOUGH_REPLICAS: i16 = 19;
-/// Libraries resend a batch within a second, franz-go within five. After this time it has probably taken another connection.
+/// The first version of Produce whose response can name the leader.
+const LEADER_HINTS: i16 = 10;
+/// Libraries resend a batch within a second, older franz-go within five. After this time it has probably taken another connection.
 const RESEND: Duration = Duration::from_secs(8);
 /// Batches whose memory is kept for the next request.
 const KEPT: usize = 64;
@@ -47,6 +51,8 @@ struct Judge<'a> {
     request: ExchangeId,
     /// Whether the client retries for long enough.
     retries: bool,
+    /// The error that makes it resend a batch soon.
+    resend: i16,
     now: Now,
 }
 
@@ -133,13 +139,16 @@ impl Session {
         // sarama gives brokers 10 s, but waits for 30 s itself.
         let timeout =
             if self.client.library == Library::Sarama { Duration::MAX } else { batches.first()?.timeout };
+        let needs_hint = self.client.needs_leader_hint;
         let (scope, state, exchange) = self.metered(id)?;
         let last = Some((id, batches.last()?.number));
         if state.judged == last {
             return None;
         }
         let retries = !gives_up && !exchange.scan.no_response;
-        let mut judge = Judge { scope, state, scan: &mut exchange.scan, request: id, retries, now };
+        let gets_hint = needs_hint && exchange.version >= LEADER_HINTS;
+        let resend = if gets_hint { NOT_LEADER_OR_FOLLOWER } else { NOT_ENOUGH_REPLICAS };
+        let mut judge = Judge { scope, state, scan: &mut exchange.scan, request: id, retries, resend, now };
         let is_blocked = batches.iter().any(|batch| judge.blocks(batch));
         if is_blocked && judge.may_wait(limits::HOLD_WAIT.min(timeout / 2)) {
             return Some(now + limits::HOLD_POLL);
@@ -215,7 +224,7 @@ impl Judge<'_> {
                 return Some(POLICY_VIOLATION);
             }
             if producer.is_some_and(|batch| must_resend(controls, partition, batch, now)) {
-                return Some(NOT_ENOUGH_REPLICAS);
+                return Some(self.resend);
             }
             controls.charge(bytes, now);
             if producer.is_none() {

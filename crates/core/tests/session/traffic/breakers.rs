@@ -19,6 +19,12 @@ impl Governed {
         self.state()
     }
 
+    fn name_library(&mut self, name: &str, version: &str) {
+        let software = Struct::new().with("ClientSoftwareName", name).with("ClientSoftwareVersion", version);
+        self.rig.ask(18, 3, &software);
+        self.rig.reply();
+    }
+
     fn state(&self) -> &'static str {
         self.traffic().rules().breakers[0].state().word()
     }
@@ -180,4 +186,46 @@ fn a_library_without_a_name_is_paused_without_a_throttle_time() {
         assert_eq!(client.produce(ORDERS, 1_500, None).i32("ThrottleTimeMs"), 0);
         assert!(!client.rig.session.reads());
     });
+}
+
+#[test]
+fn franz_go_gets_a_leader_hint_if_its_version_backs_off_at_it() {
+    for (name, release, version, code) in [
+        ("kgo", "v1.21.7", 12, 6),
+        ("kgo", "v1.22.2", 12, 6),
+        ("kgo", "v1.22.2", 9, 19),
+        ("kgo", "v1.21.6", 12, 19),
+        ("kgo", "v1.9.9", 12, 19),
+        ("kgo", "unknown", 12, 19),
+        ("librdkafka", "2.16.1", 12, 19),
+    ] {
+        each_way("", |mut client| {
+            client.open("{ topic: orders }");
+            client.name_library(name, release);
+            let request = batches(BOTH, 100, Some(0));
+            if client.streams {
+                feed(&mut client.rig, &frame(version, &request), [30, 70]);
+            } else {
+                client.rig.ask(0, version, &request);
+            }
+            let response = client.acknowledge(0);
+            assert_eq!(codes(0, &response), [code, 0], "{name} {release}");
+            assert_eq!(response.structs("NodeEndpoints").count(), usize::from(code == 6));
+        });
+    }
+}
+
+#[test]
+fn sarama_sleeps_only_for_the_part_of_a_pause_that_its_next_request_cannot_wait() {
+    for (bytes, throttle) in [(16_000, 0), (20_000, 4_000)] {
+        each_way("", |mut client| {
+            client.open("{ topic: orders, limit: 1kB/s }");
+            client.name_library("sarama", "v1.61.1");
+            assert_eq!(client.produce(ORDERS, bytes, None).i32("ThrottleTimeMs"), throttle);
+            assert!(!client.rig.session.reads());
+            client.traffic().close_breakers("orders", None);
+            client.wait(limits::MUTE);
+            assert!(client.rig.session.reads());
+        });
+    }
 }
