@@ -9,7 +9,11 @@ use crate::{
     config::traffic::{Flow, Quantity},
     limits,
     session::ExchangeId,
-    traffic::usage::{Measure, Series},
+    traffic::{
+        Traffic,
+        quotas::ActiveLimit,
+        usage::{Measure, Series},
+    },
 };
 use pointsman_wire::{ApiKey, batch::BatchHeader};
 use std::{collections::VecDeque, sync::Arc, time::Duration};
@@ -103,6 +107,21 @@ impl Meter {
         state.written.forget_rules();
         state.has_stale_session = binding.rules.breakers.iter().any(|b| b.rule.flow == Flow::Consume);
         Box::new(Self { binding, state })
+    }
+
+    /// Whether a change of the rules may have removed the reason for a pause. If any change ended it, each one would let a request pass.
+    pub(super) fn may_be_relieved(&self, traffic: &Traffic) -> bool {
+        let Binding { rules: before, application, .. } = &self.binding;
+        if before.revision == traffic.revision() {
+            return false;
+        }
+        let (rules, [principal, client_id]) = (traffic.rules(), application.names());
+        let applies = |active: &&ActiveLimit| active.limit.selector.matches_client(principal, client_id);
+        let [old, new] =
+            [before, &rules].map(|rules| rules.limits.iter().filter(applies).map(|active| &active.limit));
+        !old.eq(new)
+            || self.state.written.has_ended_breaker(&rules)
+            || self.state.read.has_ended_breaker(&rules)
     }
 }
 

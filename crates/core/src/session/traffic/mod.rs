@@ -62,9 +62,9 @@ impl Session {
 
     pub(crate) fn unmute(&mut self, now: Now) {
         if let Some(meter) = &mut self.client.meter {
-            let is_outdated = meter.binding.rules.revision != self.metrics.traffic.revision();
+            let is_lifted = meter.state.mute.until.is_some() && meter.may_be_relieved(&self.metrics.traffic);
             let mute = &mut meter.state.mute;
-            if mute.until.is_some_and(|until| until <= now || is_outdated) {
+            if mute.until.is_some_and(|until| until <= now || is_lifted) {
                 *mute = meter::Mute::default();
             }
             mute.check_at = now + limits::MUTE;

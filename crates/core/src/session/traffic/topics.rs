@@ -287,6 +287,12 @@ impl Topics {
         self.has_limit || self.breakers.iter().any(|breaker| breaker.state() != State::Closed)
     }
 
+    /// Whether a breaker of the topics is closed, or is not among these rules.
+    pub(super) fn has_ended_breaker(&self, rules: &Rules) -> bool {
+        let is_listed = |own: &Arc<Breaker>| rules.breakers.iter().any(|breaker| Arc::ptr_eq(breaker, own));
+        self.breakers.iter().any(|own| own.state() == State::Closed || !is_listed(own))
+    }
+
     pub(super) fn forget_rules(&mut self) {
         (self.has_limit, self.breakers) = (false, Vec::new());
     }

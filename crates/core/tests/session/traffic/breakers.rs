@@ -229,3 +229,18 @@ fn sarama_sleeps_only_for_the_part_of_a_pause_that_its_next_request_cannot_wait(
         });
     }
 }
+
+#[test]
+fn rules_for_others_do_not_end_a_pause() {
+    each_way("", |mut client| {
+        client.open("{ topic: orders, limit: 1kB/s }");
+        client.produce(ORDERS, 9_000, None);
+        client.open("{ topic: lines }");
+        client.configure("limits: [{ client_id: other, produce: 1kB/s }]");
+        client.wait(limits::MUTE);
+        assert!(!client.rig.session.reads());
+        client.open("{ topic: orders, limit: 1MB/s }");
+        client.wait(limits::MUTE);
+        assert!(client.rig.session.reads());
+    });
+}
