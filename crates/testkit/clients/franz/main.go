@@ -9,6 +9,7 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"strconv"
 	"strings"
 	"sync"
 	"time"
@@ -85,6 +86,8 @@ func options(s spec) ([]kgo.Opt, error) {
 			opts = append(opts, kgo.ProducerLinger(linger))
 		case "auto.offset.reset":
 			// consume reads it.
+		case "client.per.record":
+			// run reads it.
 		case "isolation.level":
 			if value == "read_committed" {
 				opts = append(opts, kgo.FetchIsolationLevel(kgo.ReadCommitted()))
@@ -132,6 +135,39 @@ func produce(stop context.Context, s spec, opts []kgo.Opt) error {
 	limit, cancel := context.WithTimeout(context.Background(), time.Duration(s.FlushMs)*time.Millisecond)
 	defer cancel()
 	client.Flush(limit)
+	return nil
+}
+
+// produceWastefully makes a new client for each record, and leaves so many of the newest clients open.
+func produceWastefully(stop context.Context, s spec, opts []kgo.Opt, kept string) error {
+	most, err := strconv.Atoi(kept)
+	if err != nil {
+		return err
+	}
+	var open []*kgo.Client
+	ticker := time.NewTicker(time.Second / time.Duration(max(1, s.Rate)))
+	defer ticker.Stop()
+	for seq := int64(0); stop.Err() == nil; seq++ {
+		client, err := kgo.NewClient(opts...)
+		if err != nil {
+			return err
+		}
+		record := &kgo.Record{Topic: s.Topic, Value: fmt.Appendf(nil, "%s-%d", s.Client, seq)}
+		if err := client.ProduceSync(stop, record).FirstErr(); err == nil {
+			emit("ack", fields{"p": record.Partition, "o": record.Offset, "seq": seq})
+		} else if stop.Err() == nil {
+			fail(err, false)
+		}
+		open = append(open, client)
+		if len(open) > most {
+			go open[0].Close()
+			open = open[1:]
+		}
+		select {
+		case <-ticker.C:
+		case <-stop.Done():
+		}
+	}
 	return nil
 }
 
@@ -227,6 +263,9 @@ func run(stop context.Context, s spec) error {
 	}
 	switch s.Mode {
 	case "produce":
+		if kept, given := s.Settings["client.per.record"]; given {
+			return produceWastefully(stop, s, opts, kept)
+		}
 		return produce(stop, s, opts)
 	case "transact":
 		return transact(stop, s, opts)

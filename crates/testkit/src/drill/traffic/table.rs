@@ -1,0 +1,121 @@
+//! The table of the drill: a row for each promise, with the figures of all clients that it was measured with.
+
+pub(super) const HEAD: &str = "| line | goal | measured | reached |\n| --- | --- | --- | --- |";
+
+/// What was measured of one promise with one client.
+#[derive(Debug)]
+pub(super) struct Figure {
+    line: String,
+    goal: String,
+    /// Empty: the figure is of no single client.
+    client: String,
+    measured: String,
+    outcome: Outcome,
+}
+
+/// From best to worst.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum Outcome {
+    WithoutGoal,
+    Reached,
+    /// Missed for a reason that `docs/traffic.md` lists under "What does not work".
+    Documented,
+    Missed,
+}
+
+impl Figure {
+    pub(super) fn new((line, goal): (&str, &str), client: &str, measured: &str, is_reached: bool) -> Self {
+        Self {
+            line: line.into(),
+            goal: goal.into(),
+            client: client.into(),
+            measured: measured.replace(['\n', '|'], " "),
+            outcome: if is_reached { Outcome::Reached } else { Outcome::Missed },
+        }
+    }
+
+    /// A figure that is only reported.
+    pub(super) fn without_goal(line: &str, client: &str, measured: &str) -> Self {
+        Self { outcome: Outcome::WithoutGoal, ..Self::new((line, "none"), client, measured, true) }
+    }
+
+    /// The number of these faults, and the first of them.
+    pub(super) fn none_of(line: &str, client: &str, faults: &[String]) -> Self {
+        let first = faults.first().map(|first| format!(" ({first})")).unwrap_or_default();
+        Self::new((line, "0"), client, &format!("{}{first}", faults.len()), faults.is_empty())
+    }
+
+    pub(super) fn failure(part: &str, client: &str, why: &str) -> Self {
+        Self::new((&format!("{part}: runs to its end"), "yes"), client, why, false)
+    }
+
+    /// A miss of this figure is shown, but does not fail the drill.
+    pub(super) fn documented(self) -> Self {
+        Self { outcome: self.outcome.min(Outcome::Documented), ..self }
+    }
+
+    fn text(&self) -> String {
+        format!("{} {}", self.client, self.measured).trim().to_owned()
+    }
+}
+
+pub(super) fn rows(figures: &[Figure]) -> String {
+    let mut rows: Vec<Vec<&Figure>> = Vec::new();
+    for figure in figures {
+        match rows.iter().position(|row| row[0].line == figure.line) {
+            Some(at) => rows[at].push(figure),
+            None => rows.push(vec![figure]),
+        }
+    }
+    rows.iter().map(|figures| row(figures)).collect::<Vec<_>>().join("\n")
+}
+
+fn row(figures: &[&Figure]) -> String {
+    let cell = |figure: &&Figure| {
+        if figure.outcome > Outcome::Reached { format!("**{}**", figure.text()) } else { figure.text() }
+    };
+    let reached = match figures.iter().map(|figure| figure.outcome).max() {
+        None | Some(Outcome::WithoutGoal) => "-",
+        Some(Outcome::Reached) => "yes",
+        Some(Outcome::Documented) => "**no**, a documented limit",
+        Some(Outcome::Missed) => "**no**",
+    };
+    let measured = figures.iter().map(cell).collect::<Vec<_>>().join(", ");
+    format!("| {} | {} | {measured} | {reached} |", figures[0].line, figures[0].goal)
+}
+
+/// The counts, and where the promises are checked that need no real Kafka.
+pub(super) fn foot(figures: &[Figure]) -> String {
+    let [reached, missed, documented] = [Outcome::Reached, Outcome::Missed, Outcome::Documented]
+        .map(|outcome| figures.iter().filter(|figure| figure.outcome == outcome).count());
+    format!(
+        "\n{reached} figures reach their goal, {missed} miss it, and {documented} more miss it at a documented limit.\n\
+         CPU time and memory: cargo xtask bench --traffic\n\
+         Usage in bytes over a failover and a restart, and alerts: cargo test --test traffic --test prometheus"
+    )
+}
+
+pub(super) fn verdict(figures: &[Figure]) -> Result<(), String> {
+    let missed = figures.iter().filter(|figure| figure.outcome == Outcome::Missed);
+    let faults = missed.map(|figure| format!("{}: {}, expected {}", figure.line, figure.text(), figure.goal));
+    faults.reduce(|all, next| all + "\n" + &next).map_or(Ok(()), Err)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn every_miss_is_shown_and_only_a_documented_one_passes() {
+        let figures = [
+            Figure::new(("rate", "5"), "java", "5", true),
+            Figure::new(("share", "95"), "", "66", false).documented(),
+            Figure::new(("rate", "5"), "franz", "3", false),
+        ];
+        let expected = "| rate | 5 | java 5, **franz 3** | **no** |\n\
+                        | share | 95 | **66** | **no**, a documented limit |";
+        assert_eq!(rows(&figures), expected);
+        assert_eq!(verdict(&figures), Err("rate: franz 3, expected 5".to_owned()));
+        assert_eq!(verdict(&figures[..2]), Ok(()));
+    }
+}
