@@ -21,7 +21,7 @@ const TOPICS: usize = 500;
 const PARTITIONS: usize = 6;
 /// Lists of all topics for each second of `--seconds`.
 const LISTS: u128 = 100;
-const START_LIMIT: Duration = Duration::from_secs(180);
+pub(super) const START_LIMIT: Duration = Duration::from_secs(180);
 
 /// Each figure with its upper limit.
 const GOALS: [(&str, f64); 6] = [
@@ -38,11 +38,16 @@ pub(super) fn run(options: &Options) -> Result<String, String> {
     let binary = options.binary.clone().map_or_else(crate::build::pointsman, Ok)?;
     let mut figures = costs(options, &binary)?;
     figures.push(lists(options, &binary)?);
+    goal_table(&GOALS, figures)
+}
+
+/// A row for each goal, from the rounds of its figure.
+pub(super) fn goal_table(goals: &[(&str, f64)], figures: Vec<Vec<f64>>) -> Result<String, String> {
     let mut table = "| figure | median | interval | at most | |\n| --- | --- | --- | --- | --- |".to_owned();
-    for ((name, limit), rounds) in GOALS.iter().zip(figures) {
+    for ((name, limit), rounds) in goals.iter().zip(figures) {
         let (median, (low, high)) = median(&rounds).zip(interval(&rounds)).ok_or("nothing was measured")?;
         let verdict = if median <= *limit { "reached" } else { "missed" };
-        table += &format!("\n| {name} | {median:.2} | {low:.2}–{high:.2} | {limit} | {verdict} |");
+        table += &format!("\n| {name} | {median:.3} | {low:.3}–{high:.3} | {limit} | {verdict} |");
     }
     Ok(table)
 }
@@ -75,6 +80,10 @@ fn cell(measured: &Measured) -> Cell {
     Cell::new(0, Side::Sink, Workload::Fetch, Subject::Pointsman, measured)
 }
 
+pub(super) fn cpu_per_gb(measured: &Measured) -> Result<f64, &'static str> {
+    cell(measured).cost.and_then(|cost| cost.cpu_s_per_gb).ok_or("no records moved")
+}
+
 /// The rounds of the first five goals. No topic is on the home chain, so producer ids are translated.
 fn costs(options: &Options, binary: &Path) -> Result<Vec<Vec<f64>>, String> {
     let sinks = ["home", "produced", "fetched"].into_iter().map(|id| Sink::start(id, None));
@@ -88,9 +97,7 @@ fn costs(options: &Options, binary: &Path) -> Result<Vec<Vec<f64>>, String> {
     for target in [&single, &mesh, &one_port] {
         wait_for(START_LIMIT, || has_topics(target, 2))?;
     }
-    let cpu = |measured: Measured| {
-        cell(&measured).cost.and_then(|cost| cost.cpu_s_per_gb).ok_or("no records moved")
-    };
+    let cpu = |measured: Measured| cpu_per_gb(&measured);
     let p50 = |measured: Measured| cell(&measured).latency.map(|of| of.p50_us).ok_or("no fetch was answered");
     let mut figures = vec![Vec::new(); 5];
     for round in 1..=options.rounds {
@@ -110,7 +117,7 @@ fn list_request() -> Result<Vec<u8>, String> {
 }
 
 /// Whether so many topics have leaders.
-fn has_topics(target: &Target, wanted: usize) -> Result<(), String> {
+pub(super) fn has_topics(target: &Target, wanted: usize) -> Result<(), String> {
     let mut client = Client::connect(target)?;
     client.send(&list_request()?)?;
     let is_led =

@@ -22,6 +22,7 @@ mod stats;
 mod subject;
 mod table;
 mod tls;
+mod traffic;
 
 use std::fs::{self, File, OpenOptions};
 use std::io::Write;
@@ -57,6 +58,9 @@ pub fn main(args: &[String]) -> Result<(), String> {
 fn run(options: &Options) -> Result<(), String> {
     if options.mesh {
         return print(&format!("{}\n\n{}", proc::machine(), mesh::run(options)?));
+    }
+    if options.traffic {
+        return print(&format!("{}\n\n{}", proc::machine(), traffic::run(options)?));
     }
     let dir = results_dir()?;
     let mut outcome = Outcome::default();

@@ -15,6 +15,7 @@ cargo xtask bench [options]
   --tls                 what TLS costs, beside proxies that terminate it: ten rounds of 1 s on the sides tls and tls-tls (about
                         12 minutes; with --sides and --workloads after it, a part of them)
   --mesh                what a mesh costs beside a single cluster, and Metadata of 20 clusters: ten rounds of 1 s (about 3 minutes)
+  --traffic             what usage, limits, breakers, policies, advice and zones cost in CPU time and memory: 18 rounds of 1 s
   --rounds N            rounds, default 3; published figures need 10
   --seconds S           length of one measurement, default 3
   --subjects a,b        of direct, splice, copy, pointsman, switched, passthrough, nginx, haproxy, envoy; default all
@@ -168,6 +169,8 @@ pub(super) struct Options {
     pub(super) goals: bool,
     /// The goals of a mesh, instead of subjects and workloads.
     pub(super) mesh: bool,
+    /// The goals of traffic governance, likewise.
+    pub(super) traffic: bool,
 }
 
 impl Default for Options {
@@ -184,6 +187,7 @@ impl Default for Options {
             profile: None,
             goals: false,
             mesh: false,
+            traffic: false,
         }
     }
 }
@@ -201,6 +205,9 @@ impl Options {
                 "--goals" => options.goals(),
                 "--mesh" => {
                     (options.mesh, options.rounds, options.seconds) = (true, 10, Duration::from_secs(1));
+                }
+                "--traffic" => {
+                    (options.traffic, options.rounds, options.seconds) = (true, 18, Duration::from_secs(1));
                 }
                 "--tls" => {
                     options.tls();
