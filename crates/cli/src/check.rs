@@ -121,6 +121,11 @@ fn summary(config: &Config) -> String {
         if !governed.is_empty() {
             let _ = writeln!(out, "    traffic: {}", governed.join(", "));
         }
+        for zone in &v.traffic.zones.0 {
+            if let Some(host) = &zone.advertise {
+                let _ = writeln!(out, "    zone {}: advertised as {host}", zone.name);
+            }
+        }
         for route in &v.routes {
             let _ = writeln!(out, "    {}: {}", route.patterns(), route.chain.clusters.join(" → "));
         }

@@ -196,7 +196,7 @@ pub(crate) fn faults(config: &Config, text: &str, file: &str, now: Duration) -> 
 /// Host names that clients connect to, but that the certificate does not have.
 fn unnamed(virtual_cluster: &VirtualClusterConfig) -> Option<(String, String)> {
     let file = &virtual_cluster.security.tls.as_ref()?.cert_file;
-    let slots = virtual_cluster.slot_addresses();
+    let slots = virtual_cluster.all_slot_addresses().concat();
     let bootstrap = virtual_cluster.server_names().map(|names| &names.bootstrap);
     let hosts: BTreeSet<&str> =
         slots.iter().map(|slot| &*slot.host).chain(bootstrap.map(|name| &**name)).collect();

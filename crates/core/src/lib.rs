@@ -47,6 +47,7 @@ pub mod table;
 pub mod text;
 pub mod topic_ids;
 pub mod traffic;
+pub mod zones;
 
 /// A point in time: the monotonic duration since the process started. The caller reads the clock.
 pub type Now = std::time::Duration;

@@ -5,6 +5,7 @@
 
 mod migrated;
 mod one_log;
+mod zones;
 
 pub use crate::routes::ChainIndex;
 pub use migrated::{Barrier, Migrated};
@@ -222,6 +223,8 @@ pub struct Branches {
     elsewhere: Vec<Elsewhere>,
     each: OnceLock<Vec<Arc<VirtualCluster>>>,
     migrated: Option<Arc<Migrated>>,
+    /// `None`: clients of all zones see the same.
+    zones: Option<Box<zones::ZoneViews>>,
     pub(crate) topic_lists: TopicLists,
     /// What the mesh remembers. Shared between snapshots.
     pub state: Arc<MeshState>,

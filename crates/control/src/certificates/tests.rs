@@ -81,6 +81,23 @@ fn check_refuses_a_certificate_that_clients_would_refuse_and_a_start_does_not() 
 }
 
 #[test]
+fn check_refuses_a_certificate_without_the_host_of_a_zone() {
+    let files = Files::new("zones");
+    let check = |host: &str| {
+        let text = format!(
+            "clusters: {{ p: {{ bootstrap_servers: [k:1] }} }}\nvirtual_clusters:\n  main:\n    \
+             listen: 127.0.0.1:9093\n    advertise: kafka.test\n    chain: [p]\n    \
+             tls: {{ cert_file: own.pem, key_file: own.key }}\n    \
+             zones: {{ eu: {{ networks: [10.0.0.0/8], advertise: {host} }} }}\n"
+        );
+        reload::check(&files.write("pointsman.yaml", &text)).map_err(|error| error.to_string())
+    };
+    check("eu.kafka.test").expect("the wildcard covers it");
+    let error = check("kafka.eu.test").expect_err("no name covers it");
+    assert!(error.contains("own.pem is not for `kafka.eu.test`, where clients connect"), "{error}");
+}
+
+#[test]
 fn a_certificate_is_to_be_renewed_from_30_days_before_its_end() {
     let files = Files::new("renewed");
     let sources = sources(&files.check().expect("valid"));

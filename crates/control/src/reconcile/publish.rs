@@ -50,7 +50,7 @@ fn virtual_cluster(
         slots: of.slots(),
         shared_port: config.ports.0 == config.ports.1,
         routes: of.routes.clone(),
-        branches: Branches::new(of.mesh.clone()).with_migrated(migrated),
+        branches: Branches::new(of.mesh.clone()).with_migrated(migrated).with_zones(config),
         chains: published,
         api_versions: Arc::new(with_own_apis(of, supported, &ours)),
         topic_ids: of.topic_ids.clone(),

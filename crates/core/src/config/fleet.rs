@@ -114,6 +114,16 @@ fn read_host(
         );
         problems.add(field.key, &field.path, problem, "remove this key, and give all instances one address");
     }
+    for zoned in virtual_clusters.iter().filter(|v| v.traffic.zones.0.iter().any(|z| z.advertise.is_some())) {
+        let problem =
+            format!("the slots of virtual cluster {} cannot be dealt: a zone has `advertise`", zoned.name);
+        problems.add(
+            field.key,
+            &field.path,
+            problem,
+            "remove this key, and give the instances of each zone one address",
+        );
+    }
     let (expected, remedy) =
         ("a host that clients can reach, without a port", "write e.g. proxy-1.example.com");
     let text = field.text(expected, remedy, problems)?;

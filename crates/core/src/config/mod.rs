@@ -30,6 +30,7 @@ mod virtual_clusters;
 mod warnings;
 mod words;
 pub mod yaml;
+mod zones;
 
 pub use address::AddressError;
 pub use env::Lookup;

@@ -7,6 +7,7 @@ mod env;
 mod faults;
 mod probe;
 mod routes;
+mod zones;
 
 /// The complete highly available setup of the documentation, verbatim.
 const SMALL: &str = "\

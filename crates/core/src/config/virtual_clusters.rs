@@ -1,8 +1,8 @@
 //! `virtual_clusters`: ports, slots, chains and their switches.
 
 use super::{
-    Address, Bootstrap, ClusterConfig, FailoverConfig, Positions, Replication, VirtualClusterConfig,
-    address::{name_of_slot, parse_listen, valid_host},
+    Bootstrap, ClusterConfig, FailoverConfig, Positions, Replication, VirtualClusterConfig,
+    address::parse_listen,
     clusters::named_entries,
     error::Problems,
     listen::Listener,
@@ -13,6 +13,7 @@ use super::{
     security::{Security, read_proxy_protocol, read_security},
     traffic::read_traffic,
     yaml::Value,
+    zones::{check_zones, read_host},
 };
 use crate::{
     config::Failback,
@@ -151,6 +152,7 @@ fn read_virtual_cluster(
     let max_connections = table.get("max_connections").and_then(|f| f.integer(1..=u32::MAX, problems));
     let security = read_security_of_mode(&table, &mode, listen.as_ref(), base_dir, problems);
     let traffic = read_traffic(&table, mode.passthrough().is_some(), known, base_dir, problems);
+    check_zones(&table, &traffic.zones, listen.as_ref().is_some_and(|l| l.names.is_some()), problems);
     let nowhere = || Listen { bind: Ipv4Addr::UNSPECIFIED.into(), ports: (0, 0), names: None };
     let listen = listen.unwrap_or_else(nowhere);
     Some(VirtualClusterConfig {
@@ -312,21 +314,8 @@ fn read_advertise(
         }
         return names.host.clone();
     }
-    let (expected, remedy) = ("a host name without port", "write e.g. advertise: kafka.example.com");
     if let Some(field) = table.get("advertise") {
-        let Some(text) = field.text(expected, remedy, problems) else { return "".into() };
-        let host = text.strip_prefix('[').and_then(|t| t.strip_suffix(']')).unwrap_or(text);
-        // The name of the last slot is the longest.
-        let name = name_of_slot(host, usize::from(slots.saturating_sub(1)));
-        let wildcard = name.parse::<IpAddr>().is_ok_and(|ip| ip.is_unspecified());
-        if valid_host(&name).is_none() || wildcard {
-            let remedy = match host.parse::<Address>() {
-                Ok(address) => format!("write {}: the ports are those of `listen`", address.host),
-                Err(_) => remedy.into(),
-            };
-            field.expected("a host name or address without port, that clients can reach", remedy, problems);
-        }
-        return host.into();
+        return read_host(field, slots, problems);
     }
     match listen {
         Some(Listen { bind, .. }) if bind.is_unspecified() => {

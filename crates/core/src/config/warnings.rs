@@ -4,7 +4,9 @@ mod clusters;
 mod credentials;
 mod routes;
 
-use super::{Config, Failback, OnStateLoss, Positions, Replication, StateConfig, VirtualClusterConfig};
+use super::{
+    Address, Config, Failback, OnStateLoss, Positions, Replication, StateConfig, VirtualClusterConfig,
+};
 
 const NO_STATE: &str = "state: none: after a restart Pointsman does not know which cluster was active, and begins with the first one \
                         that has quorum; clients that were connected must be restarted; write state: { file: FILE }";
@@ -49,9 +51,11 @@ fn replicas_without_etcd(config: &Config) -> Option<String> {
 
 /// Some clients take all nodes at one address for one node.
 fn one_address(v: &VirtualClusterConfig) -> Option<String> {
-    let addresses = v.slot_addresses();
-    let (address, others) = addresses.split_first()?;
-    others.contains(address).then(|| {
+    let shared = |addresses: &[Address]| {
+        let (address, others) = addresses.split_first()?;
+        others.contains(address).then(|| address.clone())
+    };
+    v.all_slot_addresses().iter().find_map(|addresses| shared(addresses)).map(|address| {
         format!(
             "virtual_clusters.{}: {} slots share the address {address}: kafkajs loses records there and reports them as \
              delivered, librdkafka 2.0.2 finds no leader, and admin tools may list each group once for each slot; \

@@ -33,6 +33,7 @@ mod send;
 mod split;
 pub mod stream;
 mod traffic;
+mod zone;
 
 pub use crate::chain::Peer;
 use crate::{
@@ -350,6 +351,7 @@ impl Session {
 
     /// Takes a new snapshot's view. When the active cluster changed, everything in flight to the old one ends.
     pub fn adopt(&mut self, virtual_cluster: Arc<VirtualCluster>, now: Now, out: &mut Output) -> Switched {
+        let virtual_cluster = self.in_zone(virtual_cluster);
         if self.mesh.is_some() || virtual_cluster.routes.is_some() {
             return self.adopt_mesh(virtual_cluster, now, out);
         }

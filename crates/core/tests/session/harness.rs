@@ -12,6 +12,8 @@
 mod clusters;
 #[path = "harness/mesh.rs"]
 mod mesh;
+#[path = "harness/zones.rs"]
+mod zones;
 
 pub(crate) use clusters::{address, cluster, observation, primary_topics, secondary_topics, topic};
 

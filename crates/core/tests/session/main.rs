@@ -50,3 +50,4 @@ mod switch;
 mod traffic;
 mod transaction_offsets;
 mod transactions;
+mod zones;

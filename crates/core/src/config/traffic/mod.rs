@@ -19,11 +19,10 @@ pub use units::bytes_text;
 use super::{
     error::Problems,
     read::{Field, Keys, Table},
-    security::read_network,
     yaml::{self, Value},
+    zones::read_zones,
 };
-use crate::limits::TRAFFIC_RULES;
-use ipnet::IpNet;
+use crate::{limits::TRAFFIC_RULES, zones::Zones};
 use std::{
     net::IpAddr,
     path::{Path, PathBuf},
@@ -50,8 +49,8 @@ pub struct TrafficConfig {
     pub policies: Vec<Policy>,
     /// Whether clients are observed for advice.
     pub advice: bool,
-    /// Networks of clients, each with its zone.
-    pub zones: Vec<(IpNet, Arc<str>)>,
+    /// Where clients are.
+    pub zones: Zones,
     /// Whether consumers read from the replica that the leader prefers for their zone (KIP-392).
     pub near_reads: bool,
     /// Keeps limits and breakers that commands have set; `None`: they end with the process.
@@ -74,8 +73,7 @@ pub struct UsageConfig {
 impl TrafficConfig {
     /// The zone of the smallest network that contains this address.
     pub fn zone_of(&self, host: IpAddr) -> Option<&Arc<str>> {
-        let around = self.zones.iter().filter(|(network, _)| network.contains(&host.to_canonical()));
-        around.max_by_key(|(network, _)| network.prefix_len()).map(|(_, zone)| zone)
+        self.zones.of_address(host).map(|zone| self.zones.name(zone))
     }
 
     /// The keys whose values differ from those of `other`.
@@ -171,18 +169,6 @@ fn read_usage(field: &Field<'_>, base_dir: &Path, problems: &mut Problems) -> Op
         keep: keep.unwrap_or(default.keep),
         exact_records: table.get("records_out").and_then(|f| f.choice(&words, problems)).unwrap_or(false),
     })
-}
-
-fn read_zones(field: &Field<'_>, problems: &mut Problems) -> Vec<(IpNet, Arc<str>)> {
-    const REMEDY: &str = "write zones: { eu-west-1a: [10.0.0.0/20] }";
-    let Some(table) = field.mapping("a mapping of zones", REMEDY, problems) else { return Vec::new() };
-    let mut zones = Vec::new();
-    for (zone, networks) in table.entries() {
-        for network in networks.list("a list of networks", REMEDY, problems) {
-            zones.extend(read_network(&network, problems).map(|network| (network, zone.into())));
-        }
-    }
-    zones
 }
 
 /// Reads the body of a command. The error names every fault with its remedy.
