@@ -23,17 +23,26 @@ pub(super) fn slots(cx: &Context<'_>, id: &'static str) -> impl ExactSizeIterato
     let slots = &cx.virtual_cluster.slots;
     let topologies = cx.virtual_cluster.topologies();
     slots.iter().enumerate().map(move |(slot, address)| {
-        let (topology, node) = match behind(slot, &topologies) {
-            Some((topology, node)) => (topology, Some(node)),
-            None => (cx.topology, cx.topology.brokers_of(slot, slots.len()).first().copied()),
-        };
-        let rack = node.and_then(|n| topology.brokers.get(&n)).and_then(|b| b.rack.as_deref());
+        let rack = rack(cx, slot, &topologies);
         Struct::new()
             .with(id, i32::try_from(slot).unwrap_or(i32::MAX))
             .with("Host", &*address.host)
             .with("Port", i32::from(address.port))
             .with("Rack", rack)
     })
+}
+
+/// The rack of the first broker behind a slot. `topologies`: those of all chains of a mesh.
+pub(crate) fn rack<'a>(
+    cx: &Context<'a>,
+    slot: usize,
+    topologies: &'a [(Slots, Arc<Topology>)],
+) -> Option<&'a str> {
+    let (topology, node) = match behind(slot, topologies) {
+        Some(found) => found,
+        None => (cx.topology, *cx.topology.brokers_of(slot, cx.virtual_cluster.slots.len()).first()?),
+    };
+    topology.brokers.get(&node)?.rack.as_deref()
 }
 
 /// The first broker behind a slot that several chains share. It is the same whichever chain is asked.

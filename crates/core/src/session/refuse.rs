@@ -11,7 +11,7 @@ use crate::{
     Now,
     metrics::CloseReason,
     rules::{
-        Context, Fail, Keys, Partitions, Rule, View, error,
+        Context, Fail, Keys, Partitions, Rule, View, error, k03_metadata,
         request::{Scan, TopicRef},
     },
 };
@@ -248,11 +248,13 @@ fn current_leader(cx: &Context<'_>, topic: &str, partition: i32) -> Option<(i32,
 }
 
 fn endpoints(cx: &Context<'_>, slots: &BTreeSet<i32>) -> Vec<Struct> {
-    let address = |slot: &i32| usize::try_from(*slot).ok().and_then(|s| cx.virtual_cluster.slots.get(s));
+    let topologies = cx.virtual_cluster.topologies();
     let endpoint = |slot: &i32| {
-        let address = address(slot)?;
-        let port = i32::from(address.port);
-        Some(Struct::new().with("NodeId", *slot).with("Host", &*address.host).with("Port", port))
+        let index = usize::try_from(*slot).ok()?;
+        let address = cx.virtual_cluster.slots.get(index)?;
+        let node =
+            Struct::new().with("NodeId", *slot).with("Rack", k03_metadata::rack(cx, index, &topologies));
+        Some(node.with("Host", &*address.host).with("Port", i32::from(address.port)))
     };
     slots.iter().filter_map(endpoint).collect()
 }

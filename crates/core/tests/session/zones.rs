@@ -1,10 +1,11 @@
-//! The addresses of slots that the clients of each zone get.
+//! The addresses of slots that the clients of each zone get, and the racks of slots.
 
 use crate::{
     bodies::{good, metadata, produce},
-    harness::{Rig, cluster, primary_topics, secondary_topics},
+    harness::{Rig, address, cluster, observation, primary_topics, secondary_topics},
     mesh::routes,
 };
+use pointsman_core::Now;
 use pointsman_wire::value::Struct;
 
 const ZONES: &str = "zones: { eu: { networks: [10.1.0.0/16], advertise: 'b{slot}.eu' }, us: [10.2.0.0/16] }";
@@ -80,4 +81,27 @@ fn a_reload_gives_an_open_connection_the_new_hosts() {
     let mut rig = client_from(EU);
     rig.configure("chain: [c1], zones: { eu: { networks: [10.1.0.0/16], advertise: new.eu } }");
     assert_eq!(described(&mut rig), ["new.eu"; 3]);
+}
+
+#[test]
+fn slots_have_the_racks_of_their_brokers_also_in_the_answer_that_ends_a_request_at_a_switch() {
+    let mut rig = client_from(EU);
+    for (of, topics) in [(&rig.primary, primary_topics()), (&rig.secondary, secondary_topics())] {
+        let mut seen = observation(&of.name, topics);
+        let rack = |node| Some(format!("{}-{node}", of.name).into());
+        seen.brokers = (1..=3).map(|node| (node, address(&of.name, node), rack(node))).collect();
+        of.topology.merge(&seen, Now::ZERO);
+    }
+    rig.tick();
+    let racks = |reply: &Struct, array: &str| -> Vec<String> {
+        reply.structs(array).map(|node| node.str("Rack").to_owned()).collect()
+    };
+    let before = call(&mut rig, (60, 0), &Struct::new(), &Struct::new());
+    rig.ask(0, 10, &produce(&[("orders", &[0])], -1, None));
+    rig.sent_one();
+
+    rig.switch();
+
+    assert_eq!(racks(&before, "Brokers"), ["primary-1", "primary-2", "primary-3"]);
+    assert_eq!(racks(&rig.reply(), "NodeEndpoints"), ["secondary-2"]);
 }
