@@ -1,6 +1,6 @@
 //! What all clients are told: where the cluster is, and how long to wait for it.
 
-use std::time::Duration;
+use std::{net::Ipv4Addr, time::Duration};
 
 use pointsman_wire::MAX_FRAME;
 
@@ -13,6 +13,8 @@ pub struct ClientConfig {
     pub bootstrap: Vec<String>,
     /// Client id in every request; at most 32,767 bytes. Default `pointsman-client`.
     pub client_id: String,
+    /// The local address of its connections; none (the default): the system chooses.
+    pub source: Option<Ipv4Addr>,
     /// Whom to trust; none (the default): without TLS.
     pub tls: Option<Tls>,
     /// Who the client is; none (the default): it does not log in.
@@ -39,6 +41,7 @@ impl ClientConfig {
         Self {
             bootstrap: bootstrap.into_iter().map(Into::into).collect(),
             client_id: "pointsman-client".to_owned(),
+            source: None,
             tls: None,
             login: None,
             connect_timeout: Duration::from_secs(3),

@@ -6,6 +6,7 @@
 use std::{
     collections::HashMap,
     io,
+    net::{Ipv4Addr, SocketAddr},
     sync::{
         Arc, OnceLock,
         atomic::{AtomicI32, Ordering},
@@ -21,7 +22,7 @@ use pointsman_wire::{
 };
 use tokio::{
     io::{AsyncBufRead, AsyncBufReadExt, AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt, BufReader},
-    net::TcpStream,
+    net::{TcpSocket, TcpStream, lookup_host},
     sync::{mpsc, oneshot},
     task::JoinSet,
     time::{Instant, timeout, timeout_at},
@@ -118,7 +119,7 @@ impl Connection {
     }
 
     async fn dial(address: &str, config: &ClientConfig) -> Result<Self, ClientError> {
-        let stream = TcpStream::connect(address).await.map_err(|e| connect_failed(address, &e))?;
+        let stream = connect(address, config.source).await.map_err(|e| connect_failed(address, &e))?;
         stream.set_nodelay(true).map_err(|e| connect_failed(address, &e))?;
         let inbox = Inbox::of(&stream);
         let mut connection = match &config.tls {
@@ -291,6 +292,15 @@ fn error_code(frame: &Bytes) -> i16 {
 fn ranges(answer: &Struct) -> HashMap<i16, (i16, i16)> {
     let range = |api: &Struct| (api.i16("ApiKey"), (api.i16("MinVersion"), api.i16("MaxVersion")));
     answer.structs("ApiKeys").map(range).collect()
+}
+
+async fn connect(address: &str, source: Option<Ipv4Addr>) -> io::Result<TcpStream> {
+    let Some(source) = source else { return TcpStream::connect(address).await };
+    let target =
+        lookup_host(address).await?.find(SocketAddr::is_ipv4).ok_or(io::ErrorKind::AddrNotAvailable)?;
+    let socket = TcpSocket::new_v4()?;
+    socket.bind(SocketAddr::from((source, 0)))?;
+    socket.connect(target).await
 }
 
 fn connect_failed(address: &str, why: &dyn ToString) -> ClientError {
