@@ -121,14 +121,7 @@ fn summary(config: &Config) -> String {
         if !governed.is_empty() {
             let _ = writeln!(out, "    traffic: {}", governed.join(", "));
         }
-        for zone in &v.traffic.zones.0 {
-            if let Some(host) = &zone.advertise {
-                let _ = writeln!(out, "    zone {}: advertised as {host}", zone.name);
-            }
-        }
-        for route in &v.routes {
-            let _ = writeln!(out, "    {}: {}", route.patterns(), route.chain.clusters.join(" → "));
-        }
+        zone_and_route_lines(v, &mut out);
     }
     let _ = writeln!(out, "  admin API on {}", config.admin.listen);
     if let StateConfig::Etcd(etcd) = &config.state {
@@ -147,6 +140,20 @@ fn summary(config: &Config) -> String {
         let _ = writeln!(out, "warning: {warning}");
     }
     out
+}
+
+fn zone_and_route_lines(v: &VirtualClusterConfig, out: &mut String) {
+    for zone in &v.traffic.zones.0 {
+        if let Some(host) = &zone.advertise {
+            let _ = writeln!(out, "    zone {}: advertised as {host}", zone.name);
+        }
+    }
+    for route in &v.routes {
+        for (zone, chain) in route.chains() {
+            let place = zone.map(|zone| format!(" in zone {zone}")).unwrap_or_default();
+            let _ = writeln!(out, "    {}{place}: {}", route.patterns(), chain.clusters.join(" → "));
+        }
+    }
 }
 
 /// `1 broker`, `3 brokers`.

@@ -3,6 +3,8 @@
 #[path = "mesh/migration.rs"]
 mod migration;
 mod support;
+#[path = "mesh/zones.rs"]
+mod zones;
 
 use bytes::Bytes;
 use pointsman_sandbox::{

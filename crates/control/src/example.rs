@@ -187,6 +187,7 @@ fn virtual_cluster() -> VirtualClusterStatus {
         topics: vec!["bills*".into()],
         groups: vec!["billing".into()],
         transactions: vec!["billing-*".into()],
+        zone: Some("eu".into()),
         chain: "bills".into(),
         clusters: vec!["tertiary".into()],
     };

@@ -441,6 +441,12 @@ pub const FAMILIES: &[Family] = &[
         apis::refused_batches,
     ),
     family("pointsman_dropped_commits_total", "counter", "Commits not written.", apis::dropped_commits),
+    family(
+        "pointsman_zone_refusals_total",
+        "counter",
+        "Requests refused for their zone.",
+        apis::zone_refusals,
+    ),
     family("pointsman_chain_requests_total", "counter", "Requests sent to a chain.", apis::chain_requests),
     family(
         "pointsman_chain_request_errors_total",

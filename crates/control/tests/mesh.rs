@@ -23,6 +23,7 @@ fn route(topics: &str, clusters: &[&str]) -> RouteConfig {
         groups: Vec::new(),
         transactions: Vec::new(),
         chain: chain(clusters),
+        zones: Vec::new(),
     }
 }
 

@@ -197,6 +197,8 @@ pub struct VirtualClusterMetrics {
     pub refused_batches: Counter,
     /// Commits of lost partitions that a mesh has acknowledged and not written.
     pub dropped_commits: Counter,
+    /// Requests for a group or a topic that the zone of their client has no logs for.
+    pub zone_refusals: Counter,
     /// Open client connections.
     pub connections: Gauge,
     /// Client connections accepted.
@@ -248,6 +250,7 @@ impl Default for VirtualClusterMetrics {
             chain_apis: ChainApis::default(),
             refused_batches: Counter::default(),
             dropped_commits: Counter::default(),
+            zone_refusals: Counter::default(),
             connections: Gauge::default(),
             accepted: Counter::default(),
             refused: array::from_fn(|_| Counter::default()),

@@ -92,6 +92,7 @@ impl Seeded {
             groups: Vec::new(),
             transactions: Vec::new(),
             chain,
+            zones: Vec::new(),
         }
     }
 

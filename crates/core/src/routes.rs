@@ -1,11 +1,13 @@
 //! Which chain of a virtual cluster has a topic.
 //!
 //! The session asks for each topic of each request, so the answer depends neither on the number of topics in the routes nor on that of
-//! prefixes. It is a pure function of the name.
+//! prefixes. It is a pure function of the name, and of the zone that the routes are for.
 
 mod pattern;
+mod zoned;
 
 pub use pattern::TopicPattern;
+pub(crate) use zoned::Zoned;
 
 use foldhash::fast::FixedState;
 use std::{
@@ -39,6 +41,18 @@ pub struct Routes {
     pub transactions: IdRules,
     /// The name of each chain, for metrics.
     pub chain_names: HashMap<ChainIndex, Arc<str>>,
+    /// `None`: no route has a chain for each zone.
+    pub(crate) zoned: Option<Arc<Zoned>>,
+    /// The zone that these routes are for; `None`: topics with a log in each zone have no chain.
+    zone: Option<usize>,
+}
+
+/// Where a pattern leads.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Target {
+    Chain(ChainIndex),
+    /// To the chain that the route with this index has for the zone.
+    ByZone(usize),
 }
 
 /// Rules for ids of groups or transactions. They are few, and not looked at for records.
@@ -55,14 +69,18 @@ impl IdRules {
 type Literals = HashMap<Box<str>, Route, FixedState>;
 
 /// A pattern's place in the order, and where it leads. The smallest one wins.
-type Route = (usize, ChainIndex);
+type Route = (usize, Target);
 
 impl Routes {
     /// Routes in the order in which they are tried.
     pub fn new(patterns: impl IntoIterator<Item = (TopicPattern, ChainIndex)>) -> Self {
+        Self::with_targets(patterns.into_iter().map(|(pattern, chain)| (pattern, Target::Chain(chain))))
+    }
+
+    pub(crate) fn with_targets(patterns: impl IntoIterator<Item = (TopicPattern, Target)>) -> Self {
         let mut routes = Self::default();
-        for (place, (pattern, chain)) in patterns.into_iter().enumerate() {
-            let route = (place + 1, chain);
+        for (place, (pattern, target)) in patterns.into_iter().enumerate() {
+            let route = (place + 1, target);
             if let Some(name) = pattern.exact() {
                 routes.names.entry(name.into()).or_insert(route);
             } else if let Some(prefix) = pattern.prefix() {
@@ -78,12 +96,20 @@ impl Routes {
 
     /// Gives a migrated topic to a chain, whatever the patterns say.
     pub fn pin(&mut self, topic: &str, chain: ChainIndex) {
-        self.names.insert(topic.into(), (0, chain));
+        self.names.insert(topic.into(), (0, Target::Chain(chain)));
     }
 
     /// The chain that has a topic; `None`: no route names it, so clients must not see it. Topics internal to Kafka are those of the home
     /// chain, unless a pattern names them with their underscores.
     pub fn chain_of(&self, topic: &str) -> Option<ChainIndex> {
+        match self.target_of(topic)? {
+            Target::Chain(chain) => Some(chain),
+            // A later route must not stand in: it leads to another log.
+            Target::ByZone(route) => self.zoned.as_ref()?.chains[self.zone?][route],
+        }
+    }
+
+    fn target_of(&self, topic: &str) -> Option<Target> {
         let internal = pattern::is_internal(topic);
         let name = self.names.get(topic).copied();
         let beginnings = self.lengths.iter().filter_map(|&length| topic.get(..length));
@@ -94,7 +120,7 @@ impl Routes {
         let earlier = self.others.iter().take_while(|(_, route)| first.is_none_or(|first| *route < first));
         let first =
             earlier.filter(|(pattern, _)| pattern.matches(topic)).map(|(_, route)| *route).next().or(first);
-        first.map(|(_, chain)| chain).or(internal.then_some(ChainIndex::HOME))
+        first.map(|(_, target)| target).or(internal.then_some(Target::Chain(ChainIndex::HOME)))
     }
 }
 

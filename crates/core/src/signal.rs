@@ -1,7 +1,7 @@
 //! Signals from the data plane to the control plane. A signal speeds a decision up; it never is one.
 
 use crate::config::Address;
-use std::sync::Arc;
+use std::{net::IpAddr, sync::Arc};
 
 /// A passive observation of real traffic.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -61,6 +61,15 @@ pub enum Signal {
         topic: (Box<str>, Arc<str>),
         /// The first cluster of the chain that has the transaction, and the topic that says so, if it is of the same request.
         with: (Option<Box<str>>, Arc<str>),
+    },
+    /// A client asked for a group or a topic that its zone has no logs for.
+    ZoneRefused {
+        /// Name of the virtual cluster.
+        virtual_cluster: Arc<str>,
+        /// Its address and its client id.
+        client: (IpAddr, Arc<str>),
+        /// The reason, and what to do.
+        why: String,
     },
     /// A producer with a transactional id was refused, because the clusters of its chain hold the same logs.
     TransactionsRefused {

@@ -193,6 +193,8 @@ pub struct RouteStatus {
     pub groups: Vec<String>,
     /// Patterns of transactional ids that begin on the chain.
     pub transactions: Vec<String>,
+    /// The zone whose clients use this chain; `None`: all do.
+    pub zone: Option<Arc<str>>,
     /// The name of the chain.
     pub chain: Arc<str>,
     /// The clusters of the chain, in order of preference.

@@ -1,7 +1,8 @@
-//! The zones of a virtual cluster, and which of them a client is in.
+//! The zones of a virtual cluster, and which of them a client or a group is in.
 //!
 //! Every answer depends on the configuration alone, so it is the same on each instance and after a restart.
 
+use crate::routes::TopicPattern;
 use ipnet::IpNet;
 use std::{net::IpAddr, sync::Arc};
 
@@ -14,6 +15,10 @@ pub struct Zone {
     pub networks: Vec<IpNet>,
     /// The host of the slots for these clients, perhaps with `{slot}`; `None`: that of the virtual cluster.
     pub advertise: Option<Arc<str>>,
+    /// The groups that read its logs.
+    pub groups: Vec<TopicPattern>,
+    /// Clients that use its logs, whatever their address.
+    pub client_ids: Vec<TopicPattern>,
 }
 
 /// Zones in the order of the file. A zone is known by its index.
@@ -36,6 +41,21 @@ impl Zones {
     pub fn networks(&self) -> impl Iterator<Item = (usize, IpNet)> {
         let zones = self.0.iter().enumerate();
         zones.flat_map(|(index, zone)| zone.networks.iter().map(move |network| (index, *network)))
+    }
+
+    /// The first zone whose `groups` match.
+    pub fn of_group(&self, group: &str) -> Option<usize> {
+        self.0.iter().position(|zone| zone.groups.iter().any(|pattern| pattern.matches(group)))
+    }
+
+    /// The first zone whose `client_ids` match.
+    pub fn of_client_id(&self, id: &str) -> Option<usize> {
+        self.0.iter().position(|zone| zone.client_ids.iter().any(|pattern| pattern.matches(id)))
+    }
+
+    /// The zone of this name.
+    pub fn named(&self, name: &str) -> Option<usize> {
+        self.0.iter().position(|zone| *zone.name == *name)
     }
 
     /// The name of a zone.

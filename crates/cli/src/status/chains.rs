@@ -16,8 +16,12 @@ pub(super) fn render(virtual_cluster: &Value, now_ms: u64, table: &mut Table) {
             format!("{kind} {}", list(&route[kind]).iter().map(text).collect::<Vec<_>>().join(", "))
         };
         let clusters: Vec<&str> = list(&route["clusters"]).iter().map(text).collect();
-        let line =
-            format!("  {}: {}", kinds.map(patterns).collect::<Vec<_>>().join("; "), clusters.join(" → "));
+        let place = route["zone"].as_str().map(|zone| format!(" in zone {zone}")).unwrap_or_default();
+        let line = format!(
+            "  {}{place}: {}",
+            kinds.map(patterns).collect::<Vec<_>>().join("; "),
+            clusters.join(" → ")
+        );
         table.push(Line::new(line, Colour::Plain));
     }
     render_shadowed(&virtual_cluster["shadowed_topics"], table);

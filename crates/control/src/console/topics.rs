@@ -86,7 +86,7 @@ impl Place<'_> {
         let listed = |name: &str| {
             passes(query.topic.as_deref(), name)
                 && query.finds(name)
-                && self.source.0.chain_of(name) == Some(self.index)
+                && self.source.0.serves(self.index, name)
         };
         let rank = |topic: &Topic| match &*query.sort {
             "clients" => self.users.get(&topic.name).map(|users| users.len() as f64),

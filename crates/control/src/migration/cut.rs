@@ -69,6 +69,7 @@ fn source_of(of: &VirtualCluster, topics: &Topics) -> Result<ChainIndex, Stop> {
     for topic in topics {
         let why = match of.chain_of(topic) {
             _ if topic.starts_with("__") => "it is internal to its cluster",
+            None if of.is_zoned(topic) => "it has a log in each zone",
             None => "it does not exist",
             Some(chain) if *from.get_or_insert(chain) != chain => {
                 "it is on another chain than the others: migrate it separately"

@@ -187,6 +187,8 @@ impl Run {
         for topic in Topics::from_iter(all) {
             if topic.starts_with("__") {
                 self.report(&topic, "stays: it is internal, and each cluster has its own");
+            } else if of.is_zoned(&topic) && of.serves(from, &topic) {
+                self.report(&topic, "stays: it has a log in each zone, and this cluster serves one");
             } else if of.chain_of(&topic) != Some(from) {
                 self.report(&topic, "stays: this cluster does not serve it");
             } else if self.order.limit.is_some_and(|limit| moved >= limit) {

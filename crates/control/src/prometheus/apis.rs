@@ -57,6 +57,12 @@ pub(super) fn dropped_commits(input: &Input<'_>, page: &mut Page) {
     }
 }
 
+pub(super) fn zone_refusals(input: &Input<'_>, page: &mut Page) {
+    for (name, metrics) in input.metrics {
+        page.sample(&[("virtual_cluster", name)], number(metrics.zone_refusals.value()));
+    }
+}
+
 pub(super) fn latency(page: &mut Page, labels: &[(&str, &str)], api: &ApiMetrics) {
     let (buckets, sum_us) = api.latency.values();
     let mut total = 0;

@@ -1,4 +1,5 @@
 //! Topics that a new configuration would give to another chain. Their records and offsets would stay behind, so a reload refuses that.
+//! It also refuses to give clients the logs of another zone.
 
 use super::{reconciler::Reconciler, virtual_cluster::VirtualCluster};
 use crate::chain_id::ChainId;
@@ -6,17 +7,24 @@ use pointsman_core::{
     config::{ChainConfig, Config, VirtualClusterConfig},
     routes::{ChainIndex, Routes},
 };
-use std::{collections::BTreeMap, sync::Arc};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::Arc,
+};
 
 /// Number of topics that a message names.
 const NAMED: usize = 5;
+
+/// Topics, by the chains from which and to which they would move.
+type Moved = BTreeMap<(ChainId, ChainId), BTreeSet<Arc<str>>>;
 
 impl Reconciler {
     /// A line for each pair of chains between which topics would move.
     pub(super) fn reroutes(&self, new: &Config) -> Vec<String> {
         let changed = self.virtual_clusters.iter().filter_map(|v| {
             let new = new.virtual_clusters.iter().find(|new| new.name == v.config.name)?;
-            (new.routes != v.config.routes).then(|| self.reroutes_of(v, new))
+            let topics = (new.routes != v.config.routes).then(|| self.reroutes_of(v, new));
+            Some(topics.into_iter().flatten().chain(moved_clients(&v.config, new)))
         });
         let how = if self.fleet.is_some() { "; stop all instances first" } else { "" };
         changed.flatten().map(|line| line + how).collect()
@@ -34,29 +42,54 @@ impl Reconciler {
             )];
         }
         let routes = new.topic_routes(|of| place_of(&chains, of));
-        let own = self.chains.iter().filter(|chain| chain.is_of(&new.name));
-        let mut moved: BTreeMap<(&ChainId, ChainId), Vec<Arc<str>>> = BTreeMap::new();
-        for (place, chain) in own.enumerate() {
+        let mut moved = Moved::new();
+        self.find_moved(old, &chains, [old.routes.as_deref(), routes.as_ref()], &mut moved);
+        for (zone, _) in old.config.routes.iter().chain(&new.routes).flat_map(|route| &route.zones) {
+            let [before, after] =
+                [old.routes.as_deref(), routes.as_ref()].map(|of| of.map(|of| of.in_zone(zone)));
+            self.find_moved(old, &chains, [before.as_ref(), after.as_ref()], &mut moved);
+        }
+        moved.iter().map(|((from, to), topics)| words(from, to, topics)).collect()
+    }
+
+    /// Compares the old and the new routes of one zone. `chains`: those of the new configuration.
+    fn find_moved(
+        &self,
+        old: &VirtualCluster,
+        chains: &[ChainConfig],
+        [before, after]: [Option<&Routes>; 2],
+        moved: &mut Moved,
+    ) {
+        let name = &old.config.name;
+        for (place, chain) in self.chains.iter().filter(|chain| chain.is_of(name)).enumerate() {
             let active = chain.machine.last();
             let cluster = self.clusters.iter().find(|c| Some(&c.config.name) == active);
             let Some(topology) = cluster.map(|c| c.shared.topology.load()) else { continue };
             for topic in topology.topics.keys().filter(|topic| !old.placements.topics.contains_key(*topic)) {
-                if chain_of(old.routes.as_deref(), topic) != Some(ChainIndex(place)) {
+                if chain_of(before, topic) != Some(ChainIndex(place)) {
                     continue;
                 }
                 // Topics that no route names any more are hidden, and lose nothing.
-                let Some(ChainIndex(to)) = chain_of(routes.as_ref(), topic) else { continue };
+                let Some(ChainIndex(to)) = chain_of(after, topic) else { continue };
                 let to = match to {
-                    0 => ChainId::home(&new.name),
-                    _ => ChainId::further(&new.name, &chains[to].name),
+                    0 => ChainId::home(name),
+                    _ => ChainId::further(name, &chains[to].name),
                 };
                 if to != chain.id {
-                    moved.entry((&chain.id, to)).or_default().push(topic.clone());
+                    moved.entry((chain.id.clone(), to)).or_default().insert(topic.clone());
                 }
             }
         }
-        moved.into_iter().map(|((from, to), topics)| words(from, &to, topics)).collect()
     }
+}
+
+fn moved_clients(old: &VirtualClusterConfig, new: &VirtualClusterConfig) -> Option<String> {
+    let clients = old.moved_clients(new)?;
+    Some(format!(
+        "virtual cluster {}: zones: {clients} would use the logs of another zone, where their offsets are wrong (stop their consumers \
+         first): needs a restart",
+        new.name
+    ))
 }
 
 fn place_of(chains: &[ChainConfig], chain: &ChainConfig) -> ChainIndex {
@@ -67,8 +100,7 @@ fn chain_of(routes: Option<&Routes>, topic: &str) -> Option<ChainIndex> {
     routes.map_or(Some(ChainIndex::HOME), |routes| routes.chain_of(topic))
 }
 
-fn words(from: &ChainId, to: &ChainId, mut topics: Vec<Arc<str>>) -> String {
-    topics.sort();
+fn words(from: &ChainId, to: &ChainId, topics: &BTreeSet<Arc<str>>) -> String {
     let names: Vec<&str> = topics.iter().take(NAMED).map(|topic| &**topic).collect();
     let more = topics.len() - names.len();
     let more = if more > 0 { format!(" and {more} more") } else { String::new() };

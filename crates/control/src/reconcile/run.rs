@@ -211,6 +211,10 @@ impl Reconciler {
                     "a transaction was refused: its topics are on several chains, and it can write to one"
                 );
             }
+            Signal::ZoneRefused { virtual_cluster, client: (address, client_id), why } => {
+                let (virtual_cluster, client_id) = (&**virtual_cluster, &**client_id);
+                tracing::warn!(virtual_cluster, %address, client_id, "a request was refused: {why}");
+            }
             Signal::TransactionsRefused { virtual_cluster } => tracing::error!(
                 virtual_cluster = &**virtual_cluster,
                 "a transactional producer was refused: `replication: identical_offsets` does not support transactions"

@@ -188,7 +188,7 @@ fn virtual_cluster(of: &VirtualCluster, home: &Chain, reconciler: &Reconciler) -
         scope: config.mode.passthrough().map(|rules| rules.scope),
         listen: config.listen(),
         home: chain(home, reconciler),
-        routes: config.routes.iter().map(route).collect(),
+        routes: config.routes.iter().flat_map(route).collect(),
         shadowed_topics: ShadowedTopics::default(),
         further_chains: further(of, reconciler)
             .map(|(name, of)| further_chain(name, of, reconciler))
@@ -212,10 +212,14 @@ fn virtual_cluster(of: &VirtualCluster, home: &Chain, reconciler: &Reconciler) -
     }
 }
 
-fn route(RouteConfig { topics, groups, transactions, chain }: &RouteConfig) -> RouteStatus {
-    let [topics, groups, transactions] =
-        [topics, groups, transactions].map(|patterns| patterns.iter().map(ToString::to_string).collect());
-    RouteStatus { topics, groups, transactions, chain: chain.name.clone(), clusters: chain.clusters.clone() }
+/// An entry for each chain of a route.
+fn route(route: &RouteConfig) -> impl Iterator<Item = RouteStatus> {
+    route.chains().map(move |(zone, chain)| {
+        let [topics, groups, transactions] = [&route.topics, &route.groups, &route.transactions]
+            .map(|patterns| patterns.iter().map(ToString::to_string).collect());
+        let (zone, clusters) = (zone.cloned(), chain.clusters.clone());
+        RouteStatus { topics, groups, transactions, zone, chain: chain.name.clone(), clusters }
+    })
 }
 
 /// The chains of a virtual cluster beside its home chain. Those that no route leads to any more are left out.

@@ -191,7 +191,7 @@ impl Resets {
     }
 
     fn requests<'a>(&self, serving: &VirtualCluster, group: &'a str) -> Requests<'a> {
-        Requests { client: OwnClient::new(serving, self.dialer.clone(), self.clock), group }
+        Requests { client: OwnClient::new(&serving.for_group(group), self.dialer.clone(), self.clock), group }
     }
 
     fn history(&self) -> MutexGuard<'_, History> {

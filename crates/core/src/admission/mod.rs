@@ -24,6 +24,7 @@ mod table;
 mod tests;
 mod topics;
 mod transactions;
+pub(crate) mod zones;
 
 pub use guard::Guard;
 pub(crate) use heartbeats::topics_of as streams_topics;

@@ -21,7 +21,8 @@ const OWN_ERROR: i16 = 2;
 const INDEXES: Echo =
     Echo { asked: "PartitionIndexes", unknown: &["CommittedOffset", "CommittedLeaderEpoch"], ..NUMBERS };
 const FETCHED: Echo = Echo { within: Some(&INDEXES), ..TOPICS };
-const GROUPS: Echo = Echo { asked: "Groups", answered: "Groups", copied: &[("GroupId", "GroupId")], ..PLAIN };
+pub(super) const GROUPS: Echo =
+    Echo { asked: "Groups", answered: "Groups", copied: &[("GroupId", "GroupId")], ..PLAIN };
 const DELETED: Echo = Echo { within: Some(&PARTITIONS), ..TOPICS };
 
 /// The error of a topic with which the client lacks a right.
@@ -60,8 +61,7 @@ pub(super) fn fetch(request: &mut Struct, version: i16, guard: &mut Guard) -> Ru
         return fetch_groups(request, guard);
     }
     if !guard.may(Describe, Group, request.str("GroupId")) {
-        let each = if version < OWN_ERROR { FETCHED.refuse_each(request, error::GROUP) } else { Vec::new() };
-        return Ruling::Answer(Struct::new().with("ErrorCode", error::GROUP).with("Topics", each));
+        return refuse_fetch(request, version);
     }
     let all = request.get("Topics").is_null();
     if !all {
@@ -69,6 +69,12 @@ pub(super) fn fetch(request: &mut Struct, version: i16, guard: &mut Guard) -> Ru
     }
     let guard = guard.clone();
     Ruling::amend(move |answer| show(answer, &guard))
+}
+
+/// Refuses the group of an OffsetFetch that has only one.
+pub(super) fn refuse_fetch(request: &Struct, version: i16) -> Ruling {
+    let each = if version < OWN_ERROR { FETCHED.refuse_each(request, error::GROUP) } else { Vec::new() };
+    Ruling::Answer(Struct::new().with("ErrorCode", error::GROUP).with("Topics", each))
 }
 
 fn fetch_groups(request: &mut Struct, guard: &mut Guard) -> Ruling {

@@ -1,5 +1,7 @@
 //! `chain` and `routes` of a virtual cluster: which clusters serve which topics.
 
+mod zoned;
+
 use super::{
     VirtualClusterConfig,
     clusters::is_name,
@@ -8,7 +10,7 @@ use super::{
     read::{Field, Keys, Table, words},
     renaming::read_as,
 };
-use crate::routes::{ChainIndex, IdRules, Routes, TopicPattern};
+use crate::routes::{ChainIndex, IdRules, Routes, Target, TopicPattern};
 use std::sync::Arc;
 
 /// Topics of a virtual cluster, and the chain that has them.
@@ -20,8 +22,10 @@ pub struct RouteConfig {
     pub groups: Vec<TopicPattern>,
     /// Transactional ids that begin on this chain.
     pub transactions: Vec<TopicPattern>,
-    /// The chain.
+    /// The chain; with `zones` that of the first zone.
     pub chain: ChainConfig,
+    /// Names of zones, each with the chain that has its log of the topics. Empty: all clients use `chain`.
+    pub zones: Vec<(Arc<str>, ChainConfig)>,
 }
 
 /// Clusters in order of preference, and what the chain of them is called.
@@ -34,6 +38,12 @@ pub struct ChainConfig {
 }
 
 impl RouteConfig {
+    /// Its one chain, or that of each zone with the zone's name.
+    pub fn chains(&self) -> impl Iterator<Item = (Option<&Arc<str>>, &ChainConfig)> {
+        let for_all = self.zones.is_empty().then_some((None, &self.chain));
+        for_all.into_iter().chain(self.zones.iter().map(|(zone, chain)| (Some(zone), chain)))
+    }
+
     /// What it leads to its chain: `topics a*, b*; groups billing-*`.
     pub fn patterns(&self) -> String {
         let kinds =
@@ -49,7 +59,7 @@ impl VirtualClusterConfig {
     /// Its chains, the home chain first.
     pub fn chains(&self) -> Vec<ChainConfig> {
         let mut chains = vec![self.home()];
-        for RouteConfig { chain, .. } in &self.routes {
+        for chain in route_chains(&self.routes) {
             if chains.iter().all(|known| known.name != chain.name) {
                 chains.push(chain.clone());
             }
@@ -59,15 +69,15 @@ impl VirtualClusterConfig {
 
     /// The chain of everything that belongs to no topic.
     pub fn home(&self) -> ChainConfig {
-        let route = self.routes.iter().find(|route| route.chain.clusters == self.chain);
+        let named = route_chains(&self.routes).find(|chain| chain.clusters == self.chain);
         let unnamed = || ChainConfig { name: first(&self.chain), clusters: self.chain.clone() };
-        route.map_or_else(unnamed, |route| route.chain.clone())
+        named.cloned().unwrap_or_else(unnamed)
     }
 
     /// The clusters of all chains, each once.
     pub fn clusters(&self) -> Vec<Arc<str>> {
         let mut clusters = self.chain.clone();
-        for cluster in self.routes.iter().flat_map(|route| &route.chain.clusters) {
+        for cluster in route_chains(&self.routes).flat_map(|chain| &chain.clusters) {
             if !clusters.contains(cluster) {
                 clusters.push(cluster.clone());
             }
@@ -78,7 +88,7 @@ impl VirtualClusterConfig {
     /// Whether a cluster is in one of its chains.
     pub fn uses(&self, cluster: &str) -> bool {
         let mut clusters =
-            self.chain.iter().chain(self.routes.iter().flat_map(|route| &route.chain.clusters));
+            self.chain.iter().chain(route_chains(&self.routes).flat_map(|chain| &chain.clusters));
         clusters.any(|name| **name == *cluster)
     }
 
@@ -91,25 +101,40 @@ impl VirtualClusterConfig {
             }
             rules
         };
-        let mut routes = Routes::new(rules(|route| &route.topics));
+        let mut topics = Vec::new();
+        for (at, route) in self.routes.iter().enumerate() {
+            let target =
+                if route.zones.is_empty() { Target::Chain(index(&route.chain)) } else { Target::ByZone(at) };
+            topics.extend(route.topics.iter().map(|pattern| (pattern.clone(), target)));
+        }
+        let mut routes = Routes::with_targets(topics);
         routes.groups = IdRules(rules(|route| &route.groups));
         routes.transactions = IdRules(rules(|route| &route.transactions));
         routes.chain_names = self.chains().into_iter().map(|chain| (index(&chain), chain.name)).collect();
+        self.add_zones(&mut routes, &index);
         (!self.routes.is_empty()).then_some(routes)
     }
 }
 
-const ROUTE: Keys = Keys { known: &["topics", "chain", "name", "groups", "transactions", "as"], later: &[] };
+/// The chains of all routes and zones, perhaps several times.
+pub(super) fn route_chains(routes: &[RouteConfig]) -> impl Iterator<Item = &ChainConfig> {
+    routes.iter().flat_map(RouteConfig::chains).map(|(_, chain)| chain)
+}
+
+const ROUTE: Keys =
+    Keys { known: &["topics", "chain", "chains", "name", "groups", "transactions", "as"], later: &[] };
 const CHAIN: &str = "write chain: [primary, secondary]";
 const ROUTES: &str = "write routes: [{ topics: \"orders*\", chain: [primary, secondary] }, …]";
 const TOPICS: &str =
     "write e.g. topics: orders, topics: \"orders*\" or topics: [\"orders*\", \"/bills-[0-9]+/\"]";
 
-/// The clusters of the home chain, and the routes. A `chain` beside `routes` has all topics that no route names.
+/// The clusters of the home chain, and the routes. A `chain` beside `routes` has all topics that no route names. `known` and `zones`:
+/// the names of clusters and zones.
 pub(super) fn read_chains(
     table: &Table<'_>,
     mode: &Mode,
     known: &[&str],
+    zones: &[&str],
     problems: &mut Problems,
 ) -> (Vec<Arc<str>>, Vec<RouteConfig>) {
     let Some(field) = table.get("routes") else {
@@ -125,13 +150,14 @@ pub(super) fn read_chains(
     let mut chains: Vec<ChainConfig> = home.iter().cloned().collect();
     let mut routes: Vec<RouteConfig> = Vec::new();
     for element in field.list("a list of routes", ROUTES, problems) {
-        routes.extend(read_route(&element, known, &mut chains, problems));
+        routes.extend(read_route(&element, known, zones, &mut chains, problems));
     }
     let rest = home.map(|chain| RouteConfig {
         topics: vec![TopicPattern::all()],
         groups: Vec::new(),
         transactions: Vec::new(),
         chain,
+        zones: Vec::new(),
     });
     routes.extend(rest);
     (chains.into_iter().next().map(|chain| chain.clusters).unwrap_or_default(), routes)
@@ -145,11 +171,23 @@ fn first(clusters: &[Arc<str>]) -> Arc<str> {
 fn read_route(
     field: &Field<'_>,
     known: &[&str],
+    zones: &[&str],
     chains: &mut Vec<ChainConfig>,
     problems: &mut Problems,
 ) -> Option<RouteConfig> {
     let table = field.table(&ROUTE, "a mapping with `topics` and `chain`", ROUTES, problems)?;
     let topics = table.require("topics", TOPICS, problems).map(|field| read_topics(field, problems));
+    if table.get("chains").is_some() {
+        let zones = zoned::read_zone_chains(&table, known, zones, chains, problems);
+        let chain = zones.first()?.1.clone();
+        return Some(RouteConfig {
+            topics: topics?,
+            groups: Vec::new(),
+            transactions: Vec::new(),
+            chain,
+            zones,
+        });
+    }
     let clusters = read_chain(table.require("chain", CHAIN, problems), known, problems);
     let clusters = read_as(&table, topics.as_deref().unwrap_or_default(), clusters, problems);
     let name = table.get("name").and_then(|field| Some((field, read_name(field, problems)?)));
@@ -157,7 +195,19 @@ fn read_route(
     if clusters.is_empty() {
         return None;
     }
-    let chain = match chains.iter().find(|chain| chain.clusters == clusters) {
+    let chain = share_chain(clusters, name, table.get("chain")?, chains, problems);
+    Some(RouteConfig { topics: topics?, groups, transactions, chain, zones: Vec::new() })
+}
+
+/// The known chain of these clusters, or a new one, which is added. `written`: where the clusters stand.
+fn share_chain<'a>(
+    clusters: Vec<Arc<str>>,
+    name: Option<(&Field<'a>, Arc<str>)>,
+    written: &Field<'a>,
+    chains: &mut Vec<ChainConfig>,
+    problems: &mut Problems,
+) -> ChainConfig {
+    match chains.iter().find(|chain| chain.clusters == clusters) {
         Some(same) => {
             if let Some((field, _)) = name.filter(|(_, name)| *name != same.name) {
                 let problem =
@@ -177,14 +227,13 @@ fn read_route(
             if let Some(other) = chains.iter().find(|other| other.name == chain.name) {
                 let [one, two] = [other, &chain].map(|chain| chain.clusters.join(", "));
                 let problem = format!("two chains are called `{}`: [{one}] and [{two}]", chain.name);
-                let field = field.or(table.get("chain"))?;
+                let field = field.unwrap_or(written);
                 problems.add(field.node.mark, &field.path, problem, "give this one another `name`");
             }
             chains.push(chain.clone());
             chain
         }
-    };
-    Some(RouteConfig { topics: topics?, groups, transactions, chain })
+    }
 }
 
 fn read_name(field: &Field<'_>, problems: &mut Problems) -> Option<Arc<str>> {
@@ -201,7 +250,7 @@ fn read_topics(field: &Field<'_>, problems: &mut Problems) -> Vec<TopicPattern> 
     read_patterns(field, "a topic, a pattern, or a list of them", TOPICS, "names of topics", problems)
 }
 
-fn read_ids(table: &Table<'_>, key: &str, problems: &mut Problems) -> Vec<TopicPattern> {
+pub(super) fn read_ids(table: &Table<'_>, key: &str, problems: &mut Problems) -> Vec<TopicPattern> {
     let Some(field) = table.get(key) else { return Vec::new() };
     let remedy = format!("write e.g. {key}: \"billing-*\", or for other characters {key}: \"/billing:.*/\"");
     read_patterns(field, "an id, a pattern, or a list of them", &remedy, "patterns", problems)

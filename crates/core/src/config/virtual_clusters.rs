@@ -9,7 +9,7 @@ use super::{
     passthrough::{self, Mode, SniNames},
     read::{Field, Keys, Table},
     renaming::split_cluster_name,
-    routes::read_chains,
+    routes::{read_chains, route_chains},
     security::{Security, read_proxy_protocol, read_security},
     traffic::read_traffic,
     yaml::Value,
@@ -124,9 +124,11 @@ fn read_virtual_cluster(
         listeners.push(Listener { path, mark, bind: listen.bind, ports: listen.ports });
         Some(listen)
     });
-    let (chain, routes) = read_chains(&table, &mode, known, problems);
+    let traffic = read_traffic(&table, mode.passthrough().is_some(), known, base_dir, problems);
+    let zones: Vec<&str> = traffic.zones.0.iter().map(|zone| &*zone.name).collect();
+    let (chain, routes) = read_chains(&table, &mode, known, &zones, problems);
     let one_slot = mode.passthrough().is_some() && listen.as_ref().is_some_and(|l| l.names.is_none());
-    let all = chain.iter().chain(routes.iter().flat_map(|route| &route.chain.clusters));
+    let all = chain.iter().chain(route_chains(&routes).flat_map(|chain| &chain.clusters));
     let default = default_slots(&all.collect::<Vec<_>>(), clusters);
     let slots = read_slots(table.get("slots"), listen.as_ref(), one_slot, default, problems);
     let advertise = match mode {
@@ -151,8 +153,13 @@ fn read_virtual_cluster(
     }
     let max_connections = table.get("max_connections").and_then(|f| f.integer(1..=u32::MAX, problems));
     let security = read_security_of_mode(&table, &mode, listen.as_ref(), base_dir, problems);
-    let traffic = read_traffic(&table, mode.passthrough().is_some(), known, base_dir, problems);
-    check_zones(&table, &traffic.zones, listen.as_ref().is_some_and(|l| l.names.is_some()), problems);
+    check_zones(
+        &table,
+        &traffic.zones,
+        &routes,
+        listen.as_ref().is_some_and(|l| l.names.is_some()),
+        problems,
+    );
     let nowhere = || Listen { bind: Ipv4Addr::UNSPECIFIED.into(), ports: (0, 0), names: None };
     let listen = listen.unwrap_or_else(nowhere);
     Some(VirtualClusterConfig {

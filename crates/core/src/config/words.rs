@@ -77,7 +77,11 @@ impl fmt::Display for ClusterAccess {
 /// `topics a*, b* on [c1, c2]`.
 impl fmt::Display for RouteConfig {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{} on [{}]", self.patterns(), self.chain.clusters.join(", "))
+        let chains = self.chains().map(|(zone, chain)| {
+            let place = zone.map(|zone| format!(" in zone {zone}")).unwrap_or_default();
+            format!("[{}]{place}", chain.clusters.join(", "))
+        });
+        write!(f, "{} on {}", self.patterns(), chains.collect::<Vec<_>>().join(" and "))
     }
 }
 

@@ -5,6 +5,7 @@ use super::{
     address::{name_of_slot, valid_host},
     error::Problems,
     read::{Field, Keys, Table},
+    routes::{RouteConfig, read_ids},
     security::read_network,
     yaml::Value,
 };
@@ -15,7 +16,7 @@ use crate::{
 use ipnet::IpNet;
 use std::{net::IpAddr, sync::Arc};
 
-const ZONE: Keys = Keys { known: &["networks", "advertise"], later: &[] };
+const ZONE: Keys = Keys { known: &["networks", "advertise", "groups", "client_ids"], later: &[] };
 const REMEDY: &str = "write zones: { eu-west-1a: [10.0.0.0/20] }";
 
 pub(super) fn read_zones(field: &Field<'_>, problems: &mut Problems) -> Zones {
@@ -34,6 +35,8 @@ fn read_zone(name: &str, field: &Field<'_>, problems: &mut Problems) -> Zone {
     Zone {
         networks: networks.map(|field| read_networks(field, problems)).unwrap_or_default(),
         advertise: table.get("advertise").map(|field| read_host(field, MAX_SLOTS, problems)),
+        groups: read_ids(&table, "groups", problems),
+        client_ids: read_ids(&table, "client_ids", problems),
         ..named
     }
 }
@@ -62,7 +65,13 @@ pub(super) fn read_host(field: &Field<'_>, slots: u16, problems: &mut Problems) 
 }
 
 /// Refuses what the other keys of the virtual cluster rule out. `has_names`: slots are told apart by their TLS server names.
-pub(super) fn check_zones(table: &Table<'_>, zones: &Zones, has_names: bool, problems: &mut Problems) {
+pub(super) fn check_zones(
+    table: &Table<'_>,
+    zones: &Zones,
+    routes: &[RouteConfig],
+    has_names: bool,
+    problems: &mut Problems,
+) {
     let Some(field) = table.get("zones") else { return };
     for zone in &zones.0 {
         let path = format!("{}.{}", field.path, zone.name);
@@ -71,6 +80,13 @@ pub(super) fn check_zones(table: &Table<'_>, zones: &Zones, has_names: bool, pro
             let remedy =
                 "remove it and let DNS resolve these names in each zone, or listen on a range of ports";
             problems.add(field.key, &path, problem, remedy);
+        }
+        let has_chain = routes.iter().flat_map(|route| &route.zones).any(|(name, _)| *name == zone.name);
+        let has_rules = !zone.groups.is_empty() || !zone.client_ids.is_empty();
+        if has_rules && !has_chain {
+            let problem =
+                "`groups` and `client_ids` choose the logs of a zone, and no route has a chain for this one";
+            problems.add(field.key, &path, problem, "remove them, or add the zone to `chains` of a route");
         }
     }
 }

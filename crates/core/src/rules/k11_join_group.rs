@@ -54,6 +54,18 @@ fn without_claims(subscription: Bytes, says: bool) -> Option<Bytes> {
     (owned > 0 || !says).then(|| parts.concat().into())
 }
 
+/// The topics of a `ConsumerProtocolSubscription`, which begins with its version and their number.
+pub(crate) fn subscribed_topics(bytes: &[u8]) -> impl Iterator<Item = &[u8]> {
+    let count = bytes.get(2..).and_then(<[u8]>::first_chunk).map_or(0, |count| u32::from_be_bytes(*count));
+    let mut rest = bytes.get(6..).unwrap_or_default();
+    (0..count).map_while(move |_| {
+        let (len, behind) = rest.split_first_chunk()?;
+        let (topic, behind) = behind.split_at_checked(u16::from_be_bytes(*len).into())?;
+        rest = behind;
+        Some(topic)
+    })
+}
+
 fn skip_string(rest: &mut Bytes) -> Option<()> {
     let len = usize::try_from(rest.try_get_i16().ok()?).ok()?;
     skip(rest, len)

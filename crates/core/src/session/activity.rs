@@ -17,9 +17,10 @@ use std::hash::BuildHasher;
 use uuid::Uuid;
 
 impl Session {
-    /// Records the client and the version at the first request of each API.
+    /// Records the client and the version at the first request of each API. The client id may choose another zone.
     #[inline]
     pub(super) fn track_header(&mut self, header: &RequestHeader<'_>) {
+        self.note_client_id(header.client_id.unwrap_or_default());
         if self.client.tracker.is_new(header.key) && !self.client.is_branch {
             self.track_api(header);
         }

@@ -46,6 +46,7 @@ impl Session {
             _ if self.is_governed() && !self.meter_request(id, &frame, now, out) => return,
             _ => {
                 if let Some(frame) = self.authorize(id, frame, 4 + len, out)
+                    && let Some(frame) = self.guard_zone(id, frame, 4 + len, out)
                     && let Some(frame) = self.govern(id, frame, 4 + len, now, out)
                 {
                     if self.is_about_users(ApiKey(key)) {

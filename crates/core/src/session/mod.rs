@@ -120,6 +120,8 @@ struct Client {
     needs_leader_hint: bool,
     /// Its record among the open connections.
     tracker: Tracker,
+    /// `None`: clients of all zones see the same.
+    origin: Option<Box<zone::Origin>>,
     /// The broker that serves what any broker can serve.
     home: Option<Peer>,
     /// What the client may do, where there are rules for it.
@@ -151,6 +153,7 @@ impl Session {
                 library: Library::default(),
                 needs_leader_hint: false,
                 tracker: Tracker::default(),
+                origin: None,
                 home: None,
                 granted: None,
                 meter: None,
@@ -351,7 +354,7 @@ impl Session {
 
     /// Takes a new snapshot's view. When the active cluster changed, everything in flight to the old one ends.
     pub fn adopt(&mut self, virtual_cluster: Arc<VirtualCluster>, now: Now, out: &mut Output) -> Switched {
-        let virtual_cluster = self.in_zone(virtual_cluster);
+        let virtual_cluster = self.enter_zone(virtual_cluster);
         if self.mesh.is_some() || virtual_cluster.routes.is_some() {
             return self.adopt_mesh(virtual_cluster, now, out);
         }

@@ -1,22 +1,84 @@
 //! The zone of a client: it chooses the copy of the virtual cluster that the session works with.
+//!
+//! The zone follows from the client's address and from the client id of each request. Nothing is learned from earlier requests, because a
+//! consumer fetches on other connections than it commits on, perhaps through other instances.
 
-use super::Session;
-use crate::{rules::Views, snapshot::VirtualCluster};
+use super::{ExchangeId, Output, Session};
+use crate::{admission, rules::Views, signal::Signal, snapshot::VirtualCluster, traffic::label};
+use bytes::BytesMut;
 use std::sync::Arc;
+
+/// What the copy is chosen from.
+#[derive(Debug)]
+pub(super) struct Origin {
+    published: Arc<VirtualCluster>,
+    /// That of the newest request.
+    client_id: Box<[u8]>,
+}
 
 impl Session {
     /// What the client sees of a published virtual cluster.
-    #[expect(clippy::needless_pass_by_value, reason = "the result replaces it")]
-    pub(super) fn in_zone(&self, published: Arc<VirtualCluster>) -> Arc<VirtualCluster> {
-        published.for_client(self.client.authentication.host())
+    pub(super) fn enter_zone(&mut self, published: Arc<VirtualCluster>) -> Arc<VirtualCluster> {
+        let client_id = self.client.origin.take().map(|origin| origin.client_id).unwrap_or_default();
+        if !published.has_zones() {
+            return published;
+        }
+        let seen =
+            published.for_client(self.client.authentication.host(), &String::from_utf8_lossy(&client_id));
+        self.client.origin = Some(Box::new(Origin { published, client_id }));
+        seen
     }
 
-    /// Moves a new session to the zone of its client's address.
-    pub(super) fn enter_zone(&mut self) {
-        let seen = self.in_zone(self.virtual_cluster.clone());
+    /// Chooses the copy again, after the address or the client id has changed.
+    pub(super) fn update_zone(&mut self) {
+        let published =
+            self.client.origin.as_ref().map_or(&self.virtual_cluster, |origin| &origin.published).clone();
+        let seen = self.enter_zone(published);
         if !Arc::ptr_eq(&seen, &self.virtual_cluster) {
             self.views = Views::new(seen.clone());
             self.virtual_cluster = seen;
         }
+    }
+
+    /// Takes the client id of a request before anything is done with that.
+    #[inline]
+    pub(super) fn note_client_id(&mut self, id: &[u8]) {
+        if let Some(origin) = self.client.origin.as_mut().filter(|origin| *origin.client_id != *id) {
+            origin.client_id = id.into();
+            self.update_zone();
+        }
+    }
+
+    /// Keeps a client from the groups of other zones. The request's body starts `at` in its frame. Returns what is left of it; `None`: it is
+    /// answered.
+    #[inline]
+    pub(super) fn guard_zone(
+        &mut self,
+        id: ExchangeId,
+        frame: BytesMut,
+        at: usize,
+        out: &mut Output,
+    ) -> Option<BytesMut> {
+        if self.virtual_cluster.routes.as_ref().is_none_or(|routes| routes.zoned.is_none()) {
+            return Some(frame);
+        }
+        let api = self.exchange_of(id).map(|exchange| (exchange.rule.key, exchange.version))?;
+        if !admission::zones::concerns(api.0) {
+            return Some(frame);
+        }
+        let mut refusal = None;
+        let left = self.apply_ruling(id, frame, at, out, &mut |session, request| {
+            admission::zones::judge(api, request, &session.virtual_cluster, &mut refusal)
+        });
+        if let Some(why) = refusal {
+            self.metrics.zone_refusals.add(1);
+            let client_id = self.client.origin.as_ref().map(|origin| label(&origin.client_id));
+            out.signals.push(Signal::ZoneRefused {
+                virtual_cluster: self.virtual_cluster.name.clone(),
+                client: (self.client.authentication.host(), client_id.unwrap_or_default()),
+                why,
+            });
+        }
+        left
     }
 }

@@ -1,10 +1,11 @@
 //! A virtual cluster as the clients of one zone see it.
 //!
-//! A session takes such a copy in the place of the published one. So no rule knows of zones, and none can show another zone's addresses.
+//! A session takes such a copy in the place of the published one. So no rule knows of zones, and none can show another zone's addresses or logs.
 
 use super::{Branches, VirtualCluster};
 use crate::{
     config::{Address, VirtualClusterConfig},
+    routes::ChainIndex,
     zones::Zones,
 };
 use std::{
@@ -19,33 +20,69 @@ pub(super) struct ZoneViews {
     zones: Zones,
     /// By zone; `None`: those of the virtual cluster.
     slots: Vec<Option<Arc<[Address]>>>,
-    made: Mutex<BTreeMap<usize, Arc<VirtualCluster>>>,
+    has_chains: bool,
+    made: Mutex<BTreeMap<Place, Arc<VirtualCluster>>>,
 }
+
+/// The zones whose addresses and whose logs a client gets.
+type Place = (Option<usize>, Option<usize>);
 
 impl Branches {
     /// Adds the zones of a configuration, if their clients see different things.
     #[must_use]
     pub fn with_zones(self, config: &VirtualClusterConfig) -> Self {
-        let slots = config.zone_addresses();
-        let differ = slots.iter().any(Option::is_some);
-        let views = || ZoneViews { zones: config.traffic.zones.clone(), slots, made: Mutex::default() };
+        let (slots, has_chains) = (config.zone_addresses(), config.has_zone_chains());
+        let differ = has_chains || slots.iter().any(Option::is_some);
+        let views =
+            || ZoneViews { zones: config.traffic.zones.clone(), slots, has_chains, made: Mutex::default() };
         Self { zones: differ.then(views).map(Box::new), ..self }
     }
 }
 
 impl VirtualCluster {
-    /// What a client with this address sees.
-    pub(crate) fn for_client(self: &Arc<Self>, host: IpAddr) -> Arc<Self> {
+    /// Whether clients see it differently, by their zone.
+    pub(crate) fn has_zones(&self) -> bool {
+        self.branches.zones.is_some()
+    }
+
+    /// What a client sees. Its address chooses the slots. It also chooses the logs, unless a zone names the client id.
+    pub(crate) fn for_client(self: &Arc<Self>, host: IpAddr, client_id: &str) -> Arc<Self> {
         let Some(views) = &self.branches.zones else { return self.clone() };
-        let Some(zone) = views.zones.of_address(host) else { return self.clone() };
-        let Some(slots) = &views.slots[zone] else { return self.clone() };
-        let copy = || Self {
-            slots: slots.clone(),
-            realm: self.realm.clone(),
-            acls: self.acls.clone(),
-            ..self.unrestricted()
-        };
+        let near = views.zones.of_address(host);
+        let logs = views.zones.of_client_id(client_id).or(near).filter(|_| views.has_chains);
+        let place = (near.filter(|zone| views.slots[*zone].is_some()), logs);
+        if place == (None, None) {
+            return self.clone();
+        }
         let mut made = views.made.lock().unwrap_or_else(PoisonError::into_inner);
-        made.entry(zone).or_insert_with(|| Arc::new(copy())).clone()
+        made.entry(place).or_insert_with(|| Arc::new(self.seen_from(views, place))).clone()
+    }
+
+    /// A copy with the logs of a group's zone, for requests of Pointsman itself. It needs no login and restricts nothing.
+    #[must_use]
+    pub fn for_group(&self, group: &str) -> Self {
+        let Some(views) = &self.branches.zones else { return self.unrestricted() };
+        self.seen_from(views, (None, views.zones.of_group(group))).unrestricted()
+    }
+
+    fn seen_from(&self, views: &ZoneViews, (near, logs): Place) -> Self {
+        let mut copy = Self { realm: self.realm.clone(), acls: self.acls.clone(), ..self.unrestricted() };
+        if let Some(slots) = near.and_then(|zone| views.slots[zone].clone()) {
+            copy.slots = slots;
+        }
+        if let Some((routes, zone)) = self.routes.as_ref().zip(logs) {
+            copy.routes = Some(Arc::new(routes.in_zone(views.zones.name(zone))));
+        }
+        copy
+    }
+
+    /// Whether a chain has a topic for the clients of some zone, or for all.
+    pub fn serves(&self, chain: ChainIndex, topic: &str) -> bool {
+        self.routes.as_ref().map_or(chain == ChainIndex::HOME, |routes| routes.leads_to(topic, chain))
+    }
+
+    /// Whether a topic has a log in each zone.
+    pub fn is_zoned(&self, topic: &str) -> bool {
+        self.routes.as_ref().is_some_and(|routes| routes.is_zoned(topic))
     }
 }

@@ -19,6 +19,7 @@ mod samples;
 mod share;
 mod switches;
 mod transactions;
+mod zones;
 
 use crate::harness::{Rig, Sent, cluster, topic};
 use pointsman_core::{

@@ -12,7 +12,7 @@ export function VirtualCluster(page) {
   const chains = chainsOf(owner);
   const routes = table(owner.routes, [
     ["Topics", (route) => html`<code>${route.topics.join(", ")}</code>`],
-    ["Chain", (route) => route.chain],
+    ["Chain", (route) => (route.zone ? `${route.chain}, for zone ${route.zone}` : route.chain)],
     ["Clusters", (route) => route.clusters.join(", ")],
   ]);
   return html`

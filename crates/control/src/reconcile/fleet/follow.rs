@@ -120,9 +120,8 @@ impl Reconciler {
             let known = (chain.machine.since(), topology.revision);
             if std::mem::replace(&mut notes.topics, known) != known {
                 let place = ChainIndex(self.chains[..at].iter().filter(|c| c.is_of(&of.config.name)).count());
-                let is_own = |topic: &str| {
-                    of.routes.as_ref().is_none_or(|routes| routes.chain_of(topic) == Some(place))
-                };
+                let is_own =
+                    |topic: &str| of.routes.as_ref().is_none_or(|routes| routes.leads_to(topic, place));
                 for topic in topology.topics.values().filter(|topic| is_own(&topic.name)) {
                     of.topic_ids.to_virtual(&active.config.name, &topic.name, topic.id);
                 }

@@ -13,7 +13,7 @@ fn unused_patterns(v: &VirtualClusterConfig) -> Vec<String> {
     let hidden = all.iter().enumerate().filter_map(|(place, (at, pattern))| {
         let (before, wider) = all[..place].iter().find(|(_, earlier)| earlier.covers(pattern))?;
         // A route that repeats itself changes nothing, nor does the one that stands for `chain`.
-        let harmless = v.routes[*before].chain == v.routes[*at].chain || *at + 1 == v.routes.len() && pattern.prefix() == Some("");
+        let harmless = v.routes[*before].chains().eq(v.routes[*at].chains()) || *at + 1 == v.routes.len() && pattern.prefix() == Some("");
         (!harmless).then(|| {
             format!(
                 "virtual_clusters.{}.routes[{at}].topics: no topic gets to `{pattern}`, because `{wider}` in routes[{before}] matches all \

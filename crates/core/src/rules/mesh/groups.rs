@@ -253,11 +253,13 @@ const ASSIGNMENTS: [&str; 2] = ["Assignment", "TargetAssignment"];
 /// Members that connect to a cluster directly may read any of its topics.
 fn hide_unrouted(asked: &Asked, chain: ChainIndex, member: &mut Struct) {
     if let Some(names) = member.array_mut("SubscribedTopicNames") {
-        names.retain(|name| name.as_str().is_some_and(|name| asked.shows(chain, name)));
+        names.retain(|name| name.as_str().is_some_and(|name| asked.virtual_cluster.serves(chain, name)));
     }
     for name in ASSIGNMENTS {
         if let Some(assignment) = member.get_mut(name).and_then(Value::as_struct_mut) {
-            keep(assignment, "TopicPartitions", |topic| asked.shows(chain, topic.str("TopicName")));
+            keep(assignment, "TopicPartitions", |topic| {
+                asked.virtual_cluster.serves(chain, topic.str("TopicName"))
+            });
         }
     }
 }

@@ -133,7 +133,7 @@ impl Session {
     #[must_use]
     pub fn with_client(mut self, host: IpAddr, now: Now) -> Self {
         self.client.authentication.host = host;
-        self.enter_zone();
+        self.update_zone();
         self.client.authentication.until =
             self.virtual_cluster.realm.as_ref().map(|_| now + limits::LOGIN_WAIT);
         self

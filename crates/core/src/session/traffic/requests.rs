@@ -8,7 +8,7 @@ use crate::{
     },
     audit::QuotaChange,
     config::traffic::{Limit, Policy},
-    rules::error,
+    rules::{error, k11_join_group::subscribed_topics},
     session::{ExchangeId, Output, Session},
     traffic::{client_quotas, label},
 };
@@ -116,7 +116,7 @@ impl Session {
                     Uuid::from_slice(bytes).ok().and_then(|id| scope.virtual_cluster.topic_ids.name(id));
                 note(group, name.as_deref().unwrap_or_default().as_bytes());
             }
-            (Kind::Chunk { .. }, _) if joins => subscription(bytes).for_each(|topic| note(group, topic)),
+            (Kind::Chunk { .. }, _) if joins => subscribed_topics(bytes).for_each(|topic| note(group, topic)),
             _ => {}
         });
         if joins {
@@ -131,16 +131,4 @@ fn policies<'a>(scope: &Scope<'a>, key: i16) -> Vec<&'a Policy> {
     let all = scope.binding.rules.config.policies.iter();
     all.filter(|policy| concerns(policy, key) && policy.selector.matches_client(principal, client_id))
         .collect()
-}
-
-/// The topics of a `ConsumerProtocolSubscription`, which begins with its version and their number.
-fn subscription(bytes: &[u8]) -> impl Iterator<Item = &[u8]> {
-    let count = bytes.get(2..).and_then(<[u8]>::first_chunk).map_or(0, |count| u32::from_be_bytes(*count));
-    let mut rest = bytes.get(6..).unwrap_or_default();
-    (0..count).map_while(move |_| {
-        let (len, behind) = rest.split_first_chunk()?;
-        let (topic, behind) = behind.split_at_checked(u16::from_be_bytes(*len).into())?;
-        rest = behind;
-        Some(topic)
-    })
 }

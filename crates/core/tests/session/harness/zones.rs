@@ -7,6 +7,7 @@ use pointsman_core::{
     session::{Output, Session},
     snapshot::{Branches, VirtualCluster},
 };
+use pointsman_wire::value::{self, Struct};
 use std::{path::Path, sync::Arc};
 
 fn parse(keys: &str) -> VirtualClusterConfig {
@@ -32,6 +33,14 @@ impl Rig {
         let mut out = Output::default();
         self.session.adopt(self.view.clone(), self.now, &mut out);
         self.absorb(out);
+    }
+
+    /// The client asks with this client id.
+    pub(crate) fn ask_as(&mut self, client_id: &str, (key, version): (i16, i16), body: &Struct) {
+        self.asked.insert(self.next, (key, version));
+        let frame = value::encode_request(key, version, self.next, Some(client_id), body).expect("encodes");
+        self.next += 1;
+        self.feed(&frame);
     }
 
     /// The client begins anew, from this address.
