@@ -47,13 +47,16 @@ pub struct Producer {
     pub epoch: i16,
     /// Sequence number of the first record.
     pub sequence: i32,
+    /// Whether the batch belongs to a transaction.
+    pub is_transactional: bool,
 }
 
 impl Producer {
     /// The idempotent producer of a batch.
     pub(crate) fn of(batch: &BatchHeader) -> Option<Self> {
         let (id, epoch, sequence) = (batch.producer_id, batch.producer_epoch, batch.base_sequence);
-        (id >= 0 && sequence >= 0).then_some(Self { id, epoch, sequence })
+        let is_transactional = batch.is_transactional();
+        (id >= 0 && sequence >= 0).then_some(Self { id, epoch, sequence, is_transactional })
     }
 }
 
@@ -92,10 +95,10 @@ impl Table {
     }
 
     /// The entry of a key; a new one if there is none.
-    fn entry(&mut self, key: &Key, epoch: i16) -> Option<&mut Entry> {
+    fn entry(&mut self, key: &Key, producer: Producer) -> Option<&mut Entry> {
         if self.entries.get(key).is_none() {
             let bytes = key.1.len() + BATCH_BYTES;
-            self.entries.insert(key.clone(), Entry::new(epoch), bytes);
+            self.entries.insert(key.clone(), Entry::new(producer), bytes);
         }
         self.entries.get(key)
     }
@@ -117,6 +120,7 @@ type Key = (i64, Arc<str>, i32);
 #[derive(Debug, Clone)]
 struct Entry {
     epoch: i16,
+    is_transactional: bool,
     /// Batches that were failed, or that passed after one that was, until a broker has answered: by their first sequence, in order.
     batches: Vec<Pending>,
 }
@@ -131,8 +135,8 @@ struct Pending {
 }
 
 impl Entry {
-    fn new(epoch: i16) -> Self {
-        Self { epoch, batches: Vec::new() }
+    fn new(producer: Producer) -> Self {
+        Self { epoch: producer.epoch, is_transactional: producer.is_transactional, batches: Vec::new() }
     }
 
     /// Forgets batches that were given up. Returns whether others are left.
@@ -232,13 +236,13 @@ impl OrderGuard {
     }
 
     /// Whether a batch of a topic has failed and will be resent. Only this chain would recognise it as a duplicate, and keep its order.
+    /// Batches of transactions do not count: none is resent after its transaction has ended, and those that were held are on no cluster.
     pub fn awaits(&self, topic: &str, now: Now) -> bool {
         let table = self.table.lock().unwrap_or_else(PoisonError::into_inner);
         now < table.unreplicated
-            || table
-                .entries
-                .iter()
-                .any(|(key, entry)| *key.1 == *topic && entry.batches.iter().any(|b| b.until > now))
+            || table.entries.iter().any(|(key, entry)| {
+                *key.1 == *topic && !entry.is_transactional && entry.batches.iter().any(|b| b.until > now)
+            })
     }
 
     /// Whether the guard waits for no batch. Callers need not report answers then.
@@ -250,9 +254,9 @@ impl OrderGuard {
     fn close(&self, producer: Producer, topic: &Arc<str>, partition: i32, now: Now) {
         let mut table = self.table.lock().unwrap_or_else(PoisonError::into_inner);
         table.purge(now);
-        if let Some(entry) = table.entry(&(producer.id, topic.clone(), partition), producer.epoch) {
+        if let Some(entry) = table.entry(&(producer.id, topic.clone(), partition), producer) {
             if producer.epoch > entry.epoch {
-                *entry = Entry::new(producer.epoch);
+                *entry = Entry::new(producer);
             }
             if producer.epoch == entry.epoch {
                 entry.note(producer.sequence, None, now);
@@ -275,13 +279,13 @@ impl OrderGuard {
         }
         self.closed.store(table.len(), Ordering::Release);
         let followed =
-            if table.watch.is_some() { table.entry(&key, producer.epoch) } else { table.entries.get(&key) };
+            if table.watch.is_some() { table.entry(&key, producer) } else { table.entries.get(&key) };
         let Some(entry) = followed else { return Pass::Admitted };
         if producer.epoch < entry.epoch {
             return Pass::Fenced;
         }
         if producer.epoch > entry.epoch {
-            *entry = Entry::new(producer.epoch);
+            *entry = Entry::new(producer);
         }
         if self.fleet.get().is_some() {
             entry.forget_passed_elsewhere(producer.sequence, way, now);
@@ -333,13 +337,20 @@ mod tests {
     }
 
     fn batch(epoch: i16, sequence: i32) -> Producer {
-        Producer { id: 7, epoch, sequence }
+        Producer { id: 7, epoch, sequence, is_transactional: false }
     }
 
     fn closed_at(sequence: i32) -> (OrderGuard, Arc<str>) {
         let (guard, topic) = (OrderGuard::default(), Arc::from("t"));
         guard.close(batch(0, sequence), &topic, 0, Now::ZERO);
         (guard, topic)
+    }
+
+    #[test]
+    fn a_migration_awaits_failed_batches_unless_they_belong_to_a_transaction() {
+        let (guard, other) = (closed_at(0).0, Arc::from("u"));
+        guard.close(Producer { is_transactional: true, ..batch(0, 0) }, &other, 0, Now::ZERO);
+        assert_eq!(["t", "u"].map(|topic| guard.awaits(topic, Now::ZERO)), [true, false]);
     }
 
     fn admits(

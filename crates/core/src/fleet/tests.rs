@@ -223,7 +223,7 @@ fn the_order_guard_does_not_wait_for_a_batch_that_has_passed_another_instance() 
         if is_shared {
             guard.share();
         }
-        let batch = |sequence| Producer { id: 1, epoch: 0, sequence };
+        let batch = |sequence| Producer { id: 1, epoch: 0, sequence, is_transactional: false };
         let way = Way { session: 1, peer: Peer { since: 2, node: 1, chain: 0 } };
         guard.answered(batch(0), &topic, 0, 6, ms(0));
         assert_eq!(guard.admit(batch(5), &topic, 0, way, ms(5_000)), Pass::Early);

@@ -135,7 +135,8 @@ impl Pointsman {
         if let Some(exchange) = asked {
             exchange.state = State::Ready(answer);
             let Request { identity, partition, base, .. } = exchange.request;
-            let producer = Producer { id: identity.id, epoch: identity.epoch, sequence: base };
+            let producer =
+                Producer { id: identity.id, epoch: identity.epoch, sequence: base, is_transactional: false };
             let index = i32::try_from(partition).unwrap_or(0);
             self.order_guard.answered(producer, &self.topic, index, code(answer), now);
         }
@@ -220,5 +221,10 @@ fn code(answer: Answer) -> i16 {
 }
 
 fn producer(request: &Request) -> Producer {
-    Producer { id: request.identity.id, epoch: request.identity.epoch, sequence: request.base }
+    Producer {
+        id: request.identity.id,
+        epoch: request.identity.epoch,
+        sequence: request.base,
+        is_transactional: false,
+    }
 }
