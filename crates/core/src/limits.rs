@@ -521,9 +521,9 @@ pub const ACLS: usize = 100_000;
 /// Bytes of a file with rules: [`ACLS`] in lines of 80 to 160 bytes.
 pub const MAX_ACLS_FILE: usize = 16 << 20;
 
-/// How long a topic cannot be migrated after its offsets were committed in a transaction: Kafka's default of `producer.id.expiration.ms`, for which
-/// brokers remember transactional writers.
-pub const BOUND_READERS: Duration = Duration::from_secs(86_400);
+/// How long the topics of a transactional producer can be migrated only together: Kafka's default of `producer.id.expiration.ms`, for which
+/// brokers remember it.
+pub const PRODUCER_TOPICS: Duration = Duration::from_secs(86_400);
 /// How long a step of a migration is retried. Each attempt of the cut holds produces for [`SETTLE_WAIT`] at most.
 pub const MIGRATION_STEP: Duration = Duration::from_secs(30);
 /// Migration jobs that a process remembers.

@@ -1,5 +1,8 @@
 //! `pointsman migrate` and `evacuate` on the sandbox. `cargo xtask drill migrate` has real clients.
 
+#[path = "migration_transactions.rs"]
+mod transactions;
+
 use super::{
     direct,
     support::{
@@ -373,22 +376,13 @@ async fn what_is_not_safe_is_refused_and_an_evacuation_moves_the_rest() {
     let ground = ground().await;
     let (old, new) = (&ground.primary, &ground.secondary);
     old.create_topic("changelog", 1, 2, &[("cleanup.policy", "compact")]).expect("a topic");
-    ["narrow", "small", "one", "two", "paid"]
+    ["narrow", "small", "one", "two"]
         .iter()
         .for_each(|topic| old.create_topic(topic, 2, 2, &[]).expect("a topic"));
     new.create_topic("narrow", 1, 2, &[]).expect("a topic");
     new.create_topic("small", 2, 2, &[("max.message.bytes", "1000")]).expect("a topic");
     new.create_topic(TOPIC, PARTITIONS, 2, &[]).expect("a topic");
     produce(ClientConfig::new(new.bootstrap().split(',')), "foreign", 1).await;
-    let id = Struct::new().with("TransactionalId", "t");
-    let producer = call(&ground, 22, 2, &id.clone().with("TransactionTimeoutMs", 600_000)).int("ProducerId");
-    let paid = vec![Struct::new().with("Name", "paid").with("Partitions", vec![Value::from(0)])];
-    let add = Struct::new().with("V3AndBelowTransactionalId", "t").with("V3AndBelowProducerId", producer);
-    call(&ground, 24, 2, &add.with("V3AndBelowTopics", paid));
-    assert_eq!(
-        call(&ground, 26, 2, &id.with("ProducerId", producer).with("Committed", true)).int("ErrorCode"),
-        0
-    );
 
     for (words, code, message) in [
         ("changelog --to new --create", 1, "topic changelog: it is compacted"),
@@ -396,7 +390,6 @@ async fn what_is_not_safe_is_refused_and_an_evacuation_moves_the_rest() {
         ("narrow --to new", 1, "it has 1 partitions on new, expected 2"),
         ("one small --to new --create", 1, "topic small: max.message.bytes is 1000 on the target"),
         ("orders --to new", 1, "new has a topic of this name with records"),
-        ("paid --to new --create", 1, "writes to it in transactions"),
         ("one --to new --create --dry-run", 0, "one can move from old to new"),
         ("one --to new", 1, "new does not have it"),
         ("one --to elsewhere", 1, "name one of new, old"),
@@ -415,7 +408,7 @@ async fn what_is_not_safe_is_refused_and_an_evacuation_moves_the_rest() {
         1,
         "two stays: the limit is reached",
     );
-    expect(&ground, "evacuate old --to new --create --pause 0", 1, "5 of 6 topics cannot leave old");
+    expect(&ground, "evacuate old --to new --create --pause 0", 1, "4 of 5 topics cannot leave old");
     expect(&ground, "migrate status", 0, "two is on new");
     let file = ground.proxy.scratch.0.join("pointsman.yaml");
     fs::write(&file, fs::read_to_string(&file).expect("a file").replace("[new]", "[new, old]"))

@@ -1,7 +1,7 @@
 //! One attempt to migrate a set of topics.
 //!
 //! ```text
-//!  preflight ─▶ hold produces ─▶ wait for those in flight ─▶ read the ends ─▶ store ─▶ release
+//!  preflight ─▶ let transactions end ─▶ hold produces ─▶ wait for those in flight ─▶ read the ends ─▶ store ─▶ release
 //! ```
 //!
 //! Only the store changes anything, and no session sees its result before it has succeeded. So a crash leaves all topics old or all new.
@@ -11,6 +11,7 @@ use super::{
     job::{Stop, Topics, refuse},
     placements, preflight,
     requests::Requests,
+    transactions::{self, Held},
 };
 use crate::handle::MigrationStep;
 use pointsman_core::{
@@ -84,6 +85,7 @@ fn source_of(of: &VirtualCluster, topics: &Topics) -> Result<ChainIndex, Stop> {
 impl Cut<'_> {
     /// Returns whether the target has all topics. Those that it lacks are created, or with `validate_only` checked.
     async fn preflight(&mut self, validate_only: bool) -> Result<bool, Stop> {
+        transactions::check_companions(&self.of, self.topics, self.from, self.run.all.clock.now())?;
         self.targets.clear();
         for topic in self.topics {
             self.check(topic, validate_only).await.map_err(|stop| stop.of(topic))?;
@@ -92,9 +94,6 @@ impl Cut<'_> {
     }
 
     async fn check(&mut self, topic: &Arc<str>, validate_only: bool) -> Result<(), Stop> {
-        if self.of.branches.state.bound_readers.has(topic, self.run.all.clock.now()) {
-            return refuse("an application commits its offsets in transactions, which is not supported");
-        }
         let (from, settings) = preflight::source(&mut self.source, topic).await?;
         let (name, mut trial) = (self.target.cluster.name.clone(), Placements::clone(&placements(&self.of)));
         match self.target.extent(topic).await? {
@@ -130,14 +129,15 @@ impl Cut<'_> {
                 Stop::Failed("a Fetch from before the last migration is still in flight".into())
             })??;
         }
-        let begun = Instant::now();
+        let (begun, held) = (Instant::now(), Held::new(&self.of, self.topics, self.from, run.all.clock));
         let result = async {
-            let after = timeout(limits::SETTLE_WAIT, self.hold(Placements::clone(&before))).await.map_err(|_| {
+            held.await_ends(&mut self.source).await?;
+            let after = timeout(limits::SETTLE_WAIT, self.hold(Placements::clone(&before), &held)).await.map_err(|_| {
                 let why = "the topics did not come to rest while produces were held: a cluster is slow, they are too many, or somebody writes to them directly";
                 Stop::Failed(why.into())
             })??;
             self.prepare_target(&before);
-            run.store(before, after).await
+            run.store(before, after).await.map(|()| held.moved(self.to))
         };
         let result = result.await;
         run.edit(|job| {
@@ -146,11 +146,12 @@ impl Cut<'_> {
         result
     }
 
-    async fn hold(&mut self, mut placements: Placements) -> Result<Placements, Stop> {
+    async fn hold(&mut self, mut placements: Placements, held: &Held) -> Result<Placements, Stop> {
         self.run
             .step(MigrationStep::Await(Barrier::Produces(self.from, Arc::new(self.topics.clone()))))
             .await?;
         self.check_no_retries()?;
+        held.check_ended(&mut self.source).await?;
         let ends = loop {
             if let Some(ends) = self.final_ends().await? {
                 break ends;
@@ -173,9 +174,7 @@ impl Cut<'_> {
         let mut ends = Vec::new();
         for topic in self.topics {
             ends.push(
-                preflight::without_transactions(&mut self.source, topic)
-                    .await
-                    .map_err(|stop| stop.of(topic))?,
+                transactions::stable_extent(&mut self.source, topic).await.map_err(|stop| stop.of(topic))?,
             );
         }
         sleep(QUIET).await;

@@ -8,6 +8,7 @@ mod preflight;
 mod requests;
 mod retire;
 mod status;
+mod transactions;
 
 pub(crate) use job::{Job, Order};
 pub(crate) use status::remains;

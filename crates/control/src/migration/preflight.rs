@@ -3,6 +3,7 @@
 use super::{
     job::{Stop, refuse},
     requests::{Requests, Settings},
+    transactions,
 };
 use pointsman_core::migration::Extent;
 use pointsman_wire::Struct;
@@ -13,7 +14,7 @@ const EQUAL: [&str; 3] = ["unclean.leader.election.enable", "cleanup.policy", "m
 
 /// Checks a topic where it is.
 pub(super) async fn source(requests: &mut Requests, topic: &str) -> Result<(Extent, Settings), Stop> {
-    let extent = without_transactions(requests, topic).await?;
+    let extent = transactions::supported_extent(requests, topic).await?;
     let settings = requests.settings(topic).await?;
     if value(&settings, "cleanup.policy").contains("compact") {
         return refuse("it is compacted, so its old records would have to be copied, which is not supported");
@@ -34,16 +35,6 @@ pub(super) async fn source(requests: &mut Requests, topic: &str) -> Result<(Exte
         }
     }
     Ok((extent, settings))
-}
-
-pub(super) async fn without_transactions(requests: &mut Requests, topic: &str) -> Result<Extent, Stop> {
-    let Some(extent) = requests.extent(topic).await? else { return refuse("it does not exist") };
-    match requests.transactional_producer(topic, extent.partitions.len()).await? {
-        Some(id) => {
-            refuse(format!("the producer with id {id} writes to it in transactions, which is not supported"))
-        }
-        None => Ok(extent),
-    }
 }
 
 /// Fails if the target would refuse or delete records that the source keeps.

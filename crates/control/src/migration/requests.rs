@@ -147,11 +147,13 @@ impl Requests {
         all.collect::<Option<_>>().ok_or_else(|| Stop::Failed("a partition has no offset".into()))
     }
 
-    /// The id of a producer that has written to a topic in a transaction, as far as its leaders remember.
+    /// The id of a producer that has written to a topic in a transaction, as far as its leaders remember. With `only_open` that
+    /// transaction has no marker yet.
     pub(super) async fn transactional_producer(
         &mut self,
         topic: &str,
         count: usize,
+        only_open: bool,
     ) -> Result<Option<i64>, Stop> {
         let indexes: Vec<Value> = (0_i32..).take(count).map(Value::from).collect();
         let topics = vec![Struct::new().with("Name", topic).with("PartitionIndexes", indexes)];
@@ -159,9 +161,36 @@ impl Requests {
             self.call(ApiKey::DESCRIBE_PRODUCERS, 0..=0, Struct::new().with("Topics", topics)).await?;
         let mut producers =
             partitions(&answer, topic).flat_map(|partition| partition.structs("ActiveProducers"));
-        let found =
-            producers.find(|of| of.int("CoordinatorEpoch") >= 0 || of.int("CurrentTxnStartOffset") >= 0);
+        let found = producers.find(|of| {
+            of.int("CurrentTxnStartOffset") >= 0 || (!only_open && of.int("CoordinatorEpoch") >= 0)
+        });
         Ok(found.map(|of| of.int("ProducerId")))
+    }
+
+    /// Whether coordinators can be asked for their transactions (KIP-664, Kafka 3.0).
+    pub(super) fn lists_transactions(&self) -> bool {
+        [ApiKey::LIST_TRANSACTIONS, ApiKey::DESCRIBE_TRANSACTIONS]
+            .into_iter()
+            .all(|key| self.client.version(key, 0..=0).is_some())
+    }
+
+    /// The transactions that are open or whose markers are being written, as entries of a DescribeTransactions response.
+    pub(super) async fn incomplete_transactions(&mut self) -> Result<Vec<Struct>, Stop> {
+        const STATES: [&str; 4] = ["Ongoing", "PrepareCommit", "PrepareAbort", "PrepareEpochFence"];
+        let request = Struct::new().with("StateFilters", STATES.map(Value::from).to_vec());
+        let listed = self.call(ApiKey::LIST_TRANSACTIONS, 0..=0, request).await?;
+        let ids: Vec<Value> =
+            listed.structs("TransactionStates").map(|of| of.get("TransactionalId").clone()).collect();
+        if ids.is_empty() {
+            return Ok(Vec::new());
+        }
+        let request = Struct::new().with("TransactionalIds", ids);
+        let described = self.call(ApiKey::DESCRIBE_TRANSACTIONS, 0..=0, request).await?;
+        Ok(described
+            .structs("TransactionStates")
+            .filter(|of| STATES.contains(&of.str("TransactionState")))
+            .cloned()
+            .collect())
     }
 
     pub(super) async fn settings(&mut self, topic: &str) -> Result<Settings, Stop> {

@@ -6,15 +6,20 @@
 //! switch must abort first.
 //!
 //! Before a planned switch transactions are *held*: those that are open may end, and no other begins. Both are decided under one lock, so
-//! from then on the number of open ones only falls.
+//! from then on the number of open ones only falls. A migration does the same for the producers of its topics (`migration.rs`).
+
+mod migration;
+
+pub use migration::Companions;
 
 use crate::{
     Now,
     chain::producer_ids::ProducerIds,
     limits::{REPLACED_PRODUCERS, TRANSACTIONAL_IDS},
 };
+use migration::Usage;
 use std::{
-    collections::{HashMap, VecDeque},
+    collections::{BTreeSet, HashMap, VecDeque},
     sync::{Arc, Mutex, MutexGuard, PoisonError},
     time::Duration,
 };
@@ -41,6 +46,8 @@ struct Table {
     bytes: usize,
     /// No transaction may begin.
     held: bool,
+    /// Topics that are being migrated. Their producers may begin no transaction.
+    leaving: BTreeSet<Arc<str>>,
     /// Requests of the same producers pass other instances too.
     is_shared: bool,
 }
@@ -69,6 +76,10 @@ struct Holder {
     renewal: Renewal,
     /// By partition, the sequence number at which the client was when its id was renewed. A cluster takes a new epoch from 0 only.
     begun: HashMap<(Arc<str>, i32), i32>,
+    /// In a mesh: the topics of its transactions, and of its predecessors'.
+    usage: Option<Box<Usage>>,
+    /// The term to which one of these topics has migrated. No cluster takes this epoch without a renewal then, not even the one that gave it.
+    moved_to: Option<i64>,
 }
 
 /// A transaction that its producer has not ended.
@@ -114,20 +125,26 @@ impl Holders {
         if let Some(holder) =
             former.filter(|id| *id == producer.id).and_then(|id| table.producers.get_mut(&id))
         {
+            let mut freed = 0;
+            if holder.epoch != producer.epoch {
+                // A new epoch has no transaction yet, and its sequence numbers begin at 0.
+                (holder.open, holder.topic, holder.deferred, holder.moved_to) = (None, None, false, None);
+                freed = holder.set_renewal(Renewal::None);
+            }
             (holder.epoch, holder.timeout, holder.seen) = (producer.epoch, timeout, now);
+            table.bytes -= freed;
             return;
         }
-        if let Some(former) = former {
-            table.forget(former);
-        }
+        let usage = former.and_then(|former| table.forget(former)?.usage);
         table.forget(producer.id);
         table.make_room(name.len(), now);
         let name: Arc<str> = name.into();
-        table.bytes += ENTRY + name.len();
         table.names.insert(name.clone(), producer.id);
         let (open, renewal, begun) = (None, Renewal::None, HashMap::new());
-        let (epoch, topic, deferred) = (producer.epoch, None, false);
-        let holder = Holder { name, epoch, timeout, seen: now, open, topic, deferred, renewal, begun };
+        let (epoch, topic, deferred, moved_to, seen) = (producer.epoch, None, false, None, now);
+        let holder =
+            Holder { name, epoch, timeout, seen, open, topic, deferred, renewal, begun, usage, moved_to };
+        table.bytes += holder.bytes();
         table.producers.insert(producer.id, holder);
     }
 
@@ -141,7 +158,7 @@ impl Holders {
             return Next::Lost;
         }
         // Other chains of a mesh do not wait for the home chain.
-        let held = table.held && ProducerIds::chain_of(term) == 0;
+        let held = (table.held && ProducerIds::chain_of(term) == 0) || table.is_leaving(producer.id);
         let Some(holder) = table.producers.get_mut(&producer.id).filter(|h| h.epoch == producer.epoch) else {
             return match (foreign, held && begins && !is_shared) {
                 (true, _) => Next::Lost,
@@ -193,9 +210,8 @@ impl Holders {
         let mut table = self.table();
         let asked = table.producers.get_mut(&producer.id).filter(|h| h.epoch == producer.epoch);
         if let Some(holder) = asked {
-            holder.renewal = here.map_or(Renewal::None, |here| Renewal::Done(term, here));
-            let partitions = std::mem::take(&mut holder.begun).len();
-            table.bytes -= PARTITION * partitions;
+            let freed = holder.set_renewal(here.map_or(Renewal::None, |here| Renewal::Done(term, here)));
+            table.bytes -= freed;
         }
     }
 
@@ -285,8 +301,12 @@ impl Holders {
 
     pub(crate) fn is_replaced(&self, producer: Identity) -> bool {
         let table = self.table();
-        table.producers.get(&producer.id).is_none_or(|holder| holder.epoch != producer.epoch)
-            && table.replaced.contains(&producer)
+        match table.producers.get(&producer.id) {
+            Some(holder) if holder.epoch == producer.epoch => false,
+            // Its InitProducerId would reach a coordinator without id and epoch, and so take the transactional id back.
+            Some(holder) if holder.moved_to.is_some() && producer.epoch < holder.epoch => true,
+            _ => table.replaced.contains(&producer),
+        }
     }
 
     /// The transactional id that a producer holds.
@@ -295,7 +315,7 @@ impl Holders {
     }
 
     /// The term in which the producer of a transactional id was known last: where its transaction is open, or else where it was renewed, or
-    /// else where it got its id.
+    /// else where its topics have migrated to, or else where it got its id.
     pub fn last_in(&self, name: &str) -> Option<i64> {
         let table = self.table();
         let id = table.names.get(name)?;
@@ -303,7 +323,7 @@ impl Holders {
         match (holder.open, holder.renewal) {
             (Some(open), _) => Some(open.term),
             (None, Renewal::Done(term, _)) => Some(term),
-            _ => ProducerIds::term_of(*id),
+            _ => holder.moved_to.or_else(|| ProducerIds::term_of(*id)),
         }
     }
 
@@ -335,11 +355,24 @@ pub struct Renewed {
     pub here: Identity,
 }
 
+impl Holder {
+    fn bytes(&self) -> usize {
+        ENTRY + self.name.len() + PARTITION * self.begun.len() + self.usage.as_deref().map_or(0, Usage::bytes)
+    }
+
+    /// Returns the bytes that the sequence numbers of the former renewal took.
+    fn set_renewal(&mut self, renewal: Renewal) -> usize {
+        self.renewal = renewal;
+        PARTITION * std::mem::take(&mut self.begun).len()
+    }
+}
+
 impl Table {
-    fn forget(&mut self, producer: i64) {
-        let Some(holder) = self.producers.remove(&producer) else { return };
+    fn forget(&mut self, producer: i64) -> Option<Holder> {
+        let holder = self.producers.remove(&producer)?;
         self.names.remove(&holder.name);
-        self.bytes -= ENTRY + holder.name.len() + PARTITION * holder.begun.len();
+        self.bytes -= holder.bytes();
+        Some(holder)
     }
 
     /// Beyond the limit the least recently seen half of the producers is forgotten. They abort once after a switch.
@@ -349,7 +382,7 @@ impl Table {
             let middle = oldest + now.saturating_sub(oldest) / 2;
             let old: Vec<i64> =
                 self.producers.iter().filter(|(_, h)| h.seen <= middle).map(|(id, _)| *id).collect();
-            old.into_iter().for_each(|id| self.forget(id));
+            old.into_iter().for_each(|id| drop(self.forget(id)));
         }
     }
 }

@@ -6,7 +6,7 @@ pub(crate) mod members;
 pub(crate) mod subscription;
 pub(crate) mod topic_lists;
 
-use crate::{Now, limits, migration::BoundReaders, routes::ChainIndex, table::Usage};
+use crate::{Now, limits, routes::ChainIndex, table::Usage};
 use idle_offsets::IdleOffsets;
 use members::Members;
 use std::{
@@ -19,8 +19,6 @@ use std::{
 pub struct MeshState {
     pub(crate) members: Members,
     pub(crate) idle_offsets: IdleOffsets,
-    /// Topics that exactly-once applications read.
-    pub bound_readers: BoundReaders,
     /// When clients last created, deleted or extended a topic of each chain.
     topic_changes: Mutex<BTreeMap<ChainIndex, Now>>,
 }

@@ -4,10 +4,8 @@
 //! Nothing here sends a request.
 
 mod commit;
-mod readers;
 
 pub use commit::Committed;
-pub use readers::BoundReaders;
 
 use crate::{
     limits::EPOCH_MARGIN,

@@ -91,10 +91,16 @@ impl Context<'_> {
         self.topology.brokers_of(index, self.virtual_cluster.slots_of_chain()).first().copied().unwrap_or(-1)
     }
 
+    /// Whether a transactional producer needs another identity on the active cluster: its id is of another term, or its topics have migrated.
+    pub(crate) fn is_foreign(&self, producer: i64) -> bool {
+        self.active.producer_ids.is_of_another_term(producer)
+            || (self.virtual_cluster.migrated().is_some() && self.chain.commits.holders.has_moved(producer))
+    }
+
     /// What the active cluster has given for a transactional producer of another term.
     pub fn renewed(&self, producer: i64) -> Option<Renewed> {
         let ids = &self.active.producer_ids;
-        if ids.pass() || !ids.is_of_another_term(producer) {
+        if ids.pass() || !self.is_foreign(producer) {
             return None;
         }
         self.chain.commits.holders.here(producer, ids.term())

@@ -23,10 +23,6 @@ const ONE_GROUP: i16 = 7;
 
 /// Serves a request by its rule.
 pub(crate) fn serve(begin: Begin, asked: &Asked, request: Struct) -> Next {
-    if asked.key == ApiKey::TXN_OFFSET_COMMIT {
-        let existing = names(asked, &request).filter(|topic| asked.virtual_cluster.has_topic(topic));
-        existing.for_each(|topic| asked.state().bound_readers.note(topic, asked.now));
-    }
     let Some(migrated) = asked.virtual_cluster.migrated().cloned() else { return begin(asked, request) };
     let has_former = |topic: Arc<str>| migrated.get(&topic).is_some_and(|of| of.former().next().is_some());
     let of = asked.clone();

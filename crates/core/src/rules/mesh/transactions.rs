@@ -3,6 +3,8 @@
 //!
 //! AddOffsetsToTxn names no topic. If it begins a transaction, it is answered here, and sent when TxnOffsetCommit has named the chain.
 
+mod migrated;
+
 use super::{
     Answers, Asked, Next, Then,
     offsets::{Member, as_committer, failed, has_moved, without_member},
@@ -33,6 +35,9 @@ pub(super) fn begin(asked: &Asked, request: Struct) -> Next {
     let (producer, holders) = (producer(&request), &asked.virtual_cluster.home().commits.holders);
     // With any request that a coordinator accepts, such a producer would take the transactional id back.
     let is_replaced = producer.id >= 0 && holders.is_replaced(producer);
+    if !is_replaced && let Some(next) = migrated::begin(asked, producer, &request) {
+        return next;
+    }
     match asked.key {
         ApiKey::INIT_PRODUCER_ID if is_replaced => fenced(asked.version >= 4),
         ApiKey::END_TXN | ApiKey::ADD_OFFSETS_TO_TXN if is_replaced => fenced(asked.version >= 2),

@@ -18,7 +18,8 @@ impl Scanner<'_> {
     pub(super) fn producer_id(&mut self, bytes: &mut [u8]) {
         let Ok(id) = <[u8; 8]>::try_from(&*bytes).map(i64::from_be_bytes) else { return };
         let ids = &self.cx.active.producer_ids;
-        let stale = ids.is_of_another_term(id);
+        let is_of_producer = transactions::belongs(self.key) || self.key == ApiKey::INIT_PRODUCER_ID;
+        let stale = if is_of_producer { self.cx.is_foreign(id) } else { ids.is_of_another_term(id) };
         if transactions::belongs(self.key) {
             self.scan.producer = Some(Identity { id, epoch: -1 });
             self.renewed = stale.then(|| self.cx.renewed(id)).flatten();
@@ -80,7 +81,7 @@ pub(crate) fn patch_batch(
     let holders = &cx.chain.commits.holders;
     let renewed = place
         .and_then(|(topic, index)| Some((topic.name.as_ref()?, index)))
-        .filter(|_| header.is_transactional() && ids.is_of_another_term(client.id))
+        .filter(|_| header.is_transactional() && cx.is_foreign(client.id))
         .and_then(|place| holders.batch(client, sequence, place, ids.term()));
     let migrated = cx.virtual_cluster.migrated().filter(|_| !header.is_transactional());
     let placement = migrated.and_then(|all| all.get(place?.0.name.as_deref()?));

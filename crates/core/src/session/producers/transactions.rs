@@ -30,7 +30,7 @@ use pointsman_wire::{
     header,
     value::{self, Struct},
 };
-use std::{num::NonZero, time::Duration};
+use std::{num::NonZero, ops::Range, time::Duration};
 
 /// A Java client that has queued its commit behind this request wakes only at a network event. Unless this connection closes, it waits for
 /// 30 s (`request.timeout.ms`).
@@ -74,6 +74,9 @@ impl Session {
             return Ok(());
         }
         let (producer, foreign) = (scan.producer.filter(|_| !misled), scan.stale_producer);
+        if let Some(producer) = producer {
+            self.note_topics(id, producer, 0..scan.topics.len(), now);
+        }
         match producer.map(|producer| self.next(id, producer, foreign, (key, version), now, out)) {
             Some(Ok(())) => Ok(()),
             Some(Err(code)) if code == transactions::later(key) => Err(self.refuse_transaction(id, code)),
@@ -98,7 +101,10 @@ impl Session {
                 scan.producer.map(|producer| commits.offsets.take(producer));
                 0
             }
-            Some(producer) if commits.in_doubt(producer) => transactions::in_doubt(version),
+            // After a migration this may be the retry of a commit that the former cluster has carried out.
+            Some(producer) if commits.in_doubt(producer) || commits.holders.has_moved(producer) => {
+                transactions::in_doubt(version)
+            }
             _ => transactions::lost(key, version),
         };
         if key == ApiKey::END_TXN && !scan.commits_transaction && version >= END_GIVES_ID {
@@ -130,9 +136,10 @@ impl Session {
         let Some(partition) = exchange.scan.partitions.get(number).filter(concerned) else { return };
         let (Some(batch), version) = (partition.producer, exchange.version) else { return };
         let producer = Identity { id: batch.id, epoch: batch.epoch };
+        self.note_topics(id, producer, partition.topic..partition.topic + 1, now);
         let Some(view) = self.view_of(id) else { return };
         let cx = view.context();
-        let foreign = cx.active.producer_ids.is_of_another_term(producer.id)
+        let foreign = cx.is_foreign(producer.id)
             && cx.renewed(producer.id).is_none_or(|renewed| renewed.epoch != producer.epoch);
         let refused = self.next(id, producer, foreign, (ApiKey::PRODUCE, version), now, out).err();
         if refused.is_some() {
@@ -140,6 +147,16 @@ impl Session {
         }
         if let Some(partition) = self.exchange(id).and_then(|e| e.scan.partitions.get_mut(number)) {
             partition.refused = refused.and_then(NonZero::new);
+        }
+    }
+
+    /// In a mesh: remembers for migrations that a producer uses these topics of a request. Clients can invent names, so only known ones count.
+    fn note_topics(&self, id: ExchangeId, producer: Identity, topics: Range<usize>, now: Now) {
+        let Some(exchange) = self.exchange_of(id).filter(|_| self.client.is_branch) else { return };
+        let named = exchange.scan.topics.get(topics).unwrap_or_default();
+        let known = &self.topology(exchange.side).topics;
+        for topic in named.iter().filter_map(|topic| known.get(topic.name.as_ref()?)) {
+            self.virtual_cluster.home().commits.holders.uses(producer, &topic.name, now);
         }
     }
 
@@ -161,6 +178,13 @@ impl Session {
         }
         let begins = transactions::begins(key, version);
         let commits = self.virtual_cluster.home().commits.clone();
+        // Its successor may have begun on another chain, and this one would know nothing of that when their topic returns.
+        if key == ApiKey::PRODUCE
+            && self.virtual_cluster.migrated().is_some()
+            && commits.holders.is_replaced(producer)
+        {
+            return Err(rules::error::INVALID_PRODUCER_EPOCH);
+        }
         match commits.holders.next(producer, ids.term(), foreign, begins, now) {
             Next::Pass => {
                 if self.client.is_branch && begins {

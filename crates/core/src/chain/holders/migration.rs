@@ -1,0 +1,208 @@
+//! The transactional producers of topics that migrate: which they are, whether their transactions have ended, and what else they use.
+//!
+//! A producer counts for a topic from the first request that names it, before that request is forwarded.
+
+use super::{Holder, Holders, Identity, Renewal, Table};
+use crate::{Now, limits::PRODUCER_TOPICS};
+use std::{
+    collections::{BTreeSet, HashMap},
+    sync::Arc,
+};
+
+/// Bytes of a topic in a [`Usage`]. Its name is shared with the topology.
+const TOPIC: usize = 100;
+
+type Names = BTreeSet<Arc<str>>;
+
+/// When a transactional id last wrote to each topic, or committed offsets of it.
+#[derive(Debug, Default)]
+pub(super) struct Usage(HashMap<Arc<str>, Now>);
+
+/// What has to migrate together with some topics, because a transaction is on one chain.
+#[derive(Debug, Default, PartialEq, Eq)]
+pub struct Companions {
+    /// The further topics.
+    pub topics: BTreeSet<Arc<str>>,
+    /// The transactional ids that need them.
+    pub producers: BTreeSet<Arc<str>>,
+}
+
+impl Usage {
+    pub(super) fn bytes(&self) -> usize {
+        TOPIC * self.0.len()
+    }
+
+    fn note(&mut self, topic: &Arc<str>, now: Now) {
+        if self.0.insert(topic.clone(), now).is_none() {
+            self.0.retain(|_, used| now < *used + PRODUCER_TOPICS);
+        }
+    }
+
+    fn recent(&self, now: Now) -> Names {
+        let recent = self.0.iter().filter(|(_, used)| now < **used + PRODUCER_TOPICS);
+        recent.map(|(topic, _)| topic.clone()).collect()
+    }
+}
+
+impl Holder {
+    fn uses_any(&self, topics: &Names) -> bool {
+        self.usage.as_ref().is_some_and(|usage| topics.iter().any(|topic| usage.0.contains_key(topic)))
+    }
+}
+
+impl Table {
+    pub(super) fn is_leaving(&self, producer: i64) -> bool {
+        !self.leaving.is_empty() && self.producers.get(&producer).is_some_and(|h| h.uses_any(&self.leaving))
+    }
+}
+
+impl Holders {
+    /// A request of a transaction names this topic.
+    pub(crate) fn uses(&self, producer: Identity, topic: &Arc<str>, now: Now) {
+        let Table { producers, bytes, .. } = &mut *self.table();
+        if let Some(holder) = producers.get_mut(&producer.id).filter(|h| h.epoch == producer.epoch) {
+            let usage = holder.usage.get_or_insert_default();
+            *bytes -= usage.bytes();
+            usage.note(topic, now);
+            *bytes += usage.bytes();
+        }
+    }
+
+    /// Whether this producer is the known holder of its transactional id.
+    pub(crate) fn knows(&self, producer: Identity) -> bool {
+        self.table().producers.get(&producer.id).is_some_and(|holder| holder.epoch == producer.epoch)
+    }
+
+    /// Whether topics of a producer have migrated since its client got its epoch.
+    pub(crate) fn has_moved(&self, producer: i64) -> bool {
+        self.table().producers.get(&producer).is_some_and(|holder| holder.moved_to.is_some())
+    }
+
+    /// The other topics that the producers of these topics have used lately, and so on. Only those count for which `is_near` is true.
+    pub fn companions(
+        &self,
+        topics: &BTreeSet<Arc<str>>,
+        is_near: impl Fn(&str) -> bool,
+        now: Now,
+    ) -> Companions {
+        let used = |holder: &Holder| Some((holder.name.clone(), holder.usage.as_ref()?.recent(now)));
+        let mut left: Vec<(Arc<str>, Names)> = self.table().producers.values().filter_map(used).collect();
+        left.iter_mut().for_each(|(_, used)| used.retain(|topic| is_near(topic)));
+        let (mut found, mut all) = (Companions::default(), topics.clone());
+        loop {
+            let linked: Vec<_> = left.extract_if(.., |(_, used)| !used.is_disjoint(&all)).collect();
+            if linked.is_empty() {
+                return Companions { topics: &all - topics, ..found };
+            }
+            for (name, used) in linked.into_iter().filter(|(_, used)| !used.is_subset(topics)) {
+                found.producers.insert(name);
+                all.extend(used);
+            }
+        }
+    }
+
+    /// The producers of these topics may end their transactions, and begin none. An empty set ends that.
+    pub fn hold_topics(&self, topics: BTreeSet<Arc<str>>) {
+        self.table().leaving = topics;
+    }
+
+    /// The transactional ids of the held producers, each with whether its transaction is open.
+    pub fn held_producers(&self, now: Now) -> Vec<(Arc<str>, bool)> {
+        let table = self.table();
+        let held = table.producers.values().filter(|holder| holder.uses_any(&table.leaving));
+        held.map(|holder| (holder.name.clone(), holder.open.is_some_and(|open| now < open.until))).collect()
+    }
+
+    /// The held topics have migrated to the cluster of this term. Their producers are renewed before their next transaction, wherever it is:
+    /// a cluster that remembers one of them would see a gap in its sequence numbers.
+    pub fn move_held(&self, term: i64) {
+        let Table { producers, bytes, leaving, .. } = &mut *self.table();
+        for holder in producers.values_mut().filter(|holder| holder.uses_any(leaving)) {
+            holder.moved_to = Some(term);
+            *bytes -= holder.set_renewal(Renewal::None);
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::chain::holders::Next;
+    use std::time::Duration;
+
+    const S: Duration = Duration::from_secs(1);
+
+    fn names(all: &[&str]) -> Names {
+        all.iter().copied().map(Arc::from).collect()
+    }
+
+    fn of(id: i64) -> Identity {
+        Identity { id, epoch: 3 }
+    }
+
+    /// The producer with id 0 has the transactional id `t0` and the first topics, and so on.
+    fn using(topics: &[&[&str]]) -> Holders {
+        let holders = Holders::default();
+        for (id, topics) in (0..).zip(topics) {
+            holders.holds(&format!("t{id}"), of(id), 60 * S, S);
+            names(topics).iter().for_each(|topic| holders.uses(of(id), topic, S));
+        }
+        holders
+    }
+
+    #[test]
+    fn companions_are_found_over_several_producers_for_a_day() {
+        let holders = using(&[&["a", "b"], &["b", "c", "far"], &["far", "d"], &["a"]]);
+        let found =
+            |topics: &[&str], now: Now| holders.companions(&names(topics), |topic| topic != "far", now);
+        assert_eq!(
+            found(&["a"], S),
+            Companions { topics: names(&["b", "c"]), producers: names(&["t0", "t1"]) }
+        );
+        assert_eq!(found(&["a", "b", "c"], S), Companions::default());
+        assert_eq!(found(&["a"], S + PRODUCER_TOPICS), Companions::default());
+    }
+
+    #[test]
+    fn only_the_producers_of_held_topics_wait_and_their_open_transactions_go_on() {
+        let holders = using(&[&["a"], &["b"]]);
+        let begin = |id| holders.next(of(id), 0, false, true, S);
+        begin(0);
+        holders.hold_topics(names(&["a"]));
+        assert_eq!((begin(0), holders.held_producers(S)), (Next::Pass, vec![(Arc::from("t0"), true)]));
+        holders.ended(0);
+        assert_eq!((begin(0), begin(1)), (Next::Later, Next::Pass));
+        assert_eq!(holders.held_producers(S), vec![(Arc::from("t0"), false)]);
+        holders.hold_topics(Names::new());
+        assert_eq!(begin(0), Next::Pass);
+    }
+
+    #[test]
+    fn a_migration_ends_the_renewal_of_its_producers_and_fences_their_predecessors() {
+        let holders = using(&[&["a"], &["b"]]);
+        holders.renewed(of(0), 7, Some(of(70)));
+        holders.batch(of(0), 9, (&Arc::from("a"), 0), 7);
+        holders.hold_topics(names(&["a"]));
+
+        holders.move_held(8);
+
+        assert_eq!((holders.here(0, 7), holders.last_in("t0")), (None, Some(8)));
+        assert_eq!([0, 1].map(|id| holders.has_moved(id)), [true, false]);
+        assert_eq!([2, 3].map(|epoch| holders.is_replaced(Identity { id: 0, epoch })), [true, false]);
+        holders.holds("t0", Identity { id: 0, epoch: 4 }, 60 * S, S);
+        assert!(!holders.has_moved(0), "a new epoch begins at sequence number 0");
+        [0, 1].into_iter().for_each(|id| holders.forget(id));
+        assert_eq!(holders.table().bytes, 0);
+    }
+
+    #[test]
+    fn a_successor_inherits_the_topics_but_not_the_open_transaction() {
+        for successor in [Identity { id: 0, epoch: 4 }, of(9)] {
+            let holders = using(&[&["a"]]);
+            holders.next(of(0), 0, false, true, S);
+            holders.holds("t0", successor, 60 * S, S);
+            holders.hold_topics(names(&["a"]));
+            assert_eq!(holders.held_producers(S), vec![(Arc::from("t0"), false)]);
+        }
+    }
+}
