@@ -20,6 +20,23 @@ pub struct LogRecord {
     pub value: String,
 }
 
+/// A record with its timestamp.
+#[derive(Clone, Debug, Deserialize, PartialEq, Eq)]
+pub struct TimedRecord {
+    /// Partition number.
+    #[serde(rename = "p")]
+    pub partition: usize,
+    /// Its offset.
+    #[serde(rename = "o")]
+    pub offset: i64,
+    /// The record's value.
+    #[serde(rename = "v")]
+    pub value: String,
+    /// Milliseconds since 1970.
+    #[serde(rename = "t")]
+    pub timestamp: i64,
+}
+
 /// The whole log of a topic in one cluster.
 #[derive(Clone, Debug, Default)]
 pub struct ClusterLog {

@@ -156,10 +156,12 @@ public final class Admin {
         ids(answer.putArray("nodes"), new ArrayList<>(cluster.nodes().get(timeout(r), TimeUnit.MILLISECONDS)));
     }
 
+    /** The end offsets, or with "time" the first offsets at or after that time. */
     private Map<TopicPartition, Long> endOffsets(JsonNode r) throws Exception {
         Map<TopicPartition, OffsetSpec> wanted = new HashMap<>();
+        OffsetSpec spec = r.has("time") ? OffsetSpec.forTimestamp(r.get("time").asLong()) : OffsetSpec.latest();
         for (TopicPartitionInfo p : topic(r).partitions()) {
-            wanted.put(new TopicPartition(r.get("topic").asText(), p.partition()), OffsetSpec.latest());
+            wanted.put(new TopicPartition(r.get("topic").asText(), p.partition()), spec);
         }
         Map<TopicPartition, Long> ends = new HashMap<>();
         for (Map.Entry<TopicPartition, ListOffsetsResultInfo> e :
@@ -207,7 +209,7 @@ public final class Admin {
                 }
                 for (ConsumerRecord<String, String> rec : consumer.poll(Duration.ofMillis(200))) {
                     Lines.print(Lines.JSON.createObjectNode()
-                            .put("p", rec.partition()).put("o", rec.offset()).put("v", rec.value()));
+                            .put("p", rec.partition()).put("o", rec.offset()).put("v", rec.value()).put("t", rec.timestamp()));
                     count++;
                 }
             }

@@ -57,7 +57,10 @@ const DRILLS: [Drill; 11] = [
     Drill {
         name: "migrate",
         usage: pingpong::migrate::USAGE,
-        prepare: |args| with(pingpong::migrate::options(args)?, pingpong::run),
+        prepare: |args| match args.iter().any(|arg| arg == transactions::migrate::FLAG) {
+            true => with(transactions::migrate::options(args)?, transactions::migrate::run),
+            false => with(pingpong::migrate::options(args)?, pingpong::run),
+        },
     },
 ];
 

@@ -10,7 +10,7 @@ use serde::Deserialize;
 use serde_json::{Value, json};
 
 use super::Kafka;
-use crate::log::LogRecord;
+use crate::log::{LogRecord, TimedRecord};
 use crate::process::Process;
 
 /// The helper's own time-out, in its requests; the wait here is a little longer.
@@ -114,6 +114,12 @@ impl Admin {
         field(&self.call(json!({"op": "ends", "bootstrap": bootstrap, "topic": topic}), |_| ())?, "ends")
     }
 
+    /// For each partition of a topic the first offset with this timestamp or a later one; −1: there is none.
+    pub fn offsets_at(&self, bootstrap: &str, topic: &str, time: i64) -> Result<Vec<i64>, String> {
+        let request = json!({"op": "ends", "bootstrap": bootstrap, "topic": topic, "time": time});
+        field(&self.call(request, |_| ())?, "ends")
+    }
+
     /// The committed offsets of a group in a topic, by partition.
     pub fn committed(
         &self,
@@ -130,19 +136,24 @@ impl Admin {
         self.read(json!({"op": "read", "bootstrap": bootstrap, "topic": topic}))
     }
 
+    /// The records of [`read_topic`](Self::read_topic) with their timestamps.
+    pub fn read_timed(&self, bootstrap: &str, topic: &str) -> Result<Vec<TimedRecord>, String> {
+        self.read(json!({"op": "read", "bootstrap": bootstrap, "topic": topic}))
+    }
+
     /// Every committed record of a topic up to its end offsets of now. An open transaction is an error.
     pub fn read_committed(&self, bootstrap: &str, topic: &str) -> Result<Vec<LogRecord>, String> {
         let isolation = "read_committed";
         self.read(json!({"op": "read", "bootstrap": bootstrap, "topic": topic, "isolation": isolation}))
     }
 
-    fn read(&self, request: Value) -> Result<Vec<LogRecord>, String> {
+    fn read<T: for<'a> Deserialize<'a>>(&self, request: Value) -> Result<Vec<T>, String> {
         let mut records = Vec::new();
-        self.call(request, |record| records.push(record))?;
+        self.call(request, |line| records.extend(serde_json::from_value::<T>(line).ok()))?;
         Ok(records)
     }
 
-    fn call(&self, mut request: Value, mut on_record: impl FnMut(LogRecord)) -> Result<Value, String> {
+    fn call(&self, mut request: Value, mut on_line: impl FnMut(Value)) -> Result<Value, String> {
         let mut helper = self.0.lock().unwrap_or_else(std::sync::PoisonError::into_inner);
         helper.last_id += 1;
         let id = helper.last_id;
@@ -158,9 +169,7 @@ impl Admin {
             if answer["id"] == json!(id) {
                 return outcome(&request, answer);
             }
-            if let Ok(record) = serde_json::from_value(answer) {
-                on_record(record);
-            }
+            on_line(answer);
         }
     }
 }

@@ -4,7 +4,7 @@ use std::process::Command;
 use std::time::Duration;
 
 use super::super::bench::Bench;
-use super::{Options, StateFile, run::TOPIC};
+use super::{Options, StateFile, one_log, run::TOPIC};
 use crate::pointsman::{Place, Pointsman, Spec};
 
 /// How to call it.
@@ -12,12 +12,20 @@ pub const USAGE: &str = "\
 cargo xtask drill migrate [options]
   --switches N          migrations, there and back, default 40
   --crash kept          kill -9 Pointsman during each migration
+  --transactions        12 partitions; each of java, java-3.9, librdkafka and franz has a transactional producer, an idempotent one and a
+                        read_committed group. Also checks lag and lookups by time. --rate is in transactions, default 20; no --reset
   --seed, --pause, --clients, --rate, --reset, --goals, --kip-848, --brokers, --observe, --binary, --json: as for pingpong";
+
+/// The topic that moves.
+pub(in crate::drill) const MIGRATED: &str = TOPIC;
 
 /// Reads the arguments after `drill migrate`.
 pub fn options(args: &[String]) -> Result<Options, String> {
-    let options =
-        Options { migrate: true, one_log: true, switches: 40, ..Options::default() }.read(args, USAGE)?;
+    options_over(Options::default(), args)
+}
+
+pub(in crate::drill) fn options_over(defaults: Options, args: &[String]) -> Result<Options, String> {
+    let options = Options { migrate: true, one_log: true, switches: 40, ..defaults }.read(args, USAGE)?;
     let is_supported =
         options.crash.is_none_or(|state| state == StateFile::Kept) && options.without.is_empty();
     if is_supported {
@@ -27,7 +35,7 @@ pub fn options(args: &[String]) -> Result<Options, String> {
     }
 }
 
-pub(super) fn start(bench: &Bench) -> Result<Pointsman, String> {
+pub(in crate::drill) fn start(bench: &Bench) -> Result<Pointsman, String> {
     let chains = [("primary", bench.primary.bootstrap()), ("secondary", bench.secondary.bootstrap())];
     let spec = Spec {
         routes: &[TOPIC, "other-*"],
@@ -36,7 +44,17 @@ pub(super) fn start(bench: &Bench) -> Result<Pointsman, String> {
     Pointsman::start(&bench.place, &spec)
 }
 
-pub(super) fn command(place: &Place, to: &str) -> Result<(), String> {
+/// Begins a migration, kills Pointsman after a `delay`, starts it again, and completes the migration.
+pub(in crate::drill) fn with_crash(
+    pointsman: &mut Pointsman,
+    place: &Place,
+    to: &str,
+    delay: Duration,
+) -> Result<(), String> {
+    one_log::crash((pointsman, place), &|place| command(place, to), delay, (StateFile::Kept, &[]))
+}
+
+pub(in crate::drill) fn command(place: &Place, to: &str) -> Result<(), String> {
     let mut command = Command::new(&place.binary);
     command.args(["migrate", TOPIC, "--to", to, "--admin", &format!("127.0.0.1:{}", place.admin_port)]);
     crate::process::run("pointsman migrate", &mut command).map(drop)

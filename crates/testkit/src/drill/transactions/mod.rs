@@ -5,6 +5,7 @@
 //! reads with `read_committed`. Judged by what both clusters hold as committed: a transaction is on one cluster, whole, or nowhere.
 
 mod check;
+pub mod migrate;
 mod report;
 mod run;
 

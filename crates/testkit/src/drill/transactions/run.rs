@@ -21,7 +21,7 @@ const STEADY_LIMIT: Duration = Duration::from_secs(180);
 const SYNC_LIMIT: Duration = Duration::from_secs(180);
 const CLOSE_LIMIT: Duration = Duration::from_secs(20);
 /// What a switch interrupts is aborted by its cluster after so long, where nobody else does.
-const TRANSACTION_TIMEOUT_MS: &str = "10000";
+pub(super) const TRANSACTION_TIMEOUT_MS: &str = "10000";
 /// Longest wait until a cluster has aborted everything that was left open: the time-out, the interval at which the coordinator looks
 /// (10 s), and room for a busy machine.
 const ABORTED_LIMIT: Duration = Duration::from_secs(180);
@@ -53,7 +53,7 @@ pub(super) fn run(bench: &Bench, base: &Base, options: &Options) -> Result<Summa
     let ended: Vec<Ended> = clients.into_iter().map(finish).collect();
     drop(proxy);
     write_events(bench, &ended)?;
-    let (committed, hanging) = committed(bench)?;
+    let (committed, hanging) = committed(bench, TOPIC)?;
     let read: HashSet<String> = ended.iter().flat_map(|e| &e.read).cloned().collect();
     let producer = |end: &Ended| ProducerReport {
         transactions: check(end.name, &end.attempts, PARTITIONS, &committed, &read),
@@ -109,7 +109,7 @@ fn switches(bench: &Bench, options: &Options) -> Vec<SwitchRecord> {
     (0..options.switches).map(&mut switch).collect()
 }
 
-fn millis(time: Duration) -> u64 {
+pub(super) fn millis(time: Duration) -> u64 {
     u64::try_from(time.as_millis()).unwrap_or(u64::MAX)
 }
 
@@ -117,7 +117,7 @@ fn is_record(event: &Event) -> bool {
     matches!(event, Event::Rec { .. })
 }
 
-fn commits(events: &[Event], since: u64) -> usize {
+pub(super) fn commits(events: &[Event], since: u64) -> usize {
     let committed = |e: &&Event| matches!(e, Event::Txn { t, end: TxnEnd::Committed, .. } if *t >= since);
     events.iter().filter(committed).count()
 }
@@ -158,15 +158,15 @@ fn write_events(bench: &Bench, ended: &[Ended]) -> Result<(), String> {
 }
 
 /// By cluster: how often each value is committed there.
-type Committed = [HashMap<String, usize>; 2];
+pub(super) type Committed = [HashMap<String, usize>; 2];
 
 /// What both clusters hold as committed, once nothing is open on them any more.
-fn committed(bench: &Bench) -> Result<(Committed, Vec<String>), String> {
+pub(super) fn committed(bench: &Bench, topic: &str) -> Result<(Committed, Vec<String>), String> {
     let admin = bench.kafka.admin()?;
     let mut held = [HashMap::new(), HashMap::new()];
     let mut hanging = Vec::new();
     for (held, cluster) in held.iter_mut().zip([&bench.primary, &bench.secondary]) {
-        match wait_for(ABORTED_LIMIT, || admin.read_committed(&cluster.bootstrap(), TOPIC)) {
+        match wait_for(ABORTED_LIMIT, || admin.read_committed(&cluster.bootstrap(), topic)) {
             Ok(records) => *held = copies(records.into_iter().map(|record| record.value)),
             Err(why) => hanging.push(format!("{}: {why}", cluster.name())),
         }
@@ -174,7 +174,7 @@ fn committed(bench: &Bench) -> Result<(Committed, Vec<String>), String> {
     Ok((held, hanging))
 }
 
-fn silence(attempts: &[Attempt]) -> u64 {
+pub(super) fn silence(attempts: &[Attempt]) -> u64 {
     let commits: Vec<u64> = attempts.iter().filter(|a| a.end == TxnEnd::Committed).map(|a| a.at).collect();
     commits.windows(2).map(|pair| pair[1].saturating_sub(pair[0])).max().unwrap_or(0) / 1_000_000
 }

@@ -1,0 +1,186 @@
+//! What the clients saw, against what both clusters hold as committed.
+
+use std::collections::{HashMap, HashSet};
+
+use crate::clients::{Event, TxnEnd};
+use crate::drill::Figure;
+use crate::drill::transactions::check::{Attempt, check};
+use crate::drill::transactions::report::ProducerReport;
+use crate::drill::transactions::run::{Committed, silence};
+use crate::history::{Ack, ClientHistory, silences};
+
+/// Longest silence of a producer at a migration, in milliseconds: median and worst.
+const GOAL: [u64; 2] = [300, 2_000];
+/// The same at a crash.
+const CRASH_GOAL: [u64; 2] = [5_000, 5_000];
+
+/// What the clients of one library have printed.
+pub(super) struct Seen {
+    pub(super) name: &'static str,
+    pub(super) transactional: Vec<Event>,
+    pub(super) idempotent: Vec<Event>,
+    pub(super) consumer: Vec<Event>,
+}
+
+pub(super) struct Judge<'a> {
+    pub(super) seen: &'a [Seen],
+    pub(super) committed: &'a Committed,
+    pub(super) partitions: u32,
+    /// No crash has lost an answer, so nothing may be aborted or come twice.
+    pub(super) is_exact: bool,
+}
+
+/// By value: its producer (the library, and whether it is transactional), and a number that grows in the order of sending.
+type Ranks = HashMap<String, ((&'static str, bool), u64)>;
+
+/// The partition and the value of each consumed record.
+pub(super) fn records(events: &[Event]) -> impl Iterator<Item = (u32, &str)> {
+    events
+        .iter()
+        .filter_map(|event| if let Event::Rec { p, v, .. } = event { Some((*p, v.as_str())) } else { None })
+}
+
+impl Judge<'_> {
+    /// The transactions of each library. `ended_at`: the end of the last migration.
+    pub(super) fn producers(&self, ended_at: u64) -> Vec<ProducerReport> {
+        let read: HashSet<String> = self
+            .seen
+            .iter()
+            .flat_map(|of| records(&of.consumer))
+            .map(|(_, value)| value.to_owned())
+            .collect();
+        let report = |of: &Seen| {
+            let attempts = Attempt::all(&of.transactional);
+            ProducerReport {
+                transactions: check(of.name, &attempts, self.partitions, self.committed, &read),
+                made_anew: of
+                    .transactional
+                    .iter()
+                    .filter(|e| matches!(e, Event::Err { fatal: true, .. }))
+                    .count(),
+                silence_ms: silence(&attempts),
+                recovered: attempts.iter().any(|a| a.end == TxnEnd::Committed && a.at >= ended_at),
+            }
+        };
+        self.seen.iter().map(report).collect()
+    }
+
+    /// The broken promises that [`producers`](Self::producers) does not report.
+    pub(super) fn broken(&self) -> Vec<String> {
+        let (ranks, mut broken) = (self.ranks(), Vec::new());
+        let all: HashSet<&str> = self.committed.iter().flatten().map(|(value, _)| value.as_str()).collect();
+        let copies = |ack: &Ack| self.committed.iter().filter_map(|held| held.get(&ack.value)).sum::<usize>();
+        for of in self.seen {
+            let acks = ClientHistory::new(of.name, &of.idempotent, &[]).acks;
+            let read: HashSet<&str> = records(&of.consumer).map(|(_, value)| value).collect();
+            let events = of.transactional.iter().chain(&of.idempotent).chain(&of.consumer);
+            let failed =
+                Attempt::all(&of.transactional).iter().filter(|a| a.end != TxnEnd::Committed).count();
+            let has_ended = of.idempotent.iter().any(|e| matches!(e, Event::Done { .. }));
+            let counts = [
+                (true, acks.iter().filter(|ack| copies(ack) == 0).count(), "acknowledged records in no log"),
+                (true, usize::from(!has_ended), "idempotent producer did not end"),
+                (true, all.difference(&read).count(), "committed records not consumed"),
+                (true, read.difference(&all).count(), "consumed records that are not committed"),
+                (self.is_exact, acks.iter().filter(|ack| copies(ack) > 1).count(), "records written twice"),
+                (self.is_exact, records(&of.consumer).count() - read.len(), "records consumed again"),
+                (self.is_exact, out_of_order(&of.consumer, &ranks), "records consumed out of order"),
+                (self.is_exact, failed, "transactions that were not committed"),
+                (
+                    self.is_exact,
+                    events.filter(|e| matches!(e, Event::Err { .. })).count(),
+                    "application errors",
+                ),
+            ];
+            let found = counts.into_iter().filter(|(applies, count, _)| *applies && *count > 0);
+            broken.extend(found.map(|(_, count, what)| format!("{}: {count} {what}", of.name)));
+        }
+        broken
+    }
+
+    /// The producers that were silent for longer than the goal. `begun`: when the migrations began.
+    pub(super) fn long_silences(&self, begun: &[u64]) -> Vec<String> {
+        let [p50, worst] = if self.is_exact { GOAL } else { CRASH_GOAL }.map(Some);
+        let mut long = Vec::new();
+        for of in self.seen {
+            let commits = Attempt::all(&of.transactional).into_iter().filter(|a| a.end == TxnEnd::Committed);
+            let commits: Vec<Event> = commits.map(|a| Event::Ack { t: a.at, p: 0, o: 0, seq: a.n }).collect();
+            for (kind, events) in [("transactional", &commits), ("idempotent", &of.idempotent)] {
+                let silent = Figure::of(
+                    silences(&ClientHistory::new(of.name, events, &[]), begun).into_iter().map(Some),
+                );
+                if silent.p50 > p50 || silent.worst > worst {
+                    long.push(format!(
+                        "{}, {kind}: silent for {silent} s, the goal is {}",
+                        of.name,
+                        Figure { p50, worst }
+                    ));
+                }
+            }
+        }
+        long
+    }
+
+    fn ranks(&self) -> Ranks {
+        let mut ranks = Ranks::new();
+        for Seen { name, transactional, idempotent, .. } in self.seen {
+            for event in transactional.iter().chain(idempotent) {
+                match *event {
+                    Event::Ack { seq, .. } => {
+                        ranks.extend([(format!("{name}-{seq}"), ((*name, false), seq))])
+                    }
+                    Event::Txn { n, a, .. } => {
+                        ranks.extend(
+                            (0..self.partitions).map(|p| (format!("{name}-{n}-{a}-{p}"), ((*name, true), a))),
+                        );
+                    }
+                    _ => {}
+                }
+            }
+        }
+        ranks
+    }
+}
+
+/// The records that came after a later one of their producer and partition.
+fn out_of_order(consumer: &[Event], ranks: &Ranks) -> usize {
+    let (mut newest, mut late) = (HashMap::new(), 0);
+    for (partition, value) in records(consumer) {
+        if let Some((producer, rank)) = ranks.get(value) {
+            let before = newest.insert((*producer, partition), *rank);
+            late += usize::from(before.is_some_and(|before| before > *rank));
+        }
+    }
+    late
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const WRITTEN: [&str; 3] = ["c-0", "c-0-1-0", "c-1-2-0"];
+
+    /// One idempotent record and two transactions of one record were acknowledged.
+    fn broken(secondary: &[&str], read: &[&str]) -> Vec<String> {
+        let record = |value: &&str| Event::Rec { t: 0, p: 0, o: 0, v: (*value).to_owned() };
+        let seen = [Seen {
+            name: "c",
+            transactional: (0..2).map(|n| Event::Txn { t: 0, n, a: n + 1, end: TxnEnd::Committed }).collect(),
+            idempotent: vec![Event::Ack { t: 0, p: 0, o: 0, seq: 0 }, Event::Done { t: 0 }],
+            consumer: read.iter().map(record).collect(),
+        }];
+        let held = |values: &[&str]| values.iter().map(|value| ((*value).to_owned(), 1)).collect();
+        let committed: Committed = [held(&WRITTEN), held(secondary)];
+        Judge { seen: &seen, committed: &committed, partitions: 1, is_exact: true }.broken()
+    }
+
+    #[test]
+    fn skipped_repeated_and_reordered_records_are_found() {
+        let [plain, first, second] = WRITTEN;
+        assert!(broken(&[], &[first, plain, second]).is_empty());
+        assert_eq!(broken(&[plain], &WRITTEN), ["c: 1 records written twice"]);
+        assert_eq!(broken(&[], &[first, second]), ["c: 1 committed records not consumed"]);
+        assert_eq!(broken(&[], &[plain, plain, first, second]), ["c: 1 records consumed again"]);
+        assert_eq!(broken(&[], &[plain, second, first]), ["c: 1 records consumed out of order"]);
+    }
+}

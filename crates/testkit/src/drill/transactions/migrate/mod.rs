@@ -1,0 +1,198 @@
+//! The migration drill with transactions: one topic moves there and back under transactional and idempotent producers.
+//!
+//! Judged by what both clusters hold as committed. Every group reads with `read_committed`, and must get exactly that, once and in order.
+
+mod judge;
+mod times;
+
+use std::collections::{BTreeMap, HashSet};
+use std::io::Write;
+use std::thread::sleep;
+use std::time::{Duration, Instant};
+
+use serde::Serialize;
+
+use super::run::{TRANSACTION_TIMEOUT_MS, commits, committed, millis};
+use super::{CLIENTS, Summary, report};
+use crate::clients::{ClientKind, Driver, DriverSpec, Event, Mode, Reset};
+use crate::drill::bench::{Bench, now_ns};
+use crate::drill::pingpong::migrate::{self as proxy, MIGRATED, USAGE};
+use crate::drill::pingpong::{Options, SwitchRecord, idempotent};
+use crate::pointsman::Pointsman;
+use crate::rng::Rng;
+use judge::{Judge, Seen};
+
+/// The option of `drill migrate` that chooses this drill.
+pub const FLAG: &str = "--transactions";
+
+const PARTITIONS: u32 = 12;
+const LIMIT: Duration = Duration::from_secs(180);
+/// A crash comes at most so many milliseconds after the beginning of a migration.
+const CRASH_WITHIN: usize = 300;
+
+/// The clients of one library.
+struct Client {
+    name: &'static str,
+    transactional: Driver,
+    idempotent: Driver,
+    consumer: Driver,
+}
+
+/// What the drill found.
+#[derive(Serialize)]
+struct Found {
+    #[serde(flatten)]
+    summary: Summary,
+    /// Broken promises beyond those of the summary.
+    broken: Vec<String>,
+}
+
+/// Reads the arguments after `drill migrate`.
+pub fn options(args: &[String]) -> Result<Options, String> {
+    let args: Vec<String> = args.iter().filter(|arg| *arg != FLAG).cloned().collect();
+    let defaults = Options { rate: 20, clients: CLIENTS.to_vec(), ..Options::default() };
+    let options = proxy::options_over(defaults, &args)?;
+    match options.clients.iter().find(|kind| !CLIENTS.contains(kind)) {
+        Some(kind) => Err(format!("{} has no transactions here\n{USAGE}", kind.name())),
+        None if options.reset != Reset::default() => Err(format!("{FLAG} excludes --reset\n{USAGE}")),
+        None => Ok(options),
+    }
+}
+
+/// Runs the drill and prints a table. An error says which promises did not hold.
+pub fn run(options: &Options) -> Result<(), String> {
+    let base = crate::drill::Options {
+        clients: options.clients.clone(),
+        binary: options.binary.clone(),
+        ..Default::default()
+    };
+    let bench = Bench::start(&base, "migrate-transactions-", [options.brokers; 2])?;
+    for cluster in [&bench.primary, &bench.secondary] {
+        cluster.create_topic(MIGRATED, PARTITIONS as usize, cluster.size().min(3), &[])?;
+        cluster.wait_in_sync(MIGRATED, LIMIT)?;
+    }
+    let found = play(&bench, options)?;
+    bench.write_line(&found)?;
+    let text = if options.json {
+        serde_json::to_string_pretty(&found).map_err(|e| format!("summary: {e}"))?
+    } else {
+        report::table(&found.summary)
+    };
+    writeln!(std::io::stdout(), "{text}").map_err(|e| format!("standard output: {e}"))?;
+    let broken: Vec<String> = found.summary.verdict().err().into_iter().chain(found.broken).collect();
+    if broken.is_empty() { Ok(()) } else { Err(broken.join("; ")) }
+}
+
+fn play(bench: &Bench, options: &Options) -> Result<Found, String> {
+    let mut pointsman = proxy::start(bench)?;
+    let clients = bench.programs.keys().map(|kind| start(bench, *kind, options));
+    let clients = clients.collect::<Result<Vec<Client>, String>>()?;
+    for client in &clients {
+        client.transactional.wait(LIMIT, |events| commits(events, 0) >= 3)?;
+        client.idempotent.wait(LIMIT, |events| events.iter().any(|e| matches!(e, Event::Ack { .. })))?;
+        client.consumer.wait(LIMIT, |events| distinct_records(events) > 0)?;
+    }
+    let (mut rng, mut switches, mut begun, mut broken) =
+        (Rng::new(options.seed), Vec::new(), Vec::new(), Vec::new());
+    for number in 0..options.switches {
+        let pause = rng.ms(options.pause.0, options.pause.1);
+        sleep(pause);
+        begun.push(now_ns());
+        let crash = options.crash.map(|_| rng.ms(0, CRASH_WITHIN));
+        switches.push(migrate(bench, &mut pointsman, number, (pause, crash)));
+        broken.extend(clients.iter().filter_map(|client| check_lag(bench, client.name).err()));
+    }
+    let ended_at = now_ns();
+    // A producer that does not come back, and a consumer that does not catch up, are results, which the verdict names.
+    for client in &clients {
+        let _ = client.transactional.wait(options.observe, |events| commits(events, ended_at) > 0);
+    }
+    let (mut seen, consumers): (Vec<Seen>, Vec<Driver>) = clients.into_iter().map(stop_producers).unzip();
+    let (committed, hanging) = committed(bench, MIGRATED)?;
+    let count = committed.iter().flatten().map(|(value, _)| value).collect::<HashSet<_>>().len();
+    for (of, consumer) in seen.iter_mut().zip(consumers) {
+        let _ = consumer
+            .wait(options.observe, |events| events.len() >= count && distinct_records(events) >= count);
+        of.consumer = consumer.finish(LIMIT);
+    }
+    broken.extend(times::check(bench, MIGRATED, &mut rng).err());
+    let judge = Judge {
+        seen: &seen,
+        committed: &committed,
+        partitions: PARTITIONS,
+        is_exact: options.crash.is_none(),
+    };
+    broken.extend(judge.broken());
+    if options.goals {
+        broken.extend(judge.long_silences(&begun));
+    }
+    let consumed = seen.iter().map(|of| (of.name.to_owned(), distinct_records(&of.consumer))).collect();
+    let producers = judge.producers(ended_at);
+    Ok(Found { summary: Summary { seed: options.seed, switches, producers, consumed, hanging }, broken })
+}
+
+fn start(bench: &Bench, kind: ClientKind, options: &Options) -> Result<Client, String> {
+    let setting = |key: &str, value: &str| BTreeMap::from([(key.to_owned(), value.to_owned())]);
+    let driver = |mode: Mode, name: &str, rate: u32, settings: BTreeMap<String, String>| {
+        let spec = DriverSpec::new(mode, name, &bench.place.bootstrap(), MIGRATED);
+        let spec = DriverSpec { partitions: PARTITIONS, rate, settings, flush_ms: 15_000, ..spec };
+        Driver::start(&bench.programs[&kind], &spec)
+    };
+    let mut reading = setting("isolation.level", "read_committed");
+    if options.kip_848 && matches!(kind, ClientKind::Java | ClientKind::Librdkafka) {
+        reading.extend(setting("group.protocol", "consumer"));
+    }
+    let (name, rate) = (kind.name(), options.rate);
+    Ok(Client {
+        name,
+        transactional: driver(
+            Mode::Transact,
+            name,
+            rate,
+            setting("transaction.timeout.ms", TRANSACTION_TIMEOUT_MS),
+        )?,
+        idempotent: driver(Mode::Produce, name, rate.saturating_mul(PARTITIONS), idempotent(kind))?,
+        consumer: driver(Mode::Consume, name, rate, reading)?,
+    })
+}
+
+/// `crash`: when Pointsman is killed.
+fn migrate(
+    bench: &Bench,
+    pointsman: &mut Pointsman,
+    number: usize,
+    (pause, crash): (Duration, Option<Duration>),
+) -> SwitchRecord {
+    let to = if number.is_multiple_of(2) { bench.secondary.name() } else { bench.primary.name() };
+    let begun = Instant::now();
+    let failure = match crash {
+        Some(delay) => proxy::with_crash(pointsman, &bench.place, to, delay).err(),
+        None => proxy::command(&bench.place, to).err(),
+    };
+    let took_ms = millis(begun.elapsed());
+    eprintln!("migration {number} to {to}: {took_ms} ms {}", failure.as_deref().unwrap_or(""));
+    SwitchRecord { to: to.to_owned(), pause_ms: millis(pause), took_ms, failure }
+}
+
+/// Fails if a client's group has a negative lag, as tools compute it: the committed offsets first, then the ends.
+fn check_lag(bench: &Bench, client: &str) -> Result<(), String> {
+    let (admin, bootstrap) = (bench.kafka.admin()?, bench.place.bootstrap());
+    let offsets = admin.committed(&bootstrap, MIGRATED, &format!("{MIGRATED}-{client}"))?;
+    for (partition, end) in (0_u32..).zip(admin.end_offsets(&bootstrap, MIGRATED)?) {
+        if let Some(offset) = offsets.get(&partition).filter(|offset| **offset > end) {
+            return Err(format!(
+                "{client}: negative lag in partition {partition}: committed {offset}, end {end}"
+            ));
+        }
+    }
+    Ok(())
+}
+
+fn stop_producers(client: Client) -> (Seen, Driver) {
+    let (transactional, idempotent) = (client.transactional.finish(LIMIT), client.idempotent.finish(LIMIT));
+    (Seen { name: client.name, transactional, idempotent, consumer: Vec::new() }, client.consumer)
+}
+
+fn distinct_records(events: &[Event]) -> usize {
+    judge::records(events).map(|(_, value)| value).collect::<HashSet<_>>().len()
+}
