@@ -528,5 +528,14 @@ pub const PRODUCER_TOPICS: Duration = Duration::from_secs(86_400);
 pub const MIGRATION_STEP: Duration = Duration::from_secs(30);
 /// Migration jobs that a process remembers.
 pub const MIGRATION_JOBS: usize = 20;
+/// Bytes per second that the copy of a compacted topic writes by default. In the 12 hours that Kafka's default of `delete.retention.ms` leaves,
+/// that is 420 GiB.
+pub const MIGRATION_RATE: u64 = 10 << 20;
+/// Bytes that one round of a copy fetches from each broker. The copy has them in memory twice.
+pub const MIGRATION_FETCH: u64 = 2 << 20;
+/// Bytes that one round fetches of each partition, unless its next batch is larger. A crash repeats one round at most.
+pub const MIGRATION_PARTITION_FETCH: u64 = 256 << 10;
+/// Time for a broker to answer one request of a copy. It leaves time for another attempt within [`MIGRATION_STEP`].
+pub const MIGRATION_REQUEST: Duration = Duration::from_secs(15);
 /// Series of `pointsman_group_lag` per virtual cluster: about 100 kB of text.
 pub const LAG_SERIES: usize = 1_000;

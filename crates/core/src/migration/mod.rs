@@ -4,8 +4,10 @@
 //! Nothing here sends a request.
 
 mod commit;
+mod copied;
 
 pub use commit::Committed;
+pub use copied::{Copied, CopyStart};
 
 use crate::{
     limits::EPOCH_MARGIN,
@@ -43,6 +45,9 @@ pub struct Placement {
     pub epoch_shift: i32,
     /// Its present cluster and the former ones that are not retired, each with the topic's id there.
     pub holders: BTreeMap<ClusterId, String>,
+    /// Set: its records were copied at the last migration.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub copied: Option<Copied>,
 }
 
 /// A topic on one cluster, while nobody writes to it.
@@ -106,8 +111,15 @@ impl Placements {
             ));
         }
         let holders = [(source, from.id.simple().to_string())].into();
-        let first =
-            Placement { on: source, before: source, origin: source, moves: 0, epoch_shift: 0, holders };
+        let first = Placement {
+            on: source,
+            before: source,
+            origin: source,
+            moves: 0,
+            epoch_shift: 0,
+            holders,
+            copied: None,
+        };
         let mut placement = self.topics.get(topic).cloned().unwrap_or(first);
         if placement.is_replaced(source, from.id) || placement.is_replaced(target, to.id) {
             return Err(
@@ -137,9 +149,11 @@ impl Placements {
         Ok(())
     }
 
-    /// Lets go of the former clusters of a topic. They must have no records and no newest commit.
+    /// Lets go of the former clusters of a topic. They must have no newest commit, and no records unless those were copied.
     pub fn retire(&mut self, topic: &Arc<str>) {
+        self.serve_copy(topic);
         let Some(placement) = self.topics.get_mut(topic) else { return };
+        placement.copied = None;
         placement.holders.retain(|cluster, _| *cluster == placement.on);
         if placement.origin != placement.on {
             placement.origin = ClusterId::RETIRED;
@@ -169,8 +183,11 @@ impl Placements {
         offsets: &Range<i64>,
     ) -> (i64, i64) {
         let end = self.logs.get(topic, partition).and_then(|log| log.end_on(cluster));
-        let end = end.unwrap_or(0).max(offsets.start).min(offsets.end);
-        ((end - offsets.start).max(0), offsets.end - end)
+        let copied = self.copied(topic);
+        let end = copied.map_or(end.unwrap_or(0), |copied| copied.end(partition));
+        let end = end.max(offsets.start).min(offsets.end);
+        let is_read = copied.is_none_or(|copied| !copied.serves);
+        (if is_read { (end - offsets.start).max(0) } else { 0 }, offsets.end - end)
     }
 }
 

@@ -21,7 +21,7 @@ impl Log {
             .spans()
             .iter()
             .find(|span| span.end == OPEN || start(span.cluster).max(span.real) < span.end);
-        first.map_or(0, |span| span.number(start(span.cluster)))
+        first.map_or(0, |span| self.start_before(span.number(start(span.cluster))))
     }
 
     /// The first number with a record at or after a time. `found` is what a cluster answers for its whole log. Late records are older than

@@ -27,6 +27,7 @@
 mod chain_switch;
 mod clusters;
 mod commit;
+mod copied;
 mod copies;
 mod entry;
 mod list;

@@ -5,6 +5,7 @@ use super::{branch_of, peer_of};
 use crate::{
     Now,
     acl::{Operation, Resource},
+    admission::error::POLICY_VIOLATION,
     cluster::topology::Topology,
     one_log::ClusterId,
     rules::{
@@ -97,7 +98,10 @@ impl Session {
                 let topic = scan.topics[partition.topic].name.as_deref().unwrap_or_default();
                 let is_known =
                     partition.older.is_some() || matches!(scan.asked.get(number), Some(Asked::Known(_)));
-                if !is_known {
+                if api.0 == ApiKey::DELETE_RECORDS && migrated.placements.has_hidden_copy(topic) {
+                    // No offset of the copy is known to be that of a record.
+                    split.refused.entry(POLICY_VIOLATION).or_default().push(number);
+                } else if !is_known {
                     let Some(peers) = peers(&migrated, scan, number, present) else {
                         split.refused.entry(error::NOT_LEADER_OR_FOLLOWER).or_default().push(number);
                         continue;
