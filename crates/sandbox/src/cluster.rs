@@ -278,6 +278,18 @@ impl Cluster {
         })
     }
 
+    /// Compacts all replicas of a topic once, whatever its settings. Nothing else ever does.
+    pub fn compact(&self, topic: &str) {
+        self.shared.change(|world| {
+            let id = world.image.topics.get(topic).map(|topic| topic.id);
+            for ((of, _), log) in world.brokers.iter_mut().flat_map(|broker| &mut broker.logs) {
+                if Some(*of) == id {
+                    log.compact();
+                }
+            }
+        });
+    }
+
     /// The broker that leads a partition, by its index.
     pub fn leader(&self, topic: &str, partition: i32) -> Option<usize> {
         self.shared.lock().image.partition(topic, partition)?.leader

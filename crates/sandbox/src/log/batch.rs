@@ -166,7 +166,7 @@ fn next_record(records: &mut &[u8]) -> Option<(i64, i64)> {
     Some((varint(&mut record)?, varint(&mut record)?))
 }
 
-fn varint(input: &mut &[u8]) -> Option<i64> {
+pub(super) fn varint(input: &mut &[u8]) -> Option<i64> {
     let mut value = 0_u64;
     for shift in (0..64).step_by(7) {
         let (byte, rest) = input.split_first()?;

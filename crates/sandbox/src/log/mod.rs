@@ -4,6 +4,7 @@
 //! has it. The sandbox copies between replicas by calling, not by fetching, but what is copied and what is cut is the same.
 
 mod batch;
+mod compaction;
 mod producers;
 mod transactions;
 
