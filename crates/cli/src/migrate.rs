@@ -92,6 +92,16 @@ fn outcome(job: &Value) -> String {
     }
 }
 
+/// What becomes of a former cluster whose records were copied.
+fn copied(serves_in_s: &Value) -> String {
+    match serves_in_s.as_u64().unwrap_or(0).div_ceil(60) {
+        0 => "is not read any more, because readers get the copy: run `pointsman migrate retire`".into(),
+        minutes => format!(
+            "is still read: readers get the copy after `pointsman migrate retire`, or in {minutes} min"
+        ),
+    }
+}
+
 fn page(status: &Value) -> String {
     let mut lines = Vec::new();
     for topic in list(&status["topics"]) {
@@ -100,9 +110,15 @@ fn page(status: &Value) -> String {
         lines.push(format!("{} is on {}{retired}", text(&topic["topic"]), text(&topic["cluster"])));
         for on in former {
             let left = match (on["records"].as_i64(), on["stray_records"].as_i64()) {
+                (_, Some(stray @ 1..)) if topic["copy_serves_in_s"].is_u64() => {
+                    format!(
+                        "has {stray} newer records: stray ones, or those of `pointsman migrate back --copy`"
+                    )
+                }
                 (_, Some(stray @ 1..)) => {
                     format!("has {stray} stray records, which consumers get only if the topic returns there")
                 }
+                _ if topic["copy_serves_in_s"].is_u64() => copied(&topic["copy_serves_in_s"]),
                 (Some(0), _) => "has no records left: run `pointsman migrate retire`".into(),
                 (Some(records), _) => format!("still has {records} records"),
                 (None, _) => "does not report the topic".into(),

@@ -3,6 +3,7 @@
 use super::{AdminArgs, Command};
 use lexopt::prelude::*;
 use serde_json::json;
+use std::num::NonZeroU64;
 
 /// What `migrate` or `evacuate` asks of the admin API.
 #[derive(Debug, Default, PartialEq, Eq)]
@@ -25,7 +26,8 @@ pub(super) fn parse(parser: &mut lexopt::Parser, command: &str) -> Result<Comman
             Long("force") if !evacuates => order["force"] = true.into(),
             Long("pause") if evacuates => order["pause_s"] = parser.value()?.parse::<u16>()?.into(),
             Long("limit") if evacuates => order["limit"] = parser.value()?.parse::<usize>()?.into(),
-            Long("copy") => return Err("--copy is not supported: compacted topics cannot be migrated".into()),
+            Long("copy") => order["copy"] = true.into(),
+            Long("rate") => order["rate"] = parser.value()?.parse::<NonZeroU64>()?.get().into(),
             Long("json") => args.json = true,
             Long("virtual-cluster") => args.virtual_cluster = parser.value()?.string()?,
             Long(option) if AdminArgs::has(option) => {
@@ -64,10 +66,11 @@ pub(super) fn parse(parser: &mut lexopt::Parser, command: &str) -> Result<Comman
 const HELP_MIGRATE: &str = "\
 Move topics to another chain while clients use them: all of them or none. Producers wait for a
 moment. Consumers read the old cluster to its end, and continue on the new one. `back` returns
-topics to where they came from. `retire` lets go of former clusters that have no records left.
+topics to where they came from. `retire` lets go of former clusters that have no records left,
+or whose records were copied.
 
-Usage: pointsman migrate TOPIC... --to CHAIN [--dry-run] [--create]
-       pointsman migrate back TOPIC... [--dry-run] [--create]
+Usage: pointsman migrate TOPIC... --to CHAIN [--dry-run] [--create] [--copy [--rate BYTES]]
+       pointsman migrate back TOPIC... [--dry-run] [--create] [--copy [--rate BYTES]]
        pointsman migrate retire TOPIC... [--dry-run] [--force]
        pointsman migrate status
        pointsman migrate cancel
@@ -76,6 +79,8 @@ Options:
       --to CHAIN              The chain that gets the topics
       --dry-run               Only check
       --create                Create missing topics, with the same partitions and settings
+      --copy                  Copy the records of compacted topics, or continue such a copy
+      --rate BYTES            Bytes per second of the copy [default: 10485760]
       --force                 Give up the records and committed offsets on former clusters
       --json                  Print the JSON of the admin API
       --virtual-cluster NAME  The virtual cluster [default: main]
@@ -96,11 +101,14 @@ Migrate all topics of a cluster, one after the other in alphabetical order. Topi
 stay, and are named with the reason. The first failure stops it, and so does `migrate cancel`.
 
 Usage: pointsman evacuate CLUSTER --to CHAIN [--dry-run] [--create] [--pause SECONDS] [--limit N]
+                          [--copy [--rate BYTES]]
 
 Options:
       --to CHAIN              The chain that gets the topics
       --dry-run               Only check
       --create                Create missing topics, with the same partitions and settings
+      --copy                  Copy the records of compacted topics, or continue such a copy
+      --rate BYTES            Bytes per second of the copy [default: 10485760]
       --pause SECONDS         Time between two topics [default: 1]
       --limit N               Stop after so many topics
       --json                  Print the JSON of the admin API

@@ -2,6 +2,8 @@
 
 #[path = "migration_transactions.rs"]
 mod transactions;
+#[path = "copy.rs"]
+mod copy;
 
 use super::{
     direct,
@@ -25,9 +27,16 @@ use tokio::{sync::watch, task::block_in_place};
 
 /// `orders` is on the cluster `old`, which is the primary. `new` does not have it.
 async fn ground() -> Ground {
+    ground_with(&[]).await
+}
+
+/// The same, with further settings of `orders`.
+async fn ground_with(settings: &[(&str, &str)]) -> Ground {
     let start = async |name| Cluster::start(ClusterSpec::new(name, 2)).await.expect("a sandbox");
     let (primary, secondary) = (start("old").await, start("new").await);
-    primary.create_topic(TOPIC, PARTITIONS, 2, &[("min.insync.replicas", "1")]).expect("a topic");
+    let mut settings = settings.to_vec();
+    settings.push(("min.insync.replicas", "1"));
+    primary.create_topic(TOPIC, PARTITIONS, 2, &settings).expect("a topic");
     let [old, new] = [&primary, &secondary].map(|cluster| {
         format!(
             "{{ bootstrap_servers: [{}], health: {{ interval: 100ms, timeout: 20s }} }}",
@@ -386,7 +395,6 @@ async fn what_is_not_safe_is_refused_and_an_evacuation_moves_the_rest() {
 
     for (words, code, message) in [
         ("changelog --to new --create", 1, "topic changelog: it is compacted"),
-        ("changelog --to new --copy", 2, "--copy is not supported"),
         ("narrow --to new", 1, "it has 1 partitions on new, expected 2"),
         ("one small --to new --create", 1, "topic small: max.message.bytes is 1000 on the target"),
         ("orders --to new", 1, "new has a topic of this name with records"),

@@ -4,10 +4,12 @@
 //!  preflight ─▶ let transactions end ─▶ hold produces ─▶ wait for those in flight ─▶ read the ends ─▶ store ─▶ release
 //! ```
 //!
-//! Only the store changes anything, and no session sees its result before it has succeeded. So a crash leaves all topics old or all new.
+//! Only the store changes anything for clients, and no session sees its result before it has succeeded. So a crash leaves all topics old or all
+//! new. Compacted topics are copied after the preflight, and their rest after the ends are read.
 
 use super::{
     Run,
+    copy::{Copier, Side},
     job::{Stop, Topics, refuse},
     placements, preflight,
     requests::Requests,
@@ -35,9 +37,31 @@ struct Cut<'a> {
     target: Requests,
     /// By topic: what the target has.
     targets: Vec<Extent>,
+    copier: Copier,
 }
 
-pub(super) async fn attempt(run: &Run, topics: &Topics, to: ChainIndex) -> Result<(), Stop> {
+/// How far an attempt goes.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Goal {
+    Copy,
+    Cut,
+}
+
+/// Retries the copy for as long as it gets further, and the cut for a limited time, because that holds produces.
+pub(super) async fn migrate(run: &Run, topics: &Topics, to: ChainIndex) -> Result<(), Stop> {
+    let mut copies = run.order.copy && !run.order.dry_run;
+    while copies {
+        let before = run.copied_bytes();
+        match run.retry(|| attempt(run, topics, to, Goal::Copy)).await {
+            Ok(()) => copies = false,
+            Err(Stop::Failed(_)) if run.copied_bytes() > before => {}
+            Err(stop) => return Err(stop),
+        }
+    }
+    run.retry(|| attempt(run, topics, to, Goal::Cut)).await
+}
+
+async fn attempt(run: &Run, topics: &Topics, to: ChainIndex, goal: Goal) -> Result<(), Stop> {
     let of = run.virtual_cluster()?;
     let from = source_of(&of, topics)?;
     let (source, target) = (run.requests(&of, from)?, run.requests(&of, to)?);
@@ -48,7 +72,9 @@ pub(super) async fn attempt(run: &Run, topics: &Topics, to: ChainIndex) -> Resul
         _ => format!("moved from {old} to {new}"),
     };
     if from != to {
-        let mut cut = Box::new(Cut { run, of, topics, from, to, source, target, targets: Vec::new() });
+        let copier = Copier::new(&source, &target, &run.all.dialer);
+        let mut cut =
+            Box::new(Cut { run, of, topics, from, to, source, target, targets: Vec::new(), copier });
         // Nothing is created unless all topics can move.
         let is_complete = cut.preflight(true).await?;
         if !run.order.dry_run {
@@ -56,13 +82,24 @@ pub(super) async fn attempt(run: &Run, topics: &Topics, to: ChainIndex) -> Resul
                 cut.preflight(false).await?;
                 return Err(Stop::Failed(format!("topics are being created on {new}")));
             }
-            let result = cut.hold_and_store().await;
+            Box::pin(cut.copy_ahead()).await?;
+            if goal == Goal::Copy {
+                return Ok(());
+            }
+            let result = Box::pin(cut.hold_and_store()).await;
             run.step(MigrationStep::Release).await?;
             result?;
+            Box::pin(cut.copier.clean_up(&mut cut.target)).await;
         }
     }
     topics.iter().for_each(|topic| run.report(topic, &outcome));
     Ok(())
+}
+
+/// Waits until no Fetch could take new records of a former cluster for those of its span.
+async fn await_fetches(run: &Run, to: ChainIndex) -> Result<(), Stop> {
+    let fetched = timeout(limits::SETTLE_WAIT, run.step(MigrationStep::Await(Barrier::Fetches(to)))).await;
+    fetched.map_err(|_| Stop::Failed("a Fetch from before the last migration is still in flight".into()))?
 }
 
 fn source_of(of: &VirtualCluster, topics: &Topics) -> Result<ChainIndex, Stop> {
@@ -96,38 +133,89 @@ impl Cut<'_> {
     async fn check(&mut self, topic: &Arc<str>, validate_only: bool) -> Result<(), Stop> {
         let (from, settings) = preflight::source(&mut self.source, topic).await?;
         let (name, mut trial) = (self.target.cluster.name.clone(), Placements::clone(&placements(&self.of)));
+        let copies = preflight::needs_copy(&settings, trial.copied(topic).is_some(), self.run.order.copy)?;
+        if copies {
+            trial.copy_starts(topic, &from, &name).map_err(Stop::Refused)?;
+        }
         match self.target.extent(topic).await? {
             Some(to) if to.id == from.id => {
                 refuse(format!("{name} is the same Kafka cluster as {}", from.cluster))
             }
             Some(to) => {
-                trial.migrate(topic, &from, &to).map_err(Stop::Refused)?;
+                let tried = match copies {
+                    true => trial.migrate_copied(topic, &from, &to, &[], 0),
+                    false => trial.migrate(topic, &from, &to),
+                };
+                tried.map_err(Stop::Refused)?;
+                Box::pin(self.check_target(topic, (&from, &settings), &to, copies)).await?;
                 self.targets.push(to);
-                if self.target.replicas(topic).await? < self.source.replicas(topic).await? {
-                    return refuse(format!("its replication factor is lower on {name}: raise it there"));
-                }
-                preflight::compare(&settings, &self.target.settings(topic).await?)
+                Ok(())
             }
             None if trial.holds(topic, &name) => {
                 refuse(format!("it was deleted on {name}: run `pointsman migrate retire` first"))
             }
             None if self.run.order.create => {
-                self.target
-                    .create(topic, &mut self.source, preflight::inherited(&settings), validate_only)
-                    .await
+                let inherited = preflight::inherited(&settings, copies);
+                self.target.create(topic, &mut self.source, inherited, validate_only).await
             }
             None => refuse(format!("{name} does not have it: create it there, or add --create")),
         }
     }
 
+    /// Compares a topic that the target has, and plans its copy.
+    async fn check_target(
+        &mut self,
+        topic: &Arc<str>,
+        from: Side<'_>,
+        to: &Extent,
+        copies: bool,
+    ) -> Result<(), Stop> {
+        if self.target.replicas(topic).await? < self.source.replicas(topic).await? {
+            return refuse(format!("its replication factor is lower on {}: raise it there", to.cluster));
+        }
+        let settings = self.target.settings(topic).await?;
+        preflight::compare(from.1, &settings, copies)?;
+        if copies {
+            let placed = placements(&self.of);
+            self.copier.plan(&mut self.target, (topic, &*placed), from, (to, &settings)).await?;
+        }
+        Ok(())
+    }
+
+    async fn copy_ahead(&mut self) -> Result<(), Stop> {
+        if self.copier.is_empty() {
+            return Ok(());
+        }
+        if self.topics.iter().any(|topic| placements(&self.of).copied(topic).is_some()) {
+            let fetched = await_fetches(self.run, self.to).await;
+            self.run.step(MigrationStep::Release).await?;
+            fetched?;
+        }
+        self.copier.catch_up(self.run, &mut self.target).await
+    }
+
+    /// Completes the copies, and checks that both clusters end with them.
+    async fn copy_rest(&mut self, ends: &[Extent]) -> Result<(), Stop> {
+        let sources: Vec<(&Arc<str>, &Extent)> = self.topics.iter().zip(ends).collect();
+        self.copier.finish(self.run, &mut self.target, &sources).await?;
+        for ((topic, from), to) in sources.into_iter().zip(&mut self.targets) {
+            if !self.copier.has(topic) {
+                continue;
+            }
+            for (index, offsets) in (0..).zip(&mut to.partitions) {
+                offsets.end = self.copier.end(topic, index);
+            }
+            if !self.source.ends_with(topic, from).await? || !self.target.ends_with(topic, to).await? {
+                return Err(Stop::Failed("somebody writes to it directly".into()).of(topic));
+            }
+        }
+        Ok(())
+    }
+
     async fn hold_and_store(&mut self) -> Result<(), Stop> {
         let (run, before) = (self.run, placements(&self.of));
         if self.topics.iter().any(|topic| before.topics.contains_key(topic)) {
-            let fetched =
-                timeout(limits::SETTLE_WAIT, run.step(MigrationStep::Await(Barrier::Fetches(self.to)))).await;
-            fetched.map_err(|_| {
-                Stop::Failed("a Fetch from before the last migration is still in flight".into())
-            })??;
+            await_fetches(run, self.to).await?;
         }
         let (begun, held) = (Instant::now(), Held::new(&self.of, self.topics, self.from, run.all.clock));
         let result = async {
@@ -157,8 +245,11 @@ impl Cut<'_> {
                 break ends;
             }
         };
+        Box::pin(self.copy_rest(&ends)).await?;
         for ((topic, from), to) in self.topics.iter().zip(&ends).zip(&self.targets) {
-            placements.migrate(topic, from, to).map_err(|why| Stop::Refused(why).of(topic))?;
+            self.copier
+                .migrate(&mut placements, topic, from, to)
+                .map_err(|why| Stop::Refused(why).of(topic))?;
             // Readers skip what lies before a polled start, and the last poll may have seen a former topic of this name.
             for (cluster, extent) in [(&self.source.cluster, from), (&self.target.cluster, to)] {
                 let each = || (0..).zip(&extent.partitions);
@@ -204,7 +295,8 @@ impl Cut<'_> {
             |_| !new.is_empty(),
             |group, _, positions| {
                 for at in positions.iter().filter(|at| new.contains(&at.topic)) {
-                    target.groups.saw(group, &at.topic, at.partition, name, since, 0);
+                    let unread = self.copier.end(&at.topic, at.partition);
+                    target.groups.saw(group, &at.topic, at.partition, name, since, unread);
                 }
             },
         );

@@ -3,6 +3,7 @@
 use serde::{Deserialize, Serialize};
 use std::{
     collections::{BTreeMap, BTreeSet},
+    num::NonZeroU64,
     sync::Arc,
 };
 
@@ -23,6 +24,11 @@ pub(crate) struct Order {
     /// Creates topics that the target lacks.
     #[serde(default)]
     pub(crate) create: bool,
+    /// Copies the records of compacted topics.
+    #[serde(default)]
+    pub(crate) copy: bool,
+    /// Bytes per second of a copy.
+    pub(crate) rate: Option<NonZeroU64>,
     /// Retires clusters without a look at them.
     #[serde(default)]
     pub(crate) force: bool,
@@ -53,6 +59,8 @@ pub(crate) struct Job {
     pub(crate) topics: BTreeMap<Arc<str>, String>,
     /// The longest time for which produces were held.
     pub(crate) held_ms: u64,
+    /// What it has written of compacted topics, up to their checkpoints.
+    pub(crate) copied_bytes: u64,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
@@ -105,6 +113,8 @@ impl Order {
             ),
             (self.force && self.action != Action::Retire, "`force` is only for retire"),
             (self.create && self.action == Action::Retire, "`create` is not for retire"),
+            (self.copy && self.action == Action::Retire, "`copy` is not for retire"),
+            (self.rate.is_some() && !self.copy, "`rate` is only for `copy`"),
             (
                 (self.pause_s.is_some() || self.limit.is_some()) && !evacuates,
                 "`pause_s` and `limit` are only for evacuate",

@@ -2,6 +2,7 @@
 //!
 //! A command is a job that runs in a task of its own, one at a time. Jobs are not stored: only their results are.
 
+mod copy;
 mod cut;
 mod job;
 mod preflight;
@@ -103,6 +104,7 @@ impl Migrations {
             reason: None,
             topics: BTreeMap::new(),
             held_ms: 0,
+            copied_bytes: 0,
         };
         let cancel = CancellationToken::new();
         jobs.push_front((job.clone(), cancel.clone()));
@@ -147,7 +149,7 @@ impl Run {
             Action::Move => self.named_chain(&of)?,
             Action::Back => self.previous_chain(&of)?,
         };
-        self.retry(|| cut::attempt(self, &self.order.topics, to)).await
+        cut::migrate(self, &self.order.topics, to).await
     }
 
     fn named_chain(&self, of: &VirtualCluster) -> Result<ChainIndex, Stop> {
@@ -197,7 +199,7 @@ impl Run {
             } else {
                 self.pause(if moved == 0 || self.order.dry_run { Duration::ZERO } else { pause }).await?;
                 let one = Topics::from([topic.clone()]);
-                match self.retry(|| cut::attempt(self, &one, to)).await {
+                match cut::migrate(self, &one, to).await {
                     Ok(()) => moved += 1,
                     Err(Stop::Refused(why)) => {
                         refused += 1;
@@ -270,6 +272,10 @@ impl Run {
             job.topics.insert(topic.clone(), outcome.into());
             job.reason = None;
         });
+    }
+
+    fn copied_bytes(&self) -> u64 {
+        self.all.jobs().front().map_or(0, |(job, _)| job.copied_bytes)
     }
 
     fn edit(&self, edit: impl FnOnce(&mut Job)) {

@@ -10,15 +10,14 @@ use pointsman_wire::Struct;
 
 /// Settings that must not be lower on the target. −1 is no limit.
 const AT_LEAST: [&str; 4] = ["min.insync.replicas", "max.message.bytes", "retention.ms", "retention.bytes"];
+/// The same, for topics that are copied.
+const AT_LEAST_COPIED: [&str; 2] = ["delete.retention.ms", "min.compaction.lag.ms"];
 const EQUAL: [&str; 3] = ["unclean.leader.election.enable", "cleanup.policy", "message.timestamp.type"];
 
 /// Checks a topic where it is.
 pub(super) async fn source(requests: &mut Requests, topic: &str) -> Result<(Extent, Settings), Stop> {
     let extent = transactions::supported_extent(requests, topic).await?;
     let settings = requests.settings(topic).await?;
-    if value(&settings, "cleanup.policy").contains("compact") {
-        return refuse("it is compacted, so its old records would have to be copied, which is not supported");
-    }
     if value(&settings, "remote.storage.enable") == "true" {
         return refuse("it has tiered storage, which is not supported");
     }
@@ -38,9 +37,9 @@ pub(super) async fn source(requests: &mut Requests, topic: &str) -> Result<(Exte
 }
 
 /// Fails if the target would refuse or delete records that the source keeps.
-pub(super) fn compare(source: &Settings, target: &Settings) -> Result<(), Stop> {
+pub(super) fn compare(source: &Settings, target: &Settings, copies: bool) -> Result<(), Stop> {
     let limit = |of: &Settings, name: &str| value(of, name).parse::<u64>().unwrap_or(u64::MAX);
-    let lower = AT_LEAST.into_iter().filter(|name| limit(target, name) < limit(source, name));
+    let lower = at_least(copies).filter(|name| limit(target, name) < limit(source, name));
     let other = EQUAL.into_iter().filter(|name| value(target, name) != value(source, name));
     lower.chain(other).next().map_or(Ok(()), |name| {
         refuse(format!(
@@ -52,14 +51,33 @@ pub(super) fn compare(source: &Settings, target: &Settings) -> Result<(), Stop> 
 }
 
 /// The settings for CreateTopics: the topic's own, and those that [`compare`] looks at. Throttles name brokers of the source.
-pub(super) fn inherited(source: &Settings) -> Vec<Struct> {
+pub(super) fn inherited(source: &Settings, copies: bool) -> Vec<Struct> {
     let is_kept = |name: &str, is_own: bool| {
-        (is_own && !name.ends_with("throttled.replicas")) || AT_LEAST.contains(&name) || EQUAL.contains(&name)
+        (is_own && !name.ends_with("throttled.replicas"))
+            || at_least(copies).any(|known| known == name)
+            || EQUAL.contains(&name)
     };
     let kept = source.iter().filter(|(name, (_, is_own))| is_kept(name, *is_own));
     kept.map(|(name, (value, _))| Struct::new().with("Name", &**name).with("Value", &**value)).collect()
 }
 
-fn value<'a>(settings: &'a Settings, name: &str) -> &'a str {
+/// Whether a topic has to be copied. Fails if the order does not allow that, or the copy would differ.
+pub(super) fn needs_copy(source: &Settings, has_copy: bool, may_copy: bool) -> Result<bool, Stop> {
+    if !has_copy && !value(source, "cleanup.policy").contains("compact") {
+        Ok(false)
+    } else if !may_copy {
+        refuse("it is compacted, so its old records have to be copied: add --copy")
+    } else if value(source, "message.timestamp.type") == "LogAppendTime" {
+        refuse("a copy would get new timestamps: set message.timestamp.type to CreateTime until it has moved")
+    } else {
+        Ok(true)
+    }
+}
+
+fn at_least(copies: bool) -> impl Iterator<Item = &'static str> {
+    AT_LEAST.into_iter().chain(AT_LEAST_COPIED.into_iter().filter(move |_| copies))
+}
+
+pub(super) fn value<'a>(settings: &'a Settings, name: &str) -> &'a str {
     settings.get(name).map_or("", |(value, _)| value)
 }

@@ -268,6 +268,18 @@ impl Requests {
         let request = about(topic, partitions).with("GroupId", group).with("GenerationIdOrMemberEpoch", -1);
         self.call(ApiKey::OFFSET_COMMIT, 2..=8, request).await.map(drop)
     }
+
+    /// Deletes what a group has committed of the first `count` partitions of a topic.
+    pub(super) async fn delete_commits(
+        &mut self,
+        group: &str,
+        topic: &str,
+        count: usize,
+    ) -> Result<(), Stop> {
+        let partitions = (0_i32..).take(count).map(|index| Struct::new().with("PartitionIndex", index));
+        let request = about(topic, partitions.collect()).with("GroupId", group);
+        self.call(ApiKey::OFFSET_DELETE, 0..=0, request).await.map(drop)
+    }
 }
 
 fn name(key: ApiKey) -> &'static str {

@@ -2,13 +2,14 @@
 
 use super::{
     Run,
+    copy::checkpoint,
     job::{Stop, refuse},
     placements,
     requests::Requests,
 };
 use crate::handle::MigrationStep;
 use pointsman_core::{
-    migration::{Placement, Placements},
+    migration::{Extent, Placement, Placements},
     one_log::ClusterId,
     snapshot::VirtualCluster,
 };
@@ -54,7 +55,7 @@ struct Retiring<'a> {
 }
 
 impl Retiring<'_> {
-    /// Fails if a former cluster has records. Copies the commits that only former clusters have.
+    /// Fails if a former cluster has records that were not copied. Copies the commits that only former clusters have.
     async fn empty(&self, of: &VirtualCluster) -> Result<(), Stop> {
         let connect = |cluster| match of.migrated().and_then(|all| all.chain_of(cluster)) {
             Some(chain) => self.run.requests(of, chain),
@@ -67,28 +68,25 @@ impl Retiring<'_> {
                 .extent(self.topic)
                 .await?
                 .filter(|found| !self.placement.is_replaced(cluster, found.id));
-            let left: i64 = extent
-                .iter()
-                .flat_map(|found| &found.partitions)
-                .map(|offsets| offsets.end - offsets.start)
-                .sum();
-            if left > 0 {
-                return refuse(format!(
-                    "{} still has {left} records: wait for their retention, or delete them",
-                    requests.cluster.name
-                ));
-            }
+            self.check_rest(&mut requests, &extent.unwrap_or_default()).await?;
             groups.extend(
                 requests
                     .groups()
                     .await?
                     .into_iter()
-                    .filter(|(_, kind)| kind != "share")
+                    .filter(|(group, kind)| kind != "share" && group != checkpoint::GROUP)
                     .map(|(group, _)| group),
             );
             clusters.push((cluster, requests));
         }
-        clusters.push((self.placement.on, connect(self.placement.on)?));
+        let mut present = connect(self.placement.on)?;
+        if self.placement.copied.is_some() {
+            let found = present.extent(self.topic).await?;
+            if found.is_none_or(|found| self.placement.is_replaced(self.placement.on, found.id)) {
+                return refuse(format!("its copy on {} was deleted", present.cluster.name));
+            }
+        }
+        clusters.push((self.placement.on, present));
         for group in groups.iter().filter(|_| !self.run.order.dry_run) {
             self.copy_commits(group, &mut clusters).await.map_err(|stop| match stop {
                 Stop::Refused(why) => Stop::Refused(format!(
@@ -98,6 +96,26 @@ impl Retiring<'_> {
             })?;
         }
         Ok(())
+    }
+
+    /// Fails if the records of a former cluster are still needed.
+    async fn check_rest(&self, requests: &mut Requests, extent: &Extent) -> Result<(), Stop> {
+        let copied = self.placement.copied.as_ref();
+        let rest = |(index, offsets): (i32, &std::ops::Range<i64>)| {
+            (offsets.end - copied.map_or(0, |copied| copied.end(index)).max(offsets.start)).max(0)
+        };
+        let (left, name): (i64, _) =
+            ((0..).zip(&extent.partitions).map(rest).sum(), requests.cluster.name.clone());
+        if left == 0 {
+            Ok(())
+        } else if copied.is_none() {
+            refuse(format!("{name} still has {left} records: wait for their retention, or delete them"))
+        } else if checkpoint::exists(requests, self.topic, self.placement.moves).await? {
+            // They are of a return that was not completed.
+            Ok(())
+        } else {
+            refuse(format!("{name} has {left} stray records that the copy lacks: save them, and add --force"))
+        }
     }
 
     /// `clusters`: the present one is the last.

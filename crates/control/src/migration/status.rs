@@ -1,6 +1,11 @@
 //! Where migrated topics are, and what their former clusters still have, as last polled.
 
-use pointsman_core::{migration::Placement, one_log::ClusterId, snapshot::Migrated};
+use crate::clock::Clock;
+use pointsman_core::{
+    migration::{Copied, Placement},
+    one_log::ClusterId,
+    snapshot::Migrated,
+};
 use serde_json::{Value, json};
 use std::sync::Arc;
 
@@ -11,9 +16,17 @@ pub(super) fn topics(migrated: &Migrated) -> Vec<Value> {
             let (records, stray) = remains(migrated, topic, cluster).unzip();
             json!({ "cluster": all.name(cluster), "records": records, "stray_records": stray })
         });
-        json!({ "topic": topic, "cluster": all.name(placement.on), "moves": placement.moves, "former": former.collect::<Value>() })
+        json!({
+            "topic": topic, "cluster": all.name(placement.on), "moves": placement.moves, "former": former.collect::<Value>(),
+            "copy_serves_in_s": placement.copied.as_ref().map(serves_in_s),
+        })
     };
     all.topics.iter().map(topic).collect()
+}
+
+/// 0 only if it serves.
+fn serves_in_s(copied: &Copied) -> u64 {
+    if copied.serves { 0 } else { (copied.until_ms.saturating_sub(Clock::unix_ms()) / 1_000).max(1) }
 }
 
 /// Records in spans, and behind them. `None`: that is not known.

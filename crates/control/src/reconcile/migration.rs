@@ -1,7 +1,7 @@
 //! The reconcile loop's part in migrations: it publishes barriers, and stores placements before it publishes them.
 
-use super::reconciler::Reconciler;
-use crate::{handle::MigrationStep, state::State};
+use super::{chain::Chain, reconciler::Reconciler, virtual_cluster::VirtualCluster};
+use crate::{clock::Clock, handle::MigrationStep, state::State};
 use pointsman_core::{
     cluster::topology::Topic,
     config::{Config, Positions, Replication, StateConfig, VirtualClusterConfig},
@@ -43,7 +43,7 @@ impl Reconciler {
             MigrationStep::Release => {
                 of.barrier = None;
                 if let Some(next) = of.next_placements.take() {
-                    of.placements = next;
+                    adopt(of, next, &self.chains);
                     of.set_routes(&self.chains);
                     of.watch_order(&self.chains, self.around.clock.now());
                 }
@@ -63,9 +63,19 @@ impl Reconciler {
     }
 
     /// Drops the spans of retired topics that were deleted and created again. Sessions refuse such a topic until then.
+    ///
+    /// Lets copies serve whose time has come. That need not be stored first, because a process that starts does the same.
     pub(super) fn check_migrated_topics(&mut self) {
         let mut has_changed = false;
         for of in self.virtual_clusters.iter_mut().filter(|of| of.next_placements.is_none()) {
+            if let Some(next) = of.placements.with_due_copies(Clock::unix_ms()) {
+                tracing::info!(
+                    virtual_cluster = &*of.config.name,
+                    "readers of a migrated topic now get its copy"
+                );
+                adopt(of, Arc::new(next), &self.chains);
+                has_changed = true;
+            }
             let before = of.placements.clone();
             for (topic, placement) in
                 before.topics.iter().filter(|(_, placement)| placement.holders.len() == 1)
@@ -92,6 +102,30 @@ impl Reconciler {
             conflict(new, &of.config.name, of.next_placements.as_ref().unwrap_or(&of.placements))
         })
         .collect()
+    }
+}
+
+/// Takes new placements. Where a copy begins to serve, the lag of groups no longer counts what the former cluster has.
+fn adopt(of: &mut VirtualCluster, next: Arc<Placements>, chains: &[Chain]) {
+    let before = std::mem::replace(&mut of.placements, next);
+    for (topic, placement) in &before.topics {
+        if !before.has_hidden_copy(topic) || of.placements.has_hidden_copy(topic) {
+            continue;
+        }
+        let former = before.name(placement.before);
+        for chain in
+            chains.iter().filter(|chain| chain.is_of(&of.config.name) && chain.clusters.contains(&former))
+        {
+            let groups = &chain.handover.groups;
+            groups.visit(
+                |_| true,
+                |group, _, positions| {
+                    for at in positions.iter().filter(|at| at.topic == *topic) {
+                        groups.forget_partition(group, topic, at.partition);
+                    }
+                },
+            );
+        }
     }
 }
 

@@ -3,6 +3,7 @@
 use super::{Surroundings, chain::Chain};
 use crate::{
     acls,
+    clock::Clock,
     cluster_id::cluster_id,
     realm,
     state::{State, VirtualClusterState},
@@ -75,6 +76,7 @@ impl VirtualCluster {
         });
         let sasl = config.security.sasl.as_ref();
         let rules = config.security.authorization.rules();
+        let placements = stored.map(|s| s.migrated.clone()).unwrap_or_default();
         Self {
             cluster_id: cluster_id(name),
             topics: StoredTopics::of(&topic_ids, now),
@@ -84,7 +86,8 @@ impl VirtualCluster {
             acls: rules.map(|rules| acls::watch(name.clone(), rules, audit, *clock, tasks)),
             routes: None,
             mesh: Arc::default(),
-            placements: stored.map(|s| s.migrated.clone()).unwrap_or_default(),
+            // Readers may have offsets of a copy that began to serve just before a crash.
+            placements: placements.with_due_copies(Clock::unix_ms()).map_or(placements, Arc::new),
             next_placements: None,
             barrier: None,
             config,
