@@ -1,5 +1,7 @@
 //! The binary between real clients and real Apache Kafka. Skipped, and counted, where there is no Java.
 
+#[path = "real_kafka/copy.rs"]
+mod copy;
 mod support;
 
 use pointsman_testkit::{
