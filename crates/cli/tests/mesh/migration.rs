@@ -1,9 +1,9 @@
 //! `pointsman migrate` and `evacuate` on the sandbox. `cargo xtask drill migrate` has real clients.
 
-#[path = "migration_transactions.rs"]
-mod transactions;
 #[path = "copy.rs"]
 mod copy;
+#[path = "migration_transactions.rs"]
+mod transactions;
 
 use super::{
     direct,
