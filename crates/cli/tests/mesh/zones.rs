@@ -171,7 +171,7 @@ async fn a_reload_changes_the_host_of_a_zone_but_gives_no_client_other_logs() {
     let rerouted = stage.reload("us: [us1]", "us: [eu1]");
     let renamed = stage.reload("first.invalid", "second.invalid");
 
-    assert!(moved.contains("clients in 127.0.0.2/32 would use the logs of another zone"), "{moved}");
+    assert!(moved.contains("clients in 127.0.0.2/32 would lose the logs of their zone"), "{moved}");
     assert!(rerouted.contains("clicks would move from chain main/us1 to main,"), "{rerouted}");
     assert!(renamed.contains("changed zones"), "{renamed}");
     let adopted =

@@ -1,5 +1,5 @@
 //! Topics that a new configuration would give to another chain. Their records and offsets would stay behind, so a reload refuses that.
-//! It also refuses to give clients the logs of another zone.
+//! It also refuses to take the logs of their zone from clients.
 
 use super::{reconciler::Reconciler, virtual_cluster::VirtualCluster};
 use crate::chain_id::ChainId;
@@ -86,7 +86,7 @@ impl Reconciler {
 fn moved_clients(old: &VirtualClusterConfig, new: &VirtualClusterConfig) -> Option<String> {
     let clients = old.moved_clients(new)?;
     Some(format!(
-        "virtual cluster {}: zones: {clients} would use the logs of another zone, where their offsets are wrong (stop their consumers \
+        "virtual cluster {}: zones: {clients} would lose the logs of their zone, and their offsets fit no other (stop their consumers \
          first): needs a restart",
         new.name
     ))

@@ -54,7 +54,8 @@ impl VirtualClusterConfig {
         routes.zoned = Some(Arc::new(Zoned { zones, chains }));
     }
 
-    /// The clients to which `new` may give the logs of another zone. Their consumers would go on there at the offsets of the former log.
+    /// The clients from which `new` takes the logs of their zone. Their consumers would keep their offsets, and use them in the logs that
+    /// this reload or a later one gives them.
     pub fn moved_clients(&self, new: &Self) -> Option<String> {
         if !self.has_zone_chains() || !new.has_zone_chains() {
             return None;
@@ -64,12 +65,15 @@ impl VirtualClusterConfig {
         }
         let (before, after) = (&self.traffic.zones, &new.traffic.zones);
         before.networks().chain(after.networks()).find_map(|(_, network)| {
-            let (from, to) =
-                (before.name(before.of_network(network)?), after.name(after.of_network(network)?));
-            let have_logs =
-                [self.chains_in(from), new.chains_in(to)].iter().all(|of| of.iter().any(Option::is_some));
-            (have_logs && new.chains_in(from) != new.chains_in(to)).then(|| format!("clients in {network}"))
+            let from = before.name(before.of_network(network)?);
+            let to = after.of_network(network).map(|zone| after.name(zone));
+            let stays = new.has_logs(from) && to.is_some_and(|to| new.chains_in(from) == new.chains_in(to));
+            (self.has_logs(from) && !stays).then(|| format!("clients in {network}"))
         })
+    }
+
+    fn has_logs(&self, zone: &str) -> bool {
+        self.routes.iter().any(|route| route.chain_in(zone).is_some())
     }
 
     fn client_id_rules(&self) -> impl Iterator<Item = (&TopicPattern, &Arc<str>)> {

@@ -122,14 +122,19 @@ fn chains_that_would_mix_logs_or_have_no_clients_are_refused() {
 }
 
 #[test]
-fn a_change_moves_clients_if_they_had_the_logs_of_another_zone() {
+fn a_change_moves_clients_if_it_takes_the_logs_of_their_zone() {
     let before = valid(REGIONS);
     for (from, to, moved) in [
         ("[10.2.0.0/16]", "[10.2.0.0/16, 10.1.7.0/24]", Some("clients in 10.1.7.0/24")),
         ("client_ids: 'eu.*'", "client_ids: 'e*'", Some("clients that the changed `client_ids` match")),
+        // To no zone, to a zone without logs, or a zone loses its chain: a second reload could give them any logs.
+        ("[10.2.0.0/16]", "[10.2.0.0/17]", Some("clients in 10.2.0.0/16")),
+        ("[10.4.0.0/16]", "[10.4.0.0/16, 10.2.7.0/24]", Some("clients in 10.2.7.0/24")),
+        ("paris: [eu1, eu2], ", "", Some("clients in 10.3.0.0/16")),
         // The same logs, none before, or a wider network that takes nobody from a smaller one.
         ("[10.3.0.0/16]", "[10.3.0.0/16, 10.1.7.0/24]", None),
         ("[10.2.0.0/16]", "[10.2.0.0/16, 10.4.7.0/24, 10.0.0.0/8]", None),
+        (", office: [10.4.0.0/16]", "", None),
         ("groups: 'us.*'", "groups: ['us.*', more]", None),
     ] {
         assert_eq!(before.moved_clients(&valid(&REGIONS.replace(from, to))).as_deref(), moved, "{to}");
