@@ -304,7 +304,7 @@ impl Login {
                     .naming(name, &realm.users),
                 Err(refusal) => Outcome::Refused(refusal),
             },
-            State::Begun(Mechanism::OAuthBearer) => token(realm, message, host, now),
+            State::Begun(Mechanism::OAuthBearer) => token(realm, message, now),
             State::Begun(mechanism) => {
                 let hash = if mechanism == Mechanism::ScramSha256 { Hash::Sha256 } else { Hash::Sha512 };
                 match challenge(message, &realm.nonce(), |name| realm.credential(hash, name)) {
@@ -348,10 +348,8 @@ fn forwarded(mechanism: Mechanism, message: &[u8]) -> Result<Outcome, Refusal> {
     })
 }
 
-fn token(realm: &Realm, message: &[u8], host: IpAddr, now: Now) -> Outcome {
-    if realm.wrong.is_stopped(host, now) {
-        return Outcome::Refused(Refusal::TooOften);
-    }
+/// Not limited by address: nobody can guess a signature, so a limit would only lock out the other clients of that address.
+fn token(realm: &Realm, message: &[u8], now: Now) -> Outcome {
     let mechanism = Mechanism::OAuthBearer;
     let token = match oauthbearer::read(message) {
         Ok((token, _)) => token,
@@ -365,11 +363,8 @@ fn token(realm: &Realm, message: &[u8], host: IpAddr, now: Now) -> Outcome {
             Outcome::Done(identity, Vec::new())
         }
         Err(TokenFault::UnknownKey) => Outcome::UnknownKey(Login(State::Begun(mechanism))),
-        Err(fault) => {
-            realm.wrong.allow(host, now);
-            // RFC 7628 refuses with a message that the client answers.
-            Outcome::Challenge(Login(State::TokenRefused(fault)), oauthbearer::REFUSED.to_vec())
-        }
+        // RFC 7628 refuses with a message that the client answers.
+        Err(fault) => Outcome::Challenge(Login(State::TokenRefused(fault)), oauthbearer::REFUSED.to_vec()),
     }
 }
 

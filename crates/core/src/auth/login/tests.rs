@@ -137,13 +137,21 @@ fn a_refused_token_ends_after_the_clients_answer() {
 }
 
 #[test]
-fn refused_tokens_count_towards_the_limit_of_their_address() {
+fn refused_tokens_lock_nobody_out() {
     let realm = realm();
     let message = oauthbearer::message(&Secret::new("no.token.really".into()), &Vec::new());
-    let show = |host| realm.begin("OAUTHBEARER").expect("offered").next(&realm, &message, host, Now::ZERO);
-    assert!((0..limits::WRONG_LOGINS).all(|_| matches!(show(HOST), Outcome::Challenge(..))));
-    assert!(matches!(show(HOST), Outcome::Refused(Refusal::TooOften)));
-    assert!(matches!(show(IpAddr::from([10, 0, 0, 1])), Outcome::Challenge(..)));
+    let show = || realm.begin("OAUTHBEARER").expect("offered").next(&realm, &message, HOST, Now::ZERO);
+    assert!((0..=limits::WRONG_LOGINS).all(|_| matches!(show(), Outcome::Challenge(..))));
+    assert!(talk(&realm, &password(Mechanism::Plain, "alice", "wonderland")).is_ok());
+}
+
+#[test]
+fn tokens_are_checked_while_their_address_is_stopped_for_wrong_passwords() {
+    let realm = realm();
+    while realm.wrong.allow(HOST, Now::ZERO) {}
+    let message = oauthbearer::message(&Secret::new("no.token.really".into()), &Vec::new());
+    let outcome = realm.begin("OAUTHBEARER").expect("offered").next(&realm, &message, HOST, Now::ZERO);
+    assert!(matches!(outcome, Outcome::Challenge(..)), "{outcome:?}");
 }
 
 #[test]
