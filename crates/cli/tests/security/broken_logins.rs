@@ -16,6 +16,7 @@ use pointsman_wire::{Struct, encode_request};
 use std::time::Duration;
 use tokio::task::block_in_place;
 
+const UNSUPPORTED_SASL_MECHANISM: i16 = 33;
 const ILLEGAL_SASL_STATE: i16 = 34;
 const SASL_AUTHENTICATION_FAILED: i16 = 58;
 
@@ -131,6 +132,27 @@ async fn broken_tokens_are_refused_logged_and_counted() {
             assert_refused(proxy, "OAUTHBEARER", &[frame(message.as_bytes()), frame(b"\x01")]);
         }
         until_counted(proxy, 4, 4);
+    })
+    .await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn unsupported_mechanisms_are_refused_logged_and_counted() {
+    with_process(|proxy| {
+        for (mechanism, logged) in [
+            ("SCRAM-SHA-512", "got SCRAM-SHA-512"),
+            ("GSSAPI", "got GSSAPI"),
+            ("planted", "got an unknown one"),
+        ] {
+            let mut client = client(proxy, None);
+            let answer = client.call(17, 1, &Struct::new().with("Mechanism", mechanism)).expect("an answer");
+            assert_eq!(answer.i16("ErrorCode"), UNSUPPORTED_SASL_MECHANISM);
+            assert_eq!(answer.array("Mechanisms").len(), 3);
+            client.offered().expect_err("the connection is closed");
+            proxy.until_logged(&["expected the SASL mechanism", logged]);
+        }
+        until_counted(proxy, 3, 3);
+        assert!(!proxy.log().contains("planted"), "{}", proxy.log());
     })
     .await;
 }

@@ -9,7 +9,7 @@
 use crate::{
     Now,
     auth::{
-        Refusal,
+        Mechanism, Refusal,
         client::{Credentials, OnBehalf},
         jwt::TokenFault,
         login::{Identity, Login, Outcome, Realm},
@@ -213,10 +213,17 @@ impl Session {
         let wanted = self.exchange_of(id).and_then(|exchange| exchange.decode(frame));
         let mechanism = wanted.as_ref().map_or("", |request| request.str("Mechanism"));
         self.client.authentication.login = realm.begin(mechanism);
-        let code = if self.client.authentication.login.is_some() { 0 } else { UNSUPPORTED_MECHANISM };
+        let is_offered = self.client.authentication.login.is_some();
+        let code = if is_offered { 0 } else { UNSUPPORTED_MECHANISM };
         let names = realm.mechanisms.iter().map(|m| Value::from(m.name())).collect();
         let answer = Struct::new().with("ErrorCode", code).with("Mechanisms", Value::Array(names));
         self.answer(id, &answer, out);
+        if !is_offered {
+            // As a broker does, it ends the connection.
+            let why = unsupported(mechanism, &realm);
+            self.note_failed_login(None, &why);
+            self.turn_away(&why, out);
+        }
     }
 
     /// Takes a message of the conversation.
@@ -376,6 +383,14 @@ impl Session {
         let refused = self.client.authentication.refused_token();
         refused.map_or(reported, |fault| not_authenticated(&fault.to_string()))
     }
+}
+
+/// Why a mechanism is refused. Only well-known names are repeated, because the client chooses the text.
+fn unsupported(mechanism: &str, realm: &Realm) -> String {
+    let is_known = Mechanism::named(mechanism).is_some() || mechanism == "GSSAPI";
+    let got = if is_known { mechanism } else { "an unknown one" };
+    let offered: Vec<_> = realm.mechanisms.iter().map(|m| m.name()).collect();
+    format!("expected the SASL mechanism {}, got {got}", offered.join(" or "))
 }
 
 fn not_authenticated(why: &str) -> Close {
