@@ -15,7 +15,7 @@ use std::{
 /// The events of one virtual cluster. Each kind has its own queue, so that a flood of one kind hides no other.
 #[derive(Debug, Default)]
 pub struct Events {
-    /// Logins that failed.
+    /// Logins that failed, and client certificates that were refused.
     pub failed_logins: Queue<Refused, { limits::AUDIT_CLIENT_REFUSALS }>,
     /// Rights that clients lacked.
     pub denials: Queue<Refused, { limits::AUDIT_CLIENT_REFUSALS }>,

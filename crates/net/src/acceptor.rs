@@ -19,6 +19,7 @@ use crate::{
     workers::{WorkerPool, WorkerSlot},
 };
 use pointsman_core::{
+    audit::Refused,
     clients::Who,
     closed::Visitor,
     config::{ListenerTls, SniNames},
@@ -242,6 +243,7 @@ impl Acceptor {
         if let Some(fault) = files.fault() {
             warn!(virtual_cluster = %self.shared.name, "the former certificate stays: {fault}");
         }
+        let peer = client.peer;
         let shaking = async {
             let (name, head) = hello::read(&mut stream).await?;
             if let Some((names, name)) = files.rules().names.as_ref().zip(name) {
@@ -253,16 +255,29 @@ impl Acceptor {
                     }
                 }
             }
-            tls::accept(stream, config, &head).await.map_err(|error| failed(error.to_string()))
+            tls::accept(stream, config, &head).await.map_err(|error| {
+                if let Some(why) = error.certificate_refusal() {
+                    self.audit_certificate(peer, why);
+                }
+                failed(error.to_string())
+            })
         };
         let late = |_| failed(format!("no TLS handshake within {:?}", limits::LOGIN_WAIT));
         let stream = timeout(limits::LOGIN_WAIT, shaking).await.map_err(late)??;
         let certificate = stream.peer_certificates().and_then(<[_]>::first);
         if let Some((rules, certificate)) = files.rules().principal.as_ref().zip(certificate) {
             let nobody = |detail| Close { reason: CloseReason::NotAuthenticated, detail };
-            client.certified = Some(tls::principal(certificate, rules).map_err(nobody)?);
+            let principal =
+                tls::principal(certificate, rules).inspect_err(|why| self.audit_certificate(peer, why));
+            client.certified = Some(principal.map_err(nobody)?);
         }
         Ok(stream.into())
+    }
+
+    /// Notes a refused client certificate for the audit log.
+    fn audit_certificate(&self, peer: SocketAddr, why: &str) {
+        let refused = || Refused { principal: None, host: peer.ip(), why: why.to_owned() };
+        self.shared.metrics.audit.failed_logins.note(refused);
     }
 
     /// The slot with this server name. `Some(None)`: the bootstrap name, which stands for all slots. `None`: no slot

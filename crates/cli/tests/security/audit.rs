@@ -9,7 +9,10 @@ use crate::{
     },
 };
 use bytes::Bytes;
-use pointsman_sandbox::{Cluster, ClusterSpec};
+use pointsman_sandbox::{
+    Cluster, ClusterSpec,
+    client::{ClientConfig, Tls, connection::Connection},
+};
 use pointsman_testkit::kafka::free_ports;
 use pointsman_wire::Struct;
 use serde_json::{Value, json};
@@ -18,6 +21,11 @@ use tokio::task::block_in_place;
 
 /// A process with an audit log. Its user `billing` has no rights.
 fn start(files: &Scratch, bootstrap: &str) -> Proxy {
+    start_with(files, bootstrap, "")
+}
+
+/// `more`: another key of the virtual cluster.
+fn start_with(files: &Scratch, bootstrap: &str, more: &str) -> Proxy {
     pointsman(files, &["users", "add", "billing", "-f", "users.scram"], PASSWORD);
     fs::write(files.0.join("acls.yaml"), "[]\n").expect("a writable file");
     let (port, dir) = (free_ports(1).expect("a port")[0], files.0.display());
@@ -31,6 +39,7 @@ virtual_clusters:
     chain: [primary]
     sasl: {{ mechanisms: [PLAIN], users_file: {dir}/users.scram }}
     authorization: {{ acls_file: {dir}/acls.yaml }}
+    {more}
 "
         )
     });
@@ -92,4 +101,24 @@ async fn denials_are_audited() {
     let denied = json!({ "user": "User:billing", "from": "127.0.0.1", "request": "request to virtual cluster main",
                          "status": 403, "error": "no right to DESCRIBE on TOPIC orders", "count": 1 });
     until_audited(&proxy, &files, &denied);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_client_without_the_required_certificate_is_audited() {
+    let cluster = Cluster::start(ClusterSpec::new("primary", 1)).await.expect("a cluster");
+    let files = Scratch::new();
+    pointsman(&files, &["certs", "--broker", "127.0.0.1", "--proxy", "localhost", "--out", "."], "");
+    let dir = files.0.display();
+    let tls = format!(
+        "tls: {{ cert_file: {dir}/127.0.0.1.pem, key_file: {dir}/127.0.0.1.key, client_ca_file: {dir}/ca.pem }}"
+    );
+    let proxy = block_in_place(|| start_with(&files, &cluster.bootstrap(), &tls));
+    let ca = fs::read_to_string(files.0.join("ca.pem")).expect("a CA");
+    let config = ClientConfig::new([proxy.bootstrap()]).tls(Some(Tls::trusting(&ca).expect("a CA")));
+
+    assert!(Connection::open(&proxy.bootstrap(), &config).await.is_err());
+
+    let expected = json!({ "user": null, "from": "127.0.0.1", "request": "login to virtual cluster main",
+                           "status": 401, "error": "no certificate", "count": 1 });
+    until_audited(&proxy, &files, &expected);
 }

@@ -261,3 +261,26 @@ async fn an_optional_certificate_of_a_foreign_ca_is_refused() {
         assert!(refused.contains("certificate"), "{version:?}: {refused}");
     }
 }
+
+#[tokio::test]
+async fn a_refused_certificate_has_a_short_reason() {
+    let authority = Authority::new("short-reasons");
+    authority.revoke(&[7]);
+    let mut params = CertificateParams::default();
+    params.not_after = date_time_ymd(2020, 1, 1);
+    let (certificate, key) = authority.issue(&params);
+    let key = PrivateKeyDer::try_from(key.serialize_der()).expect("a key");
+    let expired = authority.trusting(&TLS13).with_client_auth_cert(vec![certificate.der().clone()], key);
+    let listener = authority.listener();
+    for (client, expected) in [
+        (Arc::new(authority.trusting(&TLS13).with_no_client_auth()), "no certificate"),
+        (Arc::new(expired.expect("a pair")), "expired certificate"),
+        (authority.client(7), "revoked certificate"),
+    ] {
+        let sides = <[_; 2]>::from(connected(&listener, &client).await);
+        let reasons: Vec<_> =
+            sides.iter().filter_map(|side| side.as_ref().err()?.certificate_refusal()).collect();
+        assert_eq!(reasons, [expected]);
+    }
+    assert_eq!(HandshakeError::NotTls.certificate_refusal(), None);
+}

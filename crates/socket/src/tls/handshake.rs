@@ -27,6 +27,27 @@ pub enum HandshakeError {
     Tls(rustls::Error),
 }
 
+impl HandshakeError {
+    /// Why this side refused the peer's certificate; `None`: the handshake failed for another reason. Unlike the full
+    /// message the text contains no time, so repeated refusals are equal.
+    pub fn certificate_refusal(&self) -> Option<&'static str> {
+        let error = match self {
+            Self::Tls(Error::NoCertificatesPresented) => return Some("no certificate"),
+            Self::Tls(Error::InvalidCertificate(error)) => error,
+            _ => return None,
+        };
+        Some(match error {
+            CertificateError::Expired | CertificateError::ExpiredContext { .. } => "expired certificate",
+            CertificateError::NotValidYet | CertificateError::NotValidYetContext { .. } => {
+                "certificate is not valid yet"
+            }
+            CertificateError::Revoked => "revoked certificate",
+            CertificateError::UnknownIssuer => "certificate of an unknown CA",
+            _ => "invalid certificate",
+        })
+    }
+}
+
 impl fmt::Display for HandshakeError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
