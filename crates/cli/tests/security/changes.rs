@@ -115,6 +115,26 @@ async fn log_in_again(connection: &Connection) -> Result<(), String> {
     Ok(())
 }
 
+/// Clients that connect right after a failed login begin on the login thread, and take their TLS session to a worker.
+#[tokio::test(flavor = "multi_thread")]
+async fn clients_that_log_in_while_other_logins_fail_work_afterwards() {
+    let stage = Stage::start("").await;
+    let wrong = Login { mechanism: "PLAIN", user: "nobody".to_owned(), password: "guess".to_owned() };
+    let wrong = client(&stage, &stage.files).login(Some(wrong));
+    let mut open = Vec::new();
+    for _ in 0..10 {
+        assert!(Connection::open(&stage.inner.bootstrap(), &wrong).await.is_err());
+        for _ in 0..3 {
+            open.push(connect(&stage, &stage.files).await.expect("a login"));
+        }
+    }
+    for connection in &open {
+        assert!(!ask(connection).await.expect("an answer").array("Brokers").is_empty());
+        log_in_again(connection).await.expect("a new login");
+        ask(connection).await.expect("an answer after it");
+    }
+}
+
 #[tokio::test(flavor = "multi_thread")]
 async fn who_guesses_passwords_gets_nowhere_and_stops_no_other_user() {
     let files = Scratch::new();
