@@ -28,11 +28,12 @@ pub fn read_listing(text: &str) -> Result<Vec<Entry>, ListingFault> {
     for (number, line) in text.lines().enumerate() {
         let fault = |expected| ListingFault { line: number + 1, expected };
         let line = line.trim();
-        if let Some(from) = line.find("ResourcePattern(") {
-            about = Some(resource(&line[from..]).ok_or(fault(PATTERN))?);
-        } else if line.starts_with('(') {
+        // Rules first: a principal may contain the words of a heading.
+        if line.starts_with('(') {
             let (resource, name, pattern) = about.clone().ok_or(fault(PATTERN))?;
             entries.push(entry(line, resource, name, pattern).ok_or(fault(ENTRY))?);
+        } else if let Some(from) = line.find("ResourcePattern(") {
+            about = Some(resource(&line[from..]).ok_or(fault(PATTERN))?);
         } else if !line.is_empty() {
             return Err(fault(if about.is_some() { ENTRY } else { PATTERN }));
         }
