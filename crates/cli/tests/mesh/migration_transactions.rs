@@ -369,3 +369,18 @@ async fn after_kill_9_a_producer_with_an_id_of_the_new_cluster_commits_there() {
         assert_eq!(read_committed(&ground), ["before", "open"]);
     }
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn after_kill_9_an_earlier_commit_on_another_chain_confirms_nothing_without_a_migration_either() {
+    for (version, code) in VERSIONS.into_iter().zip([PRODUCER_FENCED, INVALID_TXN_STATE]) {
+        let mut ground = ground().await;
+        ground.secondary.create_topic("new-output", 1, 2, &[]).expect("a topic");
+        let mut writer = Writer::start(&ground, "app", version);
+        writer.transact("before", true);
+        assert_eq!(writer.send("new-output", "interrupted"), 0);
+
+        kill_9(&mut ground);
+
+        assert_eq!(writer.end(true), code);
+    }
+}

@@ -1,5 +1,7 @@
 //! Transactions are one chain's, whichever it is.
 
+mod outcomes;
+
 use super::{SLOTS, clusters, routes};
 use crate::{
     bodies::{code, errors, good, produce},
