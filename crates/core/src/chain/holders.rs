@@ -69,6 +69,8 @@ struct Holder {
     timeout: Duration,
     seen: Now,
     open: Option<Open>,
+    /// The term in which the last transaction of this epoch has ended.
+    ended_in: Option<i64>,
     /// In a mesh: a topic of the open transaction, for the log.
     topic: Option<Arc<str>>,
     /// In a mesh: the client has begun a transaction without naming a topic, and no coordinator has confirmed it yet.
@@ -129,6 +131,7 @@ impl Holders {
             if holder.epoch != producer.epoch {
                 // A new epoch has no transaction yet, and its sequence numbers begin at 0.
                 (holder.open, holder.topic, holder.deferred, holder.moved_to) = (None, None, false, None);
+                holder.ended_in = None;
                 freed = holder.set_renewal(Renewal::None);
             }
             (holder.epoch, holder.timeout, holder.seen) = (producer.epoch, timeout, now);
@@ -140,10 +143,22 @@ impl Holders {
         table.make_room(name.len(), now);
         let name: Arc<str> = name.into();
         table.names.insert(name.clone(), producer.id);
-        let (open, renewal, begun) = (None, Renewal::None, HashMap::new());
+        let (open, ended_in, renewal, begun) = (None, None, Renewal::None, HashMap::new());
         let (epoch, topic, deferred, moved_to, seen) = (producer.epoch, None, false, None, now);
-        let holder =
-            Holder { name, epoch, timeout, seen, open, topic, deferred, renewal, begun, usage, moved_to };
+        let holder = Holder {
+            name,
+            epoch,
+            timeout,
+            seen,
+            open,
+            ended_in,
+            topic,
+            deferred,
+            renewal,
+            begun,
+            usage,
+            moved_to,
+        };
         table.bytes += holder.bytes();
         table.producers.insert(producer.id, holder);
     }
@@ -201,6 +216,7 @@ impl Holders {
     /// The transaction of this producer has ended.
     pub fn ended(&self, producer: i64) {
         if let Some(holder) = self.table().producers.get_mut(&producer) {
+            holder.ended_in = holder.open.map(|open| open.term).or(holder.ended_in);
             (holder.open, holder.topic, holder.deferred) = (None, None, false);
         }
     }
@@ -254,6 +270,11 @@ impl Holders {
     /// The term of the cluster that has the open transaction of a producer.
     pub fn open_in(&self, producer: i64) -> Option<i64> {
         self.table().producers.get(&producer)?.open.map(|open| open.term)
+    }
+
+    /// The term of the cluster that had the last transaction of a producer.
+    pub(crate) fn ended_in(&self, producer: i64) -> Option<i64> {
+        self.table().producers.get(&producer)?.ended_in
     }
 
     /// Begins a transaction that no cluster has yet. Returns false if one is open, or may be open without this table knowing it.

@@ -54,8 +54,10 @@ pub(super) fn begin(asked: &Asked, request: Struct) -> Next {
         ApiKey::ADD_OFFSETS_TO_TXN if holders.defer(producer) => Next::Answer(Struct::new()),
         ApiKey::TXN_OFFSET_COMMIT => commit_offsets(asked, request),
         _ => {
-            let open = open_on(asked, producer.id);
-            let chain = open.unwrap_or_else(|| of_producer(asked, request.opt_str("TransactionalId")));
+            // Only the coordinator that has ended a transaction can answer a retry.
+            let ended = holders.ended_in(producer.id).filter(|_| asked.key == ApiKey::END_TXN);
+            let known = open_on(asked, producer.id).or_else(|| existing(asked, ended?));
+            let chain = known.unwrap_or_else(|| of_producer(asked, request.opt_str("TransactionalId")));
             let aborts = asked.key == ApiKey::END_TXN && !request.bool("Committed");
             if aborts && holders.is_deferred(producer) {
                 abort_deferred(asked, chain, request)
