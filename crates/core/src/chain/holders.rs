@@ -353,6 +353,10 @@ impl Holders {
         self.table().is_shared = true;
     }
 
+    pub(crate) fn is_shared(&self) -> bool {
+        self.table().is_shared
+    }
+
     /// Whether transactions may begin.
     pub fn hold(&self, held: bool) {
         self.table().held = held;

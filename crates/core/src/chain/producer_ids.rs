@@ -94,6 +94,11 @@ impl ProducerIds {
         self.term
     }
 
+    /// Whether the chain has never switched.
+    pub(crate) fn is_first_term(&self) -> bool {
+        self.term.trailing_zeros() >= TERM_BITS
+    }
+
     /// The term in which a client got this id.
     pub(crate) fn term_of(id: i64) -> Option<i64> {
         born(id).map(|birth| birth.term)
