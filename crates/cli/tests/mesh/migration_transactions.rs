@@ -1,7 +1,8 @@
 //! Migrations of topics with transactional producers, in both transaction versions (KIP-890).
 
 use super::{
-    Ground, Raw, TOPIC, back, committed, expect, ground, offset_at, run, shows, spawn, there, until,
+    Ground, Raw, TOPIC, back, committed, expect, ground, ground_with, offset_at, run, shows, spawn, there,
+    until,
 };
 use bytes::Bytes;
 use pointsman_sandbox::client::batch::{self, Record, Stamp};
@@ -60,7 +61,9 @@ fn call(client: &mut Raw, (key, version): (i16, i16), request: &Struct) -> (i16,
 }
 
 fn transactional_batch(value: &str, stamp: Stamp) -> Bytes {
-    let mut bytes = batch::encode(&[Record::now(None, Some(Bytes::from(value.to_owned())))], stamp).to_vec();
+    // A compacted topic needs a key.
+    let text = Some(Bytes::from(value.to_owned()));
+    let mut bytes = batch::encode(&[Record::now(text.clone(), text)], stamp).to_vec();
     bytes[ATTRIBUTES_AT..][..2].copy_from_slice(&TRANSACTIONAL.to_be_bytes());
     let step = |crc: u32| (crc >> 1) ^ ((crc & 1) * 0x82f6_3b78);
     let add = |crc: u32, byte: &u8| (0..8).fold(crc ^ u32::from(*byte), |crc, _| step(crc));
@@ -382,5 +385,36 @@ async fn after_kill_9_an_earlier_commit_on_another_chain_confirms_nothing_withou
         kill_9(&mut ground);
 
         assert_eq!(writer.end(true), code);
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_copy_waits_for_open_transactions_and_shows_no_aborted_record_there_or_back() {
+    for (version, returns) in VERSIONS.into_iter().flat_map(|version| [(version, false), (version, true)]) {
+        let ground = ground_with(&[("cleanup.policy", "compact")]).await;
+        let [mut writer, mut aborts, mut commits] =
+            ["app", "aborts", "commits"].map(|name| Writer::start(&ground, name, version));
+        writer.transact("aborted before", false);
+        writer.transact("first", true);
+        assert_eq!([aborts.send(TOPIC, "aborted during"), commits.send(TOPIC, "second")], [0, 0]);
+        writer.transact("third", true);
+
+        let admin = ground.proxy.admin;
+        let waiting = thread::spawn(move || run(admin, "migrate orders --to new --create --copy"));
+        shows(&ground, "migrate status", "have not ended");
+        assert_eq!([aborts.end(false), commits.end(true)], [0, 0]);
+        let (code, text) = block_in_place(|| waiting.join()).expect("it ends");
+        assert_eq!(code, 0, "{text}");
+        writer.transact("aborted after", false);
+        writer.transact("fourth", true);
+        if returns {
+            expect(&ground, "migrate back orders --copy", 0, "orders moved from new to old");
+        }
+        writer.transact("fifth", true);
+
+        let expected = ["first", "second", "third", "fourth", "fifth"];
+        assert_eq!(read_committed(&ground), expected, "the spans with {version:?}");
+        expect(&ground, "migrate retire orders", 0, "may be deleted");
+        assert_eq!(read_committed(&ground), expected, "the copy with {version:?}");
     }
 }
