@@ -314,6 +314,14 @@ pub const FAMILIES: &[Family] = &[
             counters(i, p, |m| m.epochs_answered.value());
         },
     ),
+    family(
+        "pointsman_redirects_total",
+        "counter",
+        "Batches that were refused after a switch to move their partition to its slot.",
+        |i, p| {
+            counters(i, p, |m| m.redirects.value());
+        },
+    ),
     family("pointsman_table_entries", "gauge", "Entries of a table of what is remembered.", |i, p| {
         tables(i, p, |t| number(t.entries));
     }),

@@ -165,6 +165,11 @@ pub const FENCE_WAIT: Duration = Duration::from_millis(250);
 /// How long a planned switch waits for the old cluster's answers to produces. Brokers answer within milliseconds, unless
 /// a follower is slow; clients give up after 30 s. A produce that is not answered by then is retried on the new cluster.
 pub const SETTLE_WAIT: Duration = Duration::from_secs(2);
+/// How long a connection produces in a new term before it is redirected. Batches that the switch failed are resent by then: clients back
+/// off for 1 s at most (`retry.backoff.max.ms`).
+pub const REDIRECT_DELAY: Duration = Duration::from_secs(2);
+/// Partitions that a connection is redirected for in one term: about 50 bytes each, so 50 KB.
+pub const REDIRECTS: usize = 1_000;
 /// How long a switch waits for the final end offsets of the old cluster: two polls of 20,000 partitions of each broker take about 200 ms.
 /// A partition without one leaves more room in its log.
 pub const ENDS_WAIT: Duration = Duration::from_secs(1);

@@ -223,6 +223,8 @@ pub struct VirtualClusterMetrics {
     pub ejections: Counter,
     /// Partitions whose request had a leader epoch of an older generation, and was answered with the switch point.
     pub epochs_answered: Counter,
+    /// Batches that were refused after a switch to move their partition to its slot.
+    pub redirects: Counter,
     /// Failed logins.
     pub failed_logins: Counter,
     /// What waits for the audit log.
@@ -263,6 +265,7 @@ impl Default for VirtualClusterMetrics {
             positions_given: Counter::default(),
             ejections: Counter::default(),
             epochs_answered: Counter::default(),
+            redirects: Counter::default(),
             failed_logins: Counter::default(),
             audit: Events::default(),
             traffic: Traffic::default(),

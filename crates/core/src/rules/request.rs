@@ -82,7 +82,7 @@ pub struct PartitionRef {
     pub fenced: bool,
     /// Whether its first record batch belongs to a transaction.
     pub transactional: bool,
-    /// What it is answered because its transaction, or the marker for one, must not go to the active cluster now.
+    /// The error that it gets instead of going to a broker, for example because its transaction must not reach the active cluster now.
     pub refused: Option<NonZero<i16>>,
     /// The epoch that an OffsetForLeaderEpoch asks for, if it belongs to another generation.
     pub older: Option<i32>,

@@ -60,6 +60,7 @@ use pipeline::{
     exchange::{Exchange, ExchangeId, State, Waiting},
 };
 use pointsman_wire::ApiKey;
+use producers::redirect::Redirects;
 use reads::Reads;
 use std::{collections::BTreeMap, net::Ipv4Addr, sync::Arc};
 use stream::produce::Incoming;
@@ -118,6 +119,10 @@ struct Client {
     library: Library,
     /// It retries a batch sooner after a leader hint than after NOT_ENOUGH_REPLICAS.
     needs_leader_hint: bool,
+    /// It resends a refused batch to the slot that the response names, and has retries to spare.
+    follows_leader_hint: bool,
+    /// `None` until it produces after a switch.
+    redirects: Option<Box<Redirects>>,
     /// Its record among the open connections.
     tracker: Tracker,
     /// `None`: clients of all zones see the same.
@@ -152,6 +157,8 @@ impl Session {
                 number,
                 library: Library::default(),
                 needs_leader_hint: false,
+                follows_leader_hint: false,
+                redirects: None,
                 tracker: Tracker::default(),
                 origin: None,
                 home: None,

@@ -52,6 +52,8 @@ impl Session {
         if waiting.asked == Asked::Admission && self.is_settling() {
             return self.wait(id, Waiting { until: now + limits::HOLD_POLL, ..waiting });
         }
+        // First, so that limits and breakers do not count a redirected batch.
+        self.redirect(id, 0, cx, now);
         if self.is_governed()
             && let Some(until) = self.govern_produce(id, &waiting.frame, now, out)
         {

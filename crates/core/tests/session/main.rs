@@ -38,6 +38,7 @@ mod produce_failures;
 mod produce_settings;
 mod produce_stream;
 mod producer_ids;
+mod redirects;
 mod rejoin;
 mod renewal;
 mod reset;

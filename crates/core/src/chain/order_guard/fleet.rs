@@ -25,6 +25,11 @@ impl OrderGuard {
         self.fleet.get_or_init(Mutex::default);
     }
 
+    /// Whether other instances serve the same producers.
+    pub(crate) fn is_shared(&self) -> bool {
+        self.fleet.get().is_some()
+    }
+
     fn kept(&self) -> Option<MutexGuard<'_, KeptSlots>> {
         self.fleet.get().map(|kept| kept.lock().unwrap_or_else(PoisonError::into_inner))
     }

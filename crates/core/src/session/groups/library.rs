@@ -4,12 +4,16 @@
 //! | --- | --- | --- |
 //! | franz-go | it reports a lost membership to its application, a rebalance not | [`softened`](Session::softened) |
 //! | franz-go | without a leader hint it retries a batch only after a metadata refresh, every 5 s | `traffic/produce.rs` |
+//! | Java, librdkafka, franz-go | they follow a leader hint, so they can be redirected after a switch | `producers/redirect.rs` |
 //! | kafka-python | it keeps its positions if it learns while it joins that it is unknown | `stale_positions.rs` |
 //! | sarama, kafkajs | they fail a batch after a few retries, so limits make them wait instead | `traffic/produce.rs` |
 //! | sarama | it sleeps for a whole throttle time, even if the limit ends meanwhile | `traffic/mod.rs` |
 
 use crate::{rules::error, session::Session};
 use pointsman_wire::{ApiKey, value};
+
+/// The first version of Produce whose response can name a leader (KIP-951).
+pub(crate) const LEADER_HINTS: i16 = 10;
 
 /// A client library that needs responses of its own.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
@@ -42,6 +46,11 @@ fn backs_off_at_hint(version: &str) -> bool {
     numbers.map_while(|number| number.parse::<u32>().ok()).ge([1, 21, 7])
 }
 
+/// Confluent's bindings of librdkafka give their own names.
+fn is_java_or_librdkafka(name: &str) -> bool {
+    matches!(name, "apache-kafka-java" | "librdkafka") || name.starts_with("confluent-kafka-")
+}
+
 impl Session {
     /// Takes note of the library that the client uses, from an ApiVersions request.
     pub(crate) fn note_software(&mut self, frame: &[u8]) {
@@ -51,6 +60,7 @@ impl Session {
             self.client.tracker.software(name, version);
             self.client.needs_leader_hint =
                 Library::named(name) == Library::FranzGo && backs_off_at_hint(version);
+            self.client.follows_leader_hint = self.client.needs_leader_hint || is_java_or_librdkafka(name);
         }
         self.client.library =
             request.map(|(.., body)| Library::named(body.str("ClientSoftwareName"))).unwrap_or_default();

@@ -207,6 +207,7 @@ impl Session {
             session.client.tracker = self.client.tracker.clone();
             session.client.library = self.client.library;
             session.client.needs_leader_hint = self.client.needs_leader_hint;
+            session.client.follows_leader_hint = self.client.follows_leader_hint;
             session.client.authentication = self.client.authentication.of_branch();
             *place = Some(Box::new(Branch {
                 session,

@@ -1,4 +1,5 @@
-//! Producers over a switch: the order of their batches, and their transactions.
+//! Producers over a switch: the order of their batches, their slots, and their transactions.
 
 mod order;
+pub(super) mod redirect;
 pub(super) mod transactions;

@@ -59,6 +59,9 @@ impl Session {
             incoming.until = Some(now + limits::HOLD_POLL);
             return false;
         }
+        if !incoming.expired {
+            self.redirect(body.id, self.last_partition(body.id), cx, now);
+        }
         if self.is_governed()
             && !incoming.expired
             && let Some(until) = self.govern_batch(body, first, now, out)

@@ -22,7 +22,7 @@ use crate::{
     rules::{error::NOT_LEADER_OR_FOLLOWER, request::Scan},
     session::{
         ExchangeId, Output, Session,
-        groups::library::Library,
+        groups::library::{LEADER_HINTS, Library},
         output::close,
         pipeline::exchange::{Asked, Exchange, State},
         stream::produce::{Body, Incoming},
@@ -36,8 +36,6 @@ use uuid::Uuid;
 
 /// Every library retries after it, and knows that nothing was written.
 const NOT_ENOUGH_REPLICAS: i16 = 19;
-/// The first version of Produce whose response can name the leader.
-const LEADER_HINTS: i16 = 10;
 /// Libraries resend a batch within a second, older franz-go within five. After this time it has probably taken another connection.
 const RESEND: Duration = Duration::from_secs(8);
 /// Batches whose memory is kept for the next request.
