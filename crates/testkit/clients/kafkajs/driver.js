@@ -34,18 +34,45 @@ const kafka = new Kafka({
   logCreator: () => ({ log }) => process.stderr.write(JSON.stringify(log) + '\n'),
 })
 
+/**
+ * Returns a function that sends one record. kafkajs gives the sequence number of a failed request to the next send, which the broker may
+ * then drop as a duplicate. So with idempotence a partition has one send at a time, and a new producer follows a failed send.
+ */
+async function sender(idempotent) {
+  const create = () => kafka.producer({ allowAutoTopicCreation: false, ...(idempotent && { idempotent, maxInFlightRequests: 1 }) })
+  let producer = create()
+  let connected = producer.connect()
+  await connected
+  if (!idempotent) return (topic, message) => producer.send({ topic, acks: -1, messages: [message] })
+
+  const send = async (topic, message) => {
+    const used = producer
+    try {
+      await (connected ??= used.connect())
+      return await used.send({ topic, acks: -1, messages: [message] })
+    } catch (e) {
+      if (producer === used) [producer, connected] = [create(), null]
+      throw e
+    }
+  }
+  const last = new Map()
+  return (topic, message) => {
+    const partition = `${topic}/${message.partition}`
+    const sent = Promise.allSettled([last.get(partition)]).then(() => send(topic, message))
+    last.set(partition, sent)
+    return sent
+  }
+}
+
 async function produce() {
-  const idempotent = spec.settings['enable.idempotence'] === 'true'
-  const producer = kafka.producer({ allowAutoTopicCreation: false, ...(idempotent && { idempotent, maxInFlightRequests: 1 }) })
-  await producer.connect()
+  const send = await sender(spec.settings['enable.idempotence'] === 'true')
   const sending = new Set()
   const begun = performance.now()
   for (let seq = 0; !stopped; seq++) {
     const partition = seq % spec.partitions
     const topic = (seq % 2 === 1 && spec.other_topic) || spec.topic
     const key = topic === spec.topic && spec.key_bytes ? randomBytes(spec.key_bytes) : null
-    const one = producer
-      .send({ topic, acks: -1, messages: [{ partition, key, value: `${spec.client}-${seq}` }] })
+    const one = send(topic, { partition, key, value: `${spec.client}-${seq}` })
       .then(([{ baseOffset }]) => emit('ack', { p: partition, o: Number(baseOffset ?? -1), seq }))
       .catch((e) => error(e, false))
       .finally(() => sending.delete(one))

@@ -96,6 +96,11 @@ pub fn share_consumer() -> Result<Program, String> {
     java::program(java::CLIENTS, VERSION, "Sharer", &[SHARER, LINES])
 }
 
+/// A program of kafkajs that sends one record while another waits for its retry.
+pub fn kafkajs_overlap() -> Result<Program, String> {
+    kafkajs("overlap.js", &[("overlap.js", include_str!("../../clients/kafkajs/overlap.js"))])
+}
+
 /// The driver of the mesh drill that runs all members of a group: of librdkafka, or else of the newest Java client.
 pub(crate) fn group_members(kind: ClientKind) -> Result<Program, String> {
     if kind == ClientKind::Librdkafka {

@@ -13,7 +13,7 @@ pub use driver::{Driver, DriverSpec, Event, Mode, TxnEnd};
 pub(crate) use install::{
     CREDENTIALS_FRANZ, CREDENTIALS_KAFKAJS, CREDENTIALS_PY, CREDENTIALS_SARAMA, go, group_members, kafkajs,
 };
-pub use install::{Program, install, share_consumer};
+pub use install::{Program, install, kafkajs_overlap, share_consumer};
 
 use std::collections::BTreeMap;
 use std::str::FromStr;
