@@ -462,8 +462,8 @@ fn no_request_is_read_while_those_in_flight_hold_too_much() {
         rig.feed(&frame);
         fed += 1;
     }
-    // 48 bytes a partition: three fit, and one may exceed.
-    assert_eq!(fed, 4);
+    // 40 bytes a partition: four fit, and one may exceed.
+    assert_eq!(fed, 5);
     rig.switch();
     assert_eq!(rig.raw_replies().len(), fed);
     assert!(rig.session.accepts(), "they are answered, and hold nothing any more");
