@@ -183,7 +183,7 @@ fn throttle_time(library: Library, key: ApiKey, pause: Duration) -> Duration {
         // kafkajs lets a new request overtake those that it has delayed for a throttle time.
         Library::Unnamed => Duration::ZERO,
         // sarama would sleep on after the limit has ended. Its next request can wait in the socket for this long without a time-out.
-        Library::Sarama if key == ApiKey::PRODUCE => pause.saturating_sub(limits::HOLD_WAIT),
+        Library::Sarama if key == ApiKey::PRODUCE => pause.saturating_sub(limits::UNREAD_WAIT),
         _ => pause,
     }
 }

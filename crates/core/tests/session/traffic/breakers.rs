@@ -217,7 +217,7 @@ fn franz_go_gets_a_leader_hint_if_its_version_backs_off_at_it() {
 
 #[test]
 fn sarama_sleeps_only_for_the_part_of_a_pause_that_its_next_request_cannot_wait() {
-    for (bytes, throttle) in [(16_000, 0), (20_000, 4_000)] {
+    for (bytes, throttle) in [(11_000, 0), (20_000, 9_000)] {
         each_way("", |mut client| {
             client.open("{ topic: orders, limit: 1kB/s }");
             client.name_library("sarama", "v1.61.1");
