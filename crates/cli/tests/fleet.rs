@@ -1,5 +1,7 @@
 //! Several processes on a real etcd, in front of two clusters of the sandbox.
 
+#[path = "fleet/one_log.rs"]
+mod one_log;
 #[path = "fleet/sharing.rs"]
 mod sharing;
 #[path = "fleet/store.rs"]

@@ -7,6 +7,7 @@ use crate::{limits::FLEET_JOURNAL, traffic::fleet::Update};
 use serde::{Deserialize, Serialize};
 use std::{
     collections::{BTreeMap, VecDeque},
+    ops::Range,
     sync::{Arc, Mutex, MutexGuard, PoisonError},
 };
 
@@ -35,6 +36,14 @@ pub enum Fact {
     Left(GroupMember),
     /// The commit of this producer's transaction was in flight at a fence.
     InDoubt(i64),
+    /// One log: a reader has left this offset behind, because its cluster is left out.
+    Passed(ClusterPartition, i64),
+    /// One log: clients get no record with these offsets. That holds for the logs of this version.
+    Tail(ClusterPartition, Range<i64>, u64),
+    /// One log: the position of a group whose coordinator is on this cluster.
+    Reported(Arc<str>, GroupPartition, MemberPosition),
+    /// One log: a group could not get its offsets on this standby.
+    GroupBlocked(Arc<str>),
     /// On a home chain: a change of the limits or circuit breakers of its virtual cluster.
     Traffic(Box<Update>),
     /// On any chain: the id of a usage query for all instances, its parameters, and the Unix time that they refer to.
@@ -49,6 +58,24 @@ pub type GroupPartition = (Box<str>, Box<str>, i32);
 pub type Commit = (Arc<str>, u64, i64);
 /// Cluster, group and member id.
 pub type GroupMember = (Arc<str>, Box<str>, Box<str>);
+
+/// The number of a cluster in the logs of its chain, topic and partition.
+pub type ClusterPartition = (u16, Arc<str>, i32);
+
+/// What the commits of a member need, with `positions: one_log`.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub struct MemberPosition {
+    /// The generation in which it received its position.
+    pub generation: u64,
+    /// The number of its coordinator's cluster.
+    pub home: u16,
+    /// What its group had read there.
+    pub read_at_home: i64,
+    /// The number at which its group began.
+    pub began: i64,
+    /// Its position, as clients hold it.
+    pub at: Option<i64>,
+}
 
 /// The facts of one chain that are not sent yet. Each of its two parts has at most [`FLEET_JOURNAL`] bytes.
 #[derive(Debug, Default)]
@@ -182,6 +209,10 @@ impl Fact {
             | Self::JoinedEarlier((_, group, id), ..)
             | Self::Left((_, group, id)) => FACT_BYTES + group.len() + id.len(),
             Self::InDoubt(_) => FACT_BYTES,
+            Self::Passed((_, name, _), _) | Self::Tail((_, name, _), ..) | Self::GroupBlocked(name) => {
+                FACT_BYTES + name.len()
+            }
+            Self::Reported(_, key, _) => FACT_BYTES + key_bytes(key),
             Self::Traffic(update) => FACT_BYTES + serde_json::to_vec(update).map_or(0, |text| text.len()),
             Self::UsageAsked(_, text, _) | Self::UsageAnswered(.., text) => FACT_BYTES + text.len(),
         }

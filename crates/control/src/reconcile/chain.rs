@@ -134,7 +134,10 @@ impl Chain {
 
     /// The active cluster. With one log per partition none is before the logs are open there.
     pub(super) fn serving(&self) -> Option<&Arc<str>> {
-        self.machine.active().filter(|active| self.one_log.as_ref().is_none_or(|logs| logs.is_on(active)))
+        let logs = self.one_log.as_ref();
+        self.machine
+            .active()
+            .filter(|active| logs.is_none_or(|logs| logs.is_on(active) && logs.fence().is_none()))
     }
 
     fn configure_logs(&mut self, now: Now) {

@@ -14,6 +14,7 @@ impl Reconciler {
         let mut refused = plan.refused();
         refused.extend(self.reroutes(&new));
         refused.extend(self.dropped_logs(&new));
+        refused.extend(self.toggled_logs(&new));
         refused.extend(self.stranded_migrations(&new));
         if !refused.is_empty() {
             return Applied::Refused(refused);

@@ -96,12 +96,16 @@ impl Handover {
     pub(crate) fn learn(&self, fact: &Fact, now: Now) {
         match fact {
             Fact::Traffic(_) | Fact::UsageAsked(..) | Fact::UsageAnswered(..) => {}
+            // The logs take these in.
+            Fact::Passed(..) | Fact::Tail(..) | Fact::GroupBlocked(_) => {}
             Fact::InDoubt(producer) => self.commits.asked(*producer),
             Fact::Joined((_, group, _), ..) => {
                 self.groups.mark_seen(group, None);
                 self.members.learn(fact, now);
             }
-            Fact::JoinedEarlier(..) | Fact::Left(_) | Fact::Reset(_) => self.members.learn(fact, now),
+            Fact::JoinedEarlier(..) | Fact::Left(_) | Fact::Reset(_) | Fact::Reported(..) => {
+                self.members.learn(fact, now)
+            }
             Fact::Committed(..) | Fact::Rewound(..) | Fact::OffsetDeleted(_) | Fact::GroupDeleted(_) => {
                 self.groups.learn(fact);
             }

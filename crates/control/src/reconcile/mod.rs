@@ -164,6 +164,7 @@ pub async fn start(startup: Startup) -> Result<ControlPlane, StartError> {
         && let Some(fleet) = etcd.fleet.clone()
     {
         let joined = Box::pin(Joined::new(etcd, &startup.config)).await.map_err(StartError::State)?;
+        one_log::check_others(&startup.config, &joined.first.view).map_err(StartError::OneLog)?;
         let state = one_log::restore(
             &startup.config,
             Some(State::clone(&joined.first.stored.state)),

@@ -1,12 +1,13 @@
 //! The wait for the old cluster's answers to produces before a planned switch. The failover machine limits it.
 
-use super::{chain::Chain, events::Event, reconciler::Reconciler};
+use super::{chain::Chain, events::Event, one_log::ChainLogs, reconciler::Reconciler};
 use pointsman_core::failover::Input;
 
 impl Chain {
-    /// Whether its machine lets a cluster settle. Passthrough sees no requests, and one log per partition settles when it closes its spans.
-    pub(super) fn settles(&self) -> bool {
-        self.passthrough.is_none() && self.one_log.is_none()
+    /// Whether its machine lets a cluster settle. Passthrough sees no requests, and one log per partition settles when it closes its spans,
+    /// except in a fleet.
+    pub(super) fn settles(&self, in_fleet: bool) -> bool {
+        self.passthrough.is_none() && (in_fleet || self.one_log.is_none())
     }
 }
 
@@ -16,7 +17,9 @@ impl Reconciler {
         let chain = &mut self.chains[at];
         // The leader of a fleet publishes only what is stored.
         let published = self.snapshots.borrow().generation;
-        let Some(generation) = chain.machine.settling().filter(|generation| *generation <= published) else {
+        let (planned, in_place) =
+            (chain.machine.settling(), chain.one_log.as_ref().and_then(ChainLogs::settling_in_fleet));
+        let Some(generation) = planned.or(in_place).filter(|generation| *generation <= published) else {
             return;
         };
         if std::mem::replace(&mut chain.settling, generation) != generation {
@@ -27,7 +30,7 @@ impl Reconciler {
                 events.send(Event::Answered(id, generation));
             });
         }
-        if self.has_settled(at, generation) {
+        if planned.is_some() && self.has_settled(at, generation) {
             self.step(at, Input::Settled { generation });
         }
     }

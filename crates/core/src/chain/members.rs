@@ -338,6 +338,7 @@ impl Members {
     ) {
         let mut table = self.table();
         let key = (cluster.clone(), group.into());
+        table.share_reported(&key, topic, partition, &reported);
         if let Some(of_group) = table.groups.get(&key)
             && of_group.reported.get(topic, partition).is_some()
         {

@@ -69,14 +69,22 @@ pub(super) fn read_fleet(
     let table = field.table(&FLEET, "a mapping", "write fleet: {} for the defaults", problems)?;
     let deciders = [("majority", Decide::Majority), ("leader", Decide::Leader)];
     let losses = [("serve", OnStateLoss::Serve), ("fence", OnStateLoss::Fence)];
+    let on_state_loss =
+        table.get("on_state_loss").and_then(|f| f.choice(&losses, problems)).unwrap_or_default();
+    let has_one_log =
+        |v: &&VirtualClusterConfig| v.positions == Positions::OneLog && unsupported(v).is_none();
+    for of in virtual_clusters.iter().filter(has_one_log).filter(|_| on_state_loss == OnStateLoss::Serve) {
+        let problem = format!(
+            "virtual cluster {} has `positions: one_log`, and an instance that serves without etcd could give one offset to two records",
+            of.name
+        );
+        problems.add(field.key, &field.path, problem, "add `on_state_loss: fence`");
+    }
     Some(FleetConfig {
         instance: table.get("instance").and_then(|field| read_name(field, problems)),
         advertise: table.get("advertise").and_then(|field| read_host(field, virtual_clusters, problems)),
         decide: table.get("decide").and_then(|f| f.choice(&deciders, problems)).unwrap_or_default(),
-        on_state_loss: table
-            .get("on_state_loss")
-            .and_then(|f| f.choice(&losses, problems))
-            .unwrap_or_default(),
+        on_state_loss,
     })
 }
 
@@ -84,7 +92,6 @@ pub(super) fn read_fleet(
 fn unsupported(config: &VirtualClusterConfig) -> Option<&'static str> {
     let features = [
         (config.replication == Replication::MirrorMaker2, "`replication: mirrormaker2`"),
-        (config.positions == Positions::OneLog, "`positions: one_log`"),
         (config.mode.passthrough().is_some_and(|rules| rules.scope == Scope::Broker), "`scope: broker`"),
     ];
     features.into_iter().find_map(|(is_used, name)| is_used.then_some(name))

@@ -50,6 +50,9 @@ pub struct ChainReport {
     pub settled: u64,
     /// The generation of the switch whose consumer drain is in progress, and its progress.
     pub drain: Option<(u64, Progress)>,
+    /// Only with `positions: one_log`: none of its group members reads at a position from before this generation.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub rejoined: Option<u64>,
 }
 
 /// The progress of a consumer drain.

@@ -276,7 +276,7 @@ fn slots_are_dealt_evenly_and_keep_their_ports() {
 fn what_a_fleet_cannot_do_is_refused_by_name() {
     const ETCD: &str = "etcd: { endpoints: [e:2379] }";
     for (state, fleet, main, expected) in [
-        (ETCD, "{}", "chain: [a], positions: one_log", "does not support `positions: one_log`"),
+        (ETCD, "{}", "chain: [a], positions: one_log", "add `on_state_loss: fence`"),
         (
             ETCD,
             "{}",

@@ -33,6 +33,14 @@ impl LogOffsets {
         known[index] = offset;
     }
 
+    /// Topic, partition and offset of all that are known.
+    pub fn known(&self) -> impl Iterator<Item = (&Arc<str>, i32, i64)> {
+        let all = self.topics.iter().flat_map(|(topic, offsets)| {
+            (0_i32..).zip(offsets).map(move |(partition, offset)| (topic, partition, *offset))
+        });
+        all.filter(|(_, _, offset)| *offset >= 0)
+    }
+
     /// Records, over all partitions, that lie between these offsets and the others'; what is unknown there counts from 0.
     pub fn distance(&self, other: &Self) -> u64 {
         let topics = self.topics.iter().flat_map(|(topic, offsets)| {

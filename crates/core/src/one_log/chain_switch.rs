@@ -83,6 +83,15 @@ impl Logs {
 }
 
 impl ChainSwitch {
+    /// What was polled on `from` is too old. New spans begin above all numbers that clients can hold, also for topics that only `to` has listed.
+    pub fn forget_ends(&mut self) {
+        self.polled = LogOffsets::default();
+        for (topic, partitions) in self.topics.take().unwrap_or_default() {
+            let likely = self.likely.entry(topic).or_default();
+            *likely = partitions.max(*likely);
+        }
+    }
+
     /// Whether a log may stay as it is, if other clusters add nothing to it.
     fn is_in_place(&self) -> bool {
         self.to == self.from && self.in_doubt.is_empty()
@@ -231,6 +240,14 @@ mod tests {
         let unknown = ChainSwitch { polled: LogOffsets::default(), seconds: 9, ..to_b(false) };
         let logs = Logs::default().switched(&unknown);
         assert_eq!(texts(&logs, "orders")[0], "0:0:0:0;9000000:1:70:");
+    }
+
+    #[test]
+    fn ends_that_are_too_old_count_as_unknown() {
+        let mut old = ChainSwitch { seconds: 9, ..to_b(false) };
+        old.forget_ends();
+        let logs = Logs::default().switched(&old);
+        assert_eq!(texts(&logs, "orders"), ["0:0:0:0;9000000:1:70:", "0:0:0:0;9000000:1:0:"]);
     }
 
     #[test]

@@ -54,7 +54,7 @@ pub use logs::Logs;
 pub use passed::Passed;
 pub use position::Position;
 pub use read::{Reading, Section};
-pub use saved::SavedLogs;
+pub use saved::{FleetLogs, SavedLogs};
 pub use span::{OPEN, Span};
 pub use standing::Standing;
 pub use switch::{Rest, Returned, Switch};

@@ -28,6 +28,21 @@ pub struct SavedLogs {
     /// See [`ChainSwitch::in_doubt`](super::ChainSwitch::in_doubt). No cluster serves before a switch has emptied this.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub in_doubt: BTreeSet<ClusterId>,
+    /// Only in a fleet: what its instances need beyond what a restart needs.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub fleet: Option<FleetLogs>,
+}
+
+/// What the leader of a fleet stores with the logs.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct FleetLogs {
+    /// The generation in which spans changed last.
+    pub version: u64,
+    /// A switch in place has waited for the answers to produces since this generation.
+    pub settling: Option<u64>,
+    /// The generation of the fence of a switch in place. No cluster serves meanwhile.
+    pub fence: Option<u64>,
 }
 
 /// As a map from topics to texts: the logs by partition, with a comma between them. A line for each span would make a state file of

@@ -180,6 +180,7 @@ impl Chain {
                 passthrough.planned = self.machine.planned().is_some();
             }
         }
+        self.follow_logs(stored, clusters, now);
         self.adopt_history(stored);
     }
 

@@ -23,6 +23,7 @@ impl Reconciler {
         self.generation = self.generation.max(fleet.proposed);
         let now = self.around.clock.now();
         for at in 0..self.chains.len() {
+            self.chains[at].one_log.iter_mut().for_each(|logs| logs.lead(now));
             self.refresh_state(at, now);
             // A reload may have removed the active cluster while this instance followed.
             let (clusters, rules) = (self.chains[at].clusters.clone(), self.chains[at].rules.clone());
@@ -90,6 +91,12 @@ impl Reconciler {
         let own =
             leading.and_then(|leading| leading.proposal.take_if(|own| own.generation == state.generation));
         if let Some(snapshot) = own {
+            for chain in &self.chains {
+                let stored = state.chains.get(&chain.id).and_then(|stored| stored.one_log.as_deref());
+                if let (Some(logs), Some(stored)) = (&chain.one_log, stored) {
+                    logs.merge_passed(stored);
+                }
+            }
             fleet.state = state;
             return self.install(snapshot);
         }

@@ -15,6 +15,7 @@ use super::{
     cluster::ClusterMonitor,
     events::Event,
     membership::{ChainNotes, Commands, Figures, Fleet, TrafficNotes},
+    one_log::ChainLogs,
     reconciler::Reconciler,
 };
 use crate::{
@@ -42,8 +43,12 @@ impl Reconciler {
     pub(super) fn join(&mut self, config: FleetConfig, joined: Joined) -> Arc<Permit> {
         let member =
             Member::new(joined.name().clone(), config.decide, config.on_state_loss, Clock::boot_time());
-        let journals: Journals =
-            self.chains.iter().map(|chain| (chain.id.name().into(), chain.handover.share())).collect();
+        let mut journals = Journals::new();
+        for chain in &mut self.chains {
+            let journal = chain.handover.share();
+            chain.one_log.iter_mut().for_each(|logs| logs.share(journal.clone()));
+            journals.insert(chain.id.name().into(), journal);
+        }
         let events = self.events.clone();
         let report = Arc::new(move |news| events.send(Event::Fleet(Box::new(news))));
         let (link, first) = joined.start(journals.clone(), &self.around.tasks, report);
@@ -100,6 +105,7 @@ impl Reconciler {
         if has_newcomer {
             fleet.traffic.has_newcomer = true;
             self.chains.iter().for_each(|chain| chain.handover.members.share_all());
+            self.chains.iter().filter_map(|chain| chain.one_log.as_ref()).for_each(ChainLogs::share_tails);
         }
         for cluster in &mut self.clusters {
             let votes =
@@ -122,7 +128,11 @@ impl Reconciler {
             );
             self.step_down();
         }
-        facts.into_iter().for_each(|(chain, fact)| self.on_traffic_fact(&chain, fact, is_fresh));
+        for (name, fact) in facts {
+            let chains = self.chains.iter_mut().filter(|chain| *chain.id.name() == *name);
+            chains.filter_map(|chain| chain.one_log.as_mut()).for_each(|logs| logs.learn(&fact, now));
+            self.on_traffic_fact(&name, fact, is_fresh);
+        }
     }
 
     /// No connection uses a generation before this one any more. At a fence the others get what these connections have left behind.
@@ -283,9 +293,10 @@ impl Reconciler {
             |(chain, notes)| {
                 let transactions_ended =
                     chain.machine.parting().is_some() && chain.open_transactions(now) == 0;
+                let rejoined = chain.one_log.as_ref().map(ChainLogs::rejoined);
                 (
                     chain.id.name().into(),
-                    ChainReport { transactions_ended, settled: chain.settled, drain: notes.drain },
+                    ChainReport { transactions_ended, settled: chain.settled, drain: notes.drain, rejoined },
                 )
             },
         );

@@ -1,5 +1,7 @@
 //! The logs of a chain with `positions: one_log`: which cluster holds which part of them, and which clusters clients are sent to.
 
+mod fleet;
+
 use super::{copies::Copies, late::LateRecords};
 use pointsman_core::{
     Now,
@@ -72,6 +74,8 @@ pub(crate) struct ChainLogs {
     /// Generation of the switch whose logs are being made or stored.
     pub(super) pending: Option<u64>,
     next: Option<SwitchedLogs>,
+    /// Only in a fleet.
+    shared: Option<fleet::Shared>,
 }
 
 /// Where the logs of a cluster ended when it came back. What stands behind that was written since, perhaps in the place of lost records.
@@ -132,6 +136,7 @@ impl ChainLogs {
             settled: None,
             pending: None,
             next: None,
+            shared: None,
         };
         logs.set_chain(chain);
         if let Some(active) = active {
@@ -142,12 +147,16 @@ impl ChainLogs {
 
     /// Gives each new cluster of the chain a number, and leaves out those that it no longer has.
     pub(crate) fn set_chain(&mut self, chain: &[Arc<str>]) {
-        for name in chain {
+        self.chain = chain.to_vec();
+        self.number_clusters();
+        self.leave_out_removed();
+    }
+
+    fn number_clusters(&mut self) {
+        for name in &self.chain {
             let next = self.ids.values().max().map_or(0, |last| last.0.saturating_add(1));
             self.ids.entry(name.clone()).or_insert(ClusterId(next));
         }
-        self.chain = chain.to_vec();
-        self.leave_out_removed();
     }
 
     /// Nobody can be sent to a cluster that the chain no longer has. The active one is left by a switch first.
@@ -215,12 +224,13 @@ impl ChainLogs {
 
     /// Whether a switch is in progress.
     pub(super) fn is_switching(&self) -> bool {
-        self.pending.is_some() || self.settling.is_some()
+        self.pending.is_some() || self.settling.is_some() || self.fence().is_some()
     }
 
     /// A new switch begins: nothing comes of the one before it.
     pub(super) fn interrupt(&mut self) {
         (self.settling, self.settled, self.pending, self.next) = (None, None, None, None);
+        self.set_fence(None);
     }
 
     /// Takes note of the term in which a cluster serves. Readers use its connections also when producers have left it.
@@ -247,7 +257,10 @@ impl ChainLogs {
     pub(super) fn adopt(&mut self, generation: u64, now: Now) -> bool {
         let Some(next) = self.next.take_if(|next| next.generation == generation) else { return false };
         for cluster in next.returned {
-            self.passed.take(cluster);
+            // A fleet forgets these offsets only when etcd has the logs.
+            if self.shared.is_none() {
+                self.passed.take(cluster);
+            }
             self.kept.remove(&cluster);
         }
         if next.clusters.joining.is_some() {
@@ -260,7 +273,7 @@ impl ChainLogs {
         self.late.check_soon(now);
         self.compared.clear();
         self.in_doubt.clear();
-        self.tails = Arc::default();
+        self.set_version(generation);
         self.leave_out_removed();
         self.interrupt();
         true
@@ -340,17 +353,18 @@ impl ChainLogs {
         tracing::warn!(cluster, "topic {topic} was created again: its offsets begin at 0");
         Arc::make_mut(&mut self.topics).restart(topic, id, generation);
         self.logs.remove(topic);
-        self.tails = Arc::default();
+        self.set_version(generation);
     }
 
-    /// Ends the wait for groups when they have joined again, or at its deadline. Returns whether it ended now.
-    pub(super) fn end_joining(&mut self, members: &Members, now: Now) -> bool {
+    /// Ends the wait for groups when they have joined again, or at its deadline. Returns whether it ended now. `elsewhere`: they
+    /// have on all other instances.
+    pub(super) fn end_joining(&mut self, members: &Members, elsewhere: bool, now: Now) -> bool {
         let (Some(clusters), Some(deadline)) = (&mut self.clusters, self.joined_by) else { return false };
         if now < self.joined_check {
             return false;
         }
         self.joined_check = now + JOINED_INTERVAL;
-        let is_over = now >= deadline || members.have_rejoined(clusters.newest(), now);
+        let is_over = now >= deadline || (elsewhere && members.have_rejoined(clusters.newest(), now));
         if is_over {
             (clusters.joining, self.joined_by) = (None, None);
         }
@@ -399,6 +413,10 @@ impl ChainLogs {
             None => (self.clusters.as_ref(), &self.logs, &self.topics, self.in_doubt.clone()),
         };
         let (clusters, logs, topics) = (clusters.cloned(), logs.clone(), topics.clone());
-        SavedLogs { ids: self.ids.clone(), clusters, passed, logs, topics, in_doubt }
+        let fleet = self.saved_for_fleet();
+        if let (Some(_), Some(clusters)) = (fleet, &clusters) {
+            passed.retain(|cluster, _| !clusters.is_live(*cluster));
+        }
+        SavedLogs { ids: self.ids.clone(), clusters, passed, logs, topics, in_doubt, fleet }
     }
 }

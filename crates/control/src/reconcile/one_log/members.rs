@@ -52,12 +52,21 @@ impl Reconciler {
         for logs in self.chains.iter_mut().filter_map(|chain| chain.one_log.as_mut()) {
             if let Some(id) = logs.id(cluster) {
                 logs.note_blocked(id, now);
+                logs.share_blocked(cluster);
             }
         }
     }
 
     /// Leaves out clusters that are down, and takes them in again when they have been back for `hold`. Producers stay where they are.
     pub(in super::super) fn check_logs(&mut self, at: usize, now: Now) {
+        self.check_shared_logs(at, now);
+        if !self.follows() && self.chains[at].one_log.is_some() {
+            self.decide_logs(at, self.have_others_rejoined(at), now);
+        }
+    }
+
+    /// `elsewhere`: the members on all other instances have joined again.
+    fn decide_logs(&mut self, at: usize, elsewhere: bool, now: Now) {
         let is_replicated = self.chains[at].is_replicated();
         if is_replicated {
             self.measure_lag(at, now);
@@ -79,7 +88,7 @@ impl Reconciler {
         }
         let (next, is_parting) = (self.generation + 1, machine.parting().is_some());
         let mut changes =
-            Vec::from_iter(logs.end_joining(&handover.members, now).then_some(Change::Published));
+            Vec::from_iter(logs.end_joining(&handover.members, elsewhere, now).then_some(Change::Published));
         let checks_ends = !is_parting && now >= logs.retry_at && logs.late.is_due(now);
         for cluster in self.clusters.iter().filter(|cluster| clusters.contains(&cluster.config.name)) {
             let name = &cluster.config.name;
@@ -92,7 +101,8 @@ impl Reconciler {
             }
             // A failback takes it in.
             let fails_back = !logs.is_live(name) && machine.failback().is_some_and(|(_, to)| to == *name);
-            if *name == active || fails_back {
+            let is_outvoted = self.fleet.is_some() && is_outvoted(logs, cluster, machine.standing(name));
+            if *name == active || fails_back || is_outvoted {
                 continue;
             }
             changes.push(check(logs, cluster, rules.hold, next, now));
@@ -122,6 +132,12 @@ pub(super) fn can_switch(logs: &ChainLogs, clusters: &[ClusterMonitor], active: 
             && (name != active || is_polled(cluster))
     });
     are_known || now >= logs.started + START_WAIT
+}
+
+/// Whether only the probes of a fleet's leader ask for leaving a standby out or taking it in. `agreed`: its standing for the fleet.
+fn is_outvoted(logs: &ChainLogs, standby: &ClusterMonitor, agreed: Standing) -> bool {
+    let stays = if logs.is_live(&standby.config.name) { Standing::Quorum } else { Standing::Lost };
+    agreed == stays && standby.health.verdict().standing != agreed
 }
 
 /// Whether a live standby has other records than its spans say.

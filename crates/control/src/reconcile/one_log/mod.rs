@@ -1,6 +1,7 @@
 //! Chains with `positions: one_log`: their logs, and what switches make of them. The rules are in [`pointsman_core::one_log`].
 
 mod copies;
+mod fleet;
 mod late;
 mod logs;
 mod members;
@@ -11,6 +12,7 @@ mod switch;
 
 use super::{publish, reconciler::Reconciler};
 use crate::{chain_id::ChainId, topic_offsets::NoLogs};
+pub(super) use fleet::check_others;
 pub(crate) use logs::{ChainLogs, SwitchedLogs};
 use pointsman_core::{
     config::{Config, Positions},

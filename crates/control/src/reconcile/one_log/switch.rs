@@ -20,16 +20,25 @@ use pointsman_core::{
     limits::{ENDS_WAIT, FENCE_WAIT, LOGS_WAIT, SETTLE_WAIT},
     one_log::Logs,
 };
+use std::time::Duration;
 use tokio::time::timeout;
+
+/// The leader of a fleet distrusts the end offsets of a cluster that it has not reached for so long: other instances may have used it since.
+const ENDS_TRUSTED: Duration = Duration::from_secs(5);
 
 impl Reconciler {
     /// Begins a switch. Before the fence of a planned one the old cluster answers what is in flight. Returns whether it does so now.
     pub(in super::super) fn settle(&mut self, at: usize, generation: u64) -> bool {
-        let now = self.around.clock.now();
+        let (now, answered) = (self.around.clock.now(), self.has_settled(at, self.chains[at].settling));
         let Chain { machine, one_log, .. } = &mut self.chains[at];
         let Some(logs) = one_log else { return false };
         logs.interrupt();
         if !machine.planned().is_some_and(|[from, _]| logs.is_on(from)) {
+            return false;
+        }
+        if self.fleet.is_some() {
+            // The machine has let all instances settle.
+            logs.settled = Some(answered);
             return false;
         }
         machine.extend_fence(now + SETTLE_WAIT + FENCE_WAIT);
@@ -45,6 +54,11 @@ impl Reconciler {
             logs.settling = Some(generation);
         }
         self.publish(generation);
+        if let Some(fleet) = &mut self.fleet {
+            // `advance_in_place` goes on.
+            fleet.chains[at].settles_by = self.around.clock.now() + SETTLE_WAIT;
+            return;
+        }
         let (fence, events) = (self.around.fence.clone(), self.events.clone());
         self.around.tasks.spawn(async move {
             let answered = timeout(SETTLE_WAIT, fence.passed(id.virtual_cluster(), generation)).await.is_ok();
@@ -109,14 +123,19 @@ impl Reconciler {
     }
 
     /// Makes the logs that come of a switch, in a task of its own: there may be many.
-    fn make_logs(&mut self, at: usize, to: &str, generation: u64) {
+    pub(super) fn make_logs(&mut self, at: usize, to: &str, generation: u64) {
         let chain = &self.chains[at];
         let Some(logs) = &chain.one_log else { return };
         let plan = Plan::new(logs, &self.clusters, chain, to, generation);
         let Some(Plan { mut switch, clusters, returned, gone, topics }) = plan else { return };
         let old = self.clusters.iter().find(|c| logs.id(&c.config.name) == Some(switch.from));
+        let verdict = old.filter(|_| self.fleet.is_some()).map(|old| old.health.verdict());
+        // A new leader does not know whether the cluster has settled.
+        let settled = logs.settled.or(verdict.is_some_and(|own| own.quorum()).then_some(false));
+        let is_blind =
+            verdict.is_some_and(|own| !own.quorum() && self.around.clock.now() >= own.since + ENDS_TRUSTED);
         let ends = old
-            .zip(logs.settled)
+            .zip(settled)
             .map(|(old, is_exact)| (old.poller.asker().final_ends(), old.shared.ends.clone(), is_exact));
         let (mut before, id, events) = (logs.logs().clone(), chain.id.clone(), self.events.clone());
         gone.iter().for_each(|topic| before.remove(topic));
@@ -126,6 +145,9 @@ impl Reconciler {
                 let ends = timeout(2 * ENDS_WAIT, ends).await;
                 switch.exact = ends.ok().filter(|_| is_exact).unwrap_or_default();
                 switch.polled = polled.all();
+            }
+            if is_blind {
+                switch.forget_ends();
             }
             let logs = tokio::task::spawn_blocking(move || before.switched(&switch)).await;
             let logs = logs.unwrap_or_else(|error| {
@@ -151,6 +173,10 @@ impl Reconciler {
             return;
         };
         logs.prepare(made);
+        if self.fleet.is_some() {
+            // The leader of a fleet publishes nothing before it is stored.
+            return self.on_logs_stored(at, generation);
+        }
         let (ticket, events) = (self.save(), self.events.clone());
         let copied = self.chains[at].one_log.as_ref().map(|logs| logs.copies.written());
         let copied = async move {

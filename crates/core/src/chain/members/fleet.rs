@@ -2,8 +2,10 @@
 
 use super::{Holding, Member, Members, Standing, Table};
 use crate::{
-    journal::{Fact, Journal},
+    chain::reported::Reported,
+    journal::{Fact, GroupPartition, Journal, MemberPosition},
     limits,
+    one_log::{self, ClusterId, Position},
 };
 use pointsman_wire::ApiKey;
 use std::sync::Arc;
@@ -12,6 +14,11 @@ impl Members {
     /// Notes all further joins and leaves in a journal.
     pub fn share(&self, journal: Arc<Journal>) {
         self.table().journal = Some(journal);
+    }
+
+    /// Whether this is the table of an instance in a fleet.
+    pub(crate) fn is_shared(&self) -> bool {
+        self.table().journal.is_some()
     }
 
     /// Notes all members for an instance that is new. It has to remove the stale ones when their group returns through it.
@@ -41,6 +48,9 @@ impl Members {
 
     /// Applies a fact of another instance.
     pub fn learn(&self, fact: &Fact, now: crate::Now) {
+        if let Fact::Reported(cluster, partition, position) = fact {
+            return self.table().learn_reported(cluster, partition, position, now);
+        }
         if let Fact::Reset(group) = fact
             && !self.resets.was_reset(group)
         {
@@ -68,6 +78,8 @@ impl Members {
                 let standing = api.map_or(Standing::Joined, |api| Standing::Heartbeats(ApiKey(api)));
                 let holding = Holding::default();
                 members.push(Member { id: id.to_string(), since, standing, recalled: false, holding });
+                // The group gets new positions, perhaps through another instance.
+                of_group.reported.forget_before(since);
             }
             _ => members.retain(|m| *m.id != **id),
         }
@@ -76,6 +88,44 @@ impl Members {
 }
 
 impl Table {
+    /// Shares a position if another instance could not do without it. Otherwise a commit needs only the generation in which its member joined.
+    pub(super) fn share_reported(&mut self, key: &super::Key, topic: &str, partition: i32, new: &Reported) {
+        let Some(journal) = self.journal.clone() else { return };
+        let group = self.groups.get(key).map(|group| &*group);
+        let old = group.and_then(|group| group.reported.get(topic, partition));
+        let joined = group.and_then(|group| group.members.iter().map(|member| member.since).max());
+        let one_log::Member { generation, home, read_at_home, began, .. } = new.member;
+        let is_on_siding = |reported: &Reported| reported.at.is_some_and(|at| at.siding);
+        let is_after_join = joined.is_some_and(|joined| joined < generation)
+            && old.is_none_or(|old| old.member.generation != generation);
+        if is_on_siding(new) || old.as_ref().is_some_and(is_on_siding) || is_after_join {
+            // A new group may begin anywhere.
+            let (began, at) = (if new.is_new { 0 } else { began }, new.at.map(Position::to_client));
+            let position = MemberPosition { generation, home: home.0, read_at_home, began, at };
+            journal.note(Fact::Reported(key.0.clone(), (key.1.clone(), topic.into(), partition), position));
+        }
+    }
+
+    fn learn_reported(
+        &mut self,
+        cluster: &Arc<str>,
+        (group, topic, partition): &GroupPartition,
+        position: &MemberPosition,
+        now: crate::Now,
+    ) {
+        let MemberPosition { generation, home, read_at_home, began, at } = *position;
+        let key = (cluster.clone(), group.clone());
+        let mut of_group = self.take(&key);
+        if of_group.reported.get(topic, *partition).is_none_or(|old| old.member.generation <= generation) {
+            let member =
+                one_log::Member { generation, home: ClusterId(home), read_at_home, began, entered: None };
+            let reported =
+                Reported { member, is_new: false, written: now, at: at.map(Position::from_client) };
+            of_group.reported.set(&Arc::from(&**topic), *partition, reported);
+        }
+        self.keep(key, of_group);
+    }
+
     pub(super) fn share_join(&self, (cluster, group): &super::Key, id: &str, since: u64, standing: Standing) {
         let Some(journal) = &self.journal else { return };
         journal.note(Fact::Joined(
@@ -94,4 +144,43 @@ impl Table {
 
 fn heartbeat_api(standing: Standing) -> Option<i16> {
     if let Standing::Heartbeats(api) = standing { Some(api.0) } else { None }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::{super::Join, *};
+    use crate::Now;
+
+    #[test]
+    fn other_instances_know_a_siding_until_its_group_joins_in_a_later_generation() {
+        let (here, there, journal) = (Members::default(), Members::default(), Arc::<Journal>::default());
+        let (cluster, topic) = (Arc::<str>::from("a"), Arc::<str>::from("orders"));
+        here.share(journal.clone());
+        let known_there = || {
+            journal.take(&mut 10_000).iter().for_each(|fact| there.learn(fact, Now::ZERO));
+            there.reported(&cluster, "g", &topic, 0)
+        };
+        let at = |siding| Reported {
+            member: one_log::Member {
+                generation: 5,
+                home: ClusterId(1),
+                read_at_home: 30,
+                began: 2,
+                entered: None,
+            },
+            is_new: false,
+            written: Now::ZERO,
+            at: Some(Position { number: 120, siding }),
+        };
+        here.joined(&cluster, "g", "one", 5, Join::WithId);
+
+        here.set_reported(&cluster, "g", &topic, 0, at(false));
+        assert_eq!(known_there(), None, "an ordinary position is not sent");
+        for siding in [true, false] {
+            here.set_reported(&cluster, "g", &topic, 0, at(siding));
+            assert_eq!(known_there(), Some(at(siding)));
+        }
+        here.joined(&cluster, "g", "one", 8, Join::WithId);
+        assert_eq!(known_there(), None);
+    }
 }

@@ -1,5 +1,7 @@
 //! Offsets in transactions. TxnOffsetCommit writes on the group's coordinator alone, where the offset is committed or aborted with the output.
 //! What belongs on other clusters is written after the commit of the transaction, before its client gets the response.
+//!
+//! Not so in a fleet: EndTxn may pass another instance, and offsets that stayed pending after an abort would be written with a later commit.
 
 use super::{Next, commit::Commit};
 use crate::{
@@ -7,6 +9,7 @@ use crate::{
     chain::{
         holders::Identity,
         pending::{Offset, Pending},
+        reported::Reported,
     },
     rules::Context,
     snapshot::OneLog,
@@ -27,7 +30,14 @@ impl Commit {
             let Some(plan) = &part.plan else { continue };
             // The last position on a siding says whether it is finished.
             let is_on_siding = plan.commit.home.stamp.is_some_and(|stamp| stamp.at.siding);
-            if !plan.commit.others.is_empty() || is_on_siding {
+            if cx.chain.members.is_shared() {
+                if is_on_siding {
+                    // The end of the siding makes the group join again. After an abort it then gets the siding again.
+                    let at = plan.commit.home.stamp.map(|stamp| stamp.at);
+                    let reported = Reported { at, ..plan.reported };
+                    cx.chain.members.set_reported(cluster, group, &part.name, part.index, reported);
+                }
+            } else if !plan.commit.others.is_empty() || is_on_siding {
                 offsets.push(Offset {
                     topic: part.name.clone(),
                     partition: part.index,

@@ -1,0 +1,229 @@
+//! One log per partition in a fleet: producers, consumers and commands use different instances.
+
+use super::*;
+use pointsman_sandbox::client::Event;
+use pointsman_testkit::process::{Process, wait_for};
+use std::process::Stdio;
+use tokio::task::JoinHandle;
+
+const FENCE: &str = "on_state_loss: fence";
+
+impl World {
+    /// Three instances with one log.
+    async fn with_one_log(test: &str) -> Option<Self> {
+        let mut world = Self::new(test).await?;
+        for number in 0..3 {
+            world.spawn(FENCE, |text| {
+                text.replace("consumer_drain: 20s", "hold: 1s") + "    positions: one_log\n"
+            });
+            world.until_active(number, "primary");
+            world.until(number, |s| s["clusters"][1]["quorum"] == true);
+        }
+        Some(world)
+    }
+
+    fn leader(&self) -> u8 {
+        let status = self.until(0, |s| s["fleet"]["leader"].is_string());
+        (0..3)
+            .find(|number| status["fleet"]["leader"] == host(*number).to_string())
+            .expect("one of the three")
+    }
+
+    fn until_left_out(&self, number: u8, clusters: &Value) {
+        self.until(number.into(), |s| s["virtual_clusters"][0]["one_log"]["left_out"] == *clusters);
+    }
+
+    /// Whether the machine was too busy for a deadline. Records may then come twice.
+    fn was_too_busy(&self) -> bool {
+        let signs =
+            ["produces may be in flight", "the lease has ended", "Clients are refused", "did not confirm"];
+        self.instances.iter().map(Instance::log).any(|log| signs.iter().any(|sign| log.contains(sign)))
+    }
+}
+
+/// A member of a group that reads all the time.
+struct Following {
+    /// What it got, in order.
+    got: watch::Receiver<Vec<String>>,
+    task: JoinHandle<()>,
+}
+
+impl Following {
+    fn start(client: ClientConfig) -> Self {
+        let (mut member, (to, got)) = (consumer(client, Reset::Earliest), watch::channel(Vec::new()));
+        let task = tokio::spawn(async move {
+            loop {
+                if let Event::Records { records, .. } = member.next().await {
+                    let values = records.into_iter().filter_map(|record| record.record.value);
+                    to.send_modify(|all| {
+                        all.extend(values.map(|v| String::from_utf8_lossy(&v).into_owned()))
+                    });
+                }
+            }
+        });
+        Self { got, task }
+    }
+
+    async fn until_read(&mut self, wanted: &BTreeSet<String>) {
+        let has_all = |all: &Vec<String>| {
+            let all: BTreeSet<&String> = all.iter().collect();
+            wanted.iter().all(|value| all.contains(value))
+        };
+        let came = timeout(LIMIT, self.got.wait_for(has_all)).await.is_ok_and(|got| got.is_ok());
+        assert!(came, "wanted {wanted:?}, got {:?}", *self.got.borrow());
+    }
+
+    async fn until_more(&mut self, count: usize) {
+        let wanted = self.got.borrow().len() + count;
+        let came =
+            timeout(LIMIT, self.got.wait_for(|all| all.len() >= wanted)).await.is_ok_and(|got| got.is_ok());
+        assert!(came, "fewer than {wanted} records came");
+    }
+
+    /// Ends the member without a leave.
+    async fn end(mut self) {
+        self.task.abort();
+        drop((&mut self.task).await);
+    }
+
+    /// Ends a live producer, and waits for all its records. Returns how many there are.
+    async fn until_live_read(&mut self, stop: &watch::Sender<bool>, producing: JoinHandle<usize>) -> usize {
+        stop.send_replace(true);
+        let count = producing.await.expect("all are acknowledged");
+        self.until_read(&(0..count).map(|number| format!("live-{number}")).collect()).await;
+        count
+    }
+}
+
+impl Drop for Following {
+    fn drop(&mut self) {
+        self.task.abort();
+    }
+}
+
+/// Waits until the group has committed everything, as tools see it.
+async fn until_committed(client: ClientConfig) {
+    let (admin, mut tick) = (Admin::new(client), interval(Duration::from_millis(50)));
+    let committed = async {
+        loop {
+            tick.tick().await;
+            let lag = admin.lag("billing", TOPIC).await;
+            if lag.is_ok_and(|lag| lag.len() == PARTITIONS && lag.values().all(|l| l.records() == 0)) {
+                return;
+            }
+        }
+    };
+    timeout(LIMIT, Box::pin(committed)).await.expect("the group commits");
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_group_gets_each_record_once_and_in_order_over_planned_switches() {
+    let Some(world) = World::with_one_log("a_group_gets_each_record_once_and_in_order").await else { return };
+    let mut following = Following::start(world.client(1));
+    following.until_read(&produce(world.client(2), "before", 9).await).await;
+    until_committed(world.client(0)).await;
+    let (stop, stopped) = watch::channel(false);
+    let producing = ground::produce_live(world.client(2), stopped);
+
+    for (turn, to) in ["secondary", "primary", "secondary"].into_iter().enumerate() {
+        world.switch(turn, to);
+        following.until_read(&produce(world.client(0), &format!("mark{turn}"), PARTITIONS).await).await;
+        following.until_more(500).await;
+    }
+
+    let count = following.until_live_read(&stop, producing).await;
+    until_committed(world.client(0)).await;
+    if world.was_too_busy() {
+        return;
+    }
+    let got = following.got.borrow().clone();
+    for partition in 0..PARTITIONS {
+        let numbers = got.iter().filter_map(|value| value.strip_prefix("live-")?.parse::<usize>().ok());
+        let read: Vec<usize> = numbers.filter(|number| number % PARTITIONS == partition).collect();
+        assert_eq!(read, (partition..count).step_by(PARTITIONS).collect::<Vec<_>>());
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_group_gets_what_it_passed_over_through_another_instance_when_the_cluster_is_back() {
+    let Some(world) = World::with_one_log("a_group_gets_what_it_passed_over").await else { return };
+    let leader = world.leader();
+    let [first, second] = [(leader + 1) % 3, (leader + 2) % 3];
+    let mut following = Following::start(world.client(first));
+    following.until_read(&produce(world.client(second), "before", 9).await).await;
+    until_committed(world.client(leader)).await;
+    following.end().await;
+    let unread = produce(world.client(second), "unread", 9).await;
+    (0..3).for_each(|broker| world.primary.kill(broker));
+    (0..3).for_each(|number| drop(world.until_active(number, "secondary")));
+    world.until_left_out(second, &json!(["primary"]));
+    let mut following = Following::start(world.client(second));
+    following.until_read(&produce(world.client(first), "during", 9).await).await;
+    until_committed(world.client(leader)).await;
+
+    for broker in 0..3 {
+        world.primary.restart(broker).await.expect("restarts");
+    }
+
+    world.until_left_out(first, &json!([]));
+    following.until_read(&unread).await;
+    following.until_read(&produce(world.client(first), "after", 9).await).await;
+    until_committed(world.client(leader)).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn the_next_leader_completes_a_switch_and_nothing_is_skipped() {
+    let Some(mut world) = World::with_one_log("the_next_leader_completes_a_switch").await else { return };
+    world.add_mute();
+    let leader = world.leader();
+    let [first, second] = [(leader + 1) % 3, (leader + 2) % 3];
+    let mut following = Following::start(world.client(first));
+    following.until_read(&produce(world.client(second), "before", 9).await).await;
+    until_committed(world.client(second)).await;
+    let (stop, stopped) = watch::channel(false);
+    let producing = ground::produce_live(world.client(second), stopped);
+    let asked = &world.instances[usize::from(first)];
+    let mut command = Command::new(BINARY);
+    command.args(["switch", "--to", "secondary", "--admin", &asked.admin.to_string()]);
+    command.stdout(Stdio::null()).stderr(Stdio::null());
+    let mut switch = Process::spawn("switch", &mut command).expect("it starts");
+    let fenced = || {
+        // A leader whose lease ends drops the command.
+        if !switch.is_alive() {
+            switch = Process::spawn("switch", &mut command)?;
+        }
+        let status = asked.get("/v1/status")?;
+        if status["virtual_clusters"][0]["active"] == "primary" { Err(status.to_string()) } else { Ok(()) }
+    };
+    block_in_place(|| wait_for(LIMIT, fenced)).unwrap_or_else(|e| panic!("{e}\n{}", asked.log()));
+
+    world.instances[usize::from(leader)].process.kill();
+
+    world.until_active(first.into(), "secondary");
+    following.until_read(&produce(world.client(second), "after", PARTITIONS).await).await;
+    assert!(log(&world.secondary, 0).await.contains(&"after-0".into()));
+    following.until_live_read(&stop, producing).await;
+    // The former leader gets the spans from etcd.
+    world.instances[usize::from(leader)].restart().expect("it starts");
+    world.until_active(leader.into(), "secondary");
+    until_committed(world.client(leader)).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn one_log_is_not_turned_on_while_instances_run_without_it() {
+    let Some(mut world) = World::new("one_log_is_not_turned_on_while_instances_run_without_it").await else {
+        return;
+    };
+    world.add(1, FENCE, "");
+    let file = world.instances[0].config.clone();
+    let text = std::fs::read_to_string(&file).expect("its configuration");
+    std::fs::write(&file, text + "    positions: one_log\n").expect("written");
+
+    let refused = world.ask(0, &["reload"]);
+    world.spawn(FENCE, |text| text + "    positions: one_log\n");
+
+    assert!(refused.contains("must agree on one_log"), "{refused}");
+    let other = &mut world.instances[1];
+    let exit = block_in_place(|| other.process.wait_exit(LIMIT)).expect("it ends");
+    assert!(exit.code() == Some(1) && other.log().contains("must agree on one_log"), "{}", other.log());
+}

@@ -1,0 +1,112 @@
+//! One log in a fleet (docs/decisions/0030-one-log-in-a-fleet.md). Only the leader changes the logs, and they take effect when etcd has them.
+//!
+//! ```text
+//!  planned:  settle ─▶ fence ─▶ activate ─▶ make logs ─▶ store them ─▶ all publish the new cluster
+//!  failover:           fence ─▶ activate ─▶ make logs ─▶ store them ─▶ all publish the new cluster
+//!  in place: settle ─▶ fence ─────────────▶ make logs ─▶ store them ─▶ all publish the same cluster
+//! ```
+//!
+//! A switch in place needs a fence here. Otherwise one instance could fetch by the old spans what another has produced by the new ones.
+
+use super::{
+    super::{chain::Chain, cluster::ClusterMonitor, publish, reconciler::Reconciler},
+    logs::ChainLogs,
+};
+use crate::state::ChainState;
+use pointsman_core::{
+    Now,
+    config::{Config, Positions},
+    fleet::View,
+    one_log::{Clusters, SavedLogs},
+};
+
+impl Chain {
+    /// Copies the logs of a stored state. The machine has adopted that state already.
+    pub(in super::super) fn follow_logs(
+        &mut self,
+        stored: &ChainState,
+        clusters: &[ClusterMonitor],
+        now: Now,
+    ) {
+        let active = clusters.iter().find(|cluster| Some(&cluster.config.name) == self.machine.active());
+        let term = active.map(|cluster| publish::term(self, &cluster.shared));
+        let Some(logs) = &mut self.one_log else { return };
+        let nothing = SavedLogs::default();
+        logs.follow(stored.one_log.as_deref().unwrap_or(&nothing), now);
+        let Some(term) = term else { return };
+        logs.begin(&term.cluster.name);
+        if logs.is_on(&term.cluster.name) {
+            logs.serve(term);
+        }
+    }
+}
+
+impl Reconciler {
+    /// The work of an instance in a fleet on the logs of a chain, in each round.
+    pub(super) fn check_shared_logs(&mut self, at: usize, now: Now) {
+        let Chain { one_log: Some(logs), handover, .. } = &mut self.chains[at] else { return };
+        logs.check_rejoined(&handover.members, now);
+        if !self.follows() {
+            self.advance_in_place(at, now);
+        }
+    }
+
+    /// Goes on with a switch in place when the whole fleet is ready for its next step.
+    fn advance_in_place(&mut self, at: usize, now: Now) {
+        let Chain { one_log: Some(logs), machine, .. } = &self.chains[at] else { return };
+        let (Some(fleet), Some(active)) = (&self.fleet, machine.active().cloned()) else { return };
+        let has_settled = logs.settling.is_some_and(|generation| {
+            let is_stored = generation <= fleet.state.generation;
+            is_stored && (self.has_settled(at, generation) || now >= fleet.chains[at].settles_by)
+        });
+        let passed = logs.fence().filter(|fence| logs.pending.is_none() && fleet.member.has_passed(*fence));
+        let Some(logs) = &mut self.chains[at].one_log else { return };
+        if has_settled {
+            logs.settling = None;
+            logs.set_fence(Some(self.generation + 1));
+            self.publish_next();
+        } else if let Some(fence) = passed {
+            // A produce that is written later lands in the new open span.
+            logs.settled = Some(true);
+            self.make_logs(at, &active, fence);
+        }
+    }
+
+    /// Whether the members on all other instances have joined again since a cluster was taken in.
+    pub(super) fn have_others_rejoined(&self, at: usize) -> bool {
+        let clusters = self.chains[at].one_log.as_ref().and_then(ChainLogs::clusters);
+        let newest = clusters.map_or(0, Clusters::newest);
+        self.reports_on(at).all(|report| report.rejoined.is_none_or(|rejoined| rejoined >= newest))
+    }
+
+    /// A line for each virtual cluster whose one log a new configuration would turn on or off in a running fleet.
+    pub(in super::super) fn toggled_logs(&self, new: &Config) -> Vec<String> {
+        let toggled = new.virtual_clusters.iter().filter(|of| {
+            let differs = |chain: &Chain| chain.one_log.is_some() != (of.positions == Positions::OneLog);
+            self.fleet.is_some() && self.chains.iter().any(|chain| chain.is_of(&of.name) && differs(chain))
+        });
+        toggled.map(|of| must_agree(&of.name)).collect()
+    }
+}
+
+/// Checks that the running instances have one log where this one has it, and nowhere else.
+///
+/// # Errors
+/// One of them differs.
+pub(in super::super) fn check_others(config: &Config, view: &View) -> Result<(), String> {
+    for of in &config.virtual_clusters {
+        for (instance, report) in &view.instances {
+            let theirs = report.chains.get(&of.name).map(|chain| chain.rejoined.is_some());
+            if theirs.is_some_and(|theirs| theirs != (of.positions == Positions::OneLog)) {
+                return Err(format!("{} (instance {instance} differs)", must_agree(&of.name)));
+            }
+        }
+    }
+    Ok(())
+}
+
+fn must_agree(name: &str) -> String {
+    format!(
+        "virtual cluster {name}: positions: all instances of a fleet must agree on one_log; stop all of them before you change it"
+    )
+}
