@@ -39,8 +39,8 @@ use trial::Trial;
 pub const USAGE: &str = "\
 cargo xtask drill fleet [--parts a,b] [--quick] [--binary FILE]
   measures every goal of a fleet, and prints one table; each part adds its rows when it ends
-  --parts a,b           only these. One after the other: switch, mirror, leader, failover. Then side by side: outage, stop, clock,
-                        etcd, member, takeover, blind, simulation
+  --parts a,b           only these. One after the other: switch, one-log, mirror, leader, failover. Then side by side: outage, stop,
+                        clock, etcd, member, takeover, blind, simulation
   --quick               fewer and shorter runs
 cargo xtask drill fleet [pingpong | failover | transactions] [options]
   runs that drill, with other options by default pingpong, through 3 instances on an etcd of 3 members
@@ -99,6 +99,11 @@ impl Setup {
             }
         }
         Ok(setup)
+    }
+
+    /// Whether instances or etcd fail during the drill.
+    pub(super) fn has_faults(&self) -> bool {
+        !self.faults.is_empty()
     }
 
     /// What a fleet promises beyond the verdict of the drill: no send or poll fails, and without faults no record is written twice.
@@ -282,8 +287,9 @@ fn start_instances(
     let start = |number: u8| {
         let host = host(number);
         let advertise = setup.dealt.then(|| format!("advertise: {host}"));
-        // Identical offsets need it.
-        let fence = spec.mirrored.then(|| "on_state_loss: fence".to_owned());
+        // Identical offsets and one log need it.
+        let fence =
+            (spec.mirrored || spec.positions == Some("one_log")).then(|| "on_state_loss: fence".to_owned());
         let more = advertise.into_iter().chain(fence).collect::<Vec<_>>().join(", ");
         let text = config_text(place, &Spec { patient: setup.patient, ..spec.clone() })
             .replace("listen: 127.0.0.1", &format!("listen: {host}"))

@@ -95,9 +95,13 @@ fn keeps_flowing(tally: &Tally) -> Row {
 }
 
 pub(super) fn switches(options: &Options, tally: &Tally) -> Vec<Row> {
-    let replication = if options.mirror { "identical_offsets" } else { "none" };
+    let mode = match (options.mirror, options.one_log) {
+        (true, _) => "identical_offsets",
+        (_, true) => "one_log",
+        _ => "none",
+    };
     let (count, producers, rate) = (options.switches, tally.silences_ms.len(), options.rate);
-    let line = format!("{count} switches, `{replication}`, {producers} producers of {rate} records/s");
+    let line = format!("{count} switches, `{mode}`, {producers} producers of {rate} records/s");
     let Tally { acked, lost, duplicated, reordered, .. } = tally;
     let measured = format!("{lost}, {duplicated}, {reordered} of {acked} records");
     let records =

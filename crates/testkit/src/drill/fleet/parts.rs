@@ -25,9 +25,10 @@ const LIBRARIES: [ClientKind; 3] = [ClientKind::Java, ClientKind::Librdkafka, Cl
 type Run = fn(&Plan, &'static str) -> Result<Vec<Row>, String>;
 
 /// Lane 0 measures times, and has the machine to itself. The other lanes follow it, side by side.
-const PARTS: [(&str, usize, Run); 12] = [
-    ("switch", 0, |plan, name| plan.switches(name, false)),
-    ("mirror", 0, |plan, name| plan.switches(name, true)),
+const PARTS: [(&str, usize, Run); 13] = [
+    ("switch", 0, |plan, name| plan.switches(name, false, false)),
+    ("one-log", 0, |plan, name| plan.switches(name, false, true)),
+    ("mirror", 0, |plan, name| plan.switches(name, true, false)),
     ("leader", 0, |plan, name| plan.trial(name, Trial::Leader, 0)),
     ("failover", 0, Plan::failovers),
     ("outage", 1, |plan, name| plan.trial(name, Trial::Outage, plan.size(600, 20))),
@@ -124,13 +125,14 @@ impl Plan {
         }
     }
 
-    fn switches(&self, part: &'static str, mirror: bool) -> Result<Vec<Row>, String> {
+    fn switches(&self, part: &'static str, mirror: bool, one_log: bool) -> Result<Vec<Row>, String> {
         let options = pingpong::Options {
             switches: self.size(50, 6),
             // 21 producers, and 2,016 records a second.
             producers: self.size(7, 2),
             rate: 96,
             mirror,
+            one_log,
             ..self.load(Setup { part, ..Setup::default() })
         };
         Ok(goals::switches(&options, &pingpong::tally(&options)?))

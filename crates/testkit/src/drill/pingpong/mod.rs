@@ -64,7 +64,11 @@ pub(super) fn tally(options: &Options) -> Result<Tally, String> {
     }
     let summary = run::run(&bench, &base, options)?;
     eprintln!("{}", report::table(&summary));
-    bench.write_line(&summary).map(|()| Tally::of(&summary))
+    let mut tally = Tally::of(&summary);
+    if options.one_log {
+        tally.broken = one_log::verdict(&summary, options).err();
+    }
+    bench.write_line(&summary).map(|()| tally)
 }
 
 fn start(options: &Options) -> Result<(super::Options, Bench), String> {

@@ -47,7 +47,7 @@ pub(super) fn crash(
 
 /// Whether every promise held; an error names those that did not. A crash loses answers, so records may come twice after one.
 pub(super) fn verdict(summary: &Summary, options: &Options) -> Result<(), String> {
-    let is_exact = options.crash.is_none();
+    let is_exact = options.crash.is_none() && !options.fleet.is_some_and(|fleet| fleet.has_faults());
     let mut broken = Vec::from_iter(summary.verdict().err().filter(|_| is_exact));
     let mut judge = |client: &str, counts: &[(bool, usize, &str)], silence: Figure, goal: [u64; 2]| {
         let found = counts.iter().filter(|(applies, count, _)| *applies && *count > 0);
