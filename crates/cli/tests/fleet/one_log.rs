@@ -192,8 +192,14 @@ async fn the_next_leader_completes_a_switch_and_nothing_is_skipped() {
         if !switch.is_alive() {
             switch = Process::spawn("switch", &mut command)?;
         }
-        let status = asked.get("/v1/status")?;
-        if status["virtual_clusters"][0]["active"] == "primary" { Err(status.to_string()) } else { Ok(()) }
+        // The lead may have moved to one of them. The other one shows only what etcd has.
+        for number in [first, second] {
+            let status = world.instances[usize::from(number)].get("/v1/status")?;
+            if status["virtual_clusters"][0]["active"] == "primary" {
+                return Err(status.to_string());
+            }
+        }
+        Ok(())
     };
     block_in_place(|| wait_for(LIMIT, fenced)).unwrap_or_else(|e| panic!("{e}\n{}", asked.log()));
 
@@ -215,6 +221,9 @@ async fn one_log_is_not_turned_on_while_instances_run_without_it() {
         return;
     };
     world.add(1, FENCE, "");
+    // An instance without one log whose lease cannot end on a busy machine.
+    let lease = world.etcd[0].call("/v3/lease/grant", &json!({ "TTL": "900" })).expect("a lease");
+    world.put("/pointsman/fleet/instances/x", r#"{ "chains": { "main": {} } }"#, &lease["ID"]);
     let file = world.instances[0].config.clone();
     let text = std::fs::read_to_string(&file).expect("its configuration");
     std::fs::write(&file, text + "    positions: one_log\n").expect("written");
