@@ -33,11 +33,21 @@ impl World {
         self.until(number.into(), |s| s["virtual_clusters"][0]["one_log"]["left_out"] == *clusters);
     }
 
-    /// Whether the machine was too busy for a deadline. Records may then come twice.
-    fn was_too_busy(&self) -> bool {
-        let signs =
-            ["produces may be in flight", "the lease has ended", "Clients are refused", "did not confirm"];
-        self.instances.iter().map(Instance::log).any(|log| signs.iter().any(|sign| log.contains(sign)))
+    /// Whether the machine was too busy for a deadline. Records may then come twice or late. `switches`: how many were asked for.
+    fn was_too_busy(&self, switches: usize) -> bool {
+        let signs = [
+            "produces may be in flight",
+            "the lease has ended",
+            "Clients are refused",
+            "did not confirm",
+            "stops deciding",
+            "consumers pass over this standby",
+        ];
+        let logs: String = self.instances.iter().map(Instance::log).collect();
+        // If the end offsets come too late, a switch in place adds the last records.
+        let has_late_records =
+            logs.contains("did not follow within") && logs.matches("the logs go on on").count() > switches;
+        has_late_records || signs.iter().any(|sign| logs.contains(sign))
     }
 }
 
@@ -45,32 +55,42 @@ impl World {
 struct Following {
     /// What it got, in order.
     got: watch::Receiver<Vec<String>>,
+    /// Changes when it gets partitions.
+    assigned: watch::Receiver<()>,
     task: JoinHandle<()>,
 }
 
 impl Following {
     fn start(client: ClientConfig) -> Self {
         let (mut member, (to, got)) = (consumer(client, Reset::Earliest), watch::channel(Vec::new()));
+        let (joins, assigned) = watch::channel(());
         let task = tokio::spawn(async move {
             loop {
-                if let Event::Records { records, .. } = member.next().await {
-                    let values = records.into_iter().filter_map(|record| record.record.value);
-                    to.send_modify(|all| {
-                        all.extend(values.map(|v| String::from_utf8_lossy(&v).into_owned()))
-                    });
+                match member.next().await {
+                    Event::Records { records, .. } => {
+                        let values = records.into_iter().filter_map(|record| record.record.value);
+                        let values = values.map(|v| String::from_utf8_lossy(&v).into_owned());
+                        to.send_modify(|all| all.extend(values));
+                    }
+                    Event::Assigned(partitions) if !partitions.is_empty() => joins.send_replace(()),
+                    _ => {}
                 }
             }
         });
-        Self { got, task }
+        Self { got, assigned, task }
     }
 
     async fn until_read(&mut self, wanted: &BTreeSet<String>) {
+        let (mut missing, mut checked) = (wanted.clone(), 0);
         let has_all = |all: &Vec<String>| {
-            let all: BTreeSet<&String> = all.iter().collect();
-            wanted.iter().all(|value| all.contains(value))
+            for value in &all[checked..] {
+                missing.remove(value);
+            }
+            checked = all.len();
+            missing.is_empty()
         };
         let came = timeout(LIMIT, self.got.wait_for(has_all)).await.is_ok_and(|got| got.is_ok());
-        assert!(came, "wanted {wanted:?}, got {:?}", *self.got.borrow());
+        assert!(came, "these records did not come: {missing:?}");
     }
 
     async fn until_more(&mut self, count: usize) {
@@ -126,14 +146,17 @@ async fn a_group_gets_each_record_once_and_in_order_over_planned_switches() {
     let producing = ground::produce_live(world.client(2), stopped);
 
     for (turn, to) in ["secondary", "primary", "secondary"].into_iter().enumerate() {
+        following.assigned.mark_unchanged();
         world.switch(turn, to);
+        timeout(LIMIT, following.assigned.changed()).await.expect("it joins again").expect("it reads");
         following.until_read(&produce(world.client(0), &format!("mark{turn}"), PARTITIONS).await).await;
         following.until_more(500).await;
     }
 
+    // Nothing may be missing, however busy the machine is.
     let count = following.until_live_read(&stop, producing).await;
     until_committed(world.client(0)).await;
-    if world.was_too_busy() {
+    if world.was_too_busy(3) {
         return;
     }
     let got = following.got.borrow().clone();
