@@ -40,7 +40,12 @@ def delivered(seq):
 
 def produce(spec, stop):
     producer = Producer({"acks": "all", **config(spec)})
-    for seq in spec.numbered(stop, producer.poll):
+
+    def wait(seconds):
+        # poll() rounds down to whole milliseconds, and would spin through the last one.
+        producer.poll(seconds + 0.001)
+
+    for seq in spec.numbered(stop, wait):
         try:
             producer.produce(*spec.record(seq), partition=seq % spec.partitions, on_delivery=delivered(seq))
         except (KafkaException, BufferError) as e:

@@ -24,6 +24,8 @@ mod table;
 mod tls;
 mod traffic;
 
+pub(crate) use proc::load as load_average;
+
 use std::fs::{self, File, OpenOptions};
 use std::io::Write;
 use std::path::{Path, PathBuf};

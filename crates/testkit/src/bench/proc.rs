@@ -152,7 +152,7 @@ pub(super) fn machine() -> String {
 }
 
 /// The load of the last minute: how busy the machine was with other work.
-pub(super) fn load() -> f64 {
+pub(crate) fn load() -> f64 {
     let text = fs::read_to_string("/proc/loadavg").unwrap_or_default();
     text.split_whitespace().next().and_then(|load| load.parse().ok()).unwrap_or(f64::NAN)
 }

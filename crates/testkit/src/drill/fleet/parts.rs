@@ -6,7 +6,7 @@ use super::{
     trial::Trial,
 };
 use crate::{
-    build,
+    bench, build,
     clients::{ClientKind, Reset},
     drill::{Options, pingpong, run::turns},
     process, tools,
@@ -15,6 +15,7 @@ use std::{
     io::Write,
     path::PathBuf,
     process::Command,
+    sync::mpsc::{self, RecvTimeoutError},
     thread,
     time::{Duration, Instant},
 };
@@ -99,12 +100,17 @@ impl Plan {
         for (name, _, run) in chosen {
             eprintln!("part {name} begins");
             let begun = Instant::now();
-            let rows = run(self, name).unwrap_or_else(|why| {
+            let (rows, load) = with_load(|| run(self, name));
+            let rows = rows.unwrap_or_else(|why| {
                 eprintln!("part {name}: {why}");
                 vec![goals::unfinished(&why)]
             });
             eprintln!("part {name} took {} s", begun.elapsed().as_secs());
             print(&rows.iter().map(|row| row.markdown(name, self.quick)).collect::<Vec<_>>().join("\n"));
+            if number == 0 {
+                let cores = thread::available_parallelism().map_or(1, usize::from);
+                print(&format!("| `{name}`: load average | | {} on {cores} cores | |", describe(load)));
+            }
             missed.extend(rows.iter().any(|row| !row.reached).then_some(name));
         }
         missed
@@ -131,6 +137,9 @@ impl Plan {
             // 21 producers, and 2,016 records a second.
             producers: self.size(7, 2),
             rate: 96,
+            // The load must leave CPU time to the fleet. The linger time counts as silence, so it is short.
+            linger_ms: Some(50),
+            brokers: 1,
             mirror,
             one_log,
             ..self.load(Setup { part, ..Setup::default() })
@@ -164,6 +173,28 @@ impl Plan {
         let with_instance = self.size(usize::from(super::INSTANCES), 1);
         Ok(goals::failovers(options.runs, with_instance, &turns::run(&options, with_instance)?))
     }
+}
+
+/// Also returns the load average of one minute, sampled every 5 s during the work.
+fn with_load<T>(work: impl FnOnce() -> T) -> (T, Vec<f64>) {
+    let (working, ended) = mpsc::channel::<()>();
+    let sampler = thread::spawn(move || {
+        let mut samples = vec![bench::load_average()];
+        while ended.recv_timeout(Duration::from_secs(5)) == Err(RecvTimeoutError::Timeout) {
+            samples.push(bench::load_average());
+        }
+        samples
+    });
+    let result = work();
+    drop(working);
+    (result, sampler.join().unwrap_or_default())
+}
+
+fn describe(mut load: Vec<f64>) -> String {
+    load.sort_by(f64::total_cmp);
+    let figures = load.get(load.len() / 2).zip(load.last());
+    figures
+        .map_or_else(|| "unknown".to_owned(), |(median, worst)| format!("p50 {median:.1}, worst {worst:.1}"))
 }
 
 /// A reader that has gone away must not end the parts that still run.

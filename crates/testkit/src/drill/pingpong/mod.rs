@@ -127,6 +127,12 @@ fn print<S: Serialize>(
     writeln!(std::io::stdout(), "{text}").map_err(|e| format!("standard output: {e}"))
 }
 
+fn producer_settings(kind: ClientKind, options: &Options) -> BTreeMap<String, String> {
+    let mut settings = idempotent(kind);
+    settings.extend(options.linger_ms.map(|ms| ("linger.ms".to_owned(), ms.to_string())));
+    settings
+}
+
 /// What makes the producer of a library idempotent, in its own words. A test reads from the log that it does.
 pub fn idempotent(kind: ClientKind) -> BTreeMap<String, String> {
     let name = match kind {

@@ -45,6 +45,8 @@ pub struct Options {
     pub producers: usize,
     /// Records per second of each producer.
     pub rate: u32,
+    /// `linger.ms` of producers, for Java, librdkafka and franz-go; `None`: the library's default.
+    pub linger_ms: Option<u32>,
     /// How long consumers may stay on the cluster that is left; `None`: as by default.
     pub consumer_drain: Option<Duration>,
     /// Where consumers begin that have no position.
@@ -109,6 +111,7 @@ impl Default for Options {
             clients: ClientKind::ALL.to_vec(),
             producers: 1,
             rate: 100,
+            linger_ms: None,
             consumer_drain: None,
             reset: Reset::default(),
             one_log: false,

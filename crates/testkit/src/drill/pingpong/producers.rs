@@ -1,6 +1,6 @@
 //! With `--producers`: the producers of each library beyond the first. They have no consumer of their own.
 
-use super::{super::bench::Bench, Options, idempotent};
+use super::{super::bench::Bench, Options, producer_settings};
 use crate::{
     clients::{Driver, DriverSpec, Event, Mode},
     history::ClientHistory,
@@ -22,15 +22,15 @@ impl Producers {
                 let spec = DriverSpec::new(Mode::Produce, &name, &bench.place.bootstrap(), topic);
                 let spec = DriverSpec {
                     rate: options.rate,
-                    settings: idempotent(*kind),
+                    settings: producer_settings(*kind, options),
                     flush_ms: FLUSH_MS,
                     ..spec
                 };
-                let driver = Driver::start(program, &spec)?;
-                driver
-                    .wait(LIMIT, |events: &[Event]| events.iter().any(|e| matches!(e, Event::Ack { .. })))?;
-                all.push((name, driver));
+                all.push((name, Driver::start(program, &spec)?));
             }
+        }
+        for (_, driver) in &all {
+            driver.wait(LIMIT, |events: &[Event]| events.iter().any(|e| matches!(e, Event::Ack { .. })))?;
         }
         Ok(Self(all))
     }

@@ -13,7 +13,8 @@ use super::super::summary::Figure;
 use serde::Serialize;
 
 use super::{
-    ConsumerReport, Options, ProducerReport, Summary, SwitchRecord, idempotent, migrate, one_log, tally,
+    ConsumerReport, Options, ProducerReport, Summary, SwitchRecord, migrate, one_log, producer_settings,
+    tally,
 };
 use crate::clients::{ClientKind, Driver, DriverSpec, Event, Mode, Reset};
 use crate::history::{
@@ -212,8 +213,11 @@ pub(super) fn start_clients(
 ) -> Result<Vec<Client>, String> {
     bench.prepare_groups(TOPIC, options.reset)?;
     let start = |kind: &ClientKind, mode| {
-        let mut settings =
-            if mode == Mode::Produce { idempotent(*kind) } else { options.reset.settings(*kind) };
+        let mut settings = if mode == Mode::Produce {
+            producer_settings(*kind, options)
+        } else {
+            options.reset.settings(*kind)
+        };
         if options.kip_848
             && mode == Mode::Consume
             && matches!(kind, ClientKind::Java | ClientKind::Librdkafka)
