@@ -30,6 +30,8 @@ pub enum Fact {
     Reset(Box<str>),
     /// A member has joined in this generation; by a heartbeat of this API, or else by JoinGroup.
     Joined(GroupMember, u64, Option<i16>),
+    /// A member is joining in this generation, and still has partitions of another cluster. `Joined` follows when it has given them up.
+    Joining(GroupMember, u64),
     /// A join, repeated for an instance that has missed it. The member may be stale by now.
     JoinedEarlier(GroupMember, u64, Option<i16>),
     /// A member has left.
@@ -206,6 +208,7 @@ impl Fact {
             Self::Committed(key, _) | Self::Rewound(key, _) | Self::OffsetDeleted(key) => key_bytes(key),
             Self::GroupDeleted(group) | Self::Reset(group) => FACT_BYTES + group.len(),
             Self::Joined((_, group, id), ..)
+            | Self::Joining((_, group, id), _)
             | Self::JoinedEarlier((_, group, id), ..)
             | Self::Left((_, group, id)) => FACT_BYTES + group.len() + id.len(),
             Self::InDoubt(_) => FACT_BYTES,

@@ -99,7 +99,7 @@ impl Handover {
             // The logs take these in.
             Fact::Passed(..) | Fact::Tail(..) | Fact::GroupBlocked(_) => {}
             Fact::InDoubt(producer) => self.commits.asked(*producer),
-            Fact::Joined((_, group, _), ..) => {
+            Fact::Joined((_, group, _), ..) | Fact::Joining((_, group, _), _) => {
                 self.groups.mark_seen(group, None);
                 self.members.learn(fact, now);
             }

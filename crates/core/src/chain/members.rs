@@ -157,6 +157,13 @@ pub(crate) enum Standing {
     Heartbeats(ApiKey),
 }
 
+impl Standing {
+    /// Whether the member may still have partitions of another cluster.
+    fn has_claims(self) -> bool {
+        matches!(self, Self::NewWithoutClaims | Self::Unassigned)
+    }
+}
+
 /// Where a member is, seen from the cluster that serves its group.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Place {
@@ -215,7 +222,7 @@ impl Members {
             _ if !new => Standing::Joined,
             _ => Standing::New,
         };
-        if before.is_none_or(|before| before.since != since) {
+        if before.is_none_or(|old| old.since != since || old.standing.has_claims() != standing.has_claims()) {
             table.share_join(&key, id, since, standing);
         }
         if members.len() >= limits::MEMBERS_OF_GROUP {

@@ -70,6 +70,9 @@ impl Session {
         }
         self.learn(id, frame, cx, now)?;
         self.note_member(id, frame, now);
+        if let Some(answer) = self.mark_generation(id, frame) {
+            return Ok(Some(answer));
+        }
         if let Some(answer) = self.note_heartbeat(id, frame)? {
             return Ok(Some(answer));
         }

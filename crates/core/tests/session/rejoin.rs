@@ -1,5 +1,7 @@
 //! Members of groups over a switch: each library joins again at once, and says nothing of it to its application.
 
+mod fleet;
+
 use crate::{
     harness::{Rig, Sent},
     one_log::{PRIMARY, SPANS, one_log},

@@ -1,6 +1,6 @@
 //! Group members in a fleet. A member may join through one instance, and come back after a switch through another.
 
-use super::{Holding, Member, Members, Standing, Table};
+use super::{Group, Holding, Member, Members, Standing, Table};
 use crate::{
     chain::reported::Reported,
     journal::{Fact, GroupPartition, Journal, MemberPosition},
@@ -28,7 +28,12 @@ impl Members {
         for ((cluster, name), group) in table.groups.iter() {
             for Member { id, since, standing, .. } in &group.members {
                 let member = (cluster.clone(), name.clone(), id.as_str().into());
-                journal.note(Fact::JoinedEarlier(member, *since, heartbeat_api(*standing)));
+                // A stale member must not look like a sign of life.
+                journal.note(if standing.has_claims() && *since >= table.left(cluster) {
+                    Fact::Joining(member, *since)
+                } else {
+                    Fact::JoinedEarlier(member, *since, heartbeat_api(*standing))
+                });
             }
         }
     }
@@ -57,6 +62,7 @@ impl Members {
             self.resets.hold(group, now);
         }
         let (Fact::Joined((cluster, group, id), ..)
+        | Fact::Joining((cluster, group, id), _)
         | Fact::JoinedEarlier((cluster, group, id), ..)
         | Fact::Left((cluster, group, id))) = fact
         else {
@@ -66,24 +72,36 @@ impl Members {
         let mut table = self.table();
         let key = (cluster.clone(), group.clone());
         let mut of_group = table.take(&key);
-        let members = &mut of_group.members;
-        let is_known = |since: u64| members.iter().any(|m| *m.id == **id && m.since >= since);
         match *fact {
-            Fact::Joined(_, since, _) | Fact::JoinedEarlier(_, since, _) if is_known(since) => {}
-            Fact::Joined(_, since, api) | Fact::JoinedEarlier(_, since, api) => {
-                members.retain(|m| *m.id != **id);
-                if members.len() >= limits::MEMBERS_OF_GROUP {
-                    members.remove(0);
+            Fact::Joining(_, since) => of_group.learn_join(id, since, Standing::NewWithoutClaims),
+            Fact::JoinedEarlier(_, since, api) => of_group.learn_join(id, since, joined_by(api)),
+            Fact::Joined(_, since, api) => {
+                of_group.learn_join(id, since, joined_by(api));
+                let known = of_group.members.iter_mut().find(|m| *m.id == **id && m.since == since);
+                if let Some(member) = known.filter(|member| member.standing.has_claims()) {
+                    member.standing = joined_by(api);
                 }
-                let standing = api.map_or(Standing::Joined, |api| Standing::Heartbeats(ApiKey(api)));
-                let holding = Holding::default();
-                members.push(Member { id: id.to_string(), since, standing, recalled: false, holding });
-                // The group gets new positions, perhaps through another instance.
-                of_group.reported.forget_before(since);
             }
-            _ => members.retain(|m| *m.id != **id),
+            _ => of_group.members.retain(|m| *m.id != **id),
         }
         table.keep(key, of_group);
+    }
+}
+
+impl Group {
+    /// Adds a member of another instance, unless it is known.
+    fn learn_join(&mut self, id: &str, since: u64, standing: Standing) {
+        if self.members.iter().any(|m| m.id == id && m.since >= since) {
+            return;
+        }
+        self.members.retain(|m| m.id != id);
+        if self.members.len() >= limits::MEMBERS_OF_GROUP {
+            self.members.remove(0);
+        }
+        let holding = Holding::default();
+        self.members.push(Member { id: id.to_owned(), since, standing, recalled: false, holding });
+        // The group gets new positions, perhaps through another instance.
+        self.reported.forget_before(since);
     }
 }
 
@@ -128,11 +146,12 @@ impl Table {
 
     pub(super) fn share_join(&self, (cluster, group): &super::Key, id: &str, since: u64, standing: Standing) {
         let Some(journal) = &self.journal else { return };
-        journal.note(Fact::Joined(
-            (cluster.clone(), group.clone(), id.into()),
-            since,
-            heartbeat_api(standing),
-        ));
+        let member = (cluster.clone(), group.clone(), id.into());
+        journal.note(if standing.has_claims() {
+            Fact::Joining(member, since)
+        } else {
+            Fact::Joined(member, since, heartbeat_api(standing))
+        });
     }
 
     pub(super) fn share_leave(&self, (cluster, group): &super::Key, id: &str) {
@@ -140,6 +159,10 @@ impl Table {
             journal.note(Fact::Left((cluster.clone(), group.clone(), id.into())));
         }
     }
+}
+
+fn joined_by(api: Option<i16>) -> Standing {
+    api.map_or(Standing::Joined, |api| Standing::Heartbeats(ApiKey(api)))
 }
 
 fn heartbeat_api(standing: Standing) -> Option<i16> {

@@ -85,7 +85,7 @@ impl Members {
     pub fn have_rejoined(&self, generation: u64, now: Now) -> bool {
         let is_awaited = |member: &Member| {
             // A cooperative member keeps its partitions until it has got an empty assignment.
-            let keeps = matches!(member.standing, Standing::NewWithoutClaims | Standing::Unassigned);
+            let keeps = member.standing.has_claims();
             member.holding.owns
                 && member.holding.last_seen + LIVES > now
                 && (keeps || member.since < generation)

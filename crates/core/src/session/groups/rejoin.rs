@@ -38,6 +38,18 @@ impl Session {
         frame: &mut BytesMut,
         now: Now,
     ) -> Result<(), Intercepted> {
+        self.attend_place(id, frame, now)?;
+        let Some(request) = self.unmarked(id, frame) else { return Ok(()) };
+        let Some(rule) = self.exchange_of(id).map(|exchange| exchange.rule) else { return Ok(()) };
+        if rule.key != ApiKey::SYNC_GROUP {
+            return Err(self.refuse_member(id, rule, error::REBALANCE_IN_PROGRESS));
+        }
+        self.replace_request(id, frame, &request);
+        Ok(())
+    }
+
+    /// Acts on what this instance knows of the member.
+    fn attend_place(&mut self, id: ExchangeId, frame: &mut BytesMut, now: Now) -> Result<(), Intercepted> {
         let Some(exchange) = self.exchange_of(id) else { return Ok(()) };
         let (rule, scan) = (exchange.rule, &exchange.scan);
         let (Some(member), Some(group)) = (&scan.member, scan.keys.first()) else { return Ok(()) };
@@ -92,6 +104,11 @@ impl Session {
                 self.without_claims(id, frame, !hides_positions);
                 Ok(())
             }
+            // It may have got its id from another instance a moment ago.
+            Place::Unknown if rule.key == ApiKey::JOIN_GROUP && moved && self.spans_instances() => {
+                self.without_claims(id, frame, true);
+                Ok(())
+            }
             _ => Ok(()),
         }
     }
@@ -138,10 +155,19 @@ impl Session {
         if !k11_join_group::strip_claims(&mut request, reports_claims) {
             return;
         }
+        let is_replaced = self.replace_request(id, frame, &request);
+        if let Some(exchange) = self.exchange(id) {
+            exchange.scan.without_claims |= is_replaced;
+        }
+    }
+
+    /// Gives a frame another body. Returns whether that could be encoded.
+    fn replace_request(&self, id: ExchangeId, frame: &mut BytesMut, request: &Struct) -> bool {
+        let Some(exchange) = self.exchange_of(id) else { return false };
         let (version, correlation) = (exchange.version, exchange.correlation);
-        let body = ApiKey::JOIN_GROUP.request(version).map(|m| Pieces::new(m, version).whole(&request));
-        let (Ok(Ok(body)), Ok(header)) = (body, header::request_header(&frame[4..])) else { return };
-        exchange.scan.without_claims = true;
+        let body = exchange.rule.key.request(version).map(|m| Pieces::new(m, version).whole(request));
+        let (Ok(Ok(body)), Ok(header)) = (body, header::request_header(&frame[4..])) else { return false };
         *frame = BytesMut::from(parts::part_frame(&frame[..4 + header.len], correlation, &body));
+        true
     }
 }

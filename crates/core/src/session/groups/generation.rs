@@ -1,0 +1,57 @@
+//! In a fleet: the generation of a member that still has positions of another cluster.
+//!
+//! franz-go sends JoinGroup and SyncGroup on one connection, and heartbeats and commits on another, so they may reach different instances.
+//! It commits right after its empty assignment (`rejoin.rs`), before a fact of the journal could arrive. So the member carries the fact
+//! itself: the response to a JoinGroup without its claims has the bitwise complement of the generation, which is below -1. Every instance
+//! restores the generation in SyncGroup, and refuses heartbeats and commits that have it. The next JoinGroup returns a plain one.
+
+use super::library::Library;
+use crate::session::{ExchangeId, Session};
+use bytes::BytesMut;
+use pointsman_wire::{
+    ApiKey,
+    value::{self, Struct},
+};
+
+/// The generation of a request that is not from a member. Marked generations are lower.
+const NO_GENERATION: i32 = -1;
+
+impl Session {
+    /// Whether the requests of this client's member may reach several instances at the same time.
+    pub(super) fn spans_instances(&self) -> bool {
+        self.client.library == Library::FranzGo && self.members().is_shared()
+    }
+
+    /// The response to a JoinGroup with its generation marked, if it needs that.
+    pub(crate) fn mark_generation(&self, id: ExchangeId, frame: &BytesMut) -> Option<Struct> {
+        let exchange = self.exchange_of(id).filter(|e| e.scan.without_claims && self.spans_instances())?;
+        let response = frame.clone().freeze().slice(4..);
+        let (_, mut body) = value::decode_response(ApiKey::JOIN_GROUP.0, exchange.version, &response).ok()?;
+        let generation = body.i32("GenerationId");
+        if body.i16("ErrorCode") != 0 || generation <= 0 {
+            return None;
+        }
+        body.set("GenerationId", !generation);
+        Some(body)
+    }
+
+    /// If a request has a marked generation: the request with the real one.
+    pub(super) fn unmarked(&self, id: ExchangeId, frame: &[u8]) -> Option<Struct> {
+        let exchange = self.exchange_of(id)?;
+        let field = match exchange.rule.key {
+            ApiKey::SYNC_GROUP | ApiKey::HEARTBEAT => "GenerationId",
+            ApiKey::OFFSET_COMMIT => "GenerationIdOrMemberEpoch",
+            _ => return None,
+        };
+        if !self.members().is_shared() {
+            return None;
+        }
+        let mut request = exchange.decode(frame)?;
+        let generation = request.i32(field);
+        if generation >= NO_GENERATION {
+            return None;
+        }
+        request.set(field, !generation);
+        Some(request)
+    }
+}
