@@ -198,6 +198,8 @@ pub(super) fn commit(asked: &Asked, request: Struct) -> Next {
         let code = match (&answer, &member) {
             (Some(answer), _) if has_home => member_error(answer),
             (None, _) if has_home => Some(error::COORDINATOR_LOAD_IN_PROGRESS),
+            // A marked generation (`session/groups/generation.rs`). The refusal of its heartbeat would look like a plain rebalance.
+            _ if request.i32("GenerationIdOrMemberEpoch") < -1 => Some(error::REBALANCE_IN_PROGRESS),
             (answer, Some(_)) if !shares.others.is_empty() => Member::refusal(answer.as_ref()),
             _ => None,
         };
