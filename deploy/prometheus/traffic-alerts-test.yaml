@@ -57,6 +57,31 @@ tests:
       - { series: 'pointsman_topic_bytes_total{virtual_cluster="main",topic="orders",cluster="primary",direction="in"}', values: '0+2400000000x60' }
     alert_rule_test:
       - { eval_time: 40m, alertname: TopicRateHigh, exp_alerts: [] }
+  - name: "TopicDominates fires"
+    interval: 1m
+    input_series:
+      - { series: 'pointsman_topic_bytes_total{virtual_cluster="main",topic="orders",cluster="primary",direction="in"}', values: '0+1080000000x60' }
+      - { series: 'pointsman_topic_bytes_total{virtual_cluster="main",topic="logs",cluster="primary",direction="in"}', values: '0+120000000x60' }
+    alert_rule_test:
+      - eval_time: 40m
+        alertname: TopicDominates
+        exp_alerts:
+          - exp_labels: { severity: "warning", virtual_cluster: "main", topic: "orders" }
+            exp_annotations:
+              summary: "topic orders has most of the traffic"
+              description: "Find its clients with `pointsman usage --topic`, and limit it if other topics suffer."
+  - name: "TopicDominates stays silent"
+    interval: 1m
+    input_series:
+      - { series: 'pointsman_topic_bytes_total{virtual_cluster="main",topic="orders",cluster="primary",direction="in"}', values: '0+840000000x60' }
+      - { series: 'pointsman_topic_bytes_total{virtual_cluster="main",topic="logs",cluster="primary",direction="in"}', values: '0+360000000x60' }
+      - { series: 'pointsman_topic_bytes_total{virtual_cluster="alone",topic="orders",cluster="primary",direction="in"}', values: '0+1080000000x60' }
+      - { series: 'pointsman_topic_bytes_total{virtual_cluster="small",topic="orders",cluster="primary",direction="in"}', values: '0+480000000x60' }
+      - { series: 'pointsman_topic_bytes_total{virtual_cluster="small",topic="logs",cluster="primary",direction="in"}', values: '0+60000000x60' }
+      - { series: 'pointsman_topic_bytes_total{virtual_cluster="many",topic="(other)",cluster="primary",direction="in"}', values: '0+1080000000x60' }
+      - { series: 'pointsman_topic_bytes_total{virtual_cluster="many",topic="logs",cluster="primary",direction="in"}', values: '0+120000000x60' }
+    alert_rule_test:
+      - { eval_time: 40m, alertname: TopicDominates, exp_alerts: [] }
   - name: "TopicSilent fires"
     interval: 1m
     input_series:
@@ -76,6 +101,26 @@ tests:
       - { series: 'pointsman_topic_bytes_total{virtual_cluster="main",topic="orders",cluster="secondary",direction="in"}', values: '_x20 0+60000000x30' }
     alert_rule_test:
       - { eval_time: 40m, alertname: TopicSilent, exp_alerts: [] }
+  - name: "PrincipalRateHigh fires"
+    interval: 1m
+    input_series:
+      - { series: 'pointsman_principal_bytes_total{virtual_cluster="main",principal="User:a",direction="in"}', values: '0+3600000000x60' }
+    alert_rule_test:
+      - eval_time: 40m
+        alertname: PrincipalRateHigh
+        exp_alerts:
+          - exp_labels: { severity: "warning", virtual_cluster: "main", principal: "User:a", direction: "in" }
+            exp_annotations:
+              summary: "User:a causes much traffic (in)"
+              description: "See its topics with `pointsman usage --principal`, and limit it if this is not expected."
+  - name: "PrincipalRateHigh stays silent"
+    interval: 1m
+    input_series:
+      - { series: 'pointsman_principal_bytes_total{virtual_cluster="main",principal="User:a",direction="in"}', values: '0+2400000000x60' }
+      - { series: 'pointsman_principal_bytes_total{virtual_cluster="main",principal="User:a",direction="out"}', values: '0+2400000000x60' }
+      - { series: 'pointsman_principal_bytes_total{virtual_cluster="main",principal="(other)",direction="in"}', values: '0+3600000000x60' }
+    alert_rule_test:
+      - { eval_time: 40m, alertname: PrincipalRateHigh, exp_alerts: [] }
   - name: "PrincipalDominates fires"
     interval: 1m
     input_series:
@@ -96,6 +141,27 @@ tests:
       - { series: 'pointsman_principal_bytes_total{virtual_cluster="main",principal="User:b",direction="in"}', values: '0+360000000x60' }
     alert_rule_test:
       - { eval_time: 40m, alertname: PrincipalDominates, exp_alerts: [] }
+  - name: "PrincipalSilent fires"
+    interval: 1m
+    input_series:
+      - { series: 'pointsman_principal_bytes_total{virtual_cluster="main",principal="User:a",direction="in"}', values: '0+60000000x20' }
+      - { series: 'pointsman_principal_bytes_total{virtual_cluster="main",principal="User:a",direction="out"}', values: '0+60000000x60' }
+    alert_rule_test:
+      - eval_time: 40m
+        alertname: PrincipalSilent
+        exp_alerts:
+          - exp_labels: { severity: "warning", virtual_cluster: "main", principal: "User:a", direction: "in" }
+            exp_annotations:
+              summary: "User:a has no traffic any more (in)"
+              description: "Check `pointsman breaker`, the log for failed logins, and the clients that `pointsman usage --principal` lists."
+  - name: "PrincipalSilent stays silent"
+    interval: 1m
+    input_series:
+      - { series: 'pointsman_principal_bytes_total{virtual_cluster="main",principal="User:a",direction="in"}', values: '0+60000000x60' }
+      - { series: 'pointsman_principal_bytes_total{virtual_cluster="main",principal="User:b",direction="in"}', values: '0+6000x20' }
+      - { series: 'pointsman_principal_bytes_total{virtual_cluster="main",principal="(other)",direction="in"}', values: '0+60000000x20' }
+    alert_rule_test:
+      - { eval_time: 40m, alertname: PrincipalSilent, exp_alerts: [] }
   - name: "CrossZoneRateHigh fires"
     interval: 1m
     input_series:
@@ -135,6 +201,27 @@ tests:
       - { series: 'pointsman_zone_bytes_total{virtual_cluster="main",zone="eu",broker_zone="eu",path="local",direction="out"}', values: '0+180000000x60' }
     alert_rule_test:
       - { eval_time: 40m, alertname: CrossZoneShareHigh, exp_alerts: [] }
+  - name: "ZonePairSilent fires"
+    interval: 1m
+    input_series:
+      - { series: 'pointsman_zone_bytes_total{virtual_cluster="main",zone="eu",broker_zone="us",path="remote",direction="out"}', values: '0+60000000x20' }
+      - { series: 'pointsman_zone_bytes_total{virtual_cluster="main",zone="eu",broker_zone="eu",path="local",direction="out"}', values: '0+60000000x60' }
+    alert_rule_test:
+      - eval_time: 40m
+        alertname: ZonePairSilent
+        exp_alerts:
+          - exp_labels: { severity: "warning", virtual_cluster: "main", zone: "eu", broker_zone: "us" }
+            exp_annotations:
+              summary: "no traffic any more between clients in eu and brokers in us"
+              description: "See with `pointsman status` whether a switch has moved them. If not, check the network, and the clients that `pointsman usage --zone` lists."
+  - name: "ZonePairSilent stays silent"
+    interval: 1m
+    input_series:
+      - { series: 'pointsman_zone_bytes_total{virtual_cluster="main",zone="eu",broker_zone="us",path="remote",direction="out"}', values: '0+60000000x20' }
+      - { series: 'pointsman_zone_bytes_total{virtual_cluster="main",zone="eu",broker_zone="us",path="remote",direction="in"}', values: '0+60000000x60' }
+      - { series: 'pointsman_zone_bytes_total{virtual_cluster="main",zone="eu",broker_zone="eu",path="local",direction="out"}', values: '0+6000x20' }
+    alert_rule_test:
+      - { eval_time: 40m, alertname: ZonePairSilent, exp_alerts: [] }
   - name: "UsageNotStored fires"
     interval: 1m
     input_series:

@@ -25,6 +25,17 @@ groups:
         annotations:
           summary: "topic {{ $labels.topic }} has much traffic ({{ $labels.direction }})"
           description: "Find its clients with `pointsman usage --topic`, and limit them if this is not expected."
+      - alert: TopicDominates
+        expr: >-
+          sum by (virtual_cluster, topic) (rate(pointsman_topic_bytes_total{topic!="(other)"}[5m]))
+          > on (virtual_cluster) group_left 0.8 * (sum by (virtual_cluster) (rate(pointsman_topic_bytes_total[5m])) > 10e6)
+          and on (virtual_cluster) count by (virtual_cluster) (sum by (virtual_cluster, topic) (rate(pointsman_topic_bytes_total[5m]))) > 1
+        for: 15m
+        keep_firing_for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "topic {{ $labels.topic }} has most of the traffic"
+          description: "Find its clients with `pointsman usage --topic`, and limit it if other topics suffer."
       - alert: TopicSilent
         expr: >-
           sum by (virtual_cluster, topic) (rate(pointsman_topic_bytes_total{direction="in"}[1h] offset 15m)) > 1e3
@@ -34,6 +45,14 @@ groups:
         annotations:
           summary: "topic {{ $labels.topic }} gets no records any more"
           description: "Check `pointsman breaker`, and the producers that `pointsman usage --topic` lists."
+      - alert: PrincipalRateHigh
+        expr: sum by (virtual_cluster, principal, direction) (rate(pointsman_principal_bytes_total{principal!="(other)"}[5m])) > 50e6
+        for: 5m
+        keep_firing_for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.principal }} causes much traffic ({{ $labels.direction }})"
+          description: "See its topics with `pointsman usage --principal`, and limit it if this is not expected."
       - alert: PrincipalDominates
         expr: >-
           sum by (virtual_cluster, principal) (rate(pointsman_principal_bytes_total[5m]))
@@ -45,6 +64,15 @@ groups:
         annotations:
           summary: "{{ $labels.principal }} causes most of the traffic"
           description: "See its topics with `pointsman usage --principal`, and limit it if others suffer."
+      - alert: PrincipalSilent
+        expr: >-
+          sum by (virtual_cluster, principal, direction) (rate(pointsman_principal_bytes_total{principal!="(other)"}[1h] offset 15m)) > 1e3
+          unless sum by (virtual_cluster, principal, direction) (rate(pointsman_principal_bytes_total{principal!="(other)"}[15m])) > 0
+        keep_firing_for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.principal }} has no traffic any more ({{ $labels.direction }})"
+          description: "Check `pointsman breaker`, the log for failed logins, and the clients that `pointsman usage --principal` lists."
       - alert: CrossZoneRateHigh
         expr: sum by (virtual_cluster, zone, broker_zone) (rate(pointsman_zone_bytes_total{path="remote"}[5m])) > 10e6
         for: 15m
@@ -63,6 +91,15 @@ groups:
         annotations:
           summary: "clients in {{ $labels.zone }} mostly use brokers elsewhere"
           description: "See with `pointsman status` whether a failover has moved them to another region."
+      - alert: ZonePairSilent
+        expr: >-
+          sum by (virtual_cluster, zone, broker_zone) (rate(pointsman_zone_bytes_total{zone!="(other)"}[1h] offset 15m)) > 1e3
+          unless sum by (virtual_cluster, zone, broker_zone) (rate(pointsman_zone_bytes_total{zone!="(other)"}[15m])) > 0
+        keep_firing_for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "no traffic any more between clients in {{ $labels.zone }} and brokers in {{ $labels.broker_zone }}"
+          description: "See with `pointsman status` whether a switch has moved them. If not, check the network, and the clients that `pointsman usage --zone` lists."
       - alert: UsageNotStored
         expr: increase(pointsman_usage_write_failures_total[5m]) > 0
         keep_firing_for: 5m
