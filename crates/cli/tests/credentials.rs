@@ -11,7 +11,7 @@ use pointsman_sandbox::{Cluster, ClusterSpec};
 use pointsman_socket::{Access, Connector, Transport};
 use pointsman_testkit::{
     kafka::{Cluster as RealCluster, ClusterSpec as RealSpec, Kafka, free_ports},
-    process::wait_for,
+    process::{self, wait_for},
     skip::kafka_or_skip,
 };
 use pointsman_wire::{Struct, decode_response, encode_request};
@@ -177,6 +177,27 @@ fn kafka_configs(kafka: &Kafka, files: &Scratch, address: &str, user: &str, args
     String::from_utf8_lossy(&output.stdout).into_owned() + &String::from_utf8_lossy(&output.stderr)
 }
 
+/// What `pointsman limit` prints.
+fn limits(proxy: &Proxy) -> String {
+    let mut command = Command::new(BINARY);
+    command.args(["limit", "--admin", &format!("127.0.0.1:{}", proxy.admin)]);
+    block_in_place(|| process::run("limit", &mut command)).unwrap_or_else(|e| panic!("{e}"))
+}
+
+/// `for_carol` runs `kafka-configs.sh` as an admin. The tool describes before it alters, and deletes only what it has found.
+fn set_and_delete_a_quota(proxy: &Proxy, for_carol: impl Fn(&[&str]) -> String) {
+    let done = for_carol(&["--alter", "--add-config", "producer_byte_rate=5000000"]);
+    assert!(done.contains("Completed updating config for user carol"), "{done}\n{}", proxy.log());
+    let shown = for_carol(&["--describe"]);
+    let quota = "Quota configs for user-principal 'carol' are producer_byte_rate=5000000.0";
+    assert!(shown.contains(quota), "{shown}\n{}", proxy.log());
+    let listed = limits(proxy);
+    assert!(listed.contains("principal=User:carol  command  5.0 MB/s"), "{listed}");
+    let gone = for_carol(&["--alter", "--delete-config", "producer_byte_rate"]);
+    assert!(gone.contains("Completed updating config for user carol"), "{gone}\n{}", proxy.log());
+    assert_eq!(limits(proxy).trim(), "No limits.");
+}
+
 #[tokio::test(flavor = "multi_thread")]
 async fn kafka_configs_manages_the_users_of_pointsman() {
     let Some(kafka) = kafka_or_skip("kafka_configs_manages_the_users_of_pointsman") else { return };
@@ -186,7 +207,7 @@ async fn kafka_configs_manages_the_users_of_pointsman() {
     }
     let rules = format!(
         "    sasl: {{ mechanisms: [PLAIN, SCRAM-SHA-512], users_file: {}/clients.scram, user_admins: [\"User:audit\"] }}\n    \
-         authorization: allow_everything\n",
+         authorization: allow_everything\n    overrides_file: overrides.json\n",
         files.0.display()
     );
     // The tool asks for quotas too, which the sandbox does not have.
@@ -206,6 +227,7 @@ async fn kafka_configs_manages_the_users_of_pointsman() {
     let shown = run("audit", &[&["--describe"][..], &carol].concat());
     assert!(shown.contains("SCRAM-SHA-512=iterations=8192"), "{shown}\n{}", outer.log());
     outer.until(|| Handle::current().block_on(log_in(&address, Mechanism::ScramSha512, "carol", "carols")));
+    set_and_delete_a_quota(&outer, |args| run("audit", &[args, &carol[..]].concat()));
     let gone = run("audit", &[&["--alter", "--delete-config", "SCRAM-SHA-512"][..], &carol].concat());
     assert!(gone.contains("Completed updating config for user carol"), "{gone}\n{}", outer.log());
     outer.until_logged(&["admin: users of virtual cluster main by User:audit from 127.0.0.1: 200"]);
