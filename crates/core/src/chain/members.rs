@@ -266,6 +266,14 @@ impl Members {
         })
     }
 
+    /// Whether a member joined before this generation or has the empty assignment, on whichever cluster it joined. `serving`: where it is
+    /// looked for first.
+    pub(crate) fn has_former_positions(&self, serving: &Arc<str>, group: &str, id: &str, since: u64) -> bool {
+        let Some((cluster, joined)) = self.joined_on(serving, group, id) else { return false };
+        joined < since
+            || self.table().find(&cluster, group, id).is_some_and(|m| m.standing == Standing::Unassigned)
+    }
+
     /// Whether a member had the empty assignment when its cluster was left.
     pub(crate) fn was_unassigned(&self, group: &str, id: &str) -> bool {
         let mut table = self.table();

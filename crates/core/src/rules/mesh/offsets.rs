@@ -162,14 +162,23 @@ impl Member {
     }
 }
 
-/// Whether a member has read topics of another chain before their consumers were moved: its offsets are those of the former cluster.
+/// Whether this generation is marked (`session/groups/generation.rs`). The refusal of its heartbeat would look like a plain rebalance.
+pub(super) fn is_marked(generation: i32) -> bool {
+    generation < -1
+}
+
+/// Whether a member may have offsets of a former cluster: it has read topics of another chain before their consumers were moved, or it is
+/// giving its partitions up. A heartbeat cannot tell, because Pointsman may answer it with REBALANCE_IN_PROGRESS.
 pub(super) fn has_moved(asked: &Asked, request: &Struct) -> bool {
     let (group, member) = (request.str("GroupId"), request.str("MemberId"));
     let home = asked.virtual_cluster.branch(asked.home_of(group));
     let since = home.moved_elsewhere(Some(group));
     let chain = home.home();
-    let serving = chain.serving(Side::Consume).filter(|_| since > 0);
-    serving.is_some_and(|term| chain.members.recall_older(&term.cluster.name, group, member, since))
+    // The home chain may be switching too.
+    let Some(term) = chain.serving(Side::Consume).or(chain.last.as_ref()) else { return false };
+    let (members, cluster) = (&chain.members, &term.cluster.name);
+    (since > 0 && members.recall_older(cluster, group, member, since))
+        || members.has_former_positions(cluster, group, member, since)
 }
 
 pub(super) fn commit(asked: &Asked, request: Struct) -> Next {
@@ -198,8 +207,9 @@ pub(super) fn commit(asked: &Asked, request: Struct) -> Next {
         let code = match (&answer, &member) {
             (Some(answer), _) if has_home => member_error(answer),
             (None, _) if has_home => Some(error::COORDINATOR_LOAD_IN_PROGRESS),
-            // A marked generation (`session/groups/generation.rs`). The refusal of its heartbeat would look like a plain rebalance.
-            _ if request.i32("GenerationIdOrMemberEpoch") < -1 => Some(error::REBALANCE_IN_PROGRESS),
+            (_, Some(_)) if is_marked(request.i32("GenerationIdOrMemberEpoch")) => {
+                Some(error::REBALANCE_IN_PROGRESS)
+            }
             (answer, Some(_)) if !shares.others.is_empty() => Member::refusal(answer.as_ref()),
             _ => None,
         };

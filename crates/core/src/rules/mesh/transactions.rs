@@ -8,7 +8,7 @@ mod unknown;
 
 use super::{
     Answers, Asked, Next, Then,
-    offsets::{Member, as_committer, failed, has_moved, without_member},
+    offsets::{Member, as_committer, failed, has_moved, is_marked, without_member},
     renewal,
 };
 use crate::{
@@ -304,6 +304,9 @@ fn write_offsets(asked: &Asked, chain: ChainIndex, request: Struct) -> Next {
     let Some(member) = member.filter(|_| chain != asked.home_of(group)) else {
         return send_offsets(asked, chain, request);
     };
+    if is_marked(request.i32("GenerationId")) {
+        return refuse_offsets(ILLEGAL_GENERATION, &request);
+    }
     if has_moved(asked, &request) {
         return refuse_offsets(error::UNKNOWN_MEMBER_ID, &request);
     }

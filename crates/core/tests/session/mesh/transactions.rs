@@ -297,6 +297,19 @@ fn offsets_in_a_transaction_are_written_on_its_chain_if_the_home_chain_knows_the
 }
 
 #[test]
+fn offsets_with_a_marked_generation_are_not_written_on_another_chain() {
+    let mut rig = rig();
+    let producer = begin_elsewhere(&mut rig);
+    rig.ask(28, 3, &offsets(producer, "apricots").with("GenerationId", !4_i32).with("MemberId", "m"));
+    let add = rig.sent_one();
+
+    rig.answer(&add, &Struct::new());
+
+    assert!(rig.sent().is_empty());
+    assert_eq!(errors(8, &rig.reply()), [code("apricots", 0, 22)]);
+}
+
+#[test]
 fn producers_without_transactions_get_an_id_while_any_chain_serves() {
     let mut rig = rig();
     rig.change_chain(0, |chain| chain.active = None);
