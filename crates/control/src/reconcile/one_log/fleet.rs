@@ -17,6 +17,7 @@ use pointsman_core::{
     Now,
     config::{Config, Positions},
     fleet::View,
+    limits::SETTLE_WAIT,
     one_log::{Clusters, SavedLogs},
 };
 
@@ -60,6 +61,13 @@ impl Reconciler {
             is_stored && (self.has_settled(at, generation) || now >= fleet.chains[at].settles_by)
         });
         let passed = logs.fence().filter(|fence| logs.pending.is_none() && fleet.member.has_passed(*fence));
+        if has_settled && logs.settling.is_some_and(|generation| !self.has_settled(at, generation)) {
+            tracing::warn!(
+                virtual_cluster = self.chains[at].id.name(),
+                "not all instances have confirmed within {SETTLE_WAIT:?} that their produces are answered; the switch in place goes on, \
+                 and clients will retry the unanswered ones"
+            );
+        }
         let Some(logs) = &mut self.chains[at].one_log else { return };
         if has_settled {
             logs.settling = None;

@@ -142,7 +142,14 @@ impl Reconciler {
         self.around.tasks.spawn(async move {
             if let Some((ends, polled, is_exact)) = ends {
                 // The poller may have to end another poll first.
-                let ends = timeout(2 * ENDS_WAIT, ends).await;
+                let limit = 2 * ENDS_WAIT;
+                let ends = timeout(limit, ends).await;
+                if ends.is_err() {
+                    tracing::warn!(
+                        virtual_cluster = id.name(),
+                        "the final end offsets were not read within {limit:?}; the switch goes on, and offsets jump as at a failover"
+                    );
+                }
                 switch.exact = ends.ok().filter(|_| is_exact).unwrap_or_default();
                 switch.polled = polled.all();
             }
