@@ -8,15 +8,14 @@
 //! Before a planned switch transactions are *held*: those that are open may end, and no other begins. Both are decided under one lock, so
 //! from then on the number of open ones only falls. A migration does the same for the producers of its topics (`migration.rs`).
 
+mod mesh;
 mod migration;
+mod renewal;
 
 pub use migration::Companions;
+pub use renewal::Renewed;
 
-use crate::{
-    Now,
-    chain::producer_ids::ProducerIds,
-    limits::{REPLACED_PRODUCERS, TRANSACTIONAL_IDS},
-};
+use crate::{Now, chain::producer_ids::ProducerIds, limits::TRANSACTIONAL_IDS};
 use migration::Usage;
 use std::{
     collections::{BTreeSet, HashMap, VecDeque},
@@ -221,52 +220,6 @@ impl Holders {
         }
     }
 
-    /// Records the id that the cluster of this term assigned to a producer. With `None` the next request retries the renewal.
-    pub fn renewed(&self, producer: Identity, term: i64, here: Option<Identity>) {
-        let mut table = self.table();
-        let asked = table.producers.get_mut(&producer.id).filter(|h| h.epoch == producer.epoch);
-        if let Some(holder) = asked {
-            let freed = holder.set_renewal(here.map_or(Renewal::None, |here| Renewal::Done(term, here)));
-            table.bytes -= freed;
-        }
-    }
-
-    /// The renewal for this producer has failed permanently.
-    pub fn forget(&self, producer: i64) {
-        self.table().forget(producer);
-    }
-
-    /// How the cluster of this term knows a producer of another one, if it was given an id there.
-    pub fn here(&self, producer: i64, term: i64) -> Option<Renewed> {
-        let table = self.table();
-        let holder = table.producers.get(&producer)?;
-        match holder.renewal {
-            Renewal::Done(known, here) if known == term => Some(Renewed { epoch: holder.epoch, here }),
-            _ => None,
-        }
-    }
-
-    /// The identity and sequence number that a batch of another term's producer has on this term's cluster.
-    pub fn batch(
-        &self,
-        producer: Identity,
-        sequence: i32,
-        (topic, partition): (&Arc<str>, i32),
-        term: i64,
-    ) -> Option<(Identity, i32)> {
-        let mut table = self.table();
-        let holder = table.producers.get_mut(&producer.id).filter(|h| h.epoch == producer.epoch)?;
-        let Renewal::Done(known, here) = holder.renewal else { return None };
-        if known != term {
-            return None;
-        }
-        let before = holder.begun.len();
-        let begun = *holder.begun.entry((topic.clone(), partition)).or_insert(sequence);
-        let more = holder.begun.len() - before;
-        table.bytes += PARTITION * more;
-        Some((here, sequence.wrapping_sub(begun) & i32::MAX))
-    }
-
     /// The term of the cluster that has the open transaction of a producer.
     pub fn open_in(&self, producer: i64) -> Option<i64> {
         self.table().producers.get(&producer)?.open.map(|open| open.term)
@@ -275,77 +228,6 @@ impl Holders {
     /// The term of the cluster that had the last transaction of a producer.
     pub(crate) fn ended_in(&self, producer: i64) -> Option<i64> {
         self.table().producers.get(&producer)?.ended_in
-    }
-
-    /// Begins a transaction that no cluster has yet. Returns false if one is open, or may be open without this table knowing it.
-    pub(crate) fn defer(&self, producer: Identity) -> bool {
-        let mut table = self.table();
-        let is_shared = table.is_shared;
-        let holder = table.producers.get_mut(&producer.id).filter(|h| h.epoch == producer.epoch);
-        holder.filter(|h| !is_shared && h.open.is_none()).map(|h| h.deferred = true).is_some()
-    }
-
-    /// Whether no coordinator has confirmed the transaction that this producer has begun.
-    pub(crate) fn is_deferred(&self, producer: Identity) -> bool {
-        self.table().producers.get(&producer.id).is_some_and(|h| h.epoch == producer.epoch && h.deferred)
-    }
-
-    /// Whether this producer is known to be between two transactions.
-    pub(crate) fn is_idle(&self, producer: Identity) -> bool {
-        let table = self.table();
-        let is_idle = |h: &Holder| h.epoch == producer.epoch && !h.deferred && h.open.is_none();
-        !table.is_shared && table.producers.get(&producer.id).is_some_and(is_idle)
-    }
-
-    /// The open transaction of a producer has this topic.
-    pub(crate) fn note_topic(&self, producer: i64, topic: &Arc<str>) {
-        if let Some(holder) = self.table().producers.get_mut(&producer) {
-            holder.topic = Some(topic.clone());
-        }
-    }
-
-    pub(crate) fn topic_of(&self, name: &str) -> Option<Box<str>> {
-        let table = self.table();
-        table.producers.get(table.names.get(name)?)?.topic.as_deref().map(Into::into)
-    }
-
-    /// A new producer with this id takes the transactional id over.
-    pub(crate) fn replace(&self, name: &str, by: i64) {
-        let mut table = self.table();
-        let former = table.names.get(name).copied().filter(|id| *id != by);
-        let former = former.and_then(|id| Some(Identity { id, epoch: table.producers.get(&id)?.epoch }));
-        table.replaced.extend(former);
-        if table.replaced.len() > REPLACED_PRODUCERS {
-            table.replaced.pop_front();
-        }
-    }
-
-    pub(crate) fn is_replaced(&self, producer: Identity) -> bool {
-        let table = self.table();
-        match table.producers.get(&producer.id) {
-            Some(holder) if holder.epoch == producer.epoch => false,
-            // Its InitProducerId would reach a coordinator without id and epoch, and so take the transactional id back.
-            Some(holder) if holder.moved_to.is_some() && producer.epoch < holder.epoch => true,
-            _ => table.replaced.contains(&producer),
-        }
-    }
-
-    /// The transactional id that a producer holds.
-    pub(crate) fn name_of(&self, producer: i64) -> Option<Arc<str>> {
-        Some(self.table().producers.get(&producer)?.name.clone())
-    }
-
-    /// The term in which the producer of a transactional id was known last: where its transaction is open, or else where it was renewed, or
-    /// else where its topics have migrated to, or else where it got its id.
-    pub fn last_in(&self, name: &str) -> Option<i64> {
-        let table = self.table();
-        let id = table.names.get(name)?;
-        let holder = table.producers.get(id)?;
-        match (holder.open, holder.renewal) {
-            (Some(open), _) => Some(open.term),
-            (None, Renewal::Done(term, _)) => Some(term),
-            _ => holder.moved_to.or_else(|| ProducerIds::term_of(*id)),
-        }
     }
 
     /// Other instances serve the same producers. No id is renewed then, and an unknown producer is not held: its transaction may be open.
@@ -369,15 +251,6 @@ impl Holders {
         };
         self.table().producers.values().filter(is_open).count()
     }
-}
-
-/// A producer of another term.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Renewed {
-    /// The epoch that its client knows.
-    pub epoch: i16,
-    /// What the active cluster gave for it.
-    pub here: Identity,
 }
 
 impl Holder {

@@ -1,0 +1,61 @@
+//! Renewed producers: the id, epoch and sequence numbers under which a cluster knows a producer of another term.
+
+use super::{Holders, Identity, PARTITION, Renewal};
+use std::sync::Arc;
+
+/// A producer of another term.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Renewed {
+    /// The epoch that its client knows.
+    pub epoch: i16,
+    /// What the active cluster gave for it.
+    pub here: Identity,
+}
+
+impl Holders {
+    /// Records the id that the cluster of this term assigned to a producer. With `None` the next request retries the renewal.
+    pub fn renewed(&self, producer: Identity, term: i64, here: Option<Identity>) {
+        let mut table = self.table();
+        let asked = table.producers.get_mut(&producer.id).filter(|h| h.epoch == producer.epoch);
+        if let Some(holder) = asked {
+            let freed = holder.set_renewal(here.map_or(Renewal::None, |here| Renewal::Done(term, here)));
+            table.bytes -= freed;
+        }
+    }
+
+    /// The renewal for this producer has failed permanently.
+    pub fn forget(&self, producer: i64) {
+        self.table().forget(producer);
+    }
+
+    /// How the cluster of this term knows a producer of another one, if it was given an id there.
+    pub fn here(&self, producer: i64, term: i64) -> Option<Renewed> {
+        let table = self.table();
+        let holder = table.producers.get(&producer)?;
+        match holder.renewal {
+            Renewal::Done(known, here) if known == term => Some(Renewed { epoch: holder.epoch, here }),
+            _ => None,
+        }
+    }
+
+    /// The identity and sequence number that a batch of another term's producer has on this term's cluster.
+    pub fn batch(
+        &self,
+        producer: Identity,
+        sequence: i32,
+        (topic, partition): (&Arc<str>, i32),
+        term: i64,
+    ) -> Option<(Identity, i32)> {
+        let mut table = self.table();
+        let holder = table.producers.get_mut(&producer.id).filter(|h| h.epoch == producer.epoch)?;
+        let Renewal::Done(known, here) = holder.renewal else { return None };
+        if known != term {
+            return None;
+        }
+        let before = holder.begun.len();
+        let begun = *holder.begun.entry((topic.clone(), partition)).or_insert(sequence);
+        let more = holder.begun.len() - before;
+        table.bytes += PARTITION * more;
+        Some((here, sequence.wrapping_sub(begun) & i32::MAX))
+    }
+}
