@@ -29,6 +29,8 @@ const MINUTES: &str = "minutes";
 const HOUR: &str = "hour";
 /// No valid line is longer.
 const LINE: u64 = 8 << 10;
+/// Bytes of lines that are collected for one write.
+const CHUNK: usize = 32 << 10;
 
 /// Takes the minute, key and counts of a row.
 pub(super) type Visit<'a> = dyn FnMut(u64, [&str; DIMENSIONS.len()], &Counts) + 'a;
@@ -44,18 +46,13 @@ impl Journal {
     pub(super) fn append(&self, rows: &mut VecDeque<Row>) -> io::Result<()> {
         fs::create_dir_all(&self.0)?;
         while let Some(hour) = rows.front().map(|row| row.minute / 60) {
-            // The first line break ends what a crash may have left of a line.
-            let (mut text, mut count) = (String::from("\n"), 0);
-            for row in rows.iter().take_while(|row| row.minute / 60 == hour) {
-                write_line(&mut text, row.minute, &row.key.join("\t"), &row.counts);
-                count += 1;
-            }
+            let count = rows.iter().take_while(|row| row.minute / 60 == hour).count();
             // After the clock was set back, or a write has failed, the hour may be summed up already.
             let (minutes, sums) = (self.path(hour, MINUTES), self.path(hour, HOUR));
             if minutes.exists() {
                 remove(&sums)?;
             }
-            append(if sums.exists() { &sums } else { &minutes }, &text)?;
+            append(if sums.exists() { &sums } else { &minutes }, rows.range(..count))?;
             rows.drain(..count);
         }
         Ok(())
@@ -115,13 +112,24 @@ impl Journal {
     }
 }
 
-fn append(path: &Path, text: &str) -> io::Result<()> {
+fn append<'a>(path: &Path, rows: impl Iterator<Item = &'a Row>) -> io::Result<()> {
     let mut file = OpenOptions::new().append(true).create(true).mode(0o600).open(path)?;
     let before = file.metadata()?.len();
     // The rows are written again after an error, so none of them may stay.
+    write_rows(&mut file, rows).and_then(|()| file.sync_data()).inspect_err(|_| drop(file.set_len(before)))
+}
+
+fn write_rows<'a>(file: &mut File, rows: impl Iterator<Item = &'a Row>) -> io::Result<()> {
+    // The first line break ends what a crash may have left of a line.
+    let mut text = String::from("\n");
+    for row in rows {
+        write_line(&mut text, row.minute, &row.key.join("\t"), &row.counts);
+        if text.len() >= CHUNK {
+            file.write_all(text.as_bytes())?;
+            text.clear();
+        }
+    }
     file.write_all(text.as_bytes())
-        .and_then(|()| file.sync_data())
-        .inspect_err(|_| drop(file.set_len(before)))
 }
 
 fn remove(path: &Path) -> io::Result<()> {

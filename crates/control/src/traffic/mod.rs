@@ -176,7 +176,12 @@ impl Recorder {
         let next = self.metrics.traffic.rules().config.usage.clone();
         let Some(usage) = std::mem::replace(&mut self.usage, next) else { return };
         let mut backlog = ledger.backlog();
-        backlog.extend(ledger.take(minute));
+        let rows = ledger.take(minute);
+        if backlog.is_empty() {
+            *backlog = rows.into();
+        } else {
+            backlog.extend(rows);
+        }
         if let Some(directory) = &usage.directory {
             let (journal, hour) = (Journal::new(directory, virtual_cluster), now_ms / MINUTE_MS / 60);
             let appended = journal.append(&mut backlog);
@@ -193,6 +198,9 @@ impl Recorder {
         }
         let excess = backlog.len().saturating_sub(limits::USAGE_BACKLOG);
         backlog.drain(..excess);
+        if backlog.is_empty() {
+            backlog.shrink_to_fit();
+        }
     }
 }
 
