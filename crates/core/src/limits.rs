@@ -490,11 +490,13 @@ pub const USAGE_ROWS: usize = 100_000;
 pub const USAGE_LABELS: usize = 500;
 /// Such a series ends so many minutes after its last connection, so that its last value is scraped.
 pub const USAGE_LABEL_MINUTES: u64 = 5;
-/// Budgets of limits per virtual cluster: about 200 bytes each, so 10 MB. Further clients of a principal share one.
+/// Budgets of limits per virtual cluster: 80 bytes each and 40 in the table, so 6 MB; up to 450 each if no two differ in their
+/// last name alone. Further clients of a principal share one.
 pub const QUOTAS: usize = 50_000;
 /// Combinations of principal, client id and address per virtual cluster: about 400 bytes each, and 1 KiB with advice.
 pub const APPLICATIONS: usize = 20_000;
-/// Topics, and partitions, whose rules and counters a connection caches for each direction: about 100 bytes each. A full cache is emptied.
+/// Topics, and partitions, whose rules and counters a connection caches for each direction: 64 and 72 bytes, and some 40 more for
+/// each in a cache of more than 16. A full cache is emptied.
 pub const METERED_PARTITIONS: usize = 20_000;
 /// Partitions of a response that get the message of a circuit breaker: up to 800 bytes each.
 pub const EXPLAINED_PARTITIONS: usize = 1_000;

@@ -6,7 +6,8 @@
 pub mod advice;
 pub(crate) mod applications;
 pub mod breaker;
-mod bucket;
+pub(crate) mod bucket;
+mod budgets;
 pub(crate) mod client_quotas;
 pub mod fleet;
 pub mod quotas;

@@ -2,6 +2,7 @@
 
 use super::{
     bucket::{Bucket, Spending},
+    budgets::{Budgets, join},
     lock,
 };
 use crate::{
@@ -10,7 +11,6 @@ use crate::{
     limits,
 };
 use std::{
-    collections::HashMap,
     sync::{
         Arc, Mutex,
         atomic::{AtomicU64, Ordering::Relaxed},
@@ -36,12 +36,12 @@ pub(crate) struct Quota {
     pub(crate) name: Arc<str>,
     pub(crate) value: u64,
     pub(crate) bucket: Arc<Bucket>,
-    throttled: Arc<AtomicU64>,
+    pub(crate) throttled: Arc<AtomicU64>,
 }
 
 /// The budgets that are in use or not full.
 #[derive(Debug, Default)]
-pub(crate) struct Quotas(Mutex<HashMap<Key, Arc<Bucket>>>);
+pub(crate) struct Quotas(Mutex<Budgets>);
 
 /// Less use of a budget is not worth a report to other instances yet.
 const REPORTED: Duration = Duration::from_millis(20);
@@ -53,7 +53,7 @@ pub(super) struct Key {
     /// Another rate starts with a new bucket. Open connections stay counted when their limit changes.
     rate: Option<(u64, Duration)>,
     /// Principal, client id and topic, as far as each has its own budget.
-    owner: [Option<Arc<str>>; 3],
+    pub(super) owner: [Option<Arc<str>>; 3],
 }
 
 impl ActiveLimit {
@@ -124,34 +124,36 @@ impl Quotas {
             owner: owner.map(|name| name.filter(|_| !shared).cloned()),
         };
         let mut buckets = lock(&self.0);
-        if buckets.len() >= limits::QUOTAS && !buckets.contains_key(&key) {
+        if !buckets.has_room(&key, limits::QUOTAS) {
             // Clients can make up client ids and topics, but not principals.
             key.owner[1..].fill(None);
         }
-        let bucket = buckets.entry(key).or_insert_with(|| Arc::new(Bucket::new(value, *burst))).clone();
+        let bucket = buckets.bucket(key, || Bucket::new(value, *burst)).clone();
         Some(Quota { name: active.name.clone(), value, bucket, throttled: active.throttled.clone() })
     }
 
     /// What the busiest budgets have spent since their last report.
     pub(super) fn report(&self, now: Now) -> Vec<(Key, Spending)> {
         let buckets = lock(&self.0);
-        let used = buckets.iter().map(|(key, bucket)| (bucket.unshared(), key, bucket));
+        let used = buckets.iter().map(|(family, name, bucket)| (bucket.unshared(), family, name, bucket));
         let mut used: Vec<_> = used.filter(|(time, ..)| *time >= REPORTED).collect();
         used.sort_unstable_by_key(|(time, ..)| std::cmp::Reverse(*time));
         let busiest = used.into_iter().take(limits::FLEET_BUDGETS);
-        busiest.filter_map(|(_, key, bucket)| Some((key.clone(), bucket.report(now)?))).collect()
+        busiest
+            .filter_map(|(_, family, name, bucket)| Some((join(family, name), bucket.report(now)?)))
+            .collect()
     }
 
     pub(super) fn learn(&self, key: Key, spending: Spending, now: Now) {
         let mut buckets = lock(&self.0);
-        let has_room = buckets.len() < limits::QUOTAS || buckets.contains_key(&key);
+        let has_room = buckets.has_room(&key, limits::QUOTAS);
         if let Some((rate, burst)) = key.rate.filter(|_| has_room) {
-            buckets.entry(key).or_insert_with(|| Arc::new(Bucket::new(rate, burst))).learn(spending, now);
+            buckets.bucket(key, || Bucket::new(rate, burst)).learn(spending, now);
         }
     }
 
     /// A client that reconnects finds its debt, so only full buckets are forgotten.
     pub(super) fn sweep(&self, now: Now) {
-        lock(&self.0).retain(|_, bucket| Arc::strong_count(bucket) > 1 || !bucket.is_full(now));
+        lock(&self.0).retain(|bucket| Arc::strong_count(bucket) > 1 || !bucket.is_full(now));
     }
 }

@@ -257,6 +257,7 @@ impl State {
             if let Some(controls) = topic.controls.as_ref().filter(|_| !scope.is_draining()) {
                 controls.charge(entry.bytes, now);
                 controls
+                    .shared
                     .breakers
                     .iter()
                     .for_each(|breaker| breaker.note_response(entry.error, Duration::ZERO));

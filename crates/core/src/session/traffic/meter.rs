@@ -1,8 +1,8 @@
 //! The meter of a connection: what it remembers between requests, and the limits on connections and requests.
 
 use super::{
-    tally::Tally,
-    topics::{Binding, Controls, Scope, Topics},
+    controls::Shared,
+    topics::{Binding, Scope, Topics},
 };
 use crate::{
     Now,
@@ -59,9 +59,6 @@ pub(super) struct State {
     counted: Option<Arc<()>>,
     /// The counters for what belongs to no topic, with their [`Binding::stamp`].
     own: Option<(u64, Arc<Series>)>,
-    /// Memory that is reused.
-    pub(super) tally: Tally,
-    pub(super) batches: Vec<Batch>,
 }
 
 /// The records for one partition of a Produce request.
@@ -86,7 +83,7 @@ pub(super) struct Sent {
     pub(super) records: u64,
     pub(super) at: Now,
     pub(super) series: Option<Arc<Series>>,
-    pub(super) controls: Option<Arc<Controls>>,
+    pub(super) controls: Option<Arc<Shared>>,
 }
 
 #[derive(Debug, Default)]

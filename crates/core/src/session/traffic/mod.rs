@@ -3,8 +3,10 @@
 //! In a mesh, produced batches are judged by the session of their chain, which has the order guard. Everything else is judged by the session
 //! that the client sees, because a chain may fetch records that never reach the client.
 
+mod controls;
 mod fetch;
 pub(super) mod followers;
+mod list;
 mod meter;
 mod near;
 mod produce;
@@ -122,11 +124,10 @@ impl Session {
         match done.rule.key {
             ApiKey::PRODUCE => state.count_produced(&scope, id, done, now),
             ApiKey::FETCH | ApiKey::SHARE_FETCH if !is_branch => {
-                let mut tally = std::mem::take(&mut state.tally);
+                let mut tally = tally::Tally::default();
                 if tally.read(done) {
                     state.count_fetched(&scope, &tally, now);
                 }
-                state.tally = tally;
             }
             _ => {}
         }

@@ -6,8 +6,10 @@
 //! franz-go would wait for its next metadata refresh after that error. It gets NOT_LEADER_OR_FOLLOWER with its present leader (KIP-951).
 
 use super::{
+    controls::Controls,
     meter::{self, Batch, Sent},
-    topics::{Controls, Partition, Refused, Scope},
+    tally::Tally,
+    topics::{Partition, Refused, Scope},
 };
 use crate::{
     Now,
@@ -31,6 +33,7 @@ use crate::{
 };
 use bytes::Buf;
 use pointsman_wire::{ApiKey, batch::BatchHeader, cursor::Kind, edit::walk, header, tables::produce_request};
+use smallvec::SmallVec;
 use std::{collections::BTreeMap, num::NonZero, sync::Arc, time::Duration};
 use uuid::Uuid;
 
@@ -38,8 +41,8 @@ use uuid::Uuid;
 const NOT_ENOUGH_REPLICAS: i16 = 19;
 /// Libraries resend a batch within a second, older franz-go within five. After this time it has probably taken another connection.
 const RESEND: Duration = Duration::from_secs(8);
-/// Batches whose memory is kept for the next request.
-const KEPT: usize = 64;
+/// Room for batches in flight that a connection keeps while it has none.
+const KEPT: usize = 8;
 
 /// The judgement of one request.
 struct Judge<'a> {
@@ -66,7 +69,8 @@ impl Session {
         let version = self.exchange_of(id).filter(|exchange| exchange.rule.key == ApiKey::PRODUCE)?.version;
         self.bind(frame);
         let body = &frame[4 + header::request_header(&frame[4..]).ok()?.len..];
-        let mut batches = std::mem::take(&mut self.meter()?.1.batches);
+        self.client.meter.as_ref()?;
+        let mut batches = SmallVec::<[Batch; 16]>::new();
         let (mut acks, mut timeout) = read_terms(&[]);
         let walked =
             walk(ApiKey::PRODUCE.request(version).ok()?, version, body, |event, _| match event.kind {
@@ -82,11 +86,7 @@ impl Session {
                 _ => {}
             });
         debug_assert!(walked.is_ok(), "it was walked before");
-        let until = self.judge_batches(id, &batches, now, out);
-        batches.clear();
-        batches.shrink_to(KEPT);
-        self.meter()?.1.batches = batches;
-        until
+        self.judge_batches(id, &batches, now, out)
     }
 
     /// Applies limits and breakers to the next records of a streamed request, which begin with `first`.
@@ -237,7 +237,8 @@ impl Judge<'_> {
             window.note_partition(&topic.name, index, topic.partitions, bytes);
         }
         let series = scope.series(Flow::Produce, &topic.name, index, partition).cloned();
-        let controls = topic.controls.as_ref().filter(|controls| !controls.breakers.is_empty()).cloned();
+        let controls = topic.controls.as_ref().map(|controls| &controls.shared);
+        let controls = controls.filter(|shared| !shared.breakers.is_empty()).cloned();
         if series.is_some() || controls.is_some() {
             let records =
                 batch.header.and_then(|header| u64::try_from(header.records_count).ok()).unwrap_or(0);
@@ -285,9 +286,10 @@ impl meter::State {
         if self.sent.is_empty() && !self.written.is_restricted() {
             return;
         }
-        let is_answered = self.tally.read(done);
+        let mut tally = Tally::default();
+        let is_answered = tally.read(done);
         let mut errors: BTreeMap<Box<str>, BTreeMap<i32, i16>> = BTreeMap::new();
-        self.tally.each(&scope.virtual_cluster.topic_ids, |topic, entry| {
+        tally.each(&scope.virtual_cluster.topic_ids, |topic, entry| {
             errors.entry(topic.into()).or_default().insert(entry.partition, entry.error);
         });
         while let Some(sent) = self.sent.pop_front_if(|sent| sent.request <= id) {
@@ -303,6 +305,9 @@ impl meter::State {
             {
                 breaker.note_response(error, now.saturating_sub(sent.at));
             }
+        }
+        if self.sent.is_empty() && self.sent.capacity() > KEPT {
+            self.sent.shrink_to_fit();
         }
         if errors.values().flat_map(BTreeMap::values).any(|code| *code == POLICY_VIOLATION) {
             self.explain_refusals(scope, done);

@@ -15,11 +15,9 @@ use pointsman_wire::{
     schema::Entity,
     tables::{fetch_response as fetch, produce_response as produce, share_fetch_response as share},
 };
+use smallvec::SmallVec;
 use std::ops::Range;
 use uuid::Uuid;
-
-/// Entries whose memory is kept for the next response.
-const KEPT: usize = 64;
 
 /// The partitions of a response that have records or an error.
 #[derive(Debug, Default)]
@@ -28,9 +26,9 @@ pub(crate) struct Tally {
     /// Whether batch headers are to be read even if nothing in them changes.
     pub(crate) is_exact: bool,
     /// The names or the ids of the topics.
-    topics: Vec<u8>,
+    topics: SmallVec<[u8; 128]>,
     by_id: bool,
-    entries: Vec<Entry>,
+    entries: SmallVec<[Entry; 8]>,
     current: Entry,
     first_acquired: i64,
 }
@@ -55,14 +53,10 @@ impl Tally {
         self.key == ApiKey::SHARE_FETCH.0
     }
 
-    /// Reads the response of an exchange. Returns whether it has one.
+    /// Reads the response of an exchange into an empty tally. Returns whether it has one.
     pub(super) fn read(&mut self, exchange: &Exchange) -> bool {
         let (key, version) = (exchange.rule.key, exchange.version);
         self.key = key.0;
-        self.topics.clear();
-        self.topics.shrink_to(KEPT * 32);
-        self.entries.clear();
-        self.entries.shrink_to(KEPT);
         let State::Ready(frame) = &exchange.state else { return false };
         let (Ok(message), Ok(at)) = (key.response(version), body_at(key, version, frame)) else {
             return false;

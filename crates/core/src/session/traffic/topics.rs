@@ -1,7 +1,11 @@
 //! The rules and counters that apply to a client and to each of its topics. They are looked up once and cached, so that a request takes no
 //! shared lock and no allocation for them.
 
-use super::followers::Followers;
+use super::{
+    controls::Controls,
+    followers::Followers,
+    list::{Keyed, List},
+};
 use crate::{
     Now,
     chain::order_guard::Producer,
@@ -25,12 +29,14 @@ use crate::{
         usage::Series,
     },
 };
-use foldhash::HashMap;
 use std::{
     net::IpAddr,
     sync::{Arc, MutexGuard, Weak},
     time::Duration,
 };
+
+/// A new topic looks for equal rules among so many topics before it.
+const COMPARED: usize = 8;
 
 /// A client under one revision of the rules.
 #[derive(Debug)]
@@ -40,7 +46,7 @@ pub(super) struct Binding {
     client_id: Box<[u8]>,
     pub(super) zone: Arc<str>,
     /// By [`Quantity`].
-    quotas: [Vec<Quota>; 5],
+    quotas: [Box<[Quota]>; 5],
     /// Grows when cached gates and counters become stale.
     pub(super) stamp: u64,
     /// What the stamp was last checked against.
@@ -61,10 +67,8 @@ pub(super) struct Scope<'a> {
 /// The topics that a connection writes, or those that it reads.
 #[derive(Debug, Default)]
 pub(super) struct Topics {
-    /// Indices into `topics`.
-    names: HashMap<Arc<str>, usize>,
-    topics: Vec<Topic>,
-    partitions: HashMap<(usize, i32), Partition>,
+    topics: List<Arc<str>, Topic>,
+    partitions: List<Place, Partition>,
     /// Whether any of the topics has a limit, and the breakers of all of them.
     has_limit: bool,
     breakers: Vec<Arc<Breaker>>,
@@ -75,15 +79,19 @@ pub(super) struct Topic {
     pub(super) name: Arc<str>,
     stamp: u64,
     /// `None`: no rule applies.
-    pub(super) controls: Option<Arc<Controls>>,
+    pub(super) controls: Option<Controls>,
     /// Its number of partitions; 0: unknown.
     pub(super) partitions: usize,
     /// Since when it is left out of fetches.
     pub(super) deferred_since: Option<Now>,
 }
 
+/// The position of a topic in [`Topics`], and the index of a partition.
+type Place = (u32, i32);
+
 #[derive(Debug, Default)]
 pub(super) struct Partition {
+    place: Place,
     stamp: u64,
     /// The follower that `series` is for.
     follower: Option<NodeId>,
@@ -104,11 +112,20 @@ pub(super) struct Refused {
     pub(super) last: Now,
 }
 
-/// The limit and the breakers of a topic, for one client and one direction.
-#[derive(Debug)]
-pub(super) struct Controls {
-    quota: Option<Quota>,
-    pub(super) breakers: Vec<Arc<Breaker>>,
+impl Keyed for Topic {
+    type Key = Arc<str>;
+
+    fn key(&self) -> &Arc<str> {
+        &self.name
+    }
+}
+
+impl Keyed for Partition {
+    type Key = Place;
+
+    fn key(&self) -> &Place {
+        &self.place
+    }
 }
 
 impl Binding {
@@ -122,8 +139,10 @@ impl Binding {
         let rules = traffic.rules();
         let application = traffic.applications.enter(label(principal), label(client_id), host);
         let quotas = Quantity::ALL.map(|quantity| match is_branch && quantity != Quantity::Produce {
-            true => Vec::new(),
-            false => traffic.quotas.of_client(&rules.limits, quantity, application.names()),
+            true => Box::default(),
+            false => {
+                traffic.quotas.of_client(&rules.limits, quantity, application.names()).into_boxed_slice()
+            }
         });
         let zone = rules.config.zone_of(host).map(|zone| label(zone.as_bytes())).unwrap_or_default();
         Self {
@@ -268,7 +287,7 @@ impl Partition {
 impl Topics {
     pub(super) fn topic(&mut self, scope: &Scope<'_>, flow: Flow, name: &str) -> &mut Topic {
         let at = self.find(scope, flow, name);
-        &mut self.topics[at]
+        &mut self.topics.entries[at]
     }
 
     pub(super) fn partition(
@@ -279,7 +298,11 @@ impl Topics {
         index: i32,
     ) -> (&Topic, &mut Partition) {
         let at = self.find(scope, flow, name);
-        (&self.topics[at], self.partitions.entry((at, index)).or_default())
+        let place = (u32::try_from(at).unwrap_or(u32::MAX), index);
+        let known = self.partitions.position(&place);
+        let position =
+            known.unwrap_or_else(|| self.partitions.push(Partition { place, ..Partition::default() }));
+        (&self.topics.entries[at], &mut self.partitions.entries[position])
     }
 
     /// Whether one of the topics may have to wait.
@@ -298,18 +321,16 @@ impl Topics {
     }
 
     fn find(&mut self, scope: &Scope<'_>, flow: Flow, name: &str) -> usize {
-        if self.topics.len().max(self.partitions.len()) >= limits::METERED_PARTITIONS {
-            (self.names, self.topics, self.partitions) = Default::default();
+        if self.topics.entries.len().max(self.partitions.entries.len()) >= limits::METERED_PARTITIONS {
+            (self.topics, self.partitions) = Default::default();
         }
         // No topic has a longer name.
         let name = if name.len() > limits::TRAFFIC_NAME { "" } else { name };
-        let at = self.names.get(name).copied().unwrap_or(self.topics.len());
-        if at == self.topics.len() {
+        let at = self.topics.position(name).unwrap_or_else(|| {
             let name = scope.known_topic(name).unwrap_or_else(|| name.into());
-            self.names.insert(name.clone(), at);
-            self.topics.push(Topic { name, ..Topic::default() });
-        }
-        if self.topics[at].stamp != scope.binding.stamp {
+            self.topics.push(Topic { name, ..Topic::default() })
+        });
+        if self.topics.entries[at].stamp != scope.binding.stamp {
             self.look_up(at, scope, flow);
         }
         at
@@ -317,7 +338,8 @@ impl Topics {
 
     fn look_up(&mut self, at: usize, scope: &Scope<'_>, flow: Flow) {
         let Binding { rules, application, stamp, .. } = scope.binding;
-        let topic = &mut self.topics[at];
+        let (before, rest) = self.topics.entries.split_at_mut(at);
+        let topic = &mut rest[0];
         let view = scope.view(&topic.name, flow);
         let cx = view.as_ref().map(View::context);
         let mut breakers = Vec::new();
@@ -344,45 +366,9 @@ impl Topics {
         let quantity = if flow == Flow::Produce { Quantity::Produce } else { Quantity::Fetch };
         let quota = scope.traffic.quotas.of_topic(&rules.limits, quantity, application.names(), &topic.name);
         self.has_limit |= quota.is_some();
-        topic.controls =
-            (quota.is_some() || !breakers.is_empty()).then(|| Arc::new(Controls { quota, breakers }));
+        let others = before.iter().rev().take(COMPARED).filter_map(|other| other.controls.as_ref());
+        topic.controls = Controls::new(quota, breakers, others);
         topic.partitions = cx.and_then(|cx| cx.topic(&topic.name)).map_or(0, |known| known.partitions.len());
         topic.stamp = *stamp;
-    }
-}
-
-impl Controls {
-    pub(super) fn refusing(&self) -> Option<&Arc<Breaker>> {
-        self.breakers.iter().find(|breaker| breaker.state() == State::Refuse)
-    }
-
-    pub(super) fn holds(&self, now: Now) -> bool {
-        self.breakers.iter().any(|breaker| breaker.holds(now))
-    }
-
-    pub(super) fn debt(&self, now: Now) -> Duration {
-        let debts = self.breakers.iter().filter_map(|breaker| Some(breaker.bucket()?.debt(now)));
-        debts.chain(self.quota.as_ref().map(|quota| quota.bucket.debt(now))).max().unwrap_or_default()
-    }
-
-    /// How long a client has to wait that has waited `since`. It may overdraw by a tenth of that time, so that clients that retry seldom
-    /// get their turn.
-    pub(super) fn wait(&self, since: Option<Now>, now: Now) -> Duration {
-        let waited = now.saturating_sub(since.unwrap_or(now));
-        // Connections that pause instead of retrying can keep the debt high.
-        self.debt(now).saturating_sub(waited / 10 + waited.saturating_sub(limits::PRODUCE_MUTE / 2))
-    }
-
-    /// The lowest rate in force.
-    pub(super) fn rate(&self) -> Option<u64> {
-        let rates = self.breakers.iter().filter_map(|breaker| Some(breaker.bucket()?.rate));
-        rates.chain(self.quota.as_ref().map(|quota| quota.value)).min()
-    }
-
-    pub(super) fn charge(&self, bytes: u64, now: Now) {
-        self.breakers.iter().for_each(|breaker| breaker.note_bytes(bytes, now));
-        if let Some(quota) = &self.quota {
-            charge(quota, bytes, now);
-        }
     }
 }
