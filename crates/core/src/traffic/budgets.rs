@@ -1,7 +1,18 @@
 //! The table of budgets. Keys that differ only in their last name are stored once, so that a limit for many topics or clients stays small.
 
-use super::{bucket::Bucket, quotas::Key};
-use std::{collections::HashMap, sync::Arc};
+use super::bucket::Bucket;
+use crate::config::traffic::Quantity;
+use std::{collections::HashMap, sync::Arc, time::Duration};
+
+#[derive(Debug, Clone, PartialEq, Eq, Hash, serde::Serialize, serde::Deserialize)]
+pub(super) struct Key {
+    pub(super) limit: Arc<str>,
+    pub(super) quantity: Quantity,
+    /// Another rate starts with a new bucket. Open connections stay counted when their limit changes.
+    pub(super) rate: Option<(u64, Duration)>,
+    /// Principal, client id and topic, as far as each has its own budget.
+    pub(super) owner: [Option<Arc<str>>; 3],
+}
 
 #[derive(Debug, Default)]
 pub(super) struct Budgets {

@@ -7,7 +7,8 @@ use super::{
     Rules, Traffic,
     breaker::{Breaker, Samples, State},
     bucket::Spending,
-    quotas::{ActiveLimit, Key},
+    budgets::Key,
+    quotas::ActiveLimit,
 };
 use crate::{
     Now,

@@ -2,7 +2,7 @@
 
 use super::{
     bucket::{Bucket, Spending},
-    budgets::{Budgets, join},
+    budgets::{Budgets, Key, join},
     lock,
 };
 use crate::{
@@ -45,16 +45,6 @@ pub(crate) struct Quotas(Mutex<Budgets>);
 
 /// Less use of a budget is not worth a report to other instances yet.
 const REPORTED: Duration = Duration::from_millis(20);
-
-#[derive(Debug, Clone, PartialEq, Eq, Hash, serde::Serialize, serde::Deserialize)]
-pub(super) struct Key {
-    limit: Arc<str>,
-    quantity: Quantity,
-    /// Another rate starts with a new bucket. Open connections stay counted when their limit changes.
-    rate: Option<(u64, Duration)>,
-    /// Principal, client id and topic, as far as each has its own budget.
-    pub(super) owner: [Option<Arc<str>>; 3],
-}
 
 impl ActiveLimit {
     /// How often it has delayed or refused something.
