@@ -104,7 +104,7 @@ impl Handover {
                 self.members.learn(fact, now);
             }
             Fact::JoinedEarlier(..) | Fact::Left(_) | Fact::Reset(_) | Fact::Reported(..) => {
-                self.members.learn(fact, now)
+                self.members.learn(fact, now);
             }
             Fact::Committed(..) | Fact::Rewound(..) | Fact::OffsetDeleted(_) | Fact::GroupDeleted(_) => {
                 self.groups.learn(fact);

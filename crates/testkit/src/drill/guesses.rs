@@ -165,7 +165,7 @@ fn judge(guessed: &Receiver<Result<Client, String>>) -> Outcome {
             Ok(Ok(())) => outcome.accepted += 1,
             Ok(Err(_)) => outcome.refused += 1,
             Err(error) if outcome.failures.is_empty() => {
-                outcome.failures.push(format!("no guess sent: {error}"))
+                outcome.failures.push(format!("no guess sent: {error}"));
             }
             Err(_) => {}
         }

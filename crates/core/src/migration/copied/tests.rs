@@ -173,7 +173,7 @@ impl World {
         rest.iter().take(count).for_each(|(_, record)| self.clusters[target].append(*record));
         match rest.get(count) {
             _ if crashes => {
-                self.copy = Some((next, until, repeated + i64::try_from(rest.len().min(count)).unwrap()))
+                self.copy = Some((next, until, repeated + i64::try_from(rest.len().min(count)).unwrap()));
             }
             Some((offset, _)) => self.copy = Some((*offset, until, repeated)),
             None => {

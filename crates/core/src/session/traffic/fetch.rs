@@ -160,7 +160,7 @@ impl State {
 
     fn note_topic(&mut self, scope: &Scope<'_>, name: &str, terms: &mut Terms, now: Now) -> Arc<str> {
         let topic = self.read.topic(scope, Flow::Consume, name);
-        let (name, rate) = (topic.name.clone(), topic.controls.as_ref().map(|controls| controls.rate()));
+        let (name, rate) = (topic.name.clone(), topic.controls.as_ref().map(super::controls::Controls::rate));
         terms.rate = terms.rate.saturating_add(rate.flatten().unwrap_or(u64::MAX));
         terms.defers |= rate.is_some() && self.deferral(scope, &name, now).is_some();
         name

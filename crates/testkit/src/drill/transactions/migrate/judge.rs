@@ -127,7 +127,7 @@ impl Judge<'_> {
             for event in transactional.iter().chain(idempotent) {
                 match *event {
                     Event::Ack { seq, .. } => {
-                        ranks.extend([(format!("{name}-{seq}"), ((*name, false), seq))])
+                        ranks.extend([(format!("{name}-{seq}"), ((*name, false), seq))]);
                     }
                     Event::Txn { n, a, .. } => {
                         ranks.extend(

@@ -47,7 +47,7 @@ pub(super) fn check(bench: &Bench, topic: &str, rng: &mut Rng) -> Result<(), Str
     }
     let mut oracles: BTreeMap<usize, Oracle> = BTreeMap::new();
     merged.iter().for_each(|record| {
-        oracles.entry(record.partition).or_default().push(record.offset, record.timestamp)
+        oracles.entry(record.partition).or_default().push(record.offset, record.timestamp);
     });
     let times = || merged.iter().map(|record| record.timestamp);
     let (first, last) = times().min().zip(times().max()).ok_or("the topic has no records")?;
