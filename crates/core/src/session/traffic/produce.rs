@@ -41,8 +41,6 @@ use uuid::Uuid;
 const NOT_ENOUGH_REPLICAS: i16 = 19;
 /// Libraries resend a batch within a second, older franz-go within five. After this time it has probably taken another connection.
 const RESEND: Duration = Duration::from_secs(8);
-/// Room for batches in flight that a connection keeps while it has none.
-const KEPT: usize = 8;
 
 /// The judgement of one request.
 struct Judge<'a> {
@@ -70,7 +68,7 @@ impl Session {
         self.bind(frame);
         let body = &frame[4 + header::request_header(&frame[4..]).ok()?.len..];
         self.client.meter.as_ref()?;
-        let mut batches = SmallVec::<[Batch; 16]>::new();
+        let mut batches = SmallVec::<[Batch; 32]>::new();
         let (mut acks, mut timeout) = read_terms(&[]);
         let walked =
             walk(ApiKey::PRODUCE.request(version).ok()?, version, body, |event, _| match event.kind {
@@ -305,9 +303,6 @@ impl meter::State {
             {
                 breaker.note_response(error, now.saturating_sub(sent.at));
             }
-        }
-        if self.sent.is_empty() && self.sent.capacity() > KEPT {
-            self.sent.shrink_to_fit();
         }
         if errors.values().flat_map(BTreeMap::values).any(|code| *code == POLICY_VIOLATION) {
             self.explain_refusals(scope, done);

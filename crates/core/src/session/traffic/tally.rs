@@ -26,9 +26,9 @@ pub(crate) struct Tally {
     /// Whether batch headers are to be read even if nothing in them changes.
     pub(crate) is_exact: bool,
     /// The names or the ids of the topics.
-    topics: SmallVec<[u8; 128]>,
+    topics: SmallVec<[u8; 512]>,
     by_id: bool,
-    entries: SmallVec<[Entry; 8]>,
+    entries: SmallVec<[Entry; 32]>,
     current: Entry,
     first_acquired: i64,
 }
