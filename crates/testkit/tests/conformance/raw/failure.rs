@@ -175,8 +175,11 @@ fn too_few_in_sync(context: &Context<'_>) -> Result<(), String> {
     context.restart(dead)?;
     outcome?;
     context.whole(&topic)?;
-    let answer = context.leader(&topic, 0)?.produce(context, &topic, 0, &Batch::of(&["c"]))?;
-    same("error after the return", answer.i16("ErrorCode"), 0)
+    // Metadata can list the replica as in sync before the leader has the controller's answer.
+    eventually(|| {
+        let answer = context.leader(&topic, 0)?.produce(context, &topic, 0, &Batch::of(&["c"]))?;
+        same("error after the return", answer.i16("ErrorCode"), 0)
+    })
 }
 
 /// The group's next coordinator knows its members and its offsets; the same for a group of the consumer protocol.
