@@ -239,6 +239,13 @@ impl DataPlane {
         self.workers.moves()
     }
 
+    /// How many connections have begun on the login thread, for tests.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn assigned_for_login(&self) -> u64 {
+        self.workers.assigned_for_login()
+    }
+
     /// Stops accepting, waits for requests in flight, and closes the remaining connections at the deadline. Returns
     /// their number.
     pub async fn shut_down(self, deadline: Duration) -> usize {

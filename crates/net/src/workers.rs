@@ -54,6 +54,8 @@ struct Pool {
     always_move: AtomicBool,
     /// How often connections have changed their thread.
     moves: AtomicU64,
+    /// How many connections have begun on the login thread.
+    assigned_for_login: AtomicU64,
 }
 
 struct Worker {
@@ -120,6 +122,7 @@ impl WorkerPool {
 
     /// Assigns the login thread to a connection.
     pub(crate) fn assign_for_login(&self) -> WorkerSlot {
+        self.pool.assigned_for_login.fetch_add(1, Ordering::Relaxed);
         WorkerSlot { pool: self.pool.clone(), number: None, stays: Now::ZERO }
     }
 
@@ -131,6 +134,11 @@ impl WorkerPool {
     /// How often connections have changed their thread.
     pub(crate) fn moves(&self) -> u64 {
         self.pool.moves.load(Ordering::Relaxed)
+    }
+
+    /// How many connections have begun on the login thread.
+    pub(crate) fn assigned_for_login(&self) -> u64 {
+        self.pool.assigned_for_login.load(Ordering::Relaxed)
     }
 }
 

@@ -174,6 +174,11 @@ impl World {
         (threads > 1).then(|| self.plane.moves())
     }
 
+    /// See [`DataPlane::assigned_for_login`].
+    pub(crate) fn assigned_for_login(&self) -> u64 {
+        self.plane.assigned_for_login()
+    }
+
     pub(crate) async fn client(&self) -> Peer {
         Peer(TcpStream::connect(self.proxy).await.expect("the proxy listens"))
     }

@@ -9,6 +9,7 @@ mod fetch;
 mod half_close;
 mod harness;
 mod hostile;
+mod login_thread;
 mod logins;
 mod memory;
 mod moves;
