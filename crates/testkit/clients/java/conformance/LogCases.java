@@ -76,8 +76,9 @@ final class LogCases {
     static List<ConsumerRecord<String, String>> read(KafkaConsumer<String, String> consumer, int count) {
         List<ConsumerRecord<String, String>> read = new ArrayList<>();
         long deadline = System.nanoTime() + 180_000_000_000L;
-        while (read.size() < count && System.nanoTime() < deadline) {
-            consumer.poll(Duration.ofMillis(100)).forEach(read::add);
+        for (long left; read.size() < count && (left = deadline - System.nanoTime()) > 0; ) {
+            // No short polls: the KIP-848 consumer of 3.7 never gets a position if a poll's time ends before its OffsetFetch is sent.
+            consumer.poll(Duration.ofNanos(left)).forEach(read::add);
         }
         if (read.size() < count) {
             throw new IllegalStateException("read " + read.size() + " of " + count);
