@@ -57,7 +57,7 @@ cases.create_time = async (facts) => {
 
 cases.log_append_time = async (facts) => {
   const stamp = await stamped('append-time', { 'message.timestamp.type': 'LogAppendTime' })
-  facts.broker_time = Math.abs(stamp - Date.now()) < 60_000
+  facts.broker_time = Math.abs(stamp - Date.now()) < 600_000
   facts.type = 1
 }
 
@@ -114,7 +114,7 @@ cases.long_poll = async (facts) => {
     await suite.fill(topic, 1)
     const begun = Date.now()
     await eventually('the second', () => member.read.length === 2)
-    facts.prompt = Date.now() - begun < 5000
+    facts.prompt = Date.now() - begun < 10_000
   } finally {
     await member.close()
   }

@@ -29,7 +29,7 @@ CompressionCodecs[CompressionTypes.ZSTD] = () => ({
 /** Cases at once; most of their time they wait. */
 const WORKERS = 4
 /** How long a case waits for what must come, in milliseconds. */
-const LIMIT = 120_000
+const LIMIT = 180_000
 /** The time of the records: of now, because retention removes older ones, if late. */
 const BASE = Date.now() - 200_000
 

@@ -9,6 +9,8 @@ from concurrent.futures import ThreadPoolExecutor
 
 # Cases at once; most of their time they wait.
 WORKERS = 4
+# How long a case waits for what must come, in seconds.
+LIMIT = 180
 # The time of the records: of now, because retention removes older ones, if late.
 BASE = int(time.time() * 1000) - 200_000
 
@@ -50,7 +52,7 @@ class Suite:
             sys.stdout.flush()
 
 
-def eventually(what, check, limit=180):
+def eventually(what, check, limit=LIMIT):
     """Repeats until the check gives something true."""
     deadline = time.monotonic() + limit
     while True:

@@ -7,12 +7,10 @@ from aiokafka.admin import AIOKafkaAdminClient, NewTopic
 from aiokafka.errors import KafkaError, ProducerFenced
 
 import credentials
-from conformance import BASE, SHAPES, Suite, expect_shape
+from conformance import BASE, LIMIT, SHAPES, Suite, expect_shape
 
 suite = Suite()
 common = {"bootstrap_servers": suite.bootstrap, **credentials.aiokafka(suite.credentials)}
-# A rebalance lasts as long as the slowest member takes to notice.
-LIMIT = 120
 
 
 def case(function):

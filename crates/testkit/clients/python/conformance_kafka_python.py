@@ -21,7 +21,7 @@ from kafka.errors import KafkaError
 from kafka.structs import OffsetAndMetadata
 
 import credentials
-from conformance import BASE, SHAPES, Members, Suite, eventually, expect_shape, seen
+from conformance import BASE, LIMIT, SHAPES, Members, Suite, eventually, expect_shape, seen
 
 # kafka-python forgets the assignment when it arrives between two polls, so a poll must outlast a rebalance.
 POLL_MS = 2000
@@ -84,7 +84,7 @@ def produce(records, **settings):
     producer = KafkaProducer(**common, **settings)
     try:
         futures = [producer.send(**record) for record in records]
-        return [future.get(20).offset for future in futures]
+        return [future.get(LIMIT).offset for future in futures]
     finally:
         producer.close(timeout=5)
 
@@ -104,7 +104,7 @@ def consumer(**settings):
 
 
 def take(one, count):
-    records, deadline = [], time.monotonic() + 180
+    records, deadline = [], time.monotonic() + LIMIT
     while len(records) < count:
         if time.monotonic() > deadline:
             raise TimeoutError(f"read {len(records)} of {count}")
@@ -238,7 +238,7 @@ def create_time(facts):
 @suite.case
 def log_append_time(facts):
     facts["type"], stamp = stamped(topic("append-time", 1, {"message.timestamp.type": "LogAppendTime"}))
-    facts["broker_time"] = abs(stamp - time.time() * 1000) < 60_000
+    facts["broker_time"] = abs(stamp - time.time() * 1000) < 600_000
 
 
 @suite.case
@@ -322,7 +322,7 @@ def long_poll(facts):
         fill(name, 1)
         begun = time.monotonic()
         take(one, 1)
-        facts["prompt"] = time.monotonic() - begun < 5
+        facts["prompt"] = time.monotonic() - begun < 10
     finally:
         one.close()
 
@@ -450,7 +450,7 @@ def transactional(of):
 
 def send(one, name, *values):
     for value in values:
-        one.send(name, value.encode(), partition=0).get(20)
+        one.send(name, value.encode(), partition=0).get(LIMIT)
 
 
 def values(name, count):

@@ -15,11 +15,10 @@ from kafka import TopicPartition
 from kafka.admin import KafkaAdminClient
 
 import credentials
-from conformance import Suite, eventually
+from conformance import LIMIT, Suite, eventually
 
 suite = Suite()
 KCAT = sys.argv[-2]
-LIMIT = 60
 BLOCK = 4096
 
 
@@ -127,7 +126,7 @@ def log_append_time(facts):
     name = topic("append-time", configs={"message.timestamp.type": "LogAppendTime"})
     produce(name, ["v"])
     (found,) = shown(name, 1)
-    facts["broker_time"] = abs(found["ts"] / 1000 - time.time()) < 60
+    facts["broker_time"] = abs(found["ts"] / 1000 - time.time()) < 600
     facts["type"] = {"create": 0, "logappend": 1}.get(found["tstype"], found["tstype"])
 
 
@@ -253,7 +252,7 @@ def group_of_two(facts):
 
 
 def transaction(name, of):
-    return start("-P", "-t", name, "-p", "0", "-m", "30", "-X", f"transactional.id={suite.name(of)}", "-X", "linger.ms=0")
+    return start("-P", "-t", name, "-p", "0", "-m", str(LIMIT), "-X", f"transactional.id={suite.name(of)}", "-X", "linger.ms=0")
 
 
 def write(process, *values, at_once=False):

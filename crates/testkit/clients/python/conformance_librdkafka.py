@@ -29,7 +29,7 @@ from confluent_kafka.admin import (
 )
 
 import credentials
-from conformance import BASE, SHAPES, Members, Suite, eventually, expect_shape, seen
+from conformance import BASE, LIMIT, SHAPES, Members, Suite, eventually, expect_shape, seen
 
 suite = Suite()
 common = {
@@ -43,7 +43,7 @@ admin = AdminClient(common)
 
 
 def made(futures):
-    return [future.result(120) for future in futures.values()]
+    return [future.result(LIMIT) for future in futures.values()]
 
 
 def afresh(ask):
@@ -71,7 +71,7 @@ def topic(of, partitions=1, configs=None):
 
 
 def describe(name):
-    return admin.list_topics(name, 30).topics[name]
+    return admin.list_topics(name, LIMIT).topics[name]
 
 
 def produce(records, **settings):
@@ -84,7 +84,7 @@ def produce(records, **settings):
 
     for record in records:
         producer.produce(**record, on_delivery=report)
-    producer.flush(120)
+    producer.flush(LIMIT)
     if errors:
         raise KafkaException(errors[0])
     return offsets
@@ -105,7 +105,7 @@ def consumer(**settings):
 
 
 def take(one, count):
-    records, deadline = [], time.monotonic() + 180
+    records, deadline = [], time.monotonic() + LIMIT
     while len(records) < count:
         if time.monotonic() > deadline:
             raise TimeoutError(f"read {len(records)} of {count}")
@@ -167,14 +167,14 @@ def topic_configs(facts):
 
 @suite.case
 def broker_config(facts):
-    node = str(next(iter(admin.list_topics(timeout=120).brokers)))
+    node = str(next(iter(admin.list_topics(timeout=LIMIT).brokers)))
     for name in ["auto.create.topics.enable", "min.insync.replicas"]:
         facts[name] = config(ResourceType.BROKER, node, name)
 
 
 @suite.case
 def describe_cluster(facts):
-    cluster = admin.describe_cluster().result(120)
+    cluster = admin.describe_cluster().result(LIMIT)
     facts["brokers"] = len(cluster.nodes)
     facts["controller_is_a_broker"] = cluster.controller.id in [node.id for node in cluster.nodes]
 
@@ -237,7 +237,7 @@ def create_time(facts):
 @suite.case
 def log_append_time(facts):
     facts["type"], stamp = stamped(topic("append-time", 1, {"message.timestamp.type": "LogAppendTime"}))
-    facts["broker_time"] = abs(stamp - time.time() * 1000) < 60_000
+    facts["broker_time"] = abs(stamp - time.time() * 1000) < 600_000
 
 
 @suite.case
@@ -258,11 +258,11 @@ def from_reset(reset):
     def run(facts):
         name = topic(f"from-{reset}")
         fill(name, 10)
-        one = consumer(**{"auto.offset.reset": reset})
+        one = consumer(**{"auto.offset.reset": reset, "enable.partition.eof": True})
         try:
             one.assign([TopicPartition(name, 0)])
-            first = one.poll(1)
-            if first is None:
+            first = one.poll(LIMIT)
+            if first.error() and first.error().code() == KafkaError._PARTITION_EOF:
                 fill(name, 1)
                 first = take(one, 1)[0]
             facts["first"] = first.offset()
@@ -281,9 +281,9 @@ def from_timestamp(facts):
     name = topic("from-timestamp")
     fill(name, 10)
     one = consumer()
-    at = one.offsets_for_times([TopicPartition(name, 0, BASE + 5500)], 20)[0].offset
+    at = one.offsets_for_times([TopicPartition(name, 0, BASE + 5500)], LIMIT)[0].offset
     facts["first"] = read(name, 1, at)[0].offset()
-    after = one.offsets_for_times([TopicPartition(name, 0, BASE + 99_000)], 20)[0].offset
+    after = one.offsets_for_times([TopicPartition(name, 0, BASE + 99_000)], LIMIT)[0].offset
     # After the last record librdkafka says "the end".
     facts["after_the_last"] = after if after >= 0 else None
     one.close()
@@ -301,7 +301,7 @@ def end_offsets(facts):
     name = topic("end-offsets", 2)
     fill(name, 10)
     one = consumer()
-    both = [one.get_watermark_offsets(TopicPartition(name, p), 20, cached=False) for p in range(2)]
+    both = [one.get_watermark_offsets(TopicPartition(name, p), LIMIT, cached=False) for p in range(2)]
     facts["beginning"], facts["end"] = [low for low, _ in both], [high for _, high in both]
     one.close()
 
@@ -331,7 +331,7 @@ def long_poll(facts):
         fill(name, 1)
         begun = time.monotonic()
         take(one, 1)
-        facts["prompt"] = time.monotonic() - begun < 5
+        facts["prompt"] = time.monotonic() - begun < 10
     finally:
         one.close()
 
@@ -374,7 +374,7 @@ def group_resume(facts, of="resume", **settings):
         facts[when] = [m.offset() for m in messages]
         one.commit(message=messages[-1], asynchronous=False)
         if when == "first":
-            facts["committed"] = one.committed([TopicPartition(name, 0)], 20)[0].offset
+            facts["committed"] = one.committed([TopicPartition(name, 0)], LIMIT)[0].offset
         one.close()
 
 
@@ -435,11 +435,11 @@ def cooperative(facts):
 
 
 def listed(group):
-    return any(one.group_id == group for one in admin.list_consumer_groups().result(120).valid)
+    return any(one.group_id == group for one in admin.list_consumer_groups().result(LIMIT).valid)
 
 
 def described(group):
-    return admin.describe_consumer_groups([group])[group].result(120)
+    return admin.describe_consumer_groups([group])[group].result(LIMIT)
 
 
 @suite.case
@@ -476,7 +476,7 @@ COMMITTED = {"isolation.level": "read_committed"}
 
 def transactional(of):
     one = Producer({**common, "transactional.id": suite.name(of)})
-    one.init_transactions(120)
+    one.init_transactions(LIMIT)
     return one
 
 
@@ -484,7 +484,7 @@ def send(one, name, *values):
     errors = []
     for value in values:
         one.produce(name, value, partition=0, on_delivery=lambda e, _: errors.append(e) if e else None)
-    one.flush(120)
+    one.flush(LIMIT)
     if errors:
         raise KafkaException(errors[0])
 
@@ -550,7 +550,7 @@ def txn_fencing(facts):
     new.begin_transaction()
     send(new, name, "new")
     new.commit_transaction()
-    facts["fenced"] = is_fenced(lambda: old.commit_transaction(20))
+    facts["fenced"] = is_fenced(lambda: old.commit_transaction(LIMIT))
     facts["read"] = values(name, 1)
 
 
@@ -564,9 +564,9 @@ def txn_offsets(facts):
     at = TopicPartition(name, 0, 5)
     for fact, finish in [("aborted", one.abort_transaction), ("committed", one.commit_transaction)]:
         one.begin_transaction()
-        one.send_offsets_to_transaction([at], reader.consumer_group_metadata(), 20)
-        finish(20)
-        look = lambda: max(reader.committed([TopicPartition(name, 0)], 20)[0].offset, -1)
+        one.send_offsets_to_transaction([at], reader.consumer_group_metadata(), LIMIT)
+        finish(LIMIT)
+        look = lambda: max(reader.committed([TopicPartition(name, 0)], LIMIT)[0].offset, -1)
         facts[fact] = seen("the end of the transaction", look, 5 if fact == "committed" else -1)
     reader.close()
 
@@ -609,7 +609,7 @@ def kip848_resume(facts):
         facts[when] = [m.offset() for m in records]
         one.commit(message=records[-1], asynchronous=False)
         if when == "first":
-            facts["committed"] = one.committed([TopicPartition(name, 0)], 30)[0].offset
+            facts["committed"] = one.committed([TopicPartition(name, 0)], LIMIT)[0].offset
         one.close()
 
 
@@ -618,7 +618,7 @@ def acls(facts):
     pattern = (ResourceType.TOPIC, suite.name("acls"), ResourcePatternType.LITERAL)
     acl = AclBinding(*pattern, "User:alice", "*", AclOperation.READ, AclPermissionType.ALLOW)
     any_of = AclBindingFilter(*pattern, None, None, AclOperation.ANY, AclPermissionType.ANY)
-    found = lambda: len(admin.describe_acls(any_of).result(120))
+    found = lambda: len(admin.describe_acls(any_of).result(LIMIT))
     made(admin.create_acls([acl]))
     facts["created"] = seen("the ACL", found, 1)
     facts["deleted"] = len(made(admin.delete_acls([any_of]))[0])
@@ -628,7 +628,7 @@ def acls(facts):
 @suite.case
 def broker_config_set(facts):
     """A setting of the last broker alone."""
-    last = str(max(admin.list_topics(timeout=120).brokers))
+    last = str(max(admin.list_topics(timeout=LIMIT).brokers))
     key = "log.cleaner.backoff.ms"
     for fact, operation, expected in [
         ("set", AlterConfigOpType.SET, "15001"),

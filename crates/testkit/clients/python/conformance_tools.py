@@ -8,7 +8,7 @@ import sys
 import tempfile
 
 import credentials
-from conformance import Suite, eventually
+from conformance import LIMIT, Suite, eventually
 
 suite = Suite()
 JAVA = sys.argv[1:-1]
@@ -19,8 +19,6 @@ if suite.credentials:
     config.write(credentials.java(suite.credentials))
     config.flush()
     CONFIG = ["--command-config", config.name]
-# A JVM on a busy machine.
-LIMIT = 60
 
 
 def tool(name, *args, stdin=""):
@@ -62,7 +60,7 @@ def produce(name, values, *more):
 
 
 def consume(name, count, *more):
-    args = ["--topic", name, "--from-beginning", "--max-messages", str(count), "--timeout-ms", "30000", *more]
+    args = ["--topic", name, "--from-beginning", "--max-messages", str(count), "--timeout-ms", str(LIMIT * 1000), *more]
     return tool("consumer.ConsoleConsumer", *args).split()
 
 

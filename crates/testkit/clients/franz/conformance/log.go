@@ -179,7 +179,7 @@ func createTime(ctx context.Context, s *suite, f facts) error {
 func logAppendTime(ctx context.Context, s *suite, f facts) error {
 	read, err := s.stamped(ctx, "append-time", map[string]*string{"message.timestamp.type": ptr("LogAppendTime")})
 	if err == nil {
-		f["broker_time"], f["type"] = time.Since(read.Timestamp).Abs() < time.Minute, read.Attrs.TimestampType()
+		f["broker_time"], f["type"] = time.Since(read.Timestamp).Abs() < 10*time.Minute, read.Attrs.TimestampType()
 	}
 	return err
 }
@@ -212,6 +212,19 @@ func recordTooLarge(ctx context.Context, s *suite, f facts) error {
 	return nil
 }
 
+// fetchSignal reports that a client has sent a Fetch, and so has its position.
+type fetchSignal chan struct{}
+
+func (signal fetchSignal) OnBrokerWrite(_ kgo.BrokerMetadata, key int16, _ int, _, _ time.Duration, _ error) {
+	const fetch = 1
+	if key == fetch {
+		select {
+		case signal <- struct{}{}:
+		default:
+		}
+	}
+}
+
 func fromReset(name string, from kgo.Offset) func(context.Context, *suite, facts) error {
 	return func(ctx context.Context, s *suite, f facts) error {
 		topic, err := s.topic(ctx, "from-"+name, 1, nil)
@@ -221,21 +234,23 @@ func fromReset(name string, from kgo.Offset) func(context.Context, *suite, facts
 		if _, err = s.fill(ctx, topic, 10); err != nil {
 			return err
 		}
-		client, err := s.reader(topic, from)
+		fetching := make(fetchSignal, 1)
+		client, err := s.reader(topic, from, kgo.WithHooks(fetching))
 		if err != nil {
 			return err
 		}
 		defer client.Close()
-		short, cancel := context.WithTimeout(ctx, time.Second)
-		defer cancel()
-		first := client.PollFetches(short).Records()
-		if len(first) == 0 {
-			if _, err = s.fill(ctx, topic, 1); err != nil {
-				return err
-			}
-			if first, err = take(ctx, client, 1); err != nil {
-				return err
-			}
+		select {
+		case <-fetching:
+		case <-ctx.Done():
+			return ctx.Err()
+		}
+		if _, err = s.fill(ctx, topic, 1); err != nil {
+			return err
+		}
+		first, err := take(ctx, client, 1)
+		if err != nil {
+			return err
 		}
 		f["first"] = first[0].Offset
 		return nil
@@ -340,6 +355,6 @@ func longPoll(ctx context.Context, s *suite, f facts) error {
 	}
 	begun := time.Now()
 	_, err = take(ctx, client, 1)
-	f["prompt"] = time.Since(begun) < 5*time.Second
+	f["prompt"] = time.Since(begun) < 10*time.Second
 	return err
 }

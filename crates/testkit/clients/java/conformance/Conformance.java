@@ -8,6 +8,7 @@ import java.util.concurrent.Callable;
 import java.util.concurrent.ExecutionException;
 import java.util.concurrent.ExecutorService;
 import java.util.concurrent.Executors;
+import java.util.concurrent.Future;
 import java.util.concurrent.TimeUnit;
 import java.util.function.Predicate;
 import org.apache.kafka.clients.admin.Admin;
@@ -33,6 +34,8 @@ public final class Conformance {
 
     /** Cases at once; most of their time they wait. */
     private static final int THREADS = 4;
+    /** How long a case waits for what must come. The clients get the same limit, because their own are shorter. */
+    private static final long LIMIT_MS = 180_000;
 
     final Map<String, Case> cases = new LinkedHashMap<>();
     final Admin admin;
@@ -42,7 +45,7 @@ public final class Conformance {
     private Conformance(JsonNode told) {
         this.told = told;
         prefix = told.get("prefix").asText();
-        admin = Admin.create(settings(Map.of()));
+        admin = Admin.create(patient(settings(Map.of()), "default.api.timeout.ms"));
         new AdminCases(this).add();
         new LogCases(this).add();
         new GroupCases(this).add();
@@ -97,15 +100,24 @@ public final class Conformance {
         return p;
     }
 
+    /** Sets these time-outs to the limit, unless the case has set them. */
+    private static Properties patient(Properties p, String... timeouts) {
+        for (String timeout : timeouts) {
+            p.putIfAbsent(timeout, Long.toString(LIMIT_MS));
+        }
+        return p;
+    }
+
     KafkaProducer<String, String> producer(Map<String, String> more) {
-        Properties p = settings(more);
+        Properties p = patient(settings(more), "max.block.ms", "delivery.timeout.ms");
         // Older clients have acks=1, after which the end may not show the record yet.
         p.putIfAbsent("acks", "all");
         return new KafkaProducer<>(p, new StringSerializer(), new StringSerializer());
     }
 
     KafkaConsumer<String, String> consumer(Map<String, String> more) {
-        return new KafkaConsumer<>(settings(more), new StringDeserializer(), new StringDeserializer());
+        Properties p = patient(settings(more), "default.api.timeout.ms");
+        return new KafkaConsumer<>(p, new StringDeserializer(), new StringDeserializer());
     }
 
     String name(String of) {
@@ -173,8 +185,8 @@ public final class Conformance {
         return (T) what;
     }
 
-    static <T> T get(KafkaFuture<T> future) throws Exception {
-        return future.get(30, TimeUnit.SECONDS);
+    static <T> T get(Future<T> future) throws Exception {
+        return future.get(LIMIT_MS, TimeUnit.MILLISECONDS);
     }
 
     static TopicPartition at(String topic, int partition) {

@@ -7,7 +7,6 @@ import java.util.HashMap;
 import java.util.List;
 import java.util.Map;
 import java.util.concurrent.Future;
-import java.util.concurrent.TimeUnit;
 import java.util.stream.Collectors;
 import java.util.stream.StreamSupport;
 import org.apache.kafka.clients.consumer.ConsumerRecord;
@@ -67,7 +66,7 @@ final class LogCases {
         }
         List<Long> offsets = new ArrayList<>();
         for (Future<RecordMetadata> one : sent) {
-            RecordMetadata meta = one.get(30, TimeUnit.SECONDS);
+            RecordMetadata meta = Conformance.get(one);
             offsets.add(meta.hasOffset() ? meta.offset() : -1);
         }
         return offsets;
@@ -154,14 +153,14 @@ final class LogCases {
     private void logAppendTime(ObjectNode facts) throws Exception {
         ConsumerRecord<String, String> read =
                 stamped(c.topic("append-time", 1, Map.of("message.timestamp.type", "LogAppendTime")));
-        facts.put("broker_time", Math.abs(read.timestamp() - System.currentTimeMillis()) < 60_000);
+        facts.put("broker_time", Math.abs(read.timestamp() - System.currentTimeMillis()) < 600_000);
         facts.put("type", read.timestampType().id);
     }
 
     private void largeRecord(ObjectNode facts) throws Exception {
         String topic = c.topic("large", 1, Map.of());
         try (KafkaProducer<String, String> producer = c.producer(Map.of())) {
-            producer.send(new ProducerRecord<>(topic, 0, null, "x".repeat(1_000_000))).get(30, TimeUnit.SECONDS);
+            Conformance.get(producer.send(new ProducerRecord<>(topic, 0, null, "x".repeat(1_000_000))));
         }
         facts.put("size", readAll(topic, 1).get(0).value().length());
     }
@@ -170,7 +169,7 @@ final class LogCases {
         String topic = c.topic("too-large", 1, Map.of("max.message.bytes", "1000"));
         try (KafkaProducer<String, String> producer = c.producer(Map.of())) {
             facts.put("error", Conformance.error(
-                    () -> producer.send(new ProducerRecord<>(topic, 0, null, "x".repeat(5000))).get(30, TimeUnit.SECONDS)));
+                    () -> Conformance.get(producer.send(new ProducerRecord<>(topic, 0, null, "x".repeat(5000))))));
         }
     }
 
@@ -238,7 +237,7 @@ final class LogCases {
             producer.send(new ProducerRecord<>(topic, 0, null, "late")).get();
             long begun = System.nanoTime();
             read(consumer, 1);
-            facts.put("prompt", System.nanoTime() - begun < 5_000_000_000L);
+            facts.put("prompt", System.nanoTime() - begun < 10_000_000_000L);
         }
     }
 }

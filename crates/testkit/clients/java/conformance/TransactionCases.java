@@ -4,7 +4,6 @@ import java.util.HashMap;
 import java.util.List;
 import java.util.Map;
 import java.util.Set;
-import java.util.concurrent.TimeUnit;
 import org.apache.kafka.clients.consumer.ConsumerRecord;
 import org.apache.kafka.clients.consumer.KafkaConsumer;
 import org.apache.kafka.clients.consumer.OffsetAndMetadata;
@@ -46,7 +45,7 @@ final class TransactionCases {
 
     static void send(KafkaProducer<String, String> producer, String topic, String... values) throws Exception {
         for (String value : values) {
-            producer.send(new ProducerRecord<>(topic, 0, null, value)).get(30, TimeUnit.SECONDS);
+            Conformance.get(producer.send(new ProducerRecord<>(topic, 0, null, value)));
         }
     }
 

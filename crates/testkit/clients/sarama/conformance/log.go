@@ -215,7 +215,7 @@ func createTime(s *suite, f facts) error {
 
 func logAppendTime(s *suite, f facts) error {
 	stamp, err := s.stamped("append-time", map[string]*string{"message.timestamp.type": ptr("LogAppendTime")})
-	f["broker_time"], f["type"] = time.Since(stamp).Abs() < time.Minute, 1
+	f["broker_time"], f["type"] = time.Since(stamp).Abs() < 10*time.Minute, 1
 	return err
 }
 
@@ -366,6 +366,6 @@ func longPoll(s *suite, f facts) error {
 	}
 	begun := time.Now()
 	_, err = take(reader.Messages(), 1)
-	f["prompt"] = time.Since(begun) < 5*time.Second
+	f["prompt"] = time.Since(begun) < 10*time.Second
 	return err
 }

@@ -17,7 +17,7 @@ import (
 const workers = 4
 
 // limit is how long a case waits for what must come: a rebalance lasts as long as the slowest member takes to notice.
-const limit = 120 * time.Second
+const limit = 180 * time.Second
 
 // base is the time of the records: of now, because retention removes older ones, if late.
 var base = time.Now().UnixMilli() - 200_000
