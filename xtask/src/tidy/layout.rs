@@ -11,7 +11,7 @@ const MAY_USE: [(&str, &[&str]); 8] = [
     ("net", &["core", "socket", "wire"]),
     ("control", &["core", "socket", "wire"]),
     ("sandbox", &["wire"]),
-    ("testkit", &["core", "sandbox", "wire"]),
+    ("testkit", &["core", "sandbox", "socket", "wire"]),
     ("cli", &["control", "net", "socket", "core", "wire", "sandbox", "testkit"]),
 ];
 

@@ -29,6 +29,16 @@ const WORDS: [(&str, &str); 9] = [
 ];
 
 impl Validity {
+    /// When a certificate in DER is valid; `None`: it cannot be read.
+    pub fn of_certificate(der: &[u8]) -> Option<Self> {
+        Certificate::read(der).map(|read| read.validity)
+    }
+
+    /// When a revocation list in DER is current; `None`: it cannot be read.
+    pub fn of_list(der: &[u8]) -> Option<Self> {
+        validity_of_list(der)
+    }
+
     fn and(self, other: Self) -> Self {
         Self { from: self.from.max(other.from), until: self.until.min(other.until) }
     }
@@ -37,13 +47,13 @@ impl Validity {
 /// When all certificates in a file are valid; `None`: there is none, or the file cannot be read.
 pub fn validity_of_chain(file: &Path) -> Option<Validity> {
     let chain = files::chain(file).ok()?;
-    chain.iter().filter_map(|der| Certificate::read(der)).map(|read| read.validity).reduce(Validity::and)
+    chain.iter().filter_map(|der| Validity::of_certificate(der)).reduce(Validity::and)
 }
 
 /// When all revocation lists in a file are current; `None`: there is none, or the file cannot be read.
 pub fn validity_of_lists(file: &Path) -> Option<Validity> {
     let lists = files::revocations(file).ok()?;
-    lists.iter().filter_map(|list| validity_of_list(list)).reduce(Validity::and)
+    lists.iter().filter_map(|list| Validity::of_list(list)).reduce(Validity::and)
 }
 
 /// The hosts whose names are missing in the certificate; none if the file cannot be read.

@@ -1,6 +1,6 @@
 //! Hostile bytes, at the places where bytes from a network are looked at: frames, the cursor, the translation of requests and
 //! responses of every api, the walkers of large Fetch responses and Produce requests, a whole session, logins, the
-//! header of a load balancer, and the spans of a partition's log. Also the users file and listings of ACLs.
+//! header of a load balancer, and the spans of a partition's log. Also the users file, listings of ACLs, and certificates.
 //!
 //! A target is a plain function of bytes: it panics when something that must hold does not. libFuzzer can drive it (see `fuzz/`), and
 //! so does the driver here, on any compiler and by seed: it makes inputs that are valid, with odd values, and then damages them.
@@ -21,6 +21,7 @@ mod streams;
 mod users_file;
 mod wire;
 mod world;
+mod x509;
 
 pub use driver::{Options, USAGE, run};
 
@@ -46,7 +47,7 @@ impl Target {
 }
 
 /// All targets.
-pub static TARGETS: [Target; 14] = [
+pub static TARGETS: [Target; 15] = [
     Target { name: "frame", run: wire::frame, make: wire::make_frame },
     Target { name: "cursor", run: wire::cursor, make: wire::make_body },
     Target { name: "request", run: messages::request, make: messages::make_request },
@@ -61,6 +62,7 @@ pub static TARGETS: [Target; 14] = [
     Target { name: "one_log", run: one_log::run, make: one_log::make },
     Target { name: "users_file", run: users_file::run, make: users_file::make },
     Target { name: "acl_listing", run: acl_listing::run, make: acl_listing::make },
+    Target { name: "x509", run: x509::run, make: x509::make },
 ];
 
 /// The target of that name.
