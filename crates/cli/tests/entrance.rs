@@ -2,6 +2,7 @@
 
 mod support;
 
+use base64::{Engine, engine::general_purpose::STANDARD};
 use bytes::Bytes;
 use pointsman_sandbox::{Cluster, ClusterSpec};
 use pointsman_testkit::{
@@ -122,6 +123,12 @@ impl Stage {
         let _ = stream.read_to_end(&mut answer);
         answer
     }
+
+    /// Waits until a virtual cluster has counted this many closed connections with this reason.
+    fn until_closed(&self, name: &str, reason: &str, count: usize) {
+        let labels = format!(r#"virtual_cluster="{name}",reason="{reason}""#);
+        self.proxy.until_metric(&format!("pointsman_connections_closed_total{{{labels}}} {count}"));
+    }
 }
 
 /// The addresses of the brokers, by Metadata.
@@ -176,6 +183,8 @@ async fn what_a_port_does_not_speak_is_closed_with_a_line_that_says_just_that() 
         assert_eq!(stage.send(door, bytes), b"", "{expected}");
         stage.proxy.until_logged(&["WARN", &format!("virtual_cluster={name}"), expected]);
     }
+    stage.until_closed("names", "not_tls", 2);
+    stage.until_closed("plain", "not_kafka", 3);
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -200,10 +209,7 @@ async fn a_trusted_load_balancer_says_where_clients_come_from_on_every_kind_of_p
         .proxy
         .until_logged(&["virtual_cluster=through", "a load balancer sends a broken PROXY protocol header"]);
     for name in ["names", "plain", "through"] {
-        let counted = format!(
-            "pointsman_connections_closed_total{{virtual_cluster=\"{name}\",reason=\"proxy_header\"}} 1"
-        );
-        stage.proxy.until_metric(&counted);
+        stage.until_closed(name, "proxy_header", 1);
     }
 }
 
@@ -228,6 +234,26 @@ async fn status_and_log_say_who_a_client_with_a_certificate_is() {
     // Without a certificate there is no handshake.
     ask(&mut stage.secured(stage.connect(CERTIFIED), "kafka.test", None)).expect_err("refused");
     stage.proxy.until_logged(&["virtual_cluster=certified", "tls_failed"]);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_damaged_client_certificate_is_refused_logged_and_counted() {
+    let stage = Stage::start().await;
+    // given a certificate with one wrong bit in its signature
+    let path = |name: &str| stage.files.0.join(name);
+    let pem = fs::read(path("Billing.pem")).expect("a file");
+    let mut der = CertificateDer::from_pem_slice(&pem).expect("a certificate").to_vec();
+    *der.last_mut().expect("a signature") ^= 1;
+    let pem = format!("-----BEGIN CERTIFICATE-----\n{}\n-----END CERTIFICATE-----\n", STANDARD.encode(der));
+    fs::write(path("damaged.pem"), pem).expect("written");
+    fs::copy(path("Billing.key"), path("damaged.key")).expect("copied");
+    let ask_as = |own| ask(&mut stage.secured(stage.connect(CERTIFIED), "kafka.test", Some(own)));
+    // when
+    ask_as("damaged").expect_err("refused");
+    // then
+    stage.proxy.until_logged(&["WARN", "virtual_cluster=certified", "tls_failed"]);
+    stage.until_closed("certified", "tls_failed", 1);
+    assert_eq!(ask_as("Billing").expect("served").len(), 1);
 }
 
 #[tokio::test(flavor = "multi_thread")]
