@@ -25,6 +25,7 @@ use crate::{
     },
     cluster::topology::{CoordinatorKind, Topic},
     snapshot::Migrated,
+    traffic::produced::Produced,
 };
 use pointsman_wire::{
     ApiKey,
@@ -190,6 +191,14 @@ pub struct Scan {
     pub share_coordinator: bool,
     /// Whether a Fetch comes from a replica, which only brokers are.
     pub as_replica: bool,
+    /// Whether traffic was governed when the request came. Only then does the translation fill `produced`.
+    pub(crate) is_governed: bool,
+    /// The records of the partitions of a Produce, up to the last one that has any.
+    pub(crate) produced: Vec<Produced>,
+    /// Where `Acks` stands in the body of a Produce that was read whole.
+    pub(crate) acks_at: usize,
+    /// Whether one broker has answered the whole request, without any error code.
+    pub(crate) has_succeeded: bool,
 }
 
 impl Scan {
@@ -198,18 +207,32 @@ impl Scan {
         self.followers.get(number).copied().flatten()
     }
 
+    /// Notes the records of the last partition: `len` bytes that begin with `first`.
+    pub(crate) fn note_produced(&mut self, len: usize, first: &[u8]) {
+        self.produced.resize(self.partitions.len().saturating_sub(1), Produced::default());
+        self.produced.push(Produced::new(len, first));
+    }
+
+    /// The records of a partition of a Produce.
+    pub(crate) fn batch(&self, number: usize) -> Produced {
+        self.produced.get(number).copied().unwrap_or_default()
+    }
+
     /// Forgets everything, and keeps the memory for the next request.
     pub(crate) fn clear(&mut self) {
         let (mut topics, mut partitions) = (take(&mut self.topics), take(&mut self.partitions));
+        let mut produced = take(&mut self.produced);
         topics.clear();
         partitions.clear();
-        *self = Self { topics, partitions, ..Self::default() };
+        produced.clear();
+        *self = Self { topics, partitions, produced, ..Self::default() };
     }
 
     /// Bytes that it takes.
     pub(crate) fn holds(&self) -> usize {
         size_of_val(&self.topics[..])
             + size_of_val(&self.partitions[..])
+            + size_of_val(&self.produced[..])
             + size_of_val(&self.followers[..])
             + size_of_val(&self.markers[..])
             + size_of_val(&self.commits[..])
@@ -372,7 +395,10 @@ impl<'a> Scanner<'a> {
             self.scan.leader = self.scan.leader.and(leader);
         }
         match self.key {
-            ApiKey::PRODUCE if field.id == produce_request::ACKS => self.scan.no_response = bytes == [0, 0],
+            ApiKey::PRODUCE if field.id == produce_request::ACKS => {
+                self.scan.no_response = bytes == [0, 0];
+                self.scan.acks_at = event.at;
+            }
             ApiKey::FETCH
                 if field.id == fetch_request::TOPICS_PARTITIONS_FETCH_OFFSET
                     && self.cx.chain.draining().is_some() =>
@@ -503,6 +529,9 @@ impl<'a> Scanner<'a> {
     fn records(&mut self, event: &Event, bytes: &mut [u8]) {
         if event.field.id != self.ids().records {
             return;
+        }
+        if self.scan.is_governed {
+            self.scan.note_produced(bytes.len(), bytes);
         }
         let Some(partition) = self.scan.partitions.last_mut() else { return };
         partition.note_batch(bytes);

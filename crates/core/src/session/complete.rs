@@ -147,6 +147,7 @@ impl Session {
             self.stale_topology(side, Vec::new(), out);
             return Ok(());
         }
+        exchange.scan.has_succeeded = !seen.refusal;
         let ends_transaction = exchange.rule.key == ApiKey::END_TXN;
         let (reply, positions) = reply(exchange, frame, at, editor.edits(), cx)?;
         self.report_moved(positions, out);

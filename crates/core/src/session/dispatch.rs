@@ -162,10 +162,12 @@ impl Session {
             return self.dispatch_nowhere(id, frame, body_at, now, out);
         };
         let cx = view.context();
-        let rack = if self.is_governed() { self.near_rack(id, &frame, body_at) } else { None };
+        let is_governed = self.is_governed();
+        let rack = if is_governed { self.near_rack(id, &frame, body_at) } else { None };
         let Some(exchange) = self.exchange(id) else { return };
         let (rule, version) = (exchange.rule, exchange.version);
         exchange.since = Some(cx.active.since);
+        exchange.scan.is_governed = is_governed;
         let is_about_broker = matches!(rule.route, Route::Slot(_) | Route::ConfigResources);
         if matches!(rule.fail, Fail::Replay) || is_about_broker {
             exchange.original = Some(Bytes::copy_from_slice(&frame));

@@ -2,8 +2,9 @@
 //!
 //! Each check needs enough traffic to matter. A client that sends little gets no advice about its efficiency.
 
+use super::produced::Produced;
 use crate::{Now, config::traffic::bytes_text, limits};
-use pointsman_wire::{ApiKey, batch::BatchHeader, tables};
+use pointsman_wire::{ApiKey, tables};
 use std::{
     collections::{BTreeMap, BTreeSet},
     net::IpAddr,
@@ -162,20 +163,22 @@ impl Window {
         }
     }
 
-    pub(crate) fn note_batch(&mut self, header: &BatchHeader, bytes: u64, acks: i16) {
+    pub(crate) fn note_batch(&mut self, batch: Produced, acks: i16) {
+        let bytes = u64::from(batch.bytes);
         self.batches += 1;
         self.small_batches += u64::from(bytes < SMALL);
-        self.full_batches += u64::from(DEFAULT_FULL.contains(&bytes) && header.records_count > 1);
+        self.full_batches += u64::from(DEFAULT_FULL.contains(&bytes) && batch.records > 1);
         self.weak_acks += u64::from(acks >= 0);
-        self.not_idempotent += u64::from(acks < 0 && header.producer_id < 0);
-        if header.attributes.trailing_zeros() >= 3 && bytes >= SMALL {
+        self.not_idempotent += u64::from(acks < 0 && !batch.is_idempotent);
+        if !batch.is_compressed && bytes >= SMALL {
             self.uncompressed += bytes;
         }
     }
 
     /// Bytes for one of so many partitions of a topic.
     pub(crate) fn note_partition(&mut self, topic: &Arc<str>, index: i32, partitions: usize, bytes: u64) {
-        let at = self.topics.iter().position(|skew| skew.topic == *topic).unwrap_or(self.topics.len());
+        let is_same = |skew: &Skew| Arc::ptr_eq(&skew.topic, topic) || skew.topic == *topic;
+        let at = self.topics.iter().position(is_same).unwrap_or(self.topics.len());
         if at == self.topics.len() && at < TOPICS {
             self.topics.push(Skew { topic: topic.clone(), ..Skew::default() });
         }

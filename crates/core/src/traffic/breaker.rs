@@ -174,16 +174,16 @@ impl Breaker {
         }
     }
 
-    /// A broker's response for one partition.
-    pub(crate) fn note_response(&self, error: i16, latency: Duration) {
+    /// A broker's response for so many partitions.
+    pub(crate) fn note_responses(&self, count: u64, error: i16, latency: Duration) {
         let failed = BROKER_ERRORS.contains(&error);
         let Some(triggers) = self.rule.triggers.as_ref().filter(|_| failed || error == 0) else { return };
-        self.window.responses.fetch_add(1, Relaxed);
+        self.window.responses.fetch_add(count, Relaxed);
         if failed {
-            self.window.errors.fetch_add(1, Relaxed);
+            self.window.errors.fetch_add(count, Relaxed);
         }
         if triggers.p99.is_some_and(|p99| latency > p99) {
-            self.window.late.fetch_add(1, Relaxed);
+            self.window.late.fetch_add(count, Relaxed);
         }
     }
 

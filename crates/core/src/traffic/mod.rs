@@ -10,6 +10,7 @@ pub(crate) mod bucket;
 mod budgets;
 pub(crate) mod client_quotas;
 pub mod fleet;
+pub(crate) mod produced;
 pub mod quotas;
 pub mod usage;
 

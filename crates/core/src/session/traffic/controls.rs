@@ -63,6 +63,12 @@ impl Controls {
         self.shared.breakers.iter().any(|breaker| breaker.holds(now))
     }
 
+    /// Whether so many bytes pass without any wait.
+    pub(super) fn has_room(&self, bytes: u64, now: Now) -> bool {
+        self.shared.breakers.iter().all(|breaker| breaker.state() == State::Closed)
+            && self.bucket.as_ref().is_none_or(|bucket| bucket.debt_with(bytes, now).is_zero())
+    }
+
     pub(super) fn debt(&self, now: Now) -> Duration {
         let debts = self.shared.breakers.iter().filter_map(|breaker| Some(breaker.bucket()?.debt(now)));
         debts.chain(self.bucket.as_ref().map(|bucket| bucket.debt(now))).max().unwrap_or_default()

@@ -3,7 +3,12 @@
 //! A topic that has to wait is taken out of the Fetch, and its partitions are answered without records. A broker's fetch session would
 //! still deliver them, so a connection has no session while one of its topics is restricted.
 
-use super::{meter::State, millis, raise_throttle, tally::Tally, topics::Scope};
+use super::{
+    meter::State,
+    millis, raise_throttle,
+    tally::{Tally, walk},
+    topics::Scope,
+};
 use crate::{
     Now,
     admission::Ruling,
@@ -17,7 +22,6 @@ use bytes::{Bytes, BytesMut};
 use pointsman_wire::{
     ApiKey,
     cursor::Kind,
-    edit::walk,
     tables::fetch_request as ids,
     value::{Struct, Value},
 };
@@ -260,7 +264,7 @@ impl State {
                     .shared
                     .breakers
                     .iter()
-                    .for_each(|breaker| breaker.note_response(entry.error, Duration::ZERO));
+                    .for_each(|breaker| breaker.note_responses(1, entry.error, Duration::ZERO));
                 topic_debt = topic_debt.max(controls.debt(now));
                 self.read.topic(scope, Flow::Consume, name).deferred_since = None;
             }

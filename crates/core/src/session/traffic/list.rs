@@ -19,6 +19,8 @@ pub(super) struct List<K, T> {
     pub(super) entries: Vec<T>,
     /// Empty up to [`SEARCHED`] entries.
     positions: HashMap<K, usize>,
+    /// The position after the one that [`Self::next_position`] has found last.
+    next: usize,
 }
 
 impl<K: Clone + Eq + Hash, T: Keyed<Key = K>> List<K, T> {
@@ -30,6 +32,14 @@ impl<K: Clone + Eq + Hash, T: Keyed<Key = K>> List<K, T> {
             return self.entries.iter().position(|entry| <K as Borrow<Q>>::borrow(entry.key()) == key);
         }
         self.positions.get(key).copied()
+    }
+
+    /// Like [`Self::position`], but without a search if keys come in the order of their entries.
+    pub(super) fn next_position(&mut self, key: &K) -> Option<usize> {
+        let is_next = self.entries.get(self.next).is_some_and(|entry| entry.key() == key);
+        let at = if is_next { self.next } else { self.position::<K>(key)? };
+        self.next = at + 1;
+        Some(at)
     }
 
     /// Adds an entry with a new key, and returns its position.
@@ -67,6 +77,8 @@ mod tests {
             assert_eq!(list.position(&(count * 7)), None);
             assert_eq!(list.push(count * 7), count);
             assert!((0..=count).all(|at| list.position(&(at * 7)) == Some(at)));
+            assert!((0..=count).chain([0, count]).all(|at| list.next_position(&(at * 7)) == Some(at)));
+            assert_eq!(list.next_position(&1), None);
         }
     }
 }

@@ -15,8 +15,8 @@ use crate::{
         usage::{Measure, Series},
     },
 };
-use pointsman_wire::{ApiKey, batch::BatchHeader};
-use std::{collections::VecDeque, sync::Arc, time::Duration};
+use pointsman_wire::ApiKey;
+use std::{collections::VecDeque, ops::Range, sync::Arc, time::Duration};
 
 /// Requests that keep a member in its group. Limits never count them.
 const MEMBERSHIP: [ApiKey; 7] = [
@@ -61,26 +61,12 @@ pub(super) struct State {
     own: Option<(u64, Arc<Series>)>,
 }
 
-/// The records for one partition of a Produce request.
-#[derive(Debug)]
-pub(super) struct Batch {
-    /// Index into the partitions of the scan.
-    pub(super) number: usize,
-    pub(super) bytes: u64,
-    pub(super) header: Option<BatchHeader>,
-    pub(super) acks: i16,
-    /// `TimeoutMs` of the request.
-    pub(super) timeout: Duration,
-}
-
-/// A batch that waits for its acknowledgement.
+/// Adjacent batches of a request that wait for their acknowledgement, and have the same counters and breakers.
 #[derive(Debug)]
 pub(super) struct Sent {
     pub(super) request: ExchangeId,
-    pub(super) topic: Arc<str>,
-    pub(super) partition: i32,
-    pub(super) bytes: u64,
-    pub(super) records: u64,
+    /// Indices into the partitions of its scan.
+    pub(super) numbers: Range<usize>,
     pub(super) at: Now,
     pub(super) series: Option<Arc<Series>>,
     pub(super) controls: Option<Arc<Shared>>,

@@ -3,6 +3,7 @@
 //! In a mesh, produced batches are judged by the session of their chain, which has the order guard. Everything else is judged by the session
 //! that the client sees, because a chain may fetch records that never reach the client.
 
+mod acknowledged;
 mod controls;
 mod fetch;
 pub(super) mod followers;

@@ -7,21 +7,20 @@
 
 use super::{
     controls::Controls,
-    meter::{self, Batch, Sent},
-    tally::Tally,
+    meter::{self, Sent},
     topics::{Partition, Refused, Scope},
 };
 use crate::{
     Now,
-    admission::{
-        Amendment,
-        error::{POLICY_VIOLATION, UNKNOWN_TOPIC_ID},
-    },
+    admission::error::{POLICY_VIOLATION, UNKNOWN_TOPIC_ID},
     chain::order_guard::Producer,
     config::traffic::{Flow, Quantity},
     limits,
     metrics::CloseReason,
-    rules::{error::NOT_LEADER_OR_FOLLOWER, request::Scan},
+    rules::{
+        error::NOT_LEADER_OR_FOLLOWER,
+        request::{PartitionRef, Scan},
+    },
     session::{
         ExchangeId, Output, Session,
         groups::library::{LEADER_HINTS, Library},
@@ -29,29 +28,31 @@ use crate::{
         pipeline::exchange::{Asked, Exchange, State},
         stream::produce::{Body, Incoming},
     },
-    traffic::usage::Measure,
 };
 use bytes::Buf;
-use pointsman_wire::{ApiKey, batch::BatchHeader, cursor::Kind, edit::walk, header, tables::produce_request};
-use smallvec::SmallVec;
-use std::{collections::BTreeMap, num::NonZero, sync::Arc, time::Duration};
-use uuid::Uuid;
+use pointsman_wire::{ApiKey, header};
+use std::{num::NonZero, ops::Range, sync::Arc, time::Duration};
 
 /// Every library retries after it, and knows that nothing was written.
 const NOT_ENOUGH_REPLICAS: i16 = 19;
 /// Libraries resend a batch within a second, older franz-go within five. After this time it has probably taken another connection.
 const RESEND: Duration = Duration::from_secs(8);
+/// Most batches of a run. The cache of partitions can exceed its limit by so many.
+const RUN: usize = 64;
 
-/// The judgement of one request.
+/// The judgement of one request. It takes adjacent batches of a topic as one run, and updates what connections share once for each run.
 struct Judge<'a> {
     scope: Scope<'a>,
     state: &'a mut meter::State,
     scan: &'a mut Scan,
     request: ExchangeId,
+    acks: i16,
     /// Whether the client retries for long enough.
     retries: bool,
     /// The error that makes it resend a batch soon.
     resend: i16,
+    /// The error of the first batch that it has refused.
+    refusal: Option<i16>,
     now: Now,
 }
 
@@ -64,27 +65,12 @@ impl Session {
         now: Now,
         out: &mut Output,
     ) -> Option<Now> {
-        let version = self.exchange_of(id).filter(|exchange| exchange.rule.key == ApiKey::PRODUCE)?.version;
+        let exchange = self.exchange_of(id).filter(|exchange| exchange.rule.key == ApiKey::PRODUCE)?;
+        // A request that came before the first rule is not subject to it.
+        let acks_at = exchange.scan.is_governed.then_some(exchange.scan.acks_at)?;
         self.bind(frame);
-        let body = &frame[4 + header::request_header(&frame[4..]).ok()?.len..];
-        self.client.meter.as_ref()?;
-        let mut batches = SmallVec::<[Batch; 32]>::new();
-        let (mut acks, mut timeout) = read_terms(&[]);
-        let walked =
-            walk(ApiKey::PRODUCE.request(version).ok()?, version, body, |event, _| match event.kind {
-                Kind::Scalar if event.field.id == produce_request::ACKS => {
-                    (acks, timeout) = read_terms(&body[event.at..]);
-                }
-                Kind::Blob { len } => {
-                    let len = len.unwrap_or(0);
-                    let header =
-                        body[event.at + event.len..].get(..len as usize).and_then(BatchHeader::parse);
-                    batches.push(Batch { number: batches.len(), bytes: len.into(), header, acks, timeout });
-                }
-                _ => {}
-            });
-        debug_assert!(walked.is_ok(), "it was walked before");
-        self.judge_batches(id, &batches, now, out)
+        let terms = frame.get(4 + header::request_header(&frame[4..]).ok()?.len + acks_at..)?;
+        self.judge_batches(id, 0, read_terms(terms), now, out)
     }
 
     /// Applies limits and breakers to the next records of a streamed request, which begin with `first`.
@@ -97,14 +83,9 @@ impl Session {
     ) -> Option<Now> {
         self.bind(&body.header);
         // The prelude ends with the acks and the time-out.
-        let (acks, timeout) = read_terms(&body.prelude[body.prelude.len().saturating_sub(6)..]);
-        let (number, bytes) = (self.last_partition(body.id), body.cursor.blob_left() as u64);
-        self.judge_batches(
-            body.id,
-            &[Batch { number, bytes, header: BatchHeader::parse(first), acks, timeout }],
-            now,
-            out,
-        )
+        let terms = read_terms(&body.prelude[body.prelude.len().saturating_sub(6)..]);
+        self.exchange(body.id)?.scan.note_produced(body.cursor.blob_left(), first);
+        self.judge_batches(body.id, self.last_partition(body.id), terms, now, out)
     }
 
     /// Whether a request is held, and no broker has seen any of it.
@@ -124,47 +105,44 @@ impl Session {
         sent.filter(|sent| sent.request == id).for_each(|sent| sent.at = now);
     }
 
+    /// Judges the partitions of the scan, beginning with the one at `from`.
     fn judge_batches(
         &mut self,
         id: ExchangeId,
-        batches: &[Batch],
+        from: usize,
+        (acks, timeout): (i16, Duration),
         now: Now,
         out: &mut Output,
     ) -> Option<Now> {
         let gives_up = matches!(self.client.library, Library::Sarama | Library::Unnamed);
         // sarama gives brokers 10 s, but waits for 30 s itself.
-        let timeout =
-            if self.client.library == Library::Sarama { Duration::MAX } else { batches.first()?.timeout };
+        let timeout = if self.client.library == Library::Sarama { Duration::MAX } else { timeout };
         let needs_hint = self.client.needs_leader_hint;
         let (scope, state, exchange) = self.metered(id)?;
-        let last = Some((id, batches.last()?.number));
+        let last = Some((id, exchange.scan.partitions.len().checked_sub(1)?));
         if state.judged == last {
             return None;
         }
         let retries = !gives_up && !exchange.scan.no_response;
         let gets_hint = needs_hint && exchange.version >= LEADER_HINTS;
         let resend = if gets_hint { NOT_LEADER_OR_FOLLOWER } else { NOT_ENOUGH_REPLICAS };
-        let mut judge = Judge { scope, state, scan: &mut exchange.scan, request: id, retries, resend, now };
-        let is_blocked = batches.iter().any(|batch| judge.blocks(batch));
-        if is_blocked && judge.may_wait(limits::HOLD_WAIT.min(timeout / 2)) {
-            return Some(now + limits::HOLD_POLL);
+        let scan = &mut *exchange.scan;
+        let mut judge = Judge { scope, state, scan, request: id, acks, retries, resend, refusal: None, now };
+        if judge.is_blocked(from) {
+            if judge.may_wait(limits::HOLD_WAIT.min(timeout / 2)) {
+                return Some(now + limits::HOLD_POLL);
+            }
+            judge.refuse_blocked(from);
         }
         (judge.state.judged, judge.state.held_since) = (last, None);
-        for batch in batches {
-            let refusal = if is_blocked && judge.blocks(batch) {
-                Some(NOT_ENOUGH_REPLICAS)
-            } else {
-                judge.admit(batch)
-            };
-            let Some(code) = refusal else { continue };
-            judge.scan.partitions[batch.number].refused = NonZero::new(code);
-            if judge.scan.no_response {
-                close(
-                    CloseReason::Limited,
-                    format!("a Produce request with acks=0 is refused with error {code}"),
-                    out,
-                );
-            }
+        let mut next = from;
+        while let Some(run) = run_at(judge.scan, next) {
+            next = run.end;
+            judge.admit_run(run);
+        }
+        if let Some(code) = judge.refusal.filter(|_| judge.scan.no_response) {
+            let detail = format!("a Produce request with acks=0 is refused with error {code}");
+            close(CloseReason::Limited, detail, out);
         }
         None
     }
@@ -175,16 +153,50 @@ fn read_terms(mut bytes: &[u8]) -> (i16, Duration) {
     (bytes.try_get_i16().unwrap_or(-1), Duration::from_millis(bytes.try_get_u32().unwrap_or(0).into()))
 }
 
-/// Topic, partition and producer of a batch that nothing else has refused.
-fn place<'a>(scan: &'a Scan, batch: &Batch) -> Option<(&'a Arc<str>, i32, Option<Producer>)> {
-    let partition = scan.partitions.get(batch.number).filter(|partition| partition.refused.is_none())?;
-    Some((scan.topics.get(partition.topic)?.name.as_ref()?, partition.index, partition.producer))
+/// The run that begins with a partition of the scan.
+fn run_at(scan: &Scan, from: usize) -> Option<Range<usize>> {
+    let topic = scan.partitions.get(from)?.topic;
+    let len = scan.partitions[from..].iter().take(RUN).take_while(|next| next.topic == topic).count();
+    Some(from..from + len)
+}
+
+/// The partitions of a run that nothing has refused.
+fn passing(scan: &Scan, run: Range<usize>) -> impl Iterator<Item = usize> {
+    run.filter(move |number| scan.partitions[*number].refused.is_none())
+}
+
+/// Topic and producer of a batch that nothing has refused.
+fn place(scan: &Scan, number: usize) -> Option<(&str, Option<Producer>)> {
+    let partition = scan.partitions.get(number).filter(|partition| partition.refused.is_none())?;
+    Some((scan.topics.get(partition.topic)?.name.as_deref()?, partition.producer))
 }
 
 impl Judge<'_> {
+    /// Whether the connection has to wait before one of the batches.
+    fn is_blocked(&mut self, mut from: usize) -> bool {
+        while let Some(run) = run_at(self.scan, from) {
+            from = run.end;
+            // If any batch of a run blocks, one without a producer id does.
+            let has_id = |number: &usize| self.scan.partitions[*number].producer.is_some();
+            let strictest = passing(self.scan, run).min_by_key(has_id);
+            if strictest.is_some_and(|number| self.blocks(number)) {
+                return true;
+            }
+        }
+        false
+    }
+
+    fn refuse_blocked(&mut self, from: usize) {
+        for number in from..self.scan.partitions.len() {
+            if self.blocks(number) {
+                self.refuse(number, NOT_ENOUGH_REPLICAS);
+            }
+        }
+    }
+
     /// Whether the connection has to wait before this batch.
-    fn blocks(&mut self, batch: &Batch) -> bool {
-        let Some((name, _, producer)) = place(self.scan, batch) else { return false };
+    fn blocks(&mut self, number: usize) -> bool {
+        let Some((name, producer)) = place(self.scan, number) else { return false };
         if self.scope.binding.debt(Quantity::Produce, self.now) > limits::PRODUCE_MUTE {
             return true;
         }
@@ -206,53 +218,92 @@ impl Judge<'_> {
         self.scan.no_response || self.now >= self.state.expired_until
     }
 
-    /// Charges a batch, or returns its error.
-    fn admit(&mut self, batch: &Batch) -> Option<i16> {
-        let (scope, now, bytes) = (&self.scope, self.now, batch.bytes);
-        let Some((name, index, producer)) = place(self.scan, batch) else {
+    /// An earlier error of the batch stays.
+    fn refuse(&mut self, number: usize, code: i16) {
+        let partition = &mut self.scan.partitions[number];
+        if partition.refused.is_none() {
+            partition.refused = NonZero::new(code);
+            self.refusal = self.refusal.or(Some(code));
+        }
+    }
+
+    /// Charges or refuses each batch of a run.
+    fn admit_run(&mut self, run: Range<usize>) {
+        let Some(first) = passing(self.scan, run.clone()).next() else { return };
+        let Some((name, _)) = place(self.scan, first) else {
             // No rule could be applied to a topic without a name.
-            return self.scan.partitions.get(batch.number)?.refused.is_none().then_some(UNKNOWN_TOPIC_ID);
+            return run.for_each(|number| self.refuse(number, UNKNOWN_TOPIC_ID));
         };
+        let (at, now) = (self.state.written.find(&self.scope, Flow::Produce, name), self.now);
+        let offered: u64 = run.clone().map(|number| u64::from(self.scan.batch(number).bytes)).sum();
+        let controls = self.state.written.at(at).controls.as_ref();
+        let has_room = controls.is_none_or(|controls| controls.has_room(offered, now));
+        let mut admitted: Option<u64> = None;
+        for number in run.clone() {
+            if self.scan.partitions[number].refused.is_some() {
+                continue;
+            }
+            match self.admit(at, number, has_room) {
+                Some(code) => self.refuse(number, code),
+                None => *admitted.get_or_insert(0) += u64::from(self.scan.batch(number).bytes),
+            }
+        }
+        let Some(bytes) = admitted else { return };
+        if let Some(controls) = self.state.written.at(at).controls.as_ref().filter(|_| has_room) {
+            controls.charge(bytes, now);
+        }
+        let debt = self.scope.binding.charge(Quantity::Produce, bytes, now);
+        self.state.mute.throttle(debt.min(limits::PRODUCE_MUTE), now);
+        self.observe(at, run);
+    }
+
+    /// Notes a batch as sent, or returns its error. If its topic has no room for the whole run, each batch is charged before the next is judged.
+    fn admit(&mut self, at: usize, number: usize, has_room: bool) -> Option<i16> {
+        let (request, now) = (self.request, self.now);
+        let PartitionRef { index, producer, .. } = self.scan.partitions[number];
         let producer = producer.filter(|_| self.retries);
-        let (topic, partition) = self.state.written.partition(scope, Flow::Produce, name, index);
-        if let Some(controls) = &topic.controls {
+        let (topic, partition) = self.state.written.partition_at(at, index);
+        if let Some(controls) = topic.controls.as_ref().filter(|_| !has_room || partition.refused.is_some()) {
             if controls.refusing().is_some() {
                 return Some(POLICY_VIOLATION);
             }
             if producer.is_some_and(|batch| must_resend(controls, partition, batch, now)) {
                 return Some(self.resend);
             }
-            controls.charge(bytes, now);
+            if !has_room {
+                controls.charge(self.scan.batch(number).bytes.into(), now);
+            }
             if producer.is_none() {
                 self.state.mute.throttle(controls.debt(now).min(limits::PRODUCE_MUTE), now);
             }
         }
-        let debt = scope.binding.charge(Quantity::Produce, bytes, now);
-        self.state.mute.throttle(debt.min(limits::PRODUCE_MUTE), now);
-        if let Some((header, mut observed)) = batch.header.as_ref().zip(scope.binding.observed()) {
-            let window = observed.window(now);
-            window.note_batch(header, bytes, batch.acks);
-            window.note_partition(&topic.name, index, topic.partitions, bytes);
-        }
-        let series = scope.series(Flow::Produce, &topic.name, index, partition).cloned();
+        let series = self.scope.series(Flow::Produce, &topic.name, index, partition);
         let controls = topic.controls.as_ref().map(|controls| &controls.shared);
-        let controls = controls.filter(|shared| !shared.breakers.is_empty()).cloned();
-        if series.is_some() || controls.is_some() {
-            let records =
-                batch.header.and_then(|header| u64::try_from(header.records_count).ok()).unwrap_or(0);
-            let (request, topic) = (self.request, name.clone());
-            self.state.sent.push_back(Sent {
-                request,
-                topic,
-                partition: index,
-                bytes,
-                records,
-                at: now,
-                series,
-                controls,
-            });
+        let controls = controls.filter(|shared| !shared.breakers.is_empty());
+        if let Some(last) = self.state.sent.back_mut()
+            && (last.request, last.numbers.end) == (request, number)
+            && last.series.as_ref().map(Arc::as_ptr) == series.map(Arc::as_ptr)
+            && last.controls.as_ref().map(Arc::as_ptr) == controls.map(Arc::as_ptr)
+        {
+            last.numbers.end += 1;
+        } else if series.is_some() || controls.is_some() {
+            let (numbers, series, controls) = (number..number + 1, series.cloned(), controls.cloned());
+            self.state.sent.push_back(Sent { request, numbers, at: now, series, controls });
         }
         None
+    }
+
+    /// Notes the admitted batches of a run for advice.
+    fn observe(&self, at: usize, run: Range<usize>) {
+        let Some(mut observed) = self.scope.binding.observed() else { return };
+        let (topic, window) = (self.state.written.at(at), observed.window(self.now));
+        for number in passing(self.scan, run) {
+            let (batch, index) = (self.scan.batch(number), self.scan.partitions[number].index);
+            if batch.has_header {
+                window.note_batch(batch, self.acks);
+                window.note_partition(&topic.name, index, topic.partitions, batch.bytes.into());
+            }
+        }
     }
 }
 
@@ -270,71 +321,4 @@ fn must_resend(controls: &Controls, partition: &mut Partition, batch: Producer, 
     let waits = holds || !controls.wait(since, now).is_zero();
     partition.refused = waits.then(|| Box::new(Refused { batch, since: since.unwrap_or(now), last: now }));
     waits
-}
-
-impl meter::State {
-    /// Counts the batches that a response acknowledges. With `acks=0` they count when they are sent.
-    pub(super) fn count_produced(
-        &mut self,
-        scope: &Scope<'_>,
-        id: ExchangeId,
-        done: &mut Exchange,
-        now: Now,
-    ) {
-        if self.sent.is_empty() && !self.written.is_restricted() {
-            return;
-        }
-        let mut tally = Tally::default();
-        let is_answered = tally.read(done);
-        let mut errors: BTreeMap<Box<str>, BTreeMap<i32, i16>> = BTreeMap::new();
-        tally.each(&scope.virtual_cluster.topic_ids, |topic, entry| {
-            errors.entry(topic.into()).or_default().insert(entry.partition, entry.error);
-        });
-        while let Some(sent) = self.sent.pop_front_if(|sent| sent.request <= id) {
-            let error =
-                errors.get(&*sent.topic).and_then(|topic| topic.get(&sent.partition)).map_or(0, |code| *code);
-            let is_written = if is_answered { error == 0 } else { matches!(done.state, State::Silent) };
-            if let Some(series) = sent.series.filter(|_| is_written) {
-                series.add(Measure::BytesIn, sent.bytes);
-                series.add(Measure::RecordsIn, sent.records);
-            }
-            for breaker in
-                sent.controls.iter().filter(|_| is_answered).flat_map(|controls| &controls.breakers)
-            {
-                breaker.note_response(error, now.saturating_sub(sent.at));
-            }
-        }
-        if errors.values().flat_map(BTreeMap::values).any(|code| *code == POLICY_VIOLATION) {
-            self.explain_refusals(scope, done);
-        }
-    }
-
-    /// Names the breaker in the error message of each partition that it refuses.
-    fn explain_refusals(&mut self, scope: &Scope<'_>, done: &mut Exchange) {
-        let mut messages = BTreeMap::new();
-        for topic in &done.scan.topics {
-            let Some(name) = topic.name.as_deref() else { continue };
-            let controls = self.written.topic(scope, Flow::Produce, name).controls.as_ref();
-            let Some(breaker) = controls.and_then(|controls| controls.refusing()) else { continue };
-            let (rule, reason) = (&breaker.rule.name, breaker.status().reason);
-            let key = (topic.virtual_id, if topic.virtual_id.is_nil() { name } else { "" }.to_owned());
-            messages.insert(
-                key,
-                format!("circuit breaker {rule} refuses records for topic {name:.249}: {reason}"),
-            );
-        }
-        let explain = Amendment::new(move |response| {
-            let mut room = limits::EXPLAINED_PARTITIONS;
-            for topic in response.structs_mut("Responses") {
-                let key = (Uuid::from_bytes(topic.uuid("TopicId")), topic.str("Name").to_owned());
-                let Some(message) = messages.get(&key) else { continue };
-                let partitions = topic.structs_mut("PartitionResponses");
-                for partition in partitions.filter(|p| p.i16("ErrorCode") == POLICY_VIOLATION).take(room) {
-                    partition.set("ErrorMessage", &**message);
-                    room -= 1;
-                }
-            }
-        });
-        done.amendment = Some(explain.after(done.amendment.take()));
-    }
 }

@@ -11,9 +11,10 @@ use pointsman_wire::{
     ApiKey,
     batch::{BatchEvent, Batches},
     cursor::{Event, Kind},
-    edit::walk,
-    schema::Entity,
+    error::DecodeError,
+    schema::{Entity, Message},
     tables::{fetch_response as fetch, produce_response as produce, share_fetch_response as share},
+    whole,
 };
 use smallvec::SmallVec;
 use std::ops::Range;
@@ -42,6 +43,20 @@ pub(super) struct Entry {
     pub(super) bytes: u64,
     /// `None`: the batch headers were not read.
     pub(super) records: Option<u64>,
+}
+
+/// Like [`pointsman_wire::edit::walk`], but faster, at the price of a copy of the code for each caller.
+#[inline]
+pub(super) fn walk(
+    message: &'static Message,
+    version: i16,
+    body: &[u8],
+    mut visit: impl FnMut(&Event, &[u8]),
+) -> Result<(), DecodeError> {
+    whole::visit(message, version, body, |event, body| {
+        visit(event, &body[event.at..event.at + event.len]);
+        Ok(())
+    })
 }
 
 impl Tally {

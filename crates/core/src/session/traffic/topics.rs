@@ -298,8 +298,18 @@ impl Topics {
         index: i32,
     ) -> (&Topic, &mut Partition) {
         let at = self.find(scope, flow, name);
+        self.partition_at(at, index)
+    }
+
+    /// The topic at a position that [`Self::find`] has returned.
+    pub(super) fn at(&self, at: usize) -> &Topic {
+        &self.topics.entries[at]
+    }
+
+    /// A partition of the topic at such a position.
+    pub(super) fn partition_at(&mut self, at: usize, index: i32) -> (&Topic, &mut Partition) {
         let place = (u32::try_from(at).unwrap_or(u32::MAX), index);
-        let known = self.partitions.position(&place);
+        let known = self.partitions.next_position(&place);
         let position =
             known.unwrap_or_else(|| self.partitions.push(Partition { place, ..Partition::default() }));
         (&self.topics.entries[at], &mut self.partitions.entries[position])
@@ -320,7 +330,8 @@ impl Topics {
         (self.has_limit, self.breakers) = (false, Vec::new());
     }
 
-    fn find(&mut self, scope: &Scope<'_>, flow: Flow, name: &str) -> usize {
+    /// The position of a topic. It is valid until the next call, which may empty a full cache.
+    pub(super) fn find(&mut self, scope: &Scope<'_>, flow: Flow, name: &str) -> usize {
         if self.topics.entries.len().max(self.partitions.entries.len()) >= limits::METERED_PARTITIONS {
             (self.topics, self.partitions) = Default::default();
         }

@@ -70,6 +70,16 @@ fn other_topics_go_on_and_refused_batches_keep_their_order() {
 }
 
 #[test]
+fn each_batch_of_a_request_is_charged_once_and_those_after_the_limit_are_refused() {
+    each_way("usage: true, limits: [{ topic: orders, produce: 1kB/s }]", |mut client| {
+        let places: TopicPartitions<'_> = &[("orders", &[0, 2])];
+        assert_eq!(codes(0, &client.produce(places, 400, Some(0))), [0, 0]);
+        assert_eq!(codes(0, &client.produce(places, 300, Some(10))), [0, 19]);
+        assert_eq!(client.used("orders")[0], 1_100);
+    });
+}
+
+#[test]
 fn a_topic_above_its_fetch_limit_is_answered_without_records() {
     each_way("limits: [{ topic: orders, fetch: 1kB/s }]", |mut client| {
         let (asked, _) = client.fetch(&fetch(ORDERS).with("SessionEpoch", 0), 1_200);

@@ -26,6 +26,26 @@ fn batches_count_when_they_are_acknowledged() {
 }
 
 #[test]
+fn a_partition_with_an_error_does_not_count_and_its_neighbours_do() {
+    let mut client = Governed::new("usage: true");
+    let mut request = batches(&[("orders", &[0, 2])], 100, None);
+    let topic = request.structs_mut("TopicData").next().expect("a topic");
+    topic.structs_mut("PartitionData").next().expect("a partition").set("Records", records(300, None));
+    for (failing, expected) in [(0, 100), (2, 400), (-1, 800)] {
+        client.send(&request);
+        let sent = client.rig.sent_one();
+        let mut answer = good(&sent);
+        for topic in answer.structs_mut("Responses") {
+            let partitions = topic.structs_mut("PartitionResponses");
+            partitions.filter(|p| p.i32("Index") == failing).for_each(|p| p.set("ErrorCode", 10_i16));
+        }
+        client.rig.answer(&sent, &answer);
+        client.rig.reply();
+        assert_eq!(client.used("orders")[0], expected);
+    }
+}
+
+#[test]
 fn usage_goes_on_over_a_switch_under_the_cluster_that_served() {
     let mut client = Governed::new("usage: true");
     client.produce(ORDERS, 100, None);
