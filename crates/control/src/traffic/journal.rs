@@ -123,7 +123,7 @@ fn write_rows<'a>(file: &mut File, rows: impl Iterator<Item = &'a Row>) -> io::R
     // The first line break ends what a crash may have left of a line.
     let mut text = String::from("\n");
     for row in rows {
-        write_line(&mut text, row.minute, &row.key.join("\t"), &row.counts);
+        write_line(&mut text, row.minute, &row.key.names().join("\t"), &row.counts);
         if text.len() >= CHUNK {
             file.write_all(text.as_bytes())?;
             text.clear();

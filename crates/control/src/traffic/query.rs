@@ -100,7 +100,7 @@ impl Query {
             };
             let backlog = metrics.traffic.usage.backlog();
             for row in backlog.iter().chain(&metrics.traffic.usage.peek(self.now)) {
-                visit(row.minute, row.key.each_ref().map(|value| &**value), &row.counts);
+                visit(row.minute, row.key.names(), &row.counts);
             }
             if let Some(directory) = &usage.directory {
                 sums.damaged +=

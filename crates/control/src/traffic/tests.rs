@@ -30,7 +30,7 @@ impl Rig {
     }
 
     fn produce(&mut self, time: &str, client: &str, bytes: u64) {
-        let key = Arc::new(["User:a", client, "", "orders", "a", "", ""].map(Into::into));
+        let key = ["User:a", client, "", "orders", "a", "", ""].map(Arc::<str>::from).into();
         let row = Row { minute: at(time) / MINUTE_MS, key, counts: [bytes, 0, 1, 0, 0, 0] };
         self.all[0].1.traffic.usage.backlog().push_back(row);
         self.recorder.flush(at(time));

@@ -12,7 +12,8 @@ use std::{
 pub(crate) struct Bucket {
     /// Tokens per second, above 0.
     pub(crate) rate: u64,
-    burst: Duration,
+    /// In nanoseconds.
+    burst: u64,
     /// When the bucket is full again, in nanoseconds.
     full_at: AtomicU64,
     /// Tokens that other instances do not know of.
@@ -29,7 +30,13 @@ const REPORT_DELAY: Duration = Duration::from_secs(1);
 
 impl Bucket {
     pub(crate) fn new(rate: u64, burst: Duration) -> Self {
-        Self { rate: rate.max(1), burst, full_at: 0.into(), unshared: 0.into(), unknown_until: 0.into() }
+        Self {
+            rate: rate.max(1),
+            burst: nanos(burst),
+            full_at: 0.into(),
+            unshared: 0.into(),
+            unknown_until: 0.into(),
+        }
     }
 
     pub(crate) fn take(&self, tokens: u64, now: Now) {
@@ -68,13 +75,16 @@ impl Bucket {
     }
 
     pub(crate) fn debt(&self, now: Now) -> Duration {
-        Duration::from_nanos(self.full_at.load(Relaxed)).saturating_sub(now + self.burst)
+        self.debt_at(self.full_at.load(Relaxed), now)
     }
 
     /// The debt if these tokens were taken.
     pub(crate) fn debt_with(&self, tokens: u64, now: Now) -> Duration {
-        Duration::from_nanos(self.after(self.full_at.load(Relaxed), tokens, now))
-            .saturating_sub(now + self.burst)
+        self.debt_at(self.after(self.full_at.load(Relaxed), tokens, now), now)
+    }
+
+    fn debt_at(&self, full_at: u64, now: Now) -> Duration {
+        Duration::from_nanos(full_at.saturating_sub(nanos(now).saturating_add(self.burst)))
     }
 
     pub(crate) fn is_full(&self, now: Now) -> bool {

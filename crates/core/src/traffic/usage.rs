@@ -5,14 +5,14 @@
 use super::lock;
 use crate::limits;
 use std::{
-    collections::{BTreeMap, HashMap, VecDeque},
+    collections::{BTreeMap, HashMap, HashSet, VecDeque},
     sync::{
         Arc, Mutex, MutexGuard,
         atomic::{AtomicU64, Ordering::Relaxed},
     },
 };
 
-/// The names of the parts of a [`Key`].
+/// The names of the parts of [`Names`].
 pub const DIMENSIONS: [&str; 7] =
     ["principal", "client_id", "group", "topic", "cluster", "zone", "broker_zone"];
 /// The names of the parts of [`Counts`].
@@ -22,9 +22,18 @@ pub const MEASURES: [&str; 6] =
 pub const OTHER: &str = "(other)";
 
 /// A value for each of [`DIMENSIONS`]; empty where there is none. No value has a control character.
-pub type Key = [Arc<str>; DIMENSIONS.len()];
+pub type Names = [Arc<str>; DIMENSIONS.len()];
 /// A number for each of [`MEASURES`].
 pub type Counts = [u64; MEASURES.len()];
+
+/// [`Names`] as they are stored. The topics of a client mostly agree in the other names, and share their memory.
+#[derive(Debug, Clone, PartialEq, Eq, Hash)]
+pub struct Key {
+    topic: Arc<str>,
+    others: Others,
+}
+
+type Others = Arc<[Arc<str>; DIMENSIONS.len() - 1]>;
 
 /// An index into [`Counts`].
 #[derive(Debug, Clone, Copy)]
@@ -64,7 +73,7 @@ pub struct Row {
     /// Minutes since the Unix epoch.
     pub minute: u64,
     /// Who has used what.
-    pub key: Arc<Key>,
+    pub key: Key,
     /// How much.
     pub counts: Counts,
 }
@@ -85,7 +94,9 @@ pub struct Ledger {
 #[derive(Debug, Default)]
 struct Table {
     /// With the counts that are in the totals, but in no row yet.
-    series: HashMap<Arc<Key>, (Arc<Series>, Counts)>,
+    series: HashMap<Key, (Arc<Series>, Counts)>,
+    /// What keys share.
+    others: HashSet<Others>,
     /// By [`Total`], each with the last minute in which a connection used it.
     totals: [BTreeMap<Labels, (Counts, u64)>; Total::ALL.len()],
     minute: u64,
@@ -108,6 +119,24 @@ impl Total {
     }
 }
 
+impl From<Names> for Key {
+    fn from([principal, client_id, group, topic, cluster, zone, broker_zone]: Names) -> Self {
+        Self { topic, others: Arc::new([principal, client_id, group, cluster, zone, broker_zone]) }
+    }
+}
+
+impl Key {
+    /// The value of each of [`DIMENSIONS`].
+    pub fn names(&self) -> [&str; DIMENSIONS.len()] {
+        self.parts().map(|name| &**name)
+    }
+
+    fn parts(&self) -> [&Arc<str>; DIMENSIONS.len()] {
+        let [principal, client_id, group, cluster, zone, broker_zone] = &*self.others;
+        [principal, client_id, group, &self.topic, cluster, zone, broker_zone]
+    }
+}
+
 impl Series {
     pub(crate) fn add(&self, measure: Measure, count: u64) {
         self.0[measure as usize].fetch_add(count, Relaxed);
@@ -116,15 +145,22 @@ impl Series {
 
 impl Ledger {
     /// The counters of a key. A full table keeps only its principal, cluster and broker zone.
-    pub(crate) fn series(&self, mut key: Key) -> Arc<Series> {
+    pub(crate) fn series(&self, names: Names) -> Arc<Series> {
+        let mut key = Key::from(names);
         let mut table = lock(&self.table);
         if table.series.len() >= limits::USAGE_SERIES && !table.series.contains_key(&key) {
-            generalise(&mut key);
+            let mut names = key.parts().map(Arc::clone);
+            generalise(&mut names);
+            key = Key::from(names);
         }
-        match table.series.get(&key) {
-            Some((series, _)) => series.clone(),
-            None => table.series.entry(Arc::new(key)).or_default().0.clone(),
+        if let Some((series, _)) = table.series.get(&key) {
+            return series.clone();
         }
+        match table.others.get(&key.others).cloned() {
+            Some(known) => key.others = known,
+            None => _ = table.others.insert(key.others.clone()),
+        }
+        table.series.entry(key).or_default().0.clone()
     }
 
     /// Rows that were taken and are in no file. Its lock also keeps readers and writers of the files apart; sessions never wait for it.
@@ -150,6 +186,7 @@ impl Ledger {
             // A connection may have counted and ended since the counts were collected.
             Arc::get_mut(series).is_none_or(|series| series.0.iter().any(|count| count.load(Relaxed) > 0))
         });
+        table.others.retain(|others| Arc::strong_count(others) > 1);
         if is_new_minute {
             table.expire_totals();
         }
@@ -177,33 +214,42 @@ impl Table {
                 continue;
             }
             add(pending, &counts);
+            let names = key.parts().map(Arc::clone);
             for (total, sums) in Total::ALL.iter().zip(&mut self.totals) {
-                let mut labels = &key[total.dimensions()];
+                let mut labels = &names[total.dimensions()];
                 if labels.iter().any(|label| label.is_empty()) {
                     continue;
                 }
                 if sums.len() >= limits::USAGE_LABELS && !sums.contains_key(labels) {
                     labels = &other[..labels.len()];
                 }
-                let (sum, used) = sums.entry(labels.into()).or_default();
-                add(sum, &counts);
-                *used = self.minute;
+                if let Some((sum, used)) = sums.get_mut(labels) {
+                    add(sum, &counts);
+                    *used = self.minute;
+                } else {
+                    sums.insert(labels.into(), (counts, self.minute));
+                }
             }
         }
     }
 
     fn rows(&self, minute: u64) -> Vec<Row> {
         let used = self.series.iter().filter(|(_, (_, counts))| *counts != Counts::default());
-        used.map(|(key, (_, counts))| Row { minute, key: key.clone(), counts: *counts }).collect()
+        let mut rows = Vec::with_capacity(used.clone().count());
+        rows.extend(used.map(|(key, (_, counts))| Row { minute, key: key.clone(), counts: *counts }));
+        rows
     }
 
     fn expire_totals(&mut self) {
-        for (total, sums) in Total::ALL.iter().zip(&mut self.totals) {
-            for key in self.series.keys() {
-                if let Some((_, used)) = sums.get_mut(&key[total.dimensions()]) {
+        for key in self.series.keys() {
+            let names = key.parts().map(Arc::clone);
+            for (total, sums) in Total::ALL.iter().zip(&mut self.totals) {
+                if let Some((_, used)) = sums.get_mut(&names[total.dimensions()]) {
                     *used = self.minute;
                 }
             }
+        }
+        for sums in &mut self.totals {
             sums.retain(|_, (_, used)| self.minute <= *used + limits::USAGE_LABEL_MINUTES);
         }
     }
@@ -225,7 +271,7 @@ pub fn add(sum: &mut Counts, counts: &Counts) {
 mod tests {
     use super::*;
 
-    fn key(client: usize) -> Key {
+    fn key(client: usize) -> Names {
         ["User:a", &client.to_string(), "", "orders", "primary", "", ""].map(Into::into)
     }
 
@@ -235,11 +281,26 @@ mod tests {
         (0..clients).for_each(|client| ledger.series(key(client)).add(Measure::BytesIn, 1));
         let rows = ledger.take(1);
         assert_eq!(rows.len(), limits::USAGE_SERIES + 1);
-        let other = rows.iter().find(|row| &*row.key[1] == OTHER).expect("a row for the rest");
-        assert_eq!((&*other.key[0], other.counts[0]), ("User:a", 10));
+        let other = rows.iter().find(|row| row.key.names()[1] == OTHER).expect("a row for the rest");
+        assert_eq!((other.key.names()[0], other.counts[0]), ("User:a", 10));
         let totals = ledger.totals(Total::Client);
         assert!(totals.len() <= limits::USAGE_LABELS + 1);
         assert_eq!(totals.iter().map(|(_, counts)| counts[0]).sum::<u64>(), clients as u64);
+    }
+
+    #[test]
+    fn the_topics_of_a_client_share_their_other_names_until_nothing_uses_them() {
+        let (ledger, mut lines) = (Ledger::default(), key(1));
+        lines[3] = "lines".into();
+        for names in [key(1), lines] {
+            ledger.series(names).add(Measure::BytesIn, 1);
+        }
+        let rows = ledger.take(1);
+        assert!(Arc::ptr_eq(&rows[0].key.others, &rows[1].key.others));
+        assert!(rows.iter().any(|row| row.key.names() == ["User:a", "1", "", "lines", "primary", "", ""]));
+        drop(rows);
+        ledger.take(2);
+        assert!(lock(&ledger.table).others.is_empty());
     }
 
     #[test]

@@ -192,7 +192,8 @@ impl Governed {
     /// The usage of the keys that contain this text when they are joined with commas.
     fn used(&self, part: &str) -> Counts {
         let mut sum = Counts::default();
-        for row in self.traffic().usage.peek(0).iter().filter(|row| row.key.join(",").contains(part)) {
+        for row in self.traffic().usage.peek(0).iter().filter(|row| row.key.names().join(",").contains(part))
+        {
             pointsman_core::traffic::usage::add(&mut sum, &row.counts);
         }
         sum
