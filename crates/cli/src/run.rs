@@ -37,8 +37,8 @@ use tracing::{error, info, warn};
 
 /// Requests in flight get so long to be answered at shutdown.
 const DRAIN: Duration = Duration::from_secs(10);
-/// Signals that may wait for the control plane; more of them say nothing new.
-const SIGNALS: usize = 256;
+/// Signals that may wait for the control plane. Lines for the log may fill a quarter, and half is reserved for failures of brokers.
+const SIGNALS: usize = 1_024;
 
 /// Runs the proxy with the configuration of this file until SIGTERM, SIGINT or a takeover. `takeover`: it replaces a running process.
 pub(crate) fn run(config: Config, file: &Path, shown: Shown, takeover: bool) -> Result<(), String> {

@@ -479,8 +479,7 @@ impl Connection {
             self.produces_end = self.output.sent + self.output.len as u64;
         }
         for signal in effects.signals.drain(..) {
-            // If the queue is full, the control plane has enough signals.
-            let _ = shared.signals.try_send(signal);
+            shared.signals.send(signal);
         }
         if let Some(close) = effects.close.take() {
             self.closing.get_or_insert(close);

@@ -18,6 +18,7 @@ mod pipes;
 mod proxy_header;
 mod queue;
 mod shared;
+mod signals;
 mod splice;
 mod spread;
 mod sys;

@@ -1,22 +1,21 @@
 //! What the connections of one virtual cluster share.
 
-use crate::{fence::TimedPermit, pipes::Pipes, spread::Spread};
+use crate::{fence::TimedPermit, pipes::Pipes, signals::Signals, spread::Spread};
 use pointsman_core::{
     Now,
     config::{ListenerTls, ProxyProtocol},
     fleet::Permission,
     metrics::VirtualClusterMetrics,
-    signal::Signal,
 };
 use pointsman_socket::{Dialer, tls::Watched};
 use std::sync::Arc;
-use tokio::{runtime::Handle, sync::mpsc, time::Instant};
+use tokio::{runtime::Handle, time::Instant};
 
 pub(crate) struct Shared {
     pub(crate) name: Arc<str>,
     pub(crate) dialer: Dialer,
     pub(crate) metrics: Arc<VirtualClusterMetrics>,
-    pub(crate) signals: mpsc::Sender<Signal>,
+    pub(crate) signals: Arc<Signals>,
     pub(crate) pipes: Pipes,
     pub(crate) spread: Spread,
     /// Certificate and key, if clients use TLS.

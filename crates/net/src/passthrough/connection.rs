@@ -168,8 +168,7 @@ impl Shared {
     pub(super) fn broker_failed(&self, cluster: &Cluster, broker: &Address, error: &io::Error) {
         let failure = dial::failure(error);
         let signal = Signal::BrokerFailed { cluster: cluster.name.clone(), broker: broker.clone(), failure };
-        // If the queue is full, the control plane has enough signals.
-        let _ = self.signals.try_send(signal);
+        self.signals.send(signal);
     }
 }
 
