@@ -168,7 +168,7 @@ impl<'a> Run<'a> {
                 Figure::without_goal(&format!("{line}, with few retries"), self.name, &measured)
             }
             ClientKind::Librdkafka if self.name != IDEMPOTENT => {
-                judged(&format!("{line}, without idempotence")).documented()
+                judged(&format!("{line}, without idempotence"))
             }
             _ => judged(line),
         }

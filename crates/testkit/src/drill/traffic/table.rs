@@ -18,8 +18,6 @@ pub(super) struct Figure {
 enum Outcome {
     WithoutGoal,
     Reached,
-    /// Missed for a reason that `docs/traffic.md` lists under "What does not work".
-    Documented,
     Missed,
 }
 
@@ -49,11 +47,6 @@ impl Figure {
         Self::new((&format!("{part}: runs to its end"), "yes"), client, why, false)
     }
 
-    /// A miss of this figure is shown, but does not fail the drill.
-    pub(super) fn documented(self) -> Self {
-        Self { outcome: self.outcome.min(Outcome::Documented), ..self }
-    }
-
     fn text(&self) -> String {
         format!("{} {}", self.client, self.measured).trim().to_owned()
     }
@@ -77,21 +70,20 @@ fn row(figures: &[&Figure]) -> String {
     let reached = match figures.iter().map(|figure| figure.outcome).max() {
         None | Some(Outcome::WithoutGoal) => "-",
         Some(Outcome::Reached) => "yes",
-        Some(Outcome::Documented) => "**no**, a documented limit",
         Some(Outcome::Missed) => "**no**",
     };
     let measured = figures.iter().map(cell).collect::<Vec<_>>().join(", ");
     format!("| {} | {} | {measured} | {reached} |", figures[0].line, figures[0].goal)
 }
 
-/// The counts, and where the promises are checked that need no real Kafka.
+/// Where the promises are checked that need no real Kafka, and the counts.
 pub(super) fn foot(figures: &[Figure]) -> String {
-    let [reached, missed, documented] = [Outcome::Reached, Outcome::Missed, Outcome::Documented]
+    let [reached, missed] = [Outcome::Reached, Outcome::Missed]
         .map(|outcome| figures.iter().filter(|figure| figure.outcome == outcome).count());
     format!(
-        "\n{reached} figures reach their goal, {missed} miss it, and {documented} more miss it at a documented limit.\n\
-         CPU time and memory: cargo xtask bench --traffic\n\
-         Usage in bytes over a failover and a restart, and alerts: cargo test --test traffic --test prometheus"
+        "\nCPU time and memory: cargo xtask bench --traffic\n\
+         Usage in bytes over a failover and a restart, and alerts: cargo test --test traffic --test prometheus\n\
+         Goals: {reached} reached, {missed} missed."
     )
 }
 
@@ -106,16 +98,17 @@ mod tests {
     use super::*;
 
     #[test]
-    fn every_miss_is_shown_and_only_a_documented_one_passes() {
+    fn every_miss_is_in_the_table_and_in_the_last_line_and_fails_the_drill() {
         let figures = [
             Figure::new(("rate", "5"), "java", "5", true),
-            Figure::new(("share", "95"), "", "66", false).documented(),
+            Figure::new(("share", "95"), "", "66", false),
             Figure::new(("rate", "5"), "franz", "3", false),
         ];
         let expected = "| rate | 5 | java 5, **franz 3** | **no** |\n\
-                        | share | 95 | **66** | **no**, a documented limit |";
+                        | share | 95 | **66** | **no** |";
         assert_eq!(rows(&figures), expected);
-        assert_eq!(verdict(&figures), Err("rate: franz 3, expected 5".to_owned()));
-        assert_eq!(verdict(&figures[..2]), Ok(()));
+        assert_eq!(foot(&figures).lines().last(), Some("Goals: 1 reached, 2 missed."));
+        assert_eq!(verdict(&figures), Err("share: 66, expected 95\nrate: franz 3, expected 5".to_owned()));
+        assert_eq!(verdict(&figures[..1]), Ok(()));
     }
 }
