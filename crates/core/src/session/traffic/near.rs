@@ -1,18 +1,13 @@
 //! `near_reads`: a Fetch carries the client's zone as its rack, and goes to the follower that the leader has named for it.
 
+use super::tally::walk;
 use crate::{
     Now,
     rules::{Context, request::Leader},
     session::{ExchangeId, Peer, Session, complete::body_at, links::Purpose},
 };
 use bytes::BytesMut;
-use pointsman_wire::{
-    ApiKey,
-    cursor::Kind,
-    edit::{walk, walk_mut},
-    tables::fetch_request,
-    write::Writer,
-};
+use pointsman_wire::{ApiKey, cursor::Kind, edit::walk_mut, tables::fetch_request, write::Writer};
 use std::ops::Range;
 
 /// The first flexible version of Fetch.
