@@ -9,6 +9,7 @@
 //! The same table says whether a member belongs to another cluster than the one it asks, and how far it is with joining this one: see
 //! `session/groups/rejoin.rs`. With `positions: one_log` it also has the positions that members of a group received.
 
+mod arrivals;
 mod fleet;
 mod interruptions;
 mod parting;
@@ -47,6 +48,8 @@ struct Table {
     /// By cluster: generation of the last switch from it to another one.
     left: HashMap<Arc<str>, u64>,
     now: Now,
+    /// The first time that was told after the last switch.
+    switched: Option<Now>,
     /// Number of interrupted rebalances so far.
     interruptions: u64,
     /// Only in a fleet.
@@ -66,6 +69,7 @@ impl Table {
             active: None,
             left: HashMap::new(),
             now: Now::ZERO,
+            switched: None,
             interruptions: 0,
             journal: None,
         }
@@ -186,8 +190,9 @@ impl Members {
     }
 
     /// Says what time it is: groups that were silent for long are forgotten by it.
-    pub(crate) fn set_time(&self, now: Now) {
+    pub fn set_time(&self, now: Now) {
         let mut table = self.table();
+        table.switched.get_or_insert(now);
         table.now = now.max(table.now);
         table.groups.at(now);
     }
@@ -201,6 +206,7 @@ impl Members {
         }
         if let Some((before, _)) = table.active.replace((cluster.clone(), since)) {
             table.left.insert(before, since);
+            table.switched = None;
         }
     }
 

@@ -38,3 +38,22 @@ pub fn beginning(
         }
     }
 }
+
+/// For a running group that has never committed a partition: the start of the log, if all its records came after the switch.
+///
+/// `earliest` begins there anyway, and `latest` would skip what was written until the group has rejoined. If the log has older records, the
+/// two need different offsets, and Pointsman cannot see which one the group uses.
+pub(crate) fn start_of_new_log(
+    groups: &Groups,
+    policy: Positions,
+    stay: &Stay<'_>,
+    group: &str,
+    topic: &str,
+    partition: i32,
+) -> Option<i64> {
+    let start = stay.ends.start(topic, partition).unwrap_or(0);
+    let is_new = policy != Positions::Committed
+        && stay.point.ends.get(topic, partition).is_some_and(|end| end <= start)
+        && groups.place(group, topic, partition, stay.cluster, stay.since) == Place::New;
+    is_new.then_some(start)
+}

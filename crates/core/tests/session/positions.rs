@@ -3,6 +3,7 @@
 use crate::{
     bodies::{each, errors, good, offset_for_leader_epoch},
     harness::{BASE, Reply, Rig},
+    rejoin::joined,
 };
 use pointsman_core::{
     cluster::topology::CoordinatorKind,
@@ -10,7 +11,7 @@ use pointsman_core::{
     signal::{Moved, Signal},
 };
 use pointsman_wire::value::{Struct, Value};
-use std::sync::Arc;
+use std::{sync::Arc, time::Duration};
 
 /// Both clusters know the coordinators of `g` and `h`, and the secondary's logs were polled.
 pub(crate) fn rig() -> Rig {
@@ -124,6 +125,25 @@ fn a_commit_on_the_new_cluster_is_used_and_a_new_group_begins_by_its_own_policy(
     rig.switch();
     assert_eq!(fetch_offsets(&mut rig, 9, "g", &[7])[..2], [(0, 7, BASE + 3), (1, -1, -1)]);
     assert_eq!(fetch_offsets(&mut rig, 9, "h", &[]), [(0, -1, -1), (1, -1, -1), (2, -1, -1)]);
+}
+
+/// With `latest` it would skip what is written between the switch and its rejoin.
+#[test]
+fn a_running_group_without_a_commit_begins_at_the_start_of_a_log_that_was_empty_at_the_switch() {
+    let offsets = |rig: &mut Rig, group| -> Vec<i64> {
+        fetch_offsets(rig, 7, group, &[]).iter().map(|found| found.1).collect()
+    };
+    let mut rig = rig();
+    poll(&rig, "secondary", &[(0, 40), (1, 50), (2, 0)]);
+    joined(&mut rig, "old");
+    assert_eq!(offsets(&mut rig, "g"), [-1, -1, -1], "before the switch");
+    rig.switch();
+    joined(&mut rig, "new");
+    assert_eq!(offsets(&mut rig, "g"), [-1, -1, 0]);
+    assert_eq!(offsets(&mut rig, "h"), [-1, -1, -1], "it was not running");
+    rig.now += Duration::from_secs(301);
+    joined(&mut rig, "later");
+    assert_eq!(offsets(&mut rig, "g"), [-1, -1, -1], "a later rebalance reads nothing again");
 }
 
 #[test]

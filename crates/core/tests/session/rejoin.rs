@@ -89,7 +89,7 @@ fn given(id: &str, code: i16) -> Struct {
 }
 
 /// The member `id` joins, in the way of all clients.
-fn joined(rig: &mut Rig, id: &str) {
+pub(crate) fn joined(rig: &mut Rig, id: &str) {
     exchange(rig, JOIN_GROUP, &join("", false), &given(id, MEMBER_ID_REQUIRED));
     exchange(rig, JOIN_GROUP, &join(id, false), &given(id, 0));
     exchange(rig, SYNC_GROUP, &member(id), &Struct::new());

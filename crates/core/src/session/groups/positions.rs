@@ -124,8 +124,11 @@ fn beginning(group: &str, topic: &str, partition: i32, cx: &Context<'_>) -> Opti
     let active = cx.active;
     let (cluster, since) = (&active.cluster.name, active.since);
     let stay = Stay { cluster, since, point: &active.switch_point, ends: &active.cluster.ends };
-    let Chain { groups, positions, .. } = cx.chain;
-    offsets::beginning(groups, *positions, &stay, group, topic, partition)
+    let Chain { groups, positions, members, .. } = cx.chain;
+    offsets::beginning(groups, *positions, &stay, group, topic, partition).or_else(|| {
+        let start = offsets::start_of_new_log(groups, *positions, &stay, group, topic, partition);
+        start.filter(|_| members.is_arriving(cluster, group))
+    })
 }
 
 /// Between clusters that hold the same logs: the commit that was seen on the other one and has not been copied yet. A log that was not
