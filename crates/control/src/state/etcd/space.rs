@@ -7,8 +7,8 @@ use super::{
     error::EtcdProblem,
     root::{self, Owner, Root},
     wire::{
-        ABSENT, Entry, Fault, Found, Txn, TxnAnswer, delete, get, names_below, none_below, put, read,
-        unchanged,
+        ABSENT, Entry, Fault, Found, Txn, TxnAnswer, delete, get, get_changed, names_below, none_below, put,
+        read, unchanged,
     },
 };
 use crate::state::{State, text::digest};
@@ -207,6 +207,11 @@ impl Space {
         last.as_ref().is_some_and(|last| last.difference(owner).is_none())
     }
 
+    /// The operation that reads the first chunks that were written after this revision. [`keep_chunks`] takes its result.
+    pub(super) fn chunks_after(&self, revision: u64, most: usize) -> Value {
+        get_changed(&self.chunk(""), revision.saturating_add(1), most)
+    }
+
     /// Reads those of these chunks that exist.
     async fn read_chunks(&self, names: &[&String], chunks: &mut Chunks) -> Result<(), EtcdProblem> {
         for names in names.chunks(ETCD_BATCH / ETCD_CHUNK) {
@@ -314,6 +319,12 @@ impl Space {
             known.unused.retain(|name| !names.contains(name));
         }
     }
+}
+
+/// Adds chunks under the names that their texts have, so a damaged one stands in for none.
+pub(super) fn keep_chunks(found: &Found, chunks: &mut Chunks) {
+    let parts = found.kvs.iter().filter_map(|entry| entry.value().ok());
+    chunks.extend(parts.map(|part| (digest(&part), part)));
 }
 
 /// Chunks for one request.

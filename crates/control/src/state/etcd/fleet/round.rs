@@ -5,7 +5,7 @@ use super::{
         EtcdProblem,
         claim::{self, Holder},
         decode,
-        space::{Chunks, Space},
+        space::{Chunks, Space, keep_chunks},
         wire::{
             ABSENT, Entry, Fault, Found, Txn, TxnAnswer, created, delete, get, get_below, leased, put_leased,
         },
@@ -27,6 +27,9 @@ use tokio::task::spawn_blocking;
 const PATIENCE: Duration = Duration::from_secs(1);
 /// How often a round reads again because the state was replaced meanwhile, or more facts wait.
 const READS: usize = 100;
+/// A state of at most so many chunks (700 KiB in base64) comes with the read that finds it. That saves a request at each step of a switch.
+/// Larger ones do not, because etcd loads all keys of a range before it filters them.
+const FEW_CHUNKS: usize = 8;
 
 /// What an instance keeps from one round to the next.
 pub(super) struct Rounds {
@@ -126,6 +129,9 @@ impl Rounds {
             get_below(&space.instances()),
             self.facts.read(),
         ]);
+        let known: Option<u64> =
+            self.stored.revision.parse().ok().filter(|_| self.chunks.len() <= FEW_CHUNKS);
+        then.extend(known.map(|revision| space.chunks_after(revision, FEW_CHUNKS)));
         let answer = self.txn(vec![leased(&self.key(), &self.lease)], then).await?;
         self.facts.check_revision(&answer.header.revision);
         if !answer.succeeded {
@@ -133,7 +139,11 @@ impl Rounds {
         }
         self.facts.written();
         self.written = report;
-        let found = answer.ranges().collect::<Vec<_>>().try_into();
+        let mut found: Vec<Found> = answer.ranges().collect();
+        if let Some(new) = found.pop_if(|_| known.is_some()) {
+            keep_chunks(&new, &mut self.chunks);
+        }
+        let found = <[Found; 4]>::try_from(found);
         found.map(Some).map_err(|_| Fault::Refused("its answer lacks keys that were asked for".into()))
     }
 
