@@ -87,11 +87,13 @@ impl Poller {
 impl Asker {
     /// Polls at once, and waits until every broker has been asked. The caller limits the wait.
     pub(crate) fn poll(&self) -> impl Future<Output = ()> + use<> {
-        let mut number = 0;
-        self.wanted.send_modify(|wanted| {
-            *wanted += 1;
-            number = *wanted;
-        });
+        self.wanted.send_modify(|wanted| *wanted += 1);
+        self.polled()
+    }
+
+    /// Waits for the polls that were requested so far, and requests none. The caller limits the wait.
+    pub(crate) fn polled(&self) -> impl Future<Output = ()> + use<> {
+        let number = *self.wanted.borrow();
         let mut done = self.done.clone();
         async move {
             // If the task has ended, there are no newer offsets.

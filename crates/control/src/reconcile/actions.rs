@@ -192,9 +192,25 @@ impl Reconciler {
     /// Starts the second phase of a switch when no connection uses an older snapshot and the state is stored. A planned switch also waits for
     /// new end offsets, or until both clusters have the same. The wait is bounded. `generation`: that of the switch.
     pub(super) fn await_fence(&self, at: usize, generation: u64, ticket: Ticket) {
+        self.poll_planned(at);
         // A fleet first waits for all its instances.
         if self.fleet.is_none() {
             self.await_local_fence(at, generation, ticket);
+        }
+    }
+
+    /// The two clusters of a planned switch during its fence.
+    fn planned(&self, at: usize) -> Vec<&ClusterMonitor> {
+        let names = self.chains[at].machine.planned().into_iter().flatten();
+        names.filter_map(|name| self.clusters.iter().find(|c| c.config.name == *name)).collect()
+    }
+
+    /// Requests their end offsets, which arrive while the fence passes. [`CatchUp`] polls by itself.
+    pub(super) fn poll_planned(&self, at: usize) {
+        if self.chains[at].rules.catch_up.is_zero() {
+            for cluster in self.planned(at) {
+                drop(cluster.poller.asker().poll());
+            }
         }
     }
 
@@ -203,9 +219,7 @@ impl Reconciler {
             (self.around.fence.clone(), self.events.clone(), self.snapshots.borrow().generation);
         let chain = &self.chains[at];
         let id = chain.id.clone();
-        let names = chain.machine.planned().into_iter().flatten();
-        let planned: Vec<&ClusterMonitor> =
-            names.filter_map(|name| self.clusters.iter().find(|c| c.config.name == *name)).collect();
+        let planned = self.planned(at);
         let patience = chain.rules.catch_up;
         if let [from, to] = planned[..]
             && !patience.is_zero()
@@ -225,7 +239,7 @@ impl Reconciler {
             });
             return;
         }
-        let polls: Vec<_> = planned.into_iter().map(|c| c.poller.asker().poll()).collect();
+        let polls: Vec<_> = planned.into_iter().map(|c| c.poller.asker().polled()).collect();
         let polls = async move {
             for poll in polls {
                 poll.await;

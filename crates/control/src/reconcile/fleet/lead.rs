@@ -28,6 +28,7 @@ impl Reconciler {
             // A reload may have removed the active cluster while this instance followed.
             let (clusters, rules) = (self.chains[at].clusters.clone(), self.chains[at].rules.clone());
             self.step_with(at, |machine, moment| machine.configure(clusters, rules, moment));
+            self.poll_planned(at);
         }
     }
 
