@@ -51,10 +51,13 @@ impl CatchUp {
         let mut missing = None;
         let equal = async {
             let mut equal = 0;
-            while equal < CERTAIN {
+            loop {
                 let (from, to) = tokio::join!(self.from.poll(), self.to.poll());
                 missing = (from && to).then(|| self.difference());
                 equal = if missing == Some(0) { equal + 1 } else { 0 };
+                if equal == CERTAIN {
+                    break;
+                }
                 sleep(INTERVAL).await;
             }
         };
