@@ -134,17 +134,37 @@ fn outcome(answer: &Answer) -> Outcome {
     if answer.status == 200 {
         return Outcome::Done(answer.body.clone());
     }
-    let Ok(Envelope { error, message }) = serde_json::from_slice(&answer.body) else {
+    let Ok(why) = serde_json::from_slice(&answer.body).map(Envelope::into_message) else {
         return Outcome::Next(format!(
             "status {} without an error of etcd: start etcd with --enable-grpc-gateway, and name its client port",
             answer.status
         ));
     };
-    let why = if message.is_empty() { error } else { message };
     // A token is refused in different ways: none, an unknown one, and one from before a change of rights.
     let wants_login = ["user name is empty", "invalid auth token", "revision of auth store is old"];
     if answer.status == UNAUTHENTICATED || wants_login.iter().any(|words| why.ends_with(words)) {
         return Outcome::LogIn;
     }
     if answer.status >= 500 { Outcome::Next(why) } else { Outcome::Refused(why) }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::{Answer, Outcome, outcome};
+
+    #[test]
+    fn errors_of_plain_and_of_streaming_methods_are_understood() {
+        for form in [
+            r#"{"error":"WHY","message":"WHY","code":3}"#,
+            r#"{"error":"WHY"}"#,
+            r#"{"code":3,"message":"WHY"}"#,
+            r#"{"error":{"code":3,"message":"WHY"}}"#,
+        ] {
+            let of = |status, why: &str| outcome(&Answer { status, body: form.replace("WHY", why).into() });
+            assert!(matches!(of(400, "etcdserver: user name is empty"), Outcome::LogIn), "{form}");
+            assert!(matches!(of(401, "etcdserver: invalid auth token"), Outcome::LogIn), "{form}");
+            assert!(matches!(of(503, "no leader"), Outcome::Next(why) if why == "no leader"), "{form}");
+            assert!(matches!(of(403, "denied"), Outcome::Refused(why) if why == "denied"), "{form}");
+        }
+    }
 }

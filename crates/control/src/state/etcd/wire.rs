@@ -30,13 +30,24 @@ pub(super) struct Request {
     pub(super) body: Value,
 }
 
-/// An error of the gateway. Releases before 3.5 repeat it in both.
+/// An error of the gateway.
 #[derive(Deserialize)]
 pub(super) struct Envelope {
+    /// Older releases repeat the message here. A streaming method, such as the renewal of a lease, has an object with the message.
     #[serde(default)]
-    pub(super) error: String,
+    error: Value,
     #[serde(default)]
-    pub(super) message: String,
+    message: String,
+}
+
+impl Envelope {
+    pub(super) fn into_message(self) -> String {
+        if self.message.is_empty() {
+            self.error.get("message").unwrap_or(&self.error).as_str().unwrap_or_default().to_owned()
+        } else {
+            self.message
+        }
+    }
 }
 
 /// A transaction: `then` is done if all conditions hold.
