@@ -232,6 +232,27 @@ tests:
       - eval_time: 5m
         alertname: FleetInstanceBehind
         exp_alerts: []
+  - name: "FleetConfigurationDiffers fires"
+    interval: 1m
+    input_series:
+      - { series: 'pointsman_fleet_configuration_differs{instance="a",fleet_instance="b",virtual_cluster="main",part="routes"}', values: '1+0x20' }
+    alert_rule_test:
+      - eval_time: 15m
+        alertname: FleetConfigurationDiffers
+        exp_alerts:
+          - exp_labels: { severity: warning, instance: a, fleet_instance: b, virtual_cluster: main, part: routes }
+            exp_annotations:
+              summary: "b differs from the leader in routes of main"
+              description: "Consumers can skip records. Give all instances the same configuration."
+              runbook: "docs/runbook.md#fleetconfigurationdiffers"
+  - name: "FleetConfigurationDiffers stays silent"
+    interval: 1m
+    input_series:
+      - { series: 'pointsman_fleet_configuration_differs{instance="a",fleet_instance="b",virtual_cluster="main",part="routes"}', values: '1+0x5' }
+    alert_rule_test:
+      - eval_time: 5m
+        alertname: FleetConfigurationDiffers
+        exp_alerts: []
   - name: "AuditLogIncomplete fires"
     interval: 1m
     input_series:

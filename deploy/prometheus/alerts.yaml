@@ -81,6 +81,14 @@ groups:
           summary: "an instance of the fleet does not confirm new generations"
           description: "Each switch waits 2 s for it. `pointsman status` names it."
           runbook: "docs/runbook.md#fleetinstancebehind"
+      - alert: FleetConfigurationDiffers
+        expr: pointsman_fleet_configuration_differs > 0
+        for: 10m
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.fleet_instance }} differs from the leader in {{ $labels.part }} of {{ $labels.virtual_cluster }}"
+          description: "Consumers can skip records. Give all instances the same configuration."
+          runbook: "docs/runbook.md#fleetconfigurationdiffers"
       - alert: AuditLogIncomplete
         expr: increase(pointsman_audit_failures_total[5m]) > 0
         labels: { severity: warning }

@@ -2,6 +2,8 @@
 
 #[path = "fleet/one_log.rs"]
 mod one_log;
+#[path = "fleet/peers.rs"]
+mod peers;
 #[path = "fleet/sharing.rs"]
 mod sharing;
 #[path = "fleet/store.rs"]

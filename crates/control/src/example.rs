@@ -16,12 +16,19 @@ use pointsman_core::{
 use std::sync::Arc;
 
 fn fleet() -> pointsman_core::status::FleetStatus {
-    use pointsman_core::{config, fleet::Lease, health::Standing, status};
+    use pointsman_core::{
+        config,
+        fleet::{DifferingPart, Lease},
+        health::Standing,
+        status,
+    };
+    let routes = || DifferingPart { virtual_cluster: "main".into(), part: "routes".into() };
     let instance = |name: &str, confirmed| status::InstanceStatus {
         name: name.into(),
         version: "0.1.0".into(),
         confirmed,
         behind: confirmed < 7,
+        differs: if name == "proxy-2" { vec![routes()] } else { Vec::new() },
         connections: 1,
         clusters: [("primary".into(), Standing::Lost), ("secondary".into(), Standing::Quorum)].into(),
     };

@@ -123,6 +123,7 @@ pub const FAMILIES: &[Family] = &[
     }),
     fleet::INSTANCES,
     fleet::BEHIND,
+    fleet::DIFFERS,
     fleet::HAS_LEASE,
     fleet::HAS_LEADER,
     fleet::IS_LEADER,

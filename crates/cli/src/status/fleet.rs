@@ -33,6 +33,10 @@ fn instance_words(instance: &Value, fleet: &Value, width: usize) -> (String, boo
     if instance["behind"] == true {
         words += ", behind";
     }
+    for differing in list(&instance["differs"]) {
+        let (part, of) = (text(&differing["part"]), text(&differing["virtual_cluster"]));
+        words += &format!(", differs from the leader in {part} of {of}");
+    }
     for (cluster, _) in
         instance["clusters"].as_object().into_iter().flatten().filter(|(_, vote)| *vote == "lost")
     {
@@ -55,16 +59,21 @@ mod tests {
     use serde_json::json;
 
     #[test]
-    fn instances_that_are_behind_or_miss_a_cluster_need_attention() {
+    fn instances_that_are_behind_differ_or_miss_a_cluster_need_attention() {
         let fleet = json!({ "instance": "a", "leader": "a", "lease": "held", "instances": [
             { "name": "a", "confirmed": 7, "connections": 3, "clusters": { "primary": "quorum" } },
             { "name": "bb", "confirmed": 6, "behind": true, "clusters": { "primary": "lost" } },
+            { "name": "c", "confirmed": 7, "differs": [{ "virtual_cluster": "main", "part": "routes" }] },
         ] });
         let lines = vec![
             ("a   leader    generation 7, 3 connections".into(), false),
             ("bb  follower  generation 6, behind, primary lost, 0 connections".into(), true),
+            (
+                "c   follower  generation 7, differs from the leader in routes of main, 0 connections".into(),
+                true,
+            ),
         ];
-        assert_eq!(super::fleet_words(&fleet), Some(("fleet of 2   this is a".into(), lines)));
+        assert_eq!(super::fleet_words(&fleet), Some(("fleet of 3   this is a".into(), lines)));
         assert_eq!(super::fleet_words(&json!(null)), None);
     }
 }

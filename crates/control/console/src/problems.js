@@ -19,6 +19,9 @@ function* ofFleet({ lease, leader, instances }) {
   const trouble = LEASES[lease] ?? (!leader && "The fleet has no leader");
   if (trouble) yield ["bad", trouble, href("fleet")];
   for (const { name, behind } of instances) if (behind) yield ["warn", `Instance ${name} is behind`, href("fleet")];
+  for (const { name, differs } of instances)
+    for (const { part, virtual_cluster: owner } of differs)
+      yield ["warn", `Instance ${name} differs from the leader in ${part} of ${owner}`, href("fleet")];
 }
 
 /** @param {Api.Status} status @returns {Generator<Problem>} */

@@ -15,6 +15,23 @@ pub(super) const BEHIND: Family = family(
         sample(i, p, |fleet| count(fleet.instances.iter().filter(|instance| instance.behind).count()));
     },
 );
+pub(super) const DIFFERS: Family = family(
+    "pointsman_fleet_configuration_differs",
+    "gauge",
+    "1 for each part in which the configuration of an instance differs from the leader's.",
+    |i, p| {
+        for instance in i.status.fleet.iter().flat_map(|fleet| &fleet.instances) {
+            for differing in &instance.differs {
+                let labels = [
+                    ("fleet_instance", &*instance.name),
+                    ("virtual_cluster", &*differing.virtual_cluster),
+                    ("part", &*differing.part),
+                ];
+                p.sample(&labels, 1.0);
+            }
+        }
+    },
+);
 pub(super) const HAS_LEASE: Family =
     family("pointsman_fleet_has_lease", "gauge", "1 while this instance has a lease in etcd.", |i, p| {
         sample(i, p, |fleet| flag(fleet.lease == Lease::Held));

@@ -28,7 +28,7 @@ impl Reconciler {
         self.update_uses();
         self.update_virtual_clusters();
         self.drop_clusters();
-        self.fleet.iter_mut().for_each(|fleet| fleet.note_reload());
+        self.fleet.iter_mut().for_each(|fleet| fleet.note_reload(&self.config));
         if self.follows() {
             // A chain may have got the active cluster only now.
             self.adopt_decisions();

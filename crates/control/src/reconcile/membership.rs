@@ -6,14 +6,14 @@ use crate::{
 };
 use pointsman_core::{
     Now,
-    config::FleetConfig,
-    fleet::{Answer, Forwarded, Lease, Member, Permit, Progress},
+    config::{Config, FleetConfig},
+    fleet::{Answer, DifferingPart, Digests, Forwarded, Lease, Member, Permit, Progress},
     snapshot::Snapshot,
     status::{FleetStatus, InstanceStatus},
     traffic::fleet::{SharedRules, Update},
 };
 use std::{
-    collections::{BTreeMap, VecDeque},
+    collections::{BTreeMap, BTreeSet, VecDeque},
     sync::Arc,
 };
 use tokio::sync::oneshot;
@@ -21,6 +21,7 @@ use tokio_util::sync::DropGuard;
 
 pub(super) struct Fleet {
     pub(super) config: FleetConfig,
+    pub(super) digests: Digests,
     pub(super) member: Member,
     pub(super) link: Link,
     pub(super) permit: Arc<Permit>,
@@ -133,6 +134,8 @@ pub(super) struct Figures {
     /// The lease that the log has reported last.
     pub(super) lease: Option<Lease>,
     pub(super) problem: Option<String>,
+    /// The differences from the leader that the log has reported, with their instances.
+    pub(super) differences: BTreeSet<(Arc<str>, DifferingPart)>,
     pub(super) waited_out: u64,
     pub(super) write_failures: u64,
     /// The connections in the report, and when they are counted again.
@@ -148,7 +151,8 @@ impl Fleet {
     }
 
     /// Chains may have other topics and clusters now.
-    pub(super) fn note_reload(&mut self) {
+    pub(super) fn note_reload(&mut self, config: &Config) {
+        self.digests = Digests::of(config);
         self.chains.iter_mut().for_each(|notes| (notes.topics, notes.witnesses) = Default::default());
     }
 
@@ -159,6 +163,7 @@ impl Fleet {
             version: report.version.clone(),
             confirmed: report.confirmed,
             behind: report.confirmed < view.generation,
+            differs: view.differences(report),
             connections: report.connections,
             clusters: report.clusters.iter().map(|(name, vote)| (name.clone(), vote.standing)).collect(),
         });

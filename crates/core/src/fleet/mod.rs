@@ -12,12 +12,14 @@
 //!
 //! Times in this module are boot times, which go on while a machine is suspended.
 
+mod digests;
 mod permit;
 mod report;
 mod slots;
 #[cfg(test)]
 mod tests;
 
+pub use digests::{DifferingPart, Digests};
 pub use permit::{Permission, Permit};
 pub use report::{Answer, ChainReport, Forwarded, Outcome, Progress, Report, Vote};
 pub use slots::deal;
@@ -96,6 +98,14 @@ pub struct Member {
     settled: u64,
     /// The others have switched since the last view.
     has_missed_switch: bool,
+}
+
+impl View {
+    /// The parts in which the configuration of an instance differs from the leader's. Without a leader there are none.
+    pub fn differences(&self, report: &Report) -> Vec<DifferingPart> {
+        let leader = self.leader.as_ref().and_then(|leader| self.instances.get(&leader.instance));
+        leader.map(|leader| report.digests.differences(&leader.digests)).unwrap_or_default()
+    }
 }
 
 impl Member {

@@ -2,6 +2,7 @@
 //!
 //! Unknown fields are ignored and missing ones have defaults, so that releases can differ during an upgrade.
 
+use super::digests::Digests;
 use crate::{
     failover::{Command, Refusal},
     health::Standing,
@@ -15,6 +16,8 @@ use std::{collections::BTreeMap, sync::Arc};
 pub struct Report {
     /// The version of its binary.
     pub version: String,
+    /// Its configuration, as far as all instances must share it.
+    pub digests: Digests,
     /// None of its connections uses an older generation.
     pub confirmed: u64,
     /// The host under which it takes slots; `None`: it takes none.

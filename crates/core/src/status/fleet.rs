@@ -3,7 +3,7 @@
 use super::Status;
 use crate::{
     config::{Decide, OnStateLoss},
-    fleet::Lease,
+    fleet::{DifferingPart, Lease},
     health::Standing,
 };
 use serde::Serialize;
@@ -45,6 +45,8 @@ pub struct InstanceStatus {
     pub confirmed: u64,
     /// Whether etcd has a newer generation.
     pub behind: bool,
+    /// The parts in which its configuration differs from the leader's.
+    pub differs: Vec<DifferingPart>,
     /// Its client connections, some seconds ago.
     pub connections: u64,
     /// The standing of each cluster by its probes.

@@ -7,6 +7,7 @@
 mod commands;
 mod follow;
 mod lead;
+mod peers;
 mod traffic;
 mod witness;
 
@@ -26,7 +27,7 @@ use pointsman_core::{
     Now,
     config::FleetConfig,
     failover::Input,
-    fleet::{ChainReport, Lease, Member, Permit, Report, Vote},
+    fleet::{ChainReport, Digests, Lease, Member, Permit, Report, Vote},
     journal::Fact,
 };
 use std::{sync::Arc, time::Duration};
@@ -55,6 +56,7 @@ impl Reconciler {
         let permit = Arc::<Permit>::default();
         self.fleet = Some(Box::new(Fleet {
             config,
+            digests: Digests::of(&self.config),
             member,
             link,
             permit: permit.clone(),
@@ -115,6 +117,9 @@ impl Reconciler {
         if let Some(leader) = view.leader.as_ref().filter(|_| view.leader != fleet.member.view().leader) {
             tracing::info!(instances = view.instances.len(), "{} leads the fleet", leader.instance);
         }
+        let is_switching =
+            |chain: &Chain| chain.machine.parting().is_some() || chain.machine.fence().is_some();
+        fleet.log_peers(&view, self.chains.iter().any(is_switching));
         fleet.member.on_view(view, renewed, Clock::boot_time());
         fleet.figures.problem = None;
         let is_replaced = std::mem::replace(&mut fleet.revision, stored.revision) != fleet.revision;
@@ -305,6 +310,7 @@ impl Reconciler {
         let stored = answers.iter().filter(|(_, (generation, _))| *generation <= fleet.state.generation);
         let report = Report {
             version: env!("CARGO_PKG_VERSION").into(),
+            digests: fleet.digests.clone(),
             confirmed: fleet.confirmed,
             advertise: fleet.config.advertise.clone().filter(|_| !fleet.is_leaving),
             connections: fleet.figures.connections,

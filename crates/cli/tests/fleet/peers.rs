@@ -1,0 +1,45 @@
+//! What an instance reports of the others.
+
+use super::*;
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn an_instance_with_another_configuration_serves_and_is_named_until_it_is_reloaded() {
+    let Some(mut world) = World::new("an_instance_with_another_configuration_serves_and_is_named").await
+    else {
+        return;
+    };
+    let line = "    positions: earliest\n";
+    world.add(1, "", "");
+
+    world.add(1, "", line);
+
+    // Either of them may lead. The other one differs.
+    let parts = |status: &Value| -> Vec<Value> {
+        let instances = status["fleet"]["instances"].as_array().into_iter().flatten();
+        instances.filter_map(|instance| instance["differs"].as_array()).flatten().cloned().collect()
+    };
+    world.until(0, |s| parts(s) == [json!({ "virtual_cluster": "main", "part": "positions" })]);
+    world.until(0, |_| world.ask(0, &["status"]).contains("differs from the leader in positions of main"));
+    world.until(0, |_| world.instances[0].log().contains("differs from the leader in `positions`"));
+    produce(world.client(1), "served", 9).await;
+    let file = &world.instances[1].config;
+    let text = std::fs::read_to_string(file).expect("read");
+    std::fs::write(file, text.replace(line, "")).expect("written");
+    world.instances[1].process.hang_up();
+    world.until(0, |s| {
+        s["fleet"]["leader"].is_string() && s["fleet"]["instances"][1].is_object() && parts(s).is_empty()
+    });
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn an_instance_whose_lease_ends_is_named_in_the_log() {
+    let Some(mut world) = World::new("an_instance_whose_lease_ends_is_named_in_the_log").await else {
+        return;
+    };
+    world.add(2, "", "");
+    world.until(0, |_| world.instances[0].log().contains("instance 127.0.0.3 is in the fleet"));
+
+    world.instances[1].process.kill();
+
+    world.until(0, |_| world.instances[0].log().contains("instance 127.0.0.3 has left or lost its lease"));
+}
