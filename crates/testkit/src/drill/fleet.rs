@@ -40,7 +40,7 @@ pub const USAGE: &str = "\
 cargo xtask drill fleet [--parts a,b] [--quick] [--binary FILE]
   measures every goal of a fleet, and prints one table; each part adds its rows when it ends
   --parts a,b           only these. One after the other: switch, one-log, mirror, leader, failover. Then side by side: outage, stop,
-                        clock, etcd, member, takeover, blind, simulation
+                        clock, dealt, etcd, member, takeover, blind, simulation
   --quick               fewer and shorter runs
 cargo xtask drill fleet [pingpong | failover | transactions] [options]
   runs that drill, with other options by default pingpong, through 3 instances on an etcd of 3 members

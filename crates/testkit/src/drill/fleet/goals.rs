@@ -94,6 +94,13 @@ fn keeps_flowing(tally: &Tally) -> Row {
     Row::new("traffic goes on", goal, measured, tally.longest_silence_ms <= STOPPED)
 }
 
+/// `lasting`: seconds for which the instance was dead.
+fn dealt_anew(lasting: u64, tally: &Tally) -> Row {
+    let measured = format!("longest silence {} s", seconds(Some(tally.longest_silence_ms)));
+    let goal = "producers continue before the instance is back";
+    Row::new("its slots are dealt anew", goal, measured, tally.longest_silence_ms < lasting * 1_000)
+}
+
 pub(super) fn switches(options: &Options, tally: &Tally) -> Vec<Row> {
     let mode = match (options.mirror, options.one_log) {
         (true, _) => "identical_offsets",
@@ -134,6 +141,10 @@ pub(super) fn trial(trial: Trial, runs: usize, lasting: u64, tally: &Tally) -> V
         }
         Trial::Stop => vec![one_decision(&format!("SIGSTOP of an instance for {lasting} s"))],
         Trial::Clock => vec![one_decision("clocks 5 s ahead and behind, SIGTERM of the leader")],
+        Trial::Dealt => vec![
+            one_decision(&format!("kill -9 of an instance with dealt slots for {lasting} s")),
+            dealt_anew(lasting, tally),
+        ],
         Trial::Outage => vec![
             with_verdict(errors(&format!("etcd is gone for {lasting} s under `serve`"), tally), tally),
             keeps_flowing(tally),
@@ -264,7 +275,8 @@ mod tests {
 
     #[test]
     fn each_goal_of_a_trial_can_be_missed() {
-        let breaks: [(Trial, Break, usize); 6] = [
+        let breaks: [(Trial, Break, usize); 7] = [
+            (Trial::Dealt, |tally| tally.longest_silence_ms = 8_000, 1),
             (Trial::Stop, |tally| tally.stale_acks = 1, 0),
             (Trial::Leader, |tally| tally.findings.deciding_ms.push(3_001), 1),
             (Trial::Etcd, |tally| tally.longest_silence_ms = 8_000, 1),

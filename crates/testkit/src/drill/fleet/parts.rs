@@ -26,7 +26,7 @@ const LIBRARIES: [ClientKind; 3] = [ClientKind::Java, ClientKind::Librdkafka, Cl
 type Run = fn(&Plan, &'static str) -> Result<Vec<Row>, String>;
 
 /// Lane 0 measures times, and has the machine to itself. The other lanes follow it, side by side.
-const PARTS: [(&str, usize, Run); 13] = [
+const PARTS: [(&str, usize, Run); 14] = [
     ("switch", 0, |plan, name| plan.switches(name, false, false)),
     ("one-log", 0, |plan, name| plan.switches(name, false, true)),
     ("mirror", 0, |plan, name| plan.switches(name, true, false)),
@@ -35,6 +35,7 @@ const PARTS: [(&str, usize, Run); 13] = [
     ("outage", 1, |plan, name| plan.trial(name, Trial::Outage, plan.size(600, 20))),
     ("stop", 2, |plan, name| plan.trial(name, Trial::Stop, plan.size(30, 5))),
     ("clock", 2, |plan, name| plan.trial(name, Trial::Clock, 0)),
+    ("dealt", 2, |plan, name| plan.trial(name, Trial::Dealt, 15)),
     ("etcd", 3, |plan, name| plan.trial(name, Trial::Etcd, 8)),
     ("member", 3, |plan, name| plan.trial(name, Trial::Member, 2)),
     ("takeover", 3, |plan, name| plan.trial(name, Trial::Takeover, 0)),
@@ -150,11 +151,13 @@ impl Plan {
     /// `seconds`: how long each fault lasts.
     fn trial(&self, part: &'static str, trial: Trial, seconds: u64) -> Result<Vec<Row>, String> {
         let outage = Duration::from_secs(seconds);
+        let dealt = trial == Trial::Dealt;
+        let runs = if dealt { 4 } else { 10 };
         let options = pingpong::Options {
-            switches: if trial.has_switches() { self.size(10, 2) } else { 0 },
+            switches: if trial.has_switches() { self.size(runs, 2) } else { 0 },
             brokers: 1,
             rate: if trial == Trial::Outage { 20 } else { 100 },
-            ..self.load(Setup { part, trial: Some(trial), outage, ..Setup::default() })
+            ..self.load(Setup { part, trial: Some(trial), outage, dealt, ..Setup::default() })
         };
         Ok(goals::trial(trial, options.switches, seconds, &pingpong::tally(&options)?))
     }

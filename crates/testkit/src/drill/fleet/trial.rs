@@ -32,7 +32,7 @@ const ELECTIONS: usize = 8;
 /// The offset of each instance's clock in seconds, in the notation of libfaketime.
 const OFFSETS: [&str; INSTANCES as usize] = ["+5", "-5", "+0"];
 
-/// The first five happen during each switch, the others once and without a switch.
+/// The first six happen during each switch, the others once and without a switch.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Trial {
     /// kill -9 of the leader.
@@ -45,6 +45,8 @@ pub(super) enum Trial {
     Stop,
     /// The clocks have their [`OFFSETS`], and SIGTERM passes the lead from one to another.
     Clock,
+    /// kill -9 of an instance that has dealt slots. It stays away for long.
+    Dealt,
     /// All of etcd is gone for long.
     Outage,
     /// An instance reaches the standby, but no broker of the active cluster.
@@ -153,6 +155,12 @@ fn strike(
             etcd[one].kill();
             sleep(outage);
             "member"
+        }
+        Trial::Dealt => {
+            instances[one].process.kill();
+            sleep(outage);
+            instances[one].restart()?;
+            return until_serving(instances).map(|()| None);
         }
         Trial::Stop => "stop",
         Trial::Clock => "term",
