@@ -1,5 +1,7 @@
 //! Several processes on a real etcd, in front of two clusters of the sandbox.
 
+#[path = "fleet/demo.rs"]
+mod demo;
 #[path = "fleet/one_log.rs"]
 mod one_log;
 #[path = "fleet/peers.rs"]
