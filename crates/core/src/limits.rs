@@ -213,6 +213,9 @@ pub const TRANSACTION_WAIT_MAX: Duration = Duration::from_secs(30);
 pub const TRANSACTIONAL_IDS: usize = 8 << 20;
 /// Added to the epoch base at each switch on top of the highest epoch seen: what may pass unseen until the fence has.
 pub const EPOCH_MARGIN: i32 = 1024;
+/// Added to the leader epochs of a topic that migrates from a chain with a standby. That chain may switch while the migration is stored,
+/// which adds the margin and the epochs of two clusters. 31 bits last for 32,000 such migrations of one topic.
+pub const MIGRATION_EPOCH_MARGIN: i32 = 64 * EPOCH_MARGIN;
 /// Grace period in which failed probes of a new broker do not count, unless it refuses the connection or the login. The
 /// first TLS handshake of a JVM can take over a second on a busy machine, and must not cause a failover at startup.
 pub const FIRST_ANSWER_GRACE: Duration = Duration::from_secs(5);

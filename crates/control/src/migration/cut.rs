@@ -13,6 +13,7 @@ use super::{
     job::{Stop, Topics, refuse},
     placements, preflight,
     requests::Requests,
+    standbys,
     transactions::{self, Held},
 };
 use crate::handle::MigrationStep;
@@ -65,13 +66,14 @@ async fn attempt(run: &Run, topics: &Topics, to: ChainIndex, goal: Goal) -> Resu
     let of = run.virtual_cluster()?;
     let from = source_of(&of, topics)?;
     let (source, target) = (run.requests(&of, from)?, run.requests(&of, to)?);
-    let (old, new) = (source.cluster.name.clone(), target.cluster.name.clone());
+    let (old, new) = (source.name.clone(), target.name.clone());
     let outcome = match (from == to, run.order.dry_run) {
         (true, _) => format!("is on {new} already"),
         (_, true) => format!("can move from {old} to {new}"),
         _ => format!("moved from {old} to {new}"),
     };
     if from != to {
+        standbys::check_apart(of.chain(from), of.chain(to))?;
         let copier = Copier::new(&source, &target, &run.all.dialer);
         let mut cut =
             Box::new(Cut { run, of, topics, from, to, source, target, targets: Vec::new(), copier });
@@ -132,9 +134,10 @@ impl Cut<'_> {
 
     async fn check(&mut self, topic: &Arc<str>, validate_only: bool) -> Result<(), Stop> {
         let (from, settings) = preflight::source(&mut self.source, topic).await?;
-        let (name, mut trial) = (self.target.cluster.name.clone(), Placements::clone(&placements(&self.of)));
+        let (name, mut trial) = (self.target.name.clone(), Placements::clone(&placements(&self.of)));
         let copies = preflight::needs_copy(&settings, trial.copied(topic).is_some(), self.run.order.copy)?;
         if copies {
+            standbys::check_copy([self.from, self.to].map(|chain| self.of.chain(chain)))?;
             trial.copy_starts(topic, &from, &name).map_err(Stop::Refused)?;
         }
         match self.target.extent(topic).await? {
@@ -148,6 +151,7 @@ impl Cut<'_> {
                 };
                 tried.map_err(Stop::Refused)?;
                 Box::pin(self.check_target(topic, (&from, &settings), &to, copies)).await?;
+                standbys::check_caught_up(self.of.chain(self.to), topic, &to)?;
                 self.targets.push(to);
                 Ok(())
             }
@@ -224,6 +228,7 @@ impl Cut<'_> {
                 let why = "the topics did not come to rest while produces were held: a cluster is slow, they are too many, or somebody writes to them directly";
                 Stop::Failed(why.into())
             })??;
+            self.check_no_switch()?;
             self.prepare_target(&before);
             run.store(before, after).await.map(|()| held.moved(self.to))
         };
@@ -252,6 +257,7 @@ impl Cut<'_> {
                 .map_err(|why| Stop::Refused(why).of(topic))?;
             // Readers skip what lies before a polled start, and the last poll may have seen a former topic of this name.
             for (cluster, extent) in [(&self.source.cluster, from), (&self.target.cluster, to)] {
+                placements.read_id(topic, &extent.cluster, &cluster.name, extent.id);
                 let each = || (0..).zip(&extent.partitions);
                 cluster.ends.take_starts(each().map(|(index, offsets)| (topic, index, offsets.start)));
                 cluster.ends.take_ends(each().map(|(index, offsets)| (topic, index, offsets.end)));
@@ -262,7 +268,7 @@ impl Cut<'_> {
 
     /// `None`: they still change.
     async fn final_ends(&mut self) -> Result<Option<Vec<Extent>>, Stop> {
-        let mut ends = Vec::new();
+        let mut ends: Vec<Extent> = Vec::new();
         for topic in self.topics {
             ends.push(
                 transactions::stable_extent(&mut self.source, topic).await.map_err(|stop| stop.of(topic))?,
@@ -274,7 +280,19 @@ impl Cut<'_> {
                 return Ok(None);
             }
         }
+        if self.of.chain(self.from).clusters.len() > 1 {
+            ends.iter_mut()
+                .for_each(|end| end.epoch = end.epoch.saturating_add(limits::MIGRATION_EPOCH_MARGIN));
+        }
         Ok(Some(ends))
+    }
+
+    /// A later switch does no harm: produces are held, so it is like one after the migration.
+    fn check_no_switch(&self) -> Result<(), Stop> {
+        let now = self.run.virtual_cluster()?;
+        let check =
+            |chain: ChainIndex| standbys::check_no_switch(self.of.chain(chain), now.chains.get(chain.0));
+        check(self.from).and_then(|()| check(self.to))
     }
 
     fn check_no_retries(&self) -> Result<(), Stop> {
@@ -287,8 +305,11 @@ impl Cut<'_> {
 
     fn prepare_target(&self, before: &Placements) {
         let (target, name) = (self.of.chain(self.to), &self.target.cluster.name);
-        let new: Topics = self.topics.iter().filter(|topic| !before.holds(topic, name)).cloned().collect();
-        new.iter().for_each(|topic| self.of.topic_ids.forget_real(name, topic));
+        let new: Topics =
+            self.topics.iter().filter(|topic| !before.holds(topic, &self.target.name)).cloned().collect();
+        for cluster in &target.clusters {
+            new.iter().for_each(|topic| self.of.topic_ids.forget_real(&cluster.name, topic));
+        }
         // A group that stands still must show a lag on the target too.
         let since = target.active.as_ref().map_or(0, |term| term.since);
         self.of.chain(self.from).groups.visit(

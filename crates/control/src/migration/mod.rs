@@ -8,6 +8,7 @@ mod job;
 mod preflight;
 mod requests;
 mod retire;
+mod standbys;
 mod status;
 mod transactions;
 
@@ -22,7 +23,7 @@ use job::{Action, State, Stop, Topics, refuse};
 use pointsman_core::{
     limits,
     migration::Placements,
-    snapshot::{ChainIndex, Snapshot, VirtualCluster},
+    snapshot::{ChainIndex, Migrated, Snapshot, VirtualCluster},
 };
 use pointsman_socket::Dialer;
 use requests::Requests;
@@ -178,10 +179,10 @@ impl Run {
     /// Migrates one topic after the other. Refused ones stay, and the first failure ends it.
     async fn evacuate(&self, of: &VirtualCluster) -> Result<(), Stop> {
         let (name, to) = (self.order.from.as_deref().unwrap_or_default(), self.named_chain(of)?);
-        let from =
-            of.chains.iter().position(|chain| matches!(&chain.clusters[..], [only] if *only.name == *name));
-        let Some(from) = from.map(ChainIndex).filter(|from| *from != to) else {
-            return refuse(format!("no other chain than the target consists of cluster {name:?} alone"));
+        let Some(from) = Migrated::chain_named(name, &of.chains).filter(|from| *from != to) else {
+            return refuse(format!(
+                "no other chain than the target consists of cluster {name:?} alone, or is the only one that has it with `replication: identical_offsets`"
+            ));
         };
         let all =
             self.retry(|| async { self.requests(&*self.virtual_cluster()?, from)?.topics().await }).await?;

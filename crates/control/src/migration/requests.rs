@@ -1,6 +1,9 @@
 //! The Kafka requests of a migration. They go to one cluster, and are in its own offsets.
 
-use super::job::{Stop, refuse};
+use super::{
+    job::{Stop, refuse},
+    standbys,
+};
 use crate::{clock::Clock, own_client::OwnClient};
 use pointsman_core::{
     cluster::Cluster,
@@ -30,7 +33,10 @@ pub(super) type Settings = BTreeMap<String, (String, bool)>;
 /// After an error it must not be used again.
 pub(super) struct Requests {
     client: OwnClient,
+    /// The active cluster of the chain.
     pub(super) cluster: Arc<Cluster>,
+    /// The cluster that stands for the chain in placements.
+    pub(super) name: Arc<str>,
 }
 
 impl Requests {
@@ -40,20 +46,14 @@ impl Requests {
         dialer: &Dialer,
         clock: Clock,
     ) -> Result<Self, Stop> {
-        let [cluster] = &of.chain(chain).clusters[..] else {
-            let names: Vec<&str> = of.chain(chain).clusters.iter().map(|cluster| &*cluster.name).collect();
-            return refuse(format!(
-                "migrations do not support a chain with a standby: [{}]",
-                names.join(", ")
-            ));
+        let name = standbys::name_of(of, chain)?;
+        let Some(cluster) = of.chain(chain).active.as_ref().map(|term| term.cluster.clone()) else {
+            return Err(Stop::Failed(format!("cluster {name} is not available")));
         };
-        if of.chain(chain).active.is_none() {
-            return Err(Stop::Failed(format!("cluster {} is not available", cluster.name)));
-        }
         // The ids that clients see must not change because of a topic that they do not see.
         let topic_ids = Arc::new(TopicIds::new(&of.name, []));
         let branch = VirtualCluster { topic_ids, ..of.branch(chain).unrestricted() };
-        Ok(Self { client: OwnClient::new(&branch, dialer.clone(), clock), cluster: cluster.clone() })
+        Ok(Self { client: OwnClient::new(&branch, dialer.clone(), clock), cluster, name })
     }
 
     async fn send(
@@ -120,7 +120,7 @@ impl Requests {
         let epoch =
             found.structs("Partitions").map(|partition| partition.i32("LeaderEpoch")).fold(0, i32::max);
         let partitions = starts.into_iter().zip(ends).map(|(start, end)| start..end).collect();
-        Ok(Some(Extent { cluster: self.cluster.name.clone(), id, epoch, partitions }))
+        Ok(Some(Extent { cluster: self.name.clone(), id, epoch, partitions }))
     }
 
     /// Whether the leaders have no record behind an extent, replicated or not.

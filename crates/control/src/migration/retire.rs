@@ -6,6 +6,7 @@ use super::{
     job::{Stop, refuse},
     placements,
     requests::Requests,
+    standbys,
 };
 use crate::handle::MigrationStep;
 use pointsman_core::{
@@ -67,8 +68,16 @@ impl Retiring<'_> {
             let extent = requests
                 .extent(self.topic)
                 .await?
-                .filter(|found| !self.placement.is_replaced(cluster, found.id));
-            self.check_rest(&mut requests, &extent.unwrap_or_default()).await?;
+                .filter(|found| !self.placement.is_replaced(cluster, found.id))
+                .unwrap_or_default();
+            if of.migrated().is_some_and(|all| all.has_standby(cluster)) {
+                standbys::check_complete(
+                    self.placements,
+                    (self.topic, cluster),
+                    (&*requests.cluster.name, &extent),
+                )?;
+            }
+            self.check_rest(&mut requests, &extent).await?;
             groups.extend(
                 requests
                     .groups()

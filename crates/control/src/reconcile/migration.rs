@@ -1,6 +1,6 @@
 //! The reconcile loop's part in migrations: it publishes barriers, and stores placements before it publishes them.
 
-use super::{chain::Chain, reconciler::Reconciler, virtual_cluster::VirtualCluster};
+use super::{chain::Chain, migrated_chains, reconciler::Reconciler, virtual_cluster::VirtualCluster};
 use crate::{clock::Clock, handle::MigrationStep, state::State};
 use pointsman_core::{
     cluster::topology::Topic,
@@ -76,11 +76,17 @@ impl Reconciler {
                 adopt(of, Arc::new(next), &self.chains);
                 has_changed = true;
             }
+            has_changed |= migrated_chains::follow_switches(
+                &of.config.name,
+                &mut of.placements,
+                &self.chains,
+                &self.clusters,
+            );
             let before = of.placements.clone();
             for (topic, placement) in
                 before.topics.iter().filter(|(_, placement)| placement.holders.len() == 1)
             {
-                let name = before.name(placement.on);
+                let name = before.id_read_on(placement, placement.on);
                 let cluster = self.clusters.iter().find(|cluster| cluster.config.name == name);
                 let id = cluster.and_then(|of| Topic::real_id(of.shared.topology.load().topics.get(topic)?));
                 if let Some(id) = id.filter(|id| placement.is_replaced(placement.on, *id)) {
@@ -140,15 +146,7 @@ fn conflict(config: &Config, name: &str, placements: &Placements) -> Option<Stri
     if let Some(what) = unsupported(config, of) {
         return Some(format!("virtual cluster {name} has migrated topics, which do not support {what}"));
     }
-    let chains = of.chains();
-    placements.topics.iter().find_map(|(topic, placement)| {
-        let mut holders = placement.holders.keys().map(|id| placements.name(*id));
-        let lost = holders.find(|cluster| chains.iter().all(|chain| chain.clusters != std::slice::from_ref(cluster)))?;
-        Some(format!(
-            "virtual cluster {name}: the migrated topic {topic} needs a chain that consists of cluster {lost} alone: keep that chain until the \
-             topic has left it and `pointsman migrate retire` has succeeded (with --force, if the topic is deleted)"
-        ))
-    })
+    migrated_chains::conflict(of, placements).map(|why| format!("virtual cluster {name}: {why}"))
 }
 
 fn unsupported(config: &Config, of: &VirtualClusterConfig) -> Option<&'static str> {
@@ -156,7 +154,7 @@ fn unsupported(config: &Config, of: &VirtualClusterConfig) -> Option<&'static st
         (of.routes.is_empty(), "a virtual cluster without `routes`"),
         (matches!(config.state, StateConfig::None), "`state: none`"),
         (matches!(&config.state, StateConfig::Etcd(etcd) if etcd.fleet.is_some()), "fleets"),
-        (of.replication != Replication::None, "`replication`"),
+        (of.replication == Replication::MirrorMaker2, "`replication: mirrormaker2`"),
         (of.positions == Positions::OneLog, "`positions: one_log`"),
         (of.security.sasl.as_ref().is_some_and(|sasl| sasl.forward), "`sasl: forward`"),
     ];

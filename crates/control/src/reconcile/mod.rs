@@ -15,6 +15,7 @@ mod fleet;
 mod handover;
 mod marks;
 mod membership;
+mod migrated_chains;
 mod migration;
 mod moves;
 mod one_log;

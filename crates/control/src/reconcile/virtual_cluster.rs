@@ -1,6 +1,6 @@
 //! What clients see of one virtual cluster: its identity, its topic ids, its logins and rights, and which chain has which topics.
 
-use super::{Surroundings, chain::Chain};
+use super::{Surroundings, chain::Chain, migrated_chains};
 use crate::{
     acls,
     clock::Clock,
@@ -108,8 +108,9 @@ impl VirtualCluster {
             place.map_or(ChainIndex::HOME, ChainIndex)
         };
         let mut routes = self.config.topic_routes(index);
+        let places = migrated_chains::places(&self.placements, &own);
         for (topic, placement) in &self.placements.topics {
-            let chain = own.iter().position(|chain| chain.clusters == [self.placements.name(placement.on)]);
+            let chain = places.get(&placement.on).copied();
             if let Some((routes, chain)) = routes.as_mut().zip(chain) {
                 routes.pin(topic, ChainIndex(chain));
             }

@@ -5,9 +5,11 @@
 
 mod commit;
 mod copied;
+mod standbys;
 
 pub use commit::Committed;
 pub use copied::{Copied, CopyStart};
+pub use standbys::chain_named;
 
 use crate::{
     limits::EPOCH_MARGIN,
@@ -21,7 +23,7 @@ use uuid::Uuid;
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Placements {
-    /// The name of each cluster that a topic is or was on.
+    /// The name of each cluster that a topic is or was on. It stands for its chain: see [`chain_named`].
     pub clusters: BTreeMap<ClusterId, Arc<str>>,
     /// By topic.
     pub topics: BTreeMap<Arc<str>, Placement>,
@@ -45,6 +47,9 @@ pub struct Placement {
     pub epoch_shift: i32,
     /// Its present cluster and the former ones that are not retired, each with the topic's id there.
     pub holders: BTreeMap<ClusterId, String>,
+    /// For holders whose chain has switched: the standby on which the topic has that id.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub id_read_on: BTreeMap<ClusterId, Arc<str>>,
     /// Set: its records were copied at the last migration.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub copied: Option<Copied>,
@@ -118,6 +123,7 @@ impl Placements {
             moves: 0,
             epoch_shift: 0,
             holders,
+            id_read_on: BTreeMap::new(),
             copied: None,
         };
         let mut placement = self.topics.get(topic).cloned().unwrap_or(first);
@@ -155,6 +161,7 @@ impl Placements {
         let Some(placement) = self.topics.get_mut(topic) else { return };
         placement.copied = None;
         placement.holders.retain(|cluster, _| *cluster == placement.on);
+        placement.id_read_on.retain(|cluster, _| *cluster == placement.on);
         if placement.origin != placement.on {
             placement.origin = ClusterId::RETIRED;
         }

@@ -34,4 +34,10 @@ impl Log {
     pub fn unread_on(&self, cluster: ClusterId, number: i64) -> Option<i64> {
         self.ahead(self.place(number), cluster)
     }
+
+    /// The lowest number of a reader that has read a cluster up to this offset.
+    pub fn read_at_least(&self, cluster: ClusterId, offset: i64) -> i64 {
+        let entered = self.spans().iter().rfind(|span| span.cluster == cluster && span.real < offset);
+        entered.map_or(0, |span| span.number(offset))
+    }
 }

@@ -2,8 +2,9 @@
 
 use super::{Chain, ChainIndex, OneLog, Term};
 use crate::{
-    migration::{Placement, Placements},
-    one_log::{ClusterId, Clusters},
+    cluster::Cluster,
+    migration::{Placement, Placements, chain_named},
+    one_log::{ClusterId, Clusters, Log},
 };
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -22,6 +23,8 @@ pub struct Migrated {
     /// A chain that has only these logs, for the translations of `rules::numbers`.
     pub(crate) chain: Chain,
     chains: BTreeMap<ClusterId, ChainIndex>,
+    /// For chains with a standby, the clusters that a request can reach: the active one, or any during a switch.
+    reachable: BTreeMap<ClusterId, Vec<Arc<Cluster>>>,
 }
 
 /// Requests that a connection has to complete before it passes the fence.
@@ -39,16 +42,18 @@ impl Migrated {
         if placements.is_empty() && barrier.is_none() {
             return None;
         }
-        let (mut chains, mut terms) = (BTreeMap::new(), Vec::new());
-        for (id, name) in &placements.clusters {
-            if let Some(at) =
-                of.iter().position(|chain| matches!(&chain.clusters[..], [only] if only.name == *name))
-            {
-                chains.insert(*id, ChainIndex(at));
-                terms.push((
-                    *id,
-                    Term { cluster: of[at].clusters[0].clone(), since: id.0.into(), ..Term::default() },
-                ));
+        let mut chains: BTreeMap<ClusterId, ChainIndex> = BTreeMap::new();
+        let (mut terms, mut reachable) = (Vec::new(), BTreeMap::new());
+        // Holders come first: a retired cluster may have become the standby of one.
+        for id in placements.holders().into_iter().chain(placements.clusters.keys().copied()) {
+            let found = Self::chain_named(&placements.name(id), of);
+            let Some(at) = found.filter(|at| chains.values().all(|taken| taken != at)) else { continue };
+            let Chain { active, last, clusters, .. } = &of[at.0];
+            let cluster = active.as_ref().or(last.as_ref()).map_or(&clusters[0], |term| &term.cluster);
+            chains.insert(id, at);
+            terms.push((id, Term { cluster: cluster.clone(), since: id.0.into(), ..Term::default() }));
+            if clusters.len() > 1 {
+                reachable.insert(id, if active.is_some() { vec![cluster.clone()] } else { clusters.clone() });
             }
         }
         // All count as live: readers wait for a cluster that is down, and pass over nothing.
@@ -57,7 +62,14 @@ impl Migrated {
         let one_log =
             Arc::new(OneLog { clusters, logs: placements.logs.clone(), terms, ..OneLog::default() });
         let chain = Chain { one_log: Some(one_log.clone()), ..Chain::default() };
-        Some(Arc::new(Self { placements: placements.clone(), barrier, one_log, chain, chains }))
+        Some(Arc::new(Self { placements: placements.clone(), barrier, one_log, chain, chains, reachable }))
+    }
+
+    /// The chain that a cluster stands for in placements.
+    pub fn chain_named(name: &str, of: &[Chain]) -> Option<ChainIndex> {
+        let names = |chain: &Chain| chain.clusters.iter().map(|cluster| cluster.name.clone()).collect();
+        let chains: Vec<Vec<Arc<str>>> = of.iter().map(names).collect();
+        chain_named(name, &chains, of.iter().all(|chain| chain.replication.keeps_offsets())).map(ChainIndex)
     }
 
     /// Where a topic is, if it was migrated.
@@ -72,13 +84,26 @@ impl Migrated {
         Some(logs)
     }
 
-    /// The chain that consists of a cluster.
+    /// The chain that a cluster stands for.
     pub fn chain_of(&self, cluster: ClusterId) -> Option<ChainIndex> {
         self.chains.get(&cluster).copied()
     }
 
-    pub(crate) fn cluster_of(&self, chain: ChainIndex) -> Option<ClusterId> {
+    /// The cluster that stands for a chain.
+    pub fn cluster_of(&self, chain: ChainIndex) -> Option<ClusterId> {
         self.chains.iter().find(|(_, of)| **of == chain).map(|(cluster, _)| *cluster)
+    }
+
+    /// Whether the chain that a cluster stands for can switch.
+    pub fn has_standby(&self, cluster: ClusterId) -> bool {
+        self.reachable.contains_key(&cluster)
+    }
+
+    /// Whether a standby has taken over that ends before the open span of a partition. A new record would get the offset of an old one.
+    pub(crate) fn is_behind(&self, topic: &str, partition: i32) -> bool {
+        let Some(open) = self.placements.logs.get(topic, partition).map(Log::open) else { return false };
+        let mut clusters = self.reachable.get(&open.cluster).into_iter().flatten();
+        open.real > 0 && clusters.any(|cluster| cluster.ends.end(topic, partition).unwrap_or(0) < open.real)
     }
 
     /// Whether produces for a topic wait.
@@ -88,7 +113,12 @@ impl Migrated {
 
     /// Whether a cluster has the topic that its spans refer to; `None`: it is not known to have any of this name.
     pub(crate) fn is_intact(&self, topic: &str, cluster: ClusterId) -> Option<bool> {
-        let id = self.one_log.term(cluster)?.cluster.topology.load().topics.get(topic)?.id;
-        Some(!self.get(topic)?.is_replaced(cluster, id))
+        let (placement, active) = (self.get(topic)?, &self.one_log.term(cluster)?.cluster);
+        let id = active.topology.load().topics.get(topic)?.id;
+        // Just after a switch the id is still that on the cluster before.
+        Some(
+            !placement.is_replaced(cluster, id)
+                || self.placements.id_read_on(placement, cluster) != active.name,
+        )
     }
 }

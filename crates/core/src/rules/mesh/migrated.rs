@@ -255,7 +255,7 @@ impl Merge<'_> {
         placement: &Placement,
         present: &'a Struct,
     ) -> Option<Option<Committed<'a>>> {
-        let mut newest = committed(placement, placement.on, present);
+        let mut newest = self.committed(topic, placement, placement.on, present);
         for cluster in placement.former().filter(|_| !is_newest(placement, present)) {
             let (_, answer) = self.former.iter().find(|(of, _)| *of == cluster)?;
             let mut partitions = answer
@@ -265,15 +265,30 @@ impl Merge<'_> {
             match partitions.find(|p| p.int("PartitionIndex") == present.int("PartitionIndex")) {
                 Some(found) if found.int("ErrorCode") != 0 => return None,
                 Some(found) => {
-                    newest = committed(placement, cluster, found)
+                    newest = self
+                        .committed(topic, placement, cluster, found)
                         .into_iter()
                         .chain(newest)
-                        .max_by_key(|c| c.moves);
+                        .max_by_key(|c| (c.moves, c.number));
                 }
                 None => {}
             }
         }
         Some(newest)
+    }
+
+    fn committed<'a>(
+        &self,
+        topic: &str,
+        placement: &Placement,
+        cluster: ClusterId,
+        found: &'a Struct,
+    ) -> Option<Committed<'a>> {
+        if !self.migrated.has_standby(cluster) {
+            return committed(placement, cluster, found);
+        }
+        let (place, offset) = ((topic, found.i32("PartitionIndex")), found.int("CommittedOffset"));
+        self.migrated.placements.committed_after_switch(place, cluster, offset, found.str("Metadata"))
     }
 
     /// Adds empty entries for partitions that only former clusters know.

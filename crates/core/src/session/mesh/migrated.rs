@@ -156,9 +156,15 @@ impl Session {
         let (api, scan, mut body) =
             ((exchange.rule.key, exchange.version), &exchange.scan, Vec::from(answer));
         let may_end = api.0 == ApiKey::FETCH && !scan.asked.iter().all(Asked::is_plain);
-        let cut = if may_end { numbers::cut::cut(api.1, &mut body, scan)? } else { Cut::default() };
+        let mut cut = if may_end { numbers::cut::cut(api.1, &mut body, scan)? } else { Cut::default() };
         numbers::response::translate(api, &mut body, scan, &cx)?;
         numbers::migrated::response(api, &mut body, scan, (&migrated, cluster))?;
+        if migrated.has_standby(cluster)
+            && let Some(exchange) = self.exchange(id)
+        {
+            // Another cluster of the chain may have what this one lacks, so the reader waits and is not led to the next span.
+            cut.missing.drain(..).for_each(|number| exchange.scan.asked[number] = Asked::Nothing);
+        }
         self.note_cut(id, &cut, &cx);
         Ok(body.into())
     }
@@ -235,7 +241,7 @@ impl Session {
     }
 }
 
-/// The branches that get a partition; `None`: one of their clusters has lost the topic, and the client retries.
+/// The branches that get a partition; `None`: one of their clusters has lost the topic or records, and the client retries.
 fn peers(migrated: &Migrated, scan: &Scan, number: usize, present: Peer) -> Option<SmallVec<[Peer; 2]>> {
     let partition = scan.partitions[number];
     let topic = scan.topics[partition.topic].name.as_deref()?;
@@ -250,7 +256,8 @@ fn peers(migrated: &Migrated, scan: &Scan, number: usize, present: Peer) -> Opti
     }
     let peer = |cluster| {
         let is_intact = migrated.is_intact(topic, cluster).unwrap_or(cluster == placement.on);
-        migrated.chain_of(cluster).filter(|_| is_intact).map(peer_of)
+        let is_behind = cluster == placement.on && migrated.is_behind(topic, partition.index);
+        migrated.chain_of(cluster).filter(|_| is_intact && !is_behind).map(peer_of)
     };
     clusters.into_iter().map(peer).collect()
 }

@@ -1,0 +1,84 @@
+//! The chains that hold migrated topics: which configurations can serve them, and the ids that the topics have after a switch.
+
+use super::{chain::Chain, cluster::ClusterMonitor};
+use pointsman_core::{
+    config::VirtualClusterConfig,
+    migration::{Placements, chain_named},
+    one_log::ClusterId,
+};
+use std::{collections::BTreeMap, sync::Arc};
+
+/// Why the chains of a virtual cluster cannot serve its migrated topics.
+pub(super) fn conflict(of: &VirtualClusterConfig, placements: &Placements) -> Option<String> {
+    let chains: Vec<_> = of.chains().into_iter().map(|chain| chain.clusters).collect();
+    let identical = of.replication.keeps_offsets();
+    let mut holder_of: BTreeMap<&str, ClusterId> = BTreeMap::new();
+    for (topic, placement) in &placements.topics {
+        for holder in placement.holders.keys() {
+            let name = placements.name(*holder);
+            let Some(chain) = chain_named(&name, &chains, identical).map(|at| &chains[at]) else {
+                let needed = match identical {
+                    true => format!("exactly one chain with cluster {name}"),
+                    false => format!(
+                        "a chain that consists of cluster {name} alone, or `replication: identical_offsets`"
+                    ),
+                };
+                return Some(format!(
+                    "the migrated topic {topic} needs {needed}: keep that chain until the topic has left it and `pointsman migrate \
+                     retire` has succeeded (with --force, if the topic is deleted)"
+                ));
+            };
+            if chain.len() > 1 && placement.copied.is_some() {
+                return Some(format!(
+                    "the migrated topic {topic} was copied: run `pointsman migrate retire` before {name} gets a standby"
+                ));
+            }
+            for cluster in chain {
+                if let Some(other) = holder_of.insert(cluster, *holder).filter(|other| other != holder) {
+                    return Some(format!(
+                        "{name} and {} hold different records of migrated topics: keep their chains without a common cluster",
+                        placements.name(other)
+                    ));
+                }
+            }
+        }
+    }
+    None
+}
+
+/// The index of the chain that each cluster of the placements stands for, among those of its virtual cluster.
+pub(super) fn places(placements: &Placements, own: &[&Chain]) -> BTreeMap<ClusterId, usize> {
+    let chains: Vec<_> = own.iter().map(|chain| chain.clusters.clone()).collect();
+    let identical = own.iter().all(|chain| chain.replication.keeps_offsets());
+    let all = placements.clusters.iter();
+    all.filter_map(|(id, name)| Some((*id, chain_named(name, &chains, identical)?))).collect()
+}
+
+/// Notes the ids of migrated topics on clusters that have become active. Returns whether there were any.
+pub(super) fn follow_switches(
+    name: &Arc<str>,
+    placements: &mut Arc<Placements>,
+    chains: &[Chain],
+    clusters: &[ClusterMonitor],
+) -> bool {
+    if placements.is_empty() {
+        return false;
+    }
+    let own: Vec<&Chain> = chains.iter().filter(|chain| chain.is_of(name)).collect();
+    let before = Arc::clone(placements);
+    for (holder, at) in places(&before, &own) {
+        let Some(active) = own[at].machine.active() else { continue };
+        let Some(cluster) = clusters.iter().find(|cluster| cluster.config.name == *active) else { continue };
+        let topology = cluster.shared.topology.load();
+        for (topic, placement) in &before.topics {
+            if placement.holders.contains_key(&holder)
+                && before.id_read_on(placement, holder) != *active
+                && let Some(found) = topology.topics.get(topic)
+                && let Some(id) = found.real_id()
+            {
+                Arc::make_mut(placements).read_id(topic, &before.name(holder), active, id);
+            }
+        }
+    }
+    !Arc::ptr_eq(&before, placements)
+}
