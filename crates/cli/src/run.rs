@@ -263,7 +263,7 @@ impl Running {
             audit: audit.clone(),
         };
         let control = control::start(startup).await.map_err(StartError::Control)?;
-        let migrations = control::migration::Migrations::new(control.snapshots(), dialer.clone(), clock);
+        let migrations = control.migrations();
         let resets = control::reset::Resets::new(control.snapshots(), dialer.clone(), clock);
         let data =
             DataPlane::new(control.snapshots(), generations, signals, clock.origin().into_std(), dialer)

@@ -30,6 +30,7 @@ use pointsman_core::{
     migration::Placements,
     offsets::{SavedGroups, SwitchPoint},
     one_log::SavedLogs,
+    snapshot::Barrier,
     status::SwitchStatus,
     topic_ids::RealIds,
 };
@@ -90,6 +91,8 @@ pub struct VirtualClusterState {
     pub home: Option<Arc<str>>,
     /// Its migrated topics.
     pub migrated: Arc<Placements>,
+    /// Only in a fleet: what the migration in progress waits for.
+    pub barrier: Option<Barrier>,
 }
 
 /// The state of a chain.

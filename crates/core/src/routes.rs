@@ -16,7 +16,7 @@ use std::{
 };
 
 /// A chain of a virtual cluster: its index in `VirtualCluster::chains`.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, serde::Serialize, serde::Deserialize)]
 pub struct ChainIndex(pub usize);
 
 impl ChainIndex {

@@ -3,6 +3,7 @@
 //! The control plane publishes a new [`Snapshot`] for each change; the data plane reads the newest one and never
 //! changes it. What grows by observation alone (leaders, coordinators, topic ids) sits in cells that snapshots share.
 
+mod arrivals;
 mod migrated;
 mod one_log;
 mod zones;

@@ -57,7 +57,9 @@ async fn begin(
             "wait for it, or cancel it",
         )
     })?;
-    api.tasks.spawn(api.console.stop.clone().run_until_cancelled_owned(run.complete()));
+    if let Some(run) = run {
+        api.tasks.spawn(api.console.stop.clone().run_until_cancelled_owned(run.complete()));
+    }
     Ok(accepted(&job))
 }
 

@@ -10,6 +10,7 @@
 use super::{
     Run,
     copy::{Copier, Side},
+    fleet,
     job::{Stop, Topics, refuse},
     placements, preflight,
     requests::Requests,
@@ -134,6 +135,9 @@ impl Cut<'_> {
 
     async fn check(&mut self, topic: &Arc<str>, validate_only: bool) -> Result<(), Stop> {
         let (from, settings) = preflight::source(&mut self.source, topic).await?;
+        if self.run.is_in_fleet() {
+            Box::pin(fleet::check_topic(&mut self.source, topic, &from, &settings)).await?;
+        }
         let (name, mut trial) = (self.target.name.clone(), Placements::clone(&placements(&self.of)));
         let copies = preflight::needs_copy(&settings, trial.copied(topic).is_some(), self.run.order.copy)?;
         if copies {
@@ -225,7 +229,7 @@ impl Cut<'_> {
         let result = async {
             held.await_ends(&mut self.source).await?;
             let after = timeout(limits::SETTLE_WAIT, self.hold(Placements::clone(&before), &held)).await.map_err(|_| {
-                let why = "the topics did not come to rest while produces were held: a cluster is slow, they are too many, or somebody writes to them directly";
+                let why = "the topics did not come to rest while produces were held: a cluster or an instance is slow, they are too many, or somebody writes to them directly";
                 Stop::Failed(why.into())
             })??;
             self.check_no_switch()?;
@@ -250,6 +254,9 @@ impl Cut<'_> {
                 break ends;
             }
         };
+        if self.run.is_in_fleet() {
+            Box::pin(fleet::check_held(&mut self.source, held, self.topics, &ends)).await?;
+        }
         Box::pin(self.copy_rest(&ends)).await?;
         for ((topic, from), to) in self.topics.iter().zip(&ends).zip(&self.targets) {
             self.copier

@@ -6,6 +6,7 @@ use std::{
     num::NonZeroU64,
     sync::Arc,
 };
+use uuid::Uuid;
 
 pub(crate) type Topics = BTreeSet<Arc<str>>;
 
@@ -47,7 +48,7 @@ pub(crate) enum Action {
     Evacuate,
 }
 
-#[derive(Debug, Clone, Serialize)]
+#[derive(Debug, Clone, Deserialize, Serialize)]
 pub(crate) struct Job {
     pub(crate) id: String,
     pub(crate) virtual_cluster: Arc<str>,
@@ -63,7 +64,7 @@ pub(crate) struct Job {
     pub(crate) copied_bytes: u64,
 }
 
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Deserialize, Serialize)]
 #[serde(rename_all = "snake_case")]
 pub(crate) enum State {
     Running,
@@ -80,6 +81,24 @@ pub(super) enum Stop {
     /// Another attempt may succeed.
     Failed(String),
     Cancelled,
+    /// The reconcile loop has dropped the step: the process ends, or no longer leads its fleet. A store may have succeeded.
+    Interrupted,
+}
+
+impl Job {
+    pub(super) fn new(virtual_cluster: Arc<str>, order: Order) -> Self {
+        let (id, topics) = (Uuid::new_v4().to_string(), BTreeMap::new());
+        Self {
+            id,
+            virtual_cluster,
+            order,
+            state: State::Running,
+            reason: None,
+            topics,
+            held_ms: 0,
+            copied_bytes: 0,
+        }
+    }
 }
 
 impl Stop {
@@ -88,7 +107,7 @@ impl Stop {
         match self {
             Self::Refused(why) => Self::Refused(format!("topic {topic}: {why}")),
             Self::Failed(why) => Self::Failed(format!("topic {topic}: {why}")),
-            Self::Cancelled => self,
+            Self::Cancelled | Self::Interrupted => self,
         }
     }
 }

@@ -4,8 +4,10 @@
 
 mod copy;
 mod cut;
+mod fleet;
 mod job;
 mod preflight;
+mod relay;
 mod requests;
 mod retire;
 mod standbys;
@@ -13,6 +15,7 @@ mod status;
 mod transactions;
 
 pub(crate) use job::{Job, Order};
+pub(crate) use relay::Peers;
 pub(crate) use status::remains;
 
 use crate::{
@@ -26,6 +29,7 @@ use pointsman_core::{
     snapshot::{ChainIndex, Migrated, Snapshot, VirtualCluster},
 };
 use pointsman_socket::Dialer;
+use relay::Relay;
 use requests::Requests;
 use serde_json::{Value, json};
 use std::{
@@ -39,7 +43,6 @@ use tokio::{
     time::{Instant, sleep, timeout},
 };
 use tokio_util::sync::CancellationToken;
-use uuid::Uuid;
 
 const RETRY_PAUSE: Duration = Duration::from_millis(250);
 
@@ -51,6 +54,8 @@ pub struct Migrations {
     clock: Clock,
     /// The newest first. Only that one can be running.
     jobs: Arc<Mutex<VecDeque<(Job, CancellationToken)>>>,
+    /// `None`: this is the only instance.
+    relay: Option<Arc<Mutex<Relay>>>,
 }
 
 /// A running job.
@@ -66,14 +71,19 @@ pub(crate) struct Run {
 impl Default for Migrations {
     fn default() -> Self {
         let empty = Snapshot { generation: 0, clusters: Vec::new(), virtual_clusters: Vec::new() };
-        Self::new(watch::channel(Arc::new(empty)).1, Dialer::default(), Clock::start())
+        Self::new(watch::channel(Arc::new(empty)).1, Dialer::default(), Clock::start(), false)
     }
 }
 
 impl Migrations {
     /// Migrations in the virtual clusters of these snapshots.
-    pub fn new(snapshots: watch::Receiver<Arc<Snapshot>>, dialer: Dialer, clock: Clock) -> Self {
-        Self { snapshots, dialer, clock, jobs: Arc::default() }
+    pub(crate) fn new(
+        snapshots: watch::Receiver<Arc<Snapshot>>,
+        dialer: Dialer,
+        clock: Clock,
+        in_fleet: bool,
+    ) -> Self {
+        Self { snapshots, dialer, clock, jobs: Arc::default(), relay: in_fleet.then(Arc::default) }
     }
 
     pub(crate) fn virtual_cluster(&self, name: &str) -> Option<Arc<VirtualCluster>> {
@@ -81,40 +91,39 @@ impl Migrations {
     }
 
     pub(crate) fn status(&self, of: &VirtualCluster) -> Value {
-        let jobs: Vec<Job> = self
-            .jobs()
-            .iter()
-            .map(|(job, _)| job)
-            .filter(|job| job.virtual_cluster == of.name)
-            .cloned()
-            .collect();
+        let own = || self.jobs().iter().map(|(job, _)| job.clone()).collect();
+        let mut jobs: Vec<Job> = self.jobs_of_fleet().unwrap_or_else(own);
+        jobs.retain(|job| job.virtual_cluster == of.name);
         json!({ "topics": of.migrated().map(|all| status::topics(all)).unwrap_or_default(), "jobs": jobs })
     }
 
-    /// A new job, which the caller has to [run](Run::complete). `None`: another one is running.
-    pub(crate) fn begin(&self, name: Arc<str>, order: Order, handle: Handle) -> Option<(Job, Run)> {
+    /// A new job, which the caller has to [run](Run::complete) unless the leader of a fleet does. `None`: another one is running.
+    pub(crate) fn begin(&self, name: Arc<str>, order: Order, handle: Handle) -> Option<(Job, Option<Run>)> {
+        let job = Job::new(name, order);
+        match self.relay() {
+            Some(mut relay) => relay.ask(job.clone(), self.clock.now()).then_some((job, None)),
+            None => self.take(job.clone(), handle).map(|run| (job, Some(run))),
+        }
+    }
+
+    /// Makes a job the running one of this process. `None`: another one is.
+    fn take(&self, job: Job, handle: Handle) -> Option<Run> {
         let mut jobs = self.jobs();
         if jobs.front().is_some_and(|(job, _)| job.state == State::Running) {
             return None;
         }
-        let job = Job {
-            id: Uuid::new_v4().to_string(),
-            virtual_cluster: name.clone(),
-            order: order.clone(),
-            state: State::Running,
-            reason: None,
-            topics: BTreeMap::new(),
-            held_ms: 0,
-            copied_bytes: 0,
-        };
-        let cancel = CancellationToken::new();
-        jobs.push_front((job.clone(), cancel.clone()));
+        let (name, order, cancel) =
+            (job.virtual_cluster.clone(), job.order.clone(), CancellationToken::new());
+        jobs.push_front((job, cancel.clone()));
         jobs.truncate(limits::MIGRATION_JOBS);
-        Some((job, Run { all: self.clone(), handle, name, order, cancel }))
+        Some(Run { all: self.clone(), handle, name, order, cancel })
     }
 
     /// Ends the running job before it changes another topic. `None`: there is none.
     pub(crate) fn cancel(&self, name: &str) -> Option<Job> {
+        if let Some(mut relay) = self.relay() {
+            return relay.cancel(name);
+        }
         let jobs = self.jobs();
         let (job, cancel) =
             jobs.front().filter(|(job, _)| job.state == State::Running && *job.virtual_cluster == *name)?;
@@ -135,6 +144,7 @@ impl Run {
             Err(Stop::Refused(why)) => (State::Refused, Some(why)),
             Err(Stop::Failed(why)) => (State::Failed, Some(why)),
             Err(Stop::Cancelled) => (State::Cancelled, None),
+            Err(Stop::Interrupted) => (State::Failed, Some(relay::INTERRUPTED.into())),
         };
         tracing::info!(virtual_cluster = &*self.name, ?state, reason, "a migration job has ended");
         self.edit(|job| (job.state, job.reason) = (state, reason));
@@ -143,6 +153,9 @@ impl Run {
     async fn act(&self) -> Result<(), Stop> {
         let checked = timeout(limits::MIGRATION_STEP, self.step(MigrationStep::Check)).await;
         checked.map_err(|_| Stop::Failed("the state cannot be stored".into()))??;
+        if self.order.copy && self.is_in_fleet() {
+            return refuse("a fleet does not support --copy");
+        }
         let of = self.virtual_cluster()?;
         let to = match self.order.action {
             Action::Retire => return self.retry(|| retire::attempt(self)).await,
@@ -255,8 +268,12 @@ impl Run {
         self.handle
             .migrate(self.name.clone(), step)
             .await
-            .map_err(|_| Stop::Cancelled)?
+            .map_err(|_| Stop::Interrupted)?
             .map_err(Stop::Refused)
+    }
+
+    fn is_in_fleet(&self) -> bool {
+        self.all.relay.is_some()
     }
 
     fn virtual_cluster(&self) -> Result<Arc<VirtualCluster>, Stop> {

@@ -89,6 +89,11 @@ impl Held {
         Ok(ours.map(|of| Arc::from(of.str("TransactionalId"))).collect())
     }
 
+    /// The transactional id of a held producer.
+    pub(super) fn any_producer(&self) -> Option<Arc<str>> {
+        self.holders().held_producers(self.clock.now()).pop().map(|(id, _)| id)
+    }
+
     /// The migration is stored, and no session has seen it yet.
     pub(super) fn moved(&self, to: ChainIndex) {
         if let Some(term) = &self.of.chain(to).active {

@@ -27,6 +27,8 @@ pub(crate) enum Event {
     Fleet(Box<News>),
     /// In a fleet: no connection of this instance uses a snapshot that is older than this generation.
     Passed(u64),
+    /// In a fleet: all connections of this instance have passed the barriers in the snapshot of this generation.
+    PassedBarrier(u64),
     /// The cluster that the fence of this generation was meant for lacks records.
     Behind(ChainId, u64),
     /// How far consumers have read on the cluster that the switch of this generation has left.

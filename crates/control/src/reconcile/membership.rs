@@ -1,7 +1,8 @@
 //! What the reconcile loop keeps as a member of a fleet. `fleet/` has what it does with it.
 
 use crate::{
-    handle::{CommandError, Decision, Request, UsageAnswers},
+    handle::{CommandError, Decision, Handle, Request, UsageAnswers},
+    migration::Migrations,
     state::{Journals, Link, State},
 };
 use pointsman_core::{
@@ -48,6 +49,7 @@ pub(super) struct Fleet {
     pub(super) chains: Vec<ChainNotes>,
     pub(super) commands: Commands,
     pub(super) traffic: TrafficNotes,
+    pub(super) migrations: MigrationNotes,
     /// Requests for the status that wait until a switch is stored or dropped.
     pub(super) deferred: Vec<Request>,
     pub(super) figures: Figures,
@@ -62,6 +64,41 @@ pub(super) struct Leading {
     pub(super) proposal: Option<Snapshot>,
     /// The proposal counts as failed after this time.
     pub(super) deadline: Now,
+    pub(super) migration: LedMigration,
+}
+
+/// What a leader knows of the migration in progress. It ends with its time as the leader, and so does the job.
+#[derive(Default)]
+pub(super) struct LedMigration {
+    /// The stored generation at the step up, until the barriers of former leaders are ended.
+    pub(super) inherited: Option<u64>,
+    /// A job has made its first step. No other job gets further steps.
+    pub(super) has_begun: bool,
+    pub(super) step: Option<PendingStep>,
+}
+
+/// A step of a migration that is complete when all instances have confirmed its generation.
+pub(super) struct PendingStep {
+    pub(super) generation: u64,
+    /// Their connections also have to pass its barrier.
+    pub(super) has_barrier: bool,
+    pub(super) reply: oneshot::Sender<Result<(), String>>,
+}
+
+pub(super) struct MigrationNotes {
+    pub(super) jobs: Migrations,
+    /// For the jobs that this instance runs.
+    pub(super) handle: Handle,
+    /// The last generation whose barriers all connections have passed.
+    pub(super) passed: u64,
+    /// What the report says of jobs.
+    pub(super) notice: serde_json::Value,
+}
+
+impl MigrationNotes {
+    pub(super) fn new(jobs: Migrations, handle: Handle) -> Self {
+        Self { jobs, handle, passed: 0, notice: serde_json::Value::Null }
+    }
 }
 
 #[derive(Default)]

@@ -4,13 +4,13 @@ use super::{chain::Chain, migrated_chains, reconciler::Reconciler, virtual_clust
 use crate::{clock::Clock, handle::MigrationStep, state::State};
 use pointsman_core::{
     cluster::topology::Topic,
-    config::{Config, Positions, Replication, StateConfig, VirtualClusterConfig},
+    config::{Config, OnStateLoss, Positions, Replication, StateConfig, VirtualClusterConfig},
     migration::Placements,
 };
 use std::{future::Future, sync::Arc};
 use tokio::sync::oneshot;
 
-type Reply = oneshot::Sender<Result<(), String>>;
+pub(super) type Reply = oneshot::Sender<Result<(), String>>;
 
 impl Reconciler {
     pub(super) fn on_migration_step(&mut self, name: Arc<str>, step: MigrationStep, reply: Reply) {
@@ -66,6 +66,9 @@ impl Reconciler {
     ///
     /// Lets copies serve whose time has come. That need not be stored first, because a process that starts does the same.
     pub(super) fn check_migrated_topics(&mut self) {
+        if self.follows() {
+            return;
+        }
         let mut has_changed = false;
         for of in self.virtual_clusters.iter_mut().filter(|of| of.next_placements.is_none()) {
             if let Some(next) = of.placements.with_due_copies(Clock::unix_ms()) {
@@ -138,25 +141,43 @@ fn adopt(of: &mut VirtualCluster, next: Arc<Placements>, chains: &[Chain]) {
 /// Fails if a configuration cannot serve the migrated topics of the stored state.
 pub(super) fn check_start(config: &Config, state: Option<&State>) -> Result<(), String> {
     let mut stored = state.into_iter().flat_map(|state| &state.virtual_clusters);
+    // The leader may have all confirmations already.
+    if on_state_loss(config) == Some(OnStateLoss::Serve) && stored.clone().any(|(_, of)| of.barrier.is_some())
+    {
+        return Err("the fleet is migrating topics, which needs `on_state_loss: fence`".into());
+    }
     stored.find_map(|(name, of)| conflict(config, name, &of.migrated)).map_or(Ok(()), Err)
 }
 
-fn conflict(config: &Config, name: &str, placements: &Placements) -> Option<String> {
+pub(super) fn conflict(config: &Config, name: &str, placements: &Placements) -> Option<String> {
     let of = config.virtual_clusters.iter().find(|v| *v.name == *name).filter(|_| !placements.is_empty())?;
     if let Some(what) = unsupported(config, of) {
         return Some(format!("virtual cluster {name} has migrated topics, which do not support {what}"));
     }
+    let copied = placements.topics.keys().find(|topic| placements.copied(topic).is_some());
+    if let Some(topic) = copied.filter(|_| on_state_loss(config).is_some()) {
+        return Some(format!(
+            "virtual cluster {name}: a fleet does not support the copied topic {topic}: run `pointsman migrate retire` on a single instance"
+        ));
+    }
     migrated_chains::conflict(of, placements).map(|why| format!("virtual cluster {name}: {why}"))
 }
 
-fn unsupported(config: &Config, of: &VirtualClusterConfig) -> Option<&'static str> {
+pub(super) fn unsupported(config: &Config, of: &VirtualClusterConfig) -> Option<&'static str> {
     let features = [
         (of.routes.is_empty(), "a virtual cluster without `routes`"),
         (matches!(config.state, StateConfig::None), "`state: none`"),
-        (matches!(&config.state, StateConfig::Etcd(etcd) if etcd.fleet.is_some()), "fleets"),
+        (on_state_loss(config) == Some(OnStateLoss::Serve), "a fleet without `on_state_loss: fence`"),
+        (on_state_loss(config).is_some() && of.replication != Replication::None, "`replication` in a fleet"),
         (of.replication == Replication::MirrorMaker2, "`replication: mirrormaker2`"),
         (of.positions == Positions::OneLog, "`positions: one_log`"),
         (of.security.sasl.as_ref().is_some_and(|sasl| sasl.forward), "`sasl: forward`"),
     ];
     features.into_iter().find_map(|(is_used, name)| is_used.then_some(name))
+}
+
+/// `None`: this is no fleet.
+fn on_state_loss(config: &Config) -> Option<OnStateLoss> {
+    let StateConfig::Etcd(etcd) = &config.state else { return None };
+    etcd.fleet.as_ref().map(|fleet| fleet.on_state_loss)
 }

@@ -39,10 +39,12 @@ use crate::{
     clock::Clock,
     differences,
     handle::Handle,
+    migration::Migrations,
     prometheus::AllMetrics,
     state::{self, Forgotten, Joined, State, StateError, StateStore},
     tasks::Tasks,
 };
+use membership::MigrationNotes;
 use pointsman_core::{
     cluster::api_versions::ApiVersions,
     config::{Config, FleetConfig, StateConfig},
@@ -112,6 +114,7 @@ pub struct ControlPlane {
     tasks: Tasks,
     lost: watch::Receiver<Option<String>>,
     permit: Option<Arc<Permit>>,
+    migrations: Migrations,
 }
 
 impl ControlPlane {
@@ -135,6 +138,11 @@ impl ControlPlane {
     /// In a fleet: the permit without which the data plane must not serve. Its clock is [`Clock::boot_time`].
     pub fn permit(&self) -> Option<Arc<Permit>> {
         self.permit.clone()
+    }
+
+    /// The migration jobs. In a fleet they are those of all instances.
+    pub fn migrations(&self) -> Migrations {
+        self.migrations.clone()
     }
 
     /// Sends requests to the reconcile loop.
@@ -235,7 +243,11 @@ async fn launch(
         store,
         state,
     );
-    let permit = fleet.map(|fleet| reconciler.join(fleet.0, fleet.1));
+    let (dialer, clock) = (reconciler.around.dialer.clone(), reconciler.around.clock);
+    let migrations = Migrations::new(snapshots.clone(), dialer, clock, fleet.is_some());
+    let permit = fleet.map(|fleet| {
+        reconciler.join(fleet.0, fleet.1, MigrationNotes::new(migrations.clone(), handle.clone()))
+    });
     reconciler.reserve_generations().await;
     let Surroundings { metrics, clock, audit, .. } = &reconciler.around;
     crate::audit::clients::start(audit, metrics, &tasks);
@@ -244,7 +256,7 @@ async fn launch(
     tasks.tracker.spawn(reconciler.run(events, startup.signals, requests));
     tasks.spawn(certificates::remind(handle.clone()));
     tasks.spawn(differences::report(handle.clone()));
-    ControlPlane { snapshots, handle, tasks, lost, permit }
+    ControlPlane { snapshots, handle, tasks, lost, permit, migrations }
 }
 
 /// What the reconcile loop uses.

@@ -130,6 +130,7 @@ impl Reconciler {
             }
             Event::Fleet(news) => self.on_news(*news),
             Event::Passed(generation) => self.on_passed(generation),
+            Event::PassedBarrier(generation) => self.on_passed_barrier(generation),
             Event::Behind(id, generation) => {
                 self.with_chain(&id, |this, at| this.step(at, Input::Behind { generation }));
             }
@@ -255,6 +256,9 @@ impl Reconciler {
                 let _ = reply.send(self.command(&chain, order));
             }
             Request::Snapshot(reply) => drop(reply.send(self.snapshots.borrow().clone())),
+            Request::Migrate(name, step, reply) if self.fleet.is_some() => {
+                self.lead_migration(&name, step, reply)
+            }
             Request::Migrate(name, step, reply) => self.on_migration_step(name, step, reply),
             Request::Usage(parameters, now_ms, reply) => self.ask_usage(parameters, now_ms, reply),
             Request::Save(reply) => {

@@ -152,6 +152,6 @@ impl VirtualCluster {
         let is_mesh = self.config.chains().len() > 1;
         let home = is_mesh.then(|| self.config.home().name);
         let migrated = self.next_placements.as_ref().unwrap_or(&self.placements).clone();
-        VirtualClusterState { incarnations, topic_ids: real, home, migrated }
+        VirtualClusterState { incarnations, topic_ids: real, home, migrated, barrier: None }
     }
 }

@@ -9,6 +9,7 @@ use pointsman_core::{
     migration::Placements,
     offsets::{SavedGroups, SwitchPoint},
     one_log::SavedLogs,
+    snapshot::Barrier,
     status::SwitchStatus,
     topic_ids::RealIds,
 };
@@ -52,6 +53,8 @@ struct Entry {
     home: Option<Arc<str>>,
     #[serde(default, skip_serializing_if = "Placements::is_empty")]
     migrated: Arc<Placements>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    barrier: Option<Barrier>,
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     further_chains: BTreeMap<Arc<str>, Entry>,
 }
@@ -63,7 +66,7 @@ fn is_empty(groups: &SavedGroups) -> bool {
 impl State {
     /// The oldest format that has everything of it.
     pub(super) fn format(&self) -> u64 {
-        if self.virtual_clusters.values().any(|of| !of.migrated.is_empty()) {
+        if self.virtual_clusters.values().any(|of| !of.migrated.is_empty() || of.barrier.is_some()) {
             return NEWEST;
         }
         if self.chains.keys().any(|id| id.own_name().is_some()) { 2 } else { 1 }
@@ -113,6 +116,7 @@ impl From<Content> for State {
                 topic_ids: entry.topic_ids.clone(),
                 home: entry.home.take(),
                 migrated: entry.migrated.clone(),
+                barrier: entry.barrier.take(),
             };
             chains.insert(ChainId::home(&name), entry.into());
             virtual_clusters.insert(name, virtual_cluster);
@@ -124,8 +128,11 @@ impl From<Content> for State {
 impl From<State> for Content {
     fn from(State { generation, clusters, virtual_clusters, chains }: State) -> Self {
         let mut entries: BTreeMap<Arc<str>, Entry> = BTreeMap::new();
-        for (name, VirtualClusterState { incarnations, topic_ids, home, migrated }) in virtual_clusters {
-            entries.insert(name, Entry { incarnations, topic_ids, home, migrated, ..Entry::default() });
+        for (name, VirtualClusterState { incarnations, topic_ids, home, migrated, barrier }) in
+            virtual_clusters
+        {
+            entries
+                .insert(name, Entry { incarnations, topic_ids, home, migrated, barrier, ..Entry::default() });
         }
         // The home chain comes before the others of its virtual cluster.
         for (id, chain) in chains {
@@ -134,8 +141,9 @@ impl From<State> for Content {
             match id.own_name() {
                 Some(name) => drop(entry.further_chains.insert(name.into(), chain)),
                 None => {
-                    let Entry { incarnations, topic_ids, home, migrated, .. } = std::mem::take(entry);
-                    *entry = Entry { incarnations, topic_ids, home, migrated, ..chain };
+                    let Entry { incarnations, topic_ids, home, migrated, barrier, .. } =
+                        std::mem::take(entry);
+                    *entry = Entry { incarnations, topic_ids, home, migrated, barrier, ..chain };
                 }
             }
         }

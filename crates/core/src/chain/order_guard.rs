@@ -11,6 +11,8 @@
 
 mod fleet;
 
+pub(crate) use fleet::MigratedSlots;
+
 use crate::{
     Now,
     broken::Mechanism,

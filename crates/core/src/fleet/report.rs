@@ -32,6 +32,13 @@ pub struct Report {
     pub commands: BTreeMap<Arc<str>, Forwarded>,
     /// The leader's answers to commands, by command id. Empty on other instances.
     pub answers: BTreeMap<Arc<str>, Answer>,
+    /// It has `on_state_loss: serve`, so it could miss a migration.
+    pub serves_without_etcd: bool,
+    /// The last generation with the barrier of a migration that all its connections have passed.
+    pub passed_barrier: u64,
+    /// The migration jobs that it asks for or runs. Only the control plane reads them.
+    #[serde(skip_serializing_if = "serde_json::Value::is_null")]
+    pub migrations: serde_json::Value,
 }
 
 /// An instance's view of a cluster.

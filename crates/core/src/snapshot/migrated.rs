@@ -28,7 +28,8 @@ pub struct Migrated {
 }
 
 /// Requests that a connection has to complete before it passes the fence.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
+#[serde(rename_all = "snake_case")]
 pub enum Barrier {
     /// Fetches to this chain from before the last migration. If a topic returns there, they would take new records for those of its old span.
     Fetches(ChainIndex),

@@ -14,12 +14,21 @@ impl Connection {
         match self.shared.permission() {
             Permission::Serve(period) if self.closing.is_none() => {
                 self.period = period;
-                return true;
+                if !self.may_have_missed_migration() {
+                    return true;
+                }
+                let detail = "the lease of this instance ended during a migration";
+                self.close(CloseReason::Switched, detail.into());
             }
             Permission::Wait if !self.subscription.is_stopping() => {}
             _ => drop(self.closing.get_or_insert_with(no_permit)),
         }
         false
+    }
+
+    fn may_have_missed_migration(&self) -> bool {
+        let newest = self.snapshots.borrow().clone();
+        newest.virtual_cluster(&self.shared.name).is_some_and(|of| self.session.may_have_missed_migration(of))
     }
 
     /// Whether the permit has had no gap since the round began. Otherwise queued acknowledgements are dropped with the connection.

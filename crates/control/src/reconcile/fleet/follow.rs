@@ -61,6 +61,7 @@ impl Reconciler {
             }
         }
         self.generation = fleet.state.generation;
+        self.adopt_placements();
         self.install(self.snapshot());
     }
 
@@ -92,11 +93,13 @@ impl Reconciler {
         for new in &snapshot.virtual_clusters {
             let old = before.virtual_cluster(&new.name).into_iter().flat_map(|old| &old.chains);
             old.zip(&new.chains).for_each(|(old, new)| prepare_tables(old, new, now));
+            before.virtual_cluster(&new.name).into_iter().for_each(|old| new.prepare_arrivals(old, now));
         }
         let names: Vec<_> = snapshot.virtual_clusters.iter().map(|v| v.name.clone()).collect();
         let (fence, events, generation) =
             (self.around.fence.clone(), self.events.clone(), snapshot.generation);
         self.send_snapshot(snapshot);
+        self.await_barriers();
         self.around.tasks.spawn(async move {
             let all = async {
                 for name in &names {

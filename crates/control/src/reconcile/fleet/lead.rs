@@ -1,7 +1,10 @@
 //! The leader of a fleet: it proposes what its machines decide, and notifies them when all instances have
 //! followed.
 
-use super::super::{membership::Leading, reconciler::Reconciler};
+use super::super::{
+    membership::{Leading, LedMigration},
+    reconciler::Reconciler,
+};
 use crate::state::{Proposal, State};
 use pointsman_core::{
     failover::Refusal,
@@ -17,8 +20,9 @@ const RETRY: Duration = Duration::from_secs(1);
 impl Reconciler {
     pub(super) fn step_up(&mut self, election: u64) {
         let Some(fleet) = &mut self.fleet else { return };
+        let migration = LedMigration { inherited: Some(fleet.state.generation), ..LedMigration::default() };
         fleet.leading =
-            Some(Leading { election, has_changes: true, proposal: None, deadline: Duration::MAX });
+            Some(Leading { election, has_changes: true, proposal: None, deadline: Duration::MAX, migration });
         fleet.chains.iter_mut().for_each(|notes| notes.passed = 0);
         self.generation = self.generation.max(fleet.proposed);
         let now = self.around.clock.now();
@@ -67,6 +71,12 @@ impl Reconciler {
         let (snapshot, mut state) = (self.snapshot(), State { generation: self.generation, ..self.state() });
         for chain in &self.chains {
             state.chains.entry(chain.id.clone()).and_modify(|c| c.failover = chain.machine.saved_for_fleet());
+        }
+        for of in &self.virtual_clusters {
+            state
+                .virtual_clusters
+                .entry(of.config.name.clone())
+                .and_modify(|v| v.barrier = of.barrier.clone());
         }
         let Some(fleet) = &mut self.fleet else { return };
         // Virtual clusters that only other instances have keep their decisions.

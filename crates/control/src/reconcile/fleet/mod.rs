@@ -7,6 +7,7 @@
 mod commands;
 mod follow;
 mod lead;
+mod migration;
 mod peers;
 mod traffic;
 mod witness;
@@ -15,7 +16,7 @@ use super::{
     chain::Chain,
     cluster::ClusterMonitor,
     events::Event,
-    membership::{ChainNotes, Commands, Figures, Fleet, TrafficNotes},
+    membership::{ChainNotes, Commands, Figures, Fleet, MigrationNotes, TrafficNotes},
     one_log::ChainLogs,
     reconciler::Reconciler,
 };
@@ -25,7 +26,7 @@ use crate::{
 };
 use pointsman_core::{
     Now,
-    config::FleetConfig,
+    config::{FleetConfig, OnStateLoss},
     failover::Input,
     fleet::{ChainReport, Digests, Lease, Member, Permit, Report, Vote},
     journal::Fact,
@@ -41,7 +42,12 @@ const REFRESHED_COMMITS: usize = 500;
 
 impl Reconciler {
     /// Makes this a member of the fleet, before any client is served. Returns the permit for the data plane.
-    pub(super) fn join(&mut self, config: FleetConfig, joined: Joined) -> Arc<Permit> {
+    pub(super) fn join(
+        &mut self,
+        config: FleetConfig,
+        joined: Joined,
+        migrations: MigrationNotes,
+    ) -> Arc<Permit> {
         let member =
             Member::new(joined.name().clone(), config.decide, config.on_state_loss, Clock::boot_time());
         let mut journals = Journals::new();
@@ -73,6 +79,7 @@ impl Reconciler {
             chains: self.chains.iter().map(|_| ChainNotes::default()).collect(),
             commands: Commands::default(),
             traffic: TrafficNotes::default(),
+            migrations,
             deferred: Vec::new(),
             figures: Figures::default(),
         }));
@@ -192,6 +199,8 @@ impl Reconciler {
             return;
         }
         (0..self.chains.len()).for_each(|at| self.check_fleet(at));
+        self.check_migration();
+        self.exchange_jobs();
         self.propose();
         (0..self.chains.len()).for_each(|at| self.update_witnesses(at));
         self.answer_commands();
@@ -318,6 +327,9 @@ impl Reconciler {
             chains: chains.collect(),
             commands: addressed.map(|(id, waiting)| (id.clone(), waiting.command.clone())).collect(),
             answers: stored.map(|(id, (_, answer))| (id.clone(), answer.clone())).collect(),
+            serves_without_etcd: fleet.config.on_state_loss == OnStateLoss::Serve,
+            passed_barrier: fleet.migrations.passed,
+            migrations: fleet.migrations.notice.clone(),
         };
         fleet.link.report(report, fleet.member.is_eligible());
     }

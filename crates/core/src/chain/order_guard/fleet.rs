@@ -8,6 +8,7 @@
 use super::{DEADLINE, Entry, OrderGuard, WATCH, Way, precedes};
 use crate::{Now, cluster::topology::Topology};
 use std::{
+    collections::BTreeMap,
     sync::{Arc, Mutex, MutexGuard, PoisonError},
     time::Duration,
 };
@@ -16,8 +17,15 @@ use std::{
 /// two attempts by default (`retry.backoff.max.ms`).
 const ELSEWHERE: Duration = Duration::from_secs(2);
 
-/// The topology whose leaders determine the slots of partitions, and until when.
-pub(super) type KeptSlots = Option<(Arc<Topology>, Now)>;
+/// By topic that has migrated to the chain: the slot of each partition, if it had one, and until when it stays.
+pub(crate) type MigratedSlots = BTreeMap<Arc<str>, (Arc<[Option<i32>]>, Now)>;
+
+#[derive(Debug, Default)]
+pub(super) struct KeptSlots {
+    /// The topology whose leaders determine the slots of partitions, and until when.
+    switched: Option<(Arc<Topology>, Now)>,
+    migrated: Arc<MigratedSlots>,
+}
 
 impl OrderGuard {
     /// Other instances serve the same producers.
@@ -26,7 +34,7 @@ impl OrderGuard {
     }
 
     /// Whether other instances serve the same producers.
-    pub(crate) fn is_shared(&self) -> bool {
+    pub fn is_shared(&self) -> bool {
         self.fleet.get().is_some()
     }
 
@@ -37,20 +45,35 @@ impl OrderGuard {
     /// Producers leave the cluster with this topology. Slots that are still kept from an earlier switch stay.
     pub fn keep_slots(&self, left: Arc<Topology>, now: Now) {
         if let Some(mut kept) = self.kept() {
-            kept.get_or_insert((left, now)).1 = now + WATCH;
+            kept.switched.get_or_insert((left, now)).1 = now + WATCH;
         }
     }
 
     /// Gives partitions the slots of their real leaders, if it is time for that.
     pub fn release_slots(&self, now: Now) {
         if let Some(mut kept) = self.kept() {
-            kept.take_if(|(_, until)| *until <= now);
+            kept.switched.take_if(|(_, until)| *until <= now);
+            if kept.migrated.values().any(|(_, until)| *until <= now) {
+                Arc::make_mut(&mut kept.migrated).retain(|_, (_, until)| now < *until);
+            }
         }
     }
 
     /// The topology whose leaders determine the slots of partitions; `None`: that of the active cluster.
     pub fn kept_slots(&self) -> Option<Arc<Topology>> {
-        self.kept()?.as_ref().map(|(topology, _)| topology.clone())
+        self.kept()?.switched.as_ref().map(|(topology, _)| topology.clone())
+    }
+
+    /// A topic arrives whose partitions had these slots.
+    pub(crate) fn keep_migrated_slots(&self, topic: Arc<str>, slots: Arc<[Option<i32>]>, now: Now) {
+        if let Some(mut kept) = self.kept() {
+            Arc::make_mut(&mut kept.migrated).insert(topic, (slots, now + WATCH));
+        }
+    }
+
+    /// `None`: no migrated topic keeps its slots.
+    pub(crate) fn migrated_slots(&self) -> Option<Arc<MigratedSlots>> {
+        Some(self.kept()?.migrated.clone()).filter(|all| !all.is_empty())
     }
 }
 

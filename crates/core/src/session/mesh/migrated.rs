@@ -218,6 +218,14 @@ impl Session {
         self.virtual_cluster.migrated()?.barrier.as_ref()
     }
 
+    /// After a gap in the permit of a fleet: whether a migration may have gone on without waiting for the requests in flight. The connection
+    /// has to close then, because a Produce would be acknowledged behind the end of its span. `newest` is not adopted yet.
+    pub fn may_have_missed_migration(&self, newest: &VirtualCluster) -> bool {
+        let is_busy = !self.pipeline.ids().is_empty() || self.incoming.is_some();
+        let has_barrier = newest.migrated().is_some_and(|all| all.barrier.is_some());
+        is_busy && (has_barrier || !newest.has_placements_of(&self.virtual_cluster))
+    }
+
     /// Whether the requests are complete that a migration waits for.
     pub(crate) fn has_passed_barrier(&self) -> bool {
         let Some((barrier, mesh)) = self.barrier().zip(self.mesh.as_deref()) else { return true };
