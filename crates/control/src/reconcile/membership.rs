@@ -80,7 +80,7 @@ pub(super) struct LedMigration {
 /// A step of a migration that is complete when all instances have confirmed its generation.
 pub(super) struct PendingStep {
     pub(super) generation: u64,
-    /// Their connections also have to pass its barrier.
+    /// Each of them has to report that it has passed the barrier. None is waited out while it is registered.
     pub(super) has_barrier: bool,
     pub(super) reply: oneshot::Sender<Result<(), String>>,
 }

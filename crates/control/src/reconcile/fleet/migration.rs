@@ -99,8 +99,12 @@ impl Reconciler {
         // No record may be written by the stored placements while an instance has older ones.
         let ends_barriers = leading.migration.inherited.take_if(|at| member.has_passed(*at)).is_some();
         let is_complete = |step: &mut PendingStep| {
-            member.has_passed(step.generation)
-                && (!step.has_barrier || before_barrier(member, step.generation).next().is_none())
+            if step.has_barrier {
+                let is_stored = member.view().generation >= step.generation;
+                is_stored && before_barrier(member, step.generation).next().is_none()
+            } else {
+                member.has_passed(step.generation)
+            }
         };
         if let Some(step) = leading.migration.step.take_if(is_complete) {
             drop(step.reply.send(Ok(())));

@@ -1,0 +1,283 @@
+//! `pointsman migrate` and `evacuate` in a fleet.
+
+use super::{support::raw::Raw, *};
+use pointsman_testkit::process::wait_for;
+use pointsman_wire::Struct;
+use std::time::Instant;
+use tokio::task::JoinHandle;
+
+const FENCE: &str = "on_state_loss: fence";
+const MIGRATIONS: &str = "/v1/virtual-clusters/main/migrations";
+
+impl World {
+    /// Starts instances with a chain for each cluster. The topic is on the primary, and the secondary has an empty one.
+    fn add_mesh(&mut self, count: usize, fleet: &str) {
+        let chains = "chain: [primary]\n    routes: [{ topics: 'new-*', chain: [secondary] }]";
+        for _ in 0..count {
+            self.spawn(fleet, |text| text.replace("chain: [primary, secondary]", chains));
+            let number = self.instances.len() - 1;
+            self.until_active(number, "primary");
+            self.until(number, |s| s["virtual_clusters"][0]["further_chains"][0]["active"] == "secondary");
+        }
+    }
+
+    /// Repeats a command until it prints a text. On a busy machine the leader can change, which ends its job.
+    fn until_prints(&self, number: usize, words: &str, expected: &str) {
+        let words: Vec<&str> = words.split(' ').collect();
+        let attempt = || {
+            let text = self.ask(number, &words);
+            if text.contains(expected) { Ok(()) } else { Err(format!("{words:?}: {text}")) }
+        };
+        block_in_place(|| wait_for(LIMIT, attempt))
+            .unwrap_or_else(|e| panic!("{e}\n{}", self.instances[number].log()));
+    }
+
+    /// Starts a migration to the secondary. The task returns whether the command has succeeded.
+    fn begin_migration(&self, number: usize) -> JoinHandle<bool> {
+        let mut command = Command::new(BINARY);
+        command.args(["migrate", TOPIC, "--to", "secondary", "--admin"]);
+        command.arg(self.instances[number].admin.to_string());
+        tokio::task::spawn_blocking(move || command.output().expect("it starts").status.success())
+    }
+
+    /// Where an instance has the topic.
+    fn cluster_of_topic(&self, number: usize) -> String {
+        let status = self.instances[number].get(MIGRATIONS).expect("an answer");
+        status["topics"][0]["cluster"].as_str().unwrap_or("primary").to_owned()
+    }
+
+    /// Whether the state in etcd holds produces.
+    fn has_stored_hold(&self) -> bool {
+        let mut command = Command::new(BINARY);
+        command.args(["state", "export", "-c"]).arg(&self.instances[0].config);
+        String::from_utf8_lossy(&command.output().expect("it starts").stdout).contains("\"produces\"")
+    }
+
+    /// The leader of three instances, and the two others.
+    fn roles(&self) -> [u8; 3] {
+        let status = self.until(0, |s| s["fleet"]["leader"].is_string());
+        let leads = |number: &u8| status["fleet"]["leader"] == host(*number).to_string().as_str();
+        let leader = (0..3).find(leads).expect("one of them");
+        [leader, (leader + 1) % 3, (leader + 2) % 3]
+    }
+}
+
+/// A producer and a group that run until they are checked.
+struct Traffic {
+    client: ClientConfig,
+    stop: watch::Sender<bool>,
+    producing: JoinHandle<usize>,
+    reading: JoinHandle<Vec<String>>,
+}
+
+impl Traffic {
+    fn start(world: &World, producer: u8, group: u8) -> Self {
+        let (client, (stop, stopped)) = (world.client(producer), watch::channel(false));
+        let mut member = consumer(world.client(group), Reset::Earliest);
+        let ends = (0..PARTITIONS).map(|number| format!("end-{number}")).collect();
+        let reading = tokio::spawn(async move { read(&mut member, &ends).await });
+        Self { producing: ground::produce_live(client.clone(), stopped), client, stop, reading }
+    }
+
+    /// The group gets every record, in the order of its partition. Only an instance that loses its lease may repeat some.
+    async fn check(self, world: &World) {
+        self.stop.send_replace(true);
+        let count = self.producing.await.expect("all are acknowledged");
+        produce(self.client, "end", PARTITIONS).await;
+        let received = self.reading.await.expect("it reads");
+        let mut numbers: Vec<usize> =
+            received.iter().filter_map(|value| value.strip_prefix("live-")?.parse().ok()).collect();
+        if world.instances.iter().any(|instance| instance.log().contains("the lease has ended")) {
+            let mut seen = BTreeSet::new();
+            numbers.retain(|number| seen.insert(*number));
+        }
+        let mut expected: Vec<usize> = (0..count).collect();
+        numbers.sort_by_key(|number| number % PARTITIONS);
+        expected.sort_by_key(|number| number % PARTITIONS);
+        assert_eq!(numbers, expected);
+    }
+}
+
+/// Waits until a cluster has got further records.
+async fn grows(cluster: &Cluster) {
+    let goal = log(cluster, 0).await.len() + 10;
+    timeout(LIMIT, async { while log(cluster, 0).await.len() < goal {} }).await.expect("records arrive");
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_topic_moves_there_and_back_under_clients_of_different_instances() {
+    let Some(mut world) =
+        World::new("a_topic_moves_there_and_back_under_clients_of_different_instances").await
+    else {
+        return;
+    };
+    world.add_mesh(3, FENCE);
+    let traffic = Traffic::start(&world, 1, 2);
+    grows(&world.primary).await;
+
+    for (through, words, to) in [
+        (1, "migrate orders --to secondary", "secondary"),
+        (2, "migrate orders --to primary", "primary"),
+        (0, "evacuate primary --to secondary --pause 0", "secondary"),
+    ] {
+        world.until_prints(through, words, "done");
+        (0..3).for_each(|number| world.until_prints(number, "migrate status", &format!("orders is on {to}")));
+        grows(if to == "primary" { &world.primary } else { &world.secondary }).await;
+    }
+
+    traffic.check(&world).await;
+    world.until_prints(1, "migrate retire orders", "primary still has");
+    world.add_mesh(1, FENCE);
+    assert_eq!(world.cluster_of_topic(3), "secondary");
+    world.until_prints(3, "migrate retire orders --force", "done");
+    world.until_prints(1, "migrate status", "it may be deleted on its former clusters");
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_leader_that_is_killed_while_produces_are_held_leaves_the_topic_on_the_old_cluster() {
+    let Some(mut world) = World::new("a_leader_that_is_killed_while_produces_are_held").await else { return };
+    world.add_mesh(3, FENCE);
+    // It never confirms the hold.
+    world.add_mute();
+    let [leader, first, second] = world.roles();
+    let traffic = Traffic::start(&world, first, second);
+    grows(&world.primary).await;
+    let command = world.begin_migration(first.into());
+    world.until(first.into(), |_| world.has_stored_hold() || command.is_finished());
+
+    world.instances[usize::from(leader)].process.kill();
+
+    assert!(!command.await.expect("it ends"));
+    grows(&world.primary).await;
+    traffic.check(&world).await;
+    assert_eq!([first, second].map(|number| world.cluster_of_topic(number.into())), ["primary"; 2]);
+    assert_eq!(log(&world.secondary, 0).await.len(), 0);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_leader_that_is_killed_after_it_has_stored_the_placement_leaves_the_topic_on_the_new_cluster() {
+    let Some(mut world) = World::new("a_leader_that_is_killed_after_it_has_stored_the_placement").await
+    else {
+        return;
+    };
+    world.add_mesh(3, FENCE);
+    // It passes each hold and confirms no generation, so the hold outlasts the placement by a lease.
+    let lease = world.etcd[0].call("/v3/lease/grant", &json!({ "TTL": "900" })).expect("a lease");
+    let report = json!({ "passed_barrier": u64::MAX }).to_string();
+    world.put("/pointsman/fleet/instances/slow", &report, &lease["ID"]);
+    let [leader, first, second] = world.roles();
+    let traffic = Traffic::start(&world, first, second);
+    grows(&world.primary).await;
+    let has_moved = || world.cluster_of_topic(second.into()) == "secondary";
+    for _ in 0..5 {
+        let command = world.begin_migration(first.into());
+        world.until(first.into(), |_| has_moved() || command.is_finished());
+        if has_moved() {
+            break;
+        }
+    }
+    assert!(has_moved(), "{}", world.instances[usize::from(leader)].log());
+
+    world.instances[usize::from(leader)].process.kill();
+
+    grows(&world.secondary).await;
+    traffic.check(&world).await;
+    world.until_prints(first.into(), "migrate status", "orders is on secondary");
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_stopped_instance_is_waited_out_and_writes_to_the_new_cluster_when_it_goes_on() {
+    let Some(mut world) = World::new("a_stopped_instance_is_waited_out_by_a_migration").await else { return };
+    world.add_mesh(2, FENCE);
+    let producer = Producer::start(ProducerConfig::new(world.client(1), TOPIC));
+    let record = |value: &'static str| Record::now(None, Some(value.into()));
+    producer.queue(0, record("before")).await.expect("queued").await.expect("acknowledged");
+    world.instances[1].process.pause();
+    let delivery = producer.queue(0, record("meanwhile")).await.expect("queued");
+    world.until_prints(0, "migrate orders --to secondary", "done");
+
+    world.instances[1].process.resume();
+
+    timeout(LIMIT, delivery).await.expect("in time").expect("acknowledged");
+    assert_eq!([log(&world.primary, 0).await, log(&world.secondary, 0).await], [["before"], ["meanwhile"]]);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_fleet_refuses_copies_and_instances_that_serve_without_etcd() {
+    let Some(mut world) = World::new("a_fleet_refuses_copies_and_instances_that_serve_without_etcd").await
+    else {
+        return;
+    };
+    world.primary.create_topic("changelog", 1, 3, &[("cleanup.policy", "compact")]).expect("a topic");
+    world.add_mesh(2, FENCE);
+
+    world.until_prints(1, "migrate changelog --to secondary --create", "a fleet cannot copy it");
+    world.until_prints(
+        1,
+        "migrate changelog --to secondary --create --copy",
+        "a fleet does not support --copy",
+    );
+    world.add_mesh(1, "");
+    world.until(0, |s| s["fleet"]["instances"][2]["version"].as_str().is_some_and(|text| !text.is_empty()));
+    world.until_prints(1, "migrate orders --to secondary", "`on_state_loss: fence`");
+
+    assert_eq!(world.cluster_of_topic(0), "primary");
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_migrated_topic_keeps_its_slots_on_all_instances() {
+    let Some(mut world) = World::new("a_migrated_topic_keeps_its_slots_on_all_instances").await else {
+        return;
+    };
+    world.add_mesh(2, FENCE);
+    let leaders = async |number: u8| {
+        let topic = Admin::new(world.client(number)).describe(TOPIC).await.expect("metadata");
+        topic.partitions.iter().map(|partition| partition.leader.node).collect::<Vec<_>>()
+    };
+    let before = [leaders(0).await, leaders(1).await];
+
+    let begun = Instant::now();
+    world.until_prints(1, "migrate orders --to secondary", "done");
+
+    let after = [leaders(0).await, leaders(1).await];
+    assert!(after == before || begun.elapsed() > Duration::from_secs(29), "{before:?} {after:?}");
+}
+
+/// Sends a request until its answer has no error. `part` finds the error code.
+fn succeed(client: &mut Raw, key: i16, request: &Struct, part: impl Fn(&Struct) -> Option<i64>) -> Struct {
+    let attempt = || {
+        let answer = client.call(key, 3, request)?;
+        if part(&answer) == Some(0) { Ok(answer) } else { Err(format!("{answer:?}")) }
+    };
+    block_in_place(|| wait_for(LIMIT, attempt)).expect("no error")
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_topic_with_a_transactional_producer_of_another_instance_is_refused() {
+    let Some(mut world) = World::new("a_topic_with_a_transactional_producer_of_another_instance").await
+    else {
+        return;
+    };
+    world.add_mesh(2, FENCE);
+    let mut client = Raw::new(SocketAddr::from((host(1), world.ports[0])), None);
+    let code = |answer: &Struct| Some(answer.int("ErrorCode"));
+    let named = Struct::new().with("TransactionalId", "billing");
+    let given = succeed(&mut client, 22, &named.clone().with("TransactionTimeoutMs", 600_000), code);
+    let (id, epoch) = (given.int("ProducerId"), given.i16("ProducerEpoch"));
+    let topic = Struct::new().with("Name", TOPIC).with("Partitions", vec![pointsman_wire::Value::from(0)]);
+    let add = Struct::new()
+        .with("V3AndBelowTransactionalId", "billing")
+        .with("V3AndBelowProducerId", id)
+        .with("V3AndBelowProducerEpoch", epoch)
+        .with("V3AndBelowTopics", vec![topic]);
+    succeed(&mut client, 24, &add, |answer| {
+        let topic = answer.structs("ResultsByTopicV3AndBelow").next()?;
+        Some(topic.structs("ResultsByPartition").next()?.int("PartitionErrorCode"))
+    });
+    let end = named.with("ProducerId", id).with("ProducerEpoch", epoch).with("Committed", true);
+    succeed(&mut client, 26, &end, code);
+
+    world.until_prints(0, "migrate orders --to secondary", "a fleet cannot move transactional producers");
+
+    assert_eq!(world.cluster_of_topic(0), "primary");
+}
