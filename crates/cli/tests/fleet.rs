@@ -8,6 +8,8 @@ mod migration;
 mod one_log;
 #[path = "fleet/peers.rs"]
 mod peers;
+#[path = "fleet/reset.rs"]
+mod reset;
 #[path = "fleet/sharing.rs"]
 mod sharing;
 #[path = "fleet/store.rs"]

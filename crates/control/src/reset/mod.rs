@@ -149,12 +149,15 @@ impl Resets {
         };
         self.check_no_switch(serving)?;
         (entry.plan, entry.terms) = (Some(plan.clone()), terms(serving));
-        serving.home().members.share_reset(&order.group);
+        serving.chains.iter().for_each(|chain| chain.members.share_reset(&order.group));
         let holds = || serving.chains.iter().map(|chain| &chain.members.resets);
         holds().for_each(|holds| holds.hold(&order.group, self.clock.now() + limits::RESET_STEP));
         let result = retry(|| async {
             self.check_no_switch(serving)?;
             steps::commit(&mut self.requests(serving, &order.group), &plan).await?;
+            if serving.chains.len() > 1 && serving.home().order_guard.is_shared() {
+                steps::check_no_joins(&mut self.requests(serving, &order.group)).await?;
+            }
             self.check_no_switch(serving)
         })
         .await;

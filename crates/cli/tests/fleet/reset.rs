@@ -1,0 +1,66 @@
+//! `pointsman reset-offsets` in a fleet.
+
+use super::*;
+use pointsman_sandbox::client::Event;
+use tokio::task::JoinHandle;
+
+/// A member that notes every value, and counts itself when it first has partitions.
+fn member(client: ClientConfig, got: watch::Sender<(usize, BTreeSet<String>)>) -> JoinHandle<()> {
+    let (mut member, mut is_counted) = (consumer(client, Reset::Earliest), false);
+    tokio::spawn(async move {
+        loop {
+            match member.next().await {
+                Event::Records { records, .. } => {
+                    let values = records.into_iter().filter_map(|r| r.record.value);
+                    let texts = values.map(|value| String::from_utf8_lossy(&value).into_owned());
+                    got.send_modify(|got| got.1.extend(texts));
+                }
+                Event::Assigned(owned) if !owned.is_empty() && !is_counted => {
+                    is_counted = true;
+                    got.send_modify(|got| got.0 += 1);
+                }
+                _ => {}
+            }
+        }
+    })
+}
+
+/// Resets a group through one instance, while its members use two others. `main`: more lines of the virtual cluster.
+async fn reads_again_after_a_reset(test: &str, main: &str) {
+    let Some(mut world) = World::new(test).await else { return };
+    world.add(3, "", main);
+    let (got, mut seen) = watch::channel((0, BTreeSet::new()));
+    let members = [1, 2].map(|number| member(world.client(number), got.clone()));
+    let all = produce(world.client(0), "a", 10 * PARTITIONS).await;
+    let mut until_read = async || {
+        let read = seen.wait_for(|(members, values)| *members == 2 && *values == all);
+        timeout(LIMIT, read).await.expect("the group reads everything").map(drop).expect("it runs");
+    };
+    until_read().await;
+    let (admin, mut tick) = (Admin::new(world.client(0)), interval(Duration::from_millis(20)));
+    let committed = async {
+        while !admin.lag("billing", TOPIC).await.is_ok_and(|lag| lag.values().all(|of| of.records() == 0)) {
+            tick.tick().await;
+        }
+    };
+    timeout(LIMIT, committed).await.expect("the group commits everything");
+    got.send_modify(|got| got.1.clear());
+
+    let words = ["reset-offsets", "billing", "--topic", TOPIC, "--to", "earliest"];
+    world.until(0, |_| world.ask(0, &words).contains("is committed"));
+
+    until_read().await;
+    members.iter().for_each(JoinHandle::abort);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn members_on_other_instances_read_again_from_the_target() {
+    reads_again_after_a_reset("members_on_other_instances_read_again_from_the_target", "").await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn members_on_other_instances_read_a_topic_of_another_chain_again() {
+    let routes = format!("    routes: [{{ topics: {TOPIC}, chain: [secondary] }}]\n");
+    reads_again_after_a_reset("members_on_other_instances_read_a_topic_of_another_chain_again", &routes)
+        .await;
+}
