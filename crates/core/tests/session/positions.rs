@@ -133,16 +133,20 @@ fn a_running_group_without_a_commit_begins_at_the_start_of_a_log_that_was_empty_
     let offsets = |rig: &mut Rig, group| -> Vec<i64> {
         fetch_offsets(rig, 7, group, &[]).iter().map(|found| found.1).collect()
     };
+    let heartbeat = |rig: &mut Rig| {
+        rig.ask(12, 4, &Struct::new().with("GroupId", "g").with("MemberId", "old"));
+        assert_eq!(rig.reply().i16("ErrorCode"), 25);
+    };
     let mut rig = rig();
     poll(&rig, "secondary", &[(0, 40), (1, 50), (2, 0)]);
     joined(&mut rig, "old");
     assert_eq!(offsets(&mut rig, "g"), [-1, -1, -1], "before the switch");
     rig.switch();
-    joined(&mut rig, "new");
+    heartbeat(&mut rig);
     assert_eq!(offsets(&mut rig, "g"), [-1, -1, 0]);
     assert_eq!(offsets(&mut rig, "h"), [-1, -1, -1], "it was not running");
     rig.now += Duration::from_secs(301);
-    joined(&mut rig, "later");
+    heartbeat(&mut rig);
     assert_eq!(offsets(&mut rig, "g"), [-1, -1, -1], "a later rebalance reads nothing again");
 }
 
