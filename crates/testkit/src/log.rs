@@ -91,3 +91,11 @@ impl FromIterator<LogRecord> for ClusterLog {
         log
     }
 }
+
+/// A log with these values in partition 0.
+#[cfg(all(test, feature = "drills"))]
+pub(crate) fn log_of(values: &[&str]) -> ClusterLog {
+    let record =
+        |(offset, value): (u64, &&str)| LogRecord { partition: 0, offset, value: (*value).to_owned() };
+    (0..).zip(values).map(record).collect()
+}

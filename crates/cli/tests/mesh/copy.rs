@@ -1,13 +1,12 @@
 //! `pointsman migrate --copy` on the sandbox. Most tests use partition 0 only.
 
 use super::{
-    about, call, commit, committed, expect, ground_with, grows, member, offset_at, reads_exactly, run, shows,
-    until,
+    Load, about, call, commit, committed, expect, ground_with, grows, member, offset_at, run, shows, until,
 };
 use crate::{
     direct,
     support::{
-        ground::{Ground, PARTITIONS, TOPIC, produce, produce_until, read},
+        ground::{Ground, PARTITIONS, TOPIC, produce, read},
         raw::Raw,
         spawn,
     },
@@ -29,7 +28,7 @@ use std::{
     thread::{self, JoinHandle},
     time::SystemTime,
 };
-use tokio::{sync::watch, task::block_in_place};
+use tokio::task::block_in_place;
 
 const COMPACT: (&str, &str) = ("cleanup.policy", "compact");
 const THERE: &str = "migrate orders --to new --create --copy";
@@ -155,14 +154,8 @@ async fn the_copy_replaces_the_old_records_when_they_are_retired_and_no_position
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn running_groups_get_every_record_once_there_and_back_and_the_last_copy_has_all() {
-    let (ground, (stop, stopped)) = (ground().await, watch::channel(false));
-    let (mut fast, mut slow) = (member(&ground, "fast"), member(&ground, "slow"));
-    let first = ground.produce("first", PARTITIONS).await;
-    read(&mut fast, &first).await;
-    read(&mut slow, &first).await;
-    let producer = produce_until(&ground, stopped);
-    let ends = (0..PARTITIONS).map(|number| format!("end-{number}")).collect();
-    let following = tokio::spawn(async move { (read(&mut fast, &ends).await, fast) });
+    let ground = ground().await;
+    let load = Load::start(&ground).await;
     grows(&ground.primary).await;
 
     for (words, to) in [
@@ -174,16 +167,12 @@ async fn running_groups_get_every_record_once_there_and_back_and_the_last_copy_h
         grows(to).await;
     }
 
-    stop.send_replace(true);
-    let count = producer.await.expect("all are acknowledged");
-    ground.produce("end", PARTITIONS).await;
-    let (received, mut fast) = following.await.expect("it reads");
-    reads_exactly(&mut fast, received, count).await;
-    reads_exactly(&mut slow, Vec::new(), count).await;
+    let (count, [mut fast, mut slow]) = load.finish(&ground).await;
     ground.until_committed("fast", &mut fast).await;
     ground.until_committed("slow", &mut slow).await;
     expect(&ground, "migrate retire orders", 0, "may be deleted");
     direct(&ground.primary).delete_topic(TOPIC).await.expect("deleted");
+    let first = (0..PARTITIONS).map(|number| format!("first-{number}"));
     let all = (0..count).map(|number| format!("live-{number}")).chain(first).collect();
     read(&mut member(&ground, "late"), &all).await;
 }

@@ -25,7 +25,10 @@ use pointsman_sandbox::{
 use pointsman_testkit::{kafka::free_ports, process::wait_for};
 use pointsman_wire::{Struct, Value};
 use std::{collections::HashSet, fs, process::Command, time::Duration};
-use tokio::{sync::watch, task::block_in_place};
+use tokio::{
+    sync::watch,
+    task::{JoinHandle, block_in_place},
+};
 
 /// `orders` is on the cluster `old`, which is the primary. `new` does not have it.
 async fn ground() -> Ground {
@@ -178,16 +181,45 @@ fn assert_in_order(mut numbers: Vec<usize>, count: usize) {
     assert_eq!(numbers, expected);
 }
 
+/// A producer, the group `fast` that follows it, and the group `slow` that reads only at the end.
+struct Load {
+    stop: watch::Sender<bool>,
+    producer: JoinHandle<usize>,
+    following: JoinHandle<(Vec<String>, Consumer)>,
+    slow: Consumer,
+}
+
+impl Load {
+    /// Both groups read the values `first-N` before the producer starts.
+    async fn start(ground: &Ground) -> Self {
+        let (mut fast, mut slow) = (member(ground, "fast"), member(ground, "slow"));
+        let first = ground.produce("first", PARTITIONS).await;
+        read(&mut fast, &first).await;
+        read(&mut slow, &first).await;
+        let (stop, stopped) = watch::channel(false);
+        let producer = produce_until(ground, stopped);
+        let ends = (0..PARTITIONS).map(|number| format!("end-{number}")).collect();
+        let following = tokio::spawn(async move { (read(&mut fast, &ends).await, fast) });
+        Self { stop, producer, following, slow }
+    }
+
+    /// Checks that both groups get every record once and in order. Returns the number of records, and the fast and the slow member.
+    async fn finish(self, ground: &Ground) -> (usize, [Consumer; 2]) {
+        let Self { stop, producer, following, mut slow } = self;
+        stop.send_replace(true);
+        let count = producer.await.expect("all are acknowledged");
+        ground.produce("end", PARTITIONS).await;
+        let (received, mut fast) = following.await.expect("it reads");
+        reads_exactly(&mut fast, received, count).await;
+        reads_exactly(&mut slow, Vec::new(), count).await;
+        (count, [fast, slow])
+    }
+}
+
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_fast_and_a_slow_group_get_every_record_once_and_in_order_there_and_back() {
-    let (ground, (stop, stopped)) = (ground().await, watch::channel(false));
-    let (mut fast, mut slow) = (member(&ground, "fast"), member(&ground, "slow"));
-    let first = ground.produce("first", PARTITIONS).await;
-    read(&mut fast, &first).await;
-    read(&mut slow, &first).await;
-    let producer = produce_until(&ground, stopped);
-    let ends = (0..PARTITIONS).map(|number| format!("end-{number}")).collect();
-    let following = tokio::spawn(async move { (read(&mut fast, &ends).await, fast) });
+    let ground = ground().await;
+    let load = Load::start(&ground).await;
 
     for _ in 0..2 {
         there(&ground);
@@ -196,12 +228,7 @@ async fn a_fast_and_a_slow_group_get_every_record_once_and_in_order_there_and_ba
         grows(&ground.primary).await;
     }
 
-    stop.send_replace(true);
-    let count = producer.await.expect("all are acknowledged");
-    ground.produce("end", PARTITIONS).await;
-    let (received, mut fast) = following.await.expect("it reads");
-    reads_exactly(&mut fast, received, count).await;
-    reads_exactly(&mut slow, Vec::new(), count).await;
+    let (_, [_fast, mut slow]) = load.finish(&ground).await;
     ground.until_committed("slow", &mut slow).await;
 }
 

@@ -47,13 +47,7 @@ pub fn unread(
 mod tests {
     use super::*;
     use crate::history::{Ack, Consumed};
-    use crate::log::LogRecord;
-
-    fn log(values: &[&str]) -> ClusterLog {
-        let record =
-            |(offset, value): (u64, &&str)| LogRecord { partition: 0, offset, value: (*value).to_owned() };
-        (0..).zip(values).map(record).collect()
-    }
+    use crate::log::log_of as log;
 
     #[test]
     fn what_lies_before_the_position_of_the_group_was_passed_over() {

@@ -72,17 +72,7 @@ pub(super) fn tally(options: &Options) -> Result<Tally, String> {
 }
 
 fn start(options: &Options) -> Result<(super::Options, Bench), String> {
-    let base = super::Options {
-        clients: options.clients.clone(),
-        binary: options.binary.clone(),
-        fleet: options.fleet,
-        consumer_drain: options.consumer_drain,
-        one_log: options.one_log,
-        mirrormaker: options.mirrormaker.is_some(),
-        mirrored: options.mirror,
-        without: options.without.clone(),
-        ..Default::default()
-    };
+    let base = options.base();
     let name = if options.mirror { "mirrored-" } else { "pingpong-" };
     let bench = Bench::start(&base, name, [options.brokers; 2])?;
     Ok((base, bench))

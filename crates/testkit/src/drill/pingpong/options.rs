@@ -137,6 +137,21 @@ impl Options {
         Self::default().read(args, USAGE)
     }
 
+    /// The options for clusters, client programs and the proxy.
+    pub(in crate::drill) fn base(&self) -> options::Options {
+        options::Options {
+            clients: self.clients.clone(),
+            binary: self.binary.clone(),
+            fleet: self.fleet,
+            consumer_drain: self.consumer_drain,
+            one_log: self.one_log,
+            mirrormaker: self.mirrormaker.is_some(),
+            mirrored: self.mirror,
+            without: self.without.clone(),
+            ..Default::default()
+        }
+    }
+
     /// Reads arguments over these defaults.
     pub(in crate::drill) fn read(self, args: &[String], usage: &str) -> Result<Self, String> {
         let mut args = args.iter();

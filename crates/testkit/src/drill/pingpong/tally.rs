@@ -73,13 +73,7 @@ pub(super) fn stale_acks(input: &SequenceInput<'_>, left: &[Vec<u64>]) -> usize 
 mod tests {
     use super::*;
     use crate::history::{Ack, ClientHistory, Visit};
-    use crate::log::{ClusterLog, LogRecord};
-
-    fn log(values: &[&str]) -> ClusterLog {
-        let record =
-            |(offset, value): (u64, &&str)| LogRecord { partition: 0, offset, value: (*value).to_owned() };
-        (0..).zip(values).map(record).collect()
-    }
+    use crate::log::log_of as log;
 
     #[test]
     fn only_what_the_old_cluster_alone_got_between_two_visits_is_stale() {

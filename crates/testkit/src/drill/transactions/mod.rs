@@ -48,14 +48,7 @@ pub fn options(args: &[String]) -> Result<Options, String> {
 
 /// Runs the drill and prints a table. An error says which promises did not hold.
 pub fn run(options: &Options) -> Result<Summary, String> {
-    let base = super::Options {
-        clients: options.clients.clone(),
-        binary: options.binary.clone(),
-        fleet: options.fleet,
-        consumer_drain: options.consumer_drain,
-        one_log: options.one_log,
-        ..Default::default()
-    };
+    let base = options.base();
     let bench = Bench::start(&base, "transactions-", [options.brokers; 2])?;
     let summary = run::run(&bench, &base, options)?;
     bench.write_line(&summary)?;

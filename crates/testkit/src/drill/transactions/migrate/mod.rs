@@ -61,12 +61,7 @@ pub fn options(args: &[String]) -> Result<Options, String> {
 
 /// Runs the drill and prints a table. An error says which promises did not hold.
 pub fn run(options: &Options) -> Result<(), String> {
-    let base = crate::drill::Options {
-        clients: options.clients.clone(),
-        binary: options.binary.clone(),
-        ..Default::default()
-    };
-    let bench = Bench::start(&base, "migrate-transactions-", [options.brokers; 2])?;
+    let bench = Bench::start(&options.base(), "migrate-transactions-", [options.brokers; 2])?;
     for cluster in [&bench.primary, &bench.secondary] {
         cluster.create_topic(MIGRATED, PARTITIONS as usize, cluster.size().min(3), &[])?;
         cluster.wait_in_sync(MIGRATED, LIMIT)?;
