@@ -84,6 +84,18 @@ func options(s spec) ([]kgo.Opt, error) {
 				return nil, err
 			}
 			opts = append(opts, kgo.ProducerLinger(linger))
+		case "heartbeat.interval.ms":
+			interval, err := time.ParseDuration(value + "ms")
+			if err != nil {
+				return nil, err
+			}
+			opts = append(opts, kgo.HeartbeatInterval(interval))
+		case "auto.commit.interval.ms":
+			interval, err := time.ParseDuration(value + "ms")
+			if err != nil {
+				return nil, err
+			}
+			opts = append(opts, kgo.AutoCommitInterval(interval))
 		case "auto.offset.reset":
 			// consume reads it.
 		case "client.per.record":

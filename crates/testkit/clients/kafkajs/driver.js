@@ -83,7 +83,10 @@ async function produce() {
 }
 
 async function consume() {
-  const consumer = kafka.consumer({ groupId: spec.group, allowAutoTopicCreation: false })
+  // kafkajs sends heartbeats between its fetches.
+  const interval = Number(spec.settings['heartbeat.interval.ms'])
+  const heartbeats = interval ? { heartbeatInterval: interval, maxWaitTimeInMs: interval } : {}
+  const consumer = kafka.consumer({ groupId: spec.group, allowAutoTopicCreation: false, ...heartbeats })
   consumer.on(consumer.events.CRASH, ({ payload }) => error(payload.error, !payload.restart))
   await consumer.connect()
   const fromBeginning = spec.settings['auto.offset.reset'] !== 'latest'

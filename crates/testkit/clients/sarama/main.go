@@ -82,6 +82,18 @@ func config(s spec) (*sarama.Config, error) {
 				c.Producer.Idempotent = true
 				c.Net.MaxOpenRequests = 1
 			}
+		case "heartbeat.interval.ms":
+			interval, err := time.ParseDuration(value + "ms")
+			if err != nil {
+				return nil, err
+			}
+			c.Consumer.Group.Heartbeat.Interval = interval
+		case "auto.commit.interval.ms":
+			interval, err := time.ParseDuration(value + "ms")
+			if err != nil {
+				return nil, err
+			}
+			c.Consumer.Offsets.AutoCommit.Interval = interval
 		case "auto.offset.reset":
 			if value == "latest" {
 				c.Consumer.Offsets.Initial = sarama.OffsetNewest

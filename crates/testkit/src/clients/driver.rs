@@ -221,6 +221,16 @@ impl Driver {
         crate::process::last_lines(&String::from_utf8_lossy(&text), lines)
     }
 
+    /// Freezes it by SIGSTOP.
+    pub fn pause(&mut self) {
+        self.process.pause();
+    }
+
+    /// Lets it continue.
+    pub fn resume(&mut self) {
+        self.process.resume();
+    }
+
     /// Asks it to flush and end, without waiting.
     pub fn stop(&mut self) {
         if let Some(mut input) = self.input.take() {
