@@ -10,6 +10,8 @@ fn every_help_is_printed_and_exits_with_0() {
         (drill, &["failover"]),
         (drill, &["pingpong"]),
         (drill, &["migrate"]),
+        (drill, &["evacuate"]),
+        (drill, &["reset"]),
         (drill, &["fleet"]),
         (drill, &["calm"]),
         (drill, &["mesh"]),

@@ -37,6 +37,7 @@ impl Bench {
     pub(super) fn start(options: &Options, name: &str, brokers: [usize; 2]) -> Result<Self, String> {
         let binary = binary(options)?;
         let kafka = Kafka::install()?;
+        let primary_kafka = kafka.release(options.primary_release)?;
         let mut programs = BTreeMap::new();
         for kind in &options.clients {
             programs.insert(*kind, install(*kind).map_err(|e| format!("{}: {e}", kind.name()))?);
@@ -51,7 +52,7 @@ impl Bench {
             access.as_ref().map_or(spec.clone(), |access| access.guarded(spec))
         };
         let begun = Instant::now();
-        let mut primary = Cluster::spawn(&kafka, spec("primary", brokers[0]))?;
+        let mut primary = Cluster::spawn(&primary_kafka, spec("primary", brokers[0]))?;
         let mut secondary = Cluster::spawn(&kafka, spec("secondary", brokers[1]))?;
         for cluster in [&mut primary, &mut secondary] {
             cluster.wait_ready()?;

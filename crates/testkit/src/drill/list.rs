@@ -1,6 +1,6 @@
 //! The list of all drills. The command and the test of the documentation both read it.
 
-use super::{calm, fleet, guesses, logins, mesh, pingpong, reset, traffic, transactions};
+use super::{calm, evacuate, fleet, guesses, logins, mesh, pingpong, reset, traffic, transactions};
 
 /// A drill whose options have been read.
 pub type Prepared = Box<dyn FnOnce() -> Result<(), String>>;
@@ -11,7 +11,7 @@ struct Drill {
     prepare: fn(&[String]) -> Result<Prepared, String>,
 }
 
-const DRILLS: [Drill; 11] = [
+const DRILLS: [Drill; 12] = [
     Drill {
         name: "failover",
         usage: super::USAGE,
@@ -61,6 +61,11 @@ const DRILLS: [Drill; 11] = [
             true => with(transactions::migrate::options(args)?, transactions::migrate::run),
             false => with(pingpong::migrate::options(args)?, pingpong::run),
         },
+    },
+    Drill {
+        name: "evacuate",
+        usage: evacuate::USAGE,
+        prepare: |args| with(evacuate::Options::parse(args)?, evacuate::run),
     },
 ];
 

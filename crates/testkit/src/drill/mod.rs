@@ -9,6 +9,7 @@ mod bench;
 pub mod calm;
 mod clients;
 mod envoy;
+pub mod evacuate;
 pub mod fleet;
 pub mod guesses;
 pub mod list;

@@ -8,6 +8,7 @@ use serde::Serialize;
 
 use super::Security;
 use crate::clients::{ClientKind, Reset};
+use crate::kafka::Release;
 
 /// How to call it.
 pub const USAGE: &str = "\
@@ -122,6 +123,8 @@ pub struct Options {
     pub mirrormaker: bool,
     /// Mechanisms that Pointsman must do without, in the words of its feature `broken`. Only the ping-pong drill sets it.
     pub without: Vec<String>,
+    /// The Kafka release of the primary. Only the evacuation drill sets it.
+    pub primary_release: Release,
 }
 
 impl Default for Options {
@@ -144,6 +147,7 @@ impl Default for Options {
             mirrored: false,
             mirrormaker: false,
             without: Vec::new(),
+            primary_release: Release::Current,
         }
     }
 }

@@ -36,9 +36,14 @@ pub(in crate::drill) fn options_over(defaults: Options, args: &[String]) -> Resu
 }
 
 pub(in crate::drill) fn start(bench: &Bench) -> Result<Pointsman, String> {
+    start_with(bench, TOPIC)
+}
+
+/// Starts a mesh in which the primary has the topics of this pattern.
+pub(in crate::drill) fn start_with(bench: &Bench, topics: &str) -> Result<Pointsman, String> {
     let chains = [("primary", bench.primary.bootstrap()), ("secondary", bench.secondary.bootstrap())];
     let spec = Spec {
-        routes: &[TOPIC, "other-*"],
+        routes: &[topics, "other-*"],
         ..Spec::new(&chains, Duration::from_secs(1), "migrate-proxy.log")
     };
     Pointsman::start(&bench.place, &spec)
