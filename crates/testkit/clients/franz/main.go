@@ -98,6 +98,9 @@ func options(s spec) ([]kgo.Opt, error) {
 			opts = append(opts, kgo.AutoCommitInterval(interval))
 		case "auto.offset.reset":
 			// consume reads it.
+		case "slow.poll.ms":
+			// consume pauses after each poll. Small fetches keep the library from reading ahead.
+			opts = append(opts, kgo.FetchMaxBytes(256), kgo.FetchMaxPartitionBytes(256))
 		case "client.per.record":
 			// run reads it.
 		case "isolation.level":
@@ -196,6 +199,7 @@ func consume(stop context.Context, s spec, opts []kgo.Opt) error {
 	if err != nil {
 		return err
 	}
+	slowMs, _ := strconv.Atoi(s.Settings["slow.poll.ms"])
 	for stop.Err() == nil {
 		fetches := client.PollFetches(stop)
 		failed := false
@@ -211,6 +215,15 @@ func consume(stop context.Context, s spec, opts []kgo.Opt) error {
 		if failed {
 			// Errors come back at once; an application that did not wait would only burn the machine.
 			pause(stop, 100*time.Millisecond)
+		}
+		if slowMs > 0 {
+			pause(stop, time.Duration(slowMs)*time.Millisecond)
+		}
+	}
+	if slowMs > 0 {
+		// Close does not commit the last poll, and another member continues after it.
+		if err := client.CommitUncommittedOffsets(context.Background()); err != nil {
+			fail(err, false)
 		}
 	}
 	closed := make(chan struct{})

@@ -68,57 +68,77 @@ impl Judge<'_> {
     /// The broken promises that [`producers`](Self::producers) does not report.
     pub(super) fn broken(&self) -> Vec<String> {
         let (ranks, mut broken) = (self.ranks(), Vec::new());
-        let all: HashSet<&str> = self.committed.iter().flatten().map(|(value, _)| value.as_str()).collect();
         let copies = |ack: &Ack| self.committed.iter().filter_map(|held| held.get(&ack.value)).sum::<usize>();
         for of in self.seen {
             let acks = ClientHistory::new(of.name, &of.idempotent, &[]).acks;
-            let read: HashSet<&str> = records(&of.consumer).map(|(_, value)| value).collect();
-            let events = of.transactional.iter().chain(&of.idempotent).chain(&of.consumer);
+            let events = of.transactional.iter().chain(&of.idempotent);
             let failed =
                 Attempt::all(&of.transactional).iter().filter(|a| a.end != TxnEnd::Committed).count();
             let has_ended = of.idempotent.iter().any(|e| matches!(e, Event::Done { .. }));
             let counts = [
                 (true, acks.iter().filter(|ack| copies(ack) == 0).count(), "acknowledged records in no log"),
                 (true, usize::from(!has_ended), "idempotent producer did not end"),
-                (true, all.difference(&read).count(), "committed records not consumed"),
-                (true, read.difference(&all).count(), "consumed records that are not committed"),
                 (self.is_exact, acks.iter().filter(|ack| copies(ack) > 1).count(), "records written twice"),
-                (self.is_exact, records(&of.consumer).count() - read.len(), "records consumed again"),
-                (self.is_exact, out_of_order(&of.consumer, &ranks), "records consumed out of order"),
                 (self.is_exact, failed, "transactions that were not committed"),
-                (
-                    self.is_exact,
-                    events.filter(|e| matches!(e, Event::Err { .. })).count(),
-                    "application errors",
-                ),
+                (self.is_exact, errors(events), "application errors of the producers"),
             ];
-            let found = counts.into_iter().filter(|(applies, count, _)| *applies && *count > 0);
-            broken.extend(found.map(|(_, count, what)| format!("{}: {count} {what}", of.name)));
+            broken.extend(named(of.name, &counts));
+            broken.extend(self.broken_for(of.name, &of.consumer, &ranks));
         }
         broken
     }
 
-    /// The producers that were silent for longer than the goal. `begun`: when the migrations began.
-    pub(super) fn long_silences(&self, begun: &[u64]) -> Vec<String> {
-        let [p50, worst] = if self.is_exact { GOAL } else { CRASH_GOAL }.map(Some);
-        let mut long = Vec::new();
+    /// The broken promises to a further group.
+    pub(super) fn broken_for_group(&self, name: &str, consumer: &[Event]) -> Vec<String> {
+        self.broken_for(name, consumer, &self.ranks())
+    }
+
+    fn broken_for(&self, name: &str, consumer: &[Event], ranks: &Ranks) -> Vec<String> {
+        let all: HashSet<&str> = self.committed.iter().flatten().map(|(value, _)| value.as_str()).collect();
+        let read: HashSet<&str> = records(consumer).map(|(_, value)| value).collect();
+        let counts = [
+            (true, all.difference(&read).count(), "committed records not consumed"),
+            (true, read.difference(&all).count(), "consumed records that are not committed"),
+            (self.is_exact, records(consumer).count() - read.len(), "records consumed again"),
+            (self.is_exact, out_of_order(consumer, ranks), "records consumed out of order"),
+            (self.is_exact, errors(consumer.iter()), "application errors of the consumer"),
+        ];
+        named(name, &counts)
+    }
+
+    /// The longest silence of each producer at a migration. `begun`: when the migrations began.
+    pub(super) fn silences(&self, begun: &[u64]) -> Vec<(String, Figure)> {
+        let mut all = Vec::new();
         for of in self.seen {
             let commits = Attempt::all(&of.transactional).into_iter().filter(|a| a.end == TxnEnd::Committed);
             let commits: Vec<Event> = commits.map(|a| Event::Ack { t: a.at, p: 0, o: 0, seq: a.n }).collect();
             for (kind, events) in [("transactional", &commits), ("idempotent", &of.idempotent)] {
-                let silent = Figure::of(
-                    silences(&ClientHistory::new(of.name, events, &[]), begun).into_iter().map(Some),
-                );
-                if silent.p50 > p50 || silent.worst > worst {
-                    long.push(format!(
-                        "{}, {kind}: silent for {silent} s, the goal is {}",
-                        of.name,
-                        Figure { p50, worst }
-                    ));
-                }
+                let silent = silences(&ClientHistory::new(of.name, events, &[]), begun);
+                all.push((format!("{}, {kind}", of.name), Figure::of(silent.into_iter().map(Some))));
             }
         }
-        long
+        all
+    }
+
+    /// The producers that were silent for longer than the goal.
+    pub(super) fn long_silences(&self, all: &[(String, Figure)]) -> Vec<String> {
+        let [p50, worst] = if self.is_exact { GOAL } else { CRASH_GOAL }.map(Some);
+        let goal = Figure { p50, worst };
+        let long = all.iter().filter(|(_, silent)| silent.p50 > p50 || silent.worst > worst);
+        long.map(|(name, silent)| format!("{name}: silent for {silent} s, the goal is {goal}")).collect()
+    }
+
+    /// The records per second that all producers together have written from one moment to another.
+    pub(super) fn rate(&self, from: u64, to: u64) -> u64 {
+        let records = |event: &Event| match *event {
+            Event::Ack { t, .. } if (from..to).contains(&t) => 1,
+            Event::Txn { t, end: TxnEnd::Committed, .. } if (from..to).contains(&t) => {
+                u64::from(self.partitions)
+            }
+            _ => 0,
+        };
+        let events = self.seen.iter().flat_map(|of| of.transactional.iter().chain(&of.idempotent));
+        events.map(records).sum::<u64>() * 1_000 / (to.saturating_sub(from) / 1_000_000).max(1)
     }
 
     fn ranks(&self) -> Ranks {
@@ -140,6 +160,16 @@ impl Judge<'_> {
         }
         ranks
     }
+}
+
+/// The counts that apply and are not 0, in words.
+fn named(client: &str, counts: &[(bool, usize, &str)]) -> Vec<String> {
+    let found = counts.iter().filter(|(applies, count, _)| *applies && *count > 0);
+    found.map(|(_, count, what)| format!("{client}: {count} {what}")).collect()
+}
+
+fn errors<'a>(events: impl Iterator<Item = &'a Event>) -> usize {
+    events.filter(|event| matches!(event, Event::Err { .. })).count()
 }
 
 /// The records that came after a later one of their producer and partition.

@@ -3,6 +3,7 @@
 //! Judged by what both clusters hold as committed. Every group reads with `read_committed`, and must get exactly that, once and in order.
 
 mod judge;
+mod slow;
 mod times;
 
 use std::collections::{BTreeMap, HashSet};
@@ -15,18 +16,22 @@ use serde::Serialize;
 use super::run::{TRANSACTION_TIMEOUT_MS, commits, committed, millis};
 use super::{CLIENTS, Summary, report};
 use crate::clients::{ClientKind, Driver, DriverSpec, Event, Mode, Reset};
+use crate::drill::Figure;
 use crate::drill::bench::{Bench, now_ns};
 use crate::drill::pingpong::migrate::{self as proxy, MIGRATED, USAGE};
 use crate::drill::pingpong::{Options, SwitchRecord, idempotent};
 use crate::pointsman::Pointsman;
 use crate::rng::Rng;
 use judge::{Judge, Seen};
+use slow::Slow;
 
 /// The option of `drill migrate` that chooses this drill.
 pub const FLAG: &str = "--transactions";
 
 const PARTITIONS: u32 = 12;
 const LIMIT: Duration = Duration::from_secs(180);
+/// Transactions of each producer before the first migration. The slow group must not get through them.
+const FIRST_TRANSACTIONS: usize = 100;
 /// A crash comes at most so many milliseconds after the beginning of a migration.
 const CRASH_WITHIN: usize = 300;
 
@@ -43,6 +48,12 @@ struct Client {
 struct Found {
     #[serde(flatten)]
     summary: Summary,
+    /// Of all producers, during the migrations.
+    records_per_s: u64,
+    /// The longest silence of each producer at a migration.
+    silences: Vec<(String, Figure)>,
+    /// Partitions in which the slow group was still in the first span after the last migration.
+    slow_partitions: usize,
     /// Broken promises beyond those of the summary.
     broken: Vec<String>,
 }
@@ -50,7 +61,7 @@ struct Found {
 /// Reads the arguments after `drill migrate`.
 pub fn options(args: &[String]) -> Result<Options, String> {
     let args: Vec<String> = args.iter().filter(|arg| *arg != FLAG).cloned().collect();
-    let defaults = Options { rate: 20, clients: CLIENTS.to_vec(), ..Options::default() };
+    let defaults = Options { rate: 21, clients: CLIENTS.to_vec(), ..Options::default() };
     let options = proxy::options_over(defaults, &args)?;
     match options.clients.iter().find(|kind| !CLIENTS.contains(kind)) {
         Some(kind) => Err(format!("{} has no transactions here\n{USAGE}", kind.name())),
@@ -71,22 +82,40 @@ pub fn run(options: &Options) -> Result<(), String> {
     let text = if options.json {
         serde_json::to_string_pretty(&found).map_err(|e| format!("summary: {e}"))?
     } else {
-        report::table(&found.summary)
+        table(&found)
     };
     writeln!(std::io::stdout(), "{text}").map_err(|e| format!("standard output: {e}"))?;
     let broken: Vec<String> = found.summary.verdict().err().into_iter().chain(found.broken).collect();
     if broken.is_empty() { Ok(()) } else { Err(broken.join("; ")) }
 }
 
-fn play(bench: &Bench, options: &Options) -> Result<Found, String> {
-    let mut pointsman = proxy::start(bench)?;
+fn table(found: &Found) -> String {
+    let row = |(name, silent): &(String, Figure)| format!("| {name} | {silent} |\n");
+    format!(
+        "{}\n| producer | silent at a migration, p50 / worst, s |\n| --- | --- |\n{}\n{} records per second\n\
+         the slow group stayed in the first span of {} of {PARTITIONS} partitions",
+        report::table(&found.summary),
+        found.silences.iter().map(row).collect::<String>(),
+        found.records_per_s,
+        found.slow_partitions,
+    )
+}
+
+/// Starts the clients, and waits until all of them work.
+fn start_all(bench: &Bench, options: &Options) -> Result<Vec<Client>, String> {
     let clients = bench.programs.keys().map(|kind| start(bench, *kind, options));
     let clients = clients.collect::<Result<Vec<Client>, String>>()?;
     for client in &clients {
-        client.transactional.wait(LIMIT, |events| commits(events, 0) >= 3)?;
+        client.transactional.wait(LIMIT, |events| commits(events, 0) >= FIRST_TRANSACTIONS)?;
         client.idempotent.wait(LIMIT, |events| events.iter().any(|e| matches!(e, Event::Ack { .. })))?;
         client.consumer.wait(LIMIT, |events| distinct_records(events) > 0)?;
     }
+    Ok(clients)
+}
+
+fn play(bench: &Bench, options: &Options) -> Result<Found, String> {
+    let mut pointsman = proxy::start(bench)?;
+    let (clients, slow) = (start_all(bench, options)?, Slow::start(bench)?);
     let (mut rng, mut switches, mut begun, mut broken) =
         (Rng::new(options.seed), Vec::new(), Vec::new(), Vec::new());
     for number in 0..options.switches {
@@ -95,7 +124,8 @@ fn play(bench: &Bench, options: &Options) -> Result<Found, String> {
         begun.push(now_ns());
         let crash = options.crash.map(|_| rng.ms(0, CRASH_WITHIN));
         switches.push(migrate(bench, &mut pointsman, number, (pause, crash)));
-        broken.extend(clients.iter().filter_map(|client| check_lag(bench, client.name).err()));
+        let groups = clients.iter().map(|client| client.name).chain([slow::NAME]);
+        broken.extend(groups.filter_map(|name| check_lag(bench, name).err()));
     }
     let ended_at = now_ns();
     // A producer that does not come back, and a consumer that does not catch up, are results, which the verdict names.
@@ -110,6 +140,10 @@ fn play(bench: &Bench, options: &Options) -> Result<Found, String> {
             .wait(options.observe, |events| events.len() >= count && distinct_records(events) >= count);
         of.consumer = consumer.finish(LIMIT);
     }
+    let (slow_events, slow_partitions) = slow.finish(bench, count, options.observe * 2)?;
+    broken.extend(
+        (slow_partitions == 0).then(|| "the slow group left the first span: raise --rate".to_owned()),
+    );
     broken.extend(times::check(bench, MIGRATED, &mut rng).err());
     let judge = Judge {
         seen: &seen,
@@ -118,12 +152,15 @@ fn play(bench: &Bench, options: &Options) -> Result<Found, String> {
         is_exact: options.crash.is_none(),
     };
     broken.extend(judge.broken());
+    broken.extend(judge.broken_for_group(slow::NAME, &slow_events));
+    let (silences, records_per_s) = (judge.silences(&begun), judge.rate(begun[0], ended_at));
     if options.goals {
-        broken.extend(judge.long_silences(&begun));
+        broken.extend(judge.long_silences(&silences));
     }
     let consumed = seen.iter().map(|of| (of.name.to_owned(), distinct_records(&of.consumer))).collect();
     let producers = judge.producers(ended_at);
-    Ok(Found { summary: Summary { seed: options.seed, switches, producers, consumed, hanging }, broken })
+    let summary = Summary { seed: options.seed, switches, producers, consumed, hanging };
+    Ok(Found { summary, records_per_s, silences, slow_partitions, broken })
 }
 
 fn start(bench: &Bench, kind: ClientKind, options: &Options) -> Result<Client, String> {
