@@ -13,6 +13,7 @@ mod frames;
 mod goals;
 mod load;
 mod mesh;
+mod migrated;
 mod options;
 mod proc;
 mod profile;
@@ -60,6 +61,9 @@ pub fn main(args: &[String]) -> Result<(), String> {
 fn run(options: &Options) -> Result<(), String> {
     if options.mesh {
         return print(&format!("{}\n\n{}", proc::machine(), mesh::run(options)?));
+    }
+    if options.migrated {
+        return print(&format!("{}\n\n{}", proc::machine(), migrated::run(options)?));
     }
     if options.traffic {
         return print(&format!("{}\n\n{}", proc::machine(), traffic::run(options)?));

@@ -15,6 +15,7 @@ cargo xtask bench [options]
   --tls                 what TLS costs, beside proxies that terminate it: ten rounds of 1 s on the sides tls and tls-tls (about
                         12 minutes; with --sides and --workloads after it, a part of them)
   --mesh                what a mesh costs beside a single cluster, and Metadata of 20 clusters: ten rounds of 1 s (about 3 minutes)
+  --migrated            what a migrated topic costs the other topics of its mesh: ten rounds of 1 s (about 1 minute)
   --traffic             what usage, limits, breakers, policies, advice and zones cost in CPU time and memory: 18 rounds of 1 s
   --rounds N            rounds, default 3; published figures need 10
   --seconds S           length of one measurement, default 3
@@ -169,6 +170,8 @@ pub(super) struct Options {
     pub(super) goals: bool,
     /// The goals of a mesh, instead of subjects and workloads.
     pub(super) mesh: bool,
+    /// The cost of a migrated topic for other topics, likewise.
+    pub(super) migrated: bool,
     /// The goals of traffic governance, likewise.
     pub(super) traffic: bool,
 }
@@ -187,6 +190,7 @@ impl Default for Options {
             profile: None,
             goals: false,
             mesh: false,
+            migrated: false,
             traffic: false,
         }
     }
@@ -205,6 +209,9 @@ impl Options {
                 "--goals" => options.goals(),
                 "--mesh" => {
                     (options.mesh, options.rounds, options.seconds) = (true, 10, Duration::from_secs(1));
+                }
+                "--migrated" => {
+                    (options.migrated, options.rounds, options.seconds) = (true, 10, Duration::from_secs(1));
                 }
                 "--traffic" => {
                     (options.traffic, options.rounds, options.seconds) = (true, 18, Duration::from_secs(1));
