@@ -15,6 +15,8 @@ use std::{
 
 /// Members notice a reset at their next heartbeat. Those that are silent for longer than a session (45 s) have most likely ended.
 const REJOIN: Duration = Duration::from_secs(45);
+/// Most libraries commit every 5 s.
+const NEXT_COMMIT: Duration = Duration::from_secs(6);
 const POLL: Duration = Duration::from_millis(250);
 /// The exit code if offsets may have changed.
 const UNCERTAIN: u8 = 3;
@@ -55,10 +57,41 @@ fn reset(args: &ResetArgs) -> Result<ExitCode, String> {
         return Ok(crate::say(&format!("{answer}\n")));
     }
     print!("{}", page(&answer));
-    if answer["outcome"] == "committed" && answer["members"] != 0 {
-        follow(&server, &path);
+    let has_members = answer["members"] != 0;
+    if !has_members {
+        println!(
+            "the group has no members; consumers that choose their own partitions (assign) are not moved"
+        );
+    }
+    match answer["outcome"].as_str() {
+        Some("committed") if has_members => follow(&server, &path),
+        Some("committed") if is_overwritten(&server, &path) => {
+            crate::fail(
+                "a client that is no member has overwritten the targets; stop the consumers that use assign, and reset again",
+            );
+            return Ok(UNCERTAIN.into());
+        }
+        _ => {}
     }
     Ok(ExitCode::SUCCESS)
+}
+
+/// Watches a group without members for the next commit of a consumer that does not join it.
+fn is_overwritten(server: &Server, path: &str) -> bool {
+    let begun = Instant::now();
+    while begun.elapsed() < NEXT_COMMIT {
+        sleep(POLL);
+        match progress(server, path) {
+            Some(now) if now["overwritten"].as_u64() > Some(0) => return true,
+            Some(now) if now["rejoined"] == 0 => {}
+            _ => break,
+        }
+    }
+    false
+}
+
+fn progress(server: &Server, path: &str) -> Option<Value> {
+    serde_json::from_str(&server.get(path).ok()?).ok()
 }
 
 fn page(report: &Value) -> String {
@@ -95,10 +128,7 @@ fn page(report: &Value) -> String {
 fn follow(server: &Server, path: &str) {
     let (begun, mut shown) = (Instant::now(), Value::from(0));
     while begun.elapsed() < REJOIN {
-        let Some(progress) = server.get(path).ok().and_then(|body| serde_json::from_str::<Value>(&body).ok())
-        else {
-            break;
-        };
+        let Some(progress) = progress(server, path) else { break };
         if progress["rejoined"] != shown {
             shown = progress["rejoined"].clone();
             println!("{shown} of {} members have rejoined", progress["members"]);

@@ -4,11 +4,18 @@ mod support;
 
 use pointsman_sandbox::client::{Admin, Consumer, Event};
 use pointsman_testkit::process::wait_for;
+use pointsman_wire::Struct;
 use serde_json::Value;
-use std::{collections::BTreeSet, process::Command};
+use std::{
+    collections::BTreeSet,
+    process::Command,
+    sync::atomic::{AtomicBool, Ordering},
+    thread,
+};
 use support::{
     BINARY,
     ground::{Ground, LIMIT, PARTITIONS, TOPIC, read, settle},
+    raw::Raw,
 };
 use tokio::{task::block_in_place, time::timeout};
 
@@ -124,4 +131,42 @@ async fn dry_runs_and_refusals_change_nothing() {
     }
 
     assert_eq!(read(&mut consumer, &ground.produce("b", PARTITIONS).await).await.len(), PARTITIONS);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn the_command_says_that_a_consumer_without_membership_has_overwritten_the_target() {
+    let ground = Ground::new("").await;
+    ground.produce("a", 10 * PARTITIONS).await;
+    let address = ground.proxy.bootstrap().split(',').next().and_then(|first| first.parse().ok());
+    let mut client = Raw::new(address.expect("an address"), None);
+    let topic =
+        Struct::new().with("Name", TOPIC).with("Partitions", vec![Struct::new().with("CommittedOffset", 5)]);
+    let request = Struct::new().with("GroupId", "billing").with("Topics", vec![topic]);
+    let mut commit = move || -> Result<(), String> {
+        let answer = client.call(8, 7, &request)?;
+        let is_accepted = answer
+            .structs("Topics")
+            .flat_map(|of| of.structs("Partitions"))
+            .all(|of| of.i16("ErrorCode") == 0);
+        if is_accepted { Ok(()) } else { Err(format!("{answer:?}")) }
+    };
+    block_in_place(|| wait_for(LIMIT, &mut commit)).expect("a commit");
+    reset(&ground, "--topic orders:0 --to earliest");
+    let progress = || ground.proxy.get("/v1/virtual-clusters/main/groups/billing/reset");
+    assert!(block_in_place(|| wait_for(LIMIT, progress)).expect("progress").contains(r#""overwritten":0"#));
+
+    let has_ended = AtomicBool::new(false);
+    let (code, text) = thread::scope(|threads| {
+        threads.spawn(|| {
+            wait_for(LIMIT, || {
+                commit()?;
+                if has_ended.load(Ordering::Relaxed) { Ok(()) } else { Err(String::new()) }
+            })
+        });
+        let result = run(&ground, "reset-offsets billing --topic orders:0 --to earliest");
+        has_ended.store(true, Ordering::Relaxed);
+        result
+    });
+
+    assert!(code == 3 && text.contains("has overwritten the targets"), "{code}: {text}");
 }

@@ -78,6 +78,8 @@ pub(crate) struct Progress {
     rejoined: usize,
     group_state: String,
     done: bool,
+    /// Partitions that have another offset than their target although the group has no members: somebody commits without joining it.
+    overwritten: usize,
 }
 
 impl Resets {
@@ -115,7 +117,11 @@ impl Resets {
         let found = retry(|| async { self.requests(serving, group).describe().await }).await?;
         let (members, rejoined) = (plan.members, found.members.len());
         let done = members == 0 || (rejoined >= members && found.state == "Stable");
-        Ok(Progress { id: order.id, members, rejoined, group_state: found.state, done })
+        let overwritten = match (members, rejoined) {
+            (0, 0) => plan.overwritten(&self.committed(virtual_cluster, group).await?),
+            _ => 0,
+        };
+        Ok(Progress { id: order.id, members, rejoined, group_state: found.state, done, overwritten })
     }
 
     /// The committed offsets of a group by topic and partition, as clients see them.

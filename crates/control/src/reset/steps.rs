@@ -33,6 +33,18 @@ pub(crate) struct Move {
     end: i64,
 }
 
+impl Plan {
+    /// The number of partitions whose committed offset is not their target.
+    pub(super) fn overwritten(&self, committed: &Offsets) -> usize {
+        let differs = |moved: &&Move| {
+            committed
+                .get(&(moved.topic.clone(), moved.partition))
+                .is_some_and(|offset| *offset != moved.target)
+        };
+        self.partitions.iter().filter(differs).count()
+    }
+}
+
 pub(super) async fn plan(
     requests: &mut Requests<'_>,
     topics: &[Selection],
