@@ -85,6 +85,7 @@ async fn attempt(run: &Run, topics: &Topics, to: ChainIndex, goal: Goal) -> Resu
                 cut.preflight(false).await?;
                 return Err(Stop::Failed(format!("topics are being created on {new}")));
             }
+            Box::pin(transactions::check_coordinators(&cut.of, topics, &mut cut.target)).await?;
             Box::pin(cut.copy_ahead()).await?;
             if goal == Goal::Copy {
                 return Ok(());

@@ -174,6 +174,18 @@ impl Requests {
             .all(|key| self.client.version(key, 0..=0).is_some())
     }
 
+    /// The first of these transactional ids that no coordinator serves yet. Asking makes a cluster create its transaction log.
+    pub(super) async fn without_coordinator(&mut self, ids: &[Arc<str>]) -> Result<Option<String>, Stop> {
+        const NOT_READY: [i16; 3] =
+            [error::COORDINATOR_LOAD_IN_PROGRESS, error::COORDINATOR_NOT_AVAILABLE, error::NOT_COORDINATOR];
+        let ids: Vec<Value> = ids.iter().map(|id| Value::from(&**id)).collect();
+        let request = Struct::new().with("TransactionalIds", ids);
+        let described = self.send(ApiKey::DESCRIBE_TRANSACTIONS, 0..=0, request).await?;
+        let found =
+            described.structs("TransactionStates").find(|of| NOT_READY.contains(&of.i16("ErrorCode")));
+        Ok(found.map(|of| of.str("TransactionalId").to_owned()))
+    }
+
     /// The transactions that are open or whose markers are being written, as entries of a DescribeTransactions response.
     pub(super) async fn incomplete_transactions(&mut self) -> Result<Vec<Struct>, Stop> {
         const STATES: [&str; 4] = ["Ongoing", "PrepareCommit", "PrepareAbort", "PrepareEpochFence"];

@@ -22,6 +22,8 @@ use tokio::time::{sleep, timeout};
 const POLL: Duration = Duration::from_millis(5);
 /// Transactional ids in a message.
 const NAMED: usize = 10;
+/// Transactional ids whose coordinators are looked up before a cut. So many reach all 50 partitions of a default transaction log.
+const LOOKED_UP: usize = 500;
 
 type Ids = BTreeSet<Arc<str>>;
 
@@ -128,6 +130,24 @@ pub(super) fn check_companions(
         some(&producers),
         Vec::from_iter(topics).join(" ")
     ))
+}
+
+/// Fails until the target has coordinators for the producers of these topics, which would otherwise wait for them after the cut.
+pub(super) async fn check_coordinators(
+    of: &VirtualCluster,
+    topics: &Topics,
+    target: &mut Requests,
+) -> Result<(), Stop> {
+    let mut ids = of.home().commits.holders.users_of(topics);
+    ids.truncate(LOOKED_UP);
+    if ids.is_empty() || !target.lists_transactions() {
+        return Ok(());
+    }
+    let Some(id) = target.without_coordinator(&ids).await? else { return Ok(()) };
+    Err(Stop::Failed(format!(
+        "cluster {} has no coordinator for the transactions of {id:?} yet: if that lasts, check its topic __transaction_state",
+        target.cluster.name
+    )))
 }
 
 /// The extent of a topic, unless it has transactions and its cluster cannot tell when they have ended.

@@ -101,6 +101,13 @@ impl Holders {
         }
     }
 
+    /// The transactional ids that use these topics.
+    pub fn users_of(&self, topics: &BTreeSet<Arc<str>>) -> Vec<Arc<str>> {
+        let table = self.table();
+        let users = table.producers.values().filter(|holder| holder.uses_any(topics));
+        users.map(|holder| holder.name.clone()).collect()
+    }
+
     /// The producers of these topics may end their transactions, and begin none. An empty set ends that.
     pub fn hold_topics(&self, topics: BTreeSet<Arc<str>>) {
         self.table().leaving = topics;
