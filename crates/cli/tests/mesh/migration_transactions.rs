@@ -1,5 +1,8 @@
 //! Migrations of topics with transactional producers, in both transaction versions (KIP-890).
 
+#[path = "migration_silence.rs"]
+mod silence;
+
 use super::{
     Ground, Raw, TOPIC, back, committed, expect, ground, ground_with, offset_at, run, shows, spawn, there,
     until,

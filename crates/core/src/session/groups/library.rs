@@ -3,7 +3,7 @@
 //! | library | what it needs | where |
 //! | --- | --- | --- |
 //! | franz-go | it reports a lost membership to its application, a rebalance not | [`softened`](Session::softened) |
-//! | franz-go | without a leader hint it retries a batch only after a metadata refresh, every 5 s | `traffic/produce.rs` |
+//! | franz-go | without a leader hint it retries a batch only after a metadata refresh, every 5 s | `traffic/produce.rs`, `producers/transactions.rs` |
 //! | franz-go | it joins and commits on different connections, so in a fleet through different instances | `generation.rs` |
 //! | Java, librdkafka, franz-go | they follow a leader hint, so they can be redirected after a switch | `producers/redirect.rs` |
 //! | kafka-python | it keeps its positions if it learns while it joins that it is unknown | `stale_positions.rs` |

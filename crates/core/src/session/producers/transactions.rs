@@ -16,6 +16,7 @@ use crate::{
     },
     session::{
         ExchangeId, Output, Peer, Session,
+        groups::library::LEADER_HINTS,
         interceptors::Intercepted,
         links::{Purpose, Renewal},
         output::close,
@@ -145,8 +146,20 @@ impl Session {
         if refused.is_some() {
             self.report_second_chain(id, number, producer.id, out);
         }
+        let refused = refused.map(|code| self.batch_error(code, version));
         if let Some(partition) = self.exchange(id).and_then(|e| e.scan.partitions.get_mut(number)) {
             partition.refused = refused.and_then(NonZero::new);
+        }
+    }
+
+    /// The error that the client gets for a refused batch. After CONCURRENT_TRANSACTIONS franz-go resends only at its next metadata
+    /// refresh, every 5 s. After an error that names the leader (KIP-951) it only backs off.
+    fn batch_error(&self, code: i16, version: i16) -> i16 {
+        let gets_hint = self.client.needs_leader_hint && version >= LEADER_HINTS;
+        if gets_hint && code == transactions::later(ApiKey::PRODUCE) {
+            rules::error::NOT_LEADER_OR_FOLLOWER
+        } else {
+            code
         }
     }
 
