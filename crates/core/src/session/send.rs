@@ -63,6 +63,7 @@ impl Session {
             (waiting.until, waiting.asked) = (now + limits::LOOKUP_WAIT, Asked::Nothing);
             self.complete_ids(id, &mut waiting.frame, cx);
         }
+        self.refuse_behind(id, 0);
         let last_chance = now >= waiting.until;
         let target = self.target(id, &waiting.frame, cx, last_chance);
         let target = self.keep_order(id, target, now);

@@ -17,6 +17,7 @@ mod partitions;
 mod rights;
 mod samples;
 mod share;
+mod standbys;
 mod switches;
 mod transactions;
 mod zones;

@@ -24,7 +24,10 @@ use crate::{
 use bytes::BytesMut;
 use pointsman_wire::{ApiKey, error::DecodeError};
 use smallvec::{SmallVec, smallvec};
-use std::sync::{Arc, LazyLock};
+use std::{
+    num::NonZero,
+    sync::{Arc, LazyLock},
+};
 
 /// What a connection knows of migrations.
 #[derive(Debug, Default)]
@@ -102,7 +105,7 @@ impl Session {
                     // No offset of the copy is known to be that of a record.
                     split.refused.entry(POLICY_VIOLATION).or_default().push(number);
                 } else if !is_known {
-                    let Some(peers) = peers(&migrated, scan, number, present) else {
+                    let Some(peers) = peers(&migrated, api.0, scan, number, present) else {
                         split.refused.entry(error::NOT_LEADER_OR_FOLLOWER).or_default().push(number);
                         continue;
                     };
@@ -121,6 +124,24 @@ impl Session {
         lists.for_each(|chosen| chosen.sort_unstable());
         scan.migrated = Some(migrated.clone());
         self.split_partitions(id, &frame, split, &cx, now, out);
+    }
+
+    /// In a branch: refuses the batches whose cluster ends before their open span. Partitions before number `first` are skipped.
+    ///
+    /// The session in front cannot decide this: a request may wait in a branch over a switch, and only the branch's order guard keeps later
+    /// batches from passing a refused one.
+    pub(crate) fn refuse_behind(&mut self, id: ExchangeId, first: usize) {
+        let Some(migrated) = self.virtual_cluster.migrated() else { return };
+        let Some(exchange) = self.pipeline.get_mut(id).filter(|e| e.rule.key == ApiKey::PRODUCE) else {
+            return;
+        };
+        let scan = &mut *exchange.scan;
+        for partition in scan.partitions.iter_mut().skip(first).filter(|of| of.refused.is_none()) {
+            let topic = scan.topics[partition.topic].name.as_deref();
+            if topic.is_some_and(|topic| migrated.is_behind(topic, partition.index)) {
+                partition.refused = NonZero::new(error::NOT_LEADER_OR_FOLLOWER);
+            }
+        }
     }
 
     /// The placements that a request was routed by, and the cluster behind a branch.
@@ -250,7 +271,13 @@ impl Session {
 }
 
 /// The branches that get a partition; `None`: one of their clusters has lost the topic or records, and the client retries.
-fn peers(migrated: &Migrated, scan: &Scan, number: usize, present: Peer) -> Option<SmallVec<[Peer; 2]>> {
+fn peers(
+    migrated: &Migrated,
+    key: ApiKey,
+    scan: &Scan,
+    number: usize,
+    present: Peer,
+) -> Option<SmallVec<[Peer; 2]>> {
     let partition = scan.partitions[number];
     let topic = scan.topics[partition.topic].name.as_deref()?;
     let Some(placement) = migrated.get(topic) else { return Some(smallvec![present]) };
@@ -264,7 +291,9 @@ fn peers(migrated: &Migrated, scan: &Scan, number: usize, present: Peer) -> Opti
     }
     let peer = |cluster| {
         let is_intact = migrated.is_intact(topic, cluster).unwrap_or(cluster == placement.on);
-        let is_behind = cluster == placement.on && migrated.is_behind(topic, partition.index);
+        // For a batch the branch decides: see `refuse_behind`.
+        let is_behind =
+            key != ApiKey::PRODUCE && cluster == placement.on && migrated.is_behind(topic, partition.index);
         migrated.chain_of(cluster).filter(|_| is_intact && !is_behind).map(peer_of)
     };
     clusters.into_iter().map(peer).collect()

@@ -81,8 +81,6 @@ impl Session {
             }
             chain = chain
                 .filter(|_| migrated.get(name).and_then(|of| migrated.is_intact(name, of.on)) != Some(false));
-            let partition = self.exchange_of(body.id).and_then(|exchange| exchange.scan.partitions.last());
-            chain = chain.filter(|_| partition.is_none_or(|of| !migrated.is_behind(name, of.index)));
             if let Some(exchange) = self.exchange(body.id) {
                 exchange.scan.migrated = Some(migrated);
             }

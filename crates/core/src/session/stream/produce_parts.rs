@@ -72,6 +72,7 @@ impl Session {
         if std::mem::take(&mut body.held) {
             incoming.until = None;
         }
+        self.refuse_behind(body.id, self.last_partition(body.id));
         match self.decide(incoming, body, cx, now) {
             Decision::Wait => {
                 if incoming.until.is_none() {

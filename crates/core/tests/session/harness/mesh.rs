@@ -6,10 +6,11 @@ use pointsman_core::{
     auth::login::{Realm, RealmCell},
     cluster::Cluster,
     config::Address,
+    migration::Placements,
     routes::Routes,
     rules,
     session::{Output, Session},
-    snapshot::{Branches, Chain, Term, VirtualCluster},
+    snapshot::{Branches, Chain, Migrated, Term, VirtualCluster},
 };
 use std::{collections::BTreeSet, sync::Arc};
 
@@ -54,14 +55,25 @@ impl Rig {
         self.reconnect();
     }
 
+    /// Adds migrated topics to a mesh. The client has a new connection.
+    pub(crate) fn place_topics(&mut self, placements: Placements) {
+        let migrated = Migrated::new(&Arc::new(placements), None, &self.view.chains);
+        self.view = Arc::new(VirtualCluster {
+            branches: Branches::new(self.view.branches.state.clone()).with_migrated(migrated),
+            ..self.mesh_view(self.view.chains.clone(), self.view.routes.clone())
+        });
+        self.reconnect();
+    }
+
     fn mesh_view(&self, chains: Vec<Chain>, routes: Option<Arc<Routes>>) -> VirtualCluster {
+        let migrated = self.view.migrated().and_then(|all| Migrated::new(&all.placements, None, &chains));
         VirtualCluster {
             realm: self.view.realm.clone(),
             acls: self.view.acls.clone(),
             slots: self.view.slots.clone(),
             chains,
             routes,
-            branches: Branches::new(self.view.branches.state.clone()),
+            branches: Branches::new(self.view.branches.state.clone()).with_migrated(migrated),
             ..virtual_cluster(Chain::default(), &self.topic_ids, &self.offered)
         }
     }
@@ -83,6 +95,7 @@ impl Rig {
         let active: Term = taking_over(to, 2, super::BASE);
         self.change_chain(number, |chain| {
             (chain.last, chain.active, chain.switching) = (Some(active.clone()), Some(active), false);
+            chain.settling = false;
         });
     }
 }
