@@ -225,6 +225,22 @@ async fn a_fleet_refuses_copies_and_instances_that_serve_without_etcd() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn nothing_migrates_while_instances_have_different_routes() {
+    let Some(mut world) = World::new("nothing_migrates_while_instances_have_different_routes").await else {
+        return;
+    };
+    world.add_mesh(1, FENCE);
+    let chains = "chain: [primary]\n    routes: [{ topics: 'other-*', chain: [secondary] }]";
+    world.spawn(FENCE, |text| text.replace("chain: [primary, secondary]", chains));
+    world.until_active(1, "primary");
+    (0..2).for_each(|number| world.until_prints(number, "status", "differs from the leader in routes"));
+
+    world.until_prints(0, "migrate orders --to secondary", "give all instances the same configuration");
+
+    assert_eq!(world.cluster_of_topic(0), "primary");
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_migrated_topic_keeps_its_slots_on_all_instances() {
     let Some(mut world) = World::new("a_migrated_topic_keeps_its_slots_on_all_instances").await else {
         return;

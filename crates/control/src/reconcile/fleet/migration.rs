@@ -69,16 +69,30 @@ impl Reconciler {
                 if let Some(what) = unsupported(&self.config, &of.config) {
                     return Some(format!("migrations do not support {what}"));
                 }
-                let instances = &self.fleet.as_ref()?.member.view().instances;
-                let (name, _) = instances.iter().find(|(_, report)| report.serves_without_etcd)?;
-                Some(format!("instance {name} could miss a migration: give it `on_state_loss: fence`"))
+                self.unfit_instance(&of.config.name)
             }
             MigrationStep::Store { before, .. } if *before != of.placements => {
                 Some("a migrated topic has changed meanwhile".to_owned())
             }
-            MigrationStep::Store { after, .. } => conflict(&self.config, &of.config.name, after),
+            MigrationStep::Store { after, .. } => conflict(&self.config, &of.config.name, after)
+                .or_else(|| self.unfit_instance(&of.config.name)),
             MigrationStep::Await(_) | MigrationStep::Release => None,
         }
+    }
+
+    /// Why an instance might go on writing to the old cluster: it serves without etcd, or may lack the new chain.
+    fn unfit_instance(&self, virtual_cluster: &str) -> Option<String> {
+        let view = self.fleet.as_ref()?.member.view();
+        view.instances.iter().find_map(|(name, report)| {
+            if report.serves_without_etcd {
+                return Some(format!("instance {name} could miss a migration: give it `on_state_loss: fence`"));
+            }
+            let mut parts = view.differences(report).into_iter();
+            let part = parts.find(|of| *of.virtual_cluster == *virtual_cluster)?.part;
+            Some(format!(
+                "instance {name} differs from the leader in `{part}`: give all instances the same configuration"
+            ))
+        })
     }
 
     /// The job has given up its last step.
