@@ -133,9 +133,8 @@ async fn dry_runs_and_refusals_change_nothing() {
     assert_eq!(read(&mut consumer, &ground.produce("b", PARTITIONS).await).await.len(), PARTITIONS);
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn the_command_says_that_a_consumer_without_membership_has_overwritten_the_target() {
-    let ground = Ground::new("").await;
+/// A consumer of `billing` that is no member, and has committed offset 5 of `orders:0`. Each call commits that again.
+async fn without_membership(ground: &Ground) -> impl FnMut() -> Result<(), String> + Send + use<> {
     ground.produce("a", 10 * PARTITIONS).await;
     let address = ground.proxy.bootstrap().split(',').next().and_then(|first| first.parse().ok());
     let mut client = Raw::new(address.expect("an address"), None);
@@ -151,22 +150,54 @@ async fn the_command_says_that_a_consumer_without_membership_has_overwritten_the
         if is_accepted { Ok(()) } else { Err(format!("{answer:?}")) }
     };
     block_in_place(|| wait_for(LIMIT, &mut commit)).expect("a commit");
+    commit
+}
+
+fn assert_not_overwritten(ground: &Ground) {
+    let get = || -> Result<String, String> {
+        let body = ground.proxy.get("/v1/virtual-clusters/main/groups/billing/reset")?;
+        if body.contains(r#""overwritten":"#) { Ok(body) } else { Err(body) }
+    };
+    let progress = block_in_place(|| wait_for(LIMIT, get)).expect("progress");
+    assert!(progress.contains(r#""overwritten":0"#), "{progress}");
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn the_command_says_that_a_consumer_without_membership_has_overwritten_the_target() {
+    let ground = Ground::new("").await;
+    let mut commit = without_membership(&ground).await;
     reset(&ground, "--topic orders:0 --to earliest");
-    let progress = || ground.proxy.get("/v1/virtual-clusters/main/groups/billing/reset");
-    assert!(block_in_place(|| wait_for(LIMIT, progress)).expect("progress").contains(r#""overwritten":0"#));
+    assert_not_overwritten(&ground);
+    // On a busy machine no commit may come while the command watches.
+    let attempt = || match run(&ground, "reset-offsets billing --topic orders:0 --to earliest") {
+        (0, text) => Err(text),
+        failure => Ok(failure),
+    };
 
     let has_ended = AtomicBool::new(false);
-    let (code, text) = thread::scope(|threads| {
+    let result = thread::scope(|threads| {
         threads.spawn(|| {
             wait_for(LIMIT, || {
                 commit()?;
                 if has_ended.load(Ordering::Relaxed) { Ok(()) } else { Err(String::new()) }
             })
         });
-        let result = run(&ground, "reset-offsets billing --topic orders:0 --to earliest");
+        let result = wait_for(LIMIT, attempt);
         has_ended.store(true, Ordering::Relaxed);
         result
     });
 
+    let (code, text) = result.expect("the command fails");
     assert!(code == 3 && text.contains("has overwritten the targets"), "{code}: {text}");
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn the_offsets_of_another_cluster_do_not_count_as_overwritten() {
+    let ground = Ground::new("    failover: { failback: manual, consumer_drain: 0s }\n").await;
+    drop(without_membership(&ground).await);
+    reset(&ground, "--topic orders:0 --to latest");
+
+    assert_eq!(run(&ground, "switch --to secondary").0, 0);
+
+    assert_not_overwritten(&ground);
 }

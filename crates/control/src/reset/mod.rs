@@ -111,14 +111,17 @@ impl Resets {
     pub(crate) async fn progress(&self, virtual_cluster: &str, group: &str) -> Result<Progress, ResetError> {
         let serving = &self.settled(virtual_cluster)?;
         let last = self.history().of(virtual_cluster, group).find(|e| e.state == State::Committed).cloned();
-        let Some(Entry { order, plan: Some(plan), .. }) = last else {
+        let Some(Entry { order, plan: Some(plan), terms: then, .. }) = last else {
             return Err(Code::NoReset.because(format!("this process remembers no reset of group {group:?}")));
         };
         let found = retry(|| async { self.requests(serving, group).describe().await }).await?;
         let (members, rejoined) = (plan.members, found.members.len());
         let done = members == 0 || (rejoined >= members && found.state == "Stable");
         let overwritten = match (members, rejoined) {
-            (0, 0) => plan.overwritten(&self.committed(virtual_cluster, group).await?),
+            // After a switch the offsets are those of another cluster, and differ although nobody has committed.
+            (0, 0) if then == terms(serving) => {
+                plan.overwritten(&self.committed(virtual_cluster, group).await?)
+            }
             _ => 0,
         };
         Ok(Progress { id: order.id, members, rejoined, group_state: found.state, done, overwritten })
