@@ -52,9 +52,22 @@ pub(super) fn config(
 }
 
 /// The configuration of the demo's own instance of a fleet. Starts the other instances.
-pub(super) fn in_fleet(ground: &Ground, ports: (u16, u16), fleet: &Fleet) -> Result<Config, String> {
+///
+/// The other instances would take a stall of this process for a failure of its brokers. So probes are patient, unless the demo `is_live` and
+/// users can pause brokers. Killed brokers fail probes at once.
+pub(super) fn in_fleet(
+    ground: &Ground,
+    ports: (u16, u16),
+    fleet: &Fleet,
+    is_live: bool,
+) -> Result<Config, String> {
     let admin = free_ports(1)?[0];
-    let text = fleet.start(&text(ground, ports, admin, false), admin)?;
+    let mut single = text(ground, ports, admin, false);
+    if !is_live {
+        single =
+            single.replace("    bootstrap_servers:", "    health: { timeout: 20s }\n    bootstrap_servers:");
+    }
+    let text = fleet.start(&single, admin)?;
     Config::parse(&text, "the demo's configuration", Path::new("")).map_err(|e| e.to_string())
 }
 

@@ -59,7 +59,7 @@ impl Stage {
         let mut ground = Ground::start(options.kafka, encrypted, secure).await?;
         ground.create_topic(TOPIC, PARTITIONS as usize).await?;
         let Proxy { running, first_port, admin, settings: _settings } = match &fleet {
-            Some(fleet) => Proxy::join(&ground, fleet).await?,
+            Some(fleet) => Proxy::join(&ground, fleet, options.live()).await?,
             None => Proxy::start(&mut ground, options.passthrough).await?,
         };
         let moves = tokio::spawn(note_moves(scene.clone(), running.snapshots()));
@@ -245,10 +245,10 @@ struct Proxy {
 
 impl Proxy {
     /// Starts as the last instance of a fleet. The others need the ports before this one opens them, so they are not the usual ones.
-    async fn join(ground: &Ground, fleet: &Fleet) -> Result<Self, String> {
+    async fn join(ground: &Ground, fleet: &Fleet, is_live: bool) -> Result<Self, String> {
         let first_port = pointsman_testkit::kafka::free_ports(SLOTS)?[0];
-        let config =
-            tokio::task::block_in_place(|| in_fleet(ground, (first_port, first_port + SLOTS - 1), fleet))?;
+        let ports = (first_port, first_port + SLOTS - 1);
+        let config = tokio::task::block_in_place(|| in_fleet(ground, ports, fleet, is_live))?;
         let admin = config.admin.listen;
         Ok(Self {
             running: Running::start(config).await.map_err(|e| e.to_string())?,
