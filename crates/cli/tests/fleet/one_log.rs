@@ -13,13 +13,17 @@ impl World {
     async fn with_one_log(test: &str) -> Option<Self> {
         let mut world = Self::new(test).await?;
         for number in 0..3 {
-            world.spawn(FENCE, |text| {
-                text.replace("consumer_drain: 20s", "hold: 1s") + "    positions: one_log\n"
-            });
+            world.spawn_with_one_log();
             world.until_active(number, "primary");
             world.until(number, |s| s["clusters"][1]["quorum"] == true);
         }
         Some(world)
+    }
+
+    fn spawn_with_one_log(&mut self) {
+        self.spawn(FENCE, |text| {
+            text.replace("consumer_drain: 20s", "hold: 1s") + "    positions: one_log\n"
+        });
     }
 
     fn leader(&self) -> u8 {
@@ -258,4 +262,70 @@ async fn one_log_is_not_turned_on_while_instances_run_without_it() {
     let other = &mut world.instances[1];
     let exit = block_in_place(|| other.process.wait_exit(LIMIT)).expect("it ends");
     assert!(exit.code() == Some(1) && other.log().contains("must agree on one_log"), "{}", other.log());
+}
+
+/// Switches to the secondary, and waits until that has a copy of the new spans. Then all instances and etcd's data are lost.
+async fn switch_and_lose_etcd(world: &mut World) -> [BTreeSet<String>; 2] {
+    let before = produce(world.client(0), "before", 9).await;
+    world.switch(1, "secondary");
+    world.until_active(2, "secondary");
+    let after = produce(world.client(2), "after", 9).await;
+    let admin = Admin::new(ClientConfig::new(world.secondary.bootstrap().split(',')));
+    let mut tick = interval(Duration::from_millis(50));
+    let copied = async {
+        loop {
+            tick.tick().await;
+            let mut records = admin.read_partition("__pointsman-main", 0).await.unwrap_or_default();
+            let last = records.pop().and_then(|last| last.record.value).unwrap_or_default();
+            let text: String = String::from_utf8_lossy(&last).split_whitespace().collect();
+            if text.contains(r#""home":1"#) {
+                return;
+            }
+        }
+    };
+    timeout(LIMIT, Box::pin(copied)).await.expect("the leader writes a copy");
+    for instance in &mut world.instances {
+        instance.process.kill();
+    }
+    world.etcd = [block_in_place(|| etcd_or_skip("an empty etcd")).expect("it has started before")];
+    [before, after]
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_fleet_on_an_empty_etcd_gets_the_spans_from_the_clusters() {
+    let Some(mut world) = World::with_one_log("a_fleet_on_an_empty_etcd_gets_the_spans").await else {
+        return;
+    };
+    let [before, after] = switch_and_lose_etcd(&mut world).await;
+
+    (0..2).for_each(|_| world.spawn_with_one_log());
+
+    (3..5).for_each(|number| drop(world.until_active(number, "secondary")));
+    let mut following = Following::start(world.client(4));
+    following.until_read(&before).await;
+    following.until_read(&after).await;
+    following.until_read(&produce(world.client(3), "restored", 9).await).await;
+    // Now etcd decides.
+    world.spawn_with_one_log();
+    world.until_active(5, "secondary");
+    let is_restored = |number: usize| world.instances[number].log().contains("restored from");
+    assert!((is_restored(3) || is_restored(4)) && !is_restored(5));
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn offsets_jump_if_a_fleet_starts_on_an_empty_etcd_while_a_cluster_is_down() {
+    let Some(mut world) = World::with_one_log("offsets_jump_on_an_empty_etcd").await else { return };
+    let [_, after] = switch_and_lose_etcd(&mut world).await;
+    (0..3).for_each(|broker| world.primary.kill(broker));
+
+    world.spawn_with_one_log();
+
+    world.until_active(3, "secondary");
+    world.until_left_out(3, &json!(["primary"]));
+    let restored = produce(world.client(3), "restored", 9).await;
+    let ends = Admin::new(world.client(3)).end_offsets(TOPIC).await.expect("the end offsets");
+    assert!(ends.len() == PARTITIONS && ends.values().all(|end| *end > 1 << 40), "{ends:?}");
+    let mut following = Following::start(world.client(3));
+    following.until_read(&after).await;
+    following.until_read(&restored).await;
 }

@@ -172,7 +172,8 @@ pub async fn start(startup: Startup) -> Result<ControlPlane, StartError> {
     if let StateConfig::Etcd(etcd) = &startup.config.state
         && let Some(fleet) = etcd.fleet.clone()
     {
-        let joined = Box::pin(Joined::new(etcd, &startup.config)).await.map_err(StartError::State)?;
+        let mut joined = Box::pin(Joined::new(etcd, &startup.config)).await.map_err(StartError::State)?;
+        Box::pin(seed_from_copies(&mut joined, &startup.config, &startup.dialer)).await?;
         one_log::check_others(&startup.config, &joined.first.view).map_err(StartError::OneLog)?;
         let state = one_log::restore(
             &startup.config,
@@ -186,6 +187,17 @@ pub async fn start(startup: Startup) -> Result<ControlPlane, StartError> {
     }
     let store = state::open(&startup.config).await.map_err(StartError::State)?;
     start_with(startup, store).await
+}
+
+/// Fills an empty etcd from the copies on the clusters, if there are any. All instances then start from what etcd has.
+async fn seed_from_copies(joined: &mut Joined, config: &Config, dialer: &Dialer) -> Result<(), StartError> {
+    if !joined.is_empty() {
+        return Ok(());
+    }
+    match one_log::restore(config, None, dialer).await.map_err(StartError::OneLog)? {
+        Some(copy) => joined.seed(copy).await.map_err(StartError::State),
+        None => Ok(()),
+    }
 }
 
 /// Checks that a start would accept the state, which another process may still use. Returns whether there is one.

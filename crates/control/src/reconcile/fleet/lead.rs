@@ -48,6 +48,7 @@ impl Reconciler {
                 "this instance stops deciding in the middle of a switch; the state in etcd counts"
             );
         }
+        self.stop_copying();
         let Some(fleet) = &mut self.fleet else { return };
         fleet.leading = None;
         let unstored = fleet.commands.answers.values_mut().filter(|(at, _)| *at > fleet.state.generation);
@@ -108,8 +109,9 @@ impl Reconciler {
                     logs.merge_passed(stored);
                 }
             }
-            fleet.state = state;
-            return self.install(snapshot);
+            fleet.state = state.clone();
+            self.install(snapshot);
+            return self.copy_state(&state);
         }
         self.stop_leading();
         self.adopt(state);

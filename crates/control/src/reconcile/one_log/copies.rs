@@ -7,13 +7,7 @@ use crate::{
     state::{State, lock::own_name, text},
     tasks::Tasks,
 };
-use pointsman_core::{
-    cluster::Cluster,
-    config::{Address, Config, StateConfig},
-    limits::MAX_STATE,
-    rules::error,
-    status::CopyFault,
-};
+use pointsman_core::{cluster::Cluster, config::Address, limits::MAX_STATE, rules::error, status::CopyFault};
 use pointsman_socket::Dialer;
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 use tokio::{
@@ -30,11 +24,6 @@ const TOLERATED: u32 = 5;
 const CONTESTED: Duration = Duration::from_secs(10);
 /// Time after which an unchanged state is written again, in case its topic was deleted or has a retention time.
 const REFRESH: Duration = Duration::from_secs(3_600);
-
-/// Whether chains with `positions: one_log` copy their state. etcd has replicas of its own.
-pub(super) fn are_kept(config: &Config) -> bool {
-    !matches!(config.state, StateConfig::Etcd(_))
-}
 
 /// A writer for each cluster of a chain. Dropping this ends them.
 #[derive(Debug, Default)]

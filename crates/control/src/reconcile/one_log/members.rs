@@ -2,7 +2,7 @@
 
 use super::{
     super::{chain::Chain, cluster::ClusterMonitor, reconciler::Reconciler},
-    copies::are_kept,
+    copies::Copies,
     logs::ChainLogs,
     plan::{deleted, topics},
 };
@@ -30,7 +30,7 @@ enum Change {
 impl Reconciler {
     /// Copies each chain's part of a state to the clusters that are live in it.
     pub(in super::super) fn copy_state(&mut self, state: &State) {
-        for chain in self.chains.iter_mut().filter(|_| are_kept(&self.config)) {
+        for chain in &mut self.chains {
             let is_replicated = chain.is_replicated();
             let Some(logs) = &mut chain.one_log else { continue };
             let saved = state.chains.get(&chain.id).and_then(|chain| chain.one_log.as_ref());
@@ -44,6 +44,13 @@ impl Reconciler {
                 self.clusters.iter().filter(|cluster| chain.clusters.contains(&cluster.config.name));
             let members: Vec<_> = members.map(|cluster| (&*cluster.shared, gets_copy(cluster))).collect();
             logs.copies.write(state, &chain.id, &members, (&self.around.dialer, &self.around.tasks));
+        }
+    }
+
+    /// Ends the writers of the copies. In a fleet only the leader has them.
+    pub(in super::super) fn stop_copying(&mut self) {
+        for logs in self.chains.iter_mut().filter_map(|chain| chain.one_log.as_mut()) {
+            logs.copies = Copies::default();
         }
     }
 

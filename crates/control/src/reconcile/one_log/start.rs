@@ -1,6 +1,7 @@
 //! The state that chains with `positions: one_log` start from: the newest of the stored one and its copies on the clusters.
+//!
+//! A state in etcd always counts: the copies are read only if there is none.
 
-use super::copies::are_kept;
 use crate::{
     chain_id::ChainId,
     clock::Clock,
@@ -14,7 +15,7 @@ use crate::{
     tasks::Tasks,
 };
 use pointsman_core::{
-    config::{ChainConfig, ClusterConfig, Config, Positions, Replication, split_cluster_name},
+    config::{ChainConfig, ClusterConfig, Config, Positions, Replication, StateConfig, split_cluster_name},
     limits::{COPY_START_WAIT, COPY_TIMEOUT, EPOCH_MARGIN, MAX_STATE},
     rules::error,
 };
@@ -56,6 +57,7 @@ pub(in super::super) async fn restore(
     stored: Option<State>,
     dialer: &Dialer,
 ) -> Result<Option<State>, String> {
+    let reads_copies = stored.is_none() || !matches!(config.state, StateConfig::Etcd(_));
     let mut state = stored.clone();
     for of in &config.virtual_clusters {
         for (place, chain) in of.chains().into_iter().enumerate() {
@@ -84,7 +86,7 @@ pub(in super::super) async fn restore(
                      read; keep replication: none, or see \"Leaving one log\" in docs/one-log.md"
                 ));
             }
-            if of.positions != Positions::OneLog || !are_kept(config) {
+            if of.positions != Positions::OneLog || !reads_copies {
                 continue;
             }
             let Found { newest, silent } = find(config, (&id, &chain), own.is_some(), dialer).await?;
@@ -142,7 +144,7 @@ async fn find(
         );
         if Instant::now() >= deadline {
             return Err(format!(
-                "{what}. Restore the state file, or start again when these clusters answer; at the very first start, leave them out of `chain`"
+                "{what}. Restore the state, or start again when these clusters answer; at the very first start, leave them out of `chain`"
             ));
         }
         tracing::warn!("{what}; waiting");
@@ -196,6 +198,8 @@ fn doubt(copy: &mut State, id: &ChainId, silent: &[(Arc<str>, String)]) {
     }
     let epochs = copy.clusters.values().map(|cluster| cluster.max_epoch).max().unwrap_or(0);
     let epochs = epochs.saturating_add(2 * EPOCH_MARGIN).saturating_mul(UNKNOWN_SWITCHES.into());
+    // A fleet would take its epoch base from these.
+    failover.phases = None;
     failover.epoch_base = failover.epoch_base.saturating_add(epochs);
     failover.term = failover.term.saturating_add(UNKNOWN_SWITCHES.into());
     copy.generation = copy.generation.max(Clock::unix_ms());

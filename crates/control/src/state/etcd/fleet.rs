@@ -30,7 +30,7 @@ use pointsman_core::{
     config::{Config, EtcdConfig},
     fleet::{Report, View},
     journal::{Fact, Journal},
-    limits::{ETCD_RENEWAL, ETCD_TIMEOUT, MAX_STATE},
+    limits::{ETCD_LEASE, ETCD_RENEWAL, ETCD_TIMEOUT, MAX_STATE},
 };
 use round::Rounds;
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
@@ -46,6 +46,8 @@ const WATCH: Duration = Duration::from_secs(10);
 const RESIGNS_AFTER: u32 = 3;
 /// How long a start waits for an etcd that does not answer.
 const START: Duration = Duration::from_secs(15);
+/// An election is the revision that created the leader's key. With this one a write succeeds only while there is no such key.
+const NO_ELECTION: u64 = 0;
 
 /// The journal of each chain, by its name.
 pub(crate) type Journals = BTreeMap<Arc<str>, Arc<Journal>>;
@@ -121,23 +123,34 @@ impl Joined {
         tracing::info!(instance = &*name, "the state is in {etcd}");
         let space =
             Space::new(Client::new(etcd), etcd.prefix.clone(), Owner::of(config), Holder::of_fleet(&name));
-        let (mut rounds, begun) = (Rounds::new(Arc::new(space), name), Instant::now());
-        loop {
-            let problem = match rounds.run(&Outbox::default(), &Journals::new()).await {
-                Ok(first) => return Ok(Self { rounds, first, lost: watch::channel(None).0 }),
-                Err(problem) => problem,
-            };
-            let patience = match problem {
-                EtcdProblem::InUse(_) | EtcdProblem::NameTaken(_) => CRASHED,
-                EtcdProblem::Unreadable(_) => START,
-                _ => Duration::ZERO,
-            };
-            if begun.elapsed() >= patience {
-                rounds.leave().await;
-                return Err(StateError::Etcd(EtcdError { prefix: etcd.prefix.clone(), problem }));
+        let mut rounds = Rounds::new(Arc::new(space), name);
+        let first = first_reading(&mut rounds).await?;
+        Ok(Self { rounds, first, lost: watch::channel(None).0 })
+    }
+
+    /// Whether etcd has no state, and no running instance is about to store one.
+    pub(crate) fn is_empty(&self) -> bool {
+        let View { leader, generation, instances } = &self.first.view;
+        *generation == 0 && leader.is_none() && instances.values().all(|report| report.confirmed == 0)
+    }
+
+    /// Stores a state in an empty etcd, and reads the fleet again. Whoever leads or stores a state first wins over this one.
+    pub(crate) async fn seed(&mut self, state: State) -> Result<(), StateError> {
+        // Instances that have outlived etcd's data register meanwhile. They know more.
+        sleep(ETCD_LEASE).await;
+        self.first = first_reading(&mut self.rounds).await?;
+        if self.is_empty() {
+            let proposal = Proposal { state, after: wire::ABSENT.into(), election: NO_ELECTION };
+            let stored = write(&self.rounds.space, Arc::new(proposal)).await;
+            self.first = first_reading(&mut self.rounds).await?;
+            let Err(why) = stored else { return Ok(()) };
+            if self.is_empty() {
+                let why = format!("there is none, and its copy from the clusters cannot be stored: {why}");
+                return Err(start_error(&self.rounds, EtcdProblem::Unreadable(why)));
             }
-            sleep(LOOK).await;
         }
+        tracing::info!("another instance stores the state; the copy that this one has read is not used");
+        Ok(())
     }
 
     pub(crate) fn name(&self) -> &Arc<str> {
@@ -188,6 +201,31 @@ impl Link {
     pub(crate) fn propose(&self, proposal: Proposal) {
         self.proposals.send_replace(Some(Arc::new(proposal)));
     }
+}
+
+/// Makes rounds at a start until one succeeds.
+async fn first_reading(rounds: &mut Rounds) -> Result<Reading, StateError> {
+    let begun = Instant::now();
+    loop {
+        let problem = match rounds.run(&Outbox::default(), &Journals::new()).await {
+            Ok(first) => return Ok(first),
+            Err(problem) => problem,
+        };
+        let patience = match problem {
+            EtcdProblem::InUse(_) | EtcdProblem::NameTaken(_) => CRASHED,
+            EtcdProblem::Unreadable(_) => START,
+            _ => Duration::ZERO,
+        };
+        if begun.elapsed() >= patience {
+            rounds.leave().await;
+            return Err(start_error(rounds, problem));
+        }
+        sleep(LOOK).await;
+    }
+}
+
+fn start_error(rounds: &Rounds, problem: EtcdProblem) -> StateError {
+    StateError::Etcd(EtcdError { prefix: rounds.space.prefix.clone(), problem })
 }
 
 /// Makes rounds until the link is dropped. Returns who has taken the state over, if that ends them.
@@ -245,21 +283,21 @@ async fn store(
 ) {
     while proposed.changed().await.is_ok() {
         let Some(proposal) = proposed.borrow_and_update().clone() else { continue };
-        let stored = async {
-            let copy = proposal.clone();
-            let text = spawn_blocking(move || text::encode(&copy.state, MAX_STATE)).await;
-            let text = text.map_err(|error| error.to_string())?.map_err(|error| error.to_string())?;
-            space
-                .resume(Claim::of_election(proposal.election), &proposal.after)
-                .await
-                .map_err(|f| f.to_string())?;
-            space.store(&proposal.state, &text).await
-        };
-        if let Err(why) = stored.await {
-            report(News::NotStored(proposal.state.generation, why));
+        let generation = proposal.state.generation;
+        if let Err(why) = write(&space, proposal).await {
+            report(News::NotStored(generation, why));
         }
         wake.notify_one();
     }
+}
+
+async fn write(space: &Space, proposal: Arc<Proposal>) -> Result<(), String> {
+    let copy = proposal.clone();
+    let text = spawn_blocking(move || text::encode(&copy.state, MAX_STATE)).await;
+    let text = text.map_err(|error| error.to_string())?.map_err(|error| error.to_string())?;
+    let claim = Claim::of_election(proposal.election);
+    space.resume(claim, &proposal.after).await.map_err(|fault| fault.to_string())?;
+    space.store(&proposal.state, &text).await
 }
 
 /// Starts a round whenever a key changes, except for chunks.
