@@ -34,6 +34,8 @@ pub enum Request {
     Apply(Box<Config>, oneshot::Sender<Applied>),
     /// Checks a switch, and returns how to find out its consequences.
     Survey(ChainId, Command, oneshot::Sender<Result<Survey, CommandError>>),
+    /// Finds out which instances of a fleet do not answer.
+    RollCall(oneshot::Sender<Vec<Arc<str>>>),
     /// A command for a chain.
     Command(ChainId, Order, oneshot::Sender<Result<Decision, CommandError>>),
     /// Stores the state with everything that is known now.
@@ -286,6 +288,7 @@ impl Handle {
         let mut preview = spawn_blocking(look).await.map_err(|_| ShuttingDown)?;
         preview.refused = !order.accept_differences && !force && preview.differences_in_use > 0;
         if order.dry_run {
+            preview.instances_silent = self.roll_call().await?;
             let (to, preview) = (Some(to.clone()), Some(preview));
             let decision = Decision { generation, chain, from, to, warnings: Vec::new(), preview };
             return Ok(Ok(Checked::DryRun(decision)));
@@ -296,6 +299,12 @@ impl Handle {
             return Ok(Err(CommandError::Differs { to: to.clone(), differences, total }));
         }
         Ok(Ok(Checked::Go(preview.warnings(to))))
+    }
+
+    async fn roll_call(&self) -> Result<Vec<Arc<str>>, ShuttingDown> {
+        let (reply, answer) = oneshot::channel();
+        self.requests.send(Request::RollCall(reply)).await.map_err(|_| ShuttingDown)?;
+        answer.await.map_err(|_| ShuttingDown)
     }
 
     pub(crate) async fn snapshot(&self) -> Result<Arc<Snapshot>, ShuttingDown> {

@@ -53,6 +53,9 @@ pub struct Preview {
     /// Instances of the fleet that have not confirmed the newest generation. The switch may have to wait for their leases.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub instances_behind: Vec<Arc<str>>,
+    /// Instances of the fleet that do not answer, or have just left it. Only a dry run asks them.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub instances_silent: Vec<Arc<str>>,
     /// Notes for the operator.
     pub notes: Vec<&'static str>,
 }

@@ -35,6 +35,8 @@ pub(super) fn words(name: &str, answer: &Value) -> (bool, String) {
     let behind =
         |name: &Value| format!("instance {} is behind: the switch may wait for its lease", text(name));
     lines.extend(list(&preview["instances_behind"]).iter().map(behind));
+    let silent = |name: &Value| format!("instance {} does not answer", text(name));
+    lines.extend(list(&preview["instances_silent"]).iter().map(silent));
     lines.extend(list(&preview["notes"]).iter().map(|note| format!("note: {}", text(note))));
     let refused = preview["refused"].as_bool() == Some(true);
     if refused {
@@ -76,7 +78,7 @@ mod tests {
             (0..21_u64).map(|n| json!({ "group": format!("g{n}"), "records": 100 - n })).collect();
         let preview = json!({
             "refused": true, "differences_total": 2, "unread": unread, "unread_total": 23, "connections": 7,
-            "open_transactions": 2, "notes": ["beware"],
+            "open_transactions": 2, "notes": ["beware"], "instances_silent": ["proxy-3"],
             "differences": [
                 { "difference": "missing", "topic": "orders", "in_use": true },
                 { "difference": "missing", "topic": "old", "in_use": false },
@@ -94,6 +96,7 @@ mod tests {
             "  and 3 more",
             "7 client connections",
             "2 open transactions, which may end first",
+            "instance proxy-3 does not answer",
             "note: beware",
             "It would be refused without --accept-differences",
         ] {

@@ -43,3 +43,22 @@ async fn an_instance_whose_lease_ends_is_named_in_the_log() {
 
     world.until(0, |_| world.instances[0].log().contains("instance 127.0.0.3 has left or lost its lease"));
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_dry_run_names_instances_that_do_not_answer_with_and_without_a_lease() {
+    let Some(mut world) = World::new("a_dry_run_names_instances_that_do_not_answer").await else { return };
+    world.add(3, "", "");
+    // The report of a stopped instance, whose lease cannot end during the test.
+    let lease = world.etcd[0].call("/v3/lease/grant", &json!({ "TTL": "900" })).expect("a lease");
+    world.put("/pointsman/fleet/instances/stopped", r#"{ "roll_call": 0 }"#, &lease["ID"]);
+    world.until(0, |s| s["fleet"]["instances"][3]["name"] == "stopped");
+
+    world.instances[2].process.kill();
+
+    world.until(0, |s| s["fleet"]["instances"][2]["name"] == "stopped");
+    world.until(0, |_| {
+        let words = world.ask(0, &["switch", "--to", "secondary", "--dry-run"]);
+        let silent: Vec<_> = words.lines().filter(|line| line.ends_with("does not answer")).collect();
+        silent == ["instance stopped does not answer", "instance 127.0.0.4 does not answer"]
+    });
+}

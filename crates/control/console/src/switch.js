@@ -108,5 +108,6 @@ function consequences(preview, to) {
     ["In use", (row) => (row.in_use ? "yes" : "no")],
   ]);
   const behind = (preview.instances_behind ?? []).map((instance) => `Instance ${instance} is behind, and may delay the switch`);
-  return [facts(figures, "stats"), unread, differences, [...behind, ...preview.notes].map((note) => notice("warn", note))];
+  const silent = (preview.instances_silent ?? []).map((instance) => `Instance ${instance} does not answer`);
+  return [facts(figures, "stats"), unread, differences, [...behind, ...silent, ...preview.notes].map((note) => notice("warn", note))];
 }

@@ -67,6 +67,7 @@ async fn given_for(name: &str, status: Status, applied: Applied, access: Access)
                 }
                 Request::Snapshot(reply) => drop(reply),
                 Request::Migrate(.., reply) => drop(reply),
+                Request::RollCall(reply) => drop(reply.send(vec!["proxy-3".into()])),
                 Request::Usage(_, _, reply) => drop(reply.send(Vec::new())),
                 Request::Save(reply) => drop(reply),
             }
@@ -119,6 +120,7 @@ fn survey(name: &str, command: Command) -> Result<Survey, CommandError> {
         connections: 1,
         open_transactions: 2,
         instances_behind: vec!["proxy-2".into()],
+        instances_silent: Vec::new(),
         notes: vec!["beware"],
     };
     Ok(Survey { chain: None, generation, from, look: Box::new(|| preview) })

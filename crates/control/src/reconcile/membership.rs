@@ -48,6 +48,7 @@ pub(super) struct Fleet {
     /// By the index of the chain.
     pub(super) chains: Vec<ChainNotes>,
     pub(super) commands: Commands,
+    pub(super) roll_calls: RollCalls,
     pub(super) traffic: TrafficNotes,
     pub(super) migrations: MigrationNotes,
     /// Requests for the status that wait until a switch is stored or dropped.
@@ -137,6 +138,23 @@ pub(super) struct Waiting {
     pub(super) command: Forwarded,
     pub(super) until: Now,
     pub(super) reply: oneshot::Sender<Result<Decision, CommandError>>,
+}
+
+/// Which instances answer, for dry runs.
+#[derive(Default)]
+pub(super) struct RollCalls {
+    /// The highest number that this instance has begun or read.
+    pub(super) newest: u64,
+    /// Those that wait for answers.
+    pub(super) open: Vec<RollCall>,
+    /// The instances that have left lately, and until when they are named.
+    pub(super) left: BTreeMap<Arc<str>, Now>,
+}
+
+pub(super) struct RollCall {
+    pub(super) number: u64,
+    pub(super) until: Now,
+    pub(super) reply: oneshot::Sender<Vec<Arc<str>>>,
 }
 
 /// Limits, circuit breakers and usage. Facts wait here for the end of a round, because at the start the rules are not in force yet.

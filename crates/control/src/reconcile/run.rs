@@ -255,6 +255,7 @@ impl Reconciler {
             Request::Command(chain, order, reply) => {
                 let _ = reply.send(self.command(&chain, order));
             }
+            Request::RollCall(reply) => self.begin_roll_call(reply),
             Request::Snapshot(reply) => drop(reply.send(self.snapshots.borrow().clone())),
             Request::Migrate(name, step, reply) if self.fleet.is_some() => {
                 self.lead_migration(&name, step, reply)

@@ -62,6 +62,7 @@ impl Reconciler {
                 connections,
                 open_transactions,
                 instances_behind,
+                instances_silent: Vec::new(),
                 notes: resets.then_some(RESETS).into_iter().collect(),
             }
         };

@@ -36,6 +36,8 @@ pub struct Report {
     pub serves_without_etcd: bool,
     /// The last generation with the barrier of a migration that all its connections have passed.
     pub passed_barrier: u64,
+    /// The highest roll call that it has begun or read; `None`: its release answers none.
+    pub roll_call: Option<u64>,
     /// The migration jobs that it asks for or runs. Only the control plane reads them.
     #[serde(skip_serializing_if = "serde_json::Value::is_null")]
     pub migrations: serde_json::Value,

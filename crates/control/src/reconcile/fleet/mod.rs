@@ -9,6 +9,7 @@ mod follow;
 mod lead;
 mod migration;
 mod peers;
+mod roll_call;
 mod traffic;
 mod witness;
 
@@ -16,7 +17,7 @@ use super::{
     chain::Chain,
     cluster::ClusterMonitor,
     events::Event,
-    membership::{ChainNotes, Commands, Figures, Fleet, MigrationNotes, TrafficNotes},
+    membership::{ChainNotes, Commands, Figures, Fleet, MigrationNotes, RollCalls, TrafficNotes},
     one_log::ChainLogs,
     reconciler::Reconciler,
 };
@@ -78,6 +79,7 @@ impl Reconciler {
             wake_at: Now::ZERO,
             chains: self.chains.iter().map(|_| ChainNotes::default()).collect(),
             commands: Commands::default(),
+            roll_calls: RollCalls::default(),
             traffic: TrafficNotes::default(),
             migrations,
             deferred: Vec::new(),
@@ -127,6 +129,7 @@ impl Reconciler {
         let is_switching =
             |chain: &Chain| chain.machine.parting().is_some() || chain.machine.fence().is_some();
         fleet.log_peers(&view, self.chains.iter().any(is_switching));
+        fleet.note_roll_calls(&view, now);
         fleet.member.on_view(view, renewed, Clock::boot_time());
         fleet.figures.problem = None;
         let is_replaced = std::mem::replace(&mut fleet.revision, stored.revision) != fleet.revision;
@@ -204,6 +207,7 @@ impl Reconciler {
         self.propose();
         (0..self.chains.len()).for_each(|at| self.update_witnesses(at));
         self.answer_commands();
+        self.end_roll_calls();
         self.learn_topics();
         self.exchange_traffic();
         self.release_facts();
@@ -329,6 +333,7 @@ impl Reconciler {
             answers: stored.map(|(id, (_, answer))| (id.clone(), answer.clone())).collect(),
             serves_without_etcd: fleet.config.on_state_loss == OnStateLoss::Serve,
             passed_barrier: fleet.migrations.passed,
+            roll_call: Some(fleet.roll_calls.newest),
             migrations: fleet.migrations.notice.clone(),
         };
         fleet.link.report(report, fleet.member.is_eligible());
