@@ -16,6 +16,7 @@ use support::{
     BINARY,
     ground::{Ground, LIMIT, PARTITIONS, TOPIC, read, settle},
     raw::Raw,
+    spawn,
 };
 use tokio::{task::block_in_place, time::timeout};
 
@@ -49,6 +50,18 @@ async fn running(more: &str) -> (Ground, Consumer) {
     (ground, consumer)
 }
 
+fn raw(ground: &Ground) -> Raw {
+    let address = ground.proxy.bootstrap().split(',').next().and_then(|first| first.parse().ok());
+    Raw::new(address.expect("an address"), None)
+}
+
+fn commit(client: &mut Raw, request: &Struct) -> Result<(), String> {
+    let answer = client.call(8, 7, request)?;
+    let is_accepted =
+        answer.structs("Topics").flat_map(|of| of.structs("Partitions")).all(|of| of.i16("ErrorCode") == 0);
+    if is_accepted { Ok(()) } else { Err(format!("{answer:?}")) }
+}
+
 fn values(names: &[&str]) -> BTreeSet<String> {
     names.iter().map(|name| (*name).to_owned()).collect()
 }
@@ -67,6 +80,55 @@ async fn a_running_group_reads_again_from_the_target_once_for_each_id() {
     assert_eq!(reset(&ground, "--topic orders:1 --to -2 --id replay")["outcome"], "repeated");
     assert_eq!(read(&mut consumer, &ground.produce("b", PARTITIONS).await).await.len(), PARTITIONS);
     assert!(ground.proxy.get("/metrics").expect("metrics").contains("pointsman_offset_resets_total 1\n"));
+}
+
+/// Shifts a running group, kills Pointsman, and repeats the command.
+async fn shifts_once_over_a_kill(more: &str) {
+    let (mut ground, _consumer) = running(more).await;
+    let first = reset(&ground, "--topic orders:1 --to -2 --id replay");
+    let metrics = ground.proxy.get("/metrics").expect("metrics");
+    assert!(!metrics.contains("pointsman-reset-"), "the record counts as a group: {metrics}");
+    let directory = ground.proxy.scratch.0.clone();
+    ground.proxy.process.kill();
+    ground.proxy.process = spawn(&directory.join("pointsman.yaml"), &directory);
+    block_in_place(|| ground.proxy.wait_active("primary", LIMIT));
+
+    let second = reset(&ground, "--topic orders:1 --to -2 --id replay");
+
+    assert_eq!((&second["outcome"], &second["partitions"]), (&"repeated".into(), &first["partitions"]));
+    let now = reset(&ground, "--topic orders:1 --to latest --dry-run");
+    assert_eq!(now["partitions"][0]["committed"], first["partitions"][0]["target"]);
+    let (code, text) = run(&ground, "reset-offsets billing --topic orders:1 --to -3 --id replay");
+    assert!(code == 1 && text.contains("another reset has the id"), "{code}: {text}");
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn an_id_shifts_once_over_a_kill() {
+    shifts_once_over_a_kill("").await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn an_id_shifts_once_over_a_kill_with_one_log() {
+    shifts_once_over_a_kill("    positions: one_log\n").await;
+}
+
+/// The literal record also pins the stored format.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_shift_that_a_kill_has_interrupted_keeps_its_targets() {
+    let (ground, _consumer) = running("").await;
+    let note = r#"{"order":"b95b5fd70e085ef3988442148f66f744","clusters":"2d82c6701bcb5997abad219a8394ce6c",
+        "partitions":1,"members":1,"committed":5,"target":3,"end":10,"done":false}"#;
+    let partition = Struct::new().with("CommittedOffset", 3).with("CommittedMetadata", note);
+    let topic = Struct::new().with("Name", TOPIC).with("Partitions", vec![partition]);
+    let record = Struct::new().with("GroupId", "pointsman-reset-a0e6937a8021506387bec5b6f08cdd87");
+    let request = record.with("Topics", vec![topic]);
+    let mut client = raw(&ground);
+    block_in_place(|| wait_for(LIMIT, || commit(&mut client, &request))).expect("a commit");
+
+    let report = reset(&ground, "--topic orders:0 --to -2 --id replay");
+
+    assert_eq!((&report["outcome"], &report["partitions"][0]["target"]), (&"committed".into(), &3.into()));
+    assert_eq!(reset(&ground, "--topic orders:0 --to latest --dry-run")["partitions"][0]["committed"], 3);
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -136,19 +198,11 @@ async fn dry_runs_and_refusals_change_nothing() {
 /// A consumer of `billing` that is no member, and has committed offset 5 of `orders:0`. Each call commits that again.
 async fn without_membership(ground: &Ground) -> impl FnMut() -> Result<(), String> + Send + use<> {
     ground.produce("a", 10 * PARTITIONS).await;
-    let address = ground.proxy.bootstrap().split(',').next().and_then(|first| first.parse().ok());
-    let mut client = Raw::new(address.expect("an address"), None);
+    let mut client = raw(&ground);
     let topic =
         Struct::new().with("Name", TOPIC).with("Partitions", vec![Struct::new().with("CommittedOffset", 5)]);
     let request = Struct::new().with("GroupId", "billing").with("Topics", vec![topic]);
-    let mut commit = move || -> Result<(), String> {
-        let answer = client.call(8, 7, &request)?;
-        let is_accepted = answer
-            .structs("Topics")
-            .flat_map(|of| of.structs("Partitions"))
-            .all(|of| of.i16("ErrorCode") == 0);
-        if is_accepted { Ok(()) } else { Err(format!("{answer:?}")) }
-    };
+    let mut commit = move || commit(&mut client, &request);
     block_in_place(|| wait_for(LIMIT, &mut commit)).expect("a commit");
     commit
 }

@@ -25,7 +25,8 @@ fn member(client: ClientConfig, got: watch::Sender<(usize, BTreeSet<String>)>) -
     })
 }
 
-/// Resets a group through one instance, while its members use two others. `main`: more lines of the virtual cluster.
+/// Resets a group through one instance, while its members use two others, and repeats the id on one of those.
+/// `main`: more lines of the virtual cluster.
 async fn reads_again_after_a_reset(test: &str, main: &str) {
     let Some(mut world) = World::new(test).await else { return };
     world.add(3, "", main);
@@ -46,10 +47,11 @@ async fn reads_again_after_a_reset(test: &str, main: &str) {
     timeout(LIMIT, committed).await.expect("the group commits everything");
     got.send_modify(|got| got.1.clear());
 
-    let words = ["reset-offsets", "billing", "--topic", TOPIC, "--to", "earliest"];
-    world.until(0, |_| world.ask(0, &words).contains("is committed"));
+    let words = ["reset-offsets", "billing", "--topic", TOPIC, "--to", "earliest", "--id", "replay"];
+    world.until(0, |_| world.ask(0, &words).contains("\nreset replay "));
 
     until_read().await;
+    world.until(1, |_| world.ask(1, &words).contains("reset replay was committed earlier"));
     members.iter().for_each(JoinHandle::abort);
 }
 

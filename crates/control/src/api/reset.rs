@@ -29,12 +29,7 @@ struct Body {
     to: String,
     #[serde(default)]
     dry_run: bool,
-    #[serde(default = "new_id")]
-    id: String,
-}
-
-fn new_id() -> String {
-    Uuid::new_v4().to_string()
+    id: Option<String>,
 }
 
 pub(super) async fn reset(
@@ -42,15 +37,17 @@ pub(super) async fn reset(
     names: Names,
     body: Result<Bytes, BytesRejection>,
 ) -> Response {
-    let (order, body) = match parse(names, body) {
+    let (order, mut body) = match parse(names, body) {
         Ok(parsed) => parsed,
         Err(why) => return refusal(&Code::BadBody.because(why)),
     };
+    let words = body.id.is_some().then(|| json!([order.group, body.topics, body.to]));
+    body.id = Some(order.id.clone());
     let result = if body.dry_run {
         api.resets.dry_run(order).await
     } else {
         // A task completes the reset even if the client disconnects.
-        let task = api.tasks.spawn(async move { api.resets.run(order).await });
+        let task = api.tasks.spawn(async move { api.resets.run(order, words).await });
         task.await.unwrap_or_else(|error| Err(Code::Incomplete.because(error.to_string())))
     };
     let change = Change { asked: json!(body), ..change(&result) };
@@ -74,11 +71,12 @@ fn parse(names: Names, body: Result<Bytes, BytesRejection>) -> Result<(Order, Bo
     if body.topics.is_empty() {
         return Err("expected at least one topic".into());
     }
-    if !(1..=limits::RESET_NAME).contains(&body.id.len()) {
+    let id = body.id.clone().unwrap_or_else(|| Uuid::new_v4().to_string());
+    if !(1..=limits::RESET_NAME).contains(&id.len()) {
         return Err(format!("expected an id of 1 to {} bytes", limits::RESET_NAME));
     }
     let topics = body.topics.iter().map(|topic| topic.parse()).collect::<Result<_, _>>()?;
-    Ok((Order { id: body.id.clone(), virtual_cluster, group, topics, to: body.to.parse()? }, body))
+    Ok((Order { id, virtual_cluster, group, topics, to: body.to.parse()? }, body))
 }
 
 /// The offsets before and after, so that the audit log is enough to undo a reset.

@@ -88,7 +88,7 @@ mod tests {
     }
 
     fn planned(entry: Entry, state: State) -> Entry {
-        Entry { plan: Some(Arc::new(Plan { members: 7, partitions: Vec::new() })), state, ..entry }
+        Entry { plan: Some(Arc::new(Plan { members: 7, ..Plan::default() })), state, ..entry }
     }
 
     #[test]

@@ -1,9 +1,11 @@
 //! Offset reset of running groups: plan, keep new members out, remove the present ones, commit, let all rejoin.
 //!
-//! Nothing is stored. Until the commit Kafka has the old offsets, and after it the new ones. See `docs/decisions/0024-offset-reset.md`.
+//! The state store has no part in it. Until the commit Kafka has the old offsets, and after it the new ones.
+//! See `docs/decisions/0024-offset-reset.md`.
 
 mod error;
 mod history;
+mod record;
 mod requests;
 mod steps;
 
@@ -19,8 +21,10 @@ use pointsman_core::{
     snapshot::{Chain, Consumers, Snapshot, VirtualCluster},
 };
 use pointsman_socket::Dialer;
+use record::{Earlier, Record};
 use requests::Requests;
 use serde::Serialize;
+use serde_json::Value;
 use std::{
     future::Future,
     sync::{Arc, Mutex, MutexGuard, PoisonError},
@@ -95,17 +99,21 @@ impl Resets {
     }
 
     /// Resets a group. The future must not be dropped, or the reset counts as in progress for ever.
-    pub(crate) async fn run(&self, order: Order) -> Result<Report, ResetError> {
+    ///
+    /// `words`: the order as the operator wrote it, if the id is the operator's. Only then is the reset recorded in Kafka.
+    pub(crate) async fn run(&self, order: Order, words: Option<Value>) -> Result<Report, ResetError> {
         let mut entry = self.history().begin(&order)?;
         if let (State::Committed, Some(plan)) = (entry.state, entry.plan.clone()) {
             return Ok(Report { id: order.id, outcome: Outcome::Repeated, plan });
         }
-        let result = self.plan_and_commit(&mut entry).await;
+        let result = Box::pin(self.plan_and_commit(&mut entry, words)).await;
         entry.state = if result.is_ok() { State::Committed } else { State::Failed };
         self.history().end(entry);
-        let plan = result?;
-        PROCESS.offset_resets.add(1);
-        Ok(Report { id: order.id, outcome: Outcome::Committed, plan })
+        let (outcome, plan) = result?;
+        if outcome == Outcome::Committed {
+            PROCESS.offset_resets.add(1);
+        }
+        Ok(Report { id: order.id, outcome, plan })
     }
 
     pub(crate) async fn progress(&self, virtual_cluster: &str, group: &str) -> Result<Progress, ResetError> {
@@ -144,26 +152,60 @@ impl Resets {
         retry(attempt).await.map(Arc::new)
     }
 
-    async fn plan_and_commit(&self, entry: &mut Entry) -> Result<Arc<Plan>, ResetError> {
+    async fn plan_and_commit(
+        &self,
+        entry: &mut Entry,
+        words: Option<Value>,
+    ) -> Result<(Outcome, Arc<Plan>), ResetError> {
         let order = &entry.order;
         let serving = &self.settled(&order.virtual_cluster)?;
-        let plan = match (entry.plan.clone(), &order.to) {
+        let own_plan = match (entry.plan.clone(), &order.to) {
             // The failed attempt may have committed its targets, so they are not computed again.
-            (Some(plan), Target::Shift(_)) if entry.terms == terms(serving) => plan,
-            (Some(_), Target::Shift(_)) => {
-                let message = "a switch has interrupted this shift, which may have been committed: check the offsets with a dry run";
-                return Err(Code::IdInUse.because(message));
-            }
-            _ => self.plan(serving, order).await?,
+            (Some(plan), Target::Shift(_)) if entry.terms == terms(serving) => Ok(plan),
+            (Some(_), Target::Shift(_)) => Err(record::interrupted_shift()),
+            _ => self.plan(serving, order).await,
         };
+        // Read after the plan: if the plan has seen the commit of another instance, the record of that commit exists.
+        let record = words.map(|words| Record::new(serving, order, &words));
+        let plan = match self.read_record(record.as_ref()).await? {
+            Earlier::Nothing => own_plan?,
+            Earlier::Planned(plan) => plan,
+            Earlier::Committed(plan) => {
+                entry.plan = None;
+                return Ok((Outcome::Repeated, plan));
+            }
+        };
+        self.write_record(record.as_ref(), &plan, false).await?;
         self.check_no_switch(serving)?;
         (entry.plan, entry.terms) = (Some(plan.clone()), terms(serving));
+        self.commit(serving, order, &plan).await?;
+        if let Err(error) = self.write_record(record.as_ref(), &plan, true).await {
+            tracing::warn!(
+                "a reset is committed, but another process would commit it again: {}",
+                error.message
+            );
+        }
+        Ok((Outcome::Committed, plan))
+    }
+
+    async fn read_record(&self, record: Option<&Record>) -> Result<Earlier, ResetError> {
+        let Some(record) = record else { return Ok(Earlier::Nothing) };
+        retry(|| async { record.read(&mut self.requests(&record.view, &record.group)).await }).await
+    }
+
+    async fn write_record(&self, record: Option<&Record>, plan: &Plan, done: bool) -> Result<(), ResetError> {
+        let Some(record) = record else { return Ok(()) };
+        retry(|| async { record.write(&mut self.requests(&record.view, &record.group), plan, done).await })
+            .await
+    }
+
+    async fn commit(&self, serving: &VirtualCluster, order: &Order, plan: &Plan) -> Result<(), ResetError> {
         serving.chains.iter().for_each(|chain| chain.members.share_reset(&order.group));
         let holds = || serving.chains.iter().map(|chain| &chain.members.resets);
         holds().for_each(|holds| holds.hold(&order.group, self.clock.now() + limits::RESET_STEP));
         let result = retry(|| async {
             self.check_no_switch(serving)?;
-            steps::commit(&mut self.requests(serving, &order.group), &plan).await?;
+            steps::commit(&mut self.requests(serving, &order.group), plan).await?;
             if serving.chains.len() > 1 && serving.home().order_guard.is_shared() {
                 steps::check_no_joins(&mut self.requests(serving, &order.group)).await?;
             }
@@ -171,7 +213,7 @@ impl Resets {
         })
         .await;
         holds().for_each(|holds| holds.release(&order.group));
-        result.map(|()| plan).map_err(|error| Code::Incomplete.because(error.message))
+        result.map_err(|error| Code::Incomplete.because(error.message))
     }
 
     /// A virtual cluster on which no switch is in progress.

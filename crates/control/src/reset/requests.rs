@@ -15,6 +15,8 @@ const GROUP_AUTHORIZATION_FAILED: i16 = 30;
 pub(super) type Partition = (String, i32);
 /// Partitions without an offset are left out.
 pub(super) type Offsets = BTreeMap<Partition, i64>;
+/// The metadata of commits.
+pub(super) type Notes = BTreeMap<Partition, String>;
 
 /// A group as its coordinator describes it.
 #[derive(Debug)]
@@ -100,10 +102,28 @@ impl Requests<'_> {
 
     /// The committed offsets of a group.
     pub(super) async fn committed(&mut self, group: &str) -> Result<Offsets, ResetError> {
+        let answer = self.fetch_commits(group).await?;
+        offsets(ApiKey::OFFSET_FETCH, &answer, &[], "CommittedOffset")
+    }
+
+    /// The metadata of the group's commits.
+    pub(super) async fn notes(&mut self) -> Result<Notes, ResetError> {
+        let (answer, mut notes) = (self.fetch_commits(self.group).await?, Notes::new());
+        check(ApiKey::OFFSET_FETCH, &answer)?;
+        for topic in answer.structs("Topics") {
+            for partition in topic.structs("Partitions") {
+                check(ApiKey::OFFSET_FETCH, partition)?;
+                let key = (topic.str("Name").to_owned(), partition.i32("PartitionIndex"));
+                notes.insert(key, partition.str("Metadata").to_owned());
+            }
+        }
+        Ok(notes)
+    }
+
+    async fn fetch_commits(&mut self, group: &str) -> Result<Struct, ResetError> {
         // Ask for all topics, as tools do. A session takes a request that names partitions for that of a member, and notes its positions.
         let request = Struct::new().with("GroupId", group).with("Topics", Value::Null);
-        let answer = self.call(ApiKey::OFFSET_FETCH, 2..=7, request).await?;
-        offsets(ApiKey::OFFSET_FETCH, &answer, &[], "CommittedOffset")
+        self.call(ApiKey::OFFSET_FETCH, 2..=7, request).await
     }
 
     /// The offsets at a timestamp; −2 is the start of a log and −1 its end.
@@ -121,10 +141,11 @@ impl Requests<'_> {
     }
 
     /// Commits without a member. The coordinator accepts that only while the group is empty.
-    pub(super) async fn commit(&mut self, targets: &Offsets) -> Result<(), ResetError> {
+    pub(super) async fn commit(&mut self, targets: &Offsets, notes: &Notes) -> Result<(), ResetError> {
         let partitions: Vec<Partition> = targets.keys().cloned().collect();
         let partition = |p: &Partition| {
-            Struct::new().with("PartitionIndex", p.1).with("CommittedOffset", targets[p]).into()
+            let entry = Struct::new().with("PartitionIndex", p.1).with("CommittedOffset", targets[p]);
+            entry.with("CommittedMetadata", notes.get(p).map_or("", String::as_str)).into()
         };
         let request = by_topic(&partitions, partition).with("GroupId", self.group);
         let answer =

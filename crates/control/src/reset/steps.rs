@@ -2,7 +2,7 @@
 
 use super::{
     error::{Code, ResetError},
-    requests::{Offsets, Partition, Requests},
+    requests::{Notes, Offsets, Partition, Requests},
 };
 use crate::clock::Clock;
 use pointsman_core::{
@@ -16,7 +16,7 @@ const LOG_START: i64 = -2;
 const LOG_END: i64 = -1;
 
 /// What a reset changes.
-#[derive(Debug, Clone, Serialize)]
+#[derive(Debug, Clone, Default, Serialize)]
 pub(crate) struct Plan {
     /// The members that have to rejoin.
     pub(crate) members: usize,
@@ -30,7 +30,7 @@ pub(crate) struct Move {
     pub(crate) partition: i32,
     pub(crate) committed: Option<i64>,
     pub(crate) target: i64,
-    end: i64,
+    pub(super) end: i64,
 }
 
 impl Plan {
@@ -120,7 +120,6 @@ pub(super) async fn commit(requests: &mut Requests<'_>, plan: &Plan) -> Result<(
             );
         }
     }
-    requests
-        .commit(&plan.partitions.iter().map(|m| ((m.topic.clone(), m.partition), m.target)).collect())
-        .await
+    let targets: Offsets = plan.partitions.iter().map(|m| ((m.topic.clone(), m.partition), m.target)).collect();
+    requests.commit(&targets, &Notes::new()).await
 }
