@@ -3,6 +3,7 @@
 //! Judged by what both clusters hold as committed. Every group reads with `read_committed`, and must get exactly that, once and in order.
 
 mod judge;
+mod lag;
 mod slow;
 mod times;
 
@@ -140,7 +141,7 @@ fn play(bench: &Bench, options: &Options) -> Result<Found, String> {
             .wait(options.observe, |events| events.len() >= count && distinct_records(events) >= count);
         of.consumer = consumer.finish(LIMIT);
     }
-    let (slow_events, slow_partitions) = slow.finish(bench, count, options.observe * 2)?;
+    let (slow_events, slow_partitions) = slow.finish(bench, count, options.observe * 2, &mut broken)?;
     broken.extend(
         (slow_partitions == 0).then(|| "the slow group left the first span: raise --rate".to_owned()),
     );

@@ -5,7 +5,7 @@
 use std::collections::{BTreeMap, HashMap};
 use std::time::Duration;
 
-use super::{LIMIT, distinct_records};
+use super::{LIMIT, distinct_records, lag};
 use crate::clients::{ClientKind, Driver, DriverSpec, Event, Mode, install};
 use crate::drill::bench::Bench;
 use crate::drill::pingpong::migrate::MIGRATED;
@@ -31,14 +31,16 @@ impl Slow {
     }
 
     /// Reads `count` records in all. Returns the events of both members, and the number of partitions in which the first one stayed in the
-    /// first span.
+    /// first span. Between the two members the group is at rest, so its lag is checked then; a difference is added to `broken`.
     pub(super) fn finish(
         self,
         bench: &Bench,
         count: usize,
         limit: Duration,
+        broken: &mut Vec<String>,
     ) -> Result<(Vec<Event>, usize), String> {
         let mut events = self.member.finish(LIMIT);
+        broken.extend(lag::check(bench, NAME).err());
         let position =
             |event: &Event| if let Event::Rec { p, o, .. } = event { Some((*p, o + 1)) } else { None };
         let positions: HashMap<u32, u64> = events.iter().filter_map(position).collect();
