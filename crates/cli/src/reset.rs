@@ -121,7 +121,9 @@ fn page(report: &Value) -> String {
         }
         _ => format!("reset {} is committed", text(&report["id"])),
     };
-    format!("{}\n{outcome}\n", rows.iter().map(line).collect::<String>())
+    let warnings: Vec<String> =
+        list(&report["warnings"]).iter().map(|warning| format!("warning: {}\n", text(warning))).collect();
+    format!("{}\n{outcome}\n{}", rows.iter().map(line).collect::<String>(), warnings.concat())
 }
 
 /// Prints how many members have rejoined, whenever that changes.

@@ -14,6 +14,7 @@ mod cluster_id;
 pub mod console;
 mod copies;
 mod differences;
+mod direct_members;
 pub mod discovery;
 #[cfg(test)]
 mod example;

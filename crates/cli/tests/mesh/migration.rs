@@ -2,6 +2,8 @@
 
 #[path = "copy.rs"]
 mod copy;
+#[path = "migration_reset.rs"]
+mod reset;
 #[path = "migration_standbys.rs"]
 mod standbys;
 #[path = "migration_transactions.rs"]

@@ -10,7 +10,7 @@
 use super::{
     Run,
     copy::{Copier, Side},
-    fleet,
+    direct, fleet,
     job::{Stop, Topics, refuse},
     placements, preflight,
     requests::Requests,
@@ -23,7 +23,7 @@ use pointsman_core::{
     migration::{Extent, Placements},
     snapshot::{Barrier, ChainIndex, VirtualCluster},
 };
-use std::{sync::Arc, time::Duration};
+use std::{collections::BTreeMap, sync::Arc, time::Duration};
 use tokio::time::{Instant, sleep, timeout};
 
 /// The ends must stay the same for so long. A Produce with acks=0 may still be on its way.
@@ -73,6 +73,7 @@ async fn attempt(run: &Run, topics: &Topics, to: ChainIndex, goal: Goal) -> Resu
         (_, true) => format!("can move from {old} to {new}"),
         _ => format!("moved from {old} to {new}"),
     };
+    let mut warnings = BTreeMap::new();
     if from != to {
         standbys::check_apart(of.chain(from), of.chain(to))?;
         let copier = Copier::new(&source, &target, &run.all.dialer);
@@ -80,6 +81,7 @@ async fn attempt(run: &Run, topics: &Topics, to: ChainIndex, goal: Goal) -> Resu
             Box::new(Cut { run, of, topics, from, to, source, target, targets: Vec::new(), copier });
         // Nothing is created unless all topics can move.
         let is_complete = cut.preflight(true).await?;
+        warnings = Box::pin(direct::check(run, &cut.of, (from, &mut cut.source), topics)).await?;
         if !run.order.dry_run {
             if !is_complete {
                 cut.preflight(false).await?;
@@ -96,7 +98,10 @@ async fn attempt(run: &Run, topics: &Topics, to: ChainIndex, goal: Goal) -> Resu
             Box::pin(cut.copier.clean_up(&mut cut.target)).await;
         }
     }
-    topics.iter().for_each(|topic| run.report(topic, &outcome));
+    for topic in topics {
+        let warning = warnings.get(topic).map(|text| format!("; warning: {text}")).unwrap_or_default();
+        run.report(topic, &format!("{outcome}{warning}"));
+    }
     Ok(())
 }
 

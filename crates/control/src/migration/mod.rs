@@ -4,6 +4,7 @@
 
 mod copy;
 mod cut;
+mod direct;
 mod fleet;
 mod job;
 mod preflight;

@@ -12,7 +12,7 @@ mod steps;
 pub(crate) use error::{Code, ResetError};
 pub(crate) use steps::Plan;
 
-use crate::{clock::Clock, own_client::OwnClient};
+use crate::{clock::Clock, direct_members, own_client::OwnClient};
 use history::{Entry, History, State};
 use pointsman_core::{
     limits,
@@ -26,6 +26,7 @@ use requests::Requests;
 use serde::Serialize;
 use serde_json::Value;
 use std::{
+    collections::BTreeSet,
     future::Future,
     sync::{Arc, Mutex, MutexGuard, PoisonError},
     time::Duration,
@@ -147,9 +148,33 @@ impl Resets {
 
     async fn plan(&self, serving: &VirtualCluster, order: &Order) -> Result<Arc<Plan>, ResetError> {
         let attempt = || async {
-            steps::plan(&mut self.requests(serving, &order.group), &order.topics, &order.to).await
+            let warnings = self.check_members(serving, order).await?;
+            let plan =
+                steps::plan(&mut self.requests(serving, &order.group), &order.topics, &order.to).await?;
+            Ok::<_, ResetError>(Plan { warnings, ..plan })
         };
         retry(attempt).await.map(Arc::new)
+    }
+
+    /// Refuses a group with members that certainly bypass Pointsman, and returns warnings about those that may.
+    async fn check_members(
+        &self,
+        serving: &VirtualCluster,
+        order: &Order,
+    ) -> Result<Vec<String>, ResetError> {
+        let (view, mut warnings) = (serving.for_group(&order.group), Vec::new());
+        let mut chains = BTreeSet::from([direct_members::home_of(serving, &order.group)]);
+        chains.extend(order.topics.iter().filter_map(|selected| view.chain_of(&selected.topic)));
+        let groups = std::slice::from_ref(&order.group);
+        for chain in chains {
+            for finding in direct_members::find(&view, chain, groups, &self.dialer, self.clock).await {
+                if finding.is_certain {
+                    return Err(Code::Unsupported.because(finding.text));
+                }
+                warnings.push(finding.text);
+            }
+        }
+        Ok(warnings)
     }
 
     async fn plan_and_commit(

@@ -60,8 +60,11 @@ impl Record {
         for chain in &mut view.chains {
             chain.groups = Arc::default();
         }
-        let active: Vec<Option<&str>> =
-            serving.chains.iter().map(|chain| chain.active.as_ref().map(|term| &*term.cluster.name)).collect();
+        let active: Vec<Option<&str>> = serving
+            .chains
+            .iter()
+            .map(|chain| chain.active.as_ref().map(|term| &*term.cluster.name))
+            .collect();
         Self {
             group: format!("pointsman-reset-{}", digest(&json!([order.virtual_cluster, order.id]))),
             view,

@@ -21,6 +21,8 @@ pub(crate) struct Plan {
     /// The members that have to rejoin.
     pub(crate) members: usize,
     pub(crate) partitions: Vec<Move>,
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub(crate) warnings: Vec<String>,
 }
 
 /// The change of one partition.
@@ -81,6 +83,7 @@ pub(super) async fn plan(
     Ok(Plan {
         members: group.members.len(),
         partitions: partitions.into_iter().map(plan).collect::<Result<_, _>>()?,
+        warnings: Vec::new(),
     })
 }
 
@@ -120,6 +123,7 @@ pub(super) async fn commit(requests: &mut Requests<'_>, plan: &Plan) -> Result<(
             );
         }
     }
-    let targets: Offsets = plan.partitions.iter().map(|m| ((m.topic.clone(), m.partition), m.target)).collect();
+    let targets: Offsets =
+        plan.partitions.iter().map(|m| ((m.topic.clone(), m.partition), m.target)).collect();
     requests.commit(&targets, &Notes::new()).await
 }

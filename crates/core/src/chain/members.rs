@@ -250,6 +250,11 @@ impl Members {
         }
     }
 
+    /// Whether a member is known to have joined on a cluster, through this process or its fleet.
+    pub fn has_joined(&self, cluster: &Arc<str>, group: &str, id: &str) -> bool {
+        self.table().find(cluster, group, id).is_some()
+    }
+
     /// Where a member of a group is, seen from the cluster that serves the group.
     pub(crate) fn place(&self, cluster: &Arc<str>, group: &str, id: &str) -> Place {
         let mut table = self.table();

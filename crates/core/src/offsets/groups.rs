@@ -171,6 +171,12 @@ impl Groups {
         self.table().members.insert((group.into(), member.into()), (), group.len() + member.len());
     }
 
+    /// Whether this member of a classic group was recently active.
+    pub fn has_member(&self, group: &str, member: &str) -> bool {
+        let key: (Box<str>, Box<str>) = (group.into(), member.into());
+        self.table().members.peek(&key).is_some()
+    }
+
     /// A member has left, or waits to join again.
     pub fn member_gone(&self, group: &str, member: &str) {
         self.table().members.remove(&(group.into(), member.into()));
