@@ -200,3 +200,5 @@ impl Placements {
 
 #[cfg(test)]
 mod tests;
+#[cfg(test)]
+mod transaction_tests;
