@@ -1,6 +1,8 @@
 //! Committed offsets, metadata and deletion of migrated topics. This edits what the other rules of a mesh get and answer.
 
-use super::{Answers, Asked, Call, Next, Then, keep, offsets::failed, table::Begin};
+use super::{
+    Answers, Asked, Call, Next, Then, keep, migrated_settings as settings, offsets::failed, table::Begin,
+};
 use crate::{
     migration::{Committed, Placement},
     one_log::ClusterId,
@@ -40,6 +42,11 @@ pub(crate) fn serve(begin: Begin, asked: &Asked, request: Struct) -> Next {
         ApiKey::METADATA | DESCRIBE_TOPIC_PARTITIONS => {
             begin(asked, request).map_answer(move |answer| of.with_shifted_epochs(answer))
         }
+        settings::ALTER_CONFIGS | settings::INCREMENTAL_ALTER_CONFIGS
+            if settings::reaches_former(&migrated, &request) =>
+        {
+            settings::alter(begin, of, migrated, request)
+        }
         // What a former cluster has would come back.
         ApiKey::OFFSET_DELETE if names(asked, &request).any(has_former) => {
             Next::Answer(Struct::new().with("Topics", failed(request.array("Topics"), POLICY_VIOLATION)))
@@ -62,7 +69,7 @@ fn names<'a>(asked: &'a Asked, of: &'a Struct) -> impl Iterator<Item = Arc<str>>
 }
 
 /// Applies a rule so that the chain gets this request and not the client's frame, and the answer can be edited.
-fn answered(begin: Begin, asked: &Asked, request: Struct, fallback: Struct) -> Next {
+pub(super) fn answered(begin: Begin, asked: &Asked, request: Struct, fallback: Struct) -> Next {
     match begin(asked, request.clone()) {
         Next::Pass(chain) => {
             let then =

@@ -10,6 +10,7 @@ mod lists;
 mod members;
 mod metadata;
 mod migrated;
+mod migrated_settings;
 mod offsets;
 mod parts;
 mod renewal;
