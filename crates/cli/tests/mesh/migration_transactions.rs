@@ -1,5 +1,7 @@
 //! Migrations of topics with transactional producers, in both transaction versions (KIP-890).
 
+#[path = "migration_evacuation.rs"]
+mod evacuation;
 #[path = "migration_silence.rs"]
 mod silence;
 

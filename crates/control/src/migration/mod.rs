@@ -5,6 +5,7 @@
 mod copy;
 mod cut;
 mod direct;
+mod evacuate;
 mod fleet;
 mod job;
 mod preflight;
@@ -23,11 +24,11 @@ use crate::{
     clock::Clock,
     handle::{Handle, MigrationStep},
 };
-use job::{Action, State, Stop, Topics, refuse};
+use job::{Action, State, Stop, refuse};
 use pointsman_core::{
     limits,
     migration::Placements,
-    snapshot::{ChainIndex, Migrated, Snapshot, VirtualCluster},
+    snapshot::{ChainIndex, Snapshot, VirtualCluster},
 };
 use pointsman_socket::Dialer;
 use relay::Relay;
@@ -188,50 +189,6 @@ impl Run {
             || refuse("expected topics that were all migrated from the same chain: name a chain with --to"),
             Ok,
         )
-    }
-
-    /// Migrates one topic after the other. Refused ones stay, and the first failure ends it.
-    async fn evacuate(&self, of: &VirtualCluster) -> Result<(), Stop> {
-        let (name, to) = (self.order.from.as_deref().unwrap_or_default(), self.named_chain(of)?);
-        let Some(from) = Migrated::chain_named(name, &of.chains).filter(|from| *from != to) else {
-            return refuse(format!(
-                "no other chain than the target consists of cluster {name:?} alone, or is the only one that has it with `replication: identical_offsets`"
-            ));
-        };
-        let all =
-            self.retry(|| async { self.requests(&*self.virtual_cluster()?, from)?.topics().await }).await?;
-        let (mut moved, mut refused) = (0, 0);
-        let pause = Duration::from_secs(self.order.pause_s.unwrap_or(1).into());
-        for topic in Topics::from_iter(all) {
-            if topic.starts_with("__") {
-                self.report(&topic, "stays: it is internal, and each cluster has its own");
-            } else if of.is_zoned(&topic) && of.serves(from, &topic) {
-                self.report(&topic, "stays: it has a log in each zone, and this cluster serves one");
-            } else if of.chain_of(&topic) != Some(from) {
-                self.report(&topic, "stays: this cluster does not serve it");
-            } else if self.order.limit.is_some_and(|limit| moved >= limit) {
-                self.report(&topic, "stays: the limit is reached");
-            } else {
-                self.pause(if moved == 0 || self.order.dry_run { Duration::ZERO } else { pause }).await?;
-                let one = Topics::from([topic.clone()]);
-                match cut::migrate(self, &one, to).await {
-                    Ok(()) => moved += 1,
-                    Err(Stop::Refused(why)) => {
-                        refused += 1;
-                        self.report(
-                            &topic,
-                            &format!("stays: {}", why.trim_start_matches(&format!("topic {topic}: "))),
-                        );
-                    }
-                    Err(stop) => return Err(stop),
-                }
-            }
-        }
-        if refused > 0 {
-            refuse(format!("{refused} of {} topics cannot leave {name}", moved + refused))
-        } else {
-            Ok(())
-        }
     }
 
     /// Repeats a step while another attempt may succeed. Producers get at least as long between attempts as they were held.

@@ -110,6 +110,15 @@ impl Drop for Held {
     }
 }
 
+/// The other topics of a chain that have to move with these.
+pub(super) fn companions(of: &VirtualCluster, topics: &Topics, from: ChainIndex, now: Now) -> Companions {
+    let clusters = &of.chain(from).clusters;
+    let exists =
+        |topic: &str| clusters.iter().any(|cluster| cluster.topology.load().topics.contains_key(topic));
+    let is_near = |topic: &str| of.chain_of(topic) == Some(from) && exists(topic);
+    of.home().commits.holders.companions(topics, is_near, now)
+}
+
 /// Refuses topics whose transactional producers also use topics that would stay behind.
 pub(super) fn check_companions(
     of: &VirtualCluster,
@@ -117,11 +126,7 @@ pub(super) fn check_companions(
     from: ChainIndex,
     now: Now,
 ) -> Result<(), Stop> {
-    let clusters = &of.chain(from).clusters;
-    let exists =
-        |topic: &str| clusters.iter().any(|cluster| cluster.topology.load().topics.contains_key(topic));
-    let is_near = |topic: &str| of.chain_of(topic) == Some(from) && exists(topic);
-    let Companions { topics, producers } = of.home().commits.holders.companions(topics, is_near, now);
+    let Companions { topics, producers } = companions(of, topics, from, now);
     if topics.is_empty() {
         return Ok(());
     }
