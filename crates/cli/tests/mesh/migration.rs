@@ -1,9 +1,13 @@
 //! `pointsman migrate` and `evacuate` on the sandbox. `cargo xtask drill migrate` has real clients.
 
+#[path = "migration_access.rs"]
+mod access;
 #[path = "copy.rs"]
 mod copy;
 #[path = "migration_reset.rs"]
 mod reset;
+#[path = "migration_settings.rs"]
+mod settings;
 #[path = "migration_standbys.rs"]
 mod standbys;
 #[path = "migration_transactions.rs"]
@@ -32,6 +36,8 @@ use tokio::{
     task::{JoinHandle, block_in_place},
 };
 
+const ROUTES: &str = "routes: [{ topics: 'new-*', chain: [new] }]";
+
 /// `orders` is on the cluster `old`, which is the primary. `new` does not have it.
 async fn ground() -> Ground {
     ground_with(&[]).await
@@ -39,6 +45,11 @@ async fn ground() -> Ground {
 
 /// The same, with further settings of `orders`.
 async fn ground_with(settings: &[(&str, &str)]) -> Ground {
+    ground_of(settings, ROUTES).await
+}
+
+/// `keys`: those of the virtual cluster besides its address and its home chain.
+async fn ground_of(settings: &[(&str, &str)], keys: &str) -> Ground {
     let start = async |name| Cluster::start(ClusterSpec::new(name, 2)).await.expect("a sandbox");
     let (primary, secondary) = (start("old").await, start("new").await);
     let mut settings = settings.to_vec();
@@ -54,13 +65,13 @@ async fn ground_with(settings: &[(&str, &str)]) -> Ground {
     let text = |admin| {
         format!(
             "admin: {{ listen: 127.0.0.1:{admin} }}\nstate: {{ file: state.json }}\nclusters: {{ old: {old}, new: {new} }}\n\
-             virtual_clusters:\n  main: {{ listen: 127.0.0.1:{port}, chain: [old], routes: [{{ topics: 'new-*', chain: [new] }}] }}\n"
+             virtual_clusters:\n  main: {{ listen: 127.0.0.1:{port}, chain: [old], {keys} }}\n"
         )
     };
     let ground = Ground { primary, secondary, proxy: block_in_place(|| Proxy::start_on(vec![port], text)) };
     ground.until("both chains serve", |status| {
         let main = &status["virtual_clusters"][0];
-        main["active"] == "old" && main["further_chains"][0]["active"] == "new"
+        main["active"] == "old" && main["further_chains"][0]["active"].is_string()
     });
     ground.until_polled(&[0]);
     ground

@@ -75,6 +75,7 @@ async fn attempt(run: &Run, topics: &Topics, to: ChainIndex, goal: Goal) -> Resu
     };
     let mut warnings = BTreeMap::new();
     if from != to {
+        preflight::check_not_renamed(&placements(&of), topics, [&*old, &*new])?;
         standbys::check_apart(of.chain(from), of.chain(to))?;
         let copier = Copier::new(&source, &target, &run.all.dialer);
         let mut cut =
@@ -129,7 +130,7 @@ fn source_of(of: &VirtualCluster, topics: &Topics) -> Result<ChainIndex, Stop> {
 }
 
 impl Cut<'_> {
-    /// Returns whether the target has all topics. Those that it lacks are created, or with `validate_only` checked.
+    /// Returns whether the target has all topics and partitions. Those that it lacks are created, or with `validate_only` checked.
     async fn preflight(&mut self, validate_only: bool) -> Result<bool, Stop> {
         transactions::check_companions(&self.of, self.topics, self.from, self.run.all.clock.now())?;
         self.targets.clear();
@@ -154,13 +155,22 @@ impl Cut<'_> {
             Some(to) if to.id == from.id => {
                 refuse(format!("{name} is the same Kafka cluster as {}", from.cluster))
             }
-            Some(to) => {
+            Some(mut to) => {
+                // A former cluster lacks the partitions that were added after the topic left it.
+                let count = from.partitions.len();
+                let grows = !copies && trial.holds(topic, &name) && to.partitions.len() < count;
+                if grows {
+                    to.partitions.resize(count, 0..0);
+                }
                 let tried = match copies {
                     true => trial.migrate_copied(topic, &from, &to, &[], 0),
                     false => trial.migrate(topic, &from, &to),
                 };
                 tried.map_err(Stop::Refused)?;
                 Box::pin(self.check_target(topic, (&from, &settings), &to, copies)).await?;
+                if grows {
+                    return Box::pin(self.target.grow(topic, count, validate_only)).await;
+                }
                 standbys::check_caught_up(self.of.chain(self.to), topic, &to)?;
                 self.targets.push(to);
                 Ok(())

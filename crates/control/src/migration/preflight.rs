@@ -1,11 +1,14 @@
 //! Why a topic cannot be migrated.
 
 use super::{
-    job::{Stop, refuse},
+    job::{Stop, Topics, refuse},
     requests::{Requests, Settings},
     transactions,
 };
-use pointsman_core::migration::Extent;
+use pointsman_core::{
+    config::split_cluster_name,
+    migration::{Extent, Placements},
+};
 use pointsman_wire::Struct;
 
 /// Settings that must not be lower on the target. −1 is no limit.
@@ -13,6 +16,20 @@ const AT_LEAST: [&str; 4] = ["min.insync.replicas", "max.message.bytes", "retent
 /// The same, for topics that are copied.
 const AT_LEAST_COPIED: [&str; 2] = ["delete.retention.ms", "min.compaction.lag.ms"];
 const EQUAL: [&str; 3] = ["unclean.leader.election.enable", "cleanup.policy", "message.timestamp.type"];
+
+/// Refuses chains that rename topics, unless the topics only return to a cluster that they were on.
+pub(super) fn check_not_renamed(
+    placed: &Placements,
+    topics: &Topics,
+    [from, to]: [&str; 2],
+) -> Result<(), Stop> {
+    match [from, to].into_iter().find(|name| !split_cluster_name(name).1.is_empty()) {
+        Some(name) if !topics.iter().all(|topic| placed.holds(topic, to)) => {
+            refuse(format!("migrations do not support a route with `as`: {name} renames topics"))
+        }
+        _ => Ok(()),
+    }
+}
 
 /// Checks a topic where it is.
 pub(super) async fn source(requests: &mut Requests, topic: &str) -> Result<(Extent, Settings), Stop> {

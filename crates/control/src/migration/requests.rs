@@ -244,6 +244,21 @@ impl Requests {
         self.call(ApiKey::CREATE_TOPICS, 2..=7, request).await.map(drop)
     }
 
+    /// Raises the number of partitions of a topic.
+    pub(super) async fn grow(&mut self, topic: &str, count: usize, validate_only: bool) -> Result<(), Stop> {
+        const CREATE_PARTITIONS: ApiKey = ApiKey(37);
+        const INVALID_PARTITIONS: i16 = 37;
+        let count = i32::try_from(count).unwrap_or(0);
+        let grown = Struct::new().with("Name", topic).with("Count", count).with("Assignments", Value::Null);
+        let request = Struct::new().with("Topics", vec![grown]).with("ValidateOnly", validate_only);
+        let answer = self.send(CREATE_PARTITIONS, 0..=3, request.with("TimeoutMs", 10_000)).await?;
+        // An earlier attempt has added them, and the metadata does not show that yet.
+        if answer.structs("Results").any(|result| result.i16("ErrorCode") == INVALID_PARTITIONS) {
+            return Ok(());
+        }
+        self.check(CREATE_PARTITIONS, &answer)
+    }
+
     /// All groups with their protocol types.
     pub(super) async fn groups(&mut self) -> Result<Vec<(String, String)>, Stop> {
         let answer = self.call(ApiKey::LIST_GROUPS, 0..=5, Struct::new()).await?;
