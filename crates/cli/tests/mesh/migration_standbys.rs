@@ -10,7 +10,7 @@ use pointsman_wire::{Struct, Value};
 use std::collections::BTreeSet;
 use tokio::{sync::watch, task::block_in_place};
 
-const IDENTICAL: &str = "replication: identical_offsets\n    failover: { failback: manual, catch_up: 60s }";
+const IDENTICAL: &str = "replication: identical_offsets\n    failover: { failback: manual, catch_up: 20s }";
 const NAMES: [&str; 4] = ["old", "new", "old-standby", "new-standby"];
 
 /// The chains `[old, old-standby]` and `[new, new-standby]`, and their two standbys. `more`: lines of the virtual cluster.
