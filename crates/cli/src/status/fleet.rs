@@ -19,7 +19,16 @@ pub(crate) fn fleet_words(fleet: &Value) -> Option<(String, Vec<(String, bool)>)
     let problems = problem.into_iter().chain(fleet["problem"].as_str()).map(|words| (words.to_owned(), true));
     let width = instances.iter().map(|instance| text(&instance["name"]).len()).max().unwrap_or(0).min(40);
     let lines = problems.chain(instances.iter().map(|instance| instance_words(instance, fleet, width)));
+    let lines = lines.chain(instances.iter().flat_map(differences));
     Some((format!("fleet of {}   this is {own}", instances.len()), lines.collect()))
+}
+
+/// Lines of their own, because a long line is cut.
+fn differences(instance: &Value) -> impl Iterator<Item = (String, bool)> {
+    list(&instance["differs"]).iter().map(|differing| {
+        let (part, of) = (text(&differing["part"]), text(&differing["virtual_cluster"]));
+        (format!("{} differs from the leader in {part} of {of}", text(&instance["name"])), true)
+    })
 }
 
 fn instance_words(instance: &Value, fleet: &Value, width: usize) -> (String, bool) {
@@ -32,10 +41,6 @@ fn instance_words(instance: &Value, fleet: &Value, width: usize) -> (String, boo
     let plain = words.len();
     if instance["behind"] == true {
         words += ", behind";
-    }
-    for differing in list(&instance["differs"]) {
-        let (part, of) = (text(&differing["part"]), text(&differing["virtual_cluster"]));
-        words += &format!(", differs from the leader in {part} of {of}");
     }
     for (cluster, _) in
         instance["clusters"].as_object().into_iter().flatten().filter(|(_, vote)| *vote == "lost")
@@ -68,10 +73,8 @@ mod tests {
         let lines = vec![
             ("a   leader    generation 7, 3 connections".into(), false),
             ("bb  follower  generation 6, behind, primary lost, 0 connections".into(), true),
-            (
-                "c   follower  generation 7, differs from the leader in routes of main, 0 connections".into(),
-                true,
-            ),
+            ("c   follower  generation 7, 0 connections".into(), false),
+            ("c differs from the leader in routes of main".into(), true),
         ];
         assert_eq!(super::fleet_words(&fleet), Some(("fleet of 3   this is a".into(), lines)));
         assert_eq!(super::fleet_words(&json!(null)), None);
