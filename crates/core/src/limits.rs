@@ -353,7 +353,8 @@ pub const ADMIN_CONNECTIONS: usize = 64;
 pub const ADMIN_BODY: usize = 64 << 10;
 /// Deadline of a request's header, and of its answer; an idle connection is closed after it too.
 pub const ADMIN_TIMEOUT: Duration = Duration::from_secs(10);
-/// Time for each of the two steps of an offset reset, with its retries. Both fit into [`ADMIN_TIMEOUT`].
+/// Time for each step of an offset reset, with its retries. The plan and the commit fit into [`ADMIN_TIMEOUT`]. The record of an id takes
+/// three more steps, so on slow clusters such a reset can end after its request has timed out.
 pub const RESET_STEP: Duration = Duration::from_millis(4_500);
 /// Time for a broker to answer one request of a reset. It leaves time to try another broker.
 pub const OWN_REQUEST: Duration = Duration::from_secs(3);
