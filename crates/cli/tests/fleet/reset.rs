@@ -51,7 +51,12 @@ async fn reads_again_after_a_reset(test: &str, main: &str) {
     world.until(0, |_| world.ask(0, &words).contains("\nreset replay "));
 
     until_read().await;
-    world.until(1, |_| world.ask(1, &words).contains("reset replay was committed earlier"));
+    world.until(1, |_| {
+        let answer = world.ask(1, &words);
+        // After a commit of its own the instance would know the id without the record.
+        assert!(!answer.contains("reset replay is committed"), "{answer}");
+        answer.contains("reset replay was committed earlier")
+    });
     members.iter().for_each(JoinHandle::abort);
 }
 
