@@ -94,11 +94,13 @@ pub(super) struct MigrationNotes {
     pub(super) passed: u64,
     /// What the report says of jobs.
     pub(super) notice: serde_json::Value,
+    /// Why the configuration cannot serve the stored placements. Clients are refused while it is set.
+    pub(super) conflict: Option<String>,
 }
 
 impl MigrationNotes {
     pub(super) fn new(jobs: Migrations, handle: Handle) -> Self {
-        Self { jobs, handle, passed: 0, notice: serde_json::Value::Null }
+        Self { jobs, handle, passed: 0, notice: serde_json::Value::Null, conflict: None }
     }
 }
 
@@ -208,6 +210,8 @@ impl Fleet {
     /// Chains may have other topics and clusters now.
     pub(super) fn note_reload(&mut self, config: &Config) {
         self.digests = Digests::of(config);
+        // A reload that cannot serve the placements is refused.
+        self.migrations.conflict = None;
         self.chains.iter_mut().for_each(|notes| (notes.topics, notes.witnesses) = Default::default());
     }
 
@@ -229,7 +233,7 @@ impl Fleet {
             on_state_loss: self.config.on_state_loss,
             lease: self.member.lease(),
             generation: view.generation,
-            problem: self.figures.problem.clone(),
+            problem: self.figures.problem.clone().or_else(|| self.migrations.conflict.clone()),
             waited_out_total: self.figures.waited_out,
             facts_dropped_total: self.journals.values().map(|journal| journal.dropped()).sum(),
             instances: instances.collect(),

@@ -13,8 +13,9 @@ use super::super::{
     migration::{Reply, conflict, unsupported},
     reconciler::Reconciler,
 };
-use crate::{handle::MigrationStep, migration::Peers, state::State};
+use crate::{clock::Clock, handle::MigrationStep, migration::Peers, state::State};
 use pointsman_core::{
+    Now,
     fleet::{Lease, Member},
     migration::Placements,
     snapshot::{Barrier, VirtualCluster},
@@ -150,8 +151,22 @@ impl Reconciler {
         }
     }
 
+    /// Ends the permit if the configuration cannot serve the stored placements. The leader cannot compare the digests of an instance that
+    /// reloads, joins or has no lease while it stores them.
+    fn check_placements(&mut self) {
+        let Some(fleet) = self.fleet.as_deref_mut() else { return };
+        let mut stored = fleet.state.virtual_clusters.iter();
+        let found = stored.find_map(|(name, of)| conflict(&self.config, name, &of.migrated));
+        if let Some(why) = found.as_ref().filter(|_| found != fleet.migrations.conflict) {
+            tracing::error!("{why}. Clients are refused: give this instance the configuration of the leader");
+            fleet.permit.set(Now::ZERO, true, Clock::boot_time);
+        }
+        fleet.migrations.conflict = found;
+    }
+
     /// Sets barriers and placements to the stored ones.
     pub(super) fn adopt_placements(&mut self) {
+        self.check_placements();
         let Some(fleet) = &self.fleet else { return };
         for of in &mut self.virtual_clusters {
             let stored = fleet.state.virtual_clusters.get(&of.config.name).cloned().unwrap_or_default();

@@ -220,7 +220,9 @@ impl Reconciler {
         if lease == Lease::Held {
             fleet.held_at = self.around.clock.now();
         }
-        if fleet.permit.set(fleet.member.serves_until(), lease == Lease::Fenced, Clock::boot_time) {
+        let has_conflict = fleet.migrations.conflict.is_some();
+        let until = if has_conflict { Now::ZERO } else { fleet.member.serves_until() };
+        if fleet.permit.set(until, has_conflict || lease == Lease::Fenced, Clock::boot_time) {
             self.snapshots.send_modify(|_| {});
         }
         let Some(before) = fleet.figures.lease.replace(lease).filter(|before| *before != lease) else {
@@ -228,6 +230,7 @@ impl Reconciler {
         };
         let why = fleet.figures.problem.as_deref().unwrap_or("etcd has not answered in time");
         match lease {
+            Lease::Held if has_conflict => {}
             Lease::Held => tracing::info!("this instance has a lease, and serves clients"),
             Lease::Expired => tracing::warn!("the lease has ended: {why}. Clients wait"),
             Lease::ServingWithout => tracing::error!("{why}. Traffic continues, but no switch is possible"),
@@ -302,10 +305,11 @@ impl Reconciler {
         let now = self.around.clock.now();
         let vote =
             |c: &ClusterMonitor| Vote { standing: c.health.verdict().standing, max_epoch: c.max_epoch() };
-        // As the leader, an instance without the active cluster would move everybody.
+        // As the leader, an instance without the active cluster would move everybody. One that refuses clients must get no slots.
         let has_cluster = |chain: &Chain| {
             let active = fleet.state.chains.get(&chain.id).and_then(|stored| stored.failover.active.as_ref());
-            active.into_iter().chain(chain.machine.heading()).all(|name| chain.clusters.contains(name))
+            fleet.migrations.conflict.is_none()
+                && active.into_iter().chain(chain.machine.heading()).all(|name| chain.clusters.contains(name))
         };
         let chains = self.chains.iter().zip(&fleet.chains).filter(|(chain, _)| has_cluster(chain)).map(
             |(chain, notes)| {
