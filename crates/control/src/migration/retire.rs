@@ -10,7 +10,7 @@ use super::{
 };
 use crate::handle::MigrationStep;
 use pointsman_core::{
-    migration::{Extent, Placement, Placements},
+    migration::{Committed, Extent, Placement, Placements},
     one_log::ClusterId,
     snapshot::VirtualCluster,
 };
@@ -97,7 +97,7 @@ impl Retiring<'_> {
         }
         clusters.push((self.placement.on, present));
         for group in groups.iter().filter(|_| !self.run.order.dry_run) {
-            self.copy_commits(group, &mut clusters).await.map_err(|stop| match stop {
+            self.copy_commits(of, group, &mut clusters).await.map_err(|stop| match stop {
                 Stop::Refused(why) => Stop::Refused(format!(
                     "the offsets of group {group} cannot be copied ({why}): let it commit, or stop it"
                 )),
@@ -128,34 +128,89 @@ impl Retiring<'_> {
     }
 
     /// `clusters`: the present one is the last.
-    async fn copy_commits(&self, group: &str, clusters: &mut [(ClusterId, Requests)]) -> Result<(), Stop> {
-        let Self { placement, topic, .. } = *self;
-        let mut newest: BTreeMap<i32, (u32, ClusterId, Struct)> = BTreeMap::new();
+    async fn copy_commits(
+        &self,
+        of: &VirtualCluster,
+        group: &str,
+        clusters: &mut [(ClusterId, Requests)],
+    ) -> Result<(), Stop> {
+        let mut found = Vec::new();
         for (cluster, requests) in &mut *clusters {
-            for found in requests.committed(group, topic).await? {
-                let index = found.i32("PartitionIndex");
-                if let Some(commit) =
-                    placement.committed(*cluster, found.int("CommittedOffset"), found.str("Metadata"))
-                    && newest.get(&index).is_none_or(|(moves, ..)| *moves <= commit.moves)
-                {
-                    let offset = self
-                        .placements
-                        .logs
-                        .get(topic, index)
-                        .and_then(|log| log.unread_on(placement.on, commit.number));
-                    let copy = Struct::new()
-                        .with("PartitionIndex", index)
-                        .with("CommittedOffset", offset.unwrap_or(commit.number))
-                        .with("CommittedMetadata", placement.stamped(commit.number, commit.metadata));
-                    newest.insert(index, (commit.moves, *cluster, copy));
-                }
+            let has_standby = of.migrated().is_some_and(|all| all.has_standby(*cluster));
+            for partition in requests.committed(group, self.topic).await? {
+                found.push(Found { cluster: *cluster, has_standby, partition });
             }
         }
-        let copies: Vec<Struct> =
-            newest.into_values().filter(|(_, on, _)| *on != placement.on).map(|(.., copy)| copy).collect();
+        let copies = copies(self.placements, (self.topic, self.placement), &found);
         match clusters.last_mut() {
-            Some((_, present)) if !copies.is_empty() => present.commit(group, topic, copies).await,
+            Some((_, present)) if !copies.is_empty() => present.commit(group, self.topic, copies).await,
             _ => Ok(()),
         }
+    }
+}
+
+/// A partition in the OffsetFetch response of a cluster.
+struct Found {
+    cluster: ClusterId,
+    has_standby: bool,
+    partition: Struct,
+}
+
+/// The newest commits that the present cluster lacks, chosen as for the OffsetFetch of a client. Its own are the last of `all`.
+fn copies(placements: &Placements, (topic, placement): (&str, &Placement), all: &[Found]) -> Vec<Struct> {
+    let mut newest: BTreeMap<i32, (ClusterId, Committed<'_>)> = BTreeMap::new();
+    for Found { cluster, has_standby, partition } in all {
+        let (index, offset, metadata) =
+            (partition.i32("PartitionIndex"), partition.int("CommittedOffset"), partition.str("Metadata"));
+        let commit = if *has_standby {
+            placements.committed_after_switch((topic, index), *cluster, offset, metadata)
+        } else {
+            placement.committed(*cluster, offset, metadata)
+        };
+        if let Some(commit) = commit
+            && newest
+                .get(&index)
+                .is_none_or(|(_, known)| (known.moves, known.number) <= (commit.moves, commit.number))
+        {
+            newest.insert(index, (*cluster, commit));
+        }
+    }
+    newest.retain(|_, (on, _)| *on != placement.on);
+    let copy = |(index, (_, commit)): (i32, (ClusterId, Committed<'_>))| {
+        let offset =
+            placements.logs.get(topic, index).and_then(|log| log.unread_on(placement.on, commit.number));
+        Struct::new()
+            .with("PartitionIndex", index)
+            .with("CommittedOffset", offset.unwrap_or(commit.number))
+            .with("CommittedMetadata", placement.stamped(commit.number, commit.metadata))
+    };
+    newest.into_iter().map(copy).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use std::sync::Arc;
+
+    #[test]
+    fn an_older_commit_is_not_copied_over_one_without_a_stamp() {
+        let extent = |cluster: &str, end: i64| Extent {
+            cluster: cluster.into(),
+            partitions: std::iter::once(0..end).collect(),
+            ..Extent::default()
+        };
+        let mut placements = Placements::default();
+        placements.migrate(&Arc::from("orders"), &extent("old", 10), &extent("new", 0)).unwrap();
+        let placement = &placements.topics["orders"];
+        let found = |cluster, offset: i64| {
+            let partition =
+                Struct::new().with("PartitionIndex", 0).with("CommittedOffset", offset).with("Metadata", "");
+            Found { cluster, has_standby: true, partition }
+        };
+        let copied = |present: i64| {
+            let all = [found(placement.before, 4), found(placement.on, present)];
+            copies(&placements, ("orders", placement), &all).len()
+        };
+        assert_eq!([-1, 3].map(copied), [1, 0]);
     }
 }
