@@ -65,29 +65,50 @@ fn reset(args: &ResetArgs) -> Result<ExitCode, String> {
     }
     match answer["outcome"].as_str() {
         Some("committed") if has_members => follow(&server, &path),
-        Some("committed") if is_overwritten(&server, &path) => {
-            crate::fail(
-                "a client that is no member has overwritten the targets; stop the consumers that use assign, and reset again",
-            );
-            return Ok(UNCERTAIN.into());
+        Some("committed") => {
+            if let Err(why) = check_targets(polls(&server, &path)) {
+                crate::fail(why);
+                return Ok(UNCERTAIN.into());
+            }
         }
         _ => {}
     }
     Ok(ExitCode::SUCCESS)
 }
 
-/// Watches a group without members for the next commit of a consumer that does not join it.
-fn is_overwritten(server: &Server, path: &str) -> bool {
+/// The progress until the next commit is due. `None`: that request has failed.
+fn polls(server: &Server, path: &str) -> impl Iterator<Item = Option<Value>> {
     let begun = Instant::now();
-    while begun.elapsed() < NEXT_COMMIT {
-        sleep(POLL);
-        match progress(server, path) {
-            Some(now) if now["overwritten"].as_u64() > Some(0) => return true,
-            Some(now) if now["rejoined"] == 0 => {}
-            _ => break,
+    std::iter::from_fn(move || {
+        (begun.elapsed() < NEXT_COMMIT).then(|| {
+            sleep(POLL);
+            progress(server, path)
+        })
+    })
+}
+
+/// Watches a group without members for a commit of a consumer that does not join it. An answer makes up for the failures before it.
+fn check_targets(polls: impl Iterator<Item = Option<Value>>) -> Result<(), &'static str> {
+    let mut is_known = true;
+    for poll in polls {
+        is_known = poll.is_some();
+        let Some(now) = poll else { continue };
+        if now["overwritten"].as_u64() > Some(0) {
+            return Err(
+                "a client that is no member has overwritten the targets; stop the consumers that use assign, and reset again",
+            );
+        }
+        if now["rejoined"] != 0 {
+            break;
         }
     }
-    false
+    if is_known {
+        Ok(())
+    } else {
+        Err(
+            "the targets are committed, but it is unknown whether a client has overwritten them; check them with --dry-run",
+        )
+    }
 }
 
 fn progress(server: &Server, path: &str) -> Option<Value> {
@@ -143,4 +164,18 @@ fn follow(server: &Server, path: &str) {
     println!(
         "the group is not known to be complete yet; members continue at the new offsets when they rejoin"
     );
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_failed_request_neither_ends_the_watch_nor_counts_as_success() {
+        let answer = |overwritten: u64| Some(json!({ "rejoined": 0, "overwritten": overwritten }));
+        let check = |polls: [Option<Value>; 2]| check_targets(polls.into_iter());
+        assert_eq!(check([None, answer(0)]), Ok(()));
+        assert!(check([None, answer(1)]).unwrap_err().contains("no member"));
+        assert!(check([answer(0), None]).unwrap_err().contains("unknown"));
+    }
 }
