@@ -43,8 +43,9 @@ pub(super) fn run(options: &Options) -> Result<String, String> {
         let sink = Sink::start(name, None).map_err(|e| format!("sink: {e}"))?;
         routes.push((name, topic, sink.address.to_string()));
     }
-    let (_plain, plain) = start(options, &binary, &routes, false)?;
-    let (_migrated, migrated) = start(options, &binary, &routes, true)?;
+    let (_plain, plain, _) = start(options, &binary, &routes, false)?;
+    let (_migrated, migrated, admin_port) = start(options, &binary, &routes, true)?;
+    check_migrated(&binary, admin_port)?;
     let mut figures = vec![Vec::new(); GOALS.len()];
     for round in 1..=options.rounds {
         eprintln!("round {round} of {}", options.rounds);
@@ -53,16 +54,29 @@ pub(super) fn run(options: &Options) -> Result<String, String> {
             rounds.push(beside / cpu_per_gb(&load::run(workload, &plain)?)?);
         }
     }
+    check_migrated(&binary, admin_port)?;
     goal_table(&GOALS, figures)
 }
 
-/// Sinks lack the APIs of a migration, so they join the mesh at a restart after it.
+/// Fails if the mesh has lost its migrated topic. Two equal meshes would meet the goals.
+fn check_migrated(binary: &Path, admin_port: u16) -> Result<(), String> {
+    let mut command = Command::new(binary);
+    command.args(["migrate", "status", "--admin"]).arg(format!("127.0.0.1:{admin_port}"));
+    let status = process::run("pointsman migrate status", &mut command)?;
+    if status.contains(&format!("{MOVED} is on new")) {
+        Ok(())
+    } else {
+        Err(format!("{MOVED} is not migrated any more: {status}"))
+    }
+}
+
+/// Sinks lack the APIs of a migration, so they join the mesh at a restart after it. The number is the admin port.
 fn start(
     options: &Options,
     binary: &Path,
     routes: &[Route],
     migrates: bool,
-) -> Result<(Pointsman, Target), String> {
+) -> Result<(Pointsman, Target, u16), String> {
     let place = Place::free(binary, 4)?;
     let mut proxy = Pointsman::start_with(&place, &config(&place, &routes[..2]), "migrated.log")?;
     if migrates {
@@ -75,7 +89,7 @@ fn start(
     let (address, pid, length) = (place.addresses()[0], Some(proxy.pid()), options.seconds);
     let target = Target { address, tls: None, pid, length, rate: 0, idempotent: true, connections: 0 };
     wait_for(START_LIMIT, || has_topics(&target, 3))?;
-    Ok((proxy, target))
+    Ok((proxy, target, place.admin_port))
 }
 
 fn config(place: &Place, routes: &[Route]) -> String {
