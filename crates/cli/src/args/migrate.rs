@@ -99,6 +99,7 @@ Example:
 const HELP_EVACUATE: &str = "\
 Migrate all topics of a cluster, one after the other in alphabetical order. Topics that cannot move
 stay, and are named with the reason. The first failure stops it, and so does `migrate cancel`.
+Topics that share transactions move together, even past --limit, or stay together.
 
 Usage: pointsman evacuate CLUSTER --to CHAIN [--dry-run] [--create] [--pause SECONDS] [--limit N]
                           [--copy [--rate BYTES]]
