@@ -40,6 +40,7 @@ fn fleet() -> pointsman_core::status::FleetStatus {
         lease: Lease::Held,
         generation: 7,
         problem: Some("etcd cannot be reached".into()),
+        conflict: None,
         waited_out_total: 1,
         facts_dropped_total: 0,
         instances: vec![instance("proxy-1", 7), instance("proxy-2", 6)],

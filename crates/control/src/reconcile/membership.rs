@@ -234,6 +234,7 @@ impl Fleet {
             lease: self.member.lease(),
             generation: view.generation,
             problem: self.figures.problem.clone().or_else(|| self.migrations.conflict.clone()),
+            conflict: self.migrations.conflict.clone(),
             waited_out_total: self.figures.waited_out,
             facts_dropped_total: self.journals.values().map(|journal| journal.dropped()).sum(),
             instances: instances.collect(),

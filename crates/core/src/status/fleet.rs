@@ -24,8 +24,11 @@ pub struct FleetStatus {
     pub lease: Lease,
     /// The generation of the state in etcd.
     pub generation: u64,
-    /// Why the last attempt to use etcd failed, if it did.
+    /// Why the last attempt to use etcd failed, if it did. Otherwise `conflict`.
     pub problem: Option<String>,
+    /// Why this instance cannot serve the migrated topics, and so refuses clients.
+    #[serde(skip)]
+    pub conflict: Option<String>,
     /// How often this instance, as the leader, has waited for the lease of an instance that did not confirm a fence.
     pub waited_out_total: u64,
     /// Facts about groups that this instance could not pass on, because too many waited.
@@ -56,7 +59,10 @@ pub struct InstanceStatus {
 impl Status {
     /// Why clients should use other instances of the fleet, if they should.
     pub fn unready_in_fleet(&self) -> Option<String> {
-        let FleetStatus { instance, lease, problem, instances, .. } = self.fleet.as_ref()?;
+        let FleetStatus { instance, lease, problem, conflict, instances, .. } = self.fleet.as_ref()?;
+        if let Some(why) = conflict {
+            return Some(format!("instance {instance} refuses clients: {why}"));
+        }
         if matches!(lease, Lease::Expired | Lease::Fenced) {
             let why = problem.as_deref().unwrap_or("etcd has not answered in time");
             return Some(format!("instance {instance} has no lease, and may be behind its fleet: {why}"));
