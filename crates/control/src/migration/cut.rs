@@ -83,6 +83,7 @@ async fn attempt(run: &Run, topics: &Topics, to: ChainIndex, goal: Goal) -> Resu
         // Nothing is created unless all topics can move.
         let is_complete = cut.preflight(true).await?;
         warnings = Box::pin(direct::check(run, &cut.of, (from, &mut cut.source), topics)).await?;
+        Box::pin(warn_of_standbys(run, &cut.of, (from, to), topics, &mut warnings)).await?;
         if !run.order.dry_run {
             if !is_complete {
                 cut.preflight(false).await?;
@@ -102,6 +103,31 @@ async fn attempt(run: &Run, topics: &Topics, to: ChainIndex, goal: Goal) -> Resu
     for topic in topics {
         let warning = warnings.get(topic).map(|text| format!("; warning: {text}")).unwrap_or_default();
         run.report(topic, &format!("{outcome}{warning}"));
+    }
+    Ok(())
+}
+
+/// Adds the standbys of the target that could not take a topic over to its warning.
+async fn warn_of_standbys(
+    run: &Run,
+    of: &VirtualCluster,
+    (from, to): (ChainIndex, ChainIndex),
+    topics: &Topics,
+    warnings: &mut BTreeMap<Arc<str>, String>,
+) -> Result<(), Stop> {
+    let Some(source) = of.chain(from).active.as_ref().filter(|_| of.chain(to).clusters.len() > 1) else {
+        return Ok(());
+    };
+    let status = run.handle.status().await.map_err(|_| Stop::Interrupted)?;
+    let is_up = |name: &str| status.clusters.iter().any(|cluster| *cluster.name == *name && cluster.quorum);
+    let topology = source.cluster.topology.load();
+    for topic in topics {
+        let partitions = topology.topics.get(topic).map_or(1, |known| known.partitions.len());
+        let mut all = standbys::warnings(of.chain(to), topic, partitions, is_up);
+        all.extend(warnings.remove(topic));
+        if !all.is_empty() {
+            warnings.insert(topic.clone(), all.join("; "));
+        }
     }
     Ok(())
 }

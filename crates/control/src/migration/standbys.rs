@@ -60,6 +60,31 @@ pub(super) fn check_caught_up(target: &Chain, topic: &str, extent: &Extent) -> R
     Ok(())
 }
 
+/// A warning for each standby of the target that could not take a topic over. For [`check_caught_up`] it looks like an empty one.
+///
+/// That is no reason to refuse: a replication may create the topic only with its first records.
+pub(super) fn warnings(
+    target: &Chain,
+    topic: &str,
+    partitions: usize,
+    is_up: impl Fn(&str) -> bool,
+) -> Vec<String> {
+    let (active, mut found) = (target.active.as_ref().map(|term| &term.cluster.name), Vec::new());
+    for standby in target.clusters.iter().filter(|cluster| Some(&cluster.name) != active) {
+        let name = &*standby.name;
+        if !is_up(name) {
+            found.push(format!(
+                "the standby {name} is down, so the topic has no failover to it: bring it back"
+            ));
+        } else if (0..).take(partitions).any(|index| standby.ends.end(topic, index).is_none()) {
+            found.push(format!(
+                "the standby {name} lacks the topic or partitions of it, so it has no failover there: create and replicate them"
+            ));
+        }
+    }
+    found
+}
+
 /// Fails if a chain has switched since an attempt began. Producers may have written to another cluster than the one whose ends were read.
 pub(super) fn check_no_switch(before: &Chain, now: Option<&Chain>) -> Result<(), Stop> {
     let since = |chain: &Chain| chain.active.as_ref().map(|term| term.since);
@@ -112,6 +137,16 @@ mod tests {
         let before = chain(&["a", "b"], Some(3));
         let passes = |since| check_no_switch(&before, Some(&chain(&["a", "b"], since))).is_ok();
         assert_eq!([Some(3), Some(4), None].map(passes), [true, false, false]);
+    }
+
+    #[test]
+    fn a_standby_that_is_down_or_lacks_partitions_is_named() {
+        let (target, topic) = (chain(&["a", "b"], Some(1)), Arc::<str>::from("orders"));
+        target.clusters[1].ends.take_ends(std::iter::once((&topic, 0, 0)));
+        let text = |partitions: usize, is_up: bool| warnings(&target, &topic, partitions, |_| is_up).concat();
+        assert_eq!(text(1, true), "");
+        assert!(text(2, true).starts_with("the standby b lacks the topic"));
+        assert!(text(1, false).starts_with("the standby b is down"));
     }
 
     #[test]
