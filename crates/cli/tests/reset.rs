@@ -198,7 +198,7 @@ async fn dry_runs_and_refusals_change_nothing() {
 /// A consumer of `billing` that is no member, and has committed offset 5 of `orders:0`. Each call commits that again.
 async fn without_membership(ground: &Ground) -> impl FnMut() -> Result<(), String> + Send + use<> {
     ground.produce("a", 10 * PARTITIONS).await;
-    let mut client = raw(&ground);
+    let mut client = raw(ground);
     let topic =
         Struct::new().with("Name", TOPIC).with("Partitions", vec![Struct::new().with("CommittedOffset", 5)]);
     let request = Struct::new().with("GroupId", "billing").with("Topics", vec![topic]);

@@ -179,7 +179,7 @@ enum Checked {
     /// The command may be carried out, with these warnings.
     Go(Vec<String>),
     /// The result of a dry run.
-    DryRun(Decision),
+    DryRun(Box<Decision>),
 }
 
 /// Sends requests to the reconcile loop. It is cheap to clone.
@@ -253,7 +253,7 @@ impl Handle {
         };
         let warnings = match self.check_switch(&chain, &order).await? {
             Ok(Checked::Go(warnings)) => warnings,
-            Ok(Checked::DryRun(decided)) => return Ok(Ok(decided)),
+            Ok(Checked::DryRun(decided)) => return Ok(Ok(*decided)),
             Err(refused) => {
                 tracing::info!(virtual_cluster = &*name, "refused: {refused}");
                 return Ok(Err(refused));
@@ -291,7 +291,7 @@ impl Handle {
             preview.instances_silent = self.roll_call().await?;
             let (to, preview) = (Some(to.clone()), Some(preview));
             let decision = Decision { generation, chain, from, to, warnings: Vec::new(), preview };
-            return Ok(Ok(Checked::DryRun(decision)));
+            return Ok(Ok(Checked::DryRun(Box::new(decision))));
         }
         if preview.refused {
             let (mut differences, total) = (preview.differences, preview.differences_in_use);

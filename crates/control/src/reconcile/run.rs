@@ -258,7 +258,7 @@ impl Reconciler {
             Request::RollCall(reply) => self.begin_roll_call(reply),
             Request::Snapshot(reply) => drop(reply.send(self.snapshots.borrow().clone())),
             Request::Migrate(name, step, reply) if self.fleet.is_some() => {
-                self.lead_migration(&name, step, reply)
+                self.lead_migration(&name, step, reply);
             }
             Request::Migrate(name, step, reply) => self.on_migration_step(name, step, reply),
             Request::Usage(parameters, now_ms, reply) => self.ask_usage(parameters, now_ms, reply),

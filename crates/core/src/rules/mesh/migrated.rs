@@ -1,7 +1,9 @@
 //! Committed offsets, metadata and deletion of migrated topics. This edits what the other rules of a mesh get and answer.
 
 use super::{
-    Answers, Asked, Call, Next, Then, keep, migrated_settings as settings, offsets::failed, table::Begin,
+    Answers, Asked, Call, Next, Then, keep, migrated_settings as settings,
+    offsets::failed,
+    table::{Begin, answered},
 };
 use crate::{
     migration::{Committed, Placement},
@@ -66,18 +68,6 @@ pub(crate) fn serve(begin: Begin, asked: &Asked, request: Struct) -> Next {
 fn names<'a>(asked: &'a Asked, of: &'a Struct) -> impl Iterator<Item = Arc<str>> {
     let plain = of.array("TopicNames").iter().filter_map(Value::as_str).map(Arc::from);
     of.structs("Topics").filter_map(|topic| asked.name_of(topic, "Name")).chain(plain)
-}
-
-/// Applies a rule so that the chain gets this request and not the client's frame, and the answer can be edited.
-pub(super) fn answered(begin: Begin, asked: &Asked, request: Struct, fallback: Struct) -> Next {
-    match begin(asked, request.clone()) {
-        Next::Pass(chain) => {
-            let then =
-                |answers: Answers| Next::Answer(answers.into_iter().flatten().next().unwrap_or(fallback));
-            Next::Ask(vec![asked.call(chain, request)], Then::new(then))
-        }
-        other => other,
-    }
 }
 
 fn commit(begin: Begin, asked: Asked, migrated: Arc<Migrated>, mut request: Struct) -> Next {

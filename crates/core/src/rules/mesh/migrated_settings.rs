@@ -2,7 +2,10 @@
 //!
 //! A former cluster gets only what the present one has accepted. If it fails, the client gets the error and can repeat the change.
 
-use super::{Answers, Asked, NO_CLUSTER, Next, Then, keep, migrated::answered, table::Begin};
+use super::{
+    Answers, Asked, NO_CLUSTER, Next, Then, keep,
+    table::{Begin, answered},
+};
 use crate::{
     admission::error::POLICY_VIOLATION, migration::Placement, one_log::ClusterId, rules::error,
     snapshot::Migrated,

@@ -1,7 +1,8 @@
 //! How each API is served where a virtual cluster has several chains. `docs/mesh-apis.md` has the same table.
 
 use super::{
-    Asked, Next, acls, coordinators, groups, lists, members, metadata, offsets, parts, transactions,
+    Answers, Asked, Next, Then, acls, coordinators, groups, lists, members, metadata, offsets, parts,
+    transactions,
 };
 use pointsman_wire::value::Struct;
 
@@ -111,6 +112,18 @@ pub(crate) fn way(key: i16) -> Way {
 /// outcome would be unknown.
 pub(crate) fn has_deadline(key: i16) -> bool {
     matches!(key, 3 | 12 | 15 | 16 | 65 | 66 | 68 | 69 | 74..=77)
+}
+
+/// Applies a rule so that the chain gets this request and not the client's frame, and the answer can be edited.
+pub(super) fn answered(begin: Begin, asked: &Asked, request: Struct, fallback: Struct) -> Next {
+    match begin(asked, request.clone()) {
+        Next::Pass(chain) => {
+            let then =
+                |answers: Answers| Next::Answer(answers.into_iter().flatten().next().unwrap_or(fallback));
+            Next::Ask(vec![asked.call(chain, request)], Then::new(then))
+        }
+        other => other,
+    }
 }
 
 #[cfg(test)]
