@@ -52,11 +52,14 @@ final class GroupCases {
     private final class Member implements AutoCloseable, ConsumerRebalanceListener {
         final AtomicInteger revoked = new AtomicInteger();
         private final KafkaConsumer<String, String> consumer;
+        private final Duration pollTime;
         private final Thread thread = new Thread(this::poll);
         private volatile Set<TopicPartition> assigned = Set.of();
         private volatile boolean stop;
 
         Member(String topic, String group, Map<String, String> more) {
+            // With KIP-848, Java 3.7 stops for good if a poll ends before its OffsetFetch is sent.
+            pollTime = Duration.ofMillis("consumer".equals(more.get("group.protocol")) ? 2000 : 50);
             consumer = c.consumer(settings(group, more));
             consumer.subscribe(List.of(topic), this);
             thread.start();
@@ -64,7 +67,7 @@ final class GroupCases {
 
         private void poll() {
             while (!stop) {
-                consumer.poll(Duration.ofMillis(50));
+                consumer.poll(pollTime);
                 assigned = Set.copyOf(consumer.assignment());
             }
             consumer.close();
