@@ -195,7 +195,8 @@ impl Acceptor {
         worker: WorkerSlot,
     ) -> Result<Close, Close> {
         if self.shared.proxy_protocol.as_ref().is_some_and(|rules| rules.trusts(client.peer.ip())) {
-            let header = Box::pin(proxy_header::read(&mut stream));
+            let expects_tls = self.passthrough || self.shared.tls.is_some();
+            let header = Box::pin(proxy_header::read(&mut stream, expects_tls));
             client.set_address(self.until_stopped(header).await?);
         }
         if self.passthrough {

@@ -11,14 +11,14 @@ use tokio::{io::AsyncReadExt, net::TcpStream, time::timeout};
 
 /// Reads exactly the header, and returns the address of the client. `None`: there is no header, or it reports no
 /// client. So a load balancer may begin to send headers at any time.
-pub(crate) async fn read(stream: &mut TcpStream) -> Result<Option<SocketAddr>, Close> {
+pub(crate) async fn read(stream: &mut TcpStream, expects_tls: bool) -> Result<Option<SocketAddr>, Close> {
     let wait = limits::HELLO_TIMEOUT;
     let late =
         |_| Close { reason: CloseReason::HelloTimeout, detail: format!("no PROXY header within {wait:?}") };
-    timeout(wait, take(stream)).await.map_err(late)?
+    timeout(wait, take(stream, expects_tls)).await.map_err(late)?
 }
 
-async fn take(stream: &mut TcpStream) -> Result<Option<SocketAddr>, Close> {
+async fn take(stream: &mut TcpStream, expects_tls: bool) -> Result<Option<SocketAddr>, Close> {
     let lost = |error: io::Error| Close { reason: CloseReason::ClientError, detail: error.to_string() };
     let closed = || {
         let detail =
@@ -43,10 +43,12 @@ async fn take(stream: &mut TcpStream) -> Result<Option<SocketAddr>, Close> {
                 }
             }
             Look::Broken(why) => {
-                let detail = match foreign::on_plain_port(&head).filter(|_| foreign::is_http(&head)) {
-                    Some(http) => http.into(),
-                    None => format!("a load balancer sends a broken PROXY protocol header: {why}"),
-                };
+                // POST and PUT begin like a header.
+                if let Some(http) = foreign::on_plain_port(&head).filter(|_| foreign::is_http(&head)) {
+                    let reason = if expects_tls { CloseReason::NotTls } else { CloseReason::NotKafka };
+                    return Err(Close { reason, detail: http.into() });
+                }
+                let detail = format!("a load balancer sends a broken PROXY protocol header: {why}");
                 return Err(Close { reason: CloseReason::ProxyHeader, detail });
             }
         }
