@@ -109,5 +109,10 @@ function consequences(preview, to) {
   ]);
   const behind = (preview.instances_behind ?? []).map((instance) => `Instance ${instance} is behind, and may delay the switch`);
   const silent = (preview.instances_silent ?? []).map((instance) => `Instance ${instance} does not answer`);
-  return [facts(figures, "stats"), unread, differences, [...behind, ...silent, ...preview.notes].map((note) => notice("warn", note))];
+  return [
+    facts(figures, "stats"),
+    unread,
+    differences,
+    [...behind, ...silent, ...preview.notes].map((note) => notice("warn", note)),
+  ];
 }
