@@ -43,7 +43,7 @@ pub enum Request {
     /// Asks the other instances of a fleet for their usage, with these parameters at this Unix time.
     Usage(Box<str>, u64, oneshot::Sender<UsageAnswers>),
     /// A step of a migration in a virtual cluster. The answer comes when it is complete or refused.
-    Migrate(Arc<str>, MigrationStep, oneshot::Sender<Result<(), String>>),
+    Migrate(Arc<str>, MigrationStep, oneshot::Sender<Result<(), StepError>>),
 }
 
 /// What a migration needs of the reconcile loop.
@@ -62,6 +62,15 @@ pub enum MigrationStep {
     },
     /// Ends the barrier, and publishes what was stored.
     Release,
+}
+
+/// Why a step of a migration has changed nothing.
+#[derive(Debug)]
+pub enum StepError {
+    /// The configuration or the fleet does not allow it, for this reason.
+    Refused(String),
+    /// The placements have changed since the job read them, for example at a switch of any chain. It has to read them again.
+    Stale,
 }
 
 /// The other instances of a fleet with their answers to a usage query; `None`: it did not come in time.
@@ -317,7 +326,7 @@ impl Handle {
         &self,
         name: Arc<str>,
         step: MigrationStep,
-    ) -> Result<Result<(), String>, ShuttingDown> {
+    ) -> Result<Result<(), StepError>, ShuttingDown> {
         let (reply, answer) = oneshot::channel();
         self.requests.send(Request::Migrate(name, step, reply)).await.map_err(|_| ShuttingDown)?;
         answer.await.map_err(|_| ShuttingDown)

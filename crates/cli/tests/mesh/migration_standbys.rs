@@ -15,6 +15,11 @@ const NAMES: [&str; 4] = ["old", "new", "old-standby", "new-standby"];
 
 /// The chains `[old, old-standby]` and `[new, new-standby]`, and their two standbys. `more`: lines of the virtual cluster.
 async fn chains(more: &str) -> (Ground, [Cluster; 2]) {
+    routed("{ topics: 'new-*', chain: [new, new-standby] }", more).await
+}
+
+/// The same clusters with other routes. The first one has to lead to `new`.
+async fn routed(routes: &str, more: &str) -> (Ground, [Cluster; 2]) {
     let start = async |name| {
         let cluster = Cluster::start(ClusterSpec::new(name, 1)).await.expect("a sandbox");
         cluster.create_topic(TOPIC, PARTITIONS, 1, &[]).expect("a topic");
@@ -34,7 +39,7 @@ async fn chains(more: &str) -> (Ground, [Cluster; 2]) {
     let text = |admin| {
         format!(
             "admin: {{ listen: 127.0.0.1:{admin} }}\nstate: {{ file: state.json }}\nclusters:\n{clusters}virtual_clusters:\n  main:\n    \
-             listen: 127.0.0.1:{port}\n    chain: [old, old-standby]\n    routes: [{{ topics: 'new-*', chain: [new, new-standby] }}]\n    \
+             listen: 127.0.0.1:{port}\n    chain: [old, old-standby]\n    routes: [{routes}]\n    \
              {more}\n"
         )
     };
@@ -133,6 +138,30 @@ async fn a_switch_at_the_same_time_as_a_migration_loses_and_repeats_nothing() {
     stop.send_replace(true);
     let count = producer.await.expect("all are acknowledged");
     reads_exactly(&mut member(&ground, "all"), Vec::new(), count).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_switch_of_a_third_chain_does_not_end_a_migration() {
+    let routes = "{ topics: 'new-*', chain: [new] }, { topics: 'other-*', chain: [new-standby] }";
+    let (ground, [_of_old, target]) = routed(routes, IDENTICAL).await;
+    there(&ground);
+    // The job has read the placements, and waits for its target.
+    target.pause(0);
+    let (admin, state) = (ground.proxy.admin, ground.proxy.scratch.0.join("state.json"));
+    let migration = std::thread::spawn(move || run(admin, "migrate new-1 --to new-standby"));
+    shows(&ground, "/v1/virtual-clusters/main/migrations", "running");
+
+    expect(&ground, "switch --to old-standby", 0, "");
+    until(|| {
+        let text = std::fs::read_to_string(&state).map_err(|error| error.to_string())?;
+        if text.contains("id_read_on") { Ok(()) } else { Err(text) }
+    });
+    target.resume(0);
+
+    let (code, text) = block_in_place(|| migration.join()).expect("it ends");
+    assert!(code == 0 && text.contains("new-1 moved from new to new-standby"), "{text}");
+    let all = ground.produce("a", 3).await;
+    a_new_group_reads_each_once(&ground, "all", &all).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

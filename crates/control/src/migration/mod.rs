@@ -22,7 +22,7 @@ pub(crate) use status::remains;
 
 use crate::{
     clock::Clock,
-    handle::{Handle, MigrationStep},
+    handle::{Handle, MigrationStep, StepError},
 };
 use job::{Action, State, Stop, refuse};
 use pointsman_core::{
@@ -223,11 +223,11 @@ impl Run {
     }
 
     async fn step(&self, step: MigrationStep) -> Result<(), Stop> {
-        self.handle
-            .migrate(self.name.clone(), step)
-            .await
-            .map_err(|_| Stop::Interrupted)?
-            .map_err(Stop::Refused)
+        let result = self.handle.migrate(self.name.clone(), step).await.map_err(|_| Stop::Interrupted)?;
+        result.map_err(|error| match error {
+            StepError::Refused(why) => Stop::Refused(why),
+            StepError::Stale => Stop::Failed("a migrated topic has changed meanwhile".into()),
+        })
     }
 
     fn is_in_fleet(&self) -> bool {

@@ -1,7 +1,7 @@
 //! What the reconcile loop keeps as a member of a fleet. `fleet/` has what it does with it.
 
 use crate::{
-    handle::{CommandError, Decision, Handle, Request, UsageAnswers},
+    handle::{CommandError, Decision, Handle, Request, StepError, UsageAnswers},
     migration::Migrations,
     state::{Journals, Link, State},
 };
@@ -83,7 +83,7 @@ pub(super) struct PendingStep {
     pub(super) generation: u64,
     /// Each of them has to report that it has passed the barrier. None is waited out while it is registered.
     pub(super) has_barrier: bool,
-    pub(super) reply: oneshot::Sender<Result<(), String>>,
+    pub(super) reply: oneshot::Sender<Result<(), StepError>>,
 }
 
 pub(super) struct MigrationNotes {

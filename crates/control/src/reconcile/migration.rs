@@ -1,7 +1,11 @@
 //! The reconcile loop's part in migrations: it publishes barriers, and stores placements before it publishes them.
 
 use super::{chain::Chain, migrated_chains, reconciler::Reconciler, virtual_cluster::VirtualCluster};
-use crate::{clock::Clock, handle::MigrationStep, state::State};
+use crate::{
+    clock::Clock,
+    handle::{MigrationStep, StepError},
+    state::State,
+};
 use pointsman_core::{
     cluster::topology::Topic,
     config::{Config, OnStateLoss, Positions, Replication, StateConfig, VirtualClusterConfig},
@@ -10,14 +14,16 @@ use pointsman_core::{
 use std::{future::Future, sync::Arc};
 use tokio::sync::oneshot;
 
-pub(super) type Reply = oneshot::Sender<Result<(), String>>;
+pub(super) type Reply = oneshot::Sender<Result<(), StepError>>;
 
 impl Reconciler {
     pub(super) fn on_migration_step(&mut self, name: Arc<str>, step: MigrationStep, reply: Reply) {
         let Some(of) = self.virtual_clusters.iter_mut().find(|v| v.config.name == name) else { return };
         match step {
             MigrationStep::Check => match unsupported(&self.config, &of.config) {
-                Some(what) => drop(reply.send(Err(format!("migrations do not support {what}")))),
+                Some(what) => {
+                    drop(reply.send(Err(StepError::Refused(format!("migrations do not support {what}")))));
+                }
                 None => {
                     let ticket = self.save();
                     self.reply_after(ticket.stored(), reply);
@@ -30,10 +36,11 @@ impl Reconciler {
                 self.reply_after(async move { fence.passed(&name, generation).await }, reply);
             }
             MigrationStep::Store { before, after } => {
-                let changed =
-                    (before != of.placements).then(|| "a migrated topic has changed meanwhile".to_owned());
-                if let Some(why) = changed.or_else(|| conflict(&self.config, &name, &after)) {
-                    return drop(reply.send(Err(why)));
+                if before != of.placements {
+                    return drop(reply.send(Err(StepError::Stale)));
+                }
+                if let Some(why) = conflict(&self.config, &name, &after) {
+                    return drop(reply.send(Err(StepError::Refused(why))));
                 }
                 of.next_placements = Some(after);
                 of.refresh_state(self.around.clock.now());

@@ -13,7 +13,12 @@ use super::super::{
     migration::{Reply, conflict, unsupported},
     reconciler::Reconciler,
 };
-use crate::{clock::Clock, handle::MigrationStep, migration::Peers, state::State};
+use crate::{
+    clock::Clock,
+    handle::{MigrationStep, StepError},
+    migration::Peers,
+    state::State,
+};
 use pointsman_core::{
     Now,
     fleet::{Lease, Member},
@@ -63,22 +68,23 @@ impl Reconciler {
         }
     }
 
-    fn refusal(&self, at: usize, step: &MigrationStep) -> Option<String> {
+    fn refusal(&self, at: usize, step: &MigrationStep) -> Option<StepError> {
         let of = &self.virtual_clusters[at];
-        match step {
+        let why = match step {
             MigrationStep::Check => {
                 if let Some(what) = unsupported(&self.config, &of.config) {
-                    return Some(format!("migrations do not support {what}"));
+                    return Some(StepError::Refused(format!("migrations do not support {what}")));
                 }
                 self.unfit_instance(&of.config.name)
             }
             MigrationStep::Store { before, .. } if *before != of.placements => {
-                Some("a migrated topic has changed meanwhile".to_owned())
+                return Some(StepError::Stale);
             }
             MigrationStep::Store { after, .. } => conflict(&self.config, &of.config.name, after)
                 .or_else(|| self.unfit_instance(&of.config.name)),
             MigrationStep::Await(_) | MigrationStep::Release => None,
-        }
+        };
+        why.map(StepError::Refused)
     }
 
     /// Why an instance might go on writing to the old cluster: it serves without etcd, or may lack the new chain.
