@@ -43,6 +43,8 @@ use tokio::{
     time::{interval, timeout},
 };
 
+const FENCE: &str = "on_state_loss: fence";
+
 struct World {
     instances: Vec<Instance>,
     etcd: [Etcd; 1],
@@ -114,6 +116,14 @@ impl World {
         String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned()
     }
 
+    /// The leader of three instances, and the two others.
+    fn roles(&self) -> [u8; 3] {
+        let status = self.until(0, |s| s["fleet"]["leader"].is_string());
+        let leads = |number: &u8| status["fleet"]["leader"] == host(*number).to_string().as_str();
+        let leader = (0..3).find(leads).expect("one of them");
+        [leader, (leader + 1) % 3, (leader + 2) % 3]
+    }
+
     fn client(&self, number: u8) -> ClientConfig {
         ClientConfig::new([format!("{}:{}", host(number), self.ports[0])])
     }
@@ -128,8 +138,13 @@ impl World {
 
     /// Registers an instance that confirms nothing, so that each fence lasts as long as a lease.
     fn add_mute(&self) {
+        self.register("mute", "no report");
+    }
+
+    /// Registers an instance that is only this report. Its lease cannot end on a busy machine.
+    fn register(&self, name: &str, report: &str) {
         let lease = self.etcd[0].call("/v3/lease/grant", &json!({ "TTL": "900" })).expect("a lease");
-        self.put("/pointsman/fleet/instances/mute", "no report", &lease["ID"]);
+        self.put(&format!("/pointsman/fleet/instances/{name}"), report, &lease["ID"]);
     }
 
     fn put(&self, key: &str, value: &str, lease: &Value) {
@@ -436,8 +451,7 @@ async fn the_same_name_another_fleet_and_a_single_instance_do_not_start() {
         return;
     };
     world.add(1, "", "");
-    let lease = world.etcd[0].call("/v3/lease/grant", &json!({ "TTL": "900" })).expect("a lease");
-    world.put("/pointsman/fleet/instances/127.0.0.3", "{}", &lease["ID"]);
+    world.register("127.0.0.3", "{}");
 
     world.spawn("", |text| text);
     world.spawn("", |text| text.replace("  main:", "  other:"));

@@ -6,7 +6,6 @@ use pointsman_wire::Struct;
 use std::time::Instant;
 use tokio::task::JoinHandle;
 
-const FENCE: &str = "on_state_loss: fence";
 const MIGRATIONS: &str = "/v1/virtual-clusters/main/migrations";
 
 impl World {
@@ -14,11 +13,17 @@ impl World {
     fn add_mesh(&mut self, count: usize, fleet: &str) {
         let chains = "chain: [primary]\n    routes: [{ topics: 'new-*', chain: [secondary] }]";
         for _ in 0..count {
-            self.spawn(fleet, |text| text.replace("chain: [primary, secondary]", chains));
-            let number = self.instances.len() - 1;
-            self.until_active(number, "primary");
+            let number = self.add_with_chains(fleet, chains);
             self.until(number, |s| s["virtual_clusters"][0]["further_chains"][0]["active"] == "secondary");
         }
+    }
+
+    /// Starts an instance that has these lines in the place of the usual chain, and returns its number.
+    fn add_with_chains(&mut self, fleet: &str, chains: &str) -> usize {
+        let number = self.instances.len();
+        self.spawn(fleet, |text| text.replace("chain: [primary, secondary]", chains));
+        self.until_active(number, "primary");
+        number
     }
 
     /// Repeats a command until it prints a text. On a busy machine the leader can change, which ends its job.
@@ -51,14 +56,6 @@ impl World {
         let mut command = Command::new(BINARY);
         command.args(["state", "export", "-c"]).arg(&self.instances[0].config);
         String::from_utf8_lossy(&command.output().expect("it starts").stdout).contains("\"produces\"")
-    }
-
-    /// The leader of three instances, and the two others.
-    fn roles(&self) -> [u8; 3] {
-        let status = self.until(0, |s| s["fleet"]["leader"].is_string());
-        let leads = |number: &u8| status["fleet"]["leader"] == host(*number).to_string().as_str();
-        let leader = (0..3).find(leads).expect("one of them");
-        [leader, (leader + 1) % 3, (leader + 2) % 3]
     }
 }
 
@@ -98,6 +95,17 @@ impl Traffic {
     }
 }
 
+/// Three instances and a stalled one that has this report, their roles, and traffic through the two that do not lead.
+async fn with_stalled_instance(test: &str, report: &str) -> Option<(World, [u8; 3], Traffic)> {
+    let mut world = World::new(test).await?;
+    world.add_mesh(3, FENCE);
+    world.register("stalled", report);
+    let roles = world.roles();
+    let traffic = Traffic::start(&world, roles[1], roles[2]);
+    grows(&world.primary).await;
+    Some((world, roles, traffic))
+}
+
 /// Waits until a cluster has got further records.
 async fn grows(cluster: &Cluster) {
     let goal = log(cluster, 0).await.len() + 10;
@@ -135,13 +143,9 @@ async fn a_topic_moves_there_and_back_under_clients_of_different_instances() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_leader_that_is_killed_while_produces_are_held_leaves_the_topic_on_the_old_cluster() {
-    let Some(mut world) = World::new("a_leader_that_is_killed_while_produces_are_held").await else { return };
-    world.add_mesh(3, FENCE);
-    // It never confirms the hold.
-    world.add_mute();
-    let [leader, first, second] = world.roles();
-    let traffic = Traffic::start(&world, first, second);
-    grows(&world.primary).await;
+    // The stalled instance never confirms the hold.
+    let started = with_stalled_instance("a_leader_that_is_killed_while_produces_are_held", "no report");
+    let Some((mut world, [leader, first, second], traffic)) = started.await else { return };
     let command = world.begin_migration(first.into());
     world.until(first.into(), |_| world.has_stored_hold() || command.is_finished());
 
@@ -156,18 +160,10 @@ async fn a_leader_that_is_killed_while_produces_are_held_leaves_the_topic_on_the
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_leader_that_is_killed_after_it_has_stored_the_placement_leaves_the_topic_on_the_new_cluster() {
-    let Some(mut world) = World::new("a_leader_that_is_killed_after_it_has_stored_the_placement").await
-    else {
-        return;
-    };
-    world.add_mesh(3, FENCE);
-    // It passes each hold and confirms no generation, so the hold outlasts the placement by a lease.
-    let lease = world.etcd[0].call("/v3/lease/grant", &json!({ "TTL": "900" })).expect("a lease");
+    // The stalled instance passes each hold and confirms no generation, so the hold outlasts the placement by a lease.
     let report = json!({ "passed_barrier": u64::MAX }).to_string();
-    world.put("/pointsman/fleet/instances/slow", &report, &lease["ID"]);
-    let [leader, first, second] = world.roles();
-    let traffic = Traffic::start(&world, first, second);
-    grows(&world.primary).await;
+    let started = with_stalled_instance("a_leader_that_is_killed_after_it_has_stored_the_placement", &report);
+    let Some((mut world, [leader, first, second], traffic)) = started.await else { return };
     let has_moved = || world.cluster_of_topic(second.into()) == "secondary";
     for _ in 0..5 {
         let command = world.begin_migration(first.into());
@@ -231,8 +227,7 @@ async fn nothing_migrates_while_instances_have_different_routes() {
     };
     world.add_mesh(1, FENCE);
     let chains = "chain: [primary]\n    routes: [{ topics: 'other-*', chain: [secondary] }]";
-    world.spawn(FENCE, |text| text.replace("chain: [primary, secondary]", chains));
-    world.until_active(1, "primary");
+    world.add_with_chains(FENCE, chains);
     (0..2).for_each(|number| world.until_prints(number, "status", "differs from the leader in routes"));
 
     world.until_prints(0, "migrate orders --to secondary", "give all instances the same configuration");
@@ -244,8 +239,7 @@ async fn nothing_migrates_while_instances_have_different_routes() {
 async fn an_instance_that_cannot_serve_a_migrated_topic_refuses_clients() {
     let Some(mut world) = World::new("an_instance_that_cannot_serve_a_migrated_topic").await else { return };
     world.add_mesh(1, FENCE);
-    world.spawn(FENCE, |text| text.replace("chain: [primary, secondary]", "chain: [primary]"));
-    world.until_active(1, "primary");
+    world.add_with_chains(FENCE, "chain: [primary]");
     // Its digests leave etcd with its lease.
     world.instances[1].process.pause();
     world.until_prints(0, "migrate orders --to secondary", "done");

@@ -6,8 +6,6 @@ use pointsman_testkit::process::{Process, wait_for};
 use std::process::Stdio;
 use tokio::task::JoinHandle;
 
-const FENCE: &str = "on_state_loss: fence";
-
 impl World {
     /// Three instances with one log.
     async fn with_one_log(test: &str) -> Option<Self> {
@@ -24,13 +22,6 @@ impl World {
         self.spawn(FENCE, |text| {
             text.replace("consumer_drain: 20s", "hold: 1s") + "    positions: one_log\n"
         });
-    }
-
-    fn leader(&self) -> u8 {
-        let status = self.until(0, |s| s["fleet"]["leader"].is_string());
-        (0..3)
-            .find(|number| status["fleet"]["leader"] == host(*number).to_string())
-            .expect("one of the three")
     }
 
     fn until_left_out(&self, number: u8, clusters: &Value) {
@@ -174,8 +165,7 @@ async fn a_group_gets_each_record_once_and_in_order_over_planned_switches() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_group_gets_what_it_passed_over_through_another_instance_when_the_cluster_is_back() {
     let Some(world) = World::with_one_log("a_group_gets_what_it_passed_over").await else { return };
-    let leader = world.leader();
-    let [first, second] = [(leader + 1) % 3, (leader + 2) % 3];
+    let [leader, first, second] = world.roles();
     let mut following = Following::start(world.client(first));
     following.until_read(&produce(world.client(second), "before", 9).await).await;
     until_committed(world.client(leader)).await;
@@ -202,8 +192,7 @@ async fn a_group_gets_what_it_passed_over_through_another_instance_when_the_clus
 async fn the_next_leader_completes_a_switch_and_nothing_is_skipped() {
     let Some(mut world) = World::with_one_log("the_next_leader_completes_a_switch").await else { return };
     world.add_mute();
-    let leader = world.leader();
-    let [first, second] = [(leader + 1) % 3, (leader + 2) % 3];
+    let [leader, first, second] = world.roles();
     let mut following = Following::start(world.client(first));
     following.until_read(&produce(world.client(second), "before", 9).await).await;
     until_committed(world.client(second)).await;
@@ -249,8 +238,7 @@ async fn one_log_is_not_turned_on_while_instances_run_without_it() {
     };
     world.add(1, FENCE, "");
     // An instance without one log whose lease cannot end on a busy machine.
-    let lease = world.etcd[0].call("/v3/lease/grant", &json!({ "TTL": "900" })).expect("a lease");
-    world.put("/pointsman/fleet/instances/x", r#"{ "chains": { "main": {} } }"#, &lease["ID"]);
+    world.register("x", r#"{ "chains": { "main": {} } }"#);
     let file = world.instances[0].config.clone();
     let text = std::fs::read_to_string(&file).expect("its configuration");
     std::fs::write(&file, text + "    positions: one_log\n").expect("written");

@@ -49,8 +49,7 @@ async fn a_dry_run_names_instances_that_do_not_answer_with_and_without_a_lease()
     let Some(mut world) = World::new("a_dry_run_names_instances_that_do_not_answer").await else { return };
     world.add(3, "", "");
     // The report of a stopped instance, whose lease cannot end during the test.
-    let lease = world.etcd[0].call("/v3/lease/grant", &json!({ "TTL": "900" })).expect("a lease");
-    world.put("/pointsman/fleet/instances/stopped", r#"{ "roll_call": 0 }"#, &lease["ID"]);
+    world.register("stopped", r#"{ "roll_call": 0 }"#);
     world.until(0, |s| s["fleet"]["instances"][3]["name"] == "stopped");
 
     world.instances[2].process.kill();
