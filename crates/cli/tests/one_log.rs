@@ -15,7 +15,7 @@ use pointsman_sandbox::client::{
     Admin, ClientConfig, Consumer, Event, Producer, ProducerConfig,
     batch::{Record, decode},
 };
-use pointsman_wire::Struct;
+use pointsman_wire::{Struct, Value};
 use std::{
     collections::{BTreeMap, BTreeSet},
     process::Command,
@@ -34,6 +34,8 @@ use tokio::{
 
 const FETCH: i16 = 1;
 const LIST_OFFSETS: i16 = 2;
+const OFFSET_COMMIT: i16 = 8;
+const OFFSET_FETCH: i16 = 9;
 const NOT_LEADER: i16 = 6;
 
 /// Offsets and values by partition, in order.
@@ -127,6 +129,37 @@ impl Reader {
         }
     }
 
+    /// Asks until no partition of the answer has an error, and returns the partitions.
+    fn ask_coordinator(&mut self, key: i16, partitions: (&str, Value)) -> Vec<Struct> {
+        let topic = Struct::new().with("Name", TOPIC).with(partitions.0, partitions.1);
+        let body = Struct::new().with("GroupId", "assigned").with("GenerationIdOrMemberEpoch", -1);
+        let (body, begun) = (body.with("Topics", vec![topic]), Instant::now());
+        loop {
+            let answer = self.connection.call(key, 5, &body).unwrap_or_default();
+            let all = answer.structs("Topics").flat_map(|topic| topic.structs("Partitions"));
+            let good: Vec<Struct> = all.filter(|p| p.i16("ErrorCode") == 0).cloned().collect();
+            if good.len() == PARTITIONS {
+                return good;
+            }
+            assert!(begun.elapsed() < LIMIT, "{answer:?}");
+        }
+    }
+
+    /// Commits its positions without joining the group.
+    fn commit(&mut self) {
+        let partitions = (0..).zip(&self.positions).map(|(index, position): (i32, _)| {
+            Struct::new().with("PartitionIndex", index).with("CommittedOffset", *position)
+        });
+        self.ask_coordinator(OFFSET_COMMIT, ("Partitions", partitions.collect::<Vec<_>>().into()));
+    }
+
+    /// Takes its positions from the group, as after a restart.
+    fn resume(&mut self) {
+        let indexes: Vec<Value> = (0..).take(PARTITIONS).map(|index: i32| index.into()).collect();
+        let committed = self.ask_coordinator(OFFSET_FETCH, ("PartitionIndexes", indexes.into()));
+        self.positions = committed.iter().map(|partition| partition.int("CommittedOffset")).collect();
+    }
+
     /// Where the logs begin (−2) or end (−1).
     fn offsets(&mut self, time: i64) -> Vec<i64> {
         let partition = |index: usize| {
@@ -184,17 +217,33 @@ async fn a_reader_that_is_behind_gets_each_record_once_and_in_order_over_two_swi
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_reader_gets_what_a_cluster_held_that_was_down_after_it_is_back() {
+    read_over_an_outage(|_| {}).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_reader_that_resumes_from_its_commit_during_an_outage_skips_nothing() {
+    read_over_an_outage(Reader::resume).await;
+}
+
+/// `meanwhile`: what the reader does first when the secondary serves.
+async fn read_over_an_outage(meanwhile: fn(&mut Reader)) {
     let ground = Ground::new("    positions: one_log\n    failover: { failback: manual, hold: 1s }\n").await;
     // Given a reader that has not finished the primary.
     let before = ground.produce("before", 60).await;
     ground.until_polled(&[0, 1]);
     let mut reader = Reader::new(&ground);
-    block_in_place(|| reader.read_to(10));
+    block_in_place(|| {
+        reader.read_to(10);
+        reader.commit();
+    });
     // When the primary is down, and comes back later.
     (0..3).for_each(|broker| ground.primary.kill(broker));
     ground.proxy.wait_active("secondary", LIMIT);
     let during = ground.produce("during", 30).await;
-    block_in_place(|| reader.read_until(&during));
+    block_in_place(|| {
+        meanwhile(&mut reader);
+        reader.read_until(&during);
+    });
     for broker in 0..3 {
         ground.primary.restart(broker).await.expect("restarts");
     }

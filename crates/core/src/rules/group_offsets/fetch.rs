@@ -211,9 +211,13 @@ impl Fetch {
                 return reported(index, -1, "").with("ErrorCode", error::UNKNOWN_TOPIC_ID);
             };
             let (place, on) = ((name, index), found.get(&(name, index)).map_or(&[][..], Vec::as_slice));
-            match changed(&self.one_log, name, index).filter(|_| is_member) {
-                Some(log) => {
+            match changed(&self.one_log, name, index) {
+                Some(log) if is_member => {
                     self.failed(place, on).unwrap_or_else(|| self.resume(group, place, log, on, taking))
+                }
+                Some(log) => {
+                    self.leave_behind(group, place, log, on, taking.cx);
+                    self.position(group, place, on, taking.cx)
                 }
                 None => self.position(group, place, on, taking.cx),
             }
@@ -272,6 +276,32 @@ impl Fetch {
             Some(self.next_of(log, (topic, index), &standing).number)
         });
         reported(index, last.unwrap_or(-1), &metadata)
+    }
+
+    /// A consumer that is no member is told a position behind what cannot be read now, so no Fetch of it passes over these records. They
+    /// are noted here instead, and offered again when their cluster is back.
+    fn leave_behind(
+        &self,
+        group: &str,
+        (topic, index): (&str, i32),
+        log: &Log,
+        found: &[(ClusterId, &Struct)],
+        cx: &Context<'_>,
+    ) {
+        let one_log = &*self.one_log;
+        // A commit of before the first switch is on one cluster only, and that may be down.
+        let remembered = || {
+            let first = log.spans().first()?;
+            let cluster = &one_log.term(first.cluster)?.cluster.name;
+            match cx.chain.groups.place(group, topic, index, cluster, u64::MAX) {
+                Place::Here(offset) => Some(first.number(offset)),
+                Place::Elsewhere => Some(0),
+                Place::New | Place::Gone => None,
+            }
+        };
+        let Some(number) = log.last_commit(&entries_of(found, cx).0).or_else(remembered) else { return };
+        let start = |cluster| one_log.start(cluster, topic, index);
+        one_log.passed.add(&topic.into(), index, &log.read(Position::main(number), &one_log.clusters, start));
     }
 
     /// Between two spans lie numbers without records. Who has finished the first one is shown at the start of the next: that is no lag.
