@@ -3,9 +3,9 @@
 
 mod support;
 
-use pointsman_sandbox::client::ClientConfig;
+use pointsman_sandbox::client::{ClientConfig, Consumer, ConsumerConfig, Reset};
 use serde_json::Value;
-use support::ground::{Ground, LIMIT, produce, read, settle};
+use support::ground::{Ground, LIMIT, TOPIC, produce, read, settle};
 
 fn stranded_on(status: &Value, cluster: &str) -> Option<u64> {
     let all = status["virtual_clusters"][0]["stranded"].as_array()?;
@@ -69,4 +69,39 @@ async fn a_group_that_begins_at_the_latest_skips_nothing_over_a_failover_and_bac
     ground.until_committed("live", &mut live).await;
     ground.until_committed("away", &mut away).await;
     ground.until("nothing stranded", |s| ["primary", "secondary"].map(|c| stranded_on(s, c)) == [Some(0); 2]);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_group_that_has_read_without_a_commit_skips_nothing_over_a_failover_and_back() {
+    let ground = Ground::new("    failover: { hold: 1s }\n").await;
+    // given a secondary that has records of its own, and a group whose member crashed before its first commit
+    let direct = ClientConfig::new(ground.secondary.bootstrap().split(',').map(str::to_owned));
+    produce(direct, "older", 30).await;
+    let mut config = ConsumerConfig::new(ground.client("early"), "early", TOPIC);
+    (config.reset, config.commit_interval) = (Reset::Latest, 10 * LIMIT);
+    let mut crashed = Consumer::start(config);
+    settle(&ground, &mut crashed, "early").await;
+    drop(crashed);
+    let unread = ground.produce("unread", 20).await;
+    ground.until_polled(&[0, 1]);
+
+    // when
+    (0..3).for_each(|broker| ground.primary.kill(broker));
+    ground.proxy.wait_active("secondary", LIMIT);
+
+    // then
+    let during = ground.produce("during", 30).await;
+    let mut member = ground.consumer("early");
+    let received = read(&mut member, &during).await;
+    assert!(received.iter().all(|v| during.contains(v)), "nothing of before: {received:?}");
+    ground.until_committed("early", &mut member).await;
+
+    // when the primary comes back
+    for broker in 0..3 {
+        ground.primary.restart(broker).await.expect("restarts");
+    }
+    ground.proxy.wait_active("primary", LIMIT);
+
+    // then
+    read(&mut member, &unread).await;
 }

@@ -22,6 +22,8 @@ pub enum Fact {
     Committed(GroupPartition, Commit),
     /// A group has committed this offset, which may be lower than the one before.
     Rewound(GroupPartition, Commit),
+    /// A group begins to read on this cluster without a commit. This switch point is kept for it.
+    Began(GroupPartition, Arc<str>, i64),
     /// The offset of a group was deleted.
     OffsetDeleted(GroupPartition),
     /// A group was deleted.
@@ -205,7 +207,10 @@ impl Unsent {
 impl Fact {
     fn bytes(&self) -> usize {
         match self {
-            Self::Committed(key, _) | Self::Rewound(key, _) | Self::OffsetDeleted(key) => key_bytes(key),
+            Self::Committed(key, _)
+            | Self::Rewound(key, _)
+            | Self::Began(key, ..)
+            | Self::OffsetDeleted(key) => key_bytes(key),
             Self::GroupDeleted(group) | Self::Reset(group) => FACT_BYTES + group.len(),
             Self::Joined((_, group, id), ..)
             | Self::Joining((_, group, id), _)

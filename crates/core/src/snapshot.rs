@@ -173,6 +173,11 @@ impl VirtualCluster {
         others.map(|chain| chain.members.last_switch()).max().unwrap_or(0)
     }
 
+    /// Whether a group has members on another chain of independent clusters. Only a [branch](Self::branch) knows of others.
+    pub(crate) fn runs_elsewhere(&self, group: &str) -> bool {
+        self.branches.elsewhere.iter().any(|chain| chain.members.is_running(group))
+    }
+
     /// A copy of this virtual cluster with only one of its chains, which is its home chain. It has no routes, and lets everybody in.
     pub fn branch(&self, chain: ChainIndex) -> &Arc<Self> {
         let branches = self.branches.each.get_or_init(|| {

@@ -106,7 +106,11 @@ impl Handover {
             Fact::JoinedEarlier(..) | Fact::Left(_) | Fact::Reset(_) | Fact::Reported(..) => {
                 self.members.learn(fact, now);
             }
-            Fact::Committed(..) | Fact::Rewound(..) | Fact::OffsetDeleted(_) | Fact::GroupDeleted(_) => {
+            Fact::Committed(..)
+            | Fact::Rewound(..)
+            | Fact::Began(..)
+            | Fact::OffsetDeleted(_)
+            | Fact::GroupDeleted(_) => {
                 self.groups.learn(fact);
             }
         }

@@ -1,12 +1,16 @@
 //! Which groups were seen, and where each of them was on each cluster.
 //!
 //! A (group, partition) pair is seen when an OffsetCommit succeeds or an OffsetFetch finds an offset. On a cluster where such a
-//! group has committed nothing yet it begins at the switch point; a group that was never seen begins by its own policy.
+//! group has committed nothing yet it begins at the switch point; a group that was never seen begins by its own policy. For pairs that
+//! are read before their first commit, see `uncommitted.rs`.
 
 mod fleet;
 mod positions;
 mod report;
 mod saved;
+#[cfg(test)]
+mod tests;
+mod uncommitted;
 
 use super::{LogOffsets, SwitchPoint};
 use crate::{
@@ -76,10 +80,10 @@ struct OnCluster {
 struct Spot {
     /// −1: none.
     offset: i64,
-    /// Generation of the switch that had made the cluster active; 0: the group was not there itself, a switch point is
+    /// Generation of the switch that had made the cluster active; 0: the group has not committed there, a switch point is
     /// kept for it.
     since: u64,
-    /// When it was noted, in seconds from 1 on; 0: before a restart.
+    /// When it was noted, in seconds from 1 on; 0: before a restart, or it is a switch point.
     noted: u32,
 }
 
@@ -148,9 +152,11 @@ impl Groups {
     ) {
         match self.place(group, topic, partition, cluster, since) {
             Place::Gone => self.saw(group, topic, partition, cluster, since, offset),
-            Place::New | Place::Elsewhere => self.saw(group, topic, partition, cluster, since, 0),
             // What it had committed there in an earlier stay is safe.
-            Place::Here(_) => {}
+            Place::Here(_) if self.has_committed((group, topic, partition)) => {}
+            Place::New | Place::Elsewhere | Place::Here(_) => {
+                self.saw(group, topic, partition, cluster, since, 0)
+            }
         }
     }
 
@@ -264,7 +270,7 @@ impl Groups {
                 let Some(group) = table.groups.peek(name) else { continue };
                 for (topic, clusters) in &group.topics {
                     let Some(here) = clusters.iter().find(|c| *c.cluster == *cluster) else { continue };
-                    let Some(records) = here.left(topic, ends) else { continue };
+                    let Some(records) = here.left(clusters, topic, ends) else { continue };
                     if worst.get(topic).is_none_or(|w| w.records < records) {
                         let found = Backlog { topic: topic.clone(), group: name.clone(), records };
                         worst.insert(topic.clone(), found);
@@ -285,7 +291,7 @@ impl Groups {
             let groups = chunk.iter().filter_map(|name| table.groups.peek(name)).filter(lives);
             for (topic, clusters) in groups.flat_map(|g| &g.topics) {
                 let here = clusters.iter().find(|c| *c.cluster == *cluster && c.was_here(since));
-                records += here.and_then(|c| c.left(topic, ends)).unwrap_or(0);
+                records += here.and_then(|c| c.left(clusters, topic, ends)).unwrap_or(0);
             }
         }
         records
@@ -313,14 +319,12 @@ impl OnCluster {
         self.spots.iter().any(|s| s.offset >= 0 && s.since >= since)
     }
 
-    /// Records before `ends`; `None`: nothing is known of the group there.
-    fn left(&self, topic: &str, ends: &LogOffsets) -> Option<u64> {
-        self.spots.iter().any(|s| s.offset >= 0).then_some(())?;
-        let of = |(index, spot): (usize, &Spot)| {
-            let end = ends.get(topic, i32::try_from(index).ok()?)?;
-            u64::try_from(end - spot.offset).ok().filter(|_| spot.offset >= 0)
+    /// Records before `ends`; `None`: nothing is known of the group there. `clusters`: all of the topic.
+    fn left(&self, clusters: &[Self], topic: &str, ends: &LogOffsets) -> Option<u64> {
+        let of = |(partition, offset): (i32, i64)| {
+            ends.get(topic, partition).and_then(|end| u64::try_from(end - offset).ok()).unwrap_or(0)
         };
-        Some(self.spots.iter().enumerate().filter_map(of).sum())
+        self.positions(clusters).map(of).reduce(u64::saturating_add)
     }
 }
 
@@ -342,6 +346,11 @@ fn heap(name: &str, group: &Group) -> usize {
 
 impl Table {
     fn set(&mut self, group: &str, topic: &str, partition: i32, cluster: &Arc<str>, since: u64, offset: i64) {
+        let noted = seconds(self.now).saturating_add(1);
+        self.put(group, topic, partition, cluster, Spot { offset, since, noted });
+    }
+
+    fn put(&mut self, group: &str, topic: &str, partition: i32, cluster: &Arc<str>, spot: Spot) {
         let Ok(index) = usize::try_from(partition) else { return };
         if index >= limits::GROUP_PARTITIONS {
             return;
@@ -365,10 +374,9 @@ impl Table {
         if grows {
             spots.resize(index + 1, NOWHERE);
         }
-        let noted = seconds(now).saturating_add(1);
-        let before = std::mem::replace(&mut spots[index], Spot { offset, since, noted });
+        let before = std::mem::replace(&mut spots[index], spot);
         let heap = grows.then(|| heap(group, entry));
-        self.sightings += u64::from(before.since != since);
+        self.sightings += u64::from(before.since != spot.since || before.offset < 0);
         if let Some(heap) = heap {
             self.groups.weigh(group, heap);
         }
@@ -412,182 +420,5 @@ impl Table {
         }
         let heap = heap(name, group);
         self.groups.weigh(name, heap);
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    fn clusters() -> (Groups, Arc<str>, Arc<str>) {
-        (Groups::default(), "a".into(), "b".into())
-    }
-
-    fn point(cluster: &str, generation: u64, end: i64) -> SwitchPoint {
-        let mut point = SwitchPoint { generation, cluster: cluster.into(), ..Default::default() };
-        point.ends.set(&"t".into(), 0, end);
-        point
-    }
-
-    #[test]
-    fn a_group_is_new_until_it_was_seen_and_known_on_the_other_cluster_from_then_on() {
-        let (groups, a, b) = clusters();
-        assert_eq!(groups.place("g", "t", 0, &b, 3), Place::New);
-        groups.saw("g", "t", 0, &a, 1, 100);
-        assert_eq!(groups.place("g", "t", 0, &b, 3), Place::Elsewhere);
-        assert_eq!(groups.place("g", "t", 1, &b, 3), Place::New, "another partition");
-        assert_eq!(groups.place("h", "t", 0, &b, 3), Place::New, "another group");
-    }
-
-    #[test]
-    fn an_offset_of_a_transaction_marks_its_group_as_seen_and_skips_nothing_should_it_be_aborted() {
-        let (groups, a, b) = clusters();
-        groups.saw_pending("g", "t", 0, &a, 1, 100);
-        assert_eq!(groups.place("g", "t", 0, &b, 3), Place::Elsewhere);
-        assert_eq!(groups.place("g", "t", 0, &a, 5), Place::Here(0), "aborted, as far as is known");
-        groups.saw_pending("g", "t", 0, &a, 1, 200);
-        assert_eq!(groups.place("g", "t", 0, &a, 5), Place::Here(200));
-        groups.saw_pending("g", "t", 0, &a, 5, 300);
-        assert_eq!(groups.place("g", "t", 0, &a, 7), Place::Here(200));
-    }
-
-    #[test]
-    fn only_groups_that_live_are_waited_for() {
-        let (groups, a, b) = clusters();
-        let second = Duration::from_secs(1);
-        groups.saw("dead", "t", 0, &a, 1, 10);
-        groups.saw("live", "t", 0, &a, 1, 90);
-        groups.saw("elsewhere", "t", 0, &b, 1, 0);
-        groups.set_time(20 * second);
-        let ends = point("a", 1, 100).ends;
-        assert_eq!(groups.uncommitted("a", 1, &ends), 0);
-        groups.mark_seen("live", Some("member"));
-        groups.mark_seen("unheard of", None);
-        assert_eq!(groups.uncommitted("a", 1, &ends), 10);
-        groups.saw("live", "t", 0, &a, 1, 100);
-        assert_eq!(groups.uncommitted("a", 1, &ends), 0);
-        assert_eq!(groups.len(), 3);
-    }
-
-    #[test]
-    fn members_count_until_they_leave_or_fall_silent() {
-        let (groups, ..) = clusters();
-        groups.mark_seen("g", Some("made up"));
-        ["one", "other"].iter().for_each(|member| groups.member_lives("g", member));
-        assert_eq!(groups.members(), 2);
-        groups.member_gone("g", "one");
-        groups.member_gone("h", "other");
-        assert_eq!(groups.members(), 1);
-        groups.set_time(LIVES / 2);
-        groups.mark_seen("g", Some("other"));
-        groups.set_time(LIVES);
-        assert_eq!(groups.members(), 1);
-        groups.set_time(LIVES * 2);
-        assert_eq!(groups.members(), 0);
-    }
-
-    #[test]
-    fn a_commit_that_the_cluster_forgot_while_traffic_was_elsewhere_is_remembered() {
-        let (groups, a, b) = clusters();
-        groups.saw("g", "t", 0, &a, 1, 100);
-        groups.saw("g", "t", 0, &b, 3, 7);
-        assert_eq!(groups.place("g", "t", 0, &a, 5), Place::Here(100));
-        assert_eq!(groups.place("g", "t", 0, &b, 3), Place::Gone, "deleted in this stay, by whatever");
-    }
-
-    #[test]
-    fn a_commit_that_may_not_have_been_copied_yet_is_the_last_one_if_it_was_made_lately_and_elsewhere() {
-        let (groups, a, b) = clusters();
-        let lately = |cluster, since| groups.committed_lately("g", "t", 0, cluster, since);
-        assert_eq!(lately("b", 3), None, "nothing was seen");
-        groups.saw("g", "t", 0, &a, 1, 100);
-        assert_eq!((lately("a", 1), lately("b", 3)), (None, Some(100)));
-        assert_eq!(lately("a", 3), None, "the cluster lost quorum and came back: its own offsets are right");
-        groups.set_time(LATELY);
-        assert_eq!(lately("b", 3), Some(100));
-        groups.saw("g", "t", 0, &b, 3, 70);
-        assert_eq!((lately("b", 3), lately("a", 5)), (None, Some(70)), "the last one, not the furthest");
-        groups.set_time(LATELY * 2 + Duration::from_secs(2));
-        assert_eq!(lately("a", 5), None, "copied long since, or lost");
-    }
-
-    #[test]
-    fn a_group_that_missed_a_whole_stay_begins_where_that_stay_began() {
-        let (groups, a, b) = clusters();
-        groups.saw("g", "t", 0, &a, 1, 100);
-        groups.keep(&point("b", 3, 40));
-        groups.keep(&point("a", 5, 500));
-        groups.keep(&point("b", 7, 90));
-        assert_eq!(groups.place("g", "t", 0, &b, 7), Place::Here(40));
-        assert_eq!(groups.place("g", "t", 0, &a, 5), Place::Here(100), "its own commit");
-    }
-
-    #[test]
-    fn a_deleted_group_or_offset_is_new_again() {
-        let (groups, a, b) = clusters();
-        groups.saw("g", "t", 0, &a, 1, 100);
-        groups.saw("g", "t", 1, &a, 1, 100);
-        groups.forget_partition("g", "t", 0);
-        assert_eq!(groups.place("g", "t", 0, &b, 3), Place::New);
-        assert_eq!(groups.place("g", "t", 1, &b, 3), Place::Elsewhere);
-        groups.forget("g");
-        assert_eq!(groups.place("g", "t", 1, &b, 3), Place::New);
-        assert_eq!(groups.usages()[0].bytes.value(), 0, "all room is given back");
-    }
-
-    #[test]
-    fn the_backlog_is_that_of_the_known_group_with_most_left() {
-        let (groups, a, _) = clusters();
-        groups.saw("slow", "t", 0, &a, 5, 10);
-        groups.saw("fast", "t", 0, &a, 5, 90);
-        let mut ends = LogOffsets::default();
-        ends.set(&"t".into(), 0, 100);
-        ends.set(&"u".into(), 0, 1_000);
-        let backlog = groups.backlog("a", &ends);
-        assert_eq!(backlog, [Backlog { topic: "t".into(), group: "slow".into(), records: 90 }]);
-        groups.saw("slow", "t", 0, &a, 9, 120);
-        assert_eq!(groups.backlog("a", &ends)[0].records, 10, "the fast one's");
-        groups.saw("fast", "t", 0, &a, 9, 120);
-        assert_eq!(groups.backlog("a", &ends)[0].records, 0);
-    }
-
-    #[test]
-    fn a_group_that_was_away_counts_from_its_last_commit_or_from_the_switch_point() {
-        let (groups, a, b) = clusters();
-        groups.saw("away", "t", 0, &a, 1, 60);
-        groups.keep(&point("b", 3, 40));
-        let ends = point("b", 3, 3_537).ends;
-        assert_eq!(groups.backlog("b", &ends)[0].records, 3_497, "it never came");
-        groups.saw("away", "t", 0, &b, 3, 537);
-        assert_eq!(groups.backlog("b", &ends)[0].records, 3_000, "it came in an earlier stay");
-        assert_eq!(groups.uncommitted("b", 7, &ends), 0, "a drain does not wait for it");
-    }
-
-    #[test]
-    fn when_there_are_too_many_groups_new_ones_are_seen_and_those_that_were_silent_for_longest_forgotten() {
-        let (groups, a, b) = clusters();
-        let place = |name: &str| groups.place(name, "t", 0, &b, 3);
-        groups.saw("silent", "t", 0, &a, 1, 1);
-        for number in 0..200_000 {
-            groups.saw(&number.to_string(), "t", 0, &a, 1, 1);
-            assert_eq!(place(&number.to_string()), Place::Elsewhere);
-            groups.saw("commits", "t", 0, &a, 1, number);
-        }
-        assert_eq!((place("silent"), place("commits")), (Place::New, Place::Elsewhere));
-        let usage = &groups.usages()[0];
-        assert!(usage.bytes.value() <= limits::GROUP_POSITIONS.bytes as u64 && usage.evicted.value() > 0);
-        groups.saw("hostile", "t", i32::MAX, &a, 1, 1);
-        assert_eq!(place("commits"), Place::Elsewhere);
-    }
-
-    #[test]
-    fn a_switch_pushes_no_group_out() {
-        let (groups, a, _) = clusters();
-        while groups.table().groups.has_room(1_000) {
-            groups.saw(&groups.len().to_string(), "t", 0, &a, 1, 1);
-        }
-        let known = groups.len();
-        groups.keep(&point("b", 3, 40));
-        assert_eq!((groups.len(), groups.usages()[0].evicted.value()), (known, 0));
     }
 }

@@ -11,8 +11,7 @@ mod logs;
 mod point;
 mod readers;
 
-pub(crate) use beginning::start_of_new_log;
-pub use beginning::{Stay, beginning};
+pub use beginning::{Presence, Stay, beginning};
 pub use ends::LogEndOffsets;
 pub use groups::{Backlog, GroupPosition, Groups, Place, SavedGroups, Unread};
 pub use logs::LogOffsets;

@@ -464,6 +464,11 @@ impl Rig {
         self.adopt(Some(active), false);
     }
 
+    /// The secondary becomes active for the second time.
+    pub(crate) fn switch_again(&mut self) {
+        self.adopt(Some(self.taking_over(&self.secondary, 4, 3 * BASE)), false);
+    }
+
     fn taking_over(&self, cluster: &Arc<Cluster>, since: u64, epoch_base: i32) -> Term {
         let active = taking_over(cluster, since, epoch_base);
         if !self.replication.keeps_offsets() {

@@ -127,27 +127,65 @@ fn a_commit_on_the_new_cluster_is_used_and_a_new_group_begins_by_its_own_policy(
     assert_eq!(fetch_offsets(&mut rig, 9, "h", &[]), [(0, -1, -1), (1, -1, -1), (2, -1, -1)]);
 }
 
+/// The offsets that a group gets from a cluster that has none.
+fn offsets(rig: &mut Rig, group: &str) -> Vec<i64> {
+    fetch_offsets(rig, 7, group, &[]).iter().map(|found| found.1).collect()
+}
+
+/// The member `old` learns that it has to join again.
+fn heartbeat(rig: &mut Rig) {
+    rig.ask(12, 4, &Struct::new().with("GroupId", "g").with("MemberId", "old"));
+    assert_eq!(rig.reply().i16("ErrorCode"), 25);
+}
+
 /// With `latest` it would skip what is written between the switch and its rejoin.
 #[test]
-fn a_running_group_without_a_commit_begins_at_the_start_of_a_log_that_was_empty_at_the_switch() {
-    let offsets = |rig: &mut Rig, group| -> Vec<i64> {
-        fetch_offsets(rig, 7, group, &[]).iter().map(|found| found.1).collect()
-    };
-    let heartbeat = |rig: &mut Rig| {
-        rig.ask(12, 4, &Struct::new().with("GroupId", "g").with("MemberId", "old"));
-        assert_eq!(rig.reply().i16("ErrorCode"), 25);
-    };
+fn a_running_group_without_a_commit_begins_at_the_switch_point() {
     let mut rig = rig();
-    poll(&rig, "secondary", &[(0, 40), (1, 50), (2, 0)]);
     joined(&mut rig, "old");
-    assert_eq!(offsets(&mut rig, "g"), [-1, -1, -1], "before the switch");
+    for _rebalance in 0..2 {
+        assert_eq!(offsets(&mut rig, "g"), [-1, -1, -1], "before the switch");
+    }
+    assert_eq!(offsets(&mut rig, "h"), [-1, -1, -1]);
     rig.switch();
     heartbeat(&mut rig);
-    assert_eq!(offsets(&mut rig, "g"), [-1, -1, 0]);
+    assert_eq!(offsets(&mut rig, "g"), [40, 50, 0]);
     assert_eq!(offsets(&mut rig, "h"), [-1, -1, -1], "it was not running");
     rig.now += Duration::from_secs(301);
     heartbeat(&mut rig);
     assert_eq!(offsets(&mut rig, "g"), [-1, -1, -1], "a later rebalance reads nothing again");
+}
+
+#[test]
+fn a_running_group_that_was_not_seen_to_begin_gets_the_start_of_a_log_that_was_empty_at_the_switch() {
+    let mut rig = rig();
+    poll(&rig, "secondary", &[(2, 0)]);
+    joined(&mut rig, "old");
+    rig.switch();
+    heartbeat(&mut rig);
+    for _rebalance in 0..2 {
+        assert_eq!(offsets(&mut rig, "g"), [-1, -1, 0]);
+    }
+}
+
+#[test]
+fn a_group_that_read_without_a_commit_returns_to_the_start_of_that_term() {
+    // given a group that began on the secondary, and has committed only one partition, on the primary
+    let mut rig = rig();
+    rig.switch();
+    joined(&mut rig, "old");
+    for _rebalance in 0..2 {
+        assert_eq!(offsets(&mut rig, "g"), [-1, -1, -1], "it is new");
+    }
+    rig.switch_back();
+    commit(&mut rig, "g", 0, 1000, 0);
+    poll(&rig, "secondary", &[(0, 44), (1, 54), (2, 4)]);
+
+    // when
+    rig.switch_again();
+
+    // then
+    assert_eq!(offsets(&mut rig, "g"), [40, 50, 0]);
 }
 
 #[test]

@@ -8,13 +8,25 @@ use std::{sync::Arc, time::Duration};
 const ARRIVAL: Duration = Duration::from_secs(300);
 
 impl Members {
+    /// Whether members may still be rejoining after a switch. A process that has just started does not know, and assumes so.
+    pub(crate) fn has_just_switched(&self) -> bool {
+        let table = self.table();
+        table.switched.is_none_or(|switched| table.now <= switched + ARRIVAL)
+    }
+
+    /// Whether a group has a member on the cluster that was active last.
+    pub(crate) fn is_running(&self, group: &str) -> bool {
+        let active = self.table().active.clone();
+        active.is_some_and(|(cluster, _)| self.has_some(&cluster, group))
+    }
+
     /// Whether a switch has just taken members of this group from another cluster than `serving`.
     pub(crate) fn is_arriving(&self, serving: &Arc<str>, group: &str) -> bool {
+        let is_recent = self.has_just_switched();
         let table = self.table();
         let has_members = |cluster: &Arc<str>| {
             table.groups.peek(&(cluster.clone(), group.into())).is_some_and(|group| !group.members.is_empty())
         };
-        table.switched.is_none_or(|switched| table.now <= switched + ARRIVAL)
-            && table.left.keys().filter(|cluster| *cluster != serving).any(has_members)
+        is_recent && table.left.keys().filter(|cluster| *cluster != serving).any(has_members)
     }
 }

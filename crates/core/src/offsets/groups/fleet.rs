@@ -39,6 +39,9 @@ impl Groups {
                     table.set(group, topic, *partition, cluster, *since, *offset);
                 }
             }
+            Fact::Began((group, topic, partition), cluster, offset) => {
+                table.keep_earliest((&**group, &**topic, *partition), cluster, *offset);
+            }
             Fact::OffsetDeleted((group, topic, partition)) => {
                 table.forget_partition(group, topic, *partition);
             }

@@ -29,12 +29,12 @@ impl Groups {
             let Some(group) = table.groups.peek(name) else { continue };
             let idle = (!group.seen.is_zero()).then(|| table.now.saturating_sub(group.seen));
             let mut positions = Vec::new();
-            for (topic, on) in
-                group.topics.iter().flat_map(|(topic, all)| all.iter().map(move |on| (topic, on)))
-            {
-                for (partition, spot) in (0..).zip(&on.spots).filter(|(_, spot)| spot.offset >= 0) {
-                    let (topic, cluster) = (topic.clone(), on.cluster.clone());
-                    positions.push(GroupPosition { topic, partition, cluster, offset: spot.offset });
+            for (topic, clusters) in &group.topics {
+                for on in clusters {
+                    for (partition, offset) in on.positions(clusters) {
+                        let (topic, cluster) = (topic.clone(), on.cluster.clone());
+                        positions.push(GroupPosition { topic, partition, cluster, offset });
+                    }
                 }
             }
             drop(table);

@@ -26,7 +26,7 @@ impl Groups {
             for name in chunk {
                 let Some(group) = table.groups.peek(name) else { continue };
                 let here = |(topic, clusters): (&Arc<str>, &Vec<OnCluster>)| {
-                    clusters.iter().find(|c| *c.cluster == *cluster)?.left(topic, ends)
+                    clusters.iter().find(|c| *c.cluster == *cluster)?.left(clusters, topic, ends)
                 };
                 let records = group.topics.iter().filter_map(here).sum();
                 if records > 0 {
@@ -40,7 +40,11 @@ impl Groups {
 
     /// Topics in which a group has a position, on any cluster.
     pub fn topics(&self) -> HashSet<Arc<str>> {
-        self.table().groups.iter().flat_map(|(_, group)| group.topics.keys().cloned()).collect()
+        let table = self.table();
+        let topics = table.groups.iter().flat_map(|(_, group)| &group.topics);
+        let read =
+            topics.filter(|(_, clusters)| clusters.iter().flat_map(|c| &c.spots).any(|s| s.is_commit()));
+        read.map(|(topic, _)| topic.clone()).collect()
     }
 
     /// Groups that have lately shown signs of life.

@@ -14,7 +14,7 @@ pub struct SavedGroups(BTreeMap<Box<str>, Topics>);
 type Topics = BTreeMap<Arc<str>, BTreeMap<Arc<str>, Spots>>;
 
 /// By partition. As a text such as `12@7,,9`: an offset, and the generation of the switch that had made the cluster active, if the group
-/// was there itself.
+/// has committed there.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 struct Spots(Vec<Spot>);
 
@@ -63,9 +63,9 @@ impl Groups {
             let all = topics.iter().flat_map(|(topic, clusters)| clusters.iter().map(move |on| (topic, on)));
             for (topic, (cluster, spots)) in all {
                 for (partition, spot) in (0..).zip(&spots.0).filter(|(_, spot)| spot.offset >= 0) {
-                    let known = table.spot(group, topic, partition, cluster);
-                    let is_earlier_point = known.since == 0 && spot.offset < known.offset;
-                    if known.offset < 0 || known.since < spot.since || is_earlier_point {
+                    if spot.since == 0 {
+                        table.keep_earliest((&**group, &**topic, partition), cluster, spot.offset);
+                    } else if table.spot(group, topic, partition, cluster).since < spot.since {
                         table.set(group, topic, partition, cluster, spot.since, spot.offset);
                     }
                 }

@@ -2,7 +2,7 @@
 //! its start position on this one.
 
 use crate::{
-    offsets::{self, Stay},
+    offsets::{self, Presence, Stay},
     rules::{Context, Partitions, k23_offset_for_leader_epoch, request::Scan},
     session::{pipeline::exchange::Exchange, refuse, split::merge::Answer},
     signal::Moved,
@@ -123,12 +123,17 @@ fn fetched(group: &str, answer: &mut Struct, cx: &Context<'_>, given: &mut Optio
 fn beginning(group: &str, topic: &str, partition: i32, cx: &Context<'_>) -> Option<i64> {
     let active = cx.active;
     let (cluster, since) = (&active.cluster.name, active.since);
-    let stay = Stay { cluster, since, point: &active.switch_point, ends: &active.cluster.ends };
     let Chain { groups, positions, members, .. } = cx.chain;
-    offsets::beginning(groups, *positions, &stay, group, topic, partition).or_else(|| {
-        let start = offsets::start_of_new_log(groups, *positions, &stay, group, topic, partition);
-        start.filter(|_| members.is_arriving(cluster, group))
-    })
+    let is_recent = members.has_just_switched();
+    let stay = Stay { cluster, since, is_recent, point: &active.switch_point, ends: &active.cluster.ends };
+    let presence = if members.is_arriving(cluster, group) {
+        Presence::Arriving
+    } else if members.has_some(cluster, group) || cx.virtual_cluster.runs_elsewhere(group) {
+        Presence::Running
+    } else {
+        Presence::Absent
+    };
+    offsets::beginning(groups, *positions, &stay, (group, presence), topic, partition)
 }
 
 /// Between clusters that hold the same logs: the commit that was seen on the other one and has not been copied yet. A log that was not

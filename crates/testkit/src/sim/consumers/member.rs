@@ -11,6 +11,8 @@ pub(super) struct Rules {
     pub(super) latest: bool,
     /// It is the only member of a group.
     pub(super) grouped: bool,
+    /// Pointsman forgets its first OffsetFetch, as at a crash.
+    pub(super) begins_unseen: bool,
     /// Steps between two commits.
     pub(super) commit_every: u64,
     /// Steps until a member learns that its group does not know it.
@@ -32,7 +34,7 @@ pub(super) struct Member {
     /// By partition: the next offset, and the epoch of the record before it.
     pub(super) places: Vec<(i64, i32)>,
     pub(super) committed_at: u64,
-    /// The first visit in which it had a committed offset of a partition, with the cluster and the offset.
+    /// The first visit in which it was seen at a partition, with the cluster and the offset from which it must read.
     pub(super) seen: HashMap<usize, (usize, usize, i64)>,
     /// Cluster, partition, offset.
     pub(super) read: HashSet<(usize, usize, i64)>,

@@ -1,9 +1,9 @@
 //! Consumers through random switches, in a simulator: where groups and lone consumers go on, and what they pass over.
 //!
-//! Two clusters with logs of their own, one of which serves; groups that commit, leave and come back; consumers without a group. What
-//! Pointsman knows and answers is its own code (`pointsman_core::offsets`); polls of end offsets are late, and switches come with and
-//! without notice. Judged by what was read: nothing that was acknowledged after a group was seen is passed over, and little is read
-//! again. `CONSUMER_SEED=n` replays one seed; `CONSUMER_SEEDS=n` runs more of them.
+//! Two clusters with logs of their own, one of which serves; groups that begin late, commit seldom, leave and come back; consumers
+//! without a group. What Pointsman knows and answers is its own code (`pointsman_core::offsets`); polls of end offsets are late, and
+//! switches come with and without notice. Judged by what was read: nothing that was acknowledged after a group was seen is passed over,
+//! and little is read again. `CONSUMER_SEED=n` replays one seed; `CONSUMER_SEEDS=n` runs more of them.
 
 mod member;
 #[cfg(test)]
@@ -26,6 +26,10 @@ pub enum Broken {
     Epochs,
     /// A group that misses a whole stay does not keep the switch point of that stay.
     Kept,
+    /// A group is not known before its first commit.
+    Began,
+    /// A group that was not seen to begin is new, also in a log that was empty at the switch.
+    NewLog,
 }
 
 /// What a history was made of.

@@ -34,7 +34,9 @@ fn consumers_pass_over_nothing_and_read_little_again() {
 
 #[test]
 fn every_broken_rule_is_noticed() {
-    for broken in [Broken::SwitchPoint, Broken::LatestEnd, Broken::Epochs, Broken::Kept] {
+    for broken in
+        [Broken::SwitchPoint, Broken::LatestEnd, Broken::Epochs, Broken::Kept, Broken::Began, Broken::NewLog]
+    {
         let caught = (0..SEEDS_TO_CATCH).find_map(|seed| Some((seed, run(seed, broken).err()?)));
         let Some((seed, faults)) = caught else { panic!("{broken:?} was not noticed") };
         println!("{broken:?}: seed {seed}: {}", faults[0]);

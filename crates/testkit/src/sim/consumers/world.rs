@@ -7,7 +7,7 @@ use super::{
 use crate::rng::Rng;
 use pointsman_core::{
     config::Positions,
-    offsets::{Groups, LogEndOffsets, Stay, SwitchPoint, beginning},
+    offsets::{Groups, LogEndOffsets, Presence, Stay, SwitchPoint, beginning},
 };
 use std::{collections::HashMap, sync::Arc};
 
@@ -61,7 +61,7 @@ impl World {
         let partitions = 1 + rng.below(2);
         let topic = Arc::from(TOPIC);
         let clusters = ["a", "b"].map(|name| {
-            let old = |rng: &mut Rng| vec![0; rng.below(60)];
+            let old = |rng: &mut Rng| vec![0; rng.below(80).saturating_sub(20)];
             let logs: Vec<Vec<u64>> = (0..partitions).map(|_| old(&mut rng)).collect();
             let ends = LogEndOffsets::default();
             ends.take_ends((0..).zip(&logs).map(|(p, log)| (&topic, p, end(log))));
@@ -77,6 +77,7 @@ impl World {
         let switches = (0..6).map(|_| switch()).collect::<Vec<_>>();
         let switches = switches[..1 + rng.below(6)].to_vec();
         let starts = clusters[0].logs.iter().map(|log| end(log)).collect();
+        let (cluster, ends) = (clusters[0].name.clone(), clusters[0].ends.freeze());
         Self {
             rng,
             broken,
@@ -87,7 +88,7 @@ impl World {
             visits: vec![Visit { cluster: 0, begun: 0, starts }],
             switches,
             groups: Groups::default(),
-            point: SwitchPoint::default(),
+            point: SwitchPoint { generation: 1, cluster, epoch_base: 0, ends },
             base: 0,
             summary: Summary::default(),
             faults: Vec::new(),
@@ -198,19 +199,28 @@ impl World {
     fn join(&mut self, number: usize) {
         let (visit, active, since) = (self.visit(), self.active(), self.since());
         let name = self.members[number].name.clone();
+        let returns = !self.members[number].was_at.is_empty();
+        let is_unseen = !returns && self.members[number].rules.begins_unseen;
+        let presence = if is_unseen || self.broken == Broken::Began {
+            Presence::Absent
+        } else if returns && self.broken != Broken::NewLog {
+            Presence::Arriving
+        } else {
+            Presence::Running
+        };
         for partition in 0..self.partitions {
             let cluster = &self.clusters[active];
             let (index, last) = (i32::try_from(partition).unwrap_or(0), end(&cluster.logs[partition]));
             let grouped = self.members[number].rules.grouped;
             let committed = cluster.committed.get(&(name.clone(), partition)).copied().filter(|_| grouped);
-            let stay = Stay { cluster: &cluster.name, since, point: &self.point, ends: &cluster.ends };
+            let (point, ends) = (&self.point, &cluster.ends);
+            let stay = Stay { cluster: &cluster.name, since, is_recent: true, point, ends };
+            let group = (name.as_str(), presence);
+            let known = || beginning(&self.groups, Positions::SwitchPoint, &stay, group, TOPIC, index);
             let given = || match self.broken {
                 Broken::SwitchPoint => None,
-                Broken::LatestEnd => {
-                    let known = beginning(&self.groups, Positions::SwitchPoint, &stay, &name, TOPIC, index);
-                    known.map(|_| last)
-                }
-                _ => beginning(&self.groups, Positions::SwitchPoint, &stay, &name, TOPIC, index),
+                Broken::LatestEnd => known().map(|_| last),
+                _ => known(),
             };
             let given = if committed.is_none() && grouped { given() } else { None };
             self.summary.given += usize::from(given.is_some());
@@ -220,7 +230,13 @@ impl World {
                 self.groups.saw(&name, TOPIC, index, &cluster.name, since, at);
             }
             self.check_beginning(number, partition, at, committed.is_some());
-            let member = &mut self.members[number];
+            let (member, start) = (&mut self.members[number], self.visits[visit].starts[partition]);
+            if returns && committed.is_none() && start == 0 && at > 0 {
+                self.faults.push(format!("{name} begins at {at} in a log that was empty at the switch"));
+            }
+            if grouped && !is_unseen {
+                member.seen.entry(partition).or_insert((visit, active, at.max(start)));
+            }
             member.places[partition] = (at, self.base);
             member.was_at.insert((active, partition), at);
         }
@@ -228,12 +244,12 @@ impl World {
         (member.joined, member.checked, member.committed_at) = (Some(visit), visit, self.step);
     }
 
-    /// A group that was seen elsewhere does not begin far before the first stay that it has missed.
+    /// A group that was seen does not begin far before the first stay on this cluster since then.
     fn check_beginning(&mut self, number: usize, partition: usize, at: i64, committed: bool) {
         let member = &self.members[number];
         let Some((seen, ..)) = member.seen.get(&partition).copied().filter(|_| !committed) else { return };
         let active = self.active();
-        let first = self.visits.iter().skip(seen + 1).find(|v| v.cluster == active);
+        let first = self.visits.iter().skip(seen).find(|v| v.cluster == active);
         let Some(first) = first else { return };
         let old = first.begun.saturating_sub(STALE);
         let log = &self.clusters[active].logs[partition];
@@ -343,10 +359,13 @@ fn member(number: usize, partitions: usize, rng: &mut Rng) -> Member {
         validates: !grouped || rng.chance(60),
         latest: rng.chance(70),
         grouped,
-        commit_every: 10 + rng.below(100) as u64,
+        begins_unseen: rng.chance(20),
+        commit_every: (if rng.chance(30) { 600 } else { 10 }) + rng.below(100) as u64,
         heartbeat: 1 + rng.below(100),
     };
-    Member::new(format!("{}{number}", if grouped { "group" } else { "lone" }), rules, partitions)
+    let name = format!("{}{number}", if grouped { "group" } else { "lone" });
+    let away_until = if grouped && rng.chance(30) { rng.below(1_000) as u64 } else { 0 };
+    Member { away_until, ..Member::new(name, rules, partitions) }
 }
 
 fn end(log: &[u64]) -> i64 {
