@@ -19,11 +19,13 @@ pub fn pointsman() -> Result<PathBuf, String> {
 }
 
 /// Builds Pointsman for tests, with its assertions, and says where it is.
+#[cfg(feature = "drills")]
 pub(crate) fn debug() -> Result<PathBuf, String> {
     build(&[])
 }
 
 /// Builds a Pointsman whose mechanisms can be switched off, in a directory of its own, so that nobody takes it for the other.
+#[cfg(feature = "drills")]
 pub(crate) fn broken() -> Result<PathBuf, String> {
     build(&["--package", "pointsman", "--features", "broken", "--target-dir", "target/broken"])
 }

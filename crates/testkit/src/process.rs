@@ -242,6 +242,12 @@ pub fn wait_for<T>(limit: Duration, mut check: impl FnMut() -> Result<T, String>
     }
 }
 
+/// The load of the last minute: how busy the machine was with other work.
+pub fn load_average() -> f64 {
+    let text = fs::read_to_string("/proc/loadavg").unwrap_or_default();
+    text.split_whitespace().next().and_then(|load| load.parse().ok()).unwrap_or(f64::NAN)
+}
+
 /// Raises the limit of open files as far as it is allowed; children inherit it. Returns what it is now, if there is one.
 pub fn allow_files() -> Option<u64> {
     /// Open files that ten thousand connections need on both sides, here and in a proxy.

@@ -25,8 +25,6 @@ mod table;
 mod tls;
 mod traffic;
 
-pub(crate) use proc::load as load_average;
-
 use std::fs::{self, File, OpenOptions};
 use std::io::Write;
 use std::path::{Path, PathBuf};
@@ -242,7 +240,7 @@ impl About {
     fn new(options: &Options) -> Self {
         Self {
             machine: proc::machine(),
-            load: proc::load(),
+            load: crate::process::load_average(),
             rounds: options.rounds,
             seconds: options.seconds.as_secs_f64(),
             rate: options.rate,

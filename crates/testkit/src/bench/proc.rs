@@ -151,12 +151,6 @@ pub(super) fn machine() -> String {
     format!("{model}, {cores} cores, {gib} GiB, Linux {}, TCP {}", kernel.trim(), tcp.trim())
 }
 
-/// The load of the last minute: how busy the machine was with other work.
-pub(crate) fn load() -> f64 {
-    let text = fs::read_to_string("/proc/loadavg").unwrap_or_default();
-    text.split_whitespace().next().and_then(|load| load.parse().ok()).unwrap_or(f64::NAN)
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;

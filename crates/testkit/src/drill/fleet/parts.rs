@@ -6,7 +6,7 @@ use super::{
     trial::Trial,
 };
 use crate::{
-    bench, build,
+    build,
     clients::{ClientKind, Reset},
     drill::{Options, pingpong, run::turns},
     process, tools,
@@ -182,9 +182,9 @@ impl Plan {
 fn with_load<T>(work: impl FnOnce() -> T) -> (T, Vec<f64>) {
     let (working, ended) = mpsc::channel::<()>();
     let sampler = thread::spawn(move || {
-        let mut samples = vec![bench::load_average()];
+        let mut samples = vec![process::load_average()];
         while ended.recv_timeout(Duration::from_secs(5)) == Err(RecvTimeoutError::Timeout) {
-            samples.push(bench::load_average());
+            samples.push(process::load_average());
         }
         samples
     });
