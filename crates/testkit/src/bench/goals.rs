@@ -1,4 +1,4 @@
-//! The goals: ratios of medians of one run, beside what they must be.
+//! The goals: ratios of medians of one run, beside what they must be. They are for the shipped build, unless they name the plain one.
 
 use super::cell::Cell;
 use super::options::{Side, Subject, Workload};
@@ -36,21 +36,22 @@ use Limit::{AtLeast, AtMost};
 use Subject::{Direct, Envoy, Nginx, Passthrough, Pointsman, Splice};
 use Workload::{Busy, Fetch, Half, Idle, Produce, ProduceLarge, Small};
 
-const GOALS: [Goal; 19] = [
+const GOALS: [Goal; 20] = [
     goal("CPU per GB, produce, × best TCP proxy", AtMost(0.75), |r| r.to_best(Pointsman, Produce)),
-    goal("CPU per GB, fetch, × best TCP proxy", AtMost(0.75), |r| r.to_best(Pointsman, Fetch)),
+    goal("CPU per GB, fetch, × best TCP proxy", AtMost(0.45), |r| r.to_best(Pointsman, Fetch)),
     goal("CPU per GB, produce, × splice loop", AtMost(1.25), |r| {
         r.ratio(Pointsman, Produce, PER_GB, Splice)
     }),
     goal("CPU per GB, fetch, × splice loop", AtMost(1.25), |r| r.ratio(Pointsman, Fetch, PER_GB, Splice)),
     goal("p99 at half of the direct load, × direct", AtMost(1.3), |r| r.ratio(Pointsman, Half, P99, Direct)),
-    goal("added p50 at a fixed rate, × nginx", AtMost(1.1), |r| r.added(P50)),
-    goal("CPU per message at a fixed rate, × nginx", AtMost(1.1), |r| {
+    goal("added p50 at a fixed rate, × nginx", AtMost(1.0), |r| r.added(P50)),
+    goal("CPU per message at a fixed rate, × nginx", AtMost(1.0), |r| {
         r.ratio(Pointsman, Workload::Latency, PER_REQUEST, Nginx)
     }),
     goal("added p99 at a fixed rate, × nginx", AtMost(2.0), |r| r.added(P99)),
-    goal("small requests per core, × Envoy", AtLeast(1.2), |r| r.ratio(Pointsman, Small, PER_CORE, Envoy)),
-    goal("peak MiB, 100 busy connections", AtMost(25.0), |r| r.median(Busy, Pointsman, PEAK)),
+    goal("small requests per core, × Envoy", AtLeast(1.3), |r| r.ratio(Pointsman, Small, PER_CORE, Envoy)),
+    goal("the same, goal of the plain build", AtLeast(1.0), |r| r.ratio(Pointsman, Small, PER_CORE, Envoy)),
+    goal("peak MiB, 100 busy connections", AtMost(15.0), |r| r.median(Busy, Pointsman, PEAK)),
     // A tenth is what two runs of the same differ by.
     goal("p99 of 99 beside one that does not read, × without", AtMost(1.1), |r| {
         let alone = r.median(Workload::Hundred, Pointsman, P99).filter(|p99| *p99 > 0.0)?;
@@ -189,9 +190,20 @@ mod tests {
     fn latency_counts_as_what_is_added_to_the_direct_one() {
         let cells = [late(Direct, 100), late(Nginx, 150), late(Pointsman, 160)];
         let text = of(&cells);
-        assert_eq!(line(&text, "added p50"), ["no", "1.1", "≤", "1.20"]);
+        assert_eq!(line(&text, "added p50"), ["no", "1", "≤", "1.20"]);
         assert_eq!(line(&text, "added p99"), ["yes", "2", "≤", "1.20"]);
         assert_eq!(of(&[late(Direct, 100), late(Nginx, 90), late(Pointsman, 160)]), "", "nginx adds nothing");
+    }
+
+    #[test]
+    fn the_plain_build_has_a_goal_of_its_own_for_small_requests() {
+        let small = |subject, requests| {
+            let usage = Some(Usage { cpu: 1.0, ..Usage::default() });
+            cell(Small, subject, &Measured { seconds: 1.0, requests, usage, ..Measured::default() })
+        };
+        let text = of(&[small(Pointsman, 115), small(Envoy, 100)]);
+        assert_eq!(line(&text, "small requests per core"), ["no", "1.3", "≥", "1.15"]);
+        assert_eq!(line(&text, "plain build"), ["yes", "1", "≥", "1.15"]);
     }
 
     #[test]
