@@ -111,6 +111,9 @@ pub const RESERVED_DESCRIPTORS: u64 = 256;
 pub const MEMORY_PERCENT: u64 = 80;
 /// The lowest `limits.memory`. With less, an idle process might refuse every client.
 pub const MIN_MEMORY: u64 = 32 << 20;
+/// Memory for each plain client connection that is idle or has one small request in flight, beyond [`MIN_MEMORY`]: 189 MiB in all for
+/// 10,000 clients that reconnect at once. Nothing enforces it; `cargo xtask bench --scale` compares the peak with it.
+pub const LIGHT_CONNECTION: u64 = 16 << 10;
 /// Least time between two attempts to return free memory to the system, while clients are refused for lack of it. Each
 /// attempt locks the heap.
 pub const MEMORY_TRIM_GAP: Duration = Duration::from_secs(5);

@@ -17,6 +17,7 @@ mod migrated;
 mod options;
 mod proc;
 mod profile;
+mod scale;
 mod side;
 mod sink;
 mod stats;
@@ -66,7 +67,12 @@ fn run(options: &Options) -> Result<(), String> {
     if options.traffic {
         return print(&format!("{}\n\n{}", proc::machine(), traffic::run(options)?));
     }
-    let dir = results_dir()?;
+    let dir = results_dir(options)?;
+    if options.scale {
+        let (results, about) = (Results::create(&dir)?, About::new(options));
+        results.write(&about)?;
+        return print(&format!("{}\n\n{}", about.text(), scale::run(options, &results)?));
+    }
     let mut outcome = Outcome::default();
     let options = &within_limits(options, &mut outcome.skipped);
     let subjects = prepare(options, &mut outcome.skipped);
@@ -296,12 +302,13 @@ impl Results {
     }
 }
 
-/// `target/bench` of the workspace, wherever in it the process was started.
-fn results_dir() -> Result<PathBuf, String> {
+/// That of `--results`, or else `target/bench` of the workspace, wherever in it the process was started.
+fn results_dir(options: &Options) -> Result<PathBuf, String> {
     let here = std::env::current_dir().map_err(|e| format!("no current directory: {e}"))?;
     let workspace = here.ancestors().find(|d| d.join("crates/testkit/Cargo.toml").is_file()).unwrap_or(&here);
     let target = std::env::var_os("CARGO_TARGET_DIR").map_or_else(|| workspace.join("target"), PathBuf::from);
-    let dir = std::path::absolute(target.join("bench")).map_err(|e| format!("target/bench: {e}"))?;
+    let dir = options.results.clone().unwrap_or_else(|| target.join("bench"));
+    let dir = std::path::absolute(&dir).map_err(|e| format!("{}: {e}", dir.display()))?;
     fs::create_dir_all(&dir).map_err(|e| format!("{}: {e}", dir.display()))?;
     Ok(dir)
 }

@@ -17,15 +17,18 @@ cargo xtask bench [options]
   --mesh                what a mesh costs beside a single cluster, and Metadata of 20 clusters: ten rounds of 1 s (about 3 minutes)
   --migrated            what a migrated topic costs the other topics of its mesh: ten rounds of 1 s (about 1 minute)
   --traffic             what usage, limits, breakers, policies, advice and zones cost in CPU time and memory: 18 rounds of 1 s
+  --scale               cost and memory against clusters, partitions, connections, chains and routes, as a table and as curves,
+                        and 10,000 clients that reconnect at once: three rounds of 0.5 s; with --quick one, of the ends of each curve
   --rounds N            rounds, default 3; published figures need 10
   --seconds S           length of one measurement, default 3
   --subjects a,b        of direct, splice, copy, pointsman, switched, passthrough, nginx, haproxy, envoy; default all
   --workloads a,b       of produce, produce-large, fetch, fetch-small, small, latency, many, hundred, slow, idle, busy, half,
                         handshakes; default all
   --sides a,b           of sink, kafka, tls (clients speak TLS, the sink does not) and tls-tls (both do); default sink,kafka
-  --connections N       connections of the workloads idle and handshakes, default 1000
+  --connections N       connections of the workloads idle and handshakes, default 1000; after --scale the most, default 20000
   --rate N              requests per second of the workloads latency, many, hundred and slow, default 2000
   --binary FILE         the pointsman to measure, default: cargo build --profile dist
+  --results DIR         where the results are written, default target/bench
   --profile WORKLOAD    one subject (the first of --subjects, default pointsman) on the sink under perf";
 
 /// What stands between the generator and the brokers.
@@ -174,6 +177,12 @@ pub(super) struct Options {
     pub(super) migrated: bool,
     /// The goals of traffic governance, likewise.
     pub(super) traffic: bool,
+    /// The curves and the storm, likewise.
+    pub(super) scale: bool,
+    /// Of each curve only the first and the last point.
+    pub(super) quick: bool,
+    /// The directory of the results; `None`: `target/bench`.
+    pub(super) results: Option<PathBuf>,
 }
 
 impl Default for Options {
@@ -192,6 +201,9 @@ impl Default for Options {
             mesh: false,
             migrated: false,
             traffic: false,
+            scale: false,
+            quick: false,
+            results: None,
         }
     }
 }
@@ -216,6 +228,7 @@ impl Options {
                 "--traffic" => {
                     (options.traffic, options.rounds, options.seconds) = (true, 18, Duration::from_secs(1));
                 }
+                "--scale" => options.scale(),
                 "--tls" => {
                     options.tls();
                     subjects = Some(Subject::ALL.iter().copied().filter(|s| s.terminates_tls()).collect());
@@ -228,6 +241,7 @@ impl Options {
                 "--connections" => options.connections = positive(name, value()?)?,
                 "--rate" => options.rate = positive(name, value()?)?,
                 "--binary" => options.binary = Some(crate::build::given(value()?)),
+                "--results" => options.results = Some(PathBuf::from(value()?)),
                 "--profile" => options.profile = Some(value()?.parse()?),
                 _ => return Err(format!("unknown option {name}\n{USAGE}")),
             }
@@ -243,6 +257,12 @@ impl Options {
         self.rounds = 10;
         self.seconds = Duration::from_secs(1);
         self.connections = 10_000;
+    }
+
+    fn scale(&mut self) {
+        self.scale = true;
+        self.seconds = Duration::from_millis(500);
+        self.connections = 20_000;
     }
 
     fn tls(&mut self) {
@@ -278,8 +298,9 @@ impl Options {
     }
 
     fn quick(&mut self) {
+        self.quick = true;
         self.rounds = 1;
-        self.seconds = Duration::from_secs(1);
+        self.seconds = self.seconds.min(Duration::from_secs(1));
         self.sides = vec![Side::Sink];
         self.workloads = vec![Workload::Produce, Workload::Fetch, Workload::Small, Workload::Latency];
     }
@@ -344,6 +365,14 @@ mod tests {
         assert!(!goals.wants(Side::Sink, Workload::ProduceLarge, Subject::Pointsman));
         assert!(!goals.wants(Side::Sink, Workload::Small, Subject::Passthrough));
         assert!(parse("").unwrap().wants(Side::Sink, Workload::Busy, Subject::Nginx));
+    }
+
+    #[test]
+    fn quick_shortens_scale_in_either_order() {
+        for (text, rounds) in [("--scale", 3), ("--scale --quick", 1), ("--quick --scale", 1)] {
+            let options = parse(text).unwrap();
+            assert_eq!((options.rounds, options.seconds), (rounds, Duration::from_millis(500)), "{text}");
+        }
     }
 
     #[test]

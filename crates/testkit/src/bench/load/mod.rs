@@ -4,6 +4,7 @@ mod closed;
 mod handshakes;
 mod idle;
 mod open;
+pub(super) mod storm;
 
 use std::net::SocketAddr;
 use std::time::{Duration, Instant};
@@ -51,7 +52,7 @@ pub(super) struct Target {
     pub(super) rate: u32,
     /// Whether producers are idempotent.
     pub(super) idempotent: bool,
-    /// Connections of the workloads `idle` and `handshakes`.
+    /// Connections of the workloads `idle` and `handshakes`, and clients of a storm.
     pub(super) connections: usize,
 }
 
@@ -178,6 +179,11 @@ pub(super) fn run(workload: Workload, target: &Target) -> Result<Measured, Strin
         Workload::Idle => idle::run(target, SMALL),
         Workload::Handshakes => handshakes::run(target),
     }
+}
+
+/// A connection that has produced one small record.
+pub(super) fn used_connection(target: &Target) -> Result<Client, String> {
+    idle::used(target, SMALL)
 }
 
 /// [`Workload::Fetch`] or [`Workload::Produce`] with two topics in each request.

@@ -1,7 +1,7 @@
 //! What the sink answers, as bodies of the protocol's messages.
 
 use std::net::SocketAddr;
-use std::sync::atomic::{AtomicI64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicI64, Ordering};
 use std::time::Instant;
 
 use bytes::{Bytes, BytesMut};
@@ -11,6 +11,7 @@ use pointsman_wire::{Struct, Value};
 use super::super::frames::{self, API_VERSIONS, FETCH, INIT_PRODUCER_ID, METADATA, PRODUCE};
 use super::{FETCH_TOPIC, PARTITIONS, PRODUCE_TOPIC};
 
+const LIST_OFFSETS: (i16, i16) = (2, 9);
 const DESCRIBE_QUORUM: (i16, i16) = (55, 2);
 const NODE: i32 = 1;
 /// What one partition holds, all of which one Fetch may ask for.
@@ -22,12 +23,19 @@ const METADATA_MOVES_MS: u128 = 500;
 /// `lastOffsetDelta` of a batch.
 const LAST_DELTA_AT: usize = 23;
 const NOT_KNOWN: i16 = 100;
+/// Partitions of each topic that is only listed.
+const LISTED_PARTITIONS: usize = 6;
 
 /// Everything that the answers are made of.
+#[derive(Debug)]
 pub(super) struct Broker {
     address: SocketAddr,
     /// Its id.
-    cluster: &'static str,
+    cluster: String,
+    /// Partitions of topics that are only listed. With `None` it does not serve ListOffsets either.
+    listed: Option<usize>,
+    /// It answers nothing.
+    pub(super) is_down: AtomicBool,
     begun: Instant,
     /// Producer ids that were given.
     producers: AtomicI64,
@@ -40,22 +48,38 @@ pub(super) struct Broker {
 }
 
 impl Broker {
-    pub(super) fn new(address: SocketAddr, cluster: &'static str) -> Self {
+    pub(super) fn new(address: SocketAddr, cluster: &str, listed: Option<usize>) -> Self {
         let (log, log_ends, log_offset) = log();
         let ends = (0..PARTITIONS).map(|_| AtomicI64::new(0)).collect();
         let producers = AtomicI64::new(0);
-        Self { address, cluster, begun: Instant::now(), producers, ends, log, log_ends, log_offset }
+        let (cluster, is_down, begun) = (cluster.to_owned(), AtomicBool::new(false), Instant::now());
+        Self { address, cluster, listed, is_down, begun, producers, ends, log, log_ends, log_offset }
+    }
+
+    /// How many topics it lists.
+    pub(super) fn topics(&self) -> usize {
+        2 + self.listed.unwrap_or(0).div_ceil(LISTED_PARTITIONS)
+    }
+
+    /// Records that it has acknowledged.
+    pub(super) fn produced(&self) -> i64 {
+        self.ends.iter().map(|end| end.load(Ordering::Relaxed)).sum()
     }
 
     /// The body of the answer, or `None` for what a sink does not serve.
     pub(super) fn answer(&self, key: i16, version: i16, request: &Struct) -> Option<Struct> {
-        let served = [PRODUCE, FETCH, METADATA, API_VERSIONS, INIT_PRODUCER_ID, DESCRIBE_QUORUM];
+        if self.is_down.load(Ordering::Relaxed) {
+            return None;
+        }
+        let all = [PRODUCE, FETCH, METADATA, API_VERSIONS, INIT_PRODUCER_ID, DESCRIBE_QUORUM, LIST_OFFSETS];
+        let served = &all[..all.len() - usize::from(self.listed.is_none())];
         served.iter().find(|(known, max)| *known == key && version <= *max)?;
         match key {
             0 => Some(self.produce(request)),
             1 => Some(self.fetch(request)),
+            2 => Some(list_offsets(request)),
             3 => Some(self.metadata(request)),
-            18 => Some(self.api_versions(&served)),
+            18 => Some(self.api_versions(served)),
             22 => Some(self.init_producer_id()),
             55 => Some(quorum()),
             _ => None,
@@ -67,6 +91,7 @@ impl Broker {
             let min: i16 = match key {
                 0 => 3,
                 1 => 4,
+                2 => 1,
                 _ => 0,
             };
             Struct::new().with("ApiKey", *key).with("MinVersion", min).with("MaxVersion", *max)
@@ -91,12 +116,14 @@ impl Broker {
         let all = request.get("Topics").is_null();
         let wanted = |name: &str| all || request.structs("Topics").any(|t| t.str("Name") == name);
         let topics = [PRODUCE_TOPIC, FETCH_TOPIC];
-        let topics = topics.iter().filter(|(name, _)| wanted(name)).map(|(name, id)| topic(name, *id));
+        let topics =
+            topics.iter().filter(|(name, _)| wanted(name)).map(|(name, id)| topic(name, *id, PARTITIONS));
+        let listed = listed_topics(self.listed.filter(|_| all).unwrap_or(0));
         Struct::new()
             .with("Brokers", vec![broker])
-            .with("ClusterId", self.cluster)
+            .with("ClusterId", self.cluster.as_str())
             .with("ControllerId", NODE)
-            .with("Topics", topics.collect::<Vec<_>>())
+            .with("Topics", topics.chain(listed).collect::<Vec<_>>())
     }
 
     fn produce(&self, request: &Struct) -> Struct {
@@ -156,7 +183,27 @@ impl Broker {
     }
 }
 
-fn topic(name: &str, id: [u8; 16]) -> Struct {
+/// Topics that have so many partitions together.
+fn listed_topics(partitions: usize) -> impl Iterator<Item = Struct> {
+    (0..partitions).step_by(LISTED_PARTITIONS).map(move |first| {
+        let count = i32::try_from(LISTED_PARTITIONS.min(partitions - first)).unwrap_or(0);
+        topic(&format!("listed-{first}"), (u128::MAX - first as u128).to_be_bytes(), count)
+    })
+}
+
+/// Every log is empty.
+fn list_offsets(request: &Struct) -> Struct {
+    let partition =
+        |p: &Struct| Struct::new().with("PartitionIndex", p.i32("PartitionIndex")).with("Offset", 0i64);
+    let topic = |t: &Struct| {
+        Struct::new()
+            .with("Name", t.str("Name"))
+            .with("Partitions", t.structs("Partitions").map(partition).collect::<Vec<_>>())
+    };
+    Struct::new().with("Topics", request.structs("Topics").map(topic).collect::<Vec<_>>())
+}
+
+fn topic(name: &str, id: [u8; 16], partitions: i32) -> Struct {
     let partition = |index: i32| {
         Struct::new()
             .with("ErrorCode", 0i16)
@@ -170,7 +217,7 @@ fn topic(name: &str, id: [u8; 16]) -> Struct {
         .with("ErrorCode", 0i16)
         .with("Name", name)
         .with("TopicId", id)
-        .with("Partitions", (0..PARTITIONS).map(partition).collect::<Vec<_>>())
+        .with("Partitions", (0..partitions).map(partition).collect::<Vec<_>>())
 }
 
 fn quorum() -> Struct {

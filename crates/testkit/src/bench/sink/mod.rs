@@ -12,6 +12,7 @@ use std::collections::HashMap;
 use std::io;
 use std::net::{SocketAddr, TcpListener, TcpStream};
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::thread;
 
 use bytes::{Buf, Bytes, BytesMut};
@@ -20,6 +21,7 @@ use pointsman_wire::{
     frame::{SIZE_LEN, frame_size},
 };
 use rustls::ServerConfig;
+use socket2::SockRef;
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 use tokio::sync::mpsc;
 use tokio_rustls::TlsAcceptor;
@@ -39,17 +41,45 @@ const FIRST_READ: usize = 1 << 10;
 const READY: usize = 8;
 
 /// Where the sink listens. It lives as long as this process.
-#[derive(Clone, Copy, Debug)]
+#[derive(Debug)]
 pub(super) struct Sink {
     pub(super) address: SocketAddr,
+    broker: Arc<Broker>,
 }
 
 impl Sink {
     /// Starts it with a thread per core, as the broker of a cluster of that id. `tls`: what it shows; none: plain TCP.
-    pub(super) fn start(cluster: &'static str, tls: Option<&Arc<ServerConfig>>) -> io::Result<Self> {
+    pub(super) fn start(cluster: &str, tls: Option<&Arc<ServerConfig>>) -> io::Result<Self> {
+        Self::listen(cluster, tls, None)
+    }
+
+    /// Starts one that lists further topics, up to so many partitions in all. It also answers Pointsman's polls of end offsets.
+    pub(super) fn with_partitions(cluster: &str, partitions: usize) -> io::Result<Self> {
+        let own = 2 * PARTITIONS.unsigned_abs() as usize;
+        Self::listen(cluster, None, Some(partitions.saturating_sub(own)))
+    }
+
+    /// While it is down, every request ends its connection.
+    pub(super) fn set_down(&self, is_down: bool) {
+        self.broker.is_down.store(is_down, Ordering::Relaxed);
+    }
+
+    /// How many topics it lists.
+    pub(super) fn topics(&self) -> usize {
+        self.broker.topics()
+    }
+
+    /// Records that it has acknowledged.
+    pub(super) fn produced(&self) -> i64 {
+        self.broker.produced()
+    }
+
+    fn listen(cluster: &str, tls: Option<&Arc<ServerConfig>>, listed: Option<usize>) -> io::Result<Self> {
         let listener = TcpListener::bind("127.0.0.1:0")?;
+        // The longest queue that the kernel allows: a connection that finds it full waits for a second.
+        SockRef::from(&listener).listen(i32::MAX)?;
         let address = listener.local_addr()?;
-        let broker = Arc::new(Broker::new(address, cluster));
+        let broker = Arc::new(Broker::new(address, cluster, listed));
         let cores = thread::available_parallelism().map_or(1, usize::from);
         let shards = (0..cores).map(|_| shard(&broker, tls.cloned())).collect::<io::Result<Vec<_>>>()?;
         let accept = move || {
@@ -59,7 +89,7 @@ impl Sink {
             }
         };
         thread::Builder::new().name("sink-accept".into()).spawn(accept)?;
-        Ok(Self { address })
+        Ok(Self { address, broker })
     }
 }
 

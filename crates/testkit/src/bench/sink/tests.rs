@@ -83,3 +83,18 @@ fn what_it_does_not_serve_ends_the_connection() {
     stream.write_all(&frame).unwrap();
     assert_eq!(stream.read(&mut [0; 1]).unwrap(), 0);
 }
+
+#[test]
+fn it_lists_as_many_partitions_as_asked_and_has_their_offsets() {
+    let mut stream = TcpStream::connect(Sink::with_partitions("sink", 100).unwrap().address).unwrap();
+    let all = frames::encode(frames::METADATA, &Struct::new().with("Topics", None::<Struct>)).unwrap();
+    let listed = ask(&mut stream, frames::METADATA, &all);
+    assert_eq!(listed.structs("Topics").map(|topic| topic.array("Partitions").len()).sum::<usize>(), 100);
+
+    let partition = Struct::new().with("PartitionIndex", 5).with("Timestamp", -1i64);
+    let topic = Struct::new().with("Name", "listed-0").with("Partitions", vec![partition]);
+    let request = frames::encode((2, 9), &Struct::new().with("Topics", vec![topic])).unwrap();
+    let answer = ask(&mut stream, (2, 9), &request);
+    let found = answer.structs("Topics").flat_map(|topic| topic.structs("Partitions")).next().unwrap();
+    assert_eq!((found.i32("PartitionIndex"), found.i16("ErrorCode"), found.int("Offset")), (5, 0, 0));
+}

@@ -1,0 +1,29 @@
+//! The modes of the benchmark that need Pointsman, in their shortest form. Figures of a debug build mean nothing.
+
+use pointsman_testkit::{bench, process::run_dir};
+use serde_json::Value;
+use std::{env, fs, path::Path};
+
+/// It changes the current directory, so it must stay the only test of this program.
+#[test]
+fn scale_measures_a_binary_at_a_relative_path_and_draws_every_curve() {
+    let binary = Path::new(env!("CARGO_BIN_EXE_pointsman"));
+    env::set_current_dir(binary.parent().expect("its directory")).expect("the directory exists");
+    let dir = run_dir().join("results");
+    let options = "--scale --quick --seconds 0.05 --connections 200 --binary ./pointsman --results";
+    let args: Vec<String> = options.split(' ').chain(dir.to_str()).map(str::to_owned).collect();
+
+    bench::main(&args).expect("the benchmark");
+
+    let file = fs::read_dir(&dir).expect("results").next().expect("a file").expect("its name").path();
+    let read = |extension: &str| fs::read_to_string(file.with_extension(extension)).expect("the file");
+    let lines: Vec<Value> =
+        read("jsonl").lines().map(|line| serde_json::from_str(line).expect("a JSON object")).collect();
+    let [about, points @ .., storm] = &lines[..] else { panic!("too few lines: {lines:?}") };
+    let sizes: Vec<u64> = points.iter().filter_map(|point| point["size"].as_u64()).collect();
+    assert!(about["machine"].is_string(), "{about}");
+    assert_eq!(sizes, [1, 20, 100, 60_000, 100, 200, 1, 20, 1, 1_000, 1, 1_000]);
+    assert!(points.iter().all(|point| point["resident_mib"].as_f64() > Some(0.0)), "{points:?}");
+    assert_eq!(storm["storm"]["clients"], 200);
+    assert_eq!(read("svg").matches("<polyline").count(), 3 * 6);
+}
