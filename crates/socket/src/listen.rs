@@ -9,8 +9,9 @@ use std::{
 };
 use tokio::net::{TcpListener, TcpSocket};
 
-/// Connections the kernel may hold before they are accepted.
-const BACKLOG: u32 = 1024;
+/// Connections the kernel may hold before they are accepted. Linux lowers it to `net.core.somaxconn`, 4,096 by default. A client that finds
+/// the queue full retries only after a second.
+const BACKLOG: u32 = 65_535;
 
 /// The ports of a process, in a form that another process can take over.
 #[derive(Debug, Default)]
