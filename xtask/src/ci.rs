@@ -116,7 +116,12 @@ fn build(gate: &mut Gate) -> Result<(), String> {
 
 /// The checks that cargo runs. They share a lane, because cargo locks the target directory.
 fn cargo_checks() -> Vec<Job> {
-    let job = |name: &str, args| Job { name: name.into(), command: cargo(args, Priority::Idle) };
+    // `cargo xtask drill` and `bench` build the testkit with one feature, which no test does.
+    let testkit_alone = |feature: &str| {
+        let package = "--package pointsman-testkit --no-default-features";
+        format!("clippy --quiet {package} --features {feature} -- -D warnings")
+    };
+    let job = |name: &str, args: &str| Job { name: name.into(), command: cargo(args, Priority::Idle) };
     let mut documentation =
         job("documentation", "doc --quiet --workspace --no-deps --document-private-items");
     documentation.command.env("RUSTDOCFLAGS", "-D warnings");
@@ -126,6 +131,8 @@ fn cargo_checks() -> Vec<Job> {
             "clippy without the demo",
             "clippy --quiet --package pointsman --no-default-features -- -D warnings",
         ),
+        job("clippy of the drills alone", &testkit_alone("drills")),
+        job("clippy of the benchmark alone", &testkit_alone("bench")),
         documentation,
         job("doc tests", "test --quiet --workspace --doc --no-fail-fast"),
     ]
