@@ -208,6 +208,9 @@ pub const COPY_TIMEOUT: Duration = Duration::from_secs(3);
 pub const COPY_START_WAIT: Duration = Duration::from_secs(60);
 /// Longest wait of readers before the records of a cluster that was taken in, while groups join again: three heartbeats of 3 s, the default.
 pub const JOIN_WAIT: Duration = Duration::from_secs(9);
+/// Time after a planned switch with one log in which consumers validate their positions, and are not asked to join again. They need a backoff
+/// of 100 ms, Metadata and OffsetForLeaderEpoch, which may wait behind a Fetch of 500 ms.
+pub const REJOIN_DELAY: Duration = Duration::from_secs(1);
 /// Longest `consumer_drain`. Groups that were asked to leave send no heartbeats: this is well below their session timeout of 45 s.
 pub const CONSUMER_DRAIN_MAX: Duration = Duration::from_secs(30);
 /// Longest `transaction_wait`: producers wait `max.block.ms` for a transaction to begin, 60 s by default.

@@ -199,6 +199,11 @@ impl Members {
         table.groups.at(now);
     }
 
+    /// When the last switch was first noticed, at the latest `now`.
+    pub(crate) fn switched_at(&self, now: Now) -> Now {
+        *self.table().switched.get_or_insert(now)
+    }
+
     /// A cluster became active. One that comes back without another in between was not left.
     pub(crate) fn activated(&self, cluster: &Arc<str>, since: u64) {
         let mut table = self.table();

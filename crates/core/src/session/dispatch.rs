@@ -181,7 +181,8 @@ impl Session {
         if let Err(what) = self.before_send(id, &mut frame, body_at, &cx, now, out) {
             // Before its answer takes memory.
             drop(frame);
-            return self.intercepted(id, what, out);
+            self.intercepted(id, what, out);
+            return self.defer_rejoin(id, now);
         }
         if self.reads.followers.is_some() {
             self.read_near(id, rack, &mut frame, &cx, now);

@@ -88,6 +88,8 @@ impl Session {
     pub(crate) fn switch(&mut self, switched: Switched, now: Now, out: &mut Output) {
         if switched.consume {
             self.reads.end_sessions();
+            // At the fence, so that members commit before they learn the next leader epoch.
+            self.release_deferred(Now::MAX);
         }
         if let Some(incoming) = self.incoming.as_mut().filter(|_| switched.produce) {
             incoming.expire();
@@ -123,7 +125,11 @@ impl Session {
                 State::Streaming => {
                     close(CloseReason::Switched, "a response was cut by the switch".into(), out);
                 }
-                State::Late(_) | State::Ready(_) | State::Gathered(_) | State::Silent => {}
+                State::Deferred { .. }
+                | State::Late(_)
+                | State::Ready(_)
+                | State::Gathered(_)
+                | State::Silent => {}
             }
         }
         self.flush(now, out);

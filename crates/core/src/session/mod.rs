@@ -300,7 +300,9 @@ impl Session {
             State::Merging(merge) => merge.deadline,
             State::Asking(asking) => asking.until,
             State::Calling(calling) => calling.until,
-            State::Held { until, .. } | State::Waiting(Waiting { until, .. }) => Some(*until),
+            State::Held { until, .. }
+            | State::Deferred { until, .. }
+            | State::Waiting(Waiting { until, .. }) => Some(*until),
             _ => None,
         });
         let branches = self.mesh.iter().flat_map(|mesh| mesh.sessions()).filter_map(Self::deadline);
@@ -356,6 +358,7 @@ impl Session {
         self.complete_held(now, out);
         self.complete_due(now, out);
         self.expire_calls(now, out);
+        self.release_deferred(now);
         self.flush(now, out);
     }
 
@@ -512,6 +515,7 @@ impl Session {
             State::Waiting(_)
             | State::Parked
             | State::Held { .. }
+            | State::Deferred { .. }
             | State::Late(_)
             | State::Ready(_)
             | State::Gathered(_)

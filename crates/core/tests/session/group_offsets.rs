@@ -9,6 +9,7 @@ use crate::{
 use bytes::Bytes;
 use pointsman_core::{
     cluster::topology::CoordinatorKind::Group,
+    limits::REJOIN_DELAY,
     one_log::{ClusterId, Clusters},
     snapshot::OneLog,
 };
@@ -198,6 +199,11 @@ impl World {
         loop {
             let sent = self.rig.sent();
             if sent.is_empty() {
+                if matches!(key, HEARTBEAT | CONSUMER_GROUP_HEARTBEAT)
+                    && self.rig.session.deadline().is_some()
+                {
+                    self.rig.wait(REJOIN_DELAY);
+                }
                 return self.rig.reply();
             }
             for sent in sent {

@@ -12,6 +12,7 @@ mod bound;
 mod coordinators;
 #[path = "../../../wire/tests/common/counting.rs"]
 mod counting;
+mod deferral;
 mod drain;
 mod fetch;
 mod fetch_sessions;

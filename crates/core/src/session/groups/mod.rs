@@ -1,5 +1,6 @@
 //! Members of groups: after a switch they join the group of the other cluster, and begin at a position there.
 
+mod deferral;
 mod generation;
 pub(super) mod heartbeats;
 pub(super) mod library;

@@ -99,6 +99,8 @@ pub(crate) enum State {
     Calling(Box<Calling>),
     /// The answer names topics that the topology does not know yet.
     Held { frame: BytesMut, peer: Peer, until: Now },
+    /// The frame for the client, which it does not get yet.
+    Deferred { frame: Bytes, until: Now },
     /// The answer is made elsewhere.
     Late(Arc<Late>),
     /// Its bytes go to the client as they come.
@@ -195,7 +197,7 @@ impl Exchange {
     /// Bytes that it holds: what the request names, the request itself where it may be sent again, and what is there of the answer.
     pub(crate) fn holds(&self) -> usize {
         let answer = match &self.state {
-            State::Ready(frame) => frame.len(),
+            State::Ready(frame) | State::Deferred { frame, .. } => frame.len(),
             State::Gathered(pieces) => pieces.iter().map(Bytes::len).sum(),
             State::Held { frame, .. } => frame.len(),
             State::Merging(merge) => merge.parts.iter().map(Bytes::len).sum(),

@@ -1,0 +1,45 @@
+//! With one log: the request to join again waits until the consumers have validated their positions.
+//!
+//! A switch answers every Fetch in flight with a new leader epoch, and at the same moment the heartbeats that have waited for it. Java's
+//! consumer then validates its positions (OffsetForLeaderEpoch), and until that is answered its commits omit them
+//! (`SubscriptionState.allConsumed`). If it gave up its partitions meanwhile, it would read them again from an earlier commit.
+//!
+//! The time is fixed, because nothing links a member to the connections on which it fetches, and these may lead to other instances. The
+//! answer is held and not replaced: a member that missed a heartbeat would join after the others.
+
+use crate::{
+    Now,
+    limits::REJOIN_DELAY,
+    session::{ExchangeId, Session, pipeline::exchange::State},
+};
+use pointsman_wire::ApiKey;
+
+impl Session {
+    /// Holds Pointsman's own answer to a heartbeat until [`REJOIN_DELAY`] after the switch, if the member can still commit.
+    pub(crate) fn defer_rejoin(&mut self, id: ExchangeId, now: Now) {
+        let Some(exchange) = self.exchange_of(id) else { return };
+        let is_heartbeat = matches!(exchange.rule.key, ApiKey::HEARTBEAT | ApiKey::CONSUMER_GROUP_HEARTBEAT);
+        let member = exchange.scan.keys.first().zip(exchange.scan.member.as_deref());
+        if !is_heartbeat || !member.is_some_and(|(group, member)| self.may_commit(group, member)) {
+            return;
+        }
+        let until = self.members().switched_at(now) + REJOIN_DELAY;
+        if let Some(exchange) = self.exchange(id).filter(|_| now < until)
+            && let State::Ready(frame) = &exchange.state
+        {
+            exchange.state = State::Deferred { frame: frame.clone(), until };
+        }
+    }
+
+    /// Releases the answers that are held until this time or an earlier one.
+    pub(crate) fn release_deferred(&mut self, time: Now) {
+        for id in self.pipeline.ids() {
+            if let Some(exchange) = self.exchange(id)
+                && let State::Deferred { frame, until } = &exchange.state
+                && *until <= time
+            {
+                exchange.state = State::Ready(frame.clone());
+            }
+        }
+    }
+}

@@ -1,0 +1,56 @@
+//! With one log, members validate their positions before they are asked to join again.
+
+use crate::{
+    group_offsets::World,
+    harness::MS,
+    one_log::{PRIMARY, SPANS},
+};
+use pointsman_core::limits::REJOIN_DELAY;
+use pointsman_wire::value::Struct;
+
+const HEARTBEAT: i16 = 12;
+const REBALANCE_IN_PROGRESS: i16 = 27;
+
+/// Sends a heartbeat, and does not wait for its answer.
+fn send_heartbeat(world: &mut World) {
+    let body = Struct::new().with("GroupId", "g").with("MemberId", &*world.member);
+    world.rig.ask(HEARTBEAT, 3, &body.with("GenerationId", 1));
+}
+
+/// A member whose heartbeat came with a planned switch.
+fn waiting() -> World {
+    let mut world = World::new();
+    world.switch(SPANS, |_| {});
+    send_heartbeat(&mut world);
+    assert!(world.rig.replies().is_empty() && world.rig.sent().is_empty());
+    world
+}
+
+#[test]
+fn after_a_planned_switch_a_member_has_time_to_validate_before_it_is_asked_to_join_again() {
+    let mut world = waiting();
+    world.rig.wait(REJOIN_DELAY.saturating_sub(MS));
+    assert!(world.rig.replies().is_empty() && world.rig.session.deadline().is_some());
+
+    world.rig.wait(MS);
+
+    assert_eq!(world.rig.reply().i16("ErrorCode"), REBALANCE_IN_PROGRESS);
+    send_heartbeat(&mut world);
+    assert_eq!(world.rig.reply().i16("ErrorCode"), REBALANCE_IN_PROGRESS, "later heartbeats do not wait");
+    assert_eq!((world.rejoin(150), world.position()), (0, 150));
+}
+
+#[test]
+fn the_fence_of_the_next_switch_ends_the_wait() {
+    let mut world = waiting();
+    world.rig.fence();
+    assert_eq!(world.rig.reply().i16("ErrorCode"), REBALANCE_IN_PROGRESS);
+}
+
+#[test]
+fn after_a_failover_a_member_is_asked_at_once() {
+    let mut world = World::new();
+    world.switch("0:0:0:195;2000000:1:0:", |logs| logs.clusters.leave_out(PRIMARY));
+    send_heartbeat(&mut world);
+    assert_eq!(world.rig.reply().i16("ErrorCode"), REBALANCE_IN_PROGRESS);
+}
