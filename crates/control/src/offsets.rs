@@ -12,6 +12,7 @@ use crate::{
     tasks::Tasks,
 };
 use pointsman_core::{
+    Now,
     cluster::topology::{NodeId, Topology, TopologyCell},
     config::Address,
     limits::{OFFSETS_INTERVAL, OFFSETS_POLL},
@@ -31,6 +32,9 @@ use tokio::{
 /// Number of first offsets in a poll. They change slowly.
 const STARTS_POLL: usize = OFFSETS_POLL / 10;
 
+/// A request for the final end offsets: since when no produce has been in flight, and who gets them.
+type FinalEnds = (Option<Now>, oneshot::Sender<LogOffsets>);
+
 /// The polling task. Dropping this ends it.
 #[derive(Debug)]
 pub(crate) struct Poller {
@@ -43,7 +47,7 @@ pub(crate) struct Poller {
 pub(crate) struct Asker {
     wanted: watch::Sender<u64>,
     done: watch::Receiver<u64>,
-    finals: mpsc::UnboundedSender<oneshot::Sender<LogOffsets>>,
+    finals: mpsc::UnboundedSender<FinalEnds>,
 }
 
 impl Drop for Poller {
@@ -74,6 +78,7 @@ impl Poller {
             revision: 0,
             brokers: BTreeMap::new(),
             kept: HashMap::new(),
+            full_round: None,
         };
         tasks.spawn(task.run(asked, answered, asked_finals, report));
         Self { asker: Asker { wanted, done, finals }, tasks }
@@ -102,10 +107,11 @@ impl Asker {
     }
 
     /// Polls the end offsets of all partitions, however many there are. Partitions whose leader does not answer in time are left out.
-    pub(crate) fn final_ends(&self) -> impl Future<Output = LogOffsets> + use<> {
+    /// `quiet_since`: since when no produce has been in flight, if that is known.
+    pub(crate) fn final_ends(&self, quiet_since: Option<Now>) -> impl Future<Output = LogOffsets> + use<> {
         let (reply, ends) = oneshot::channel();
         // If the task has ended, nothing is known.
-        let _ = self.finals.send(reply);
+        let _ = self.finals.send((quiet_since, reply));
         async move { ends.await.unwrap_or_default() }
     }
 }
@@ -119,6 +125,8 @@ struct Task {
     revision: u64,
     brokers: BTreeMap<NodeId, Broker>,
     kept: HashMap<NodeId, (Address, Connection)>,
+    /// When the last round began and ended, if it has read the ends of all logs.
+    full_round: Option<(Now, Instant)>,
 }
 
 /// Whether brokers lead the partitions that the topology assigns to them.
@@ -152,7 +160,7 @@ impl Task {
         mut self,
         mut asked: watch::Receiver<u64>,
         answered: watch::Sender<u64>,
-        mut finals: mpsc::UnboundedReceiver<oneshot::Sender<LogOffsets>>,
+        mut finals: mpsc::UnboundedReceiver<FinalEnds>,
         report: impl Fn(LeaderCheck),
     ) {
         loop {
@@ -161,15 +169,15 @@ impl Task {
             tokio::select! {
                 led = self.round() => report(led),
                 // A switch does not wait for a broker that is silent in this round.
-                Some(reply) = finals.recv() => {
-                    drop(reply.send(self.final_ends().await));
+                Some((quiet_since, reply)) = finals.recv() => {
+                    drop(reply.send(self.final_ends(quiet_since).await));
                     continue;
                 }
             }
             answered.send_replace(number);
             tokio::select! {
                 biased;
-                Some(reply) = finals.recv() => drop(reply.send(self.final_ends().await)),
+                Some((quiet_since, reply)) = finals.recv() => drop(reply.send(self.final_ends(quiet_since).await)),
                 wanted = asked.changed() => if wanted.is_err() { return },
                 () = sleep_until(begun + OFFSETS_INTERVAL) => {}
             }
@@ -202,6 +210,7 @@ impl Task {
     async fn round(&mut self) -> LeaderCheck {
         let mut led = LeaderCheck::default();
         let (begun, mut complete) = (self.clock.now(), !self.brokers.is_empty());
+        self.full_round = None;
         let mut asked = JoinSet::new();
         for (node, broker) in &mut self.brokers {
             let (node, address, logs) = (*node, broker.address.clone(), broker.logs.clone());
@@ -236,6 +245,8 @@ impl Task {
         }
         if complete {
             self.ends.set_polled(begun);
+            let all: usize = self.brokers.values().map(|broker| broker.logs.len()).sum();
+            self.full_round = (led.asked == all && led.refused == 0).then(|| (begun, Instant::now()));
         }
         led
     }

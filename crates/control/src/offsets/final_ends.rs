@@ -3,6 +3,7 @@
 use super::{Task, connected};
 use crate::kafka::{CallError, Connection, Log, LogPlace};
 use pointsman_core::{
+    Now,
     config::Address,
     limits::{ENDS_WAIT, OFFSETS_POLL},
     offsets::LogOffsets,
@@ -11,7 +12,7 @@ use pointsman_socket::Dialer;
 use std::time::Duration;
 use tokio::{
     task::JoinSet,
-    time::{Instant, sleep, timeout_at},
+    time::{Instant, sleep_until, timeout_at},
 };
 
 /// Pause before the ends are compared. A follower needs about a millisecond to copy the last records and to say so.
@@ -20,16 +21,22 @@ const PAUSE: Duration = Duration::from_millis(10);
 impl Task {
     /// Polls until two results in a row are equal: the high watermark follows the last write after a moment. If others write to the cluster, the
     /// last result before the deadline counts. Partitions whose leader does not answer are left out: their logs get room behind the last known end.
-    pub(super) async fn final_ends(&mut self) -> LogOffsets {
+    ///
+    /// A round that began after `quiet_since` counts as the first result. The last one is always read after this call.
+    pub(super) async fn final_ends(&mut self, quiet_since: Option<Now>) -> LogOffsets {
         self.refresh();
         let deadline = Instant::now() + ENDS_WAIT;
-        let mut ends = self.all_ends(deadline).await;
-        while Instant::now() + PAUSE < deadline {
-            sleep(PAUSE).await;
+        let (mut ends, mut read_at) = match self.full_round.take().zip(quiet_since) {
+            Some(((begun, ended), quiet_since)) if begun >= quiet_since => (self.ends.all(), ended),
+            _ => (self.all_ends(deadline).await, Instant::now()),
+        };
+        while read_at + PAUSE < deadline {
+            sleep_until(read_at + PAUSE).await;
             let before = std::mem::replace(&mut ends, self.all_ends(deadline).await);
             if before == ends {
                 break;
             }
+            read_at = Instant::now();
         }
         ends
     }

@@ -204,7 +204,9 @@ impl Reconciler {
         (0..self.chains.len()).for_each(|at| self.check_fleet(at));
         self.check_migration();
         self.exchange_jobs();
-        self.propose();
+        if !self.awaits_logs() {
+            self.propose();
+        }
         (0..self.chains.len()).for_each(|at| self.update_witnesses(at));
         self.answer_commands();
         self.end_roll_calls();

@@ -30,6 +30,8 @@ const REFRESH: Duration = Duration::from_secs(3_600);
 pub(crate) struct Copies {
     /// The number of the newest state.
     number: u64,
+    /// In a fleet: the version of its spans.
+    version: Option<u64>,
     writers: BTreeMap<Arc<str>, (watch::Sender<Wanted>, watch::Receiver<Progress>)>,
 }
 
@@ -67,6 +69,11 @@ impl Copies {
             Some(CopyFault { cluster: cluster.clone(), error: progress.borrow().fault.clone()? })
         });
         faults.collect()
+    }
+
+    /// Notes the version of a state's spans, and returns whether to copy it. `is_step`: a switch is in progress, and its end is stored too.
+    pub(super) fn is_due(&mut self, version: Option<u64>, is_step: bool) -> bool {
+        std::mem::replace(&mut self.version, version) != version || !is_step
     }
 
     /// Hands a chain's part of a state to the writers. `clusters`: those of the chain, each with whether it gets a copy.
@@ -194,4 +201,17 @@ impl Writer {
 /// Whether a retry will not help, so that no switch should wait for one.
 fn is_lasting(error: &CallError) -> bool {
     matches!(error, CallError::Protocol(_) | CallError::Code(error::TOPIC_AUTHORIZATION_FAILED))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::Copies;
+
+    #[test]
+    fn a_step_of_a_switch_is_copied_only_if_it_has_new_spans() {
+        let mut copies = Copies::default();
+        let states = [(4, false), (4, true), (4, false), (7, true), (7, true)];
+        let due = states.map(|(version, is_step)| copies.is_due(Some(version), is_step));
+        assert_eq!(due, [true, false, true, true, false]);
+    }
 }

@@ -6,6 +6,8 @@
 //!  in place: settle ─▶ fence ─────────────▶ make logs ─▶ store them ─▶ all publish the same cluster
 //! ```
 //!
+//! The activation is stored together with the logs, unless these take long.
+//!
 //! A switch in place needs a fence here. Otherwise one instance could fetch by the old spans what another has produced by the new ones.
 
 use super::{
@@ -50,6 +52,13 @@ impl Reconciler {
         if !self.follows() {
             self.advance_in_place(at, now);
         }
+    }
+
+    /// Whether the next proposal waits for the logs of a switch. An activation without them serves nobody, and theirs would wait behind it.
+    pub(in super::super) fn awaits_logs(&self) -> bool {
+        let now = self.around.clock.now();
+        let mut all = self.chains.iter().filter_map(|chain| chain.one_log.as_ref());
+        all.any(|logs| logs.is_making() && now < logs.awaited_until)
     }
 
     /// Goes on with a switch in place when the whole fleet is ready for its next step.

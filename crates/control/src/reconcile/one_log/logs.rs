@@ -71,8 +71,12 @@ pub(crate) struct ChainLogs {
     pub(super) settling: Option<u64>,
     /// Whether all produces were answered before the fence, so that the ends of the old logs can be known exactly; `None`: the switch did not wait.
     pub(super) settled: Option<bool>,
+    /// Since when the old cluster has had no produce in flight.
+    pub(super) quiet_since: Option<Now>,
     /// Generation of the switch whose logs are being made or stored.
     pub(super) pending: Option<u64>,
+    /// Until when the leader of a fleet waits for these logs, to store them together with the activation.
+    pub(super) awaited_until: Now,
     next: Option<SwitchedLogs>,
     /// Only in a fleet.
     shared: Option<fleet::Shared>,
@@ -134,7 +138,9 @@ impl ChainLogs {
             retry_at: Now::ZERO,
             settling: None,
             settled: None,
+            quiet_since: None,
             pending: None,
+            awaited_until: Now::ZERO,
             next: None,
             shared: None,
         };
@@ -227,9 +233,15 @@ impl ChainLogs {
         self.pending.is_some() || self.settling.is_some() || self.fence().is_some()
     }
 
+    /// Whether the logs of a switch are being made. A state with them follows.
+    pub(super) fn is_making(&self) -> bool {
+        self.pending.is_some() && self.next.is_none()
+    }
+
     /// A new switch begins: nothing comes of the one before it.
     pub(super) fn interrupt(&mut self) {
         (self.settling, self.settled, self.pending, self.next) = (None, None, None, None);
+        self.quiet_since = None;
         self.set_fence(None);
     }
 

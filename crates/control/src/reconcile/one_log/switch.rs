@@ -38,7 +38,7 @@ impl Reconciler {
         }
         if self.fleet.is_some() {
             // The machine has let all instances settle.
-            logs.settled = Some(answered);
+            (logs.settled, logs.quiet_since) = (Some(answered), answered.then_some(now));
             return false;
         }
         machine.extend_fence(now + SETTLE_WAIT + FENCE_WAIT);
@@ -79,7 +79,7 @@ impl Reconciler {
         let Some(logs) = chain.one_log.as_mut().filter(|logs| logs.settling == Some(generation)) else {
             return;
         };
-        logs.settled = Some(answered);
+        (logs.settled, logs.quiet_since) = (Some(answered), answered.then_some(now));
         if let (Some(active), true) = (chain.machine.active().cloned(), answered) {
             return self.make_logs(at, &active, generation);
         }
@@ -106,6 +106,7 @@ impl Reconciler {
         if logs.is_on(&active) {
             self.note_term(at);
         } else if logs.settled.is_some() || can_switch(logs, &self.clusters, &active, now) {
+            logs.awaited_until = now + FENCE_WAIT;
             self.make_logs(at, &active, self.generation);
         }
         // Otherwise `check_logs` does it as soon as enough is known.
@@ -134,9 +135,9 @@ impl Reconciler {
         let settled = logs.settled.or(verdict.is_some_and(|own| own.quorum()).then_some(false));
         let is_blind =
             verdict.is_some_and(|own| !own.quorum() && self.around.clock.now() >= own.since + ENDS_TRUSTED);
-        let ends = old
-            .zip(settled)
-            .map(|(old, is_exact)| (old.poller.asker().final_ends(), old.shared.ends.clone(), is_exact));
+        let ends = old.zip(settled).map(|(old, is_exact)| {
+            (old.poller.asker().final_ends(logs.quiet_since), old.shared.ends.clone(), is_exact)
+        });
         let (mut before, id, events) = (logs.logs().clone(), chain.id.clone(), self.events.clone());
         gone.iter().for_each(|topic| before.remove(topic));
         self.around.tasks.spawn(async move {
@@ -217,7 +218,10 @@ impl Reconciler {
             return;
         }
         self.note_term(at);
-        self.publish_next();
+        // Each proposal of a fleet has a new generation. If one were left out, instances would conclude that they have missed the fence.
+        if self.fleet.is_none() {
+            self.publish_next();
+        }
         // With a higher generation than every state that lacks these logs.
         self.save();
         let Chain { id, machine, one_log: Some(logs), .. } = &self.chains[at] else { return };
