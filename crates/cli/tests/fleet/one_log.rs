@@ -301,6 +301,29 @@ async fn a_fleet_on_an_empty_etcd_gets_the_spans_from_the_clusters() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn the_spans_are_restored_if_the_last_instance_that_knows_them_dies_before_it_stores_them() {
+    let Some(mut world) = World::with_one_log("the_spans_are_restored_if_the_last_dies").await else {
+        return;
+    };
+    let [before, after] = switch_and_lose_etcd(&mut world).await;
+    let lease = world.etcd[0].call("/v3/lease/grant", &json!({ "TTL": "900" })).expect("a lease");
+    world.put("/pointsman/fleet/instances/survivor", r#"{ "confirmed": 9 }"#, &lease["ID"]);
+    world.spawn_with_one_log();
+    let waits = || {
+        let log = world.instances[3].log();
+        if log.contains("etcd has no state yet") { Ok(()) } else { Err(log) }
+    };
+    block_in_place(|| wait_for(LIMIT, waits)).unwrap_or_else(|log| panic!("{log}"));
+
+    world.etcd[0].call("/v3/lease/revoke", &json!({ "ID": lease["ID"] })).expect("revoked");
+
+    world.until_active(3, "secondary");
+    let mut following = Following::start(world.client(3));
+    following.until_read(&before).await;
+    following.until_read(&after).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn offsets_jump_if_a_fleet_starts_on_an_empty_etcd_while_a_cluster_is_down() {
     let Some(mut world) = World::with_one_log("offsets_jump_on_an_empty_etcd").await else { return };
     let [_, after] = switch_and_lose_etcd(&mut world).await;

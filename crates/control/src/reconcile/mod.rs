@@ -47,7 +47,7 @@ use crate::{
 use membership::MigrationNotes;
 use pointsman_core::{
     cluster::api_versions::ApiVersions,
-    config::{Config, FleetConfig, StateConfig},
+    config::{Config, FleetConfig, Positions, StateConfig},
     fleet::Permit,
     signal::Signal,
     snapshot::Snapshot,
@@ -191,6 +191,10 @@ pub async fn start(startup: Startup) -> Result<ControlPlane, StartError> {
 
 /// Fills an empty etcd from the copies on the clusters, if there are any. All instances then start from what etcd has.
 async fn seed_from_copies(joined: &mut Joined, config: &Config, dialer: &Dialer) -> Result<(), StartError> {
+    if config.virtual_clusters.iter().any(|of| of.positions == Positions::OneLog) {
+        // An instance that started without the spans could become the leader, and store that there are none.
+        joined.await_state().await.map_err(StartError::State)?;
+    }
     if !joined.is_empty() {
         return Ok(());
     }

@@ -30,7 +30,7 @@ use pointsman_core::{
     config::{Config, EtcdConfig},
     fleet::{Report, View},
     journal::{Fact, Journal},
-    limits::{ETCD_LEASE, ETCD_RENEWAL, ETCD_TIMEOUT, MAX_STATE},
+    limits::{COPY_START_WAIT, ETCD_LEASE, ETCD_RENEWAL, ETCD_TIMEOUT, MAX_STATE},
 };
 use round::Rounds;
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
@@ -134,16 +134,47 @@ impl Joined {
         *generation == 0 && leader.is_none() && instances.values().all(|report| report.confirmed == 0)
     }
 
+    /// While etcd has no state, waits for the running instance that is about to store one. If that dies first, etcd counts as empty.
+    pub(crate) async fn await_state(&mut self) -> Result<(), StateError> {
+        let is_due = |joined: &Self| joined.first.view.generation == 0 && !joined.is_empty();
+        if is_due(self) {
+            tracing::info!("etcd has no state yet; waiting for the running instances to store it");
+        }
+        let begun = Instant::now();
+        while is_due(self) {
+            if begun.elapsed() >= COPY_START_WAIT {
+                self.rounds.leave().await;
+                let why = format!(
+                    "there is none, and the running instances have stored none within {COPY_START_WAIT:?}"
+                );
+                return Err(start_error(&self.rounds, EtcdProblem::Unreadable(why)));
+            }
+            sleep(LOOK).await;
+            self.read_again().await?;
+        }
+        Ok(())
+    }
+
+    /// Replaces the first reading, and keeps its facts: they are delivered only once.
+    async fn read_again(&mut self) -> Result<(), StateError> {
+        let mut next = first_reading(&mut self.rounds).await?;
+        self.first.facts.append(&mut next.facts);
+        self.first = Reading { facts: std::mem::take(&mut self.first.facts), ..next };
+        Ok(())
+    }
+
     /// Stores a state in an empty etcd, and reads the fleet again. Whoever leads or stores a state first wins over this one.
     pub(crate) async fn seed(&mut self, state: State) -> Result<(), StateError> {
         // Instances that have outlived etcd's data register meanwhile. They know more.
         sleep(ETCD_LEASE).await;
-        self.first = first_reading(&mut self.rounds).await?;
+        self.read_again().await?;
+        self.await_state().await?;
         if self.is_empty() {
             let proposal = Proposal { state, after: wire::ABSENT.into(), election: NO_ELECTION };
             let stored = write(&self.rounds.space, Arc::new(proposal)).await;
-            self.first = first_reading(&mut self.rounds).await?;
+            self.read_again().await?;
             let Err(why) = stored else { return Ok(()) };
+            self.await_state().await?;
             if self.is_empty() {
                 let why = format!("there is none, and its copy from the clusters cannot be stored: {why}");
                 return Err(start_error(&self.rounds, EtcdProblem::Unreadable(why)));
