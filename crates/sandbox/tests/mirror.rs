@@ -2,22 +2,32 @@
 
 use bytes::Bytes;
 use pointsman_sandbox::{
-    Cluster, ClusterSpec,
+    Action, Cluster, ClusterSpec, Injected,
     client::{
         Admin, ClientConfig, Consumer, ConsumerConfig, Event, Mirror, MirrorConfig, Producer, ProducerConfig,
         batch::StoredRecord,
     },
 };
-use std::time::Duration;
+use std::{
+    sync::{
+        Arc,
+        atomic::{AtomicUsize, Ordering},
+    },
+    time::Duration,
+};
 
 const LIMIT: Duration = Duration::from_secs(120);
 const PARTITIONS: i32 = 3;
 const GROUP: &str = "readers";
 
 async fn cluster(name: &str) -> Cluster {
-    let cluster = Cluster::start(ClusterSpec::new(name, 3)).await.expect("a cluster starts");
+    of_brokers(name, 3).await
+}
+
+async fn of_brokers(name: &str, brokers: usize) -> Cluster {
+    let cluster = Cluster::start(ClusterSpec::new(name, brokers)).await.expect("a cluster starts");
     let partitions = usize::try_from(PARTITIONS).expect("small");
-    cluster.create_topic("t", partitions, 3, &[]).expect("a topic");
+    cluster.create_topic("t", partitions, brokers, &[]).expect("a topic");
     cluster
 }
 
@@ -93,4 +103,37 @@ async fn another_writer_is_found() {
     write(&a, "owner", 60).await;
     let _ = to_b.wait_equal(Duration::from_secs(1)).await;
     assert!(to_b.stop().await.is_err(), "offsets that part are no secret");
+}
+
+#[tokio::test]
+async fn one_request_has_a_batch_of_each_partition_of_its_broker() {
+    let (a, b) = (of_brokers("a", 1).await, of_brokers("b", 1).await);
+    write(&a, "owner", 60).await;
+    let requests = Arc::new(AtomicUsize::new(0));
+    let counter = Arc::clone(&requests);
+    let count = Action::Alter(Arc::new(move |_| {
+        counter.fetch_add(1, Ordering::Relaxed);
+    }));
+    b.inject(Injected { api: 0, broker: None, times: 60, action: count });
+
+    let to_b = Mirror::start(mirror(&a, &b)).await.expect("it starts");
+
+    to_b.wait_equal(LIMIT).await.expect("it catches up");
+    to_b.stop().await.expect("nobody else wrote");
+    assert_eq!(requests.load(Ordering::Relaxed), 20);
+}
+
+#[tokio::test]
+async fn batches_whose_answer_was_lost_are_copied_once() {
+    let (a, b) = (of_brokers("a", 1).await, of_brokers("b", 1).await);
+    write(&a, "owner", 60).await;
+    b.inject(Injected { api: 0, broker: None, times: 2, action: Action::Close });
+
+    let to_b = Mirror::start(MirrorConfig { pipeline: 1, ..mirror(&a, &b) }).await.expect("it starts");
+
+    to_b.wait_equal(LIMIT).await.expect("it catches up");
+    to_b.stop().await.expect("nobody else wrote");
+    for partition in 0..PARTITIONS {
+        assert_eq!(log(&a, partition).await, log(&b, partition).await);
+    }
 }

@@ -3,20 +3,27 @@
 //! It must be the only writer there: then a record has the same offset in both logs, and the other cluster knows the same producers
 //! with the same sequences. (MirrorMaker 2 keeps neither.) It is made for tests of what a switch between such clusters may promise.
 //! Markers of transactions cannot be written by a client, so a topic with transactions ends the mirror with an error.
+//!
+//! A broker serves the requests of a connection one after the other, so each request has all partitions that its broker leads.
 
 use super::{
     ClientConfig, ClientError, Reset,
     cluster::{Cluster, Lane},
     codes,
     connection::{Answer, Connection},
-    consumer::offsets,
+    consumer::{fetch::Position, offsets},
 };
 use bytes::Bytes;
 use pointsman_wire::{
     Struct, Value,
     batch::{BatchEvent, Batches},
 };
-use std::{collections::VecDeque, ops::Range, sync::Arc, time::Duration};
+use std::{
+    collections::{BTreeMap, VecDeque},
+    ops::Range,
+    sync::Arc,
+    time::Duration,
+};
 use tokio::{
     sync::watch,
     task::JoinSet,
@@ -28,11 +35,14 @@ const FETCH: i16 = 1;
 /// The last versions that name topics; a mirror's topics have other ids on each side.
 const PRODUCE_NAMES: i16 = 12;
 const FETCH_NAMES: i16 = 12;
-const FETCH_BYTES: i32 = 1 << 20;
+const PARTITION_BYTES: i32 = 1 << 20;
+const FETCH_BYTES: i32 = 4 * PARTITION_BYTES;
 /// A broker holds a fetch so long when there is nothing new.
 const MAX_WAIT_MS: i32 = 50;
-/// Before something that failed is tried again, and between two copies of committed offsets.
+/// Before something that failed is tried again.
 const PAUSE: Duration = Duration::from_millis(20);
+/// Between two looks at the committed offsets of a group.
+const COMMITS_INTERVAL: Duration = Duration::from_millis(40);
 
 /// What is copied.
 #[derive(Clone, Debug)]
@@ -72,15 +82,14 @@ impl Mirror {
             cluster.know(&config.topic, cluster.config().request_timeout).await?;
         }
         let count = from.metadata(|m| m.topic(&config.topic).map_or(0, |t| t.leaders.len()));
-        let sides =
-            Arc::new(Sides { from, to, topic: config.topic.clone(), pipeline: config.pipeline.max(1) });
+        let partitions = (0..i32::try_from(count).unwrap_or(i32::MAX)).collect();
+        let (topic, pipeline) = (config.topic.clone(), config.pipeline.max(1));
+        let sides = Arc::new(Sides { from, to, topic, partitions, pipeline });
         let stop = watch::Sender::new(false);
         let mut tasks = JoinSet::new();
-        for partition in 0..i32::try_from(count).unwrap_or(i32::MAX) {
-            tasks.spawn(copy_log(Arc::clone(&sides), partition, stop.subscribe()));
-        }
+        tasks.spawn(copy_logs(Arc::clone(&sides), stop.subscribe()));
         for group in &config.groups {
-            tasks.spawn(copy_offsets(Arc::clone(&sides), group.clone(), count, stop.subscribe()));
+            tasks.spawn(copy_offsets(Arc::clone(&sides), group.clone(), stop.subscribe()));
         }
         Ok(Self { config, stop, tasks })
     }
@@ -125,87 +134,124 @@ struct Sides {
     from: Cluster,
     to: Cluster,
     topic: String,
+    partitions: Vec<i32>,
     pipeline: usize,
 }
 
+/// By partition.
+type Logs = BTreeMap<i32, Progress>;
+/// The committed offsets of a group, by partition.
+type Committed = BTreeMap<i32, Position>;
+/// The batches of one Produce request, each with its partition. Brokers take one for each partition.
+type Round = Vec<(i32, Whole)>;
+
 impl Sides {
-    async fn leader(&self, cluster: &Cluster, partition: i32) -> Result<Arc<Connection>, ClientError> {
-        let leader = cluster.metadata(|m| m.leader(&self.topic, partition)).map(|l| l.node);
-        let none = || ClientError::code("Metadata", codes::LEADER_NOT_AVAILABLE);
-        cluster.node(Lane::Data, leader.ok_or_else(none)?).await
-    }
-
-    async fn end_of_target(&self, partition: i32) -> Result<i64, ClientError> {
-        let connection = self.leader(&self.to, partition).await?;
-        let asked = [partition];
-        let found = offsets::list(&self.to, &connection, &self.topic, &asked, Reset::Latest).await?;
-        let none = || ClientError::code("ListOffsets", codes::UNKNOWN_TOPIC_OR_PARTITION);
-        Ok(found.into_values().next().ok_or_else(none)??.offset)
-    }
-
-    /// Copies what one answer holds.
-    async fn step(&self, partition: i32, progress: &mut Progress) -> Result<(), ClientError> {
-        let next = match progress.end.filter(|_| progress.sure) {
-            Some(end) => end,
-            None => {
-                let end = self.end_of_target(partition).await?;
-                progress.check(end)?;
-                end
-            }
-        };
-        let source = self.leader(&self.from, partition).await?;
-        let asked = Struct::new()
-            .with("Partition", partition)
-            .with("FetchOffset", next)
-            .with("PartitionMaxBytes", FETCH_BYTES);
-        let topic = Struct::new().with("Topic", self.topic.as_str()).with("Partitions", vec![asked]);
-        let body = Struct::new()
-            .with("MaxWaitMs", MAX_WAIT_MS)
-            .with("MinBytes", 1)
-            .with("MaxBytes", FETCH_BYTES)
-            .with("Topics", vec![topic]);
-        let answer = source.call(FETCH, source.version(FETCH, FETCH_NAMES)?, &body).await?;
-        ClientError::check("Fetch", answer.i16("ErrorCode"))?;
-        let reported = answer.structs("Responses").flat_map(|t| t.structs("Partitions")).next();
-        let Some(reported) = reported else { return Ok(()) };
-        ClientError::check("Fetch", reported.i16("ErrorCode"))?;
-        let records = reported.bytes("Records").cloned().unwrap_or_default();
-        let target = self.leader(&self.to, partition).await?;
-        let (asked, mut next, mut under_way) = (next, next, VecDeque::new());
-        // The first one may begin before what was asked for.
-        for batch in whole_batches(&records).into_iter().filter(|batch| batch.last_offset >= asked) {
-            if under_way.len() == self.pipeline {
-                settle(&target, under_way.pop_front(), progress).await?;
-            }
-            let answer = self.write(&target, partition, &batch, next)?;
-            let end = batch.last_offset + 1;
-            progress.under_way.push(end);
-            under_way.push_back((answer, next, end));
-            next = end;
+    /// The leaders of a cluster, each with its partitions.
+    async fn leaders(&self, cluster: &Cluster) -> Result<Vec<(Arc<Connection>, Vec<i32>)>, ClientError> {
+        let (led, orphans) = cluster.by_leader(&self.topic, &self.partitions);
+        if !orphans.is_empty() {
+            return Err(ClientError::code("Metadata", codes::LEADER_NOT_AVAILABLE));
         }
-        while let Some(written) = under_way.pop_front() {
-            settle(&target, Some(written), progress).await?;
+        let mut leaders = Vec::new();
+        for (node, partitions) in led {
+            leaders.push((cluster.node(Lane::Data, node).await?, partitions));
+        }
+        Ok(leaders)
+    }
+
+    /// Asks the target where its logs end.
+    async fn find_ends(&self, logs: &mut Logs) -> Result<(), ClientError> {
+        for (target, partitions) in self.leaders(&self.to).await? {
+            let ends = offsets::list(&self.to, &target, &self.topic, &partitions, Reset::Latest).await?;
+            for (partition, end) in ends {
+                logs.entry(partition).or_default().check(end?.offset)?;
+            }
         }
         Ok(())
+    }
+
+    /// Copies what one Fetch of each leader returns.
+    async fn step(&self, logs: &mut Logs) -> Result<(), ClientError> {
+        let mut batches = self.fetch(logs).await?;
+        for (target, partitions) in self.leaders(&self.to).await? {
+            let mut in_flight = VecDeque::new();
+            loop {
+                let next = |partition: &i32| Some((*partition, batches.get_mut(partition)?.pop_front()?));
+                let round: Round = partitions.iter().filter_map(next).collect();
+                if round.is_empty() {
+                    break;
+                }
+                if in_flight.len() == self.pipeline {
+                    settle(&target, in_flight.pop_front(), logs).await?;
+                }
+                in_flight.push_back((self.write(&target, &round, logs)?, round));
+            }
+            while !in_flight.is_empty() {
+                settle(&target, in_flight.pop_front(), logs).await?;
+            }
+        }
+        Ok(())
+    }
+
+    /// The next batches that the target lacks, by partition.
+    async fn fetch(&self, logs: &Logs) -> Result<BTreeMap<i32, VecDeque<Whole>>, ClientError> {
+        let end = |partition: i32| logs.get(&partition).and_then(|log| log.end).unwrap_or(0);
+        let asked = |partition: &i32| {
+            Struct::new()
+                .with("Partition", *partition)
+                .with("FetchOffset", end(*partition))
+                .with("PartitionMaxBytes", PARTITION_BYTES)
+        };
+        let sources = self.leaders(&self.from).await?;
+        let mut answers = Vec::new();
+        for (source, partitions) in &sources {
+            let partitions: Vec<Struct> = partitions.iter().map(asked).collect();
+            let topic = Struct::new().with("Topic", self.topic.as_str()).with("Partitions", partitions);
+            let body = Struct::new()
+                .with("MaxWaitMs", MAX_WAIT_MS)
+                .with("MinBytes", 1)
+                .with("MaxBytes", FETCH_BYTES)
+                .with("Topics", vec![topic]);
+            answers.push(source.submit(FETCH, source.version(FETCH, FETCH_NAMES)?, &body)?);
+        }
+        let mut batches = BTreeMap::new();
+        for answer in answers {
+            let answer = answer.get().await?;
+            ClientError::check("Fetch", answer.i16("ErrorCode"))?;
+            for reported in answer.structs("Responses").flat_map(|t| t.structs("Partitions")) {
+                ClientError::check("Fetch", reported.i16("ErrorCode"))?;
+                let partition = reported.i32("PartitionIndex");
+                let mut found = whole_batches(&reported.bytes("Records").cloned().unwrap_or_default());
+                // The first one may begin before what was asked for.
+                found.retain(|batch| batch.last_offset >= end(partition));
+                batches.insert(partition, VecDeque::from(found));
+            }
+        }
+        Ok(batches)
     }
 
     fn write(
         &self,
         target: &Connection,
-        partition: i32,
-        batch: &Whole,
-        expected: i64,
+        round: &[(i32, Whole)],
+        logs: &mut Logs,
     ) -> Result<Answer, ClientError> {
-        if batch.base_offset != expected || batch.control {
-            let (base, control) = (batch.base_offset, batch.control);
-            let what = format!("batch at {base} (control: {control}) where {expected} is the end");
-            return Err(parted(target, what));
+        let mut data = Vec::new();
+        for (partition, batch) in round {
+            let log = logs.entry(*partition).or_default();
+            let expected = log.in_flight.back().copied().or(log.end).unwrap_or(0);
+            if batch.base_offset != expected || batch.control {
+                let (base, control) = (batch.base_offset, batch.control);
+                let what = format!("batch at {base} (control: {control}) where {expected} is the end");
+                return Err(parted(target, what));
+            }
+            log.in_flight.push_back(batch.last_offset + 1);
+            // Brokers take a batch only from offset 0 on, and give it its place. The checksum begins after that.
+            let mut records = batch.bytes.to_vec();
+            records[BASE_OFFSET].fill(0);
+            data.push(Struct::new().with("Index", *partition).with("Records", Value::Bytes(records.into())));
         }
-        // Brokers take a batch only from offset 0 on, and give it its place. The checksum begins after that.
-        let mut records = batch.bytes.to_vec();
-        records[BASE_OFFSET].fill(0);
-        let data = Struct::new().with("Index", partition).with("Records", Value::Bytes(records.into()));
-        let topic = Struct::new().with("Name", self.topic.as_str()).with("PartitionData", vec![data]);
+        let topic = Struct::new().with("Name", self.topic.as_str()).with("PartitionData", data);
         let body = Struct::new()
             .with("TransactionalId", Value::Null)
             .with("Acks", -1)
@@ -219,57 +265,63 @@ fn parted(target: &Connection, what: String) -> ClientError {
     ClientError::Protocol { address: target.address().to_owned(), what }
 }
 
-/// Waits for the answer to a copied batch: where it should stand, and where the log ends then.
+/// Waits for the answer to copied batches, and checks that each has the offset of its original.
 async fn settle(
     target: &Connection,
-    written: Option<(Answer, i64, i64)>,
-    progress: &mut Progress,
+    written: Option<(Answer, Round)>,
+    logs: &mut Logs,
 ) -> Result<(), ClientError> {
-    let Some((answer, expected, end)) = written else { return Ok(()) };
+    let Some((answer, round)) = written else { return Ok(()) };
     let answer = answer.get().await?;
-    let reported = answer.structs("Responses").flat_map(|t| t.structs("PartitionResponses")).next();
-    let none = || ClientError::code("Produce", codes::UNKNOWN_TOPIC_OR_PARTITION);
-    let reported = reported.ok_or_else(none)?;
-    ClientError::check("Produce", reported.i16("ErrorCode"))?;
-    let base = reported.int("BaseOffset");
-    if base != expected {
-        return Err(parted(target, format!("the copy of {expected} stands at {base}: somebody else writes")));
+    for (partition, batch) in round {
+        let mut all = answer.structs("Responses").flat_map(|t| t.structs("PartitionResponses"));
+        let none = || ClientError::code("Produce", codes::UNKNOWN_TOPIC_OR_PARTITION);
+        let reported = all.find(|p| p.i32("Index") == partition).ok_or_else(none)?;
+        ClientError::check("Produce", reported.i16("ErrorCode"))?;
+        let (base, expected) = (reported.int("BaseOffset"), batch.base_offset);
+        if base != expected {
+            return Err(parted(
+                target,
+                format!("the copy of {expected} stands at {base}: somebody else writes"),
+            ));
+        }
+        let log = logs.entry(partition).or_default();
+        log.end = log.in_flight.pop_front();
     }
-    progress.end = Some(end);
-    progress.under_way.retain(|under_way| *under_way > end);
     Ok(())
 }
 
-/// Where the target ends as far as the mirror has written it.
+/// Where a log of the target ends as far as the mirror has written it.
 #[derive(Default)]
 struct Progress {
     end: Option<i64>,
-    /// Nothing has failed since the target was asked; whoever else writes is found by where the next batch comes to stand.
-    sure: bool,
     /// And where it may end if writes whose answers were lost were carried out.
-    under_way: Vec<i64>,
+    in_flight: VecDeque<i64>,
 }
 
 impl Progress {
     fn check(&mut self, end: i64) -> Result<(), ClientError> {
-        if self.end.is_some_and(|known| known != end) && !self.under_way.contains(&end) {
+        if self.end.is_some_and(|known| known != end) && !self.in_flight.contains(&end) {
             let what = format!("the target ends at {end}, not at {:?}: somebody else writes", self.end);
             return Err(ClientError::Protocol { address: "the target".to_owned(), what });
         }
-        *self = Self { end: Some(end), sure: true, under_way: Vec::new() };
+        *self = Self { end: Some(end), in_flight: VecDeque::new() };
         Ok(())
     }
 }
 
-async fn copy_log(sides: Arc<Sides>, partition: i32, stop: watch::Receiver<bool>) -> Result<(), ClientError> {
-    let mut progress = Progress::default();
+async fn copy_logs(sides: Arc<Sides>, stop: watch::Receiver<bool>) -> Result<(), ClientError> {
+    let mut logs = Logs::new();
+    // While nothing fails, another writer is found by the offset that the next batch gets.
+    let mut knows_ends = false;
     while !*stop.borrow() {
-        match sides.step(partition, &mut progress).await {
+        let done = if knows_ends { sides.step(&mut logs).await } else { sides.find_ends(&mut logs).await };
+        knows_ends = done.is_ok();
+        match done {
             Ok(()) => {}
             Err(error) if matches!(error, ClientError::Protocol { .. }) => return Err(error),
             // A leader moved, or a broker is gone: both are looked up again.
             Err(_) => {
-                progress.sure = false;
                 for cluster in [&sides.from, &sides.to] {
                     // What cannot be refreshed now is at the next turn.
                     let _ = cluster.refresh(std::slice::from_ref(&sides.topic), cluster.generation()).await;
@@ -281,18 +333,16 @@ async fn copy_log(sides: Arc<Sides>, partition: i32, stop: watch::Receiver<bool>
     Ok(())
 }
 
-/// Copies a group's committed offsets, again and again, and once after the stop.
+/// Copies a group's committed offsets whenever they change, and once after the stop.
 async fn copy_offsets(
     sides: Arc<Sides>,
     group: String,
-    partitions: usize,
     stop: watch::Receiver<bool>,
 ) -> Result<(), ClientError> {
-    let partitions: Vec<i32> = (0..i32::try_from(partitions).unwrap_or(i32::MAX)).collect();
-    let mut patience = None;
+    let (mut patience, mut copied) = (None, Committed::new());
     loop {
         let last = *stop.borrow();
-        match copy_offsets_once(&sides, &group, &partitions).await {
+        match copy_new_offsets(&sides, &group, &mut copied).await {
             Ok(()) if last => return Ok(()),
             Err(error) if last => {
                 let deadline = *patience.get_or_insert(Instant::now() + sides.to.config().request_timeout);
@@ -303,21 +353,27 @@ async fn copy_offsets(
             // The next turn copies what this one did not.
             Ok(()) | Err(_) => {}
         }
-        sleep(PAUSE).await;
+        sleep(COMMITS_INTERVAL).await;
     }
 }
 
-async fn copy_offsets_once(sides: &Sides, group: &str, partitions: &[i32]) -> Result<(), ClientError> {
+/// `copied`: the offsets of the source at the last copy.
+async fn copy_new_offsets(sides: &Sides, group: &str, copied: &mut Committed) -> Result<(), ClientError> {
     let address = sides.from.find_coordinator(group).await?;
     let source = sides.from.connection(Lane::Control, &address).await?;
-    let mut committed = offsets::committed(&source, group, &sides.topic, partitions).await?;
-    if committed.is_empty() {
-        return Ok(());
+    let committed = offsets::committed(&source, group, &sides.topic, &sides.partitions).await?;
+    if committed != *copied {
+        write_offsets(sides, group, committed.clone()).await?;
+        *copied = committed;
     }
+    Ok(())
+}
+
+async fn write_offsets(sides: &Sides, group: &str, mut committed: Committed) -> Result<(), ClientError> {
     let address = sides.to.find_coordinator(group).await?;
     let target = sides.to.connection(Lane::Control, &address).await?;
     // What is further on there was committed there, after this side was left.
-    let known = offsets::committed(&target, group, &sides.topic, partitions).await?;
+    let known = offsets::committed(&target, group, &sides.topic, &sides.partitions).await?;
     committed.retain(|partition, at| known.get(partition).is_none_or(|known| known.offset < at.offset));
     if committed.is_empty() {
         return Ok(());
