@@ -2,6 +2,8 @@
 
 #[path = "fleet/demo.rs"]
 mod demo;
+#[path = "fleet/identical.rs"]
+mod identical;
 #[path = "fleet/migration.rs"]
 mod migration;
 #[path = "fleet/one_log.rs"]
