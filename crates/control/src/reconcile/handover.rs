@@ -168,8 +168,12 @@ impl Handover {
     }
 
     /// The switch point between clusters with identical offsets. Consumers keep their positions and leader epochs; the
-    /// end offsets show how far the replica was.
+    /// end offsets show how far the replica was when it took over. So a cluster that stays active keeps them.
     pub(crate) fn replicated(&mut self, cluster: &Cluster, generation: u64) {
+        // A point with an epoch base was stored under another `replication`.
+        if self.point.cluster == cluster.name && self.point.epoch_base == 0 {
+            return;
+        }
         let (cluster, ends) = (cluster.name.clone(), cluster.ends.freeze());
         self.point = Arc::new(SwitchPoint { generation, cluster, epoch_base: 0, ends });
     }
@@ -326,5 +330,25 @@ fn count(groups: &Groups, cluster: &Arc<str>, ends: &LogOffsets) -> Stranded {
         records: backlog.iter().map(|b| b.records).sum(),
         topics: backlog.iter().take(LISTED).map(topic).collect(),
         topics_total: backlog.len(),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// The end limits the commits of the former cluster, so a later one would let groups skip the records between both.
+    #[test]
+    fn a_replica_that_stays_active_keeps_the_end_offsets_at_which_it_took_over() {
+        let (mut handover, topic) = (Handover::new(None), Arc::<str>::from("orders"));
+        let mut activate = |name: &str, generation: u64, end: i64| {
+            let cluster = Cluster { name: name.into(), ..Cluster::default() };
+            cluster.ends.take_ends([(&topic, 0, end)].into_iter());
+            handover.replicated(&cluster, generation);
+            (handover.point.generation, handover.point.ends.get("orders", 0))
+        };
+        assert_eq!(activate("secondary", 3, 900), (3, Some(900)));
+        assert_eq!(activate("secondary", 5, 2_000), (3, Some(900)), "a failback was given up");
+        assert_eq!(activate("primary", 7, 2_100), (7, Some(2_100)));
     }
 }

@@ -87,6 +87,7 @@ impl Session {
             return;
         }
         let cx = view.as_ref().map(View::context);
+        let cause = if cause == Cause::Switch && self.is_still_member(&scan) { Cause::Broker } else { cause };
         if let Some(group) = scan.keys.first().filter(|_| cause == Cause::Switch && !scan.unassigned) {
             self.note_removed(rule.key, group);
         }

@@ -338,6 +338,21 @@ fn claims_are_left_alone_before_the_first_switch_and_with_identical_offsets() {
 }
 
 #[test]
+fn with_identical_offsets_a_member_stays_in_its_group_when_a_switch_is_given_up() {
+    let mut rig = rig();
+    rig.replication = pointsman_core::config::Replication::IdenticalOffsets;
+    joined(&mut rig, "m");
+    rig.ask(HEARTBEAT.0, HEARTBEAT.1, &member("m"));
+    rig.sent();
+    rig.fence();
+
+    rig.switch_back();
+
+    assert_eq!(rig.reply().i16("ErrorCode"), NOT_COORDINATOR);
+    exchange(&mut rig, HEARTBEAT, &member("m"), &Struct::new());
+}
+
+#[test]
 fn with_one_log_claims_outlive_a_planned_switch_but_no_failover() {
     for is_planned in [true, false] {
         let mut rig = franz_go();

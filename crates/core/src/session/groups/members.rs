@@ -3,8 +3,8 @@
 use super::heartbeats;
 use crate::{
     Now,
-    chain::members::{Join, StaleMember},
-    rules::{Side, error},
+    chain::members::{Join, Place, StaleMember},
+    rules::{Side, error, request::Scan},
     session::{ExchangeId, Output, Peer, Session, links::Purpose, pipeline::exchange::Exchange},
 };
 use bytes::BytesMut;
@@ -44,6 +44,15 @@ impl Session {
                 |correlation| value::encode_request(api.0, version, correlation, Some("pointsman"), &body);
             self.ask(to, Purpose::Leave { member: stale, version }, frame, out);
         }
+    }
+
+    /// With identical offsets: whether a request is from a member that has joined on the cluster that serves, as after a switch that was
+    /// given up. If it joined again under a new id, its group would wait for the old one.
+    pub(crate) fn is_still_member(&self, scan: &Scan) -> bool {
+        let (Some(member), Some(group)) = (scan.member.as_deref(), scan.keys.first()) else { return false };
+        let Some(serving) = self.serving(Side::Consume) else { return false };
+        self.virtual_cluster.home().replication.keeps_offsets()
+            && matches!(self.members().place(&serving.cluster.name, group, member), Place::Here(_))
     }
 
     /// Takes note of the answer to a member.
