@@ -545,6 +545,11 @@ pub const MAX_ACLS_FILE: usize = 16 << 20;
 pub const PRODUCER_TOPICS: Duration = Duration::from_secs(86_400);
 /// How long a step of a migration is retried. Each attempt of the cut holds produces for [`SETTLE_WAIT`] at most.
 pub const MIGRATION_STEP: Duration = Duration::from_secs(30);
+/// How long the first request of a transaction waits for a migration: twice [`SETTLE_WAIT`], and a second for the store and the renewal.
+/// Clients give up after 20 s (franz-go) or more.
+pub const BEGINNING_WAIT: Duration = Duration::from_secs(5);
+/// How often it is looked at meanwhile.
+pub const BEGINNING_POLL: Duration = Duration::from_millis(10);
 /// Migration jobs that a process remembers.
 pub const MIGRATION_JOBS: usize = 20;
 /// Bytes per second that the copy of a compacted topic writes by default. In the 12 hours that Kafka's default of `delete.retention.ms` leaves,

@@ -107,13 +107,27 @@ impl Writer {
         self.next_epoch((22, 4), &request)
     }
 
-    fn add(&mut self, topic: &str) -> i16 {
+    /// An AddPartitionsToTxn request.
+    fn addition(&self, topic: &str) -> Struct {
         let topic = Struct::new().with("Name", topic).with("Partitions", vec![Value::from(0)]);
-        let request = Struct::new()
+        Struct::new()
             .with("V3AndBelowTransactionalId", &*self.name)
             .with("V3AndBelowProducerId", self.id)
             .with("V3AndBelowProducerEpoch", self.epoch)
-            .with("V3AndBelowTopics", vec![topic]);
+            .with("V3AndBelowTopics", vec![topic])
+    }
+
+    fn produce(&self, topic: &str, records: Bytes) -> Struct {
+        let partitions = vec![Struct::new().with("Index", 0).with("Records", records)];
+        Struct::new()
+            .with("TransactionalId", &*self.name)
+            .with("Acks", -1)
+            .with("TimeoutMs", 60_000)
+            .with("TopicData", vec![Struct::new().with("Name", topic).with("PartitionData", partitions)])
+    }
+
+    fn add(&mut self, topic: &str) -> i16 {
+        let request = self.addition(topic);
         call(&mut self.client, (24, 3), &request).0
     }
 
@@ -126,12 +140,7 @@ impl Writer {
         let records =
             transactional_batch(value, Stamp { id: self.id, epoch: self.epoch, sequence: *sequence });
         *sequence += 1;
-        let partitions = vec![Struct::new().with("Index", 0).with("Records", records)];
-        let request = Struct::new()
-            .with("TransactionalId", &*self.name)
-            .with("Acks", -1)
-            .with("TimeoutMs", 60_000)
-            .with("TopicData", vec![Struct::new().with("Name", topic).with("PartitionData", partitions)]);
+        let request = self.produce(topic, records);
         call(&mut self.client, (0, if self.version == Version::One { 9 } else { 12 }), &request).0
     }
 

@@ -38,7 +38,7 @@ pub(super) struct Held {
 impl Held {
     pub(super) fn new(of: &Arc<VirtualCluster>, topics: &Topics, from: ChainIndex, clock: Clock) -> Self {
         let held = Self { of: of.clone(), topics: topics.clone(), from, clock };
-        held.holders().hold_topics(topics.clone());
+        held.holders().hold_topics(topics.clone(), clock.now());
         held
     }
 
@@ -106,7 +106,7 @@ impl Held {
 
 impl Drop for Held {
     fn drop(&mut self) {
-        self.holders().hold_topics(Topics::new());
+        self.holders().hold_topics(Topics::new(), self.clock.now());
     }
 }
 

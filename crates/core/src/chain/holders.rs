@@ -13,6 +13,7 @@ mod migration;
 mod renewal;
 
 pub use migration::Companions;
+pub(crate) use migration::Wait;
 pub use renewal::Renewed;
 
 use crate::{Now, chain::producer_ids::ProducerIds, limits::TRANSACTIONAL_IDS};
@@ -47,6 +48,7 @@ struct Table {
     held: bool,
     /// Topics that are being migrated. Their producers may begin no transaction.
     leaving: BTreeSet<Arc<str>>,
+    leaving_since: Now,
     /// Requests of the same producers pass other instances too.
     is_shared: bool,
 }
@@ -81,6 +83,8 @@ struct Holder {
     usage: Option<Box<Usage>>,
     /// The term to which one of these topics has migrated. No cluster takes this epoch without a renewal then, not even the one that gave it.
     moved_to: Option<i64>,
+    /// When a batch was last refused because its transaction could not begin yet.
+    refused_at: Option<Now>,
 }
 
 /// A transaction that its producer has not ended.
@@ -157,6 +161,7 @@ impl Holders {
             begun,
             usage,
             moved_to,
+            refused_at: None,
         };
         table.bytes += holder.bytes();
         table.producers.insert(producer.id, holder);

@@ -306,7 +306,8 @@ impl Session {
             _ => None,
         });
         let branches = self.mesh.iter().flat_map(|mesh| mesh.sessions()).filter_map(Self::deadline);
-        [incoming, exchanges.min(), paused].into_iter().flatten().chain(branches).min()
+        let held = self.mesh.as_deref().and_then(Mesh::deadline);
+        [incoming, exchanges.min(), paused, held].into_iter().flatten().chain(branches).min()
     }
 
     /// Whether the observed topology has moved on since the session last looked.
@@ -345,6 +346,7 @@ impl Session {
         if self.mesh.is_some() {
             self.refresh();
             self.on_branches(out, |branch, _, out| branch.tick(now, out));
+            self.retry_beginning(now, out);
             self.end_late_calls(now, out);
             self.complete_due(now, out);
             self.flush(now, out);

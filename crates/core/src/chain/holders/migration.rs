@@ -3,14 +3,20 @@
 //! A producer counts for a topic from the first request that names it, before that request is forwarded.
 
 use super::{Holder, Holders, Identity, Renewal, Table};
-use crate::{Now, limits::PRODUCER_TOPICS};
+use crate::{
+    Now,
+    limits::{PRODUCER_TOPICS, SETTLE_WAIT},
+};
 use std::{
     collections::{BTreeSet, HashMap},
     sync::Arc,
+    time::Duration,
 };
 
 /// Bytes of a topic in a [`Usage`]. Its name is shared with the topology.
 const TOPIC: usize = 100;
+/// For so long after a refused batch, those that were sent behind it may still arrive.
+const IN_FLIGHT: Duration = Duration::from_secs(1);
 
 type Names = BTreeSet<Arc<str>>;
 
@@ -25,6 +31,15 @@ pub struct Companions {
     pub topics: BTreeSet<Arc<str>>,
     /// The transactional ids that need them.
     pub producers: BTreeSet<Arc<str>>,
+}
+
+/// What the first request of a transaction waits for.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Wait {
+    /// The end of the migration.
+    Cut,
+    /// An id from the cluster of this term.
+    Renewal { producer: Identity, term: i64 },
 }
 
 impl Usage {
@@ -109,8 +124,39 @@ impl Holders {
     }
 
     /// The producers of these topics may end their transactions, and begin none. An empty set ends that.
-    pub fn hold_topics(&self, topics: BTreeSet<Arc<str>>) {
-        self.table().leaving = topics;
+    pub fn hold_topics(&self, topics: BTreeSet<Arc<str>>, now: Now) {
+        let mut table = self.table();
+        (table.leaving, table.leaving_since) = (topics, now);
+    }
+
+    /// What a request of this transactional id waits for. `begins`: it may be the first one of its transaction; `cut`: the topics whose
+    /// transactions have all ended.
+    ///
+    /// A request that waits blocks its connection. So none of an open transaction does. And since a connection may serve several producers,
+    /// the others wait for only half of the time that open transactions have to end.
+    pub(crate) fn wait(&self, name: &str, begins: bool, cut: Option<&Names>, now: Now) -> Option<Wait> {
+        let table = self.table();
+        let id = *table.names.get(name)?;
+        let holder = table.producers.get(&id).filter(|h| h.open.is_none() && (begins || h.deferred))?;
+        // A batch behind a refused one would become the first of the renewed producer.
+        if table.is_shared || holder.refused_at.is_some_and(|at| now < at + IN_FLIGHT) {
+            return None;
+        }
+        if cut.is_some_and(|topics| holder.uses_any(topics)) {
+            return Some(Wait::Cut);
+        }
+        if holder.uses_any(&table.leaving) {
+            return (now < table.leaving_since + SETTLE_WAIT / 2).then_some(Wait::Cut);
+        }
+        let term = holder.moved_to.filter(|_| !matches!(holder.renewal, Renewal::Done(..)))?;
+        Some(Wait::Renewal { producer: Identity { id, epoch: holder.epoch }, term })
+    }
+
+    /// A batch of this producer was refused because its transaction cannot begin yet.
+    pub(crate) fn refused_batch(&self, producer: i64, now: Now) {
+        if let Some(holder) = self.table().producers.get_mut(&producer) {
+            holder.refused_at = Some(now);
+        }
     }
 
     /// The transactional ids of the held producers, each with whether its transaction is open.
@@ -135,7 +181,6 @@ impl Holders {
 mod tests {
     use super::*;
     use crate::chain::holders::Next;
-    use std::time::Duration;
 
     const S: Duration = Duration::from_secs(1);
 
@@ -175,12 +220,12 @@ mod tests {
         let holders = using(&[&["a"], &["b"]]);
         let begin = |id| holders.next(of(id), 0, false, true, S);
         begin(0);
-        holders.hold_topics(names(&["a"]));
+        holders.hold_topics(names(&["a"]), S);
         assert_eq!((begin(0), holders.held_producers(S)), (Next::Pass, vec![(Arc::from("t0"), true)]));
         holders.ended(0);
         assert_eq!((begin(0), begin(1)), (Next::Later, Next::Pass));
         assert_eq!(holders.held_producers(S), vec![(Arc::from("t0"), false)]);
-        holders.hold_topics(Names::new());
+        holders.hold_topics(Names::new(), S);
         assert_eq!(begin(0), Next::Pass);
     }
 
@@ -189,7 +234,7 @@ mod tests {
         let holders = using(&[&["a"], &["b"]]);
         holders.renewed(of(0), 7, Some(of(70)));
         holders.batch(of(0), 9, (&Arc::from("a"), 0), 7);
-        holders.hold_topics(names(&["a"]));
+        holders.hold_topics(names(&["a"]), S);
 
         holders.move_held(8);
 
@@ -208,7 +253,7 @@ mod tests {
             let holders = using(&[&["a"]]);
             holders.next(of(0), 0, false, true, S);
             holders.holds("t0", successor, 60 * S, S);
-            holders.hold_topics(names(&["a"]));
+            holders.hold_topics(names(&["a"]), S);
             assert_eq!(holders.held_producers(S), vec![(Arc::from("t0"), false)]);
         }
     }

@@ -11,6 +11,7 @@
 //! a client without a mesh has no branches. To the session that the client sees, a branch is like a broker: it has a [`Peer`] and a
 //! [`Link`], and answers in the order of the requests. What passes between the two is in virtual identifiers.
 
+mod beginning;
 mod calls;
 mod fetch;
 mod migrated;
@@ -50,6 +51,8 @@ pub(crate) struct Mesh {
     replies: VecDeque<(ChainIndex, Bytes)>,
     share: ShareCell,
     moves: migrated::Moves,
+    /// The first request of a transaction, if it waits for a migration.
+    beginning: Option<beginning::Beginning>,
     /// Memory that is used again.
     effects: Output,
     sends: Vec<Outgoing>,
@@ -107,7 +110,13 @@ impl Mesh {
 
     /// Whether no request waits for its chain. Later ones would overtake it.
     pub(crate) fn accepts(&self) -> bool {
-        self.moves.held.is_none() && self.each().all(|branch| branch.waiting.is_empty())
+        let holds = self.moves.held.is_some() || self.beginning.is_some();
+        !holds && self.each().all(|branch| branch.waiting.is_empty())
+    }
+
+    /// When a request that waits in front of the branches is looked at again.
+    pub(crate) fn deadline(&self) -> Option<Now> {
+        self.beginning.as_ref().map(|held| held.until)
     }
 
     fn each(&self) -> impl Iterator<Item = &Branch> {
@@ -181,6 +190,7 @@ impl Session {
         out: &mut Output,
     ) {
         let Some(rule) = self.exchange_of(id).map(|exchange| exchange.rule) else { return };
+        let Some(frame) = self.hold_beginning(id, (frame, at), now, out) else { return };
         match (mesh::way(rule.key.0), rule.route) {
             (Way::Partitions, Route::Leaders(shape)) => self.send_partitions(id, shape, frame, at, now, out),
             (Way::AsIs | Way::Partitions, _) => {
@@ -392,6 +402,7 @@ impl Session {
             self.links.values_mut().for_each(|link| link.keep(None));
         }
         self.adopt_migrations(&before, now, out);
+        self.retry_beginning(now, out);
         self.deliver(now, out);
         switched
     }

@@ -65,6 +65,14 @@ impl Session {
         out: &mut Output,
     ) -> bool {
         let number = self.last_partition(body.id);
+        if number == 0 && self.waits_to_begin(body.id, &body.prelude, now, out) {
+            if let Some(mesh) = self.mesh.as_deref_mut() {
+                // Nothing of it has left, so a migration must not wait for it.
+                mesh.moves.barrier_at = mesh.moves.barrier_at.min(body.id);
+            }
+            incoming.until = Some(now + limits::BEGINNING_POLL);
+            return false;
+        }
         let Some(topic) = self.exchange_of(body.id).and_then(|exchange| exchange.scan.topics.last()) else {
             return true;
         };

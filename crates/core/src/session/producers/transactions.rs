@@ -10,7 +10,7 @@ use crate::{
     cluster::topology::CoordinatorKind,
     metrics::CloseReason,
     rules::{
-        self, Fail,
+        self, Fail, Side,
         request::PartitionRef,
         transactions::{self, END_GIVES_ID},
     },
@@ -209,13 +209,33 @@ impl Session {
             Next::Later => {}
             Next::Renew(transactional_id) => self.ask_identity(id, producer, &transactional_id, out),
         }
+        if key == ApiKey::PRODUCE {
+            commits.holders.refused_batch(producer.id, now);
+        }
         Err(transactions::later(key))
     }
 
-    /// Asks the active cluster for an id in the name of a producer of another term, which tries again meanwhile.
+    /// In a branch: renews a producer whose request waits in front of the branches. Does nothing while an answer to that is due.
+    pub(crate) fn renew_ahead(&mut self, producer: Identity, now: Now, out: &mut Output) {
+        let is_step = |purpose: &Purpose| matches!(purpose, Purpose::Coordinator { .. } | Purpose::Renew(_));
+        if self.links.values().any(|link| link.due().any(is_step)) {
+            return;
+        }
+        let Some(term) = self.view(Side::Produce).map(|view| view.context().active.producer_ids.term())
+        else {
+            return;
+        };
+        let next = self.virtual_cluster.home().commits.holders.next(producer, term, true, true, now);
+        if let Next::Renew(transactional_id) = next {
+            self.ask_identity(self.pipeline.ids().end, producer, &transactional_id, out);
+        }
+    }
+
+    /// Asks the active cluster for an id in the name of a producer of another term. `id`: its request, which may be still to come.
     fn ask_identity(&mut self, id: ExchangeId, producer: Identity, transactional_id: &str, out: &mut Output) {
         const KIND: CoordinatorKind = CoordinatorKind::Transaction;
-        let Some(view) = self.view_of(id) else { return };
+        let side = self.exchange_of(id).map_or(Side::Produce, |exchange| exchange.side);
+        let Some(view) = self.view(side) else { return };
         let cx = view.context();
         let commits = &cx.chain.commits;
         let known = cx.active.cluster.topology.coordinator(KIND, transactional_id);

@@ -10,7 +10,7 @@ use pointsman_core::{
     routes::Routes,
     rules,
     session::{Output, Session},
-    snapshot::{Branches, Chain, Migrated, Term, VirtualCluster},
+    snapshot::{Barrier, Branches, Chain, Migrated, Term, VirtualCluster},
 };
 use std::{collections::BTreeSet, sync::Arc};
 
@@ -63,6 +63,19 @@ impl Rig {
             ..self.mesh_view(self.view.chains.clone(), self.view.routes.clone())
         });
         self.reconnect();
+    }
+
+    /// Another snapshot of a mesh with migrated topics, in which a migration waits for something else.
+    pub(crate) fn set_barrier(&mut self, barrier: Option<Barrier>) {
+        let placements = &self.view.migrated().expect("migrated topics").placements;
+        let migrated = Migrated::new(placements, barrier, &self.view.chains);
+        self.view = Arc::new(VirtualCluster {
+            branches: Branches::new(self.view.branches.state.clone()).with_migrated(migrated),
+            ..self.mesh_view(self.view.chains.clone(), self.view.routes.clone())
+        });
+        let mut out = Output::default();
+        self.session.adopt(self.view.clone(), self.now, &mut out);
+        self.absorb(out);
     }
 
     fn mesh_view(&self, chains: Vec<Chain>, routes: Option<Arc<Routes>>) -> VirtualCluster {

@@ -1,5 +1,6 @@
 //! Transactions are one chain's, whichever it is.
 
+mod beginnings;
 mod outcomes;
 
 use super::{SLOTS, clusters, routes};
