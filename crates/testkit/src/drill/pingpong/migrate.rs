@@ -14,8 +14,8 @@ cargo xtask drill migrate [options]
   --crash kept          kill -9 Pointsman during each migration
   --transactions        12 partitions; each of java, java-3.9, librdkafka and franz has a transactional producer, an idempotent one and a
                         read_committed group. A further group stays in the first span. Also checks lag and lookups by time. With --kip-848
-                        the groups are eager (java-3.9), cooperative (franz) and KIP-848. --rate is in transactions, default 21,
-                        which makes 2,016 records per second in all; no --reset
+                        the groups are eager (java-3.9), cooperative (franz) and KIP-848. --rate is in transactions, default 21;
+                        idempotent producers write 20 times as many records. --goals also wants 2,000 records per second in all; no --reset
   --seed, --pause, --clients, --rate, --reset, --goals, --kip-848, --brokers, --observe, --binary, --json: as for pingpong";
 
 /// The topic that moves.

@@ -33,6 +33,13 @@ const PARTITIONS: u32 = 12;
 const LIMIT: Duration = Duration::from_secs(180);
 /// Transactions of each producer before the first migration. The slow group must not get through them.
 const FIRST_TRANSACTIONS: usize = 100;
+/// Records of an idempotent producer for each transaction that `--rate` asks for. A transactional producer waits for each commit, and on a
+/// small machine reaches half of that rate. So the idempotent ones write most of [`RATE_GOAL`].
+const IDEMPOTENT_RECORDS: u32 = 20;
+/// Records per second of all producers, with the default clients and rate.
+const RATE_GOAL: u64 = 2_000;
+/// Transactions per second that each transactional producer attempts by default.
+const RATE: u32 = 21;
 /// A crash comes at most so many milliseconds after the beginning of a migration.
 const CRASH_WITHIN: usize = 300;
 
@@ -62,7 +69,7 @@ struct Found {
 /// Reads the arguments after `drill migrate`.
 pub fn options(args: &[String]) -> Result<Options, String> {
     let args: Vec<String> = args.iter().filter(|arg| *arg != FLAG).cloned().collect();
-    let defaults = Options { rate: 21, clients: CLIENTS.to_vec(), ..Options::default() };
+    let defaults = Options { rate: RATE, clients: CLIENTS.to_vec(), ..Options::default() };
     let options = proxy::options_over(defaults, &args)?;
     match options.clients.iter().find(|kind| !CLIENTS.contains(kind)) {
         Some(kind) => Err(format!("{} has no transactions here\n{USAGE}", kind.name())),
@@ -157,6 +164,10 @@ fn play(bench: &Bench, options: &Options) -> Result<Found, String> {
     let (silences, records_per_s) = (judge.silences(&begun), judge.rate(begun[0], ended_at));
     if options.goals {
         broken.extend(judge.long_silences(&silences));
+        let is_full_load = options.rate >= RATE && seen.len() == CLIENTS.len() && options.crash.is_none();
+        if is_full_load && records_per_s < RATE_GOAL {
+            broken.push(format!("{records_per_s} records per second, the goal is {RATE_GOAL}"));
+        }
     }
     let consumed = seen.iter().map(|of| (of.name.to_owned(), distinct_records(&of.consumer))).collect();
     let producers = judge.producers(ended_at);
@@ -184,7 +195,7 @@ fn start(bench: &Bench, kind: ClientKind, options: &Options) -> Result<Client, S
             rate,
             setting("transaction.timeout.ms", TRANSACTION_TIMEOUT_MS),
         )?,
-        idempotent: driver(Mode::Produce, name, rate.saturating_mul(PARTITIONS), idempotent(kind))?,
+        idempotent: driver(Mode::Produce, name, rate.saturating_mul(IDEMPOTENT_RECORDS), idempotent(kind))?,
         consumer: driver(Mode::Consume, name, rate, reading)?,
     })
 }
