@@ -16,6 +16,9 @@ pub(super) const HEARTBEAT_MS: &str = "300";
 pub(super) const COMMIT_MS: &str = "200";
 const START_LIMIT: Duration = Duration::from_secs(180);
 const LIMIT: Duration = Duration::from_secs(45);
+/// How long a member may take to follow a reset. After a kill kafkajs can retry for about 10 s, wait as long again before it restarts, and
+/// then join as a new member, which waits for the session of its former self (30 s).
+const FOLLOW_LIMIT: Duration = Duration::from_secs(120);
 /// Further groups of Java and librdkafka: a name and a setting.
 const VARIANTS: [(&str, &str, &str); 2] =
     [("kip-848", "group.protocol", "consumer"), ("static", "group.instance.id", "one")];
@@ -145,7 +148,7 @@ impl Group {
         }
         let ends = offsets(reset, |of| of.end);
         let check = || judge::check(&reset.partitions, &self.read(ends.len()), reset.kills);
-        let verdict = wait_for(LIMIT, || {
+        let verdict = wait_for(FOLLOW_LIMIT, || {
             check()?;
             self.has_committed(topic, &ends)?;
             check()
@@ -179,7 +182,10 @@ impl Group {
     }
 
     fn describe(&self, reset: &Reset, why: &str) -> String {
-        format!("{}, {} to {}: {why}\n{}", self.name, reset.id, reset.to, self.member.log_tail(5))
+        let is_error = |event: &&Event| matches!(event, Event::Err { .. });
+        let error = self.member.look(|events| events[self.seen..].iter().rfind(is_error).cloned());
+        let (name, log) = (&self.name, self.member.log_tail(5));
+        format!("{name}, {} to {}: {why}; its last error: {error:?}\n{log}", reset.id, reset.to)
     }
 
     pub(super) fn fault(&self) -> Option<&str> {
