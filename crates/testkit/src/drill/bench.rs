@@ -35,6 +35,16 @@ pub(super) struct Bench {
 impl Bench {
     /// Starts a primary and a secondary of so many brokers. The results go to a file that begins with `name`.
     pub(super) fn start(options: &Options, name: &str, brokers: [usize; 2]) -> Result<Self, String> {
+        Self::start_with(options, name, brokers, &[])
+    }
+
+    /// The same with further properties of all brokers.
+    pub(super) fn start_with(
+        options: &Options,
+        name: &str,
+        brokers: [usize; 2],
+        properties: &[(&str, &str)],
+    ) -> Result<Self, String> {
         let binary = binary(options)?;
         let kafka = Kafka::install()?;
         let primary_kafka = kafka.release(options.primary_release)?;
@@ -48,7 +58,8 @@ impl Bench {
         let access =
             options.security.map(|security| Access::new(security, &place.binary, &dir)).transpose()?;
         let spec = |name, brokers| {
-            let spec = spec(options, &place, name, brokers);
+            let mut spec = spec(options, &place, name, brokers);
+            spec.properties.extend(properties.iter().map(|&(key, value)| (key.to_owned(), value.to_owned())));
             access.as_ref().map_or(spec.clone(), |access| access.guarded(spec))
         };
         let begun = Instant::now();

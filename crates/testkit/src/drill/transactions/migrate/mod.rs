@@ -40,6 +40,9 @@ const IDEMPOTENT_RECORDS: u32 = 20;
 const RATE_GOAL: u64 = 2_000;
 /// Transactions per second that each transactional producer attempts by default.
 const RATE: u32 = 21;
+/// A broker holds the first batch of a transaction until the previous one is complete, by default for 100 ms, which a busy machine exceeds.
+/// It then answers with error 51, and franz-go waits for up to 5 s, also without a migration. The time that a batch is held still counts.
+const PATIENT_BROKERS: (&str, &str) = ("add.partitions.to.txn.retry.backoff.max.ms", "2000");
 /// A crash comes at most so many milliseconds after the beginning of a migration.
 const CRASH_WITHIN: usize = 300;
 
@@ -80,7 +83,12 @@ pub fn options(args: &[String]) -> Result<Options, String> {
 
 /// Runs the drill and prints a table. An error says which promises did not hold.
 pub fn run(options: &Options) -> Result<(), String> {
-    let bench = Bench::start(&options.base(), "migrate-transactions-", [options.brokers; 2])?;
+    let bench = Bench::start_with(
+        &options.base(),
+        "migrate-transactions-",
+        [options.brokers; 2],
+        &[PATIENT_BROKERS],
+    )?;
     for cluster in [&bench.primary, &bench.secondary] {
         cluster.create_topic(MIGRATED, PARTITIONS as usize, cluster.size().min(3), &[])?;
         cluster.wait_in_sync(MIGRATED, LIMIT)?;
