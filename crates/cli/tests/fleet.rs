@@ -10,6 +10,8 @@ mod migration;
 mod one_log;
 #[path = "fleet/peers.rs"]
 mod peers;
+#[path = "fleet/rejoin.rs"]
+mod rejoin;
 #[path = "fleet/reset.rs"]
 mod reset;
 #[path = "fleet/sharing.rs"]

@@ -374,6 +374,8 @@ pub const RESET_NAME: usize = 249;
 pub const FORMER_MEMBER: Duration = Duration::from_secs(30);
 /// How long a member may take to continue an interrupted rebalance on another connection: the default of `max.poll.interval.ms`.
 pub const INTERRUPTED_REBALANCE: Duration = Duration::from_secs(300);
+/// Milliseconds for which a coordinator waits for a member that it has given an id after a switch: the default of `group.min.session.timeout.ms`.
+pub const PENDING_ID_MS: i32 = 6_000;
 /// Bytes of a direction where they are copied: 10,000 connections that all do so in both directions hold 320 MiB.
 pub const PASSTHROUGH_COPY: usize = 16 << 10;
 /// A TLS ClientHello must be complete this long after the connection was accepted.

@@ -1,6 +1,7 @@
 //! Members of groups over a switch: each library joins again at once, and says nothing of it to its application.
 
 mod fleet;
+mod pending_ids;
 
 use crate::{
     harness::{Rig, Sent},

@@ -6,6 +6,7 @@ pub(super) mod heartbeats;
 pub(super) mod library;
 pub(super) mod members;
 mod one_log;
+mod pending_ids;
 pub(super) mod positions;
 mod rejoin;
 mod reset;
@@ -24,4 +25,6 @@ pub(crate) struct Member {
     last: Option<Box<reset::LastAsMember>>,
     /// With one log: the generation in which it may join again with the positions that it has; 0: none.
     keeps_positions: u64,
+    /// A cluster has refused the short session timeout of a request for a member id.
+    needs_own_timeout: bool,
 }

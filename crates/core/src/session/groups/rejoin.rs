@@ -155,6 +155,7 @@ impl Session {
         if !k11_join_group::strip_claims(&mut request, reports_claims) {
             return;
         }
+        self.shorten_pending(id, &mut request);
         let is_replaced = self.replace_request(id, frame, &request);
         if let Some(exchange) = self.exchange(id) {
             exchange.scan.without_claims |= is_replaced;

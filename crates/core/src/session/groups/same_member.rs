@@ -97,7 +97,7 @@ impl Session {
 }
 
 /// The group of a JoinGroup that comes without an id, and that the cluster would answer with one at once.
-fn asks_for_id(exchange: &Exchange) -> Option<&str> {
+pub(super) fn asks_for_id(exchange: &Exchange) -> Option<&str> {
     let scan = &exchange.scan;
     let joins = exchange.rule.key == ApiKey::JOIN_GROUP && exchange.version >= ID_REQUIRED_SINCE;
     scan.keys.first().filter(|_| joins && scan.member.as_deref() == Some(""))
