@@ -376,6 +376,9 @@ pub const FORMER_MEMBER: Duration = Duration::from_secs(30);
 pub const INTERRUPTED_REBALANCE: Duration = Duration::from_secs(300);
 /// Milliseconds for which a coordinator waits for a member that it has given an id after a switch: the default of `group.min.session.timeout.ms`.
 pub const PENDING_ID_MS: i32 = 6_000;
+/// How long franz-go's validations wait for its members to rejoin after a consumer drain. With Kafka's defaults a heartbeat takes 3 s, and the
+/// first rebalance of a group one or two delays of 3 s.
+pub const REJOIN_AFTER_DRAIN: Duration = Duration::from_secs(10);
 /// Bytes of a direction where they are copied: 10,000 connections that all do so in both directions hold 320 MiB.
 pub const PASSTHROUGH_COPY: usize = 16 << 10;
 /// A TLS ClientHello must be complete this long after the connection was accepted.

@@ -10,6 +10,7 @@
 //! `session/groups/rejoin.rs`. With `positions: one_log` it also has the positions that members of a group received.
 
 mod arrivals;
+mod drained;
 mod fleet;
 mod interruptions;
 mod parting;
@@ -54,6 +55,8 @@ struct Table {
     switched: Option<Now>,
     /// Number of interrupted rebalances so far.
     interruptions: u64,
+    /// Generation of the last switch with a consumer drain.
+    drained: Option<u64>,
     /// Only in a fleet.
     journal: Option<Arc<Journal>>,
 }
@@ -73,6 +76,7 @@ impl Table {
             now: Now::ZERO,
             switched: None,
             interruptions: 0,
+            drained: None,
             journal: None,
         }
     }

@@ -2,6 +2,7 @@
 
 mod fleet;
 mod pending_ids;
+mod validation;
 
 use crate::{
     harness::{Rig, Sent},

@@ -5,6 +5,7 @@
 //! | franz-go | it reports a lost membership to its application, a rebalance not | [`softened`](Session::softened) |
 //! | franz-go | without a leader hint it retries a batch only after a metadata refresh, every 5 s | `traffic/produce.rs`, `producers/transactions.rs` |
 //! | franz-go | it joins and commits on different connections, so in a fleet through different instances | `generation.rs` |
+//! | franz-go | it reports a position that a validation moves backwards as lost records | `validation.rs` |
 //! | Java, librdkafka, franz-go | they follow a leader hint, so they can be redirected after a switch | `producers/redirect.rs` |
 //! | kafka-python | it keeps its positions if it learns while it joins that it is unknown | `stale_positions.rs` |
 //! | sarama, kafkajs | they fail a batch after a few retries, so limits make them wait instead | `traffic/produce.rs` |

@@ -12,6 +12,7 @@ mod rejoin;
 mod reset;
 mod same_member;
 mod stale_positions;
+mod validation;
 
 use same_member::Membership;
 

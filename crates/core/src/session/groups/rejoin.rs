@@ -38,9 +38,12 @@ impl Session {
         frame: &mut BytesMut,
         now: Now,
     ) -> Result<(), Intercepted> {
+        let Some(rule) = self.exchange_of(id).map(|exchange| exchange.rule) else { return Ok(()) };
+        if self.validates_early(id, frame, now) {
+            return Err(self.refuse_member(id, rule, error::NOT_LEADER_OR_FOLLOWER));
+        }
         self.attend_place(id, frame, now)?;
         let Some(request) = self.unmarked(id, frame) else { return Ok(()) };
-        let Some(rule) = self.exchange_of(id).map(|exchange| exchange.rule) else { return Ok(()) };
         if rule.key != ApiKey::SYNC_GROUP {
             return Err(self.refuse_member(id, rule, error::REBALANCE_IN_PROGRESS));
         }

@@ -15,6 +15,9 @@ impl Session {
             self.reads.drain = None;
             return;
         };
+        if let Some(active) = self.serving(Side::Produce) {
+            self.members().note_drain(active.switch_point.generation);
+        }
         if self.reads.drain.as_ref().is_some_and(|r| r.is_of(&readers)) {
             return;
         }
