@@ -14,6 +14,8 @@ pub(super) const HEAD: &str = "| line | goal | measured | reached |\n| --- | ---
 
 /// A producer that is silent for longer, in milliseconds, has not only waited until its instance counted etcd as lost.
 const STOPPED: u64 = 5_000;
+/// The longest pause of a consumer, in milliseconds: a switch, and the 45 s for which Kafka may wait for a member that is gone.
+const REJOINED: u64 = 60_000;
 
 #[derive(Debug)]
 pub(super) struct Row {
@@ -101,6 +103,14 @@ fn dealt_anew(lasting: u64, tally: &Tally) -> Row {
     Row::new("its slots are dealt anew", goal, measured, tally.longest_silence_ms < lasting * 1_000)
 }
 
+fn consumers_pause(tally: &Tally) -> Row {
+    let pauses: Vec<String> =
+        tally.pauses_ms.iter().map(|(client, pause)| format!("{client} {} s", seconds(*pause))).collect();
+    let reached = tally.pauses_ms.iter().all(|(_, pause)| pause.is_some_and(|ms| ms <= REJOINED));
+    let goal = "≤ 60 s: a switch and a session timeout";
+    Row::new("longest pause of each consumer", goal, pauses.join(", "), reached)
+}
+
 pub(super) fn switches(options: &Options, tally: &Tally) -> Vec<Row> {
     let mode = match (options.mirror, options.one_log) {
         (true, _) => "identical_offsets",
@@ -144,6 +154,7 @@ pub(super) fn trial(trial: Trial, runs: usize, lasting: u64, tally: &Tally) -> V
         Trial::Dealt => vec![
             one_decision(&format!("kill -9 of an instance with dealt slots for {lasting} s")),
             dealt_anew(lasting, tally),
+            consumers_pause(tally),
         ],
         Trial::Outage => vec![
             with_verdict(errors(&format!("etcd is gone for {lasting} s under `serve`"), tally), tally),
@@ -275,7 +286,8 @@ mod tests {
 
     #[test]
     fn each_goal_of_a_trial_can_be_missed() {
-        let breaks: [(Trial, Break, usize); 7] = [
+        let breaks: [(Trial, Break, usize); 8] = [
+            (Trial::Dealt, |tally| tally.pauses_ms = vec![("franz".into(), Some(60_001))], 2),
             (Trial::Dealt, |tally| tally.longest_silence_ms = 8_000, 1),
             (Trial::Stop, |tally| tally.stale_acks = 1, 0),
             (Trial::Leader, |tally| tally.findings.deciding_ms.push(3_001), 1),

@@ -35,6 +35,8 @@ const SYNC_LIMIT: Duration = Duration::from_secs(180);
 const CATCH_UP: Duration = Duration::from_secs(30);
 /// Producers have as long to deliver what they have: a record given up too early would be an error of the drill.
 const FLUSH: Duration = Duration::from_secs(15);
+/// A coordinator waits for a member that is gone until its session has ended, by default for 45 s.
+const REJOIN_LIMIT: Duration = Duration::from_secs(90);
 const CLOSE_LIMIT: Duration = Duration::from_secs(20);
 
 pub(super) struct Client {
@@ -99,6 +101,10 @@ pub(super) fn run(bench: &Bench, base: &Base, options: &Options) -> Result<Summa
     // A producer that does not come back is a result, which the report names.
     let _ =
         wait_for(options.observe, || clients.iter().try_for_each(|client| recovered(client, switched_at)));
+    if fleet.is_some() {
+        // A consumer that waits for its coordinator looks like one that has read everything. The verdict names one that stays silent.
+        let _ = wait_for(REJOIN_LIMIT, || clients.iter().try_for_each(|client| reads(client, switched_at)));
+    }
     let more = more.finish()?;
     let mut end = finish(clients);
     drop(proxy);
@@ -264,6 +270,11 @@ fn partitions(events: &[Event], since: u64) -> HashSet<u32> {
 pub(super) fn recovered(client: &Client, since: u64) -> Result<(), String> {
     let acked = client.producer.look(|events| partitions(events, since).len());
     if acked == PARTITIONS as usize { Ok(()) } else { Err(format!("{}: {acked} partitions", client.name)) }
+}
+
+fn reads(client: &Client, since: u64) -> Result<(), String> {
+    let read = client.consumer.look(|events| partitions(events, since).len());
+    if read == PARTITIONS as usize { Ok(()) } else { Err(format!("{}: {read} partitions", client.name)) }
 }
 
 fn acked_partitions(history: &ClientHistory, since: u64) -> usize {

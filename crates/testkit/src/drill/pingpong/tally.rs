@@ -22,6 +22,8 @@ pub(in crate::drill) struct Tally {
     pub silences_ms: Vec<Vec<u64>>,
     /// Of any producer, at a switch or not.
     pub longest_silence_ms: u64,
+    /// By consumer: the longest time between two records of a partition, in milliseconds.
+    pub pauses_ms: Vec<(String, Option<u64>)>,
     /// The verdict of the drill, if a promise did not hold.
     pub broken: Option<String>,
     pub findings: Findings,
@@ -42,6 +44,7 @@ impl Tally {
             poll_errors: summary.consumers.iter().map(|c| (c.client.clone(), c.app_errors)).collect(),
             silences_ms: summary.producers.iter().map(|producer| producer.silences_ms.clone()).collect(),
             longest_silence_ms: summary.producers.iter().map(|p| p.silence_ms).max().unwrap_or(0),
+            pauses_ms: summary.consumers.iter().map(|c| (c.client.clone(), c.silences.worst)).collect(),
             broken: summary.verdict().err(),
             findings: summary.fleet.clone().unwrap_or_default(),
         }
