@@ -1,4 +1,5 @@
-//! `pointsman reset-offsets`: resets the offsets of a running group, and waits until its members are back.
+//! `pointsman reset-offsets`: resets the offsets of a running group, and waits until its members are back. With
+//! `--client-id` it moves a consumer without a group, and waits until that has fetched at the targets.
 
 use crate::{
     args::ResetArgs,
@@ -6,8 +7,10 @@ use crate::{
     status::{list, text},
     switch::encoded,
 };
+use pointsman_core::limits;
 use serde_json::{Value, json};
 use std::{
+    collections::BTreeMap,
     process::ExitCode,
     thread::sleep,
     time::{Duration, Instant},
@@ -17,6 +20,8 @@ use std::{
 const REJOIN: Duration = Duration::from_secs(45);
 /// Most libraries commit every 5 s.
 const NEXT_COMMIT: Duration = Duration::from_secs(6);
+/// A consumer that got the error at the end of the window still has to ask for its position.
+const LAST_ANSWER: Duration = Duration::from_secs(5);
 const POLL: Duration = Duration::from_millis(250);
 /// The exit code if offsets may have changed.
 const UNCERTAIN: u8 = 3;
@@ -27,11 +32,9 @@ pub(crate) fn run(args: &ResetArgs) -> ExitCode {
 
 /// An error means that nothing has changed.
 fn reset(args: &ResetArgs) -> Result<ExitCode, String> {
-    let path = format!(
-        "/v1/virtual-clusters/{}/groups/{}/reset",
-        encoded(&args.virtual_cluster),
-        encoded(&args.group)
-    );
+    let (kind, name) = args.client_id.as_ref().map_or(("groups", &args.group), |id| ("clients", id));
+    let path =
+        format!("/v1/virtual-clusters/{}/{kind}/{}/reset", encoded(&args.virtual_cluster), encoded(name));
     let mut body = json!({ "topics": args.topics, "to": args.to, "dry_run": args.dry_run });
     if let Some(id) = &args.id {
         body["id"] = id.as_str().into();
@@ -56,17 +59,20 @@ fn reset(args: &ResetArgs) -> Result<ExitCode, String> {
     if args.json {
         return Ok(crate::say(&format!("{answer}\n")));
     }
+    if args.client_id.is_some() {
+        return Ok(follow_client(&server, &path, &answer));
+    }
     print!("{}", page(&answer));
     let has_members = answer["members"] != 0;
     if !has_members {
         println!(
-            "the group has no members; consumers that choose their own partitions (assign) are not moved"
+            "the group has no members; consumers that choose their own partitions (assign) are moved only with --client-id"
         );
     }
     match answer["outcome"].as_str() {
         Some("committed") if has_members => follow(&server, &path),
         Some("committed") => {
-            if let Err(why) = check_targets(polls(&server, &path)) {
+            if let Err(why) = check_targets(polls(&server, &path, NEXT_COMMIT)) {
                 crate::fail(why);
                 return Ok(UNCERTAIN.into());
             }
@@ -76,11 +82,93 @@ fn reset(args: &ResetArgs) -> Result<ExitCode, String> {
     Ok(ExitCode::SUCCESS)
 }
 
-/// The progress until the next commit is due. `None`: that request has failed.
-fn polls(server: &Server, path: &str) -> impl Iterator<Item = Option<Value>> {
+/// Prints the targets of a consumer without a group, and then where it was seen.
+fn follow_client(server: &Server, path: &str, report: &Value) -> ExitCode {
+    let planned = list(&report["partitions"]);
+    let mut rows = vec![["partition", "target", "lag after"].map(str::to_owned)];
+    for moved in planned {
+        let lag = moved["end"].as_i64().zip(moved["target"].as_i64()).map(|(end, target)| end - target);
+        rows.push([partition(moved), cell(moved["target"].as_i64()), cell(lag)]);
+    }
+    println!("{}", table(&rows));
+    println!("this needs a client id that no other consumer uses, and an auto.offset.reset other than none");
+    if report["outcome"] == "dry_run" {
+        println!("dry run: nothing has changed");
+        return ExitCode::SUCCESS;
+    }
+    println!("waiting for the consumer; do not restart Pointsman until it has arrived\n");
+    let seen = last_seen(planned, polls(server, path, limits::SEEK_WINDOW + LAST_ANSWER));
+    let mut rows = vec![["partition", "was at", "last fetch", "state"].map(str::to_owned)];
+    for of in &seen {
+        let state = text(&of["state"]).replace('_', " ");
+        rows.push([partition(of), cell(of["from"].as_i64()), cell(of["at"].as_i64()), state]);
+    }
+    println!("{}", table(&rows));
+    if seen.iter().any(|of| of["several_connections"] == true) {
+        println!(
+            "warning: several connections used this client id; if they are several consumers, check each of them"
+        );
+    }
+    match check_arrival(&seen) {
+        Ok(()) => crate::say("the consumer has arrived at all targets\n"),
+        Err(why) => {
+            crate::fail(why);
+            UNCERTAIN.into()
+        }
+    }
+}
+
+/// The planned partitions when all have ended, or at the last poll. If that has failed, those that had not ended are `unknown`.
+fn last_seen(planned: &[Value], polls: impl Iterator<Item = Option<Value>>) -> Vec<Value> {
+    let has_ended = |of: &Value| matches!(text(&of["state"]), "arrived" | "elsewhere" | "not_moved");
+    let mut seen = planned.to_vec();
+    for poll in polls {
+        let poll = poll.unwrap_or_default();
+        let known: BTreeMap<String, &Value> =
+            list(&poll["partitions"]).iter().map(|of| (partition(of), of)).collect();
+        for of in seen.iter_mut().filter(|of| !has_ended(of)) {
+            // Another target is that of a later reset.
+            match known.get(&partition(of)).filter(|now| now["target"] == of["target"]) {
+                Some(&now) => of.clone_from(now),
+                None => of["state"] = "unknown".into(),
+            }
+        }
+        if seen.iter().all(has_ended) {
+            break;
+        }
+    }
+    seen
+}
+
+/// Fails with the worst state.
+fn check_arrival(seen: &[Value]) -> Result<(), &'static str> {
+    let has = |state: &str| seen.iter().any(|of| of["state"] == state);
+    if seen.iter().all(|of| of["state"] == "arrived") {
+        Ok(())
+    } else if has("unknown") {
+        Err(
+            "the outcome is unknown; if Pointsman was restarted, the consumer may have skipped records: reset it again, to an offset or a time",
+        )
+    } else if has("elsewhere") {
+        Err(
+            "the consumer got OFFSET_OUT_OF_RANGE, but continues at another offset than the target; set its position in the application",
+        )
+    } else if has("told") {
+        Err(
+            "the consumer got OFFSET_OUT_OF_RANGE, and has not fetched at the target yet; check whether it has stopped, because a restart of Pointsman can now make it skip records",
+        )
+    } else {
+        Err(
+            "some partitions were not moved: no Fetch with this client id came in time, or a switch came first; check the client id, and reset them again",
+        )
+    }
+}
+
+/// The progress for some time. `None`: that request has failed.
+fn polls(server: &Server, path: &str, time: Duration) -> impl Iterator<Item = Option<Value>> {
     let begun = Instant::now();
     std::iter::from_fn(move || {
-        (begun.elapsed() < NEXT_COMMIT).then(|| {
+        (begun.elapsed() < time).then(|| {
             sleep(POLL);
             progress(server, path)
         })
@@ -123,16 +211,9 @@ fn page(report: &Value) -> String {
         let between = |from: Option<i64>, to: Option<i64>| Some((to? - from?).max(0));
         let numbers =
             [committed, target, between(target, committed), between(committed, target), between(target, end)];
-        let [a, b, c, d, e] = numbers.map(|number| number.map_or("-".into(), |number| number.to_string()));
-        rows.push([format!("{}:{}", text(&moved["topic"]), moved["partition"]), a, b, c, d, e]);
+        let [a, b, c, d, e] = numbers.map(cell);
+        rows.push([partition(moved), a, b, c, d, e]);
     }
-    let widths: [usize; 6] =
-        std::array::from_fn(|column| rows.iter().map(|row| row[column].len()).max().unwrap_or(0));
-    let line = |row: &[String; 6]| {
-        let numbers: Vec<String> =
-            row.iter().zip(widths).skip(1).map(|(cell, width)| format!("{cell:>width$}")).collect();
-        format!("{:width$}  {}\n", row[0], numbers.join("  "), width = widths[0])
-    };
     let outcome = match report["outcome"].as_str() {
         Some("dry_run") => {
             format!("dry run: nothing has changed; members that would rejoin: {}", report["members"])
@@ -144,7 +225,27 @@ fn page(report: &Value) -> String {
     };
     let warnings: Vec<String> =
         list(&report["warnings"]).iter().map(|warning| format!("warning: {}\n", text(warning))).collect();
-    format!("{}\n{outcome}\n{}", rows.iter().map(line).collect::<String>(), warnings.concat())
+    format!("{}\n{outcome}\n{}", table(&rows), warnings.concat())
+}
+
+fn partition(of: &Value) -> String {
+    format!("{}:{}", text(&of["topic"]), of["partition"])
+}
+
+fn cell(number: Option<i64>) -> String {
+    number.map_or("-".into(), |number| number.to_string())
+}
+
+/// The first column is aligned left, the others right.
+fn table<const COLUMNS: usize>(rows: &[[String; COLUMNS]]) -> String {
+    let widths: [usize; COLUMNS] =
+        std::array::from_fn(|column| rows.iter().map(|row| row[column].len()).max().unwrap_or(0));
+    let line = |row: &[String; COLUMNS]| {
+        let numbers: Vec<String> =
+            row.iter().zip(widths).skip(1).map(|(cell, width)| format!("{cell:>width$}")).collect();
+        format!("{:width$}  {}\n", row[0], numbers.join("  "), width = widths[0])
+    };
+    rows.iter().map(line).collect()
 }
 
 /// Prints how many members have rejoined, whenever that changes.
@@ -177,5 +278,22 @@ mod tests {
         assert_eq!(check([None, answer(0)]), Ok(()));
         assert!(check([None, answer(1)]).unwrap_err().contains("no member"));
         assert!(check([answer(0), None]).unwrap_err().contains("unknown"));
+    }
+
+    #[test]
+    fn only_a_consumer_that_was_seen_at_its_target_counts_as_moved() {
+        let of = |state: &str, target: i64| json!({ "topic": "t", "partition": 0, "target": target, "state": state });
+        let answer = |state: &str, target: i64| Some(json!({ "partitions": [of(state, target)] }));
+        let check = |polls: [Option<Value>; 2]| check_arrival(&last_seen(&[of("", 5)], polls.into_iter()));
+        assert_eq!(check([None, answer("arrived", 5)]), Ok(()));
+        for (last, words) in [
+            (None, "unknown"),
+            (answer("arrived", 6), "unknown"),
+            (answer("told", 5), "has not fetched"),
+            (answer("elsewhere", 5), "another offset"),
+            (answer("not_moved", 5), "not moved"),
+        ] {
+            assert!(check([answer("waiting", 5), last]).unwrap_err().contains(words), "{words}");
+        }
     }
 }

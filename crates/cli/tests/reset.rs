@@ -255,3 +255,64 @@ async fn the_offsets_of_another_cluster_do_not_count_as_overwritten() {
 
     assert_not_overwritten(&ground);
 }
+
+/// Runs the command while a consumer without a group fetches at the end of `orders:0`. Returns the output and the consumer's position.
+fn reset_by_client_id(ground: &Ground, to: &str) -> (String, Option<i64>) {
+    let (mut client, mut position, has_ended) = (raw(ground), None, AtomicBool::new(false));
+    block_in_place(|| wait_for(LIMIT, || client.poll_position(TOPIC, &mut position))).expect("the end");
+    let (code, text) = thread::scope(|threads| {
+        threads.spawn(|| {
+            wait_for(LIMIT, || {
+                client.poll_position(TOPIC, &mut position)?;
+                if has_ended.load(Ordering::Relaxed) { Ok(()) } else { Err(String::new()) }
+            })
+        });
+        let result = run(ground, &format!("reset-offsets --client-id raw --topic orders:0 --to {to}"));
+        has_ended.store(true, Ordering::Relaxed);
+        result
+    });
+    assert_eq!(code, 0, "{text}");
+    (text, position)
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_consumer_without_a_group_is_moved_by_its_client_id() {
+    let ground = Ground::new("").await;
+    ground.produce("a", 10 * PARTITIONS).await;
+
+    let (text, position) = reset_by_client_id(&ground, "offset 4");
+
+    assert_eq!(position, Some(4), "{text}");
+    let is_row = |line: &str| line.split_whitespace().eq(["orders:0", "10", "4", "arrived"]);
+    assert!(text.lines().any(is_row), "{text}");
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn with_one_log_a_consumer_without_a_group_goes_back_to_the_former_cluster() {
+    let ground = Ground::new("    positions: one_log\n    failover: { failback: manual }\n").await;
+    ground.produce("a", 10 * PARTITIONS).await;
+    ground.until_polled(&[0, 1]);
+    assert_eq!(run(&ground, "switch --to secondary").0, 0);
+    ground.produce("b", 2 * PARTITIONS).await;
+
+    let (text, position) = reset_by_client_id(&ground, "offset 4");
+
+    assert_eq!(position, Some(4), "{text}");
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn dry_runs_and_refusals_start_no_reset_by_client_id() {
+    let ground = Ground::new("").await;
+    for (words, code, message) in [
+        ("--to earliest --dry-run", 0, "nothing has changed"),
+        ("--to -1", 1, "no committed offset to shift"),
+        ("--to offset 99999", 1, "outside of the log"),
+        ("--to earliest --id replay", 2, "neither a group nor"),
+        ("--to earliest billing", 2, "neither a group nor"),
+    ] {
+        let (found, text) = run(&ground, &format!("reset-offsets --client-id raw --topic orders {words}"));
+        assert!(found == code && text.contains(message), "{words}: {found}: {text}");
+    }
+    let progress = ground.proxy.get("/v1/virtual-clusters/main/clients/raw/reset");
+    assert!(format!("{progress:?}").contains("no_reset"), "{progress:?}");
+}

@@ -368,6 +368,10 @@ pub const OWN_REQUEST: Duration = Duration::from_secs(3);
 pub const RESETS: usize = 32;
 /// Partitions of one reset. The coordinator writes their offsets as one batch, which may have 1 MB by default.
 pub const RESET_PARTITIONS: usize = 10_000;
+/// How long after a reset by client id a Fetch gets OFFSET_OUT_OF_RANGE: 60 long polls of the default 500 ms.
+pub const SEEK_WINDOW: Duration = Duration::from_secs(30);
+/// How long after [`SEEK_WINDOW`] a consumer that got this error, and has not fetched since, gets the target from ListOffsets.
+pub const SEEK_ANSWER: Duration = Duration::from_secs(24 * 60 * 60);
 /// Bytes of a topic name, as in Kafka, and of the id of a reset.
 pub const RESET_NAME: usize = 249;
 /// How long after its last request as a group member a connection cannot commit without a member id: ten heartbeats.

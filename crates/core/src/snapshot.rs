@@ -94,6 +94,15 @@ impl VirtualCluster {
         self.routes.as_ref().map_or(Some(ChainIndex::HOME), |routes| routes.chain_of(topic))
     }
 
+    /// A number that stays the same while the offsets that consumers see of a topic keep their meaning. `None`: no cluster serves them.
+    pub fn offset_space(&self, topic: &str) -> Option<u64> {
+        let chain = self.chain(self.chain_of(topic)?);
+        if chain.one_log.is_some() || chain.replication.keeps_offsets() {
+            return Some(u64::MAX);
+        }
+        chain.serving(Side::Consume).map(|term| term.since)
+    }
+
     /// Its migrated topics, if it has any or a migration is in progress.
     pub fn migrated(&self) -> Option<&Arc<Migrated>> {
         self.branches.migrated.as_ref()

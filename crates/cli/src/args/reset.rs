@@ -4,10 +4,12 @@ use super::{AdminArgs, Command};
 use lexopt::prelude::*;
 use pointsman_core::reset::{Selection, Target};
 
-/// The group that `reset-offsets` moves, and where to.
+/// The group or the consumer that `reset-offsets` moves, and where to.
 #[derive(Debug, Default, PartialEq, Eq)]
 pub(crate) struct ResetArgs {
+    /// Empty if there is a client id.
     pub(crate) group: String,
+    pub(crate) client_id: Option<String>,
     /// Each is a valid [`Selection`].
     pub(crate) topics: Vec<String>,
     /// A valid [`Target`].
@@ -26,6 +28,7 @@ pub(super) fn parse(parser: &mut lexopt::Parser) -> Result<Command, lexopt::Erro
             Long("topic") => args.topics.push(parser.value()?.string()?),
             Long("to") => args.to = target(parser)?,
             Long("id") => args.id = Some(parser.value()?.string()?),
+            Long("client-id") => args.client_id = Some(parser.value()?.string()?),
             Long("dry-run") => args.dry_run = true,
             Long("json") => args.json = true,
             Long("virtual-cluster") => args.virtual_cluster = parser.value()?.string()?,
@@ -38,8 +41,14 @@ pub(super) fn parse(parser: &mut lexopt::Parser) -> Result<Command, lexopt::Erro
             other => return Err(other.unexpected()),
         }
     }
-    if args.group.is_empty() || args.topics.is_empty() || args.to.is_empty() {
-        return Err("expected a group, '--topic TOPIC' and '--to TARGET'".into());
+    if args.client_id.is_some() && (!args.group.is_empty() || args.id.is_some()) {
+        return Err("'--client-id' goes with neither a group nor '--id'".into());
+    }
+    if args.client_id.as_ref().unwrap_or(&args.group).is_empty()
+        || args.topics.is_empty()
+        || args.to.is_empty()
+    {
+        return Err("expected a group or '--client-id ID', '--topic TOPIC' and '--to TARGET'".into());
     }
     args.to.parse::<Target>()?;
     args.topics.iter().try_for_each(|topic| topic.parse::<Selection>().map(drop))?;
@@ -61,8 +70,11 @@ Reset the offsets of a consumer group while its consumers run. They rejoin their
 at the target.
 
 Usage: pointsman reset-offsets GROUP --topic TOPIC --to TARGET [--dry-run] [--id ID]
+       pointsman reset-offsets --client-id ID --topic TOPIC --to TARGET [--dry-run]
 
 Options:
+      --client-id ID          Move a consumer without a group (assign). No other consumer may use
+                              this client id, and its auto.offset.reset must not be none
       --topic TOPIC           A topic, or some of its partitions: orders:0,2,5-7. Can be repeated
       --to TARGET             Where the group continues; see below
       --dry-run               Only show what would be read again or skipped

@@ -57,6 +57,8 @@ async fn reads_again_after_a_reset(test: &str, main: &str) {
         assert!(!answer.contains("reset replay is committed"), "{answer}");
         answer.contains("reset replay was committed earlier")
     });
+    let by_client_id = ["reset-offsets", "--client-id", "app", "--topic", TOPIC, "--to", "earliest"];
+    world.until(0, |_| world.ask(0, &by_client_id).contains("a fleet cannot reset by client id"));
     members.iter().for_each(JoinHandle::abort);
 }
 

@@ -116,3 +116,24 @@ async fn a_classic_member_is_refused_only_outside_the_home_chain_of_its_group() 
     restart(&mut ground);
     shows(&ground, "migrate back orders --dry-run", "warning: group \"outside\" has a member on new");
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_consumer_without_a_group_goes_back_into_the_old_span() {
+    let ground = ground().await;
+    ground.produce("a", 2 * PARTITIONS).await;
+    there(&ground);
+    ground.produce("b", 2 * PARTITIONS).await;
+    let address = ground.proxy.bootstrap().split(',').next().and_then(|first| first.parse().ok());
+    let (mut client, mut position) =
+        (crate::support::raw::Raw::new(address.expect("an address"), None), None);
+    until(|| client.poll_position(TOPIC, &mut position));
+
+    shows(&ground, "reset-offsets --client-id raw --topic orders:0 --to offset 1 --json", "started");
+
+    until(|| {
+        client.poll_position(TOPIC, &mut position)?;
+        let progress = ground.proxy.get("/v1/virtual-clusters/main/clients/raw/reset")?;
+        if progress.contains("arrived") { Ok(()) } else { Err(progress) }
+    });
+    assert_eq!(position, Some(1));
+}

@@ -41,6 +41,25 @@ impl Raw {
         Ok(answer.structs("ApiKeys").map(one).collect())
     }
 
+    /// One request of a consumer of partition 0 that has no group, and `auto.offset.reset=latest`. It does not advance.
+    pub(crate) fn poll_position(&mut self, topic: &str, position: &mut Option<i64>) -> Result<(), String> {
+        let (key, version, name, answered, asked) = match *position {
+            Some(offset) => (1, 11, "Topic", "Responses", Struct::new().with("FetchOffset", offset)),
+            None => (2, 5, "Name", "Topics", Struct::new().with("Timestamp", -1)),
+        };
+        let topic = Struct::new().with(name, topic).with("Partitions", vec![asked]);
+        let answer =
+            self.call(key, version, &Struct::new().with("ReplicaId", -1).with("Topics", vec![topic]))?;
+        let found = answer.structs(answered).flat_map(|of| of.structs("Partitions")).next();
+        match (key, found.map(|of| (of.i16("ErrorCode"), of.int("Offset")))) {
+            (1, Some((0, _))) => {}
+            (1, Some((1, _))) => *position = None,
+            (2, Some((0, offset))) => *position = Some(offset),
+            _ => return Err(format!("{answer:?}")),
+        }
+        Ok(())
+    }
+
     fn open(&mut self) -> Result<(), String> {
         let stream = TcpStream::connect_timeout(&self.address, LIMIT).map_err(|e| e.to_string())?;
         stream.set_read_timeout(Some(LIMIT)).map_err(|e| e.to_string())?;

@@ -33,7 +33,7 @@ pub(crate) use server::serve_router;
 pub use watch::serve_metrics;
 
 /// All routes: method, path and purpose.
-pub const ROUTES: [(&str, &str, &str); 32] = [
+pub const ROUTES: [(&str, &str, &str); 34] = [
     ("GET", "/v1/status", "everything an operator asks first"),
     ("GET", "/healthz", "200 as long as the task that decides answers"),
     ("GET", "/readyz", "200 when every virtual cluster has an active cluster"),
@@ -69,6 +69,8 @@ pub const ROUTES: [(&str, &str, &str); 32] = [
     ),
     ("POST", "/v1/virtual-clusters/{name}/groups/{group}/reset", "resets the offsets of a running group"),
     ("GET", "/v1/virtual-clusters/{name}/groups/{group}/reset", "how many members have rejoined since"),
+    ("POST", "/v1/virtual-clusters/{name}/clients/{client_id}/reset", "resets a consumer without a group"),
+    ("GET", "/v1/virtual-clusters/{name}/clients/{client_id}/reset", "whether it has arrived at its targets"),
     ("POST", "/v1/virtual-clusters/{name}/migrations", "starts a job that migrates topics"),
     ("GET", "/v1/virtual-clusters/{name}/migrations", "migrated topics, and the last jobs"),
     ("POST", "/v1/virtual-clusters/{name}/migrations/cancel", "cancels the running job"),

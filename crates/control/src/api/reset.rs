@@ -1,4 +1,5 @@
 //! `/v1/virtual-clusters/{name}/groups/{group}/reset`: resets the offsets of a group, and shows how far its members are.
+//! `…/clients/{client_id}/reset` does the same for a consumer without a group.
 
 use super::{Api, answer::failure};
 use crate::{
@@ -50,6 +51,37 @@ pub(super) async fn reset(
         let task = api.tasks.spawn(async move { api.resets.run(order, words).await });
         task.await.unwrap_or_else(|error| Err(Code::Incomplete.because(error.to_string())))
     };
+    respond(&body, result)
+}
+
+pub(super) async fn reset_client(
+    State(api): State<Api>,
+    names: Names,
+    body: Result<Bytes, BytesRejection>,
+) -> Response {
+    let (order, body) = match parse(names, body) {
+        Ok((_, Body { id: Some(_), .. })) => {
+            return refusal(
+                &Code::BadBody.because("a reset by client id is not recorded, so it takes no id"),
+            );
+        }
+        Ok(parsed) => parsed,
+        Err(why) => return refusal(&Code::BadBody.because(why)),
+    };
+    let body = Body { id: Some(order.id.clone()), ..body };
+    let result = Box::pin(api.resets.run_for_client(order, body.dry_run)).await;
+    respond(&body, result)
+}
+
+pub(super) async fn progress_of_client(State(api): State<Api>, names: Names) -> Response {
+    let (name, client_id) = names.map_or_else(|_| Default::default(), |Path(names)| names);
+    match api.resets.progress_of_client(&name, &client_id) {
+        Ok(partitions) => Json(json!({ "partitions": partitions })).into_response(),
+        Err(error) => refusal(&error),
+    }
+}
+
+fn respond(body: &Body, result: Result<Report, ResetError>) -> Response {
     let change = Change { asked: json!(body), ..change(&result) };
     let mut response = result.map_or_else(|error| refusal(&error), |report| Json(report).into_response());
     response.extensions_mut().insert(change);
@@ -83,7 +115,8 @@ fn parse(names: Names, body: Result<Bytes, BytesRejection>) -> Result<(Order, Bo
 fn change(result: &Result<Report, ResetError>) -> Change {
     let mut change =
         Change { error: result.as_ref().err().map(|error| error.message.clone()), ..Change::default() };
-    let committed = result.iter().filter(|report| report.outcome == Outcome::Committed);
+    let committed =
+        result.iter().filter(|report| matches!(report.outcome, Outcome::Committed | Outcome::Started));
     for moved in committed.flat_map(|report| &report.plan.partitions) {
         let index = moved.partition.to_string();
         change.before[&moved.topic][&index] = moved.committed.into();
@@ -96,7 +129,9 @@ pub(super) fn refusal(error: &ResetError) -> Response {
     let status = match error.code {
         Code::BadBody => StatusCode::BAD_REQUEST,
         Code::NoVirtualCluster | Code::NoGroup | Code::NoReset => StatusCode::NOT_FOUND,
-        Code::NoTopic | Code::OutOfRange | Code::Unsupported => StatusCode::UNPROCESSABLE_ENTITY,
+        Code::NoTopic | Code::OutOfRange | Code::Unsupported | Code::NotByClientId => {
+            StatusCode::UNPROCESSABLE_ENTITY
+        }
         Code::InProgress | Code::IdInUse => StatusCode::CONFLICT,
         Code::Unavailable | Code::RefusedByCluster | Code::Incomplete => StatusCode::BAD_GATEWAY,
     };

@@ -46,6 +46,10 @@ pub fn router(api: Api) -> Router {
         .merge(traffic::routes())
         .route("/admin/pclusters/v1/pcluster/{name}/switch", post(pclusters::switch))
         .route("/v1/virtual-clusters/{name}/groups/{group}/reset", post(reset::reset).get(reset::progress))
+        .route(
+            "/v1/virtual-clusters/{name}/clients/{client_id}/reset",
+            post(reset::reset_client).get(reset::progress_of_client),
+        )
         .merge(migrations::routes())
         .route("/v1/openapi.json", get(openapi))
         .fallback(not_found)

@@ -11,6 +11,7 @@ pub(crate) enum Code {
     NoReset,
     OutOfRange,
     Unsupported,
+    NotByClientId,
     InProgress,
     IdInUse,
     /// Another attempt may succeed.
@@ -40,6 +41,7 @@ impl Code {
             Self::NoReset => "ask the instance that did the reset",
             Self::OutOfRange => "choose another target, or leave this partition out",
             Self::Unsupported => "stop the consumers, and use Kafka's own tools",
+            Self::NotByClientId => "stop the consumer, and set its position in the application",
             Self::InProgress => "wait until it has ended",
             Self::IdInUse => "choose another id",
             Self::Unavailable => {

@@ -3,6 +3,7 @@
 //! The state store has no part in it. Until the commit Kafka has the old offsets, and after it the new ones.
 //! See `docs/decisions/0024-offset-reset.md`.
 
+mod client;
 mod error;
 mod history;
 mod record;
@@ -17,7 +18,7 @@ use history::{Entry, History, State};
 use pointsman_core::{
     limits,
     metrics::PROCESS,
-    reset::{Selection, Target},
+    reset::{SeekProgress, Selection, Target},
     snapshot::{Chain, Consumers, Snapshot, VirtualCluster},
 };
 use pointsman_socket::Dialer;
@@ -52,6 +53,7 @@ pub struct Resets {
 pub(crate) struct Order {
     pub(crate) id: String,
     pub(crate) virtual_cluster: String,
+    /// In a reset by client id: that id.
     pub(crate) group: String,
     pub(crate) topics: Vec<Selection>,
     pub(crate) to: Target,
@@ -73,6 +75,8 @@ pub(crate) enum Outcome {
     Committed,
     /// An earlier order with this id has done it.
     Repeated,
+    /// A reset by client id waits for its consumer.
+    Started,
 }
 
 /// How far a group is with rejoining after its last reset.
@@ -134,6 +138,35 @@ impl Resets {
             _ => 0,
         };
         Ok(Progress { id: order.id, members, rejoined, group_state: found.state, done, overwritten })
+    }
+
+    /// Starts the reset of a consumer without a group, which is known by its client id.
+    pub(crate) async fn run_for_client(&self, order: Order, is_dry_run: bool) -> Result<Report, ResetError> {
+        let serving = &self.settled(&order.virtual_cluster)?;
+        client::check(serving, &order.topics, &order.to)?;
+        let attempt = || async {
+            steps::plan_without_group(&mut self.requests(serving, ""), &order.topics, &order.to).await
+        };
+        let plan = Arc::new(retry(attempt).await?);
+        if is_dry_run {
+            return Ok(Report { id: order.id, outcome: Outcome::DryRun, plan });
+        }
+        self.check_no_switch(serving)?;
+        client::start(serving, &order.group, &plan, self.clock.now())?;
+        Ok(Report { id: order.id, outcome: Outcome::Started, plan })
+    }
+
+    /// Where a consumer without a group was seen since its reset. It is known during a switch too.
+    pub(crate) fn progress_of_client(
+        &self,
+        virtual_cluster: &str,
+        client_id: &str,
+    ) -> Result<Vec<SeekProgress>, ResetError> {
+        let progress =
+            self.named(virtual_cluster)?.home().members.seeks.progress(client_id, self.clock.now());
+        progress.ok_or_else(|| {
+            Code::NoReset.because(format!("this process remembers no reset of client id {client_id:?}"))
+        })
     }
 
     /// The committed offsets of a group by topic and partition, as clients see them.
@@ -241,11 +274,14 @@ impl Resets {
         result.map_err(|error| Code::Incomplete.because(error.message))
     }
 
+    fn named(&self, name: &str) -> Result<Arc<VirtualCluster>, ResetError> {
+        let found = self.snapshots.borrow().virtual_cluster(name).cloned();
+        found.ok_or_else(|| Code::NoVirtualCluster.because(format!("there is no virtual cluster {name:?}")))
+    }
+
     /// A virtual cluster on which no switch is in progress.
     fn settled(&self, name: &str) -> Result<Arc<VirtualCluster>, ResetError> {
-        let found = self.snapshots.borrow().virtual_cluster(name).cloned();
-        let found = found
-            .ok_or_else(|| Code::NoVirtualCluster.because(format!("there is no virtual cluster {name:?}")))?;
+        let found = self.named(name)?;
         let moves = |chain: &Chain| {
             chain.switching || chain.settling || !matches!(chain.consumers, Consumers::Together)
         };

@@ -58,6 +58,26 @@ pub(super) async fn plan(
     if group.state == "Dead" && committed.is_empty() {
         return Err(Code::NoGroup.because(format!("there is no consumer group {:?}", requests.group)));
     }
+    let partitions = moves(requests, partitions, &committed, to).await?;
+    Ok(Plan { members: group.members.len(), partitions, warnings: Vec::new() })
+}
+
+/// The plan for a consumer without a group, whose position is unknown.
+pub(super) async fn plan_without_group(
+    requests: &mut Requests<'_>,
+    topics: &[Selection],
+    to: &Target,
+) -> Result<Plan, ResetError> {
+    let partitions = select(requests, topics).await?;
+    Ok(Plan { partitions: moves(requests, partitions, &Offsets::new(), to).await?, ..Plan::default() })
+}
+
+async fn moves(
+    requests: &mut Requests<'_>,
+    partitions: Vec<Partition>,
+    committed: &Offsets,
+    to: &Target,
+) -> Result<Vec<Move>, ResetError> {
     let looked_up: Offsets = match (to, to.timestamp(Clock::unix_ms())) {
         (Target::AsGroup(other), _) => requests.committed(other).await?,
         (_, Some(time)) => {
@@ -71,7 +91,7 @@ pub(super) async fn plan(
     let ends = requests.offsets_at(LOG_END, &partitions).await?;
     let plan = |key: Partition| {
         let [start, end, committed, looked_up] =
-            [&starts, &ends, &committed, &looked_up].map(|of| of.get(&key).copied());
+            [&starts, &ends, committed, &looked_up].map(|of| of.get(&key).copied());
         let (topic, partition) = key;
         let (start, end) = start
             .zip(end)
@@ -80,11 +100,7 @@ pub(super) async fn plan(
         let target = target.map_err(|why| Code::OutOfRange.because(format!("{topic}:{partition}: {why}")))?;
         Ok(Move { topic, partition, committed, target, end })
     };
-    Ok(Plan {
-        members: group.members.len(),
-        partitions: partitions.into_iter().map(plan).collect::<Result<_, _>>()?,
-        warnings: Vec::new(),
-    })
+    partitions.into_iter().map(plan).collect()
 }
 
 async fn select(requests: &mut Requests<'_>, topics: &[Selection]) -> Result<Vec<Partition>, ResetError> {

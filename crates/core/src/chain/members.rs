@@ -23,7 +23,7 @@ use crate::{
     journal::Journal,
     limits,
     one_log::Position,
-    reset::Holds,
+    reset::{Holds, Seeks},
     table::{self, Kind, Usage},
 };
 use parting::Holding;
@@ -40,6 +40,8 @@ pub struct Members {
     table: Mutex<Table>,
     /// The groups whose members an offset reset has removed.
     pub resets: Holds,
+    /// The resets of consumers without a group. Only the home chain has any.
+    pub seeks: Seeks,
 }
 
 #[derive(Debug)]

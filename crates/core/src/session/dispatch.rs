@@ -47,6 +47,7 @@ impl Session {
             _ => {
                 if let Some(frame) = self.authorize(id, frame, 4 + len, out)
                     && let Some(frame) = self.guard_zone(id, frame, 4 + len, out)
+                    && let Some(frame) = self.attend_seeks((id, rule.key), frame, 4 + len, now, out)
                     && let Some(frame) = self.govern(id, frame, 4 + len, now, out)
                 {
                     if self.is_about_users(ApiKey(key)) {

@@ -43,6 +43,7 @@ mod redirects;
 mod rejoin;
 mod renewal;
 mod reset;
+mod seek;
 mod settling;
 mod share;
 mod split;

@@ -11,6 +11,7 @@ pub(super) mod positions;
 mod rejoin;
 mod reset;
 mod same_member;
+mod seek;
 mod stale_positions;
 mod validation;
 

@@ -1,0 +1,174 @@
+//! Fetch and ListOffsets of a client id that is being [reset](crate::reset::Seeks).
+//!
+//! This works on requests as the client sent them, before a mesh splits them. So its offsets are those that clients see.
+
+use crate::{
+    Now,
+    acl::{Operation, Resource, Rights},
+    admission::{Amendment, Ruling},
+    reset::{Listed, SeeksByPartition},
+    rules::error,
+    session::{ExchangeId, Output, Session},
+    snapshot::VirtualCluster,
+};
+use bytes::{Bytes, BytesMut};
+use pointsman_wire::{
+    ApiKey,
+    edit::walk_mut,
+    header,
+    tables::fetch_request,
+    value::{Struct, Value},
+};
+use std::collections::BTreeMap;
+use uuid::Uuid;
+
+const OFFSET_OUT_OF_RANGE: i16 = 1;
+/// The timestamp by which ListOffsets asks for the start of a log.
+const LOG_START: i64 = -2;
+
+/// The sender of a request.
+struct Consumer<'a> {
+    virtual_cluster: &'a VirtualCluster,
+    /// `None`: there are no ACLs.
+    rights: Option<&'a Rights>,
+    connection: u64,
+    now: Now,
+}
+
+impl Session {
+    /// Takes a request whose body starts `at` in its frame. Returns what is left of it; `None`: it is answered.
+    #[inline]
+    pub(crate) fn attend_seeks(
+        &mut self,
+        (id, key): (ExchangeId, ApiKey),
+        frame: BytesMut,
+        at: usize,
+        now: Now,
+        out: &mut Output,
+    ) -> Option<BytesMut> {
+        if matches!(key, ApiKey::FETCH | ApiKey::LIST_OFFSETS) && self.members().seeks.is_active() {
+            return self.seek(id, frame, at, now, out);
+        }
+        Some(frame)
+    }
+
+    #[cold]
+    fn seek(
+        &mut self,
+        id: ExchangeId,
+        frame: BytesMut,
+        at: usize,
+        now: Now,
+        out: &mut Output,
+    ) -> Option<BytesMut> {
+        let client_id = header::request_header(&frame[4..]).ok().and_then(|header| header.client_id);
+        let client_id = client_id.filter(|client_id| self.members().seeks.concerns(client_id, now));
+        let Some(client_id) = client_id.map(<[u8]>::to_vec) else { return Some(frame) };
+        let (key, version) = self.exchange_of(id).map(|exchange| (exchange.rule.key, exchange.version))?;
+        let acls = self.virtual_cluster.acls.clone();
+        let rights = acls.map(|acls| self.rights(&acls));
+        let mut frame = self.apply_ruling(id, frame, at, out, &mut |session, request| {
+            let consumer = Consumer {
+                virtual_cluster: &session.virtual_cluster,
+                rights: rights.as_deref(),
+                connection: session.client.number,
+                now,
+            };
+            let ruling = session.members().seeks.with(&client_id, |seeks| match key {
+                ApiKey::FETCH => consumer.fetch(request, seeks),
+                _ => consumer.list_offsets(request, seeks),
+            });
+            ruling.unwrap_or(Ruling::Pass)
+        })?;
+        if let Some(message) = key.request(version).ok().filter(|_| key == ApiKey::FETCH) {
+            // Epoch −1 opens no fetch session, which the next Fetch would have to end.
+            let walked = walk_mut(message, version, &mut frame[at..], |event, bytes| {
+                if event.field.id == fetch_request::SESSION_EPOCH {
+                    bytes.fill(0xff);
+                }
+            });
+            debug_assert!(walked.is_ok(), "it was decoded before");
+        }
+        Some(frame)
+    }
+}
+
+impl Consumer<'_> {
+    /// Anybody can send any client id, so only those who may read the topic take part in its reset.
+    fn may_read(&self, topic: &str) -> bool {
+        self.rights.is_none_or(|rights| rights.allows(Operation::Read, Resource::Topic, topic))
+    }
+
+    /// If a partition gets the error, the whole Fetch is answered at once: a long poll for the others would delay it.
+    fn fetch(&self, request: &Struct, seeks: &mut SeeksByPartition) -> Ruling {
+        if request.int("SessionEpoch") > 0 {
+            // It names only the partitions that have changed. The next one names all.
+            return Ruling::Answer(Struct::new().with("ErrorCode", error::FETCH_SESSION_ID_NOT_FOUND));
+        }
+        let (mut responses, mut is_refused) = (Vec::new(), false);
+        for topic in request.structs("Topics") {
+            let identified = self.virtual_cluster.topic_ids.name(Uuid::from_bytes(topic.uuid("TopicId")));
+            let name = identified.as_deref().unwrap_or(topic.str("Topic"));
+            let (may_read, space) = (self.may_read(name), self.virtual_cluster.offset_space(name));
+            let mut partitions = Vec::new();
+            for asked in topic.structs("Partitions") {
+                let (index, offset) = (asked.i32("Partition"), asked.int("FetchOffset"));
+                let seek = seeks.get_mut(&(name.to_owned(), index)).filter(|_| may_read);
+                let refuses =
+                    seek.is_some_and(|seek| seek.refuses_fetch(self.connection, offset, space, self.now));
+                is_refused |= refuses;
+                partitions.push(without_records(index, if refuses { OFFSET_OUT_OF_RANGE } else { 0 }));
+            }
+            let key = if topic.has("TopicId") { "TopicId" } else { "Topic" };
+            responses
+                .push(Struct::new().with(key, Value::clone(topic.get(key))).with("Partitions", partitions));
+        }
+        if is_refused { Ruling::Answer(Struct::new().with("Responses", responses)) } else { Ruling::Pass }
+    }
+
+    /// Every timestamp gets the target: franz-go asks for the start, the end and a time, and keeps its position between the first two.
+    fn list_offsets(&self, request: &mut Struct, seeks: &mut SeeksByPartition) -> Ruling {
+        let (mut targets, mut edited) = (BTreeMap::new(), false);
+        for topic in request.structs_mut("Topics").filter(|topic| self.may_read(topic.str("Name"))) {
+            let name = topic.str("Name").to_owned();
+            let space = self.virtual_cluster.offset_space(&name);
+            for asked in topic.structs_mut("Partitions") {
+                let partition = (name.clone(), asked.i32("PartitionIndex"));
+                match seeks.get_mut(&partition).and_then(|seek| seek.list(space, self.now)) {
+                    Some(Listed::Target(target)) => {
+                        targets.insert(partition, target);
+                    }
+                    Some(Listed::LogStart) => {
+                        asked.set("Timestamp", LOG_START);
+                        edited = true;
+                    }
+                    None => {}
+                }
+            }
+        }
+        Ruling::Change { edited, amendment: Amendment::new(move |answer| put_targets(answer, &targets)) }
+    }
+}
+
+/// With `auto.offset.reset=earliest` librdkafka would go to the log start of this answer without asking, so that must be unknown.
+fn without_records(index: i32, code: i16) -> Struct {
+    let unknown = ["HighWatermark", "LastStableOffset", "LogStartOffset", "PreferredReadReplica"];
+    let entry =
+        Struct::new().with("PartitionIndex", index).with("ErrorCode", code).with("Records", Bytes::new());
+    unknown.into_iter().fold(entry, |entry, field| entry.with(field, -1))
+}
+
+/// Errors of the broker stay, and the consumer asks again.
+fn put_targets(answer: &mut Struct, targets: &BTreeMap<(String, i32), i64>) {
+    for topic in answer.structs_mut("Topics") {
+        let name = topic.str("Name").to_owned();
+        for listed in topic.structs_mut("Partitions").filter(|listed| listed.i16("ErrorCode") == 0) {
+            if let Some(&target) = targets.get(&(name.clone(), listed.i32("PartitionIndex"))) {
+                listed.set("Offset", target);
+                listed.set("OldStyleOffsets", vec![Value::from(target)]);
+                // The broker's epoch is that of another offset.
+                listed.set("LeaderEpoch", -1);
+            }
+        }
+    }
+}
