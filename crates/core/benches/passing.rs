@@ -2,6 +2,8 @@
 //!
 //! Each line is a request and its answer, five of which are in flight together, as producers have them. Times are the least of many
 //! rounds: what else the machine does only ever adds to them.
+//!
+//! With the beginning of a line's name as its argument, it runs only that line in the first term. That suits a profiler.
 
 #![allow(unsafe_code, reason = "a counting allocator cannot be written without")]
 #![allow(dead_code, unused_imports, reason = "of what the tests share only a part is used")]
@@ -43,6 +45,12 @@ const SETTLED: Duration = Duration::from_secs(60);
 
 fn main() -> std::io::Result<()> {
     let mut out = std::io::stdout().lock();
+    if let Some(chosen) = std::env::args().skip(1).find(|argument| !argument.starts_with('-')) {
+        for (name, key, version, body) in cases().into_iter().filter(|case| case.0.starts_with(&chosen)) {
+            writeln!(out, "{name:<46} {:>9} ns", pass(key, version, &body, Stage::First).0.as_nanos())?;
+        }
+        return Ok(());
+    }
     let heads = ["first term", "after switch", "one log", "allocations"];
     writeln!(out, "{:<46} {:>12} {:>12} {:>12} {:>12}", "", heads[0], heads[1], heads[2], heads[3])?;
     for (name, key, version, body) in cases() {
