@@ -23,30 +23,48 @@ impl Signals {
 
     /// Queues a signal, or drops it if its part of the queue is full.
     pub(crate) fn send(&self, signal: Signal) {
+        let most = self.limit(&signal);
+        // Without the lock, so that a flood of signals does not make the threads wait for each other.
+        if self.queued() >= most {
+            return;
+        }
         let mut reserved = self.reserved.lock().unwrap_or_else(PoisonError::into_inner);
-        let size = self.sender.max_capacity();
-        let queued = size - self.sender.capacity();
-        let is_crowded = queued >= size.div_ceil(2);
+        let queued = self.queued();
+        let is_crowded = queued >= self.sender.max_capacity().div_ceil(2);
         if !is_crowded {
             reserved.clear();
         }
-        let has_room = match &signal {
-            Signal::BrokerFailed { cluster, broker, .. } => {
-                !is_crowded || (queued < size && reserved.insert((cluster.clone(), broker.clone())))
-            }
+        let has_room = queued < most
+            && match &signal {
+                Signal::BrokerFailed { cluster, broker, .. } if is_crowded => {
+                    reserved.insert((cluster.clone(), broker.clone()))
+                }
+                _ => true,
+            };
+        if has_room {
+            // It fails only after the control plane has stopped.
+            let _ = self.sender.try_send(signal);
+        }
+    }
+
+    fn queued(&self) -> usize {
+        self.sender.max_capacity() - self.sender.capacity()
+    }
+
+    /// The length of the queue at which a signal is dropped.
+    fn limit(&self, signal: &Signal) -> usize {
+        let size = self.sender.max_capacity();
+        match signal {
+            Signal::BrokerFailed { .. } => size,
             // Requests wait for what the control plane does about these.
-            Signal::TopologyStale { .. } | Signal::GroupBlocked { .. } => !is_crowded,
+            Signal::TopologyStale { .. } | Signal::GroupBlocked { .. } => size.div_ceil(2),
             // These are only logged.
             Signal::ProducerIdTooLarge { .. }
             | Signal::PositionsMoved { .. }
             | Signal::CommitDropped { .. }
             | Signal::TransactionOverChains { .. }
             | Signal::ZoneRefused { .. }
-            | Signal::TransactionsRefused { .. } => queued < size.div_ceil(4),
-        };
-        if has_room {
-            // It fails only after the control plane has stopped.
-            let _ = self.sender.try_send(signal);
+            | Signal::TransactionsRefused { .. } => size.div_ceil(4),
         }
     }
 }
@@ -92,6 +110,17 @@ mod tests {
         let (floods, failure) = ([refused(), stale(), blocked, failed("other")], failed("primary"));
         for flood in floods.chunks(1).chain([&floods[..]]) {
             assert_eq!(last_after(flood, &failure), [Some(failure.clone()), Some(failure.clone())]);
+        }
+    }
+
+    #[test]
+    fn each_kind_fills_only_its_part_of_the_queue() {
+        for (signal, part) in [(refused(), SIZE / 4), (stale(), SIZE / 2), (failed("primary"), SIZE / 2 + 1)]
+        {
+            let (sender, receiver) = mpsc::channel(SIZE);
+            let signals = Signals::new(sender);
+            (0..2 * SIZE).for_each(|_| signals.send(signal.clone()));
+            assert_eq!(receiver.len(), part, "{signal:?}");
         }
     }
 
