@@ -18,7 +18,7 @@ mod requests;
 use crate::{
     dial,
     fence::Mark,
-    input,
+    input::{self, Reader},
     queue::WriteQueue,
     shared::Shared,
     timer::Timer,
@@ -71,6 +71,7 @@ pub(crate) struct Connection {
     /// The period of the instance's permit in which the current round began.
     period: u64,
     input: BytesMut,
+    reader: Reader,
     output: WriteQueue,
     upstreams: Upstreams,
     /// The cluster of the newest connection to a broker.
@@ -131,6 +132,7 @@ impl Connection {
             produces_end: 0,
             period: 0,
             input: BytesMut::new(),
+            reader: Reader::default(),
             output: WriteQueue::default(),
             upstreams: Upstreams::default(),
             dialed: None,
@@ -179,6 +181,8 @@ impl Connection {
     fn poll(&mut self, cx: &mut Context<'_>) -> Poll<Stop> {
         // Registered first, so that no later event is missed.
         self.subscription.listen(cx.waker());
+        self.reader.wake();
+        self.upstreams.each(|upstream| upstream.reader.wake());
         for round in 0..ROUNDS {
             // The second round rarely finds anything to do, so it uses the time of the first.
             if round != 1 {

@@ -36,9 +36,39 @@ pub(crate) enum Room {
     Head,
 }
 
+/// Reads a socket. Once the socket has nothing, it is left alone until the task is polled again, because it has the task's waker.
+#[derive(Debug, Default)]
+pub(crate) struct Reader {
+    is_waiting: bool,
+}
+
+impl Reader {
+    /// Call this at the begin of each poll of the task.
+    pub(crate) fn wake(&mut self) {
+        self.is_waiting = false;
+    }
+
+    /// See [`poll_read`].
+    #[inline]
+    pub(crate) fn poll_read(
+        &mut self,
+        stream: &mut Transport,
+        cx: &mut Context<'_>,
+        input: &mut BytesMut,
+        room: Room,
+    ) -> Poll<io::Result<usize>> {
+        if self.is_waiting {
+            return Poll::Pending;
+        }
+        let read = poll_read(stream, cx, input, room);
+        self.is_waiting = read.is_pending();
+        read
+    }
+}
+
 /// Reads once into `input`. It reserves room for the missing bytes of a client's frame, but never more than have already
 /// arrived, so that a false length costs no memory. The end of the stream is [`io::ErrorKind::UnexpectedEof`].
-pub(crate) fn poll_read(
+fn poll_read(
     stream: &mut Transport,
     cx: &mut Context<'_>,
     input: &mut BytesMut,
@@ -53,6 +83,10 @@ pub(crate) fn poll_read(
         Room::Head => (limits::HEAD_CHUNK, limits::HEAD_CHUNK),
     };
     if input.capacity() == 0 {
+        // A task is mostly woken for one of its sockets. The others need no buffer.
+        if let Some(socket) = stream.plain() {
+            ready!(socket.poll_read_ready(cx))?;
+        }
         *input = SPARE.with_borrow_mut(Vec::pop).unwrap_or_default();
     }
     input.reserve(room);
@@ -87,4 +121,32 @@ pub(crate) fn release(input: &mut BytesMut) {
 pub(crate) fn missing(input: &BytesMut) -> usize {
     let size = input.first_chunk::<4>().map_or(0, |prefix| u32::from_be_bytes(*prefix) as usize);
     (size + 4).saturating_sub(input.len())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use std::future::poll_fn;
+    use tokio::{
+        io::AsyncWriteExt,
+        net::{TcpListener, TcpStream},
+    };
+
+    #[tokio::test]
+    async fn a_silent_socket_takes_no_buffer_and_is_read_again_in_the_next_poll() {
+        let listener = TcpListener::bind("127.0.0.1:0").await.expect("a port");
+        let address = listener.local_addr().expect("bound");
+        let (near, far) = tokio::join!(TcpStream::connect(address), listener.accept());
+        let (mut near, mut far) = (Transport::from(near.expect("connects")), far.expect("accepts").0);
+        let (mut reader, mut input) = (Reader::default(), BytesMut::new());
+        let first = poll_fn(|cx| Poll::Ready(reader.poll_read(&mut near, cx, &mut input, Room::Frame(0))));
+        assert!(first.await.is_pending());
+        assert_eq!(input.capacity(), 0);
+        far.write_all(b"x").await.expect("writes");
+        let next = poll_fn(|cx| {
+            reader.wake();
+            reader.poll_read(&mut near, cx, &mut input, Room::Frame(0))
+        });
+        assert_eq!(next.await.expect("reads"), 1);
+    }
 }

@@ -5,7 +5,7 @@ mod requests;
 
 use crate::{
     dial,
-    input::{self, Room},
+    input::{self, Reader, Room},
     pipes::Pipes,
     splice::{Splice, SpliceError, Spliced},
     workers::WorkerSlot,
@@ -46,6 +46,7 @@ pub(crate) struct Upstream {
     state: State,
     /// Bytes from the broker that are not processed yet.
     pub(crate) input: BytesMut,
+    pub(crate) reader: Reader,
     /// The response that is being streamed to the client.
     pub(crate) stream: Option<Stream>,
     /// The splices of records to the client and to the broker.
@@ -75,6 +76,7 @@ impl Upstream {
             peer,
             state: State::Connecting(connecting),
             input: BytesMut::new(),
+            reader: Reader::default(),
             stream: None,
             down: Splice::default(),
             up: Splice::default(),
@@ -234,7 +236,7 @@ impl Upstream {
             Some(_) if self.spliced => Room::Head,
             Some(_) => Room::Frame(0),
         };
-        input::poll_read(stream, cx, &mut self.input, room)
+        self.reader.poll_read(stream, cx, &mut self.input, room)
     }
 
     /// Reads more at once after a full small read, if there are no records to splice.

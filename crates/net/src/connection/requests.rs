@@ -52,7 +52,7 @@ impl Connection {
             false if self.spliced && self.input.is_empty() => Room::Head,
             false => Room::Frame(input::missing(&self.input)),
         };
-        match input::poll_read(&mut self.client, cx, &mut self.input, room) {
+        match self.reader.poll_read(&mut self.client, cx, &mut self.input, room) {
             Poll::Pending => return false,
             Poll::Ready(Ok(n)) => {
                 self.shared.metrics.bytes_in.add(n as u64);
