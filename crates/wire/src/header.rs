@@ -73,6 +73,12 @@ pub fn correlation_id(bytes: &[u8]) -> Option<i32> {
     bytes.get(REQUEST_CORRELATION_AT..FIXED)?.try_into().ok().map(i32::from_be_bytes)
 }
 
+/// The client id of a request whose frame starts with `bytes`. It does not check the rest of the header.
+#[must_use]
+pub fn client_id(bytes: &[u8]) -> Option<&[u8]> {
+    bytes.get(FIXED + 2..)?.get(..usize::try_from(int16(bytes, FIXED)?).ok()?)
+}
+
 /// The shape of a response's header.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum HeaderKind {

@@ -140,6 +140,7 @@ fn a_null_structure_is_one_byte() {
 
 fn check_request(frame: &[u8], key: i16, version: i16, client_id: Option<&str>, body: &Struct) {
     assert_eq!(encode_request(key, version, 7, client_id, body).as_deref(), Ok(frame));
+    assert_eq!(pointsman_wire::header::client_id(&frame[4..]), client_id.map(str::as_bytes));
     let decoded = decode_request(&Bytes::copy_from_slice(&frame[4..]));
     assert_eq!(decoded, Ok((key, version, 7, client_id.map(str::to_owned), body.clone())));
 }

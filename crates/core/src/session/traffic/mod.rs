@@ -146,8 +146,7 @@ impl Session {
             (self.client.meter, self.client.predates_rules) = (None, true);
             return false;
         }
-        let client_id = header::request_header(&frame[4..]).ok().and_then(|header| header.client_id);
-        let client_id = client_id.unwrap_or_default();
+        let client_id = header::client_id(&frame[4..]).unwrap_or_default();
         let known = self.client.meter.as_mut().filter(|meter| meter.binding.is_for(client_id));
         let is_new = known.is_none();
         if let Some(meter) = known.filter(|meter| meter.binding.rules.revision == revision) {
