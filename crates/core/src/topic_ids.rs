@@ -16,7 +16,7 @@ use crate::{
 use std::{
     collections::HashMap,
     sync::{
-        Arc, PoisonError, RwLock,
+        Arc, PoisonError, RwLock, RwLockWriteGuard,
         atomic::{AtomicU64, Ordering},
     },
     time::Duration,
@@ -27,7 +27,9 @@ use uuid::Uuid;
 #[derive(Debug)]
 pub struct TopicIds {
     namespace: Uuid,
+    /// Changed only through [`Self::write`].
     inner: RwLock<Inner>,
+    revision: AtomicU64,
     /// Incarnations raised since the start.
     raised: AtomicU64,
     /// Real ids that were learned since the start.
@@ -111,10 +113,11 @@ impl TopicIds {
         let ids = Self {
             namespace,
             inner: RwLock::default(),
+            revision: AtomicU64::new(0),
             raised: AtomicU64::new(0),
             learned: AtomicU64::new(0),
         };
-        let mut inner = ids.inner.write().unwrap_or_else(PoisonError::into_inner);
+        let mut inner = ids.write();
         for (name, incarnation) in incarnations {
             inner.insert(&name, Entry::new(derive(namespace, &name, incarnation), incarnation));
         }
@@ -124,20 +127,32 @@ impl TopicIds {
 
     /// The virtual id of `topic`, whose id on `cluster` is `real` (nil: unknown).
     pub fn to_virtual(&self, cluster: &Arc<str>, topic: &str, real: Uuid) -> Uuid {
-        {
-            let inner = self.inner.read().unwrap_or_else(PoisonError::into_inner);
-            if let Some(entry) = inner.by_name.peek(topic)
-                && (real.is_nil() || entry.seen(cluster).is_some_and(|seen| seen.contains(&real)))
-            {
-                return entry.virtual_id;
-            }
-        }
-        self.learn(cluster, topic, real)
+        self.known(cluster, topic, real).unwrap_or_else(|| self.learn(cluster, topic, real))
+    }
+
+    /// What [`to_virtual`](Self::to_virtual) returns, if it has nothing to learn.
+    pub(crate) fn known(&self, cluster: &Arc<str>, topic: &str, real: Uuid) -> Option<Uuid> {
+        let inner = self.inner.read().unwrap_or_else(PoisonError::into_inner);
+        let entry = inner.by_name.peek(topic)?;
+        let is_seen = real.is_nil() || entry.seen(cluster).is_some_and(|seen| seen.contains(&real));
+        is_seen.then_some(entry.virtual_id)
+    }
+
+    /// A number that grows before each change. A lookup that follows this call stays true as long as the number is the same.
+    pub(crate) fn revision(&self) -> u64 {
+        self.revision.load(Ordering::Acquire)
+    }
+
+    fn write(&self) -> RwLockWriteGuard<'_, Inner> {
+        let inner = self.inner.write().unwrap_or_else(PoisonError::into_inner);
+        // With the lock held, so that whoever sees the new number waits for the change.
+        self.revision.fetch_add(1, Ordering::AcqRel);
+        inner
     }
 
     /// Forgets the ids of a topic on a cluster that does not serve it. A migration there must not look like a new incarnation.
     pub fn forget_real(&self, cluster: &str, topic: &str) {
-        let mut inner = self.inner.write().unwrap_or_else(PoisonError::into_inner);
+        let mut inner = self.write();
         if let Some(entry) = inner.by_name.peek_mut(topic) {
             entry.real.retain(|(name, _)| **name != *cluster);
         }
@@ -160,7 +175,7 @@ impl TopicIds {
 
     /// Says what time it is. A topic that no cluster has had for [`crate::limits::TOPIC_IDS`] is forgotten.
     pub fn set_time(&self, now: Now, exists: impl Fn(&str) -> bool) {
-        let mut inner = self.inner.write().unwrap_or_else(PoisonError::into_inner);
+        let mut inner = self.write();
         if now < inner.look_at {
             return;
         }
@@ -177,7 +192,7 @@ impl TopicIds {
     }
 
     fn learn(&self, cluster: &Arc<str>, topic: &str, real: Uuid) -> Uuid {
-        let mut inner = self.inner.write().unwrap_or_else(PoisonError::into_inner);
+        let mut inner = self.write();
         let name: Arc<str> = topic.into();
         if inner.by_name.peek(&name).is_none() {
             inner.insert(&name, Entry::new(derive(self.namespace, topic, 0), 0));

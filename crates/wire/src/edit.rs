@@ -274,6 +274,12 @@ impl Editor {
         Ok(&self.edits)
     }
 
+    /// An empty list, for a caller that reads a body itself. Its edits must not change lengths inside of tagged fields.
+    pub fn without_walk(&mut self) -> &mut Edits {
+        self.edits.clear();
+        &mut self.edits
+    }
+
     /// The edits of the last [`edit`](Self::edit).
     #[must_use]
     pub const fn edits(&self) -> &Edits {

@@ -1,6 +1,9 @@
 //! What translations look at: a virtual cluster, and for each of its chains the term that serves, with what is known of its cluster.
 
-use super::Side;
+use super::{
+    Side,
+    recent_topics::{RecentTopics, Tables},
+};
 use crate::{
     chain::{Peer, holders::Renewed},
     cluster::{
@@ -15,6 +18,7 @@ use std::{
     sync::{Arc, LazyLock},
     task::Waker,
 };
+use uuid::Uuid;
 
 /// What a translation looks at for one chain.
 #[derive(Debug, Clone, Copy)]
@@ -36,6 +40,47 @@ impl<'a> Context<'a> {
     /// A topic as the cluster has it, as far as it is known.
     pub fn topic(&self, name: &str) -> Option<&'a Topic> {
         self.topology.topics.get(name).map(|topic| &**topic)
+    }
+
+    /// Like [`topic`](Self::topic), for a name that the client will probably use again.
+    #[inline]
+    pub(crate) fn named_topic(&self, name: &str) -> Option<&'a Topic> {
+        self.recent().map_or_else(|| self.topic(name), |recent| recent.named(name, self.topology))
+    }
+
+    /// The name that a virtual id in a request stands for, and the topic as the cluster has it.
+    #[inline]
+    pub(crate) fn identified_topic(&self, virtual_id: Uuid) -> (Option<Arc<str>>, Option<&'a Topic>) {
+        let recent = self.recent();
+        if let Some(topic) = recent.and_then(|recent| recent.topic(virtual_id, self.tables())) {
+            return (Some(topic.name.clone()), Some(topic));
+        }
+        let name = self.virtual_cluster.topic_ids.name(virtual_id);
+        let topic = name.as_ref().and_then(|name| self.topology.topics.get(name));
+        if let Some((recent, topic)) = recent.zip(topic) {
+            recent.keep(virtual_id, topic, self.tables());
+        }
+        (name, topic.map(|topic| &**topic))
+    }
+
+    /// The virtual id for a real one, if the topology has the topic.
+    #[inline]
+    pub(crate) fn virtual_topic_id(&self, real: Uuid) -> Option<Uuid> {
+        self.recent().and_then(|recent| recent.virtual_id(real, self.tables())).or_else(|| {
+            let name = self.topology.topic_names.get(&real)?;
+            Some(self.virtual_cluster.topic_ids.to_virtual(&self.active.cluster.name, name, real))
+        })
+    }
+
+    /// Topics are kept for one topology only, and so for one cluster.
+    fn recent(&self) -> Option<&'a RecentTopics> {
+        let kept: &Topology = &self.views.known.first()?.produce;
+        std::ptr::eq(self.topology, kept).then_some(&self.views.recent)
+    }
+
+    fn tables(&self) -> Tables<'a> {
+        let (ids, cluster) = (&self.virtual_cluster.topic_ids, &self.active.cluster.name);
+        Tables { ids, cluster, topology: self.topology }
     }
 
     /// The context for a cluster that holds a part of the chain's logs; `None`: readers are not sent there.
@@ -147,6 +192,8 @@ pub struct Views {
     places: SmallVec<[Place; 2]>,
     /// Where newer topologies appear. Every wake-up of a connection looks here, so this is one short list.
     sources: SmallVec<[Source; 1]>,
+    /// Of the cluster that serves produces in the first chain.
+    recent: RecentTopics,
 }
 
 /// The chain of a term, and the role of its cluster.
@@ -185,7 +232,7 @@ impl Views {
         let sources = chains().flat_map(|(chain, known)| known.sources(chain)).collect();
         let places = chains().enumerate().flat_map(|(n, (chain, known))| known.places(ChainIndex(n), chain));
         let places = places.collect();
-        Arc::new(Self { virtual_cluster, known, places, sources })
+        Arc::new(Self { virtual_cluster, known, places, sources, recent: RecentTopics::default() })
     }
 
     /// What is known of the cluster that serves a side of a chain.

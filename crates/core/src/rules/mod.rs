@@ -4,6 +4,7 @@
 //! [`request`] (virtual to real) and [`response`] (real to virtual), from the marks in the schema tables, so that a rule only
 //! says what is special about its api. An api without a rule is not offered to clients.
 
+mod acknowledgement;
 mod configs;
 mod context;
 pub mod error;
@@ -11,6 +12,7 @@ pub(crate) mod error_text;
 pub(crate) mod group_offsets;
 mod kept_slots;
 pub(crate) mod numbers;
+mod recent_topics;
 pub mod request;
 pub mod response;
 mod shape;

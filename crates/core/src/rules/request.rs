@@ -4,6 +4,7 @@
 //! routing needs: partitions, groups, transactional ids, and the identity of each produced batch. Producer ids are patched too, in
 //! batches together with the checksum. Records are never read.
 
+mod produce;
 mod producers;
 mod size;
 
@@ -57,15 +58,14 @@ pub struct TopicRef {
 impl TopicRef {
     /// A topic by its name, and what is known of it. The name is shared with that.
     pub(crate) fn named<'a>(name: &str, cx: &Context<'a>) -> (Self, Option<&'a Topic>) {
-        let known = cx.topic(name);
+        let known = cx.named_topic(name);
         let name = known.map_or_else(|| name.into(), |topic| topic.name.clone());
         (Self { name: Some(name), virtual_id: Uuid::nil() }, known)
     }
 
     /// A topic by its virtual id, and what is known of it.
     pub(crate) fn identified<'a>(virtual_id: Uuid, cx: &Context<'a>) -> (Self, Option<&'a Topic>) {
-        let name = cx.virtual_cluster.topic_ids.name(virtual_id);
-        let known = name.as_ref().and_then(|name| cx.topic(name));
+        let (name, known) = cx.identified_topic(virtual_id);
         (Self { name, virtual_id }, known)
     }
 }
@@ -195,8 +195,8 @@ pub struct Scan {
     pub(crate) is_governed: bool,
     /// The records of the partitions of a Produce, up to the last one that has any.
     pub(crate) produced: Vec<Produced>,
-    /// Where `Acks` stands in the body of a Produce that was read whole.
-    pub(crate) acks_at: usize,
+    /// Where `Acks` stands in a Produce that was read whole, in bytes before its end.
+    pub(crate) acks_from_end: usize,
     /// Whether one broker has answered the whole request, without any error code.
     pub(crate) has_succeeded: bool,
 }
@@ -294,14 +294,16 @@ pub fn translate(
 ) -> Result<(), ScanError> {
     let (shape, keys, room) = (shape(rule), key_entity(rule), room(rule));
     let (key, current, renewed, known) = (rule.key, -1, None, None);
-    let mut scanner = Scanner { scan, shape, keys, key, current, renewed, room, cx, known };
-    whole::visit(
-        message,
-        version,
-        body,
-        #[inline(always)]
-        |event, body| scanner.event(event, &mut body[event.at..event.at + event.len]),
-    )?;
+    let mut scanner = Scanner { scan, shape, keys, key, current, renewed, room, cx, known, len: body.len() };
+    if ApiKey(message.key) != ApiKey::PRODUCE || !scanner.produce(version, body) {
+        whole::visit(
+            message,
+            version,
+            body,
+            #[inline(always)]
+            |event, body| scanner.event(event, &mut body[event.at..event.at + event.len]),
+        )?;
+    }
     scanner.scan.foreign_ids.sort_unstable();
     Ok(())
 }
@@ -352,6 +354,8 @@ struct Scanner<'a> {
     shape: Option<&'static Partitions>,
     keys: Entity,
     key: ApiKey,
+    /// Bytes of the body.
+    len: usize,
     /// The leader epoch that the client takes for the newest of the partition at hand, as the active cluster knows it.
     current: i32,
     /// What the active cluster gave for the producer of another term whose epoch comes next.
@@ -368,7 +372,7 @@ impl<'a> Scanner<'a> {
         match event.kind {
             Kind::Scalar => self.scalar(event, bytes),
             Kind::Text { prefix, null: false } => self.text(event, &mut bytes[usize::from(prefix)..]),
-            Kind::Chunk { .. } => self.records(event, bytes),
+            Kind::Chunk { .. } if event.field.id == self.ids().records => self.records(bytes),
             Kind::ArrayStart { .. } | Kind::Tags { count: 1.. } => self.room.take(event)?,
             _ => {}
         }
@@ -384,21 +388,11 @@ impl<'a> Scanner<'a> {
             Entity::ProducerId => self.producer_id(bytes),
             _ => {}
         }
-        let ids = self.ids();
-        if field.id == ids.index && bytes.len() == 4 {
-            let topic = self.scan.topics.len().saturating_sub(1);
-            let index = read_i32(bytes);
-            let stale = self.scan.markers.last().is_some_and(|marker| marker.stale);
-            let refused = NonZero::new(transactions::lost(self.key, 0)).filter(|_| stale);
-            self.scan.partitions.push(PartitionRef { refused, ..PartitionRef::new(topic, index) });
-            let leader = self.known.and_then(|topic| topic.leader(index)).map(|node| self.cx.peer(node));
-            self.scan.leader = self.scan.leader.and(leader);
+        if field.id == self.ids().index && bytes.len() == 4 {
+            self.partition(bytes);
         }
         match self.key {
-            ApiKey::PRODUCE if field.id == produce_request::ACKS => {
-                self.scan.no_response = bytes == [0, 0];
-                self.scan.acks_at = event.at;
-            }
+            ApiKey::PRODUCE if field.id == produce_request::ACKS => self.acks(event.at, bytes),
             ApiKey::FETCH
                 if field.id == fetch_request::TOPICS_PARTITIONS_FETCH_OFFSET
                     && self.cx.chain.draining().is_some() =>
@@ -429,6 +423,19 @@ impl<'a> Scanner<'a> {
         }
     }
 
+    fn partition(&mut self, index: &[u8]) {
+        let (topic, index) = (self.scan.topics.len().saturating_sub(1), read_i32(index));
+        let stale = self.scan.markers.last().filter(|marker| marker.stale);
+        let refused = stale.and_then(|_| NonZero::new(transactions::lost(self.key, 0)));
+        self.scan.partitions.push(PartitionRef { refused, ..PartitionRef::new(topic, index) });
+        let leader = self.known.and_then(|topic| topic.leader(index)).map(|node| self.cx.peer(node));
+        self.scan.leader = self.scan.leader.and(leader);
+    }
+
+    fn acks(&mut self, at: usize, bytes: &[u8]) {
+        (self.scan.no_response, self.scan.acks_from_end) = (bytes == [0, 0], self.len - at);
+    }
+
     fn fetch_terms(&mut self, event: &Event, bytes: &[u8]) {
         let terms = &mut self.scan.fetch;
         match event.field.id {
@@ -453,13 +460,17 @@ impl<'a> Scanner<'a> {
         }
         let Ok(value) = std::str::from_utf8(value) else { return };
         if event.field.id == self.ids().name {
-            let (topic, known) = TopicRef::named(value, self.cx);
-            self.begin_topic(topic, known);
+            self.topic_name(value);
         } else if self.keys != Entity::None && event.field.entity == self.keys {
             self.scan.keys.push(value);
         } else if is_member_id(self.key, event.field.id) {
             self.scan.member = Some(value.into());
         }
+    }
+
+    fn topic_name(&mut self, name: &str) {
+        let (topic, known) = TopicRef::named(name, self.cx);
+        self.begin_topic(topic, known);
     }
 
     fn begin_topic(&mut self, topic: TopicRef, known: Option<&'a Topic>) {
@@ -526,10 +537,7 @@ impl<'a> Scanner<'a> {
     }
 
     /// The body is complete, so a partition's records come in one piece, with the header of a batch at its start.
-    fn records(&mut self, event: &Event, bytes: &mut [u8]) {
-        if event.field.id != self.ids().records {
-            return;
-        }
+    fn records(&mut self, bytes: &mut [u8]) {
         if self.scan.is_governed {
             self.scan.note_produced(bytes.len(), bytes);
         }

@@ -3,7 +3,10 @@
 //! Driven by the entities of the schema tables, so that a field that carries a node id, an address, a cluster id or a topic id is
 //! translated in every api and version, also in those that no rule mentions.
 
-use super::{Context, error, error_text, k03_metadata, k55_describe_quorum, kept_slots::KeptLeaders, rule};
+use super::{
+    Context, acknowledgement, error, error_text, k03_metadata, k55_describe_quorum, kept_slots::KeptLeaders,
+    rule,
+};
 use crate::signal::Moved;
 use pointsman_wire::{
     ApiKey,
@@ -55,6 +58,12 @@ pub fn translate(
     cx: &Context<'_>,
     editor: &mut Editor,
 ) -> Result<Translated, DecodeError> {
+    if ApiKey(message.key) == ApiKey::PRODUCE
+        && foreign.is_empty()
+        && acknowledgement::translate(version, body, cx, editor.without_walk()).is_some()
+    {
+        return Ok(Translated::default());
+    }
     let flexible = message.is_flexible(version);
     let commit = message.name == COMMIT;
     let (key, done) = (ApiKey(message.key), Translated::default());
@@ -266,12 +275,12 @@ impl State<'_> {
         if real.is_nil() || self.foreign.binary_search(&real).is_ok() {
             return real;
         }
-        let ids = &self.cx.virtual_cluster.topic_ids;
-        let cluster = &self.cx.active.cluster.name;
-        let known = self.cx.topology.topic_names.get(&real).map(|n| &**n);
+        if let Some(id) = self.cx.virtual_topic_id(real) {
+            return id;
+        }
         let reported = || std::str::from_utf8(self.body.get(self.topic.clone()?)?).ok();
-        if let Some(name) = known.or_else(reported) {
-            return ids.to_virtual(cluster, name, real);
+        if let Some(name) = reported() {
+            return self.cx.virtual_cluster.topic_ids.to_virtual(&self.cx.active.cluster.name, name, real);
         }
         self.done.unknown_topics += 1;
         Uuid::nil()

@@ -110,9 +110,20 @@ static RULES: &[Rule] = &[
     group(93, COORDINATOR), // StreamsGroupTopologyDescriptionUpdate
 ];
 
+/// The rules by key. The size is well above the newest key.
+static BY_KEY: [Option<&Rule>; 128] = {
+    let mut by_key = [None; 128];
+    let mut next = 0;
+    while next < RULES.len() {
+        by_key[RULES[next].key.0.cast_unsigned() as usize] = Some(&RULES[next]);
+        next += 1;
+    }
+    by_key
+};
+
 /// The rule of an API; `None`: the API is not offered.
 pub fn rule(key: i16) -> Option<&'static Rule> {
-    RULES.binary_search_by_key(&key, |r| r.key.0).ok().map(|i| &RULES[i])
+    *BY_KEY.get(usize::try_from(key).ok()?)?
 }
 
 #[cfg(test)]
@@ -122,5 +133,13 @@ mod tests {
     #[test]
     fn rules_are_in_the_order_of_their_keys() {
         assert!(RULES.is_sorted_by(|a, b| a.key < b.key));
+    }
+
+    #[test]
+    fn each_key_finds_its_own_rule_or_none() {
+        for key in i16::MIN..=i16::MAX {
+            let listed = RULES.iter().find(|rule| rule.key.0 == key);
+            assert_eq!(rule(key).map(|rule| rule.key), listed.map(|rule| rule.key));
+        }
     }
 }

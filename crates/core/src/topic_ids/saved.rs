@@ -59,7 +59,7 @@ impl TopicIds {
         let names: BTreeSet<_> =
             real.0.values().flat_map(BTreeMap::keys).chain(incarnations.keys()).collect();
         for name in names {
-            let mut inner = self.inner.write().unwrap_or_else(PoisonError::into_inner);
+            let mut inner = self.write();
             let mut entry = inner.by_name.remove(name).unwrap_or_else(|| Entry::new(Uuid::nil(), 0));
             let mut is_ahead = false;
             for (cluster, RealId(id)) in real.0.iter().filter_map(|(c, topics)| Some((c, topics.get(name)?)))

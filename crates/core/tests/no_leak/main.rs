@@ -10,6 +10,7 @@
 mod coverage;
 mod identifiers;
 mod prefixes;
+mod produces;
 mod renaming;
 mod requests;
 mod responses;

@@ -30,7 +30,7 @@ use crate::{
     },
 };
 use bytes::Buf;
-use pointsman_wire::{ApiKey, header};
+use pointsman_wire::ApiKey;
 use std::{num::NonZero, ops::Range, sync::Arc, time::Duration};
 
 /// Every library retries after it, and knows that nothing was written.
@@ -67,9 +67,9 @@ impl Session {
     ) -> Option<Now> {
         let exchange = self.exchange_of(id).filter(|exchange| exchange.rule.key == ApiKey::PRODUCE)?;
         // A request that came before the first rule is not subject to it.
-        let acks_at = exchange.scan.is_governed.then_some(exchange.scan.acks_at)?;
+        let from_end = exchange.scan.is_governed.then_some(exchange.scan.acks_from_end)?;
         self.bind(frame);
-        let terms = frame.get(4 + header::request_header(&frame[4..]).ok()?.len + acks_at..)?;
+        let terms = frame.get(frame.len().checked_sub(from_end)?..)?;
         self.judge_batches(id, 0, read_terms(terms), now, out)
     }
 
