@@ -194,8 +194,16 @@ func consume(stop context.Context, s spec, opts []kgo.Opt) error {
 	case "none":
 		reset = kgo.NoResetOffset()
 	}
-	client, err := kgo.NewClient(append(opts,
-		kgo.ConsumeTopics(s.Topic), kgo.ConsumerGroup(s.Group), kgo.ConsumeResetOffset(reset))...)
+	if s.Group != "" {
+		opts = append(opts, kgo.ConsumeTopics(s.Topic), kgo.ConsumerGroup(s.Group))
+	} else {
+		starts := map[int32]kgo.Offset{}
+		for p := int64(0); p < s.Partitions; p++ {
+			starts[int32(p)] = kgo.NewOffset().At(0)
+		}
+		opts = append(opts, kgo.ConsumePartitions(map[string]map[int32]kgo.Offset{s.Topic: starts}))
+	}
+	client, err := kgo.NewClient(append(opts, kgo.ConsumeResetOffset(reset))...)
 	if err != nil {
 		return err
 	}

@@ -7,6 +7,7 @@ import java.util.concurrent.ExecutionException;
 import java.util.concurrent.ThreadLocalRandom;
 import java.util.concurrent.TimeUnit;
 import java.util.concurrent.TimeoutException;
+import java.util.stream.IntStream;
 import org.apache.kafka.clients.admin.AdminClient;
 import org.apache.kafka.clients.admin.NewTopic;
 import org.apache.kafka.clients.consumer.ConsumerRecord;
@@ -14,6 +15,7 @@ import org.apache.kafka.clients.consumer.KafkaConsumer;
 import org.apache.kafka.clients.producer.Callback;
 import org.apache.kafka.clients.producer.KafkaProducer;
 import org.apache.kafka.clients.producer.ProducerRecord;
+import org.apache.kafka.common.TopicPartition;
 import org.apache.kafka.common.errors.AuthenticationException;
 import org.apache.kafka.common.errors.AuthorizationException;
 import org.apache.kafka.common.errors.InvalidProducerEpochException;
@@ -129,11 +131,20 @@ public final class Driver {
 
     private void consume() throws InterruptedException {
         Properties p = settings();
-        p.put("group.id", spec.get("group").asText());
+        String group = spec.get("group").asText();
+        String topic = spec.get("topic").asText();
+        if (!group.isEmpty()) {
+            p.put("group.id", group);
+        }
         p.putIfAbsent("auto.offset.reset", "earliest");
         KafkaConsumer<String, String> consumer =
                 new KafkaConsumer<>(p, new StringDeserializer(), new StringDeserializer());
-        consumer.subscribe(List.of(spec.get("topic").asText()));
+        if (group.isEmpty()) {
+            consumer.assign(IntStream.range(0, spec.get("partitions").asInt()).mapToObj(i -> new TopicPartition(topic, i)).toList());
+            consumer.assignment().forEach(partition -> consumer.seek(partition, 0));
+        } else {
+            consumer.subscribe(List.of(topic));
+        }
         while (stop.getCount() > 0) {
             try {
                 for (ConsumerRecord<String, String> r : consumer.poll(Duration.ofMillis(100))) {

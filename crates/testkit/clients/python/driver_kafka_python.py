@@ -1,6 +1,6 @@
 """One producer, one group consumer or one administrator of kafka-python."""
 
-from kafka import KafkaConsumer, KafkaProducer
+from kafka import KafkaConsumer, KafkaProducer, TopicPartition
 from kafka.admin import KafkaAdminClient
 from kafka.errors import KafkaError
 
@@ -35,8 +35,15 @@ def produce(spec, stop):
 
 
 def consume(spec, stop):
-    settings = {"group_id": spec.group, "auto_offset_reset": "earliest", **config(spec)}
-    consumer = KafkaConsumer(spec.topic, **settings)
+    settings = {"group_id": spec.group or None, "auto_offset_reset": "earliest", **config(spec)}
+    if spec.group:
+        consumer = KafkaConsumer(spec.topic, **settings)
+    else:
+        consumer = KafkaConsumer(**settings)
+        partitions = [TopicPartition(spec.topic, p) for p in range(spec.partitions)]
+        consumer.assign(partitions)
+        for partition in partitions:
+            consumer.seek(partition, 0)
     while not stop.is_set():
         try:
             batches = consumer.poll(timeout_ms=POLL_MS)

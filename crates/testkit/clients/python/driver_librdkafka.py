@@ -2,7 +2,7 @@
 
 import time
 
-from confluent_kafka import Consumer, KafkaException, Producer
+from confluent_kafka import Consumer, KafkaException, Producer, TopicPartition
 from confluent_kafka.admin import AdminClient, NewTopic
 
 import credentials
@@ -111,8 +111,14 @@ def commit(producer):
 
 
 def consume(spec, stop):
-    consumer = Consumer({"group.id": spec.group, "auto.offset.reset": "earliest", **config(spec)})
-    consumer.subscribe([spec.topic])
+    settings = {"group.id": spec.group, "auto.offset.reset": "earliest", **config(spec)}
+    if spec.group:
+        consumer = Consumer(settings)
+        consumer.subscribe([spec.topic])
+    else:
+        # The library demands a group id even if nothing uses it.
+        consumer = Consumer({**settings, "group.id": spec.client, "enable.auto.commit": False})
+        consumer.assign([TopicPartition(spec.topic, p, 0) for p in range(spec.partitions)])
     while not stop.is_set():
         for message in consumer.consume(100, 0.1):
             if message.error() is not None:

@@ -48,7 +48,7 @@ pub struct DriverSpec {
     pub key_bytes: u32,
     /// Where records with odd numbers go; empty: to `topic` too. The driver of aiokafka has neither this nor keys.
     pub other_topic: String,
-    /// Consumer group.
+    /// Consumer group. Empty: the drivers of Java, librdkafka, franz-go and kafka-python assign all partitions, from offset 0.
     pub group: String,
     /// Further settings, in the library's own words.
     pub settings: BTreeMap<String, String>,

@@ -161,15 +161,7 @@ impl Group {
 
     /// The offsets of each partition that the member got since the present reset began.
     fn read(&self, partitions: usize) -> Vec<Vec<u64>> {
-        let mut read = vec![Vec::new(); partitions];
-        self.member.look(|events| {
-            for event in &events[self.seen..] {
-                if let Event::Rec { p, o, .. } = event {
-                    read[*p as usize].push(*o);
-                }
-            }
-        });
-        read
+        self.member.look(|events| judge::offsets(&events[self.seen..], partitions))
     }
 
     fn has_committed(&self, topic: &Topic<'_>, expected: &[u64]) -> Result<(), String> {
@@ -194,9 +186,7 @@ impl Group {
 
     /// Its row of the table.
     pub(super) fn row(&self) -> String {
-        let message =
-            |event: &Event| if let Event::Err { msg, .. } = event { Some(msg.clone()) } else { None };
-        let errors: Vec<String> = self.member.look(|events| events.iter().filter_map(message).collect());
+        let errors = self.member.look(judge::errors);
         let exact = self.exact.map(|count| count.to_string()).join(" | ");
         let first = errors.first().map_or("", String::as_str);
         format!("| {} | {exact} | {} | {} | {first} |", self.name, self.killed_in_flight, errors.len())

@@ -2,6 +2,8 @@
 
 use std::ops::Range;
 
+use crate::clients::Event;
+
 /// The offsets of one partition around a reset.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Expected {
@@ -9,6 +11,23 @@ pub(super) struct Expected {
     pub(super) before: u64,
     pub(super) target: u64,
     pub(super) end: u64,
+}
+
+/// The offsets of the records among these events, by partition.
+pub(super) fn offsets(events: &[Event], partitions: usize) -> Vec<Vec<u64>> {
+    let mut read = vec![Vec::new(); partitions];
+    for event in events {
+        if let Event::Rec { p, o, .. } = event {
+            read[*p as usize].push(*o);
+        }
+    }
+    read
+}
+
+/// The errors that the application saw.
+pub(super) fn errors(events: &[Event]) -> Vec<String> {
+    let message = |event: &Event| if let Event::Err { msg, .. } = event { Some(msg.clone()) } else { None };
+    events.iter().filter_map(message).collect()
 }
 
 /// Checks the offsets that a member got in each partition.

@@ -3,6 +3,7 @@
 //! Before each reset every group has read and committed the whole topic. For a reset forwards the members are frozen while the topic grows,
 //! like consumers that are stuck. They continue after the reset, with their old positions and commits.
 
+mod assigned;
 mod group;
 mod judge;
 mod target;
@@ -27,6 +28,8 @@ cargo xtask drill reset [options]
                         is killed at a random moment, and commands that fail are repeated with their ids
   --seed N              of the targets and of these moments, default 1
   --clients a,b         default java, librdkafka, franz, sarama, kafka-python, aiokafka, kafkajs
+  --assign              reset consumers without a group by their client ids instead, without kills. Clients: java, librdkafka,
+                        franz, kafka-python
   --binary FILE         the pointsman to test, default: cargo build --profile dist";
 
 /// The options of the drill.
@@ -36,6 +39,7 @@ pub struct Options {
     seed: u64,
     clients: Vec<ClientKind>,
     binary: Option<PathBuf>,
+    assigns: bool,
 }
 
 struct Stage<'a> {
@@ -51,8 +55,11 @@ impl Options {
     /// Reads the arguments after `drill reset`.
     pub fn parse(args: &[String]) -> Result<Self, String> {
         let all = [&ClientKind::ALL[..], &[ClientKind::Sarama, ClientKind::Kafkajs]].concat();
-        let mut options = Self { runs: 20, seed: 1, clients: all, binary: None };
-        for pair in args.chunks(2) {
+        let assigns = args.iter().any(|arg| arg == "--assign");
+        let all = if assigns { assigned::CLIENTS.to_vec() } else { all };
+        let mut options = Self { runs: 20, seed: 1, clients: all, binary: None, assigns };
+        let pairs: Vec<String> = args.iter().filter(|arg| *arg != "--assign").cloned().collect();
+        for pair in pairs.chunks(2) {
             match (pair[0].as_str(), pair.get(1)) {
                 (name @ "--runs", Some(value)) => options.runs = number(name, value)?,
                 (name @ "--seed", Some(value)) => options.seed = number(name, value)? as u64,
@@ -60,6 +67,10 @@ impl Options {
                 ("--binary", Some(value)) => options.binary = Some(build::given(value)),
                 (name, _) => return Err(format!("{name} is unknown or has no value\n{USAGE}")),
             }
+        }
+        if let Some(kind) = options.clients.iter().find(|kind| assigns && !assigned::CLIENTS.contains(*kind))
+        {
+            return Err(format!("--assign does not support {}\n{USAGE}", kind.name()));
         }
         Ok(options)
     }
@@ -77,6 +88,9 @@ pub fn run(options: &Options) -> Result<(), String> {
     let chain = [("only", cluster.bootstrap())];
     let spec = Spec { patient: true, ..Spec::new(&chain, Duration::from_secs(90), "log") };
     let pointsman = Pointsman::start(&place, &spec)?;
+    if options.assigns {
+        return assigned::run(&options.clients, &place, &topic, options.runs, &mut Rng::new(options.seed));
+    }
     let groups = group::start_all(&options.clients, &place, &topic)?;
     let mut stage = Stage { topic, pointsman, groups, rng: Rng::new(options.seed), duration: Duration::ZERO };
     for run in 0..options.runs {
