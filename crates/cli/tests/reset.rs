@@ -316,3 +316,15 @@ async fn dry_runs_and_refusals_start_no_reset_by_client_id() {
     let progress = ground.proxy.get("/v1/virtual-clusters/main/clients/raw/reset");
     assert!(format!("{progress:?}").contains("no_reset"), "{progress:?}");
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_reset_by_client_id_is_audited_with_that_id_escaped() {
+    let ground = Ground::new("").await;
+
+    let (code, text) =
+        run(&ground, "reset-offsets --client-id a/b\n\x1b --topic orders --to earliest --json");
+
+    assert!(code == 0 && text.contains("started"), "{text}");
+    let request = "admin: POST /v1/virtual-clusters/main/clients/a%2Fb%0A%1B/reset by ";
+    ground.proxy.until_logged(&[request, ": 200"]);
+}

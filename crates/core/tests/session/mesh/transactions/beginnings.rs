@@ -4,6 +4,7 @@ use super::{CONCURRENT_TRANSACTIONS, accept, add, added, end, init, of_group, of
 use crate::{
     bodies::{code, errors, good},
     harness::{Rig, Sent},
+    mesh::rights::logged_in,
     produce_stream::{feed, frame},
     producer_ids::{id_of, produce_records, records, sound},
     transactions::TRANSACTIONAL,
@@ -220,4 +221,17 @@ fn a_large_batch_waits_too_and_the_cut_does_not_wait_for_it() {
 
     assert!(rig.receive(&mut rest));
     assert_eq!(id_of(&records(&rig.sent_pieces().0[0])[0]), RENEWED);
+}
+
+#[test]
+fn a_client_that_may_not_use_the_transactional_id_causes_no_renewal() {
+    const TRANSACTIONAL_ID_AUTHORIZATION_FAILED: i16 = 53;
+    let mut rig = held();
+    release(&mut rig, true);
+    let mut rig = logged_in(rig, "alice");
+
+    rig.ask(0, 12, &batch(0));
+
+    assert!(rig.sent().is_empty());
+    assert_eq!(errors(0, &rig.reply()), [code(TOPIC, 0, TRANSACTIONAL_ID_AUTHORIZATION_FAILED)]);
 }
