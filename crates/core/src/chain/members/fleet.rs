@@ -41,6 +41,9 @@ impl Members {
     /// Consumers moved to another cluster in this generation: whoever joined on one of these clusters before has to join again. Sessions
     /// note that too, but an instance may have had no session, or have missed a term.
     pub fn moved<'a>(&self, clusters: impl Iterator<Item = &'a Arc<str>>, generation: u64) {
+        if generation > self.last_switch() {
+            self.table().switched = None;
+        }
         clusters.for_each(|cluster| self.recall_all(cluster, generation));
     }
 
@@ -205,5 +208,18 @@ mod tests {
         }
         here.joined(&cluster, "g", "one", 8, Join::WithId);
         assert_eq!(known_there(), None);
+    }
+
+    #[test]
+    fn a_switch_is_recent_also_on_an_instance_that_had_no_session() {
+        let (members, clusters) = (Members::default(), ["a", "b"].map(Arc::<str>::from));
+        let is_recent_after = |generation: u64, seconds: u64| {
+            members.moved(clusters.iter(), generation);
+            members.set_time(crate::Now::from_secs(seconds));
+            members.has_just_switched()
+        };
+        assert!(is_recent_after(5, 0));
+        assert!(!is_recent_after(5, 1_000), "another snapshot of the same term");
+        assert!(is_recent_after(9, 2_000));
     }
 }
