@@ -5,7 +5,7 @@ use std::process::Command;
 
 use super::{ClientKind, java};
 use crate::cache;
-use crate::kafka::install::LINES;
+use crate::kafka::install::{LINES, fetch_jars};
 use crate::kafka::{Kafka, VERSION};
 use crate::process::run;
 
@@ -41,6 +41,8 @@ const PACKAGES: [(&str, &str); 2] = [
     ("package.json", include_str!("../../clients/kafkajs/package.json")),
     ("package-lock.json", include_str!("../../clients/kafkajs/package-lock.json")),
 ];
+
+const SPARK_VERSION: &str = "4.3.0";
 
 const SHARER: (&str, &str) = ("Sharer.java", include_str!("../../clients/java/share/Sharer.java"));
 
@@ -134,7 +136,7 @@ pub(crate) fn kafkajs(main: &str, files: &[(&str, &str)]) -> Result<Program, Str
 }
 
 fn python(name: &str, text: &str) -> Result<Program, String> {
-    let venv = cache::ensure("python", &[REQUIREMENTS], make_venv)?;
+    let venv = cache::ensure("python", &[REQUIREMENTS], |dir| make_venv(dir, REQUIREMENTS))?;
     let (helper, credentials) = CREDENTIALS_PY;
     let script = cache::ensure(name.trim_end_matches(".py"), &[LINES_PY, credentials, text], |dir| {
         cache::write(&dir.join("lines.py"), LINES_PY)?;
@@ -144,10 +146,24 @@ fn python(name: &str, text: &str) -> Result<Program, String> {
     Ok(Program::Native(venv.join("bin/python"), vec![PathBuf::from("-u"), script.join(name)]))
 }
 
-fn make_venv(dir: &Path) -> Result<(), String> {
+/// The driver of Spark Structured Streaming. The first use downloads several hundred megabytes, so no test may call this.
+pub(crate) fn spark() -> Result<Program, String> {
+    let package = format!("pyspark=={SPARK_VERSION}");
+    let venv = cache::ensure("pyspark", &[&package], |dir| make_venv(dir, &package))?;
+    let pom = include_str!("../../kafka/spark-pom.xml").replace("VERSION", SPARK_VERSION);
+    let (name, text) = ("driver_spark.py", include_str!("../../clients/python/driver_spark.py"));
+    let script = cache::ensure("driver_spark", &[&pom, LINES_PY, text], |dir| {
+        cache::write(&dir.join("lines.py"), LINES_PY)?;
+        cache::write(&dir.join(name), text)?;
+        fetch_jars(dir, &pom)
+    })?;
+    Ok(Program::Native(venv.join("bin/python"), vec![PathBuf::from("-u"), script.join(name)]))
+}
+
+fn make_venv(dir: &Path, packages: &str) -> Result<(), String> {
     run("python3 -m venv", Command::new("python3").args(["-m", "venv"]).arg(dir))?;
     let requirements = dir.join("requirements.txt");
-    cache::write(&requirements, REQUIREMENTS)?;
+    cache::write(&requirements, packages)?;
     run("pip install", Command::new(dir.join("bin/pip")).args(["install", "-q", "-r"]).arg(requirements))
         .map(drop)
 }

@@ -5,6 +5,7 @@
 //! the wall clock. It knows nothing about clusters or proxies: what its library does at a failure is what an
 //! application would see.
 
+pub(crate) mod connect;
 mod driver;
 mod install;
 pub(crate) mod java;
@@ -12,6 +13,7 @@ pub(crate) mod java;
 pub use driver::{Driver, DriverSpec, Event, Mode, TxnEnd};
 pub(crate) use install::{
     CREDENTIALS_FRANZ, CREDENTIALS_KAFKAJS, CREDENTIALS_PY, CREDENTIALS_SARAMA, go, group_members, kafkajs,
+    spark,
 };
 pub use install::{Program, install, kafkajs_overlap, share_consumer};
 

@@ -1,6 +1,6 @@
 //! The list of all drills. The command and the test of the documentation both read it.
 
-use super::{calm, evacuate, fleet, guesses, logins, mesh, pingpong, reset, traffic, transactions};
+use super::{calm, evacuate, fleet, guesses, logins, mesh, one_log, pingpong, reset, traffic, transactions};
 
 /// A drill whose options have been read.
 pub type Prepared = Box<dyn FnOnce() -> Result<(), String>>;
@@ -11,7 +11,7 @@ struct Drill {
     prepare: fn(&[String]) -> Result<Prepared, String>,
 }
 
-const DRILLS: [Drill; 12] = [
+const DRILLS: [Drill; 13] = [
     Drill {
         name: "failover",
         usage: super::USAGE,
@@ -66,6 +66,11 @@ const DRILLS: [Drill; 12] = [
         name: "evacuate",
         usage: evacuate::USAGE,
         prepare: |args| with(evacuate::Options::parse(args)?, evacuate::run),
+    },
+    Drill {
+        name: "one-log",
+        usage: one_log::USAGE,
+        prepare: |args| with(one_log::Options::parse(args)?, one_log::run),
     },
 ];
 

@@ -15,6 +15,7 @@ pub mod guesses;
 pub mod list;
 pub mod logins;
 pub mod mesh;
+pub mod one_log;
 mod options;
 pub mod pingpong;
 mod proxy;

@@ -9,7 +9,7 @@ mod events;
 mod limits;
 mod racks;
 mod stage;
-mod table;
+pub(super) mod table;
 
 use super::options::{clients, number, seconds};
 use crate::{build, clients::ClientKind};
@@ -149,7 +149,7 @@ fn side_by_side<T: Send>(
     })
 }
 
-fn print(text: &str) -> Result<(), String> {
+pub(super) fn print(text: &str) -> Result<(), String> {
     writeln!(std::io::stdout(), "{text}").map_err(|e| format!("standard output: {e}"))
 }
 

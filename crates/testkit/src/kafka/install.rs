@@ -49,7 +49,7 @@ fn java_version() -> Result<String, String> {
     Ok(String::from_utf8_lossy(&output.stderr).into_owned())
 }
 
-pub(super) fn fetch_jars(dir: &Path, pom: &str) -> Result<(), String> {
+pub(crate) fn fetch_jars(dir: &Path, pom: &str) -> Result<(), String> {
     cache::write(&dir.join("pom.xml"), pom)?;
     // Maven does not lock its local repository.
     let _lock = cache::lock("maven")?;

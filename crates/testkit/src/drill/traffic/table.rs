@@ -1,10 +1,10 @@
-//! The table of the drill: a row for each promise, with the figures of all clients that it was measured with.
+//! The table of the drills `traffic` and `one-log`: a row for each promise, with the figures of all clients that it was measured with.
 
-pub(super) const HEAD: &str = "| line | goal | measured | reached |\n| --- | --- | --- | --- |";
+pub(in crate::drill) const HEAD: &str = "| line | goal | measured | reached |\n| --- | --- | --- | --- |";
 
 /// What was measured of one promise with one client.
 #[derive(Debug)]
-pub(super) struct Figure {
+pub(in crate::drill) struct Figure {
     line: String,
     goal: String,
     /// Empty: the figure is of no single client.
@@ -16,13 +16,19 @@ pub(super) struct Figure {
 /// From best to worst.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum Outcome {
+    Skipped,
     WithoutGoal,
     Reached,
     Missed,
 }
 
 impl Figure {
-    pub(super) fn new((line, goal): (&str, &str), client: &str, measured: &str, is_reached: bool) -> Self {
+    pub(in crate::drill) fn new(
+        (line, goal): (&str, &str),
+        client: &str,
+        measured: &str,
+        is_reached: bool,
+    ) -> Self {
         Self {
             line: line.into(),
             goal: goal.into(),
@@ -33,18 +39,23 @@ impl Figure {
     }
 
     /// A figure that is only reported.
-    pub(super) fn without_goal(line: &str, client: &str, measured: &str) -> Self {
+    pub(in crate::drill) fn without_goal(line: &str, client: &str, measured: &str) -> Self {
         Self { outcome: Outcome::WithoutGoal, ..Self::new((line, "none"), client, measured, true) }
     }
 
     /// The number of these faults, and the first of them.
-    pub(super) fn none_of(line: &str, client: &str, faults: &[String]) -> Self {
+    pub(in crate::drill) fn none_of(line: &str, client: &str, faults: &[String]) -> Self {
         let first = faults.first().map(|first| format!(" ({first})")).unwrap_or_default();
         Self::new((line, "0"), client, &format!("{}{first}", faults.len()), faults.is_empty())
     }
 
-    pub(super) fn failure(part: &str, client: &str, why: &str) -> Self {
+    pub(in crate::drill) fn failure(part: &str, client: &str, why: &str) -> Self {
         Self::new((&format!("{part}: runs to its end"), "yes"), client, why, false)
+    }
+
+    /// A part whose tools cannot be installed.
+    pub(in crate::drill) fn skipped(part: &str, why: &str) -> Self {
+        Self { outcome: Outcome::Skipped, ..Self::failure(part, "", why) }
     }
 
     fn text(&self) -> String {
@@ -52,7 +63,7 @@ impl Figure {
     }
 }
 
-pub(super) fn rows(figures: &[Figure]) -> String {
+pub(in crate::drill) fn rows(figures: &[Figure]) -> String {
     let mut rows: Vec<Vec<&Figure>> = Vec::new();
     for figure in figures {
         match rows.iter().position(|row| row[0].line == figure.line) {
@@ -69,6 +80,7 @@ fn row(figures: &[&Figure]) -> String {
     };
     let reached = match figures.iter().map(|figure| figure.outcome).max() {
         None | Some(Outcome::WithoutGoal) => "-",
+        Some(Outcome::Skipped) => "skipped",
         Some(Outcome::Reached) => "yes",
         Some(Outcome::Missed) => "**no**",
     };
@@ -78,16 +90,22 @@ fn row(figures: &[&Figure]) -> String {
 
 /// Where the promises are checked that need no real Kafka, and the counts.
 pub(super) fn foot(figures: &[Figure]) -> String {
-    let [reached, missed] = [Outcome::Reached, Outcome::Missed]
-        .map(|outcome| figures.iter().filter(|figure| figure.outcome == outcome).count());
     format!(
         "\nCPU time and memory: cargo xtask bench --traffic\n\
          Usage in bytes over a failover and a restart, and alerts: cargo test --test traffic --test prometheus\n\
-         Goals: {reached} reached, {missed} missed."
+         {}",
+        counts(figures)
     )
 }
 
-pub(super) fn verdict(figures: &[Figure]) -> Result<(), String> {
+pub(in crate::drill) fn counts(figures: &[Figure]) -> String {
+    let [reached, missed, skipped] = [Outcome::Reached, Outcome::Missed, Outcome::Skipped]
+        .map(|outcome| figures.iter().filter(|figure| figure.outcome == outcome).count());
+    let skipped = if skipped > 0 { format!(" Parts skipped: {skipped}.") } else { String::new() };
+    format!("Goals: {reached} reached, {missed} missed.{skipped}")
+}
+
+pub(in crate::drill) fn verdict(figures: &[Figure]) -> Result<(), String> {
     let missed = figures.iter().filter(|figure| figure.outcome == Outcome::Missed);
     let faults = missed.map(|figure| format!("{}: {}, expected {}", figure.line, figure.text(), figure.goal));
     faults.reduce(|all, next| all + "\n" + &next).map_or(Ok(()), Err)
@@ -110,5 +128,13 @@ mod tests {
         assert_eq!(foot(&figures).lines().last(), Some("Goals: 1 reached, 2 missed."));
         assert_eq!(verdict(&figures), Err("share: 66, expected 95\nrate: franz 3, expected 5".to_owned()));
         assert_eq!(verdict(&figures[..1]), Ok(()));
+    }
+
+    #[test]
+    fn a_skipped_part_is_shown_and_counted_and_is_no_miss() {
+        let figures = [Figure::skipped("spark", "no pip")];
+        assert_eq!(rows(&figures), "| spark: runs to its end | yes | no pip | skipped |");
+        assert_eq!(counts(&figures), "Goals: 0 reached, 0 missed. Parts skipped: 1.");
+        assert_eq!(verdict(&figures), Ok(()));
     }
 }
