@@ -130,7 +130,7 @@ impl Reader {
     }
 
     /// Asks until no partition of the answer has an error, and returns the partitions.
-    fn ask_coordinator(&mut self, key: i16, partitions: (&str, Value)) -> Vec<Struct> {
+    fn ask_coordinator(&mut self, key: i16, partitions: (&'static str, Value)) -> Vec<Struct> {
         let topic = Struct::new().with("Name", TOPIC).with(partitions.0, partitions.1);
         let body = Struct::new().with("GroupId", "assigned").with("GenerationIdOrMemberEpoch", -1);
         let (body, begun) = (body.with("Topics", vec![topic]), Instant::now());

@@ -4,7 +4,6 @@ use super::{
     TOPIC, VERSIONS, Version, Writer, back, first_error, ground, read_committed, there, transactional_batch,
 };
 use pointsman_sandbox::client::batch::Stamp;
-use pointsman_wire::Struct;
 use tokio::task::block_in_place;
 
 impl Writer {

@@ -8,10 +8,10 @@ use std::{sync::Arc, time::Duration};
 const ARRIVAL: Duration = Duration::from_secs(300);
 
 impl Members {
-    /// Whether members may still be rejoining after a switch. A process that has just started does not know, and assumes so.
+    /// Whether members may still be rejoining after a switch.
     pub(crate) fn has_just_switched(&self) -> bool {
         let table = self.table();
-        table.switched.is_none_or(|switched| table.now <= switched + ARRIVAL)
+        !table.left.is_empty() && table.switched.is_none_or(|switched| table.now <= switched + ARRIVAL)
     }
 
     /// Whether a group has a member on the cluster that was active last.
@@ -28,5 +28,19 @@ impl Members {
             table.groups.peek(&(cluster.clone(), group.into())).is_some_and(|group| !group.members.is_empty())
         };
         is_recent && table.left.keys().filter(|cluster| *cluster != serving).any(has_members)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_start_is_no_switch() {
+        let members = Members::default();
+        members.activated(&"a".into(), 5);
+        assert!(!members.has_just_switched());
+        members.activated(&"b".into(), 7);
+        assert!(members.has_just_switched());
     }
 }
