@@ -132,11 +132,12 @@ impl Reader {
     /// Asks until no partition of the answer has an error, and returns the partitions.
     fn ask_coordinator(&mut self, key: i16, partitions: (&'static str, Value)) -> Vec<Struct> {
         let topic = Struct::new().with("Name", TOPIC).with(partitions.0, partitions.1);
-        let body = Struct::new().with("GroupId", "assigned").with("GenerationIdOrMemberEpoch", -1);
-        let (body, begun) = (body.with("Topics", vec![topic]), Instant::now());
+        let body = Struct::new().with("GroupId", "assigned").with("Topics", vec![topic]);
+        let begun = Instant::now();
         loop {
-            let answer = self.connection.call(key, 5, &body).unwrap_or_default();
-            let all = answer.structs("Topics").flat_map(|topic| topic.structs("Partitions"));
+            let answer = self.connection.call(key, 5, &body);
+            let topics = answer.iter().flat_map(|answer| answer.structs("Topics"));
+            let all = topics.flat_map(|topic| topic.structs("Partitions"));
             let good: Vec<Struct> = all.filter(|p| p.i16("ErrorCode") == 0).cloned().collect();
             if good.len() == PARTITIONS {
                 return good;

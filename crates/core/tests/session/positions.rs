@@ -178,6 +178,8 @@ fn a_group_that_read_without_a_commit_returns_to_the_start_of_that_term() {
         assert_eq!(offsets(&mut rig, "g"), [-1, -1, -1], "it is new");
     }
     rig.switch_back();
+    // Until then a former member cannot commit without its id.
+    rig.wait(2 * pointsman_core::limits::FORMER_MEMBER);
     commit(&mut rig, "g", 0, 1000, 0);
     poll(&rig, "secondary", &[(0, 44), (1, 54), (2, 4)]);
 
