@@ -155,7 +155,7 @@ impl Groups {
             // What it had committed there in an earlier stay is safe.
             Place::Here(_) if self.has_committed((group, topic, partition)) => {}
             Place::New | Place::Elsewhere | Place::Here(_) => {
-                self.saw(group, topic, partition, cluster, since, 0)
+                self.saw(group, topic, partition, cluster, since, 0);
             }
         }
     }
