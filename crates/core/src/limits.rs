@@ -305,6 +305,9 @@ pub const PENDING_OFFSETS: Bound = Bound { bytes: 16 << 20, unused: Duration::fr
 /// The ids that clients see of topics, per virtual cluster: about 900 bytes for a topic on two clusters, so 150,000. A topic that no cluster has had
 /// for so long is forgotten.
 pub const TOPIC_IDS: Bound = Bound { bytes: 128 << 20, unused: Duration::from_secs(7 * 86_400) };
+/// Topics whose first matching glob or regular expression is cached, per virtual cluster: about 60 bytes and the name each, so 6 MB at most.
+/// A full part of the cache is emptied.
+pub const ROUTED_TOPICS: usize = 20_000;
 /// Fetch sessions of one client connection, 8 bytes each. A client has one for each broker; the oldest one goes, and its client, if it still
 /// uses it, has to begin a new one.
 pub const FETCH_SESSIONS: usize = 256;

@@ -1,8 +1,9 @@
 //! Which chain of a virtual cluster has a topic.
 //!
-//! The session asks for each topic of each request, so the answer depends neither on the number of topics in the routes nor on that of
-//! prefixes. It is a pure function of the name, and of the zone that the routes are for.
+//! The session asks for each topic of each request, so the cost of an answer must not depend on the number of routes. The answer
+//! is a pure function of the name, and of the zone that the routes are for.
 
+mod ordered;
 mod pattern;
 mod zoned;
 
@@ -10,6 +11,7 @@ pub use pattern::TopicPattern;
 pub(crate) use zoned::Zoned;
 
 use foldhash::fast::FixedState;
+use ordered::Ordered;
 use std::{
     collections::{BTreeSet, HashMap},
     sync::Arc,
@@ -33,8 +35,8 @@ pub struct Routes {
     prefixes: Literals,
     /// How long the prefixes are. All of one length are looked up at once.
     lengths: Vec<usize>,
-    /// Patterns that have to be tried one by one, in order.
-    others: Vec<(TopicPattern, Route)>,
+    /// All other patterns. The routes of all zones share them, and their cache.
+    others: Arc<Ordered<Route>>,
     /// Home chains of groups, in order.
     pub groups: IdRules,
     /// Chains on which transactional ids begin, in order.
@@ -78,7 +80,7 @@ impl Routes {
     }
 
     pub(crate) fn with_targets(patterns: impl IntoIterator<Item = (TopicPattern, Target)>) -> Self {
-        let mut routes = Self::default();
+        let (mut routes, mut others) = (Self::default(), Vec::new());
         for (place, (pattern, target)) in patterns.into_iter().enumerate() {
             let route = (place + 1, target);
             if let Some(name) = pattern.exact() {
@@ -86,9 +88,10 @@ impl Routes {
             } else if let Some(prefix) = pattern.prefix() {
                 routes.prefixes.entry(prefix.into()).or_insert(route);
             } else {
-                routes.others.push((pattern, route));
+                others.push((pattern, route));
             }
         }
+        routes.others = Arc::new(Ordered::new(others));
         routes.lengths =
             routes.prefixes.keys().map(|p| p.len()).collect::<BTreeSet<_>>().into_iter().collect();
         routes
@@ -116,10 +119,7 @@ impl Routes {
         // Only a prefix that has the underscores itself is for internal topics.
         let beginnings = beginnings.filter(|prefix| !internal || pattern::is_internal(prefix));
         let prefixes = beginnings.filter_map(|prefix| self.prefixes.get(prefix)).copied();
-        let first = name.into_iter().chain(prefixes).min();
-        let earlier = self.others.iter().take_while(|(_, route)| first.is_none_or(|first| *route < first));
-        let first =
-            earlier.filter(|(pattern, _)| pattern.matches(topic)).map(|(_, route)| *route).next().or(first);
+        let first = self.others.first(topic, name.into_iter().chain(prefixes).min());
         first.map(|(_, target)| target).or(internal.then_some(Target::Chain(ChainIndex::HOME)))
     }
 }

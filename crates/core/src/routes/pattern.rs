@@ -7,7 +7,7 @@ use regex::Regex;
 use std::{fmt, str::FromStr, sync::Arc};
 
 /// Longest name of a topic in Kafka.
-const LONGEST: usize = 249;
+pub(super) const LONGEST: usize = 249;
 
 /// Which topics are meant.
 #[derive(Debug, Clone)]

@@ -83,13 +83,18 @@ fn routes_answer_as_patterns_that_are_tried_one_by_one() {
     let mut seeded = Seeded(0x9e37_79b9);
     let all = patterns(&mut seeded);
     for _ in 0..3_000 {
-        let patterns: Vec<_> = (0..seeded.below(9)).map(|at| (seeded.pick(&all), ChainIndex(at))).collect();
+        let patterns: Vec<_> = (0..seeded.below(40)).map(|at| (seeded.pick(&all), ChainIndex(at))).collect();
         let routes = Routes::new(patterns.clone());
+        // A copy shares the cache of the patterns, but not its migrated topics.
+        let (mut copy, migrated) = (routes.clone(), word(&mut seeded, &LETTERS));
+        copy.pin(&migrated, ChainIndex(99));
         for _ in 0..10 {
             let topic = word(&mut seeded, &LETTERS);
             let first = patterns.iter().find(|(pattern, _)| pattern.matches(&topic)).map(|(_, chain)| *chain);
             let expected = first.or(topic.starts_with("__").then_some(ChainIndex::HOME));
             assert_eq!(routes.chain_of(&topic), expected, "{topic} in {patterns:?}");
+            let expected = if topic == migrated { Some(ChainIndex(99)) } else { expected };
+            assert_eq!(copy.chain_of(&topic), expected, "{topic} again in {patterns:?}");
         }
     }
 }

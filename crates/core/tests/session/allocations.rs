@@ -182,6 +182,17 @@ fn a_produce_for_one_chain_of_a_mesh_takes_no_memory() {
 }
 
 #[test]
+fn a_produce_behind_many_patterns_takes_no_memory() {
+    let clusters =
+        [cluster("primary", Some(primary_topics())), cluster("secondary", Some(secondary_topics()))];
+    let others: Vec<String> = (0..100).map(|team| format!("*-team-{team}")).collect();
+    let patterns: Vec<_> = others.iter().map(|other| (other.as_str(), 1)).chain([("*ers", 0)]).collect();
+    let rig = Rig::mesh(&clusters, routes(&patterns), 2 * SLOTS);
+    let body = produce(&[("orders", &[0, 2])], -1, Some((7, 0, 3)));
+    assert_eq!(allocations_of(rig, 0, 9, &body, good), [0; 7]);
+}
+
+#[test]
 fn a_fetch_for_one_chain_of_a_mesh_takes_no_memory() {
     let body = fetch(&[("orders", &[0, 2])]);
     let with_ids = by_id(body.clone(), "Topics", "Topic");
