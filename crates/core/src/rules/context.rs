@@ -15,7 +15,10 @@ use crate::{
 };
 use smallvec::SmallVec;
 use std::{
-    sync::{Arc, LazyLock},
+    sync::{
+        Arc, LazyLock,
+        atomic::{AtomicU64, Ordering},
+    },
     task::Waker,
 };
 use uuid::Uuid;
@@ -190,8 +193,12 @@ pub struct Views {
     known: SmallVec<[Known; 1]>,
     /// One for each term that serves or holds records. Every answer is looked up here.
     places: SmallVec<[Place; 2]>,
-    /// Where newer topologies appear. Every wake-up of a connection looks here, so this is one short list.
+    /// Where newer topologies appear.
     sources: SmallVec<[Source; 1]>,
+    /// The [changes](TopologyCell::changes) at which no source had a newer one. Every wake-up of a connection compares this.
+    checked: AtomicU64,
+    /// Whether the consumers of a chain are drained.
+    is_draining: bool,
     /// Of the cluster that serves produces in the first chain.
     recent: RecentTopics,
 }
@@ -227,12 +234,21 @@ static NO_TERM: LazyLock<Term> = LazyLock::new(Term::default);
 impl Views {
     /// With the newest topologies.
     pub fn new(virtual_cluster: Arc<VirtualCluster>) -> Arc<Self> {
+        // Read first, so that a change after the topologies are loaded is noticed.
+        let checked = AtomicU64::new(TopologyCell::changes());
         let known: SmallVec<[Known; 1]> = virtual_cluster.chains.iter().map(Known::new).collect();
         let chains = || virtual_cluster.chains.iter().zip(&known);
         let sources = chains().flat_map(|(chain, known)| known.sources(chain)).collect();
         let places = chains().enumerate().flat_map(|(n, (chain, known))| known.places(ChainIndex(n), chain));
         let places = places.collect();
-        Arc::new(Self { virtual_cluster, known, places, sources, recent: RecentTopics::default() })
+        let is_draining = virtual_cluster.chains.iter().any(|chain| chain.draining().is_some());
+        let recent = RecentTopics::default();
+        Arc::new(Self { virtual_cluster, known, places, sources, checked, is_draining, recent })
+    }
+
+    /// Whether the consumers of a chain are drained.
+    pub(crate) fn is_draining(&self) -> bool {
+        self.is_draining
     }
 
     /// What is known of the cluster that serves a side of a chain.
@@ -268,7 +284,15 @@ impl Views {
 
     /// Whether more is known of a cluster by now.
     pub fn are_old(&self) -> bool {
-        self.sources.iter().any(|source| source.cell.revision() != source.revision)
+        let changes = TopologyCell::changes();
+        if self.checked.load(Ordering::Relaxed) == changes {
+            return false;
+        }
+        let are_old = self.sources.iter().any(|source| source.cell.revision() != source.revision);
+        if !are_old {
+            self.checked.store(changes, Ordering::Relaxed);
+        }
+        are_old
     }
 
     /// Wakes the task when more is known.

@@ -68,3 +68,17 @@ fn mesh() -> Rig {
 fn places(sent: &[Sent]) -> Vec<(u32, i32)> {
     sent.iter().map(|sent| (sent.to.chain, sent.node)).collect()
 }
+
+#[test]
+fn a_session_notices_a_new_topology_of_each_chain_and_of_no_other_cluster() {
+    let mut rig = mesh();
+    for chain in &rig.view.clone().chains {
+        cluster("unused", None).topology.start_over("new".into());
+        assert!(!rig.session.topology_moved());
+
+        chain.clusters[0].topology.start_over("new".into());
+
+        assert_eq!([rig.session.topology_moved(), rig.session.topology_moved()], [true; 2]);
+        rig.tick();
+    }
+}

@@ -14,6 +14,9 @@ use std::{
     task::Waker,
 };
 
+/// Changes of all cells of the process.
+static CHANGES: AtomicU64 = AtomicU64::new(0);
+
 /// The shared, observed state of one cluster.
 #[derive(Debug)]
 pub struct TopologyCell {
@@ -53,6 +56,11 @@ impl TopologyCell {
     /// Revision of the newest view: cheap, to see whether a held view is old.
     pub fn revision(&self) -> u64 {
         self.revision.load(Ordering::Acquire)
+    }
+
+    /// A number that grows after the revision of any cell has. While it stays the same, no cell has to be asked.
+    pub(crate) fn changes() -> u64 {
+        CHANGES.load(Ordering::Acquire)
     }
 
     /// Merges what was observed. Metadata of another cluster is ignored, and so is an empty broker list (last good answer kept); a
@@ -107,6 +115,8 @@ impl TopologyCell {
         let mut current = lock(&self.current);
         let old = std::mem::replace(&mut *current, Arc::new(next));
         self.revision.store(revision, Ordering::Release);
+        // Under the lock: whoever has loaded the new view also sees this.
+        CHANGES.fetch_add(1, Ordering::Release);
         drop(current);
         // The last holder of a view frees its memory: not under the lock.
         drop(old);

@@ -47,6 +47,8 @@ const BRANCH: u64 = u64::MAX;
 pub(crate) struct Mesh {
     /// By chain. A branch begins when the client first needs its chain.
     branches: Vec<Option<Box<Branch>>>,
+    /// The chains that have a branch, in ascending order. Requests visit only these, so unused chains cost them nothing.
+    begun: Vec<ChainIndex>,
     /// What they have answered, to be looked at.
     replies: VecDeque<(ChainIndex, Bytes)>,
     share: ShareCell,
@@ -120,7 +122,7 @@ impl Mesh {
     }
 
     fn each(&self) -> impl Iterator<Item = &Branch> {
-        self.branches.iter().flatten().map(|branch| &**branch)
+        self.begun.iter().filter_map(|chain| self.branches[chain.0].as_deref())
     }
 
     pub(crate) fn sessions(&self) -> impl Iterator<Item = &Session> {
@@ -207,8 +209,11 @@ impl Session {
 
     /// The session with a chain; it begins if there is none yet.
     fn branch(&mut self, chain: ChainIndex) -> Option<&mut Branch> {
-        let place = self.mesh.as_deref_mut()?.branches.get_mut(chain.0)?;
+        let Mesh { branches, begun, .. } = self.mesh.as_deref_mut()?;
+        let place = branches.get_mut(chain.0)?;
         if place.is_none() {
+            begun.push(chain);
+            begun.sort_unstable();
             let virtual_cluster = self.virtual_cluster.branch(chain).clone();
             let mut session = Session::new(virtual_cluster, self.client.slot, self.metrics.clone());
             session.client.is_branch = true;
@@ -251,10 +256,11 @@ impl Session {
         mut act: impl FnMut(&mut Session, ChainIndex, &mut Output),
     ) {
         let Some(mesh) = self.mesh.as_deref_mut() else { return };
-        for number in 0..mesh.branches.len() {
-            if let Some(branch) = mesh.branches[number].as_deref_mut() {
-                act(&mut branch.session, ChainIndex(number), &mut mesh.effects);
-                mesh.take_effects(ChainIndex(number), out);
+        for at in 0..mesh.begun.len() {
+            let chain = mesh.begun[at];
+            if let Some(branch) = mesh.branches[chain.0].as_deref_mut() {
+                act(&mut branch.session, chain, &mut mesh.effects);
+                mesh.take_effects(chain, out);
             }
         }
     }
@@ -267,11 +273,12 @@ impl Session {
         loop {
             self.hand_on(out);
             let Some(mesh) = self.mesh.as_deref_mut() else { return };
-            for number in 0..mesh.branches.len() {
-                let Some(branch) = mesh.branches[number].as_deref_mut() else { continue };
+            for at in 0..mesh.begun.len() {
+                let chain = mesh.begun[at];
+                let Some(branch) = mesh.branches[chain.0].as_deref_mut() else { continue };
                 if !branch.waiting.is_empty() || branch.session.is_receiving() {
                     branch.run(now, &mut mesh.effects);
-                    mesh.take_effects(ChainIndex(number), out);
+                    mesh.take_effects(chain, out);
                 }
             }
             let Some((chain, frame)) = mesh.replies.pop_front() else { return };

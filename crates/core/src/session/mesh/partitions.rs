@@ -84,9 +84,9 @@ impl Session {
     }
 
     fn chain_of_fetch_session(&self, session: i32) -> Option<ChainIndex> {
-        let mut branches = self.mesh.as_ref()?.branches.iter();
+        let mesh = self.mesh.as_deref()?;
         let has = |branch: &super::Branch| branch.session.fetch_session(session).is_some();
-        branches.position(|branch| branch.as_deref().is_some_and(has)).map(ChainIndex)
+        mesh.begun.iter().copied().find(|chain| mesh.branches[chain.0].as_deref().is_some_and(has))
     }
 
     /// Whose a request is. Takes no memory: nearly all requests have one owner.

@@ -207,7 +207,7 @@ fn charge(quota: &Quota, tokens: u64, now: Now) -> Duration {
 impl Scope<'_> {
     /// Fetch rates do not apply during a consumer drain, because what is unread at its deadline is stranded.
     pub(super) fn is_draining(&self) -> bool {
-        self.virtual_cluster.chains.iter().any(|chain| chain.draining().is_some())
+        self.views.is_draining()
     }
 
     /// The cluster that serves a topic.
