@@ -280,14 +280,19 @@ impl Members {
         if is_elsewhere { Place::Elsewhere } else { Place::Unknown }
     }
 
-    /// The cluster that a member joined on, and the generation in which it did. `serving`: where it is looked for first.
+    /// The cluster that a member joined on last, and the generation in which it did. One that joins by heartbeats has the same id on all
+    /// clusters, so `serving` may still list it from an earlier term.
     pub(crate) fn joined_on(&self, serving: &Arc<str>, group: &str, id: &str) -> Option<(Arc<str>, u64)> {
         let mut table = self.table();
+        let here = table.find(serving, group, id).map(|member| (serving.clone(), member.since));
+        if here.as_ref().is_some_and(|(_, since)| *since >= table.left(serving)) {
+            return here;
+        }
         let others: Vec<Arc<str>> = table.left.keys().filter(|other| *other != serving).cloned().collect();
-        let mut clusters = std::iter::once(serving.clone()).chain(others);
-        clusters.find_map(|cluster| {
-            table.find(&cluster, group, id).map(|m| m.since).map(|since| (cluster, since))
-        })
+        let elsewhere = others.into_iter().filter_map(|cluster| {
+            table.find(&cluster, group, id).map(|member| member.since).map(|since| (cluster, since))
+        });
+        elsewhere.chain(here).max_by_key(|(_, since)| *since)
     }
 
     /// Whether a member joined before this generation or has the empty assignment, on whichever cluster it joined. `serving`: where it is

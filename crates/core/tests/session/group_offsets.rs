@@ -296,7 +296,7 @@ impl World {
     }
 
     /// Producers go back to the primary, which was there all the time.
-    fn switch_home(&mut self, spans: &str) {
+    pub(crate) fn switch_home(&mut self, spans: &str) {
         self.switch_to_primary(spans, Clusters::new(PRIMARY, [PRIMARY, SECONDARY]));
     }
 

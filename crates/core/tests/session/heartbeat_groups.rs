@@ -1,10 +1,11 @@
 //! Consumers that join by heartbeats (KIP-848) over a planned switch with one log per partition: they repeat nothing.
 
 use crate::{
-    group_offsets::{CONSUMER_GROUP_HEARTBEAT, OFFSET_COMMIT, UNKNOWN_MEMBER_ID, World},
+    group_offsets::{CONSUMER_GROUP_HEARTBEAT, NOT_COORDINATOR, OFFSET_COMMIT, UNKNOWN_MEMBER_ID, World},
     harness::MS,
     one_log::{PRIMARY, SECONDARY, SPANS},
 };
+use pointsman_core::limits::REJOIN_DELAY;
 use pointsman_wire::value::{Struct, Value};
 
 impl World {
@@ -103,4 +104,41 @@ fn after_a_failover_there_is_nothing_to_wait_for() {
     world.beats("one");
     world.switch("0:0:0:195;2000000:1:0:", |logs| logs.clusters.leave_out(PRIMARY));
     assert_eq!(world.beat("one", 1, None).i16("ErrorCode"), UNKNOWN_MEMBER_ID);
+}
+
+#[test]
+fn a_member_commits_where_it_joined_last_although_the_active_cluster_still_lists_it() {
+    let mut world = World::empty();
+    world.beats("one");
+    assert_eq!(world.commit(120), 0);
+    world.switch(SPANS, |_| {});
+    assert!(takes_all(&world.beat("one", 1, None)));
+    assert_eq!(world.commit(150), 0);
+    assert_eq!(world.beat("one", 1, Some(&[])).i16("ErrorCode"), UNKNOWN_MEMBER_ID);
+    world.beats("one");
+    assert_eq!(world.position(), 150);
+    assert_eq!(world.kept[0].members, ["one"], "nothing was written there, so it has not left");
+
+    world.switch_home("0:0:0:200;201:1:70:130;262:0:200:");
+
+    assert!(takes_all(&world.beat("one", 1, None)));
+    assert_eq!(world.commit(231), 0);
+    assert_eq!(world.beat("one", 1, Some(&[])).i16("ErrorCode"), UNKNOWN_MEMBER_ID);
+    world.beats("one");
+    assert_eq!(world.position(), 231);
+}
+
+#[test]
+fn a_heartbeat_in_flight_at_a_planned_switch_is_repeated() {
+    let mut world = World::empty();
+    world.beats("one");
+    let body = Struct::new().with("GroupId", "g").with("MemberId", "one").with("MemberEpoch", 1);
+    world.rig.ask(CONSUMER_GROUP_HEARTBEAT, 1, &body);
+    assert_eq!(world.rig.sent().len(), 1);
+
+    world.switch(SPANS, |_| {});
+    world.rig.wait(REJOIN_DELAY);
+
+    assert_eq!(world.rig.reply().i16("ErrorCode"), NOT_COORDINATOR);
+    assert!(takes_all(&world.beat("one", 1, None)));
 }

@@ -18,7 +18,7 @@
 use crate::{
     Now,
     chain::members::{Join, Parting, Place},
-    rules::{Side, error},
+    rules::{Side, error, request::Scan},
     session::{ExchangeId, Session, pipeline::exchange::Exchange},
 };
 use pointsman_wire::{
@@ -42,6 +42,15 @@ pub(crate) fn code_for(member_epoch: Option<i32>, code: i16) -> i16 {
 }
 
 impl Session {
+    /// Whether a request is the heartbeat of a consumer that commits before it joins again. If a switch has ended that request, the consumer
+    /// must repeat it: error 25 would take its partitions at once.
+    pub(crate) fn commits_first(&self, key: ApiKey, scan: &Scan) -> bool {
+        let member = scan.keys.first().zip(scan.member.as_deref());
+        key == ApiKey::CONSUMER_GROUP_HEARTBEAT
+            && scan.member_epoch != Some(0)
+            && member.is_some_and(|(group, member)| self.may_commit(group, member))
+    }
+
     /// The answer to a translated heartbeat of a member that is at this place; `None`: the cluster gives it.
     pub(crate) fn answer_heartbeat(
         &self,
@@ -53,8 +62,7 @@ impl Session {
         let scan = &exchange.scan;
         let epoch = scan.member_epoch.filter(|epoch| *epoch != 0 && place == Place::Elsewhere)?;
         let (group, member) = (scan.keys.first()?, scan.member.as_deref()?);
-        let commits = exchange.rule.key == ApiKey::CONSUMER_GROUP_HEARTBEAT && self.may_commit(group, member);
-        let parting = if commits {
+        let parting = if self.commits_first(exchange.rule.key, scan) {
             let owned = |request: Struct| match request.get("TopicPartitions") {
                 Value::Array(owned) => Some(!owned.is_empty()),
                 _ => None,
