@@ -2,11 +2,15 @@
 
 use pointsman_testkit::{bench, process::run_dir};
 use serde_json::Value;
-use std::{env, fs, path::Path};
+use std::{env, fs, path::Path, sync::Mutex};
 
-/// It changes the current directory, so it must stay the only test of this program.
+/// Each test takes all cores, so they run one after the other.
+static MACHINE: Mutex<()> = Mutex::new(());
+
+/// It changes the current directory, so the other tests of this program must not use relative paths.
 #[test]
 fn scale_measures_a_binary_at_a_relative_path_and_draws_every_curve() {
+    let _alone = MACHINE.lock();
     let binary = Path::new(env!("CARGO_BIN_EXE_pointsman"));
     env::set_current_dir(binary.parent().expect("its directory")).expect("the directory exists");
     let dir = run_dir().join("results");
@@ -26,4 +30,14 @@ fn scale_measures_a_binary_at_a_relative_path_and_draws_every_curve() {
     assert!(points.iter().all(|point| point["resident_mib"].as_f64() > Some(0.0)), "{points:?}");
     assert_eq!(storm["storm"]["clients"], 200);
     assert_eq!(read("svg").matches("<polyline").count(), 3 * 6);
+}
+
+/// The benchmark fails unless offsets are translated after the switch, and only then.
+#[test]
+fn one_log_measures_translated_offsets_after_a_switch() {
+    let _alone = MACHINE.lock();
+    let options = "--one-log --rounds 1 --seconds 1 --binary";
+    let args = options.split(' ').chain([env!("CARGO_BIN_EXE_pointsman")]);
+
+    assert_eq!(bench::main(&args.map(str::to_owned).collect::<Vec<_>>()), Ok(()));
 }

@@ -14,6 +14,7 @@ mod goals;
 mod load;
 mod mesh;
 mod migrated;
+mod one_log;
 mod options;
 mod proc;
 mod profile;
@@ -63,6 +64,9 @@ fn run(options: &Options) -> Result<(), String> {
     }
     if options.migrated {
         return print(&format!("{}\n\n{}", proc::machine(), migrated::run(options)?));
+    }
+    if options.one_log {
+        return print(&format!("{}\n\n{}", proc::machine(), one_log::run(options)?));
     }
     if options.traffic {
         return print(&format!("{}\n\n{}", proc::machine(), traffic::run(options)?));

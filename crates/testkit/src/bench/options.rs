@@ -16,6 +16,7 @@ cargo xtask bench [options]
                         12 minutes; with --sides and --workloads after it, a part of them)
   --mesh                what a mesh costs beside a single cluster, and Metadata of 20 clusters: ten rounds of 1 s (about 3 minutes)
   --migrated            what a migrated topic costs the other topics of its mesh: ten rounds of 1 s (about 1 minute)
+  --one-log             what positions: one_log costs, in the first term and after a switch: 15 rounds of 1 s (about 3 minutes)
   --traffic             what usage, limits, breakers, policies, advice and zones cost in CPU time and memory: 18 rounds of 1 s
   --scale               cost and memory against clusters, partitions, connections, chains and routes, as a table and as curves,
                         and 10,000 clients that reconnect at once: three rounds of 0.5 s; with --quick one, of the ends of each curve
@@ -175,6 +176,8 @@ pub(super) struct Options {
     pub(super) mesh: bool,
     /// The cost of a migrated topic for other topics, likewise.
     pub(super) migrated: bool,
+    /// The goals of `positions: one_log`, likewise.
+    pub(super) one_log: bool,
     /// The goals of traffic governance, likewise.
     pub(super) traffic: bool,
     /// The curves and the storm, likewise.
@@ -200,6 +203,7 @@ impl Default for Options {
             goals: false,
             mesh: false,
             migrated: false,
+            one_log: false,
             traffic: false,
             scale: false,
             quick: false,
@@ -224,6 +228,9 @@ impl Options {
                 }
                 "--migrated" => {
                     (options.migrated, options.rounds, options.seconds) = (true, 10, Duration::from_secs(1));
+                }
+                "--one-log" => {
+                    (options.one_log, options.rounds, options.seconds) = (true, 15, Duration::from_secs(1));
                 }
                 "--traffic" => {
                     (options.traffic, options.rounds, options.seconds) = (true, 18, Duration::from_secs(1));
