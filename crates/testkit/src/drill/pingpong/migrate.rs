@@ -58,7 +58,7 @@ pub(in crate::drill) fn with_crash(
     to: &str,
     delay: Duration,
 ) -> Result<(), String> {
-    one_log::crash((pointsman, place), &|place| command(place, to), delay, (StateFile::Kept, &[]))
+    one_log::crash((pointsman, place), &|place| command(place, to), delay, (StateFile::Kept, &[])).map(drop)
 }
 
 pub(in crate::drill) fn command(place: &Place, to: &str) -> Result<(), String> {

@@ -5,6 +5,7 @@
 //! no switch, however soon after the last, loses, reorders or needlessly repeats what an idempotent producer sends. Pauses
 //! between the switches are varied by a seed. Judged by the logs of both clusters, as a sequence of visits.
 
+mod crashes;
 pub mod migrate;
 #[cfg(feature = "mirror")]
 mod mirrored;
@@ -19,6 +20,7 @@ mod tally;
 use std::collections::BTreeMap;
 use std::io::Write;
 
+pub use crashes::CrashReport;
 pub use options::{Move, Options, StateFile, USAGE};
 pub use report::{ConsumerReport, ProducerReport, Summary, SwitchRecord};
 pub(super) use tally::Tally;

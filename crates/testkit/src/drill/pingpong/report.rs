@@ -5,6 +5,7 @@ use std::fmt::Write;
 use serde::Serialize;
 
 use super::super::summary::{Figure, seconds};
+use super::crashes::CrashReport;
 use crate::drill::fleet::Findings;
 use crate::history::{SequenceReport, Unread};
 
@@ -82,6 +83,9 @@ pub struct Summary {
     /// What was measured on a fleet.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub fleet: Option<Findings>,
+    /// With a crash at each switch: what it did to clients.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub crashes: Option<CrashReport>,
 }
 
 impl Summary {
@@ -171,6 +175,7 @@ pub(super) fn table(summary: &Summary) -> String {
     for (p, c) in summary.producers.iter().zip(&summary.consumers) {
         let _ = writeln!(text, "| {} | {} | {} | {} |", c.client, p.silences, c.silences, c.out_of_order);
     }
+    text.extend(summary.crashes.as_ref().map(CrashReport::table));
     for (client, error) in summary.consumers.iter().filter_map(|c| Some((&c.client, c.first_error.as_ref()?)))
     {
         let _ = write!(text, "\n{client}: first error of the consumer: {error}");
@@ -218,6 +223,7 @@ mod tests {
             consumers: vec![consumer],
             stale_acks: None,
             fleet: None,
+            crashes: None,
         }
     }
 

@@ -10,11 +10,12 @@ use super::super::bench::{Bench, now_ns, write_json};
 use super::super::fleet::Fleet;
 use super::super::proxy::Proxy;
 use super::super::summary::Figure;
+use super::crashes::Crashes;
 use serde::Serialize;
 
 use super::{
-    ConsumerReport, Options, ProducerReport, Summary, SwitchRecord, migrate, one_log, producer_settings,
-    tally,
+    ConsumerReport, Options, ProducerReport, StateFile, Summary, SwitchRecord, migrate, one_log,
+    producer_settings, tally,
 };
 use crate::clients::{ClientKind, Driver, DriverSpec, Event, Mode, Reset};
 use crate::history::{
@@ -27,8 +28,6 @@ use crate::process::wait_for;
 use crate::rng::Rng;
 
 pub(super) const TOPIC: &str = "pingpong";
-/// How long a switch usually takes, in milliseconds.
-const SWITCH_MS: usize = 100;
 const PARTITIONS: u32 = 6;
 const STEADY_LIMIT: Duration = Duration::from_secs(180);
 const SYNC_LIMIT: Duration = Duration::from_secs(180);
@@ -64,7 +63,7 @@ pub(super) fn run(bench: &Bench, base: &Base, options: &Options) -> Result<Summa
         None => std::fs::read(bench.place.state_file()).map_err(|e| format!("the state file: {e}"))?,
     };
     let (mut switches, mut left) = (Vec::new(), Vec::new());
-    let mut rng = Rng::new(options.seed);
+    let (mut rng, mut crashes) = (Rng::new(options.seed), Crashes::new());
     for number in 0..options.switches {
         let pause = rng.ms(options.pause.0, options.pause.1);
         sleep(pause);
@@ -75,9 +74,10 @@ pub(super) fn run(bench: &Bench, base: &Base, options: &Options) -> Result<Summa
                 one_log::crash(
                     (pointsman, &bench.place),
                     &|place| command(place, to),
-                    rng.ms(0, SWITCH_MS),
+                    crashes.delay(&mut rng),
                     (state, &old_state),
                 )
+                .map(|kill| crashes.note(kill))
             }),
             (_, Proxy::Fleet(fleet)) if fleet.has_faults_at_switches() => {
                 switch_under_fault(bench, fleet, side, pause, &mut left)?
@@ -91,6 +91,9 @@ pub(super) fn run(bench: &Bench, base: &Base, options: &Options) -> Result<Summa
             visits.pop();
         }
         switches.push(switch);
+        if options.crash.is_some_and(|state| state != StateFile::Kept) {
+            wait_until_served(&clients, options.observe);
+        }
     }
     proxy.end_faults()?;
     let fleet = match &mut proxy {
@@ -101,7 +104,7 @@ pub(super) fn run(bench: &Bench, base: &Base, options: &Options) -> Result<Summa
     // A producer that does not come back is a result, which the report names.
     let _ =
         wait_for(options.observe, || clients.iter().try_for_each(|client| recovered(client, switched_at)));
-    if fleet.is_some() {
+    if fleet.is_some() || options.crash.is_some() {
         // A consumer that waits for its coordinator looks like one that has read everything. The verdict names one that stays silent.
         let _ = wait_for(REJOIN_LIMIT, || clients.iter().try_for_each(|client| reads(client, switched_at)));
     }
@@ -141,7 +144,16 @@ pub(super) fn run(bench: &Bench, base: &Base, options: &Options) -> Result<Summa
         Ok(consumer_report(&end.consumer, &expected, logs, &committed, &visits))
     };
     let consumers = end.iter().map(consumer).collect::<Result<_, String>>()?;
-    Ok(Summary { seed: options.seed, switches, producers: producer_reports, consumers, stale_acks, fleet })
+    let crashes = crashes.report(&producers, end.iter().map(|end| &end.consumer));
+    Ok(Summary {
+        seed: options.seed,
+        switches,
+        producers: producer_reports,
+        consumers,
+        stale_acks,
+        fleet,
+        crashes,
+    })
 }
 
 pub(super) fn create_topics(bench: &Bench) -> Result<(), String> {
@@ -275,6 +287,15 @@ pub(super) fn recovered(client: &Client, since: u64) -> Result<(), String> {
 fn reads(client: &Client, since: u64) -> Result<(), String> {
     let read = client.consumer.look(|events| partitions(events, since).len());
     if read == PARTITIONS as usize { Ok(()) } else { Err(format!("{}: {read} partitions", client.name)) }
+}
+
+/// Waits until every client has written and read every partition, so that each crash is measured by itself. One that does not is a result.
+fn wait_until_served(clients: &[Client], limit: Duration) {
+    let since = now_ns();
+    let _ = wait_for(limit, || {
+        sleep(Duration::from_millis(250));
+        clients.iter().try_for_each(|client| recovered(client, since).and_then(|()| reads(client, since)))
+    });
 }
 
 fn acked_partitions(history: &ClientHistory, since: u64) -> usize {
