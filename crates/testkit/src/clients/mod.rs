@@ -51,6 +51,8 @@ pub enum ClientKind {
 impl ClientKind {
     /// The five libraries of the drills, in the order of the tables.
     pub const ALL: [Self; 5] = [Self::Java, Self::Librdkafka, Self::Franz, Self::KafkaPython, Self::Aiokafka];
+    /// The libraries whose drivers can consume without a group.
+    pub const GROUPLESS: [Self; 4] = [Self::Java, Self::Librdkafka, Self::Franz, Self::KafkaPython];
     /// Every driver there is.
     pub const EVERY: [Self; 10] = [
         Self::Java,

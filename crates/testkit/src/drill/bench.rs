@@ -11,7 +11,7 @@ use serde::Serialize;
 
 use super::proxy::binary;
 use super::security::Access;
-use super::{Options, Via};
+use super::{Options, Via, filler};
 use crate::clients::{ClientKind, Program, Reset, install};
 use crate::kafka::{Cluster, ClusterSpec, Kafka, free_ports};
 use crate::pointsman::Place;
@@ -123,14 +123,20 @@ pub(super) fn write_json(mut file: File, value: &impl Serialize) -> Result<(), S
 fn spec(options: &Options, place: &Place, name: &str, brokers: usize) -> ClusterSpec {
     let behind = if options.via.is_advertised() { place.addresses() } else { Vec::new() };
     let advertised = behind.iter().map(ToString::to_string).collect();
-    ClusterSpec { advertised, properties: session_timeout(options), ..ClusterSpec::new(name, brokers) }
+    let mut spec =
+        ClusterSpec { advertised, properties: session_timeout(options), ..ClusterSpec::new(name, brokers) };
+    if options.partitions.is_some() {
+        filler::enlarge(&mut spec);
+    }
+    spec
 }
 
 /// A killed broker may register again only when the controller has given up its former session, 9 s after a new
 /// controller was elected. This does not matter for what clients see while there is no quorum, but for the
-/// length of a drill; with two dead brokers it does matter, so there Kafka's own value stays.
+/// length of a drill; with two dead brokers it does matter, so there Kafka's own value stays. It also stays for
+/// brokers with thousands of partitions, whose heartbeats can be late.
 fn session_timeout(options: &Options) -> Vec<(String, String)> {
-    if options.minority || options.via == Via::Direct {
+    if options.minority || options.via == Via::Direct || options.partitions.is_some() {
         return Vec::new();
     }
     let pair = |key: &str, value: &str| (key.to_owned(), value.to_owned());

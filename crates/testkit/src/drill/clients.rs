@@ -6,7 +6,7 @@ use std::time::Duration;
 use super::bench::Bench;
 use crate::clients::{ClientKind, Driver, DriverSpec, Event, Mode};
 
-const STEADY_LIMIT: Duration = Duration::from_secs(180);
+pub(super) const STEADY_LIMIT: Duration = Duration::from_secs(180);
 
 /// The two drivers of one library.
 #[derive(Debug)]

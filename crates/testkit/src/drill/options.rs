@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use serde::Serialize;
 
-use super::Security;
+use super::{Security, filler};
 use crate::clients::{ClientKind, Reset};
 use crate::kafka::Release;
 
@@ -14,8 +14,8 @@ use crate::kafka::Release;
 pub const USAGE: &str = "\
 cargo xtask drill failover [options]    (another one: cargo xtask drill pingpong)
   --runs N              runs, default 1
-  --clients a,b         of java, librdkafka, franz, kafka-python, aiokafka; default all, but with passthrough and envoy those that
-                        can move: franz-go knows topics by an id that is another one on the other cluster
+  --clients a,b         of java, librdkafka, franz, kafka-python, aiokafka (the default), sarama, kafkajs. With passthrough and envoy
+                        the default lacks franz-go: it knows topics by an id that is another one on the other cluster
   --via WHAT            pointsman (default), passthrough (Pointsman in that mode: brokers advertise its ports), tcp (an ideal
                         TCP switch), envoy (with an aggregator of the quorum; it closes connections to a cluster without one),
                         envoy-open (the same, but it leaves them open, as by default), direct (no proxy)
@@ -25,9 +25,13 @@ cargo xtask drill failover [options]    (another one: cargo xtask drill pingpong
   --consumer-drain TIME how long consumers may stay at the failback, such as 4s; default: Pointsman's own
   --reset WHERE         where consumers begin without a position: earliest (default), latest or none
   --one-log             with positions: one_log; every consumer must get every acknowledged record
+  --assign              with --one-log: java, librdkafka, franz and kafka-python also have a consumer without a group
+  --goals               with --one-log, on a quiet machine: a failover of every partition must take at most 0.45 s at p50 and 1.5 s at
+                        worst, and groups may read again only what they had not committed
+  --partitions N        each cluster has so many partitions, at most 45000: the measured topic, and filler topics with one replica
   --security WHAT       the clusters let Pointsman in by different methods: sasl (over TLS, one by SCRAM, the other by PLAIN) or
                         tls (one speaks TLS, the other does not); clients use one method throughout
-  --observe SECONDS     longest wait for each move, default 20, with Envoy 90
+  --observe SECONDS     longest wait for each move, default 20, with Envoy 90, with --partitions 120
   --binary FILE         the pointsman to test (with --via envoy and envoy-open: the envoy), default: cargo build --profile dist
   --json                print the summary as JSON";
 
@@ -107,6 +111,12 @@ pub struct Options {
     pub reset: Reset,
     /// Whether Pointsman has `positions: one_log`.
     pub one_log: bool,
+    /// Whether there are consumers without a group too.
+    pub assign: bool,
+    /// Whether the goals of one log are judged.
+    pub goals: bool,
+    /// Partitions of each cluster, without Kafka's own; `None`: only those of the measured topic.
+    pub partitions: Option<usize>,
     /// What differs in how the clusters let Pointsman in; `None`: everybody gets in by plain TCP.
     pub security: Option<Security>,
     /// Longest wait for each move.
@@ -139,6 +149,9 @@ impl Default for Options {
             consumer_drain: None,
             reset: Reset::default(),
             one_log: false,
+            assign: false,
+            goals: false,
+            partitions: None,
             security: None,
             observe: Via::Pointsman.patience(),
             binary: None,
@@ -170,6 +183,9 @@ impl Options {
                 "--consumer-drain" => options.consumer_drain = Some(duration(name, value()?)?),
                 "--reset" => options.reset = value()?.parse()?,
                 "--one-log" => options.one_log = true,
+                "--assign" => options.assign = true,
+                "--goals" => options.goals = true,
+                "--partitions" => options.partitions = Some(number(name, value()?)?),
                 "--security" => options.security = Some(value()?.parse()?),
                 "--observe" => observe = Some(seconds(name, value()?)?),
                 "--binary" => options.binary = Some(crate::build::given(value()?)),
@@ -186,8 +202,15 @@ impl Options {
         if options.one_log && options.via != Via::Pointsman {
             return Err(format!("--one-log goes with --via pointsman only\n{USAGE}"));
         }
+        if (options.assign || options.goals) && !options.one_log {
+            return Err(format!("--assign and --goals need --one-log\n{USAGE}"));
+        }
+        if options.partitions > Some(filler::MOST) {
+            return Err(format!("--partitions: expected at most {}\n{USAGE}", filler::MOST));
+        }
+        let patience = options.partitions.map_or(options.via.patience(), |_| filler::MOVE_LIMIT);
         options.clients = given.unwrap_or(options.clients);
-        options.observe = observe.unwrap_or(options.via.patience());
+        options.observe = observe.unwrap_or(patience);
         Ok(options)
     }
 }
@@ -264,7 +287,13 @@ mod tests {
         assert_eq!(observe("--observe 30 --via envoy"), 30);
         assert_eq!(parse("--reset latest").unwrap().reset, Reset::Latest);
         assert_eq!(parse("--security sasl").unwrap().security, Some(Security::Sasl));
+        let large = parse("--one-log --assign --goals --partitions 20000 --clients sarama,kafkajs").unwrap();
+        assert_eq!((large.assign, large.goals, large.partitions), (true, true, Some(20_000)));
+        assert_eq!((large.observe, large.clients.len()), (filler::MOVE_LIMIT, 2));
         for wrong in [
+            "--goals",
+            "--assign",
+            "--partitions 45001",
             "--security x",
             "--security tls --via tcp",
             "--reset never",

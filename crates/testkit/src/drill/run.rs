@@ -12,8 +12,9 @@ use serde::{Deserialize, Serialize};
 use super::bench::{Bench, now_ns, write_json};
 use super::clients::{self, Client};
 use super::proxy::Proxy;
-use super::{Fault, Options, PRIMARY_BROKERS, Via};
-use crate::clients::{DriverSpec, Event, Mode};
+use super::readers::{Commits, Groupless, ReaderReport, locate_retried};
+use super::{Fault, Options, PRIMARY_BROKERS, Via, filler};
+use crate::clients::{DriverSpec, Event, Mode, Reset};
 use crate::history::{ClientHistory, Input, Report, Side, Window, check, missing};
 use crate::kafka::Cluster;
 use crate::log::ClusterLog;
@@ -51,6 +52,9 @@ pub struct RunRecord {
     /// With one log: for each consumer, the acknowledged records that it had not got when both clusters were back.
     #[serde(default)]
     pub unread: Vec<(String, usize)>,
+    /// With one log: what each consumer missed or read again, those without a group included.
+    #[serde(default)]
+    pub readers: Vec<ReaderReport>,
 }
 
 /// Notes how long each part takes.
@@ -80,6 +84,7 @@ fn millis(from: u64, to: u64) -> u64 {
 pub(super) fn run(bench: &mut Bench, options: &Options, number: usize) -> Result<RunRecord, String> {
     let mut phases = Phases::new();
     let topic = format!("drill-{number}");
+    prepare_fillers(bench, options, number)?;
     make_topics(bench, &topic)?;
     bench.prepare_groups(&topic, options.reset)?;
     phases.end("topics");
@@ -89,9 +94,23 @@ pub(super) fn run(bench: &mut Bench, options: &Options, number: usize) -> Result
         Mode::Consume => DriverSpec { flush_ms: 2000, settings: options.reset.settings(kind), ..spec },
         _ => DriverSpec { flush_ms: 2000, ..spec },
     })?;
+    let groupless = if options.assign {
+        Groupless::start(bench, &bootstrap, &topic, options.reset)?
+    } else {
+        Groupless::default()
+    };
     clients::wait_steady(&clients, PARTITIONS)?;
+    groupless.wait_steady(PARTITIONS)?;
     let steady_at = now_ns();
+    // With `latest`, waiting would hide what a group skips if the fault comes before its first commit.
+    if options.goals && options.reset != Reset::Latest {
+        Commits::wait(bench, &topic, PARTITIONS);
+    }
     sleep(SETTLE);
+    let mut commits = Vec::new();
+    if options.one_log {
+        commits.push(Commits::read(bench, Side::Primary, &topic)?);
+    }
     phases.end("steady");
 
     let victims: Vec<usize> = (0..3).map(|i| (number + i) % PRIMARY_BROKERS).collect();
@@ -106,6 +125,12 @@ pub(super) fn run(bench: &mut Bench, options: &Options, number: usize) -> Result
         &topic,
         Window { start: failed_at, end: u64::MAX, to: Side::Secondary },
     );
+    if options.one_log {
+        commits.push(Commits::read(bench, Side::Secondary, &topic)?);
+    }
+    if options.one_log && options.partitions.is_some() {
+        filler::print_state(&bench.place.state_file());
+    }
     let restarted_at = phases.end("failover");
 
     bring_back(&mut bench.primary, options, &victims)?;
@@ -128,6 +153,7 @@ pub(super) fn run(bench: &mut Bench, options: &Options, number: usize) -> Result
         // What a client gives up because it was told to stop is no error of an application.
         history.errors.retain(|error| error.at < ended_at);
     }
+    let groupless = groupless.finish(&histories, steady_at, catch_up);
     drop(proxy);
     phases.end("finish");
     bench.primary.wait_in_sync(&topic, SYNC_LIMIT)?;
@@ -135,12 +161,31 @@ pub(super) fn run(bench: &mut Bench, options: &Options, number: usize) -> Result
         Window { start: failed_at, end: restarted_at, to: Side::Secondary },
         Window { start: restarted_at, end: ended_at, to: Side::Primary },
     ];
-    let report = judge(bench, &topic, &histories, &windows)?;
+    let logs = read_logs(bench, &topic)?;
+    let mut readers = Vec::new();
+    if options.one_log {
+        locate_retried(&mut histories, &logs, restarted_at);
+        let reader = |consumer| ReaderReport::new(consumer, (&histories, steady_at), &commits, &logs);
+        readers.extend(histories.iter().chain(&groupless).map(reader));
+    }
+    let report = judge(&logs, &histories, &windows);
+    histories.extend(groupless);
     write_events(bench, number, &windows, &histories)?;
     delete_topics(bench, &topic)?;
     phases.end("verdict");
     let recovery_ms = millis(restarted_at, recovered_at);
-    Ok(RunRecord { run: number, victims, recovery_ms, phases: phases.done, report, unread })
+    Ok(RunRecord { run: number, victims, recovery_ms, phases: phases.done, report, unread, readers })
+}
+
+/// The filler topics live through all runs.
+fn prepare_fillers(bench: &Bench, options: &Options, run: usize) -> Result<(), String> {
+    let Some(partitions) = options.partitions else { return Ok(()) };
+    let fillers = partitions.saturating_sub(PARTITIONS as usize);
+    if run > 0 {
+        return filler::wait_for_leaders(&bench.primary, fillers);
+    }
+    filler::fill(&bench.primary, fillers)?;
+    filler::fill(&bench.secondary, fillers)
 }
 
 fn make_topics(bench: &Bench, topic: &str) -> Result<(), String> {
@@ -180,7 +225,11 @@ fn bring_back(primary: &mut Cluster, options: &Options, victims: &[usize]) -> Re
         Fault::Kill => primary.restart(victims)?,
         Fault::Pause => primary.resume(victims),
     }
-    primary.wait_ready()
+    if options.partitions.is_some() {
+        primary.wait_ready_within(filler::RECOVERY_LIMIT)
+    } else {
+        primary.wait_ready()
+    }
 }
 
 /// Waits until every client is served by the right cluster on every partition, both ways, or `--observe` is
@@ -277,16 +326,14 @@ fn acked_since(client: &Client, since: u64) -> Vec<String> {
     client.producer.look(|events| events.iter().filter_map(value).collect())
 }
 
-fn judge(
-    bench: &Bench,
-    topic: &str,
-    clients: &[ClientHistory],
-    windows: &[Window],
-) -> Result<Report, String> {
-    let primary = ClusterLog::read(&bench.kafka, &bench.primary, topic)?;
-    let secondary = ClusterLog::read(&bench.kafka, &bench.secondary, topic)?;
-    let input = Input { partitions: PARTITIONS, clients, primary: &primary, secondary: &secondary, windows };
-    Ok(check(&input))
+/// The logs of the primary and of the secondary.
+fn read_logs(bench: &Bench, topic: &str) -> Result<[ClusterLog; 2], String> {
+    let read = |cluster: &Cluster| ClusterLog::read(&bench.kafka, cluster, topic);
+    Ok([read(&bench.primary)?, read(&bench.secondary)?])
+}
+
+fn judge([primary, secondary]: &[ClusterLog; 2], clients: &[ClientHistory], windows: &[Window]) -> Report {
+    check(&Input { partitions: PARTITIONS, clients, primary, secondary, windows })
 }
 
 /// Keeps what the clients saw, for a look at a run that went wrong; a later drill overwrites it.

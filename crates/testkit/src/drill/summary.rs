@@ -5,9 +5,13 @@ use std::str::FromStr;
 
 use serde::Serialize;
 
+use super::readers::ReaderReport;
 use super::{Fault, Options, RunRecord, Security, Via};
 use crate::clients::ClientKind;
 use crate::history::{ClientReport, WindowReport};
+
+/// With one log: how long a failover of every partition may take.
+const FAILOVER_GOAL: Figure = Figure { p50: Some(450), worst: Some(1_500) };
 
 /// A time over several runs, in milliseconds; `None` is "never" and longer than any time.
 #[derive(Clone, Copy, Debug, Serialize, PartialEq, Eq)]
@@ -135,6 +139,12 @@ pub struct Summary {
     pub switched_early: usize,
     /// One entry per client.
     pub clients: Vec<ClientSummary>,
+    /// Partitions of each cluster, if it had filler topics.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub partitions: Option<usize>,
+    /// With one log: one entry per consumer.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub readers: Vec<ReaderReport>,
 }
 
 impl Summary {
@@ -146,6 +156,9 @@ impl Summary {
         };
         let unread =
             |client: usize| runs.iter().filter_map(|r| r.unread.get(client)).map(|(_, count)| count).sum();
+        let reader = |at: usize| {
+            runs.iter().filter_map(|r| r.readers.get(at)).fold(ReaderReport::default(), ReaderReport::plus)
+        };
         Self {
             via: options.via,
             security: options.security,
@@ -153,6 +166,8 @@ impl Summary {
             runs: runs.len(),
             switched_early: runs.iter().filter(|r| r.report.switched_early > 0).count(),
             clients: (0..clients).map(|c| ClientSummary::of(&reports(c), unread(c))).collect(),
+            partitions: options.partitions,
+            readers: (0..runs.first().map_or(0, |r| r.readers.len())).map(reader).collect(),
         }
     }
 
@@ -171,7 +186,37 @@ impl Summary {
                 broken.extend(broken_promises(client));
             }
         }
+        for reader in self.readers.iter().filter(|reader| reader.committed.is_none() && reader.unread > 0) {
+            broken.push(format!("{}: {} acknowledged records not consumed", reader.consumer, reader.unread));
+        }
+        if options.goals {
+            broken.extend(self.missed_goals());
+        }
         if broken.is_empty() { Ok(()) } else { Err(broken.join("; ")) }
+    }
+
+    /// The goals of one log that were missed, in words.
+    fn missed_goals(&self) -> Vec<String> {
+        let mut missed = Vec::new();
+        for ClientSummary { client, failover, .. } in &self.clients {
+            let took = failover.every_partition;
+            // A failover that never ended is a broken promise already.
+            if took.p50 > FAILOVER_GOAL.p50 || took.worst > FAILOVER_GOAL.worst {
+                missed.push(format!(
+                    "{client}: failover of every partition in {took} s, the goal is {FAILOVER_GOAL}"
+                ));
+            }
+        }
+        for ReaderReport { consumer, committed, committed_again, .. } in &self.readers {
+            if *committed_again > 0 {
+                missed.push(format!("{consumer}: {committed_again} committed records read again"));
+            } else if *committed == Some(0) {
+                missed.push(format!(
+                    "{consumer}: its group has committed nothing, so repetitions cannot be judged"
+                ));
+            }
+        }
+        missed
     }
 }
 
@@ -208,6 +253,14 @@ mod tests {
     }
 
     fn summary_of(change: impl Fn(&mut ClientReport), options: &Options) -> Result<(), String> {
+        with_readers(change, Vec::new(), options)
+    }
+
+    fn with_readers(
+        change: impl Fn(&mut ClientReport),
+        readers: Vec<ReaderReport>,
+        options: &Options,
+    ) -> Result<(), String> {
         let window =
             WindowReport { any_partition: Some(300), every_partition: Some(700), ..WindowReport::default() };
         let mut client = ClientReport {
@@ -217,8 +270,15 @@ mod tests {
         };
         change(&mut client);
         let report = Report { clients: vec![client], switched_early: 0 };
-        let run =
-            RunRecord { run: 0, victims: vec![], recovery_ms: 0, phases: vec![], report, unread: vec![] };
+        let run = RunRecord {
+            run: 0,
+            victims: vec![],
+            recovery_ms: 0,
+            phases: vec![],
+            report,
+            unread: vec![],
+            readers,
+        };
         Summary::of(options, &[run]).verdict(options)
     }
 
@@ -242,6 +302,20 @@ mod tests {
         };
         assert!(summary_of(franz, &pointsman).is_err());
         assert_eq!(summary_of(franz, &passthrough), Ok(()), "nothing can move it there");
+    }
+
+    #[test]
+    fn the_goals_of_one_log_are_about_times_and_about_what_was_committed() {
+        let goals = Options { one_log: true, goals: true, ..Options::default() };
+        let slow = "java: failover of every partition in 0.70 / 0.70 s, the goal is 0.45 / 1.50";
+        assert_eq!(summary_of(|_| (), &goals), Err(slow.to_owned()));
+        let is_met = |unread, committed, committed_again| {
+            let reader =
+                ReaderReport { unread, again: 9, committed, committed_again, ..ReaderReport::default() };
+            with_readers(|client| client.windows[0].every_partition = Some(450), vec![reader], &goals).is_ok()
+        };
+        assert!(is_met(0, Some(5), 0) && is_met(0, None, 0));
+        assert_eq!([is_met(0, Some(5), 1), is_met(0, Some(0), 0), is_met(1, None, 0)], [false; 3]);
     }
 
     #[test]

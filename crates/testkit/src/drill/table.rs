@@ -2,6 +2,7 @@
 
 use std::fmt::Write;
 
+use super::readers::ReaderReport;
 use super::summary::seconds;
 use super::{RunRecord, Summary};
 use crate::history::ClientReport;
@@ -17,6 +18,10 @@ const RUN_TOTALS: &str = "
 const SUMMARY_TOTALS: &str = "
 | client | acked | lost | in both logs | twice in one | consumed again | app errors |
 | --- | --- | --- | --- | --- | --- | --- |
+";
+const READERS: &str = "
+| consumer | acknowledged and not consumed | read again | committed before a move | of these, read again |
+| --- | --- | --- | --- | --- |
 ";
 
 /// The table of one run. Times are seconds.
@@ -51,7 +56,19 @@ pub(super) fn of_run(record: &RunRecord) -> String {
             c.fatal_errors
         );
     }
+    readers(&mut text, &record.readers);
     text
+}
+
+fn readers(text: &mut String, readers: &[ReaderReport]) {
+    if !readers.is_empty() {
+        text.push_str(READERS);
+    }
+    for ReaderReport { consumer, unread, again, committed, committed_again } in readers {
+        let commits = committed
+            .map_or_else(|| "no group | -".to_owned(), |count| format!("{count} | {committed_again}"));
+        let _ = writeln!(text, "| {consumer} | {unread} | {again} | {commits} |");
+    }
 }
 
 fn run_moves(text: &mut String, client: &ClientReport) {
@@ -75,9 +92,10 @@ fn run_moves(text: &mut String, client: &ClientReport) {
 /// The table over all runs: median / worst, in seconds.
 pub(super) fn of_summary(summary: &Summary) -> String {
     let mut text = format!(
-        "via {:?}{}, fault {:?}, {} runs, {} of them switched early; seconds, p50 / worst\n\n{RUN_HEAD}",
+        "via {:?}{}{}, fault {:?}, {} runs, {} of them switched early; seconds, p50 / worst\n\n{RUN_HEAD}",
         summary.via,
         summary.security.map_or(String::new(), |security| format!(", clusters differ in {security:?}")),
+        summary.partitions.map_or(String::new(), |count| format!(", {count} partitions")),
         summary.fault,
         summary.runs,
         summary.switched_early
@@ -112,5 +130,6 @@ pub(super) fn of_summary(summary: &Summary) -> String {
             c.app_errors
         );
     }
+    readers(&mut text, &summary.readers);
     text
 }

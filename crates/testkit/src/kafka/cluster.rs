@@ -54,7 +54,12 @@ impl Cluster {
 
     /// Waits until every running broker answers and knows every other running one.
     pub fn wait_ready(&mut self) -> Result<(), String> {
-        let deadline = Instant::now() + START_LIMIT;
+        self.wait_ready_within(START_LIMIT)
+    }
+
+    /// The same with another limit, for brokers that have many logs to recover.
+    pub fn wait_ready_within(&mut self, limit: Duration) -> Result<(), String> {
+        let deadline = Instant::now() + limit;
         for broker in 0..self.brokers.len() {
             if self.brokers[broker].is_some() {
                 let left = deadline.saturating_duration_since(Instant::now());

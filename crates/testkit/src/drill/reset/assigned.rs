@@ -13,8 +13,7 @@ use crate::process::{Process, wait_for};
 use crate::rng::Rng;
 
 /// The libraries whose drivers can consume without a group.
-pub(super) const CLIENTS: [ClientKind; 4] =
-    [ClientKind::Java, ClientKind::Librdkafka, ClientKind::Franz, ClientKind::KafkaPython];
+pub(super) const CLIENTS: [ClientKind; 4] = ClientKind::GROUPLESS;
 /// Libraries take different paths for these values of `auto.offset.reset`.
 const POLICIES: [(&str, clients::Reset); 2] =
     [("earliest", clients::Reset::Earliest), ("latest", clients::Reset::Latest)];

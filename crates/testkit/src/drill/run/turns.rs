@@ -6,7 +6,7 @@ use std::thread::sleep;
 
 use super::{
     Bench, DriverSpec, MUST_CATCH_UP, Mode, Options, PARTITIONS, Proxy, Report, SETTLE, SYNC_LIMIT, Side,
-    Window, bring_back, clients, finish, judge, make_topics, millis, now_ns, observe, take_down,
+    Window, bring_back, clients, finish, judge, make_topics, millis, now_ns, observe, read_logs, take_down,
     write_events,
 };
 use crate::kafka::Cluster;
@@ -52,7 +52,7 @@ pub(in crate::drill) fn run(options: &Options, with_instance: usize) -> Result<R
     let histories = finish(clients, windows.last().map_or(0, |window| window.end), MUST_CATCH_UP);
     drop(fleet);
     write_events(&bench, 0, &windows, &histories)?;
-    let report = judge(&bench, TOPIC, &histories, &windows)?;
+    let report = judge(&read_logs(&bench, TOPIC)?, &histories, &windows);
     bench.write_line(&report).map(|()| report)
 }
 
