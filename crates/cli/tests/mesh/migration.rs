@@ -4,6 +4,8 @@
 mod access;
 #[path = "copy.rs"]
 mod copy;
+#[path = "migration_one_log.rs"]
+mod one_log;
 #[path = "migration_reset.rs"]
 mod reset;
 #[path = "migration_settings.rs"]
