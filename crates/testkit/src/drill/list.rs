@@ -1,6 +1,9 @@
 //! The list of all drills. The command and the test of the documentation both read it.
 
-use super::{calm, evacuate, fleet, guesses, logins, mesh, one_log, pingpong, reset, traffic, transactions};
+use super::{
+    calm, evacuate, fleet, guesses, logins, mesh, migrate_one_log, one_log, pingpong, reset, traffic,
+    transactions,
+};
 
 /// A drill whose options have been read.
 pub type Prepared = Box<dyn FnOnce() -> Result<(), String>>;
@@ -58,6 +61,9 @@ const DRILLS: [Drill; 13] = [
         name: "migrate",
         usage: pingpong::migrate::USAGE,
         prepare: |args| match args.iter().any(|arg| arg == transactions::migrate::FLAG) {
+            _ if args.iter().any(|arg| arg == migrate_one_log::FLAG) => {
+                with(migrate_one_log::options(args)?, migrate_one_log::run)
+            }
             true => with(transactions::migrate::options(args)?, transactions::migrate::run),
             false => with(pingpong::migrate::options(args)?, pingpong::run),
         },

@@ -16,6 +16,7 @@ pub mod guesses;
 pub mod list;
 pub mod logins;
 pub mod mesh;
+pub mod migrate_one_log;
 pub mod one_log;
 mod options;
 pub mod pingpong;

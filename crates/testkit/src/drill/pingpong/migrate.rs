@@ -16,6 +16,9 @@ cargo xtask drill migrate [options]
                         read_committed group. A further group stays in the first span. Also checks lag and lookups by time. With --kip-848
                         the groups are eager (java-3.9), cooperative (franz) and KIP-848. --rate is in transactions, default 21;
                         idempotent producers write 20 times as many records. --goals also wants 2,000 records per second in all; no --reset
+  --one-log             four clusters in two chains with positions: one_log, and planned switches between the migrations; no --crash,
+                        --goals, --observe or --json. --failovers N, default 2: at the end the active cluster is killed and restarted so
+                        often, of the current and of the former chain in turn
   --seed, --pause, --clients, --rate, --reset, --goals, --kip-848, --brokers, --observe, --binary, --json: as for pingpong";
 
 /// The topic that moves.
