@@ -57,8 +57,7 @@ struct Table {
     switched: Option<Now>,
     /// Number of interrupted rebalances so far.
     interruptions: u64,
-    /// Generation of the last switch with a consumer drain.
-    drained: Option<u64>,
+    drained: Option<drained::Drained>,
     /// Only in a fleet.
     journal: Option<Arc<Journal>>,
 }
@@ -203,6 +202,7 @@ impl Members {
         table.switched.get_or_insert(now);
         table.now = now.max(table.now);
         table.groups.at(now);
+        table.expire_awaited();
     }
 
     /// When the last switch was first noticed, at the latest `now`.
