@@ -36,6 +36,9 @@ pub enum Fact {
     Joining(GroupMember, u64),
     /// A join, repeated for an instance that has missed it. The member may be stale by now.
     JoinedEarlier(GroupMember, u64, Option<i16>),
+    /// One log: a member took part in this rebalance (generations of the switch and of the group). The cluster of a later term may have given
+    /// it another id.
+    Owns(GroupMember, (u64, i32), Option<(u64, Box<str>)>),
     /// A member has left.
     Left(GroupMember),
     /// The commit of this producer's transaction was in flight at a fence.
@@ -216,6 +219,9 @@ impl Fact {
             | Self::Joining((_, group, id), _)
             | Self::JoinedEarlier((_, group, id), ..)
             | Self::Left((_, group, id)) => FACT_BYTES + group.len() + id.len(),
+            Self::Owns((_, group, id), _, successor) => {
+                FACT_BYTES + group.len() + id.len() + successor.as_ref().map_or(0, |(_, id)| id.len())
+            }
             Self::InDoubt(_) => FACT_BYTES,
             Self::Passed((_, name, _), _) | Self::Tail((_, name, _), ..) | Self::GroupBlocked(name) => {
                 FACT_BYTES + name.len()

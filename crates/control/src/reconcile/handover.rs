@@ -103,7 +103,11 @@ impl Handover {
                 self.groups.mark_seen(group, None);
                 self.members.learn(fact, now);
             }
-            Fact::JoinedEarlier(..) | Fact::Left(_) | Fact::Reset(_) | Fact::Reported(..) => {
+            Fact::JoinedEarlier(..)
+            | Fact::Owns(..)
+            | Fact::Left(_)
+            | Fact::Reset(_)
+            | Fact::Reported(..) => {
                 self.members.learn(fact, now);
             }
             Fact::Committed(..)

@@ -13,6 +13,7 @@ mod arrivals;
 mod drained;
 mod fleet;
 mod interruptions;
+mod owners;
 mod parting;
 #[cfg(test)]
 mod tests;
@@ -26,6 +27,7 @@ use crate::{
     reset::{Holds, Seeks},
     table::{self, Kind, Usage},
 };
+pub(crate) use owners::Round;
 use parting::Holding;
 pub(crate) use parting::Parting;
 use pointsman_wire::ApiKey;
@@ -84,12 +86,13 @@ impl Table {
 
     /// A group, as it is from now on.
     fn keep(&mut self, key: Key, group: Group) {
-        if group.members.is_empty() && group.reported.is_empty() {
+        let is_needed = group.interruption.is_some() || !group.owners.is_empty();
+        if group.members.is_empty() && group.reported.is_empty() && !is_needed {
             self.groups.remove(&key);
             return;
         }
         let ids: usize = group.members.iter().map(|m| size_of::<Member>() + m.id.len()).sum();
-        let bytes = key.1.len() + ids + group.reported.holds();
+        let bytes = key.1.len() + ids + group.reported.holds() + group.owners.holds();
         self.groups.insert(key, group, bytes);
     }
 
@@ -105,6 +108,10 @@ impl Table {
         members.last_mut()
     }
 
+    fn is_active(&self, cluster: &Arc<str>) -> bool {
+        self.active.as_ref().is_none_or(|(active, _)| active == cluster)
+    }
+
     /// The generation in which a cluster was left last. Who joined there before has to join again.
     fn left(&self, cluster: &Arc<str>) -> u64 {
         self.left.get(cluster).copied().unwrap_or(0)
@@ -115,12 +122,18 @@ impl Table {
 #[derive(Debug, Default)]
 struct Group {
     interruption: Option<interruptions::Interruption>,
+    owners: owners::Owners,
     members: Vec<Member>,
     reported: Positions,
 }
 
 /// Cluster and group.
 type Key = (Arc<str>, Box<str>);
+
+/// The key of what outlasts switches: a group's interruption and its owners.
+fn without_cluster(group: &str) -> Key {
+    ("".into(), group.into())
+}
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 struct Member {
@@ -414,6 +427,7 @@ impl Members {
     /// A member left its group.
     pub(crate) fn left(&self, cluster: &Arc<str>, group: &str, id: &str) {
         let mut table = self.table();
+        table.remove_owner(group, id);
         let key = (cluster.clone(), group.into());
         let mut group = table.take(&key);
         group.members.retain(|m| m.id != id);
@@ -426,16 +440,20 @@ impl Members {
     pub(crate) fn take_stale(self: &Arc<Self>, cluster: &Arc<str>, group: &str) -> Vec<StaleMember> {
         let mut table = self.table();
         let left = table.left(cluster);
-        let is_active = table.active.as_ref().is_none_or(|(active, _)| active == cluster);
+        let is_active = table.is_active(cluster);
         let key = (cluster.clone(), group.into());
-        let Group { members, reported, interruption } = table.take(&key);
+        let Group { members, reported, .. } = table.take(&key);
         let is_gone = |member: &Member| match member.standing {
             Standing::Heartbeats(_) => !is_active && member.holding.is_empty(),
             _ => true,
         };
         let (stale, members): (Vec<Member>, _) =
             members.into_iter().partition(|member| member.is_over(left) && is_gone(member));
-        table.keep(key.clone(), Group { members, reported, interruption });
+        table.keep(key.clone(), Group { members, reported, ..Group::default() });
+        // A cluster that is not active loses its members because somebody else commits for their group.
+        for member in stale.iter().filter(|member| !is_active || member.must_give_up()) {
+            table.disown(group, &member.id);
+        }
         let stale_member =
             |member| StaleMember { members: self.clone(), key: key.clone(), member: Some(member) };
         stale.into_iter().map(stale_member).collect()

@@ -28,6 +28,17 @@ pub(crate) fn strip_claims(request: &mut Struct, says: bool) -> bool {
     claimed
 }
 
+/// Whether a joining consumer has positions that one log keeps valid. Topics whose names begin with `__` get no spans. `says`: as for
+/// [`strip_claims`].
+pub(crate) fn has_positions(request: &Struct, says: bool) -> bool {
+    let mut subscriptions = request.structs("Protocols").filter_map(|protocol| protocol.bytes("Metadata"));
+    request.str("ProtocolType") == "consumer"
+        && subscriptions.any(|subscription| {
+            without_claims(subscription.clone(), says).is_some()
+                && !subscribed_topics(subscription).any(|topic| topic.starts_with(b"__"))
+        })
+}
+
 /// A subscription without topics and owned partitions. `None`: it owns none and that can be trusted, or its format is
 /// unknown.
 fn without_claims(subscription: Bytes, says: bool) -> Option<Bytes> {

@@ -120,6 +120,9 @@ impl Session {
         now: Now,
         out: &mut Output,
     ) -> Result<(), DecodeError> {
+        if self.continue_succession(id, peer, &frame, now, out)? {
+            return Ok(());
+        }
         if let Some(answer) = self.after_answer(id, &frame, cx, now)? {
             self.answer(id, &answer, out);
             return Ok(());

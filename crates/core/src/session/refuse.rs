@@ -87,8 +87,12 @@ impl Session {
             return;
         }
         let cx = view.as_ref().map(View::context);
-        let retries = || self.is_still_member(&scan) || self.commits_first(rule.key, &scan);
-        let cause = if cause == Cause::Switch && retries() { Cause::Broker } else { cause };
+        let keeps_id = || {
+            self.is_still_member(&scan)
+                || self.retries_join(rule.key, &scan)
+                || self.commits_first(rule.key, &scan)
+        };
+        let cause = if cause == Cause::Switch && keeps_id() { Cause::Broker } else { cause };
         if let Some(group) = scan.keys.first().filter(|_| cause == Cause::Switch && !scan.unassigned) {
             self.note_removed(rule.key, group);
         }

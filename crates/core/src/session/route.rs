@@ -194,7 +194,7 @@ impl Session {
 
     /// Whether a later request is in flight to `peer`. A request that is tried again must not queue behind it: a large answer to
     /// the later one would wait for this one, and this one behind it, for ever.
-    fn is_overtaken(&self, id: ExchangeId, peer: Peer) -> bool {
+    pub(crate) fn is_overtaken(&self, id: ExchangeId, peer: Peer) -> bool {
         self.links.get(&peer).is_some_and(|link| link.exchanges().any(|other| other > id))
     }
 

@@ -2,12 +2,10 @@
 
 mod fleet;
 mod pending_ids;
+mod succession;
 mod validation;
 
-use crate::{
-    harness::{Rig, Sent},
-    one_log::{PRIMARY, SPANS, one_log},
-};
+use crate::harness::{Rig, Sent};
 use pointsman_core::cluster::topology::CoordinatorKind::Group;
 use pointsman_wire::value::{Struct, Value};
 
@@ -352,23 +350,6 @@ fn with_identical_offsets_a_member_stays_in_its_group_when_a_switch_is_given_up(
 
     assert_eq!(rig.reply().i16("ErrorCode"), NOT_COORDINATOR);
     exchange(&mut rig, HEARTBEAT, &member("m"), &Struct::new());
-}
-
-#[test]
-fn with_one_log_claims_outlive_a_planned_switch_but_no_failover() {
-    for is_planned in [true, false] {
-        let mut rig = franz_go();
-        joined(&mut rig, "old");
-        let mut logs = one_log(&rig, SPANS);
-        if !is_planned {
-            logs.clusters.leave_out(PRIMARY);
-        }
-        rig.one_log = Some(logs.into());
-        rig.switch();
-        assert_eq!(reported(&mut rig, JOIN_GROUP, &join("old", true)), UNKNOWN_MEMBER_ID);
-        let sent = exchange(&mut rig, JOIN_GROUP, &join("", true), &given("new", 0));
-        assert_eq!(subscribed(&sent) == subscription(true), is_planned);
-    }
 }
 
 /// Libraries join again without a pause when they are told that they are unknown.

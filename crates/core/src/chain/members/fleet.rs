@@ -26,6 +26,7 @@ impl Members {
         let table = self.table();
         let Some(journal) = &table.journal else { return };
         for ((cluster, name), group) in table.groups.iter() {
+            group.owners.facts(name).into_iter().for_each(|fact| journal.note(fact));
             for Member { id, since, standing, .. } in &group.members {
                 let member = (cluster.clone(), name.clone(), id.as_str().into());
                 // A stale member must not look like a sign of life.
@@ -56,6 +57,7 @@ impl Members {
 
     /// Applies a fact of another instance.
     pub fn learn(&self, fact: &Fact, now: crate::Now) {
+        self.table().learn_owner(fact);
         if let Fact::Reported(cluster, partition, position) = fact {
             return self.table().learn_reported(cluster, partition, position, now);
         }

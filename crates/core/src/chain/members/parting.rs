@@ -3,7 +3,7 @@
 //! A coordinator gives partitions to those who have joined, without waiting for others. So nobody joins again before all have given up what
 //! they had, for a limited time.
 
-use super::{Join, Member, Members, Standing};
+use super::{Join, Member, Members};
 use crate::Now;
 use std::{sync::Arc, time::Duration};
 
@@ -61,16 +61,12 @@ impl Members {
         self.joined(cluster, group, id, since, Join::WithId);
     }
 
-    /// A classic member that has to join again has committed, and begins to join. Returns the generation in which it had joined, unless it has
-    /// to give its positions up anyway.
-    pub(crate) fn gave_up(&self, serving: &Arc<str>, group: &str, id: &str) -> Option<u64> {
-        let (cluster, since) = self.joined_on(serving, group, id)?;
-        let mut table = self.table();
-        let group = table.groups.get(&(cluster, group.into()))?;
-        let member = group.members.iter_mut().find(|member| member.id == id)?;
-        member.holding.owns = false;
-        let is_plain = matches!(member.standing, Standing::New | Standing::Joined) && !member.recalled;
-        (is_plain && !group.reported.has_sidings()).then_some(since)
+    /// A classic member that has to join again has committed, and begins to join.
+    pub(crate) fn gave_up(&self, serving: &Arc<str>, group: &str, id: &str) {
+        let Some((cluster, _)) = self.joined_on(serving, group, id) else { return };
+        if let Some(member) = self.table().find(&cluster, group, id) {
+            member.holding.owns = false;
+        }
     }
 
     /// Forgets the positions that members of a cluster's group got before this generation.

@@ -7,7 +7,7 @@
 //! | franz-go | it joins and commits on different connections, so in a fleet through different instances | `generation.rs` |
 //! | franz-go | it reports a position that a validation moves backwards as lost records | `validation.rs` |
 //! | Java, librdkafka, franz-go | they follow a leader hint, so they can be redirected after a switch | `producers/redirect.rs` |
-//! | kafka-python | it keeps its positions if it learns while it joins that it is unknown | `stale_positions.rs` |
+//! | kafka-python | it keeps its positions if it learns while it joins that it is unknown | `stale_positions.rs`, `succession.rs` |
 //! | sarama, kafkajs | they fail a batch after a few retries, so limits make them wait instead | `traffic/produce.rs` |
 //! | sarama | it sleeps for a whole throttle time, even if the limit ends meanwhile | `traffic/mod.rs` |
 
@@ -71,9 +71,9 @@ impl Session {
     /// The error for a member that a switch has left behind: one that its library handles internally.
     pub(crate) fn softened(&self, key: ApiKey, code: i16) -> i16 {
         let franz_go = self.client.library == Library::FranzGo;
-        // Where logs go on over a switch, members commit what they have read, and then join again.
-        let commits = key == ApiKey::HEARTBEAT && self.has_one_log();
-        let softens = commits || (franz_go && matches!(key, ApiKey::HEARTBEAT | ApiKey::SYNC_GROUP));
+        // Where logs go on over a switch, members commit what they have read or keep it, and then join again.
+        let softens =
+            (franz_go || self.has_one_log()) && matches!(key, ApiKey::HEARTBEAT | ApiKey::SYNC_GROUP);
         if code == error::UNKNOWN_MEMBER_ID && softens { error::REBALANCE_IN_PROGRESS } else { code }
     }
 }

@@ -6,6 +6,7 @@ use crate::{
     chain::members::{Join, Place, StaleMember},
     rules::{Side, error, request::Scan},
     session::{ExchangeId, Output, Peer, Session, links::Purpose, pipeline::exchange::Exchange},
+    snapshot::Term,
 };
 use bytes::BytesMut;
 use pointsman_wire::{
@@ -55,6 +56,11 @@ impl Session {
             && matches!(self.members().place(&serving.cluster.name, group, member), Place::Here(_))
     }
 
+    /// The generation of classic members that join now, after the last switch of any chain.
+    pub(super) fn joins_in(&self, active: &Term) -> u64 {
+        self.joined_now(active).max(self.last_move(active))
+    }
+
     /// Takes note of the answer to a member.
     pub(crate) fn note_member(&mut self, id: ExchangeId, frame: &BytesMut, now: Now) {
         if self.exchange_of(id).is_some_and(|exchange| exchange.scan.member.is_some()) {
@@ -73,7 +79,7 @@ impl Session {
         };
         let Some(active) = self.serving(Side::Consume) else { return };
         let (cluster, since) = (active.cluster.name.clone(), self.last_move(active));
-        let joined = self.joined_now(active).max(since);
+        let joined = self.joins_in(active);
         let Ok((_, body)) = value::decode_response(key.0, version, &frame.clone().freeze().slice(4..)) else {
             return;
         };
@@ -97,15 +103,18 @@ impl Session {
         }
         self.member.was_removed &= key != ApiKey::SYNC_GROUP;
         match key {
-            ApiKey::JOIN_GROUP => self.members().joined(&cluster, &group, body.str("MemberId"), joined, join),
+            ApiKey::JOIN_GROUP => {
+                let given = body.str("MemberId");
+                self.members().joined(&cluster, &group, given, joined, join);
+                if body.i16("ErrorCode") == 0 && self.virtual_cluster.home().one_log.is_some() {
+                    self.members().note_round(&cluster, &group, given, (joined, body.i32("GenerationId")));
+                }
+            }
             ApiKey::HEARTBEAT => {
                 self.note_stable(&group);
                 self.note_alive(&cluster, &group, &member, joined);
             }
-            ApiKey::SYNC_GROUP => {
-                self.member.keeps_positions = 0;
-                self.members().assigned(&cluster, &group, &member);
-            }
+            ApiKey::SYNC_GROUP => self.members().assigned(&cluster, &group, &member),
             ApiKey::LEAVE_GROUP => {
                 body.structs("Members")
                     .for_each(|m| self.members().left(&cluster, &group, m.str("MemberId")));

@@ -13,6 +13,7 @@ mod reset;
 mod same_member;
 mod seek;
 mod stale_positions;
+mod succession;
 mod validation;
 
 use same_member::Membership;
@@ -25,8 +26,7 @@ pub(crate) struct Member {
     /// Its coordinator has removed it, for example for an offset reset, and it has no new assignment yet.
     was_removed: bool,
     last: Option<Box<reset::LastAsMember>>,
-    /// With one log: the generation in which it may join again with the positions that it has; 0: none.
-    keeps_positions: u64,
+    succession: Option<Box<succession::Succession>>,
     /// A cluster has refused the short session timeout of a request for a member id.
     needs_own_timeout: bool,
 }

@@ -54,27 +54,8 @@ impl Session {
             // A member of a former process may not have joined again since a cluster was taken in.
             let joined = if one_log.clusters.joining.is_some() { 0 } else { joined };
             home.members.mark_seen(cluster, group, member, joined);
+            home.members.confirm_owner(cluster, group, member);
         }
-    }
-
-    /// A classic member has committed, and begins to join again. Returns the present generation if its positions are still right: no cluster has
-    /// gone or come back since it got them. A cooperative member then keeps its partitions, and reads nothing again.
-    pub(crate) fn begin_rejoin(&self, group: &str, member: &str) -> Option<u64> {
-        let (home, serving) = (self.virtual_cluster.home(), &self.serving(Side::Consume)?.cluster.name);
-        let one_log = home.one_log.as_ref().filter(|_| self.has_one_log())?;
-        let joined = home.members.gave_up(serving, group, member)?;
-        if joined < one_log.clusters.newest() || !one_log.is_whole() {
-            return None;
-        }
-        // It will not fetch its offsets, and must not commit as a member of an earlier term.
-        home.members.forget_reported_before(serving, group, one_log.generation());
-        Some(one_log.generation())
-    }
-
-    /// Whether the member that joins on this connection may keep its positions.
-    pub(crate) fn keeps_positions(&self) -> bool {
-        let one_log = self.virtual_cluster.home().one_log.as_ref();
-        one_log.is_some_and(|one_log| one_log.generation() == self.member.keeps_positions)
     }
 
     /// Members that wait on a siding with nothing left to commit join again.

@@ -16,6 +16,8 @@
 //!
 //! kafka-python claims nothing, but can keep its positions (`stale_positions.rs`). Then it is treated as if it claimed everything. It does
 //! not join again by itself, so its next heartbeat gets REBALANCE_IN_PROGRESS.
+//!
+//! With one log a planned switch takes no partitions from such members (`succession.rs`).
 
 use super::library::Library;
 use crate::{
@@ -68,7 +70,16 @@ impl Session {
             if scan.member_epoch.is_none() && rule.key != ApiKey::OFFSET_COMMIT {
                 self.members().recall_older(&serving.cluster.name, group, member, elsewhere);
             }
-            self.members().place(&serving.cluster.name, group, member)
+            match self.members().place(&serving.cluster.name, group, member) {
+                // Its id was removed as stale while it tried to join.
+                Place::Unknown
+                    if rule.key == ApiKey::JOIN_GROUP
+                        && self.members().joined_before(group, member, serving.since) =>
+                {
+                    Place::Elsewhere
+                }
+                place => place,
+            }
         };
         if scan.member_epoch.is_some() {
             let answer = self.answer_heartbeat(exchange, frame, place, now);
@@ -76,14 +87,19 @@ impl Session {
         }
         // With identical offsets a member goes on where it was.
         let moved = (serving.epoch_base > 0 || elsewhere > 0)
-            && !self.keeps_positions()
             && !self.virtual_cluster.home().replication.keeps_offsets();
         let (group, member) = (&group.to_owned(), &member.clone());
         self.members().set_time(now);
+        if rule.key == ApiKey::JOIN_GROUP
+            && place == Place::Elsewhere
+            && self.begin_succession(id, frame, (group, member))
+        {
+            return Ok(());
+        }
         let hides_positions = rule.key == ApiKey::JOIN_GROUP && self.hides_positions(group);
         match place {
             Place::Elsewhere if rule.key == ApiKey::OFFSET_COMMIT && self.may_commit(group, member) => Ok(()),
-            Place::Elsewhere => Err(self.refuse_former_member(id, rule, (group, member), elsewhere)),
+            Place::Elsewhere => Err(self.refuse_former_member(id, rule, (group, member))),
             Place::Here(Standing::Unassigned)
                 if matches!(rule.key, ApiKey::OFFSET_COMMIT | ApiKey::HEARTBEAT) =>
             {
@@ -116,18 +132,13 @@ impl Session {
         }
     }
 
-    /// Answers a member that joined on another cluster. `elsewhere`: the last switch of another chain that its group reads; 0: none.
+    /// Answers a member that joined on another cluster.
     fn refuse_former_member(
         &mut self,
         id: ExchangeId,
         rule: &Rule,
         (group, member): (&str, &str),
-        elsewhere: u64,
     ) -> Intercepted {
-        if rule.key == ApiKey::JOIN_GROUP {
-            self.member.keeps_positions =
-                self.begin_rejoin(group, member).filter(|_| elsewhere == 0).unwrap_or(0);
-        }
         if rule.key == ApiKey::HEARTBEAT && self.members().was_unassigned(group, member) {
             self.note_stable(group);
         }
@@ -166,7 +177,7 @@ impl Session {
     }
 
     /// Gives a frame another body. Returns whether that could be encoded.
-    fn replace_request(&self, id: ExchangeId, frame: &mut BytesMut, request: &Struct) -> bool {
+    pub(super) fn replace_request(&self, id: ExchangeId, frame: &mut BytesMut, request: &Struct) -> bool {
         let Some(exchange) = self.exchange_of(id) else { return false };
         let (version, correlation) = (exchange.version, exchange.correlation);
         let body = exchange.rule.key.request(version).map(|m| Pieces::new(m, version).whole(request));
