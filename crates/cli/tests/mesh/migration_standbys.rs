@@ -285,7 +285,7 @@ async fn a_standby_with_other_offsets_is_refused() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_chain_of_a_mesh_keeps_one_log_over_a_switch_and_refuses_migrations() {
+async fn a_chain_of_a_mesh_keeps_one_log_over_a_switch() {
     let (ground, [_of_old, of_new]) = chains("positions: one_log").await;
     let mut all = crate::produce(ground.client("producer"), "new-1", "before").await;
 
@@ -295,5 +295,4 @@ async fn a_chain_of_a_mesh_keeps_one_log_over_a_switch_and_refuses_migrations() 
     all.extend(crate::produce(ground.client("producer"), "new-1", "after").await);
     assert_eq!(crate::written(&of_new, "new-1").await, 10);
     crate::read(&mut Consumer::start(ConsumerConfig::new(ground.client("all"), "all", "new-1")), all).await;
-    expect(&ground, "migrate orders --to new", 1, "migrations do not support `positions: one_log`");
 }

@@ -12,7 +12,7 @@ use super::{
     copy::{Copier, Side},
     direct, fleet,
     job::{Stop, Topics, refuse},
-    placements, preflight,
+    one_log, placements, preflight,
     requests::Requests,
     standbys,
     transactions::{self, Held},
@@ -77,6 +77,8 @@ async fn attempt(run: &Run, topics: &Topics, to: ChainIndex, goal: Goal) -> Resu
     if from != to {
         preflight::check_not_renamed(&placements(&of), topics, [&*old, &*new])?;
         standbys::check_apart(of.chain(from), of.chain(to))?;
+        one_log::check_steady(of.chain(from), topics)?;
+        one_log::check_steady(of.chain(to), topics)?;
         let copier = Copier::new(&source, &target, &run.all.dialer);
         let mut cut =
             Box::new(Cut { run, of, topics, from, to, source, target, targets: Vec::new(), copier });
@@ -115,7 +117,8 @@ async fn warn_of_standbys(
     topics: &Topics,
     warnings: &mut BTreeMap<Arc<str>, String>,
 ) -> Result<(), Stop> {
-    let Some(source) = of.chain(from).active.as_ref().filter(|_| of.chain(to).clusters.len() > 1) else {
+    let is_replicated = of.chain(to).clusters.len() > 1 && of.chain(to).one_log.is_none();
+    let Some(source) = of.chain(from).active.as_ref().filter(|_| is_replicated) else {
         return Ok(());
     };
     let status = run.handle.status().await.map_err(|_| Stop::Interrupted)?;
@@ -160,10 +163,22 @@ impl Cut<'_> {
     async fn preflight(&mut self, validate_only: bool) -> Result<bool, Stop> {
         transactions::check_companions(&self.of, self.topics, self.from, self.run.all.clock.now())?;
         self.targets.clear();
+        let mut is_ready = true;
         for topic in self.topics {
             self.check(topic, validate_only).await.map_err(|stop| stop.of(topic))?;
+            is_ready &=
+                Box::pin(self.check_logs(topic, validate_only)).await.map_err(|stop| stop.of(topic))?;
         }
-        Ok(self.targets.len() == self.topics.len())
+        Ok(is_ready && self.targets.len() == self.topics.len())
+    }
+
+    /// Like [`Cut::preflight`], for the standbys of chains with one log.
+    async fn check_logs(&mut self, topic: &str, validate_only: bool) -> Result<bool, Stop> {
+        Box::pin(one_log::check_source(self.run, &self.of, self.from, topic)).await?;
+        let returns = placements(&self.of).holds(topic, &self.target.name);
+        let target = (&*self.of, self.to);
+        Box::pin(one_log::prepare_target(self.run, target, (&mut self.source, returns), topic, validate_only))
+            .await
     }
 
     async fn check(&mut self, topic: &Arc<str>, validate_only: bool) -> Result<(), Stop> {
@@ -175,6 +190,11 @@ impl Cut<'_> {
         let copies = preflight::needs_copy(&settings, trial.copied(topic).is_some(), self.run.order.copy)?;
         if copies {
             standbys::check_copy([self.from, self.to].map(|chain| self.of.chain(chain)))?;
+            if [self.from, self.to].into_iter().any(|chain| one_log::has_log(self.of.chain(chain), topic)) {
+                return refuse(
+                    "--copy does not support a topic whose chain has switched with `positions: one_log`",
+                );
+            }
             trial.copy_starts(topic, &from, &name).map_err(Stop::Refused)?;
         }
         match self.target.extent(topic).await? {
@@ -304,9 +324,20 @@ impl Cut<'_> {
             self.copier
                 .migrate(&mut placements, topic, from, to)
                 .map_err(|why| Stop::Refused(why).of(topic))?;
-            // Readers skip what lies before a polled start, and the last poll may have seen a former topic of this name.
-            for (cluster, extent) in [(&self.source.cluster, from), (&self.target.cluster, to)] {
+            if let Some(source) = &self.of.chain(self.from).one_log {
+                placements
+                    .leave_room(topic, from, &source.logs)
+                    .map_err(|why| Stop::Refused(why).of(topic))?;
+            }
+            for (chain, cluster, extent) in
+                [(self.from, &self.source.cluster, from), (self.to, &self.target.cluster, to)]
+            {
                 placements.read_id(topic, &extent.cluster, &cluster.name, extent.id);
+                if one_log::has_log(self.of.chain(chain), topic) {
+                    // The extent has numbers, not offsets of this cluster.
+                    continue;
+                }
+                // Readers skip what lies before a polled start, and the last poll may have seen a former topic of this name.
                 let each = || (0..).zip(&extent.partitions);
                 cluster.ends.take_starts(each().map(|(index, offsets)| (topic, index, offsets.start)));
                 cluster.ends.take_ends(each().map(|(index, offsets)| (topic, index, offsets.end)));
@@ -336,11 +367,14 @@ impl Cut<'_> {
         Ok(Some(ends))
     }
 
-    /// A later switch does no harm: produces are held, so it is like one after the migration.
+    /// A later switch does no harm: produces are held, so it is like one after the migration. With one log the store refuses it.
     fn check_no_switch(&self) -> Result<(), Stop> {
         let now = self.run.virtual_cluster()?;
-        let check =
-            |chain: ChainIndex| standbys::check_no_switch(self.of.chain(chain), now.chains.get(chain.0));
+        let check = |chain: ChainIndex| -> Result<(), Stop> {
+            let (before, now) = (self.of.chain(chain), now.chains.get(chain.0));
+            standbys::check_no_switch(before, now)?;
+            now.map_or(Ok(()), |now| one_log::check_unchanged(before, now, self.topics))
+        };
         check(self.from).and_then(|()| check(self.to))
     }
 

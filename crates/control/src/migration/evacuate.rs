@@ -14,7 +14,7 @@ impl Run {
         let (name, to) = (self.order.from.as_deref().unwrap_or_default(), self.named_chain(of)?);
         let Some(from) = Migrated::chain_named(name, &of.chains).filter(|from| *from != to) else {
             return refuse(format!(
-                "no other chain than the target consists of cluster {name:?} alone, or is the only one that has it with `replication: identical_offsets`"
+                "no other chain than the target consists of cluster {name:?} alone, or is the only one that has it with `replication: identical_offsets` or `positions: one_log`"
             ));
         };
         let all =

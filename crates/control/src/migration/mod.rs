@@ -8,6 +8,7 @@ mod direct;
 mod evacuate;
 mod fleet;
 mod job;
+mod one_log;
 mod preflight;
 mod relay;
 mod requests;
@@ -226,7 +227,9 @@ impl Run {
         let result = self.handle.migrate(self.name.clone(), step).await.map_err(|_| Stop::Interrupted)?;
         result.map_err(|error| match error {
             StepError::Refused(why) => Stop::Refused(why),
-            StepError::Stale => Stop::Failed("a migrated topic has changed meanwhile".into()),
+            StepError::Stale => {
+                Stop::Failed("a migrated topic or one of its chains has changed meanwhile".into())
+            }
         })
     }
 

@@ -1,4 +1,4 @@
-//! The Kafka requests of a migration. They go to one cluster, and are in its own offsets.
+//! The Kafka requests of a migration. They go to one chain, and are in its own offsets: with one log, in the numbers of that log.
 
 use super::{
     job::{Stop, refuse},
@@ -9,7 +9,7 @@ use pointsman_core::{
     cluster::Cluster,
     migration::Extent,
     rules::error,
-    snapshot::{ChainIndex, VirtualCluster},
+    snapshot::{Chain, ChainIndex, Term, VirtualCluster},
     topic_ids::TopicIds,
 };
 use pointsman_socket::Dialer;
@@ -54,6 +54,27 @@ impl Requests {
         let topic_ids = Arc::new(TopicIds::new(&of.name, []));
         let branch = VirtualCluster { topic_ids, ..of.branch(chain).unrestricted() };
         Ok(Self { client: OwnClient::new(&branch, dialer.clone(), clock), cluster, name })
+    }
+
+    /// Requests to one cluster of a chain, active or not, in its own offsets.
+    pub(super) fn direct(
+        of: &VirtualCluster,
+        chain: ChainIndex,
+        term: &Term,
+        dialer: &Dialer,
+        clock: Clock,
+    ) -> Self {
+        let cluster = term.cluster.clone();
+        let term = Term { cluster: cluster.clone(), since: 1, ..Term::default() };
+        let alone = Chain {
+            clusters: vec![cluster.clone()],
+            active: Some(term.clone()),
+            last: Some(term),
+            ..Chain::default()
+        };
+        let topic_ids = Arc::new(TopicIds::new(&of.name, []));
+        let branch = VirtualCluster { topic_ids, chains: vec![alone], ..of.branch(chain).unrestricted() };
+        Self { client: OwnClient::new(&branch, dialer.clone(), clock), name: cluster.name.clone(), cluster }
     }
 
     async fn send(
@@ -119,14 +140,15 @@ impl Requests {
         let ends = self.offsets(topic, count, HIGH_WATERMARK).await?;
         let epoch =
             found.structs("Partitions").map(|partition| partition.i32("LeaderEpoch")).fold(0, i32::max);
-        let partitions = starts.into_iter().zip(ends).map(|(start, end)| start..end).collect();
+        // One log without records ends before the gap behind which it starts.
+        let partitions = starts.into_iter().zip(ends).map(|(start, end)| start..end.max(start)).collect();
         Ok(Some(Extent { cluster: self.name.clone(), id, epoch, partitions }))
     }
 
     /// Whether the leaders have no record behind an extent, replicated or not.
     pub(super) async fn ends_with(&mut self, topic: &str, extent: &Extent) -> Result<bool, Stop> {
         let ends = self.offsets(topic, extent.partitions.len(), LOG_END).await?;
-        Ok(extent.partitions.iter().map(|offsets| offsets.end).eq(ends))
+        Ok(extent.partitions.iter().zip(ends).all(|(offsets, end)| offsets.end == end.max(offsets.start)))
     }
 
     async fn offsets(

@@ -4,7 +4,7 @@ use super::{
     Run,
     copy::checkpoint,
     job::{Stop, refuse},
-    placements,
+    one_log, placements,
     requests::Requests,
     standbys,
 };
@@ -65,27 +65,14 @@ impl Retiring<'_> {
         let (mut clusters, mut groups) = (Vec::new(), BTreeSet::new());
         for cluster in self.placement.former() {
             let mut requests = connect(cluster)?;
-            let extent = requests
-                .extent(self.topic)
-                .await?
-                .filter(|found| !self.placement.is_replaced(cluster, found.id))
-                .unwrap_or_default();
-            if of.migrated().is_some_and(|all| all.has_standby(cluster)) {
-                standbys::check_complete(
-                    self.placements,
-                    (self.topic, cluster),
-                    (&*requests.cluster.name, &extent),
-                )?;
-            }
-            self.check_rest(&mut requests, &extent).await?;
-            groups.extend(
-                requests
-                    .groups()
-                    .await?
-                    .into_iter()
-                    .filter(|(group, kind)| kind != "share" && group != checkpoint::GROUP)
-                    .map(|(group, _)| group),
-            );
+            let with_log = of.migrated().filter(|all| all.logs_on(cluster, self.topic).is_some());
+            let known = match with_log.and_then(|all| all.chain_of(cluster)) {
+                Some(chain) => Box::pin(one_log::check_empty(self.run, of, chain, self.topic)).await?,
+                None => self.check_active(of, cluster, &mut requests).await?,
+            };
+            let known =
+                known.into_iter().filter(|(group, kind)| kind != "share" && group != checkpoint::GROUP);
+            groups.extend(known.map(|(group, _)| group));
             clusters.push((cluster, requests));
         }
         let mut present = connect(self.placement.on)?;
@@ -105,6 +92,27 @@ impl Retiring<'_> {
             })?;
         }
         Ok(())
+    }
+
+    /// Checks a former chain whose active cluster has all its records. Returns its groups with their types.
+    async fn check_active(
+        &self,
+        of: &VirtualCluster,
+        cluster: ClusterId,
+        requests: &mut Requests,
+    ) -> Result<Vec<(String, String)>, Stop> {
+        let extent = requests.extent(self.topic).await?;
+        let extent =
+            extent.filter(|found| !self.placement.is_replaced(cluster, found.id)).unwrap_or_default();
+        if of.migrated().is_some_and(|all| all.has_standby(cluster)) {
+            standbys::check_complete(
+                self.placements,
+                (self.topic, cluster),
+                (&*requests.cluster.name, &extent),
+            )?;
+        }
+        self.check_rest(requests, &extent).await?;
+        requests.groups().await
     }
 
     /// Fails if the records of a former cluster are still needed.
@@ -136,12 +144,16 @@ impl Retiring<'_> {
     ) -> Result<(), Stop> {
         let mut found = Vec::new();
         for (cluster, requests) in &mut *clusters {
-            let has_standby = of.migrated().is_some_and(|all| all.has_standby(*cluster));
-            for partition in requests.committed(group, self.topic).await? {
-                found.push(Found { cluster: *cluster, has_standby, partition });
-            }
+            let partitions = requests.committed(group, self.topic).await?;
+            found.extend(partitions.into_iter().map(|partition| (*cluster, partition)));
         }
-        let copies = copies(self.placements, (self.topic, self.placement), &found);
+        let commits = found.iter().filter_map(|(cluster, partition)| {
+            let (index, offset) = (partition.i32("PartitionIndex"), partition.int("CommittedOffset"));
+            let commit =
+                of.migrated()?.committed((self.topic, index), *cluster, offset, partition.str("Metadata"))?;
+            Some(Found { cluster: *cluster, index, commit })
+        });
+        let copies = copies(self.placements, (self.topic, self.placement), &commits.collect::<Vec<_>>());
         match clusters.last_mut() {
             Some((_, present)) if !copies.is_empty() => present.commit(group, self.topic, copies).await,
             _ => Ok(()),
@@ -149,30 +161,23 @@ impl Retiring<'_> {
     }
 }
 
-/// A partition in the OffsetFetch response of a cluster.
-struct Found {
+/// The commit of a partition on a cluster.
+#[derive(Clone, Copy)]
+struct Found<'a> {
     cluster: ClusterId,
-    has_standby: bool,
-    partition: Struct,
+    index: i32,
+    commit: Committed<'a>,
 }
 
 /// The newest commits that the present cluster lacks, chosen as for the OffsetFetch of a client. Its own are the last of `all`.
-fn copies(placements: &Placements, (topic, placement): (&str, &Placement), all: &[Found]) -> Vec<Struct> {
+fn copies(placements: &Placements, (topic, placement): (&str, &Placement), all: &[Found<'_>]) -> Vec<Struct> {
     let mut newest: BTreeMap<i32, (ClusterId, Committed<'_>)> = BTreeMap::new();
-    for Found { cluster, has_standby, partition } in all {
-        let (index, offset, metadata) =
-            (partition.i32("PartitionIndex"), partition.int("CommittedOffset"), partition.str("Metadata"));
-        let commit = if *has_standby {
-            placements.committed_after_switch((topic, index), *cluster, offset, metadata)
-        } else {
-            placement.committed(*cluster, offset, metadata)
-        };
-        if let Some(commit) = commit
-            && newest
-                .get(&index)
-                .is_none_or(|(_, known)| (known.moves, known.number) <= (commit.moves, commit.number))
+    for &Found { cluster, index, commit } in all {
+        if newest
+            .get(&index)
+            .is_none_or(|(_, known)| (known.moves, known.number) <= (commit.moves, commit.number))
         {
-            newest.insert(index, (*cluster, commit));
+            newest.insert(index, (cluster, commit));
         }
     }
     newest.retain(|_, (on, _)| *on != placement.on);
@@ -203,12 +208,12 @@ mod tests {
         placements.migrate(&Arc::from("orders"), &extent("old", 10), &extent("new", 0)).unwrap();
         let placement = &placements.topics["orders"];
         let found = |cluster, offset: i64| {
-            let partition =
-                Struct::new().with("PartitionIndex", 0).with("CommittedOffset", offset).with("Metadata", "");
-            Found { cluster, has_standby: true, partition }
+            let commit = placements.committed_after_switch(("orders", 0), cluster, offset, "")?;
+            Some(Found { cluster, index: 0, commit })
         };
         let copied = |present: i64| {
-            let all = [found(placement.before, 4), found(placement.on, present)];
+            let all: Vec<_> =
+                [found(placement.before, 4), found(placement.on, present)].into_iter().flatten().collect();
             copies(&placements, ("orders", placement), &all).len()
         };
         assert_eq!([-1, 3].map(copied), [1, 0]);

@@ -15,11 +15,11 @@ pub(super) fn name_of(of: &VirtualCluster, index: ChainIndex) -> Result<Arc<str>
     let mut names = known.into_iter().chain(chain.clusters.iter().map(|cluster| cluster.name.clone()));
     match names.find(|name| Migrated::chain_named(name, &of.chains) == Some(index)) {
         Some(name) => Ok(name),
-        None if chain.replication.keeps_offsets() => {
+        None if chain.replication.keeps_offsets() || chain.one_log.is_some() => {
             refuse(format!("each cluster of {} is in another chain too: give it one of its own", list(chain)))
         }
         None => refuse(format!(
-            "migrations support a chain with a standby only with `replication: identical_offsets`: {}",
+            "migrations support a chain with a standby only with `replication: identical_offsets`: {}; for independent clusters set `positions: one_log`",
             list(chain)
         )),
     }
@@ -45,6 +45,9 @@ pub(super) fn check_copy(chains: [&Chain; 2]) -> Result<(), Stop> {
 
 /// Fails until the standbys of the target end where it does. After a failover new records would otherwise get offsets before their span.
 pub(super) fn check_caught_up(target: &Chain, topic: &str, extent: &Extent) -> Result<(), Stop> {
+    if target.one_log.is_some() {
+        return Ok(());
+    }
     let active = target.active.as_ref().map(|term| &term.cluster.name);
     for standby in target.clusters.iter().filter(|cluster| Some(&cluster.name) != active) {
         for (index, offsets) in (0..).zip(&extent.partitions) {

@@ -2,7 +2,7 @@
 
 use super::{chain::Chain, cluster::ClusterMonitor};
 use pointsman_core::{
-    config::VirtualClusterConfig,
+    config::{Positions, VirtualClusterConfig},
     migration::{Placements, chain_named},
     one_log::ClusterId,
 };
@@ -11,16 +11,16 @@ use std::{collections::BTreeMap, sync::Arc};
 /// Why the chains of a virtual cluster cannot serve its migrated topics.
 pub(super) fn conflict(of: &VirtualClusterConfig, placements: &Placements) -> Option<String> {
     let chains: Vec<_> = of.chains().into_iter().map(|chain| chain.clusters).collect();
-    let identical = of.replication.keeps_offsets();
+    let keeps_positions = of.replication.keeps_offsets() || of.positions == Positions::OneLog;
     let mut holder_of: BTreeMap<&str, ClusterId> = BTreeMap::new();
     for (topic, placement) in &placements.topics {
         for holder in placement.holders.keys() {
             let name = placements.name(*holder);
-            let Some(chain) = chain_named(&name, &chains, identical).map(|at| &chains[at]) else {
-                let needed = match identical {
+            let Some(chain) = chain_named(&name, &chains, keeps_positions).map(|at| &chains[at]) else {
+                let needed = match keeps_positions {
                     true => format!("exactly one chain with cluster {name}"),
                     false => format!(
-                        "a chain that consists of cluster {name} alone, or `replication: identical_offsets`"
+                        "a chain that consists of cluster {name} alone, or `replication: identical_offsets`, or `positions: one_log`"
                     ),
                 };
                 return Some(format!(
@@ -49,9 +49,10 @@ pub(super) fn conflict(of: &VirtualClusterConfig, placements: &Placements) -> Op
 /// The index of the chain that each cluster of the placements stands for, among those of its virtual cluster.
 pub(super) fn places(placements: &Placements, own: &[&Chain]) -> BTreeMap<ClusterId, usize> {
     let chains: Vec<_> = own.iter().map(|chain| chain.clusters.clone()).collect();
-    let identical = own.iter().all(|chain| chain.replication.keeps_offsets());
+    let keeps_positions = own.iter().all(|chain| chain.replication.keeps_offsets())
+        || own.iter().any(|chain| chain.one_log.is_some());
     let all = placements.clusters.iter();
-    all.filter_map(|(id, name)| Some((*id, chain_named(name, &chains, identical)?))).collect()
+    all.filter_map(|(id, name)| Some((*id, chain_named(name, &chains, keeps_positions)?))).collect()
 }
 
 /// Notes the ids of migrated topics on clusters that have become active. Returns whether there were any.

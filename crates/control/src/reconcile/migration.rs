@@ -1,6 +1,9 @@
 //! The reconcile loop's part in migrations: it publishes barriers, and stores placements before it publishes them.
 
-use super::{chain::Chain, migrated_chains, reconciler::Reconciler, virtual_cluster::VirtualCluster};
+use super::{
+    chain::Chain, migrated_chains, migrated_logs, one_log::ChainLogs, reconciler::Reconciler,
+    virtual_cluster::VirtualCluster,
+};
 use crate::{
     clock::Clock,
     handle::{MigrationStep, StepError},
@@ -9,10 +12,12 @@ use crate::{
 use pointsman_core::{
     cluster::topology::Topic,
     config::{Config, OnStateLoss, Positions, Replication, StateConfig, VirtualClusterConfig},
+    limits::LOGS_WAIT,
     migration::Placements,
+    snapshot::Barrier,
 };
 use std::{future::Future, sync::Arc};
-use tokio::sync::oneshot;
+use tokio::{sync::oneshot, time::timeout};
 
 pub(super) type Reply = oneshot::Sender<Result<(), StepError>>;
 
@@ -30,13 +35,19 @@ impl Reconciler {
                 }
             },
             MigrationStep::Await(barrier) => {
+                if matches!(barrier, Barrier::Produces(..)) {
+                    let own = self.chains.iter_mut().filter(|chain| chain.is_of(&name));
+                    own.filter_map(|chain| chain.one_log.as_mut()).for_each(|logs| logs.has_switched = false);
+                }
                 of.barrier = Some(barrier);
                 self.publish_next();
                 let (fence, generation) = (self.around.fence.clone(), self.generation);
                 self.reply_after(async move { fence.passed(&name, generation).await }, reply);
             }
             MigrationStep::Store { before, after } => {
-                if before != of.placements {
+                let involved = migrated_logs::involved(&name, [&*before, &*after], &self.chains);
+                let mut logs = involved.iter().filter_map(|at| self.chains[*at].one_log.as_ref());
+                if before != of.placements || !logs.all(ChainLogs::allows_cut) {
                     return drop(reply.send(Err(StepError::Stale)));
                 }
                 if let Some(why) = conflict(&self.config, &name, &after) {
@@ -44,8 +55,14 @@ impl Reconciler {
                 }
                 of.next_placements = Some(after);
                 of.refresh_state(self.around.clock.now());
+                if !involved.is_empty() {
+                    // This seals the source before it can switch, and gives the copies of the state a new generation.
+                    self.publish_next();
+                }
                 let ticket = self.save();
-                self.reply_after(ticket.stored(), reply);
+                let logs = involved.iter().filter_map(|at| self.chains[*at].one_log.as_ref());
+                let copies: Vec<_> = logs.map(ChainLogs::copied).collect();
+                self.reply_after(stored_and_copied(name, ticket.stored(), copies), reply);
             }
             MigrationStep::Release => {
                 of.barrier = None;
@@ -121,6 +138,26 @@ impl Reconciler {
     }
 }
 
+/// Waits until the store has new placements, and for a limited time until the clusters have them. A start may restore them from there.
+async fn stored_and_copied(
+    name: Arc<str>,
+    stored: impl Future<Output = ()>,
+    copies: Vec<impl Future<Output = ()>>,
+) {
+    stored.await;
+    let copied = async move {
+        for copy in copies {
+            copy.await;
+        }
+    };
+    if timeout(LOGS_WAIT, copied).await.is_err() {
+        tracing::warn!(
+            virtual_cluster = &*name,
+            "the migration was not copied to all clusters within {LOGS_WAIT:?}; it goes on"
+        );
+    }
+}
+
 /// Takes new placements. Where a copy begins to serve, the lag of groups no longer counts what the former cluster has.
 fn adopt(of: &mut VirtualCluster, next: Arc<Placements>, chains: &[Chain]) {
     let before = std::mem::replace(&mut of.placements, next);
@@ -177,7 +214,10 @@ pub(super) fn unsupported(config: &Config, of: &VirtualClusterConfig) -> Option<
         (on_state_loss(config) == Some(OnStateLoss::Serve), "a fleet without `on_state_loss: fence`"),
         (on_state_loss(config).is_some() && of.replication != Replication::None, "`replication` in a fleet"),
         (of.replication == Replication::MirrorMaker2, "`replication: mirrormaker2`"),
-        (of.positions == Positions::OneLog, "`positions: one_log`"),
+        (
+            on_state_loss(config).is_some() && of.positions == Positions::OneLog,
+            "`positions: one_log` in a fleet",
+        ),
         (of.security.sasl.as_ref().is_some_and(|sasl| sasl.forward), "`sasl: forward`"),
     ];
     features.into_iter().find_map(|(is_used, name)| is_used.then_some(name))

@@ -16,6 +16,7 @@ mod handover;
 mod marks;
 mod membership;
 mod migrated_chains;
+mod migrated_logs;
 mod migration;
 mod moves;
 mod one_log;

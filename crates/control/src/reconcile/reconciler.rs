@@ -6,6 +6,7 @@ use super::{
     cluster::ClusterMonitor,
     events::{Event, Events},
     membership::Fleet,
+    migrated_logs,
     passthrough::is_forwarded_only,
     publish, tables,
     virtual_cluster::VirtualCluster,
@@ -72,8 +73,9 @@ impl Reconciler {
         let mut virtual_clusters: Vec<VirtualCluster> =
             config.virtual_clusters.iter().map(|v| VirtualCluster::new(v.clone(), state, &around)).collect();
         let now = around.clock.now();
-        let chains: Vec<Chain> =
+        let mut chains: Vec<Chain> =
             config.virtual_clusters.iter().flat_map(|v| chains_of(v, state, now)).collect();
+        migrated_logs::prepare(&virtual_clusters, &mut chains);
         virtual_clusters.iter_mut().for_each(|v| v.set_routes(&chains));
         virtual_clusters.iter().for_each(|v| v.watch_order(&chains, now));
         let generation = state.map_or(0, |s| s.generation) + 1;
@@ -154,6 +156,7 @@ impl Reconciler {
 
     pub(super) fn publish(&mut self, generation: u64) {
         debug_assert_eq!(generation, self.generation, "actions are carried out before the next step");
+        migrated_logs::prepare(&self.virtual_clusters, &mut self.chains);
         if !self.note_change() {
             self.send_snapshot(self.snapshot());
         }

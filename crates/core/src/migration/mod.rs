@@ -3,6 +3,7 @@
 //! A migration ends the open span of each partition, and begins one on another cluster. The logs are those of [`one_log`](crate::one_log).
 //! Nothing here sends a request.
 
+mod chain_logs;
 mod commit;
 mod copied;
 mod standbys;

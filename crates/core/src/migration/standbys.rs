@@ -7,10 +7,11 @@ use std::{collections::BTreeSet, sync::Arc};
 use uuid::Uuid;
 
 /// The index of the chain that a cluster stands for. `None`: several have it, or the one that has it has a standby with other offsets.
-pub fn chain_named(name: &str, chains: &[Vec<Arc<str>>], has_identical_offsets: bool) -> Option<usize> {
+/// `keeps_positions`: chains have identical offsets, or one log.
+pub fn chain_named(name: &str, chains: &[Vec<Arc<str>>], keeps_positions: bool) -> Option<usize> {
     let fits = |at: &usize| {
         let chain = &chains[*at];
-        (has_identical_offsets || chain.len() == 1) && chain.iter().any(|cluster| **cluster == *name)
+        (keeps_positions || chain.len() == 1) && chain.iter().any(|cluster| **cluster == *name)
     };
     let mut found = (0..chains.len()).filter(fits);
     found.next().filter(|_| found.next().is_none())

@@ -30,6 +30,8 @@ pub struct ChainSwitch {
     pub in_doubt: BTreeSet<ClusterId>,
     /// Whether `to` has copies of all records, at other offsets.
     pub is_replicated: bool,
+    /// See [`MigratedTopics::sealed`](super::MigratedTopics::sealed).
+    pub sealed: BTreeSet<Arc<str>>,
     /// For [`Log::in_doubt`].
     pub seconds: u32,
 }
@@ -97,7 +99,22 @@ impl ChainSwitch {
         self.to == self.from && self.in_doubt.is_empty()
     }
 
+    /// Only the empty open span follows the producers. Records that got new numbers would lie behind the end of their migrated span.
+    fn sealed_log(&self, log: &Log, topic: &str, partition: i32) -> Log {
+        if log.open().cluster == self.to {
+            return log.clone();
+        }
+        let new = self.live.get(&self.to).filter(|_| log.end_on(self.to).is_none());
+        let rest =
+            new.and_then(|holding| holding.ends.get(topic, partition)).map(|end| log.rest(self.to, end));
+        let end = log.open().real;
+        log.switched(&Switch { to: self.to, end, first: log.behind(end), rest: rest.into_iter().collect() })
+    }
+
     fn log(&self, log: &Log, topic: &str, partition: i32) -> Log {
+        if self.sealed.contains(topic) {
+            return self.sealed_log(log, topic, partition);
+        }
         let start = |cluster| {
             let holding = self.live.get(&cluster);
             holding.and_then(|holding| holding.starts.get(topic, partition)).unwrap_or(0)

@@ -40,13 +40,16 @@ impl Topics {
 
     /// The topics that a cluster has deleted, and perhaps created again. `topology` must list all its topics.
     pub fn deleted(&self, cluster: ClusterId, topology: &Topology) -> BTreeSet<Arc<str>> {
-        let is_other = |known: &str, id: Uuid| {
-            Uuid::try_parse(known).is_ok_and(|known| known != id && !known.is_nil() && !id.is_nil())
-        };
         let known = self.ids.get(&cluster).into_iter().flatten();
         let deleted =
             known.filter(|(topic, id)| topology.topics.get(*topic).is_none_or(|t| is_other(id, t.id)));
         deleted.map(|(topic, _)| topic.clone()).collect()
+    }
+
+    /// Whether a cluster has another topic of this name than the spans refer to.
+    pub fn is_replaced(&self, cluster: ClusterId, topic: &str, topology: &Topology) -> bool {
+        let known = self.ids.get(&cluster).and_then(|ids| ids.get(topic));
+        known.zip(topology.topics.get(topic)).is_some_and(|(known, found)| is_other(known, found.id))
     }
 
     /// No span refers to the former topic of a cluster any more.
@@ -73,4 +76,8 @@ impl Topics {
         let generation = entry.stamp.map_or(0, |stamp| stamp.generation);
         self.restarted.get(topic).is_some_and(|(on, since)| *on != cluster && generation < *since)
     }
+}
+
+fn is_other(known: &str, id: Uuid) -> bool {
+    Uuid::try_parse(known).is_ok_and(|known| known != id && !known.is_nil() && !id.is_nil())
 }

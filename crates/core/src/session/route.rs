@@ -70,7 +70,13 @@ impl Session {
             },
             Route::Controller => Target::Whole(self.controller(exchange, cx).unwrap_or(any)),
             Route::ConfigResources => {
-                let named = exchange.decode(frame).as_ref().and_then(k32_describe_configs::node);
+                let (key, request) = (exchange.rule.key, exchange.decode(frame));
+                if group_offsets::logs(key, cx).is_some()
+                    && request.as_ref().is_some_and(|request| group_offsets::alters_sealed(request, cx))
+                {
+                    return Target::Everywhere(Vec::new());
+                }
+                let named = request.as_ref().and_then(k32_describe_configs::node);
                 let known = named.filter(|n| cx.topology.brokers.contains_key(n));
                 Target::Whole(known.map_or(any, |node| cx.peer(node)))
             }

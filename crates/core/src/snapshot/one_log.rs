@@ -4,7 +4,7 @@ use super::Term;
 use crate::{
     limits::MAX_GENERATION,
     offsets::Groups,
-    one_log::{ClusterId, Clusters, Generation, Log, Logs, Passed, Position, Tails, Topics},
+    one_log::{ClusterId, Clusters, Generation, Log, Logs, MigratedTopics, Passed, Position, Tails, Topics},
 };
 use std::sync::Arc;
 
@@ -24,6 +24,10 @@ pub struct OneLog {
     /// A term for each cluster of the chain, live or not. That of the active cluster is [`Chain::active`](super::Chain::active). The others
     /// serve no produces; each [`Term::since`] stands for one cluster, so it tells their connections apart.
     pub terms: Vec<(ClusterId, Term)>,
+    /// The migrated topics among the logs of a chain.
+    pub migrated: Arc<MigratedTopics>,
+    /// In the logs of a mesh's migrated topics: the logs of the chains that have their own. Their numbers are the offsets here.
+    pub inner: Vec<(ClusterId, Arc<OneLog>)>,
 }
 
 impl OneLog {
@@ -73,7 +77,39 @@ impl OneLog {
         if cluster == ClusterId::RETIRED {
             return i64::MAX;
         }
+        if let Some((inner, log)) = self.inner_log(cluster, topic, partition) {
+            return log.earliest(|cluster| inner.start(cluster, topic, partition));
+        }
         self.term(cluster).and_then(|term| term.cluster.ends.start(topic, partition)).unwrap_or(0)
+    }
+
+    /// The logs of the chain that a cluster stands for, with that of a partition; `None`: its numbers are offsets.
+    pub fn inner_log(&self, chain: ClusterId, topic: &str, partition: i32) -> Option<(&Self, &Log)> {
+        let (_, inner) = self.inner.iter().find(|(id, _)| *id == chain)?;
+        Some((&**inner, inner.logs.get(topic, partition)?))
+    }
+
+    /// Whether a topic has left this chain by a migration.
+    pub fn is_sealed(&self, topic: &str) -> bool {
+        self.migrated.sealed.contains(topic)
+    }
+
+    /// Whether a sealed log lacks a cluster that may have records or the newest commit of a group.
+    pub fn is_incomplete(&self, topic: &str, partition: i32) -> bool {
+        let log = self.logs.get(topic, partition).filter(|_| self.is_sealed(topic));
+        log.is_some_and(|log| log.holders().any(|cluster| !self.clusters.is_live(cluster)))
+    }
+
+    /// Whether a cluster has spans of a topic, as in [`Log::holders`].
+    pub fn holds(&self, cluster: ClusterId, topic: &str) -> bool {
+        let mut logs = (0..).map_while(|partition| self.logs.get(topic, partition));
+        logs.any(|log| log.holders().any(|holder| holder == cluster))
+    }
+
+    /// Whether a cluster has another topic of this name than its spans refer to.
+    pub fn is_replaced(&self, cluster: ClusterId, topic: &str) -> bool {
+        let topology = self.term(cluster).map(|term| term.cluster.topology.load());
+        topology.is_some_and(|topology| self.topics.is_replaced(cluster, topic, &topology))
     }
 
     /// Whether a member has nothing left to commit on its siding, where it waits.
@@ -84,6 +120,9 @@ impl OneLog {
 
     /// The number of the next record of a log, as last polled.
     pub fn latest(&self, log: &Log, topic: &str, partition: i32) -> i64 {
+        if let Some((inner, own)) = self.inner_log(log.open().cluster, topic, partition) {
+            return log.latest(inner.latest(own, topic, partition));
+        }
         let open = self.term(log.open().cluster);
         log.latest(open.and_then(|term| term.cluster.ends.end(topic, partition)).unwrap_or(0))
     }

@@ -6,10 +6,11 @@ use super::{copies::Copies, late::LateRecords};
 use pointsman_core::{
     Now,
     chain::members::Members,
-    cluster::Cluster,
+    cluster::{Cluster, topology::Topology},
     limits::{JOIN_WAIT, STANDBY_TIMEOUT},
+    migration::Placements,
     offsets::{LogEndOffsets, LogOffsets},
-    one_log::{Back, ClusterId, Clusters, Log, Logs, Passed, SavedLogs, Tails, Topics},
+    one_log::{Back, ClusterId, Clusters, Log, Logs, MigratedTopics, Passed, SavedLogs, Tails, Topics},
     snapshot::{OneLog, Term},
     status::Uncopied,
 };
@@ -36,6 +37,10 @@ pub(crate) struct ChainLogs {
     /// `None`: no cluster has been active yet.
     clusters: Option<Clusters>,
     logs: Logs,
+    /// Derived from the placements, so it is not stored.
+    pub(super) migrated: Arc<MigratedTopics>,
+    /// A switch has taken effect since a migration last began to hold produces.
+    pub(crate) has_switched: bool,
     passed: Arc<Passed>,
     /// The tails of the current logs.
     tails: Arc<Tails>,
@@ -119,6 +124,8 @@ impl ChainLogs {
             joined_by: saved.clusters.as_ref().and_then(|c| c.joining).map(|_| now + JOIN_WAIT),
             clusters: saved.clusters,
             logs: saved.logs,
+            migrated: Arc::default(),
+            has_switched: false,
             passed: Arc::new(Passed::restore(saved.passed)),
             tails: Arc::default(),
             saved_at: (now, 0),
@@ -192,6 +199,32 @@ impl ChainLogs {
 
     pub(crate) fn logs(&self) -> &Logs {
         &self.logs
+    }
+
+    /// Prepares the logs of migrated topics. `holders`: placements, each with a cluster that stands for this chain in them.
+    pub(crate) fn prepare_migrated<'a>(
+        &mut self,
+        holders: impl Iterator<Item = (&'a Placements, ClusterId)>,
+    ) {
+        let Some(home) = self.clusters.as_ref().map(|clusters| clusters.home) else { return };
+        let mut migrated = MigratedTopics::default();
+        for (placements, holder) in holders {
+            placements.prepare_logs(holder, (home, self.chain.len() > 1), &mut self.logs, &mut migrated);
+        }
+        if migrated != *self.migrated {
+            self.migrated = Arc::new(migrated);
+            self.compared.clear();
+        }
+    }
+
+    /// Whether the ends that a migration has read still hold, and no records wait to be offered again.
+    pub(crate) fn allows_cut(&self) -> bool {
+        !self.has_switched && !self.is_switching() && self.chain.iter().all(|cluster| self.is_live(cluster))
+    }
+
+    /// Waits until the live clusters have the newest state, or have failed to take it. The caller limits the wait.
+    pub(crate) fn copied(&self) -> impl Future<Output = ()> + use<> {
+        self.copies.written()
     }
 
     /// Takes note of where the logs of a cluster end that came back at `back`. Returns whether that is known.
@@ -282,6 +315,7 @@ impl ChainLogs {
             (self.moved_at, self.late) = (Some(now), LateRecords::new(now));
         }
         (self.clusters, self.logs, self.topics) = (Some(next.clusters), next.logs, next.topics);
+        self.has_switched = true;
         self.late.check_soon(now);
         self.compared.clear();
         self.in_doubt.clear();
@@ -327,6 +361,13 @@ impl ChainLogs {
         (now < *last + STANDBY_TIMEOUT).then(|| now.saturating_sub(*first))
     }
 
+    /// The topics that a cluster has deleted since its spans were written. Sealed logs keep their spans, and their readers wait.
+    pub(super) fn deleted(&self, cluster: ClusterId, topology: &Topology) -> BTreeSet<Arc<str>> {
+        let mut deleted = self.topics.deleted(cluster, topology);
+        deleted.retain(|topic| !self.migrated.sealed.contains(topic));
+        deleted
+    }
+
     /// Compares the topics of a cluster with those that the spans refer to. Returns whether anything has changed. `generation`: the next one.
     pub(super) fn compare_topics(&mut self, cluster: &Cluster, generation: u64, now: Now) -> bool {
         let topology = cluster.topology.load();
@@ -335,7 +376,7 @@ impl ChainLogs {
             return false;
         }
         let mut changed = false;
-        for topic in self.topics.deleted(id, &topology) {
+        for topic in self.deleted(id, &topology) {
             if !self.is_home(&cluster.name) {
                 self.late.check_soon(now);
             } else if topology.topics.contains_key(&topic) {
@@ -400,6 +441,8 @@ impl ChainLogs {
             passed: self.passed.clone(),
             tails: self.tails.clone(),
             terms: members.iter().filter_map(term).collect(),
+            migrated: self.migrated.clone(),
+            inner: Vec::new(),
         }
     }
 

@@ -159,7 +159,9 @@ fn has_changed(logs: &mut ChainLogs, standby: &ClusterMonitor) -> bool {
     let name = &standby.config.name;
     let is_up = standby.health.verdict().standing == Standing::Quorum && logs.is_live(name);
     let Some(id) = logs.id(name).filter(|_| is_up) else { return false };
-    let spans = logs.logs().clone();
+    let mut spans = logs.logs().clone();
+    // No switch gives them spans.
+    logs.migrated.sealed.iter().for_each(|topic| spans.remove(topic));
     logs.late.found(&spans, id, &standby.shared) || !deleted(logs, id, standby).is_empty()
 }
 

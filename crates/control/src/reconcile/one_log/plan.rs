@@ -47,6 +47,7 @@ impl Plan {
             to,
             is_replicated,
             in_doubt: logs.in_doubt.clone(),
+            sealed: logs.migrated.sealed.clone(),
             seconds: u32::try_from(seconds).unwrap_or(u32::MAX),
             ..ChainSwitch::default()
         };
@@ -101,11 +102,7 @@ fn exists(members: &[&ClusterMonitor]) -> impl Fn(&str) -> bool + use<> {
 
 /// The topics that a cluster has deleted since its spans were written.
 pub(super) fn deleted(logs: &ChainLogs, id: ClusterId, cluster: &ClusterMonitor) -> BTreeSet<Arc<str>> {
-    if cluster.has_topics {
-        logs.topics.deleted(id, &cluster.shared.topology.load())
-    } else {
-        BTreeSet::new()
-    }
+    if cluster.has_topics { logs.deleted(id, &cluster.shared.topology.load()) } else { BTreeSet::new() }
 }
 
 /// The topics of a cluster with their numbers of partitions, without Kafka's own.

@@ -311,7 +311,11 @@ impl Committer {
             return Part { is_ignored: true, ..part };
         }
         let at = Position::from_client(offset);
-        let reported = self.reported(at, log, (&part.name, index), one_log, cx, now);
+        let mut reported = self.reported(at, log, (&part.name, index), one_log, cx, now);
+        if let Some(reported) = reported.as_mut().filter(|_| one_log.migrated.all.contains(&part.name)) {
+            // The metadata has the position in the spans of other chains. Each cluster needs the newest.
+            reported.member.entered = None;
+        }
         let before = reported.and_then(|reported| reported.at);
         let at = before.map_or(at, |before| log.on_siding(at, before));
         let planned = reported

@@ -228,10 +228,22 @@ impl Fetch {
 
     /// Everything that the group has committed.
     fn all(&self, group: &str, found: &Found<'_>, cx: &Context<'_>) -> Vec<Struct> {
-        let names: BTreeSet<&str> = found.keys().map(|(name, _)| *name).collect();
+        let one_log = &*self.one_log;
+        let mut places: BTreeSet<(&str, i32)> = found.keys().copied().collect();
+        for name in &one_log.migrated.sealed {
+            // The group may have committed only on a cluster that was not asked.
+            let all = (0..).take_while(|index| one_log.logs.get(name, *index).is_some());
+            places.extend(
+                all.filter(|index| one_log.is_incomplete(name, *index)).map(|index| (&**name, index)),
+            );
+        }
+        let names: BTreeSet<&str> = places.iter().map(|(name, _)| *name).collect();
         let topic = |name: &str| {
-            let of_topic = found.range((name, i32::MIN)..=(name, i32::MAX));
-            let positions = of_topic.map(|(place, on)| self.position(group, *place, on, cx));
+            let of_topic = places.range((name, i32::MIN)..=(name, i32::MAX));
+            let positions = of_topic.map(|place| {
+                let on = found.get(place).map_or(&[][..], Vec::as_slice);
+                self.position(group, *place, on, cx)
+            });
             let known = positions.filter(|p| p.int("CommittedOffset") >= 0 || p.i16("ErrorCode") != 0);
             answered(name, self.version, cx).with("Partitions", known.collect::<Vec<_>>())
         };
@@ -240,6 +252,9 @@ impl Fetch {
 
     /// The answer for a partition for which a cluster returned an error.
     fn failed(&self, (topic, index): (&str, i32), found: &[(ClusterId, &Struct)]) -> Option<Struct> {
+        if self.one_log.is_incomplete(topic, index) {
+            return Some(reported(index, -1, "").with("ErrorCode", error::COORDINATOR_LOAD_IN_PROGRESS));
+        }
         let changed = changed(&self.one_log, topic, index).is_some();
         let counts = |cluster: ClusterId| changed || cluster == self.one_log.clusters.home;
         let codes = found.iter().filter(|(cluster, _)| counts(*cluster)).map(|(_, p)| p.i16("ErrorCode"));
@@ -270,7 +285,9 @@ impl Fetch {
             return reported(index, entry.offset, &metadata).with("CommittedLeaderEpoch", epoch);
         };
         let (entries, metadata) = entries_of(found, cx);
-        let last = log.last_commit(&entries).map(|number| self.shown(log, (topic, index), number));
+        // A sealed log offers nothing again, so the group's first unread record counts.
+        let last = log.last_commit(&entries).filter(|_| !self.one_log.is_sealed(topic));
+        let last = last.map(|number| self.shown(log, (topic, index), number));
         let last = last.or_else(|| {
             let standing = self.standing(group, (topic, index), log, &entries, cx)?;
             Some(self.next_of(log, (topic, index), &standing).number)

@@ -23,6 +23,7 @@ mod delete;
 mod entries;
 mod fetch;
 mod recover;
+mod settings;
 mod transaction;
 
 use super::{Context, error};
@@ -42,6 +43,8 @@ use pointsman_wire::{
     value::{Struct, Value},
 };
 use recover::Recover;
+use settings::Settings;
+pub(crate) use settings::{alters_sealed, is_alteration};
 use std::{sync::Arc, time::Duration};
 use transaction::Committed;
 use uuid::Uuid;
@@ -64,10 +67,10 @@ pub(crate) fn concern(key: ApiKey) -> bool {
 /// The logs that a request about a group's offsets has to look at; `None`: the coordinator alone answers it.
 pub(crate) fn logs<'a>(key: ApiKey, cx: &Context<'a>) -> Option<&'a Arc<OneLog>> {
     let one_log = cx.chain.one_log.as_ref().filter(|one_log| !one_log.logs.is_empty())?;
-    concern(key).then_some(one_log)
+    (concern(key) || is_alteration(key)).then_some(one_log)
 }
 
-/// A request to the coordinator of a group on one cluster.
+/// A request to the coordinator of a group on one cluster. For a change of settings `group` is a topic, and its first leader is asked.
 #[derive(Debug, PartialEq)]
 pub(crate) struct Call {
     pub(crate) cluster: ClusterId,
@@ -94,6 +97,7 @@ pub(crate) enum Work {
     Commit(Commit),
     Delete(Delete),
     Committed(Committed),
+    Settings(Settings),
 }
 
 impl Work {
@@ -119,6 +123,10 @@ impl Work {
                 }
                 let (commit, next) = recover.commit(None, cx, now);
                 (Self::Commit(commit), next)
+            }
+            _ if is_alteration(key) => {
+                let (settings, next) = Settings::begin(key, &request, one_log);
+                (Self::Settings(settings), next)
             }
             _ => {
                 let (delete, next) = Delete::begin(key, &request, one_log);
@@ -147,7 +155,7 @@ impl Work {
     pub(crate) fn standby_wait(&self) -> Duration {
         match self {
             Self::Commit(commit) if commit.calls() == 0 => STANDBY_TIMEOUT,
-            Self::Delete(_) => STANDBY_TIMEOUT,
+            Self::Delete(_) | Self::Settings(_) => STANDBY_TIMEOUT,
             _ => STANDBY_WAIT,
         }
     }
@@ -169,6 +177,7 @@ impl Work {
             Self::Commit(commit) => commit.next(answers, cx, now),
             Self::Delete(delete) => delete.next(answers, cx),
             Self::Committed(committed) => committed.next(answers, cx, now),
+            Self::Settings(settings) => settings.next(answers),
         }
     }
 }
@@ -181,9 +190,12 @@ fn is_unavailable(code: i16) -> bool {
     )
 }
 
-/// A log that a switch has changed; `None`: its numbers are the offsets of the active cluster.
+/// A log that a switch has changed, or that of a migrated topic; `None`: its numbers are the offsets of the active cluster.
 fn changed<'a>(one_log: &'a OneLog, topic: &str, partition: i32) -> Option<&'a Log> {
-    one_log.logs.get(topic, partition).filter(|log| !log.is_identity())
+    one_log
+        .logs
+        .get(topic, partition)
+        .filter(|log| !log.is_identity() || one_log.migrated.all.contains(topic))
 }
 
 /// The generation in which a member receives a position now.

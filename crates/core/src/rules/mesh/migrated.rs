@@ -7,7 +7,7 @@ use super::{
 };
 use crate::{
     migration::{Committed, Placement},
-    one_log::ClusterId,
+    one_log::{ClusterId, Position},
     rules::error,
     snapshot::Migrated,
 };
@@ -71,7 +71,7 @@ fn names<'a>(asked: &'a Asked, of: &'a Struct) -> impl Iterator<Item = Arc<str>>
 }
 
 fn commit(begin: Begin, asked: Asked, migrated: Arc<Migrated>, mut request: Struct) -> Next {
-    let mut numbers = Vec::new();
+    let (mut numbers, mut has_closed_siding) = (Vec::new(), false);
     let former: Vec<_> = request.structs("Topics").map(|topic| asked.releases_on(&request, topic)).collect();
     for (topic, former) in request.structs_mut("Topics").zip(former) {
         let Some(name) = asked.name_of(topic, "Name") else { continue };
@@ -87,9 +87,11 @@ fn commit(begin: Begin, asked: Asked, migrated: Arc<Migrated>, mut request: Stru
             let (index, number) = (partition.i32("PartitionIndex"), partition.int("CommittedOffset"));
             let log = migrated.one_log.logs.get(&name, index).filter(|_| number >= 0);
             let metadata = placement.stamped(number, partition.str("CommittedMetadata"));
+            let at = Position::from_client(number);
+            has_closed_siding |= at.siding && log.is_some_and(|log| at.number < log.open().first);
             partition.set(
                 "CommittedOffset",
-                log.and_then(|log| log.unread_on(placement.on, number)).unwrap_or(number),
+                log.and_then(|log| log.committed_on(placement.on, at)).unwrap_or(number),
             );
             partition.set("CommittedMetadata", metadata);
             partition.set("CommittedLeaderEpoch", -1);
@@ -97,6 +99,11 @@ fn commit(begin: Begin, asked: Asked, migrated: Arc<Migrated>, mut request: Stru
         }
     }
     let group = request.str("GroupId").to_owned();
+    let home = asked.virtual_cluster.chain(asked.home_of(&group));
+    if let Some(term) = home.active.as_ref().filter(|_| has_closed_siding) {
+        // The chain of that siding gets no commits any more, so nobody would tell the member where to go on at its end.
+        home.members.recall(&term.cluster.name, &group, request.str("MemberId"));
+    }
     let fallback =
         Struct::new().with("Topics", failed(request.array("Topics"), error::COORDINATOR_LOAD_IN_PROGRESS));
     answered(begin, &asked, request, fallback).map_answer(move |answer| {
@@ -118,10 +125,18 @@ fn note(asked: &Asked, migrated: &Migrated, group: &str, (topic, index): (&str, 
     let Some((placement, log)) = migrated.get(topic).zip(migrated.one_log.logs.get(topic, index)) else {
         return;
     };
+    let at = Position::from_client(number);
     for cluster in placement.holders.keys() {
-        if let Some(chain) = migrated.chain_of(*cluster).map(|chain| asked.virtual_cluster.chain(chain))
-            && let Some((term, offset)) = chain.last.as_ref().zip(log.unread_on(*cluster, number))
-        {
+        let chain = migrated.chain_of(*cluster).map(|chain| asked.virtual_cluster.chain(chain));
+        let Some((chain, offset)) = chain.zip(log.unread_on(*cluster, at.number)) else { continue };
+        if let Some((inner, own)) = migrated.one_log.inner_log(*cluster, topic, index) {
+            // The present chain takes its own notes.
+            for on in inner.clusters.live().filter(|_| *cluster != placement.on) {
+                if let Some(offset) = own.unread_on(on, offset) {
+                    inner.note(&chain.groups, group, (topic, index), on, offset);
+                }
+            }
+        } else if let Some(term) = &chain.last {
             chain.groups.saw(group, topic, index, &term.cluster.name, term.since, offset);
         }
     }
@@ -147,14 +162,11 @@ fn unavailable(asked: &Asked, request: &Struct) -> Struct {
     }
 }
 
-fn committed<'a>(placement: &Placement, cluster: ClusterId, partition: &'a Struct) -> Option<Committed<'a>> {
-    placement.committed(cluster, partition.int("CommittedOffset"), partition.str("Metadata"))
-}
-
 /// Whether no former cluster can have a newer commit than this one of the present cluster.
 fn is_newest(placement: &Placement, partition: &Struct) -> bool {
-    partition.int("ErrorCode") != 0
-        || committed(placement, placement.on, partition).is_some_and(|c| c.moves >= placement.moves)
+    let commit =
+        placement.committed(placement.on, partition.int("CommittedOffset"), partition.str("Metadata"));
+    partition.int("ErrorCode") != 0 || commit.is_some_and(|c| c.moves >= placement.moves)
 }
 
 /// What the request asks of the group of an answer.
@@ -252,7 +264,7 @@ impl Merge<'_> {
         placement: &Placement,
         present: &'a Struct,
     ) -> Option<Option<Committed<'a>>> {
-        let mut newest = self.committed(topic, placement, placement.on, present);
+        let mut newest = self.committed(topic, placement.on, present);
         for cluster in placement.former().filter(|_| !is_newest(placement, present)) {
             let (_, answer) = self.former.iter().find(|(of, _)| *of == cluster)?;
             let mut partitions = answer
@@ -263,7 +275,7 @@ impl Merge<'_> {
                 Some(found) if found.int("ErrorCode") != 0 => return None,
                 Some(found) => {
                     newest = self
-                        .committed(topic, placement, cluster, found)
+                        .committed(topic, cluster, found)
                         .into_iter()
                         .chain(newest)
                         .max_by_key(|c| (c.moves, c.number));
@@ -274,18 +286,9 @@ impl Merge<'_> {
         Some(newest)
     }
 
-    fn committed<'a>(
-        &self,
-        topic: &str,
-        placement: &Placement,
-        cluster: ClusterId,
-        found: &'a Struct,
-    ) -> Option<Committed<'a>> {
-        if !self.migrated.has_standby(cluster) {
-            return committed(placement, cluster, found);
-        }
+    fn committed<'a>(&self, topic: &str, cluster: ClusterId, found: &'a Struct) -> Option<Committed<'a>> {
         let (place, offset) = ((topic, found.i32("PartitionIndex")), found.int("CommittedOffset"));
-        self.migrated.placements.committed_after_switch(place, cluster, offset, found.str("Metadata"))
+        self.migrated.committed(place, cluster, offset, found.str("Metadata"))
     }
 
     /// Adds empty entries for partitions that only former clusters know.
@@ -306,6 +309,8 @@ impl Merge<'_> {
             let has: BTreeSet<i32> = topic.structs("Partitions").map(|p| p.i32("PartitionIndex")).collect();
             let missing = old
                 .structs("Partitions")
+                // A chain that lacks a cluster says so for every partition, whether the group has committed it or not.
+                .filter(|p| p.i16("ErrorCode") != error::COORDINATOR_LOAD_IN_PROGRESS)
                 .map(|p| p.i32("PartitionIndex"))
                 .filter(|index| !has.contains(index));
             let empty =

@@ -7,7 +7,7 @@ use super::{
 use crate::{
     offsets::LogOffsets,
     one_log::{ClusterId, Log, Position},
-    rules::{Context, request::Scan},
+    rules::{Context, error, request::Scan},
     snapshot::OneLog,
 };
 use pointsman_wire::{
@@ -17,7 +17,7 @@ use pointsman_wire::{
     error::DecodeError,
     tables::{delete_records_request as delete, fetch_request as fetch, list_offsets_request as list},
 };
-use std::sync::Arc;
+use std::{num::NonZero, sync::Arc};
 
 /// Positions of a client that nothing can be read from, because no record is left before the end of their span. A response cannot advance the
 /// client without a record, so its connection remembers where they lead to.
@@ -142,11 +142,19 @@ impl Asker<'_> {
         let Some((one_log, log, topic, partition)) = self.log().filter(|_| offset >= 0) else { return };
         let at = Position::from_client(self.finished.next(topic, partition, offset));
         let reading = log.read(at, &one_log.clusters, start(one_log, topic, partition));
+        if !reading.passed.is_empty() && one_log.is_sealed(topic) {
+            // These records would not be offered again, so the reader waits for their cluster.
+            return self.note(Asked::Nothing);
+        }
         one_log.passed.add(topic, partition, &reading);
-        if let Some(section) = reading.section {
+        let section = reading.section.map(|section| {
+            let has_inner = at.siding && one_log.inner_log(section.cluster(), topic, partition).is_some();
+            if has_inner { section.on_inner_siding() } else { section }
+        });
+        if let Some(section) = section {
             bytes.copy_from_slice(&section.offset.to_be_bytes());
         }
-        self.note(reading.section.map_or(Asked::Nothing, Asked::Section));
+        self.note(section.map_or(Asked::Nothing, Asked::Section));
     }
 
     fn time(&mut self, time: i64) {
@@ -161,6 +169,9 @@ impl Asker<'_> {
             _ if self.version == 0 && is_anywhere(time) => Asked::Time(SEGMENT),
             _ => Asked::Time(time),
         };
+        if is_anywhere(time) && one_log.is_incomplete(topic, partition) {
+            self.scan.partitions[self.count - 1].refused = NonZero::new(error::NOT_LEADER_OR_FOLLOWER);
+        }
         self.note(asked);
     }
 }

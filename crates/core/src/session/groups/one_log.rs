@@ -144,7 +144,9 @@ impl Session {
     ) -> bool {
         let Some(on) = cx.on_cluster(call.cluster) else { return false };
         let newest = self.virtual_cluster.api_versions.newest(call.key);
-        let Some((to, newest)) = on.coordinator_of(&call.group).zip(newest) else { return false };
+        let is_about_topic = group_offsets::is_alteration(call.key);
+        let to = if is_about_topic { on.leader(&call.group, 0) } else { on.coordinator_of(&call.group) };
+        let Some((to, newest)) = to.zip(newest) else { return false };
         let version = match self.exchange_of(id) {
             // It says whether the request may begin the transaction.
             Some(exchange) if call.key == ApiKey::TXN_OFFSET_COMMIT => exchange.version,

@@ -180,7 +180,7 @@ impl Session {
         let mut cut = if may_end { numbers::cut::cut(api.1, &mut body, scan)? } else { Cut::default() };
         numbers::response::translate(api, &mut body, scan, &cx)?;
         numbers::migrated::response(api, &mut body, scan, (&migrated, cluster))?;
-        if migrated.has_standby(cluster)
+        if migrated.has_other_clusters(cluster)
             && let Some(exchange) = self.exchange(id)
         {
             // Another cluster of the chain may have what this one lacks, so the reader waits and is not led to the next span.
