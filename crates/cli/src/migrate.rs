@@ -102,6 +102,15 @@ fn copied(serves_in_s: &Value) -> String {
     }
 }
 
+/// What has become of the spans on a former cluster; `None`: none was dropped.
+fn dropped(on: &Value) -> Option<String> {
+    let count = on["dropped_partitions"].as_u64().filter(|count| *count > 0)?;
+    Some(match on["partitions"].as_u64()? {
+        0 => "    all its spans were dropped, but its committed offsets count: retire the topic before you delete it there".into(),
+        left => format!("    partitions with a dropped span: {count}; with a span that is still read: {left}"),
+    })
+}
+
 fn page(status: &Value) -> String {
     let mut lines = Vec::new();
     for topic in list(&status["topics"]) {
@@ -124,6 +133,7 @@ fn page(status: &Value) -> String {
                 (None, _) => "does not report the topic".into(),
             };
             lines.push(format!("  {} {left}", text(&on["cluster"])));
+            lines.extend(dropped(on));
         }
     }
     if lines.is_empty() {

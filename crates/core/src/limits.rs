@@ -562,6 +562,14 @@ pub const MIGRATION_STEP: Duration = Duration::from_secs(30);
 pub const BEGINNING_WAIT: Duration = Duration::from_secs(5);
 /// How often it is looked at meanwhile.
 pub const BEGINNING_POLL: Duration = Duration::from_millis(10);
+/// Time between two looks for emptied spans. Each drop stores the state and ends fetch sessions, so the time doubles while looks find some.
+pub const EMPTIED_PAUSE: Duration = Duration::from_secs(5);
+/// The longest such time: Kafka's default of `log.retention.check.interval.ms`.
+pub const EMPTIED_PAUSE_MAX: Duration = Duration::from_secs(300);
+/// Topics that one look asks a cluster about, with three requests each.
+pub const EMPTIED_TOPICS: usize = 100;
+/// Time for these three requests.
+pub const EMPTIED_ANSWER: Duration = Duration::from_secs(5);
 /// Migration jobs that a process remembers.
 pub const MIGRATION_JOBS: usize = 20;
 /// Bytes per second that the copy of a compacted topic writes by default. In the 12 hours that Kafka's default of `delete.retention.ms` leaves,

@@ -142,6 +142,28 @@ async fn a_topic_moves_there_and_back_under_clients_of_different_instances() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn an_emptied_span_is_dropped_for_all_instances_and_for_one_that_joins() {
+    let Some(mut world) = World::new("an_emptied_span_is_dropped_for_all_instances").await else { return };
+    world.add_mesh(2, FENCE);
+    produce(world.client(0), "gone", 1).await;
+    world.until_prints(0, "migrate orders --to secondary", "done");
+    let kept = produce(world.client(1), "kept", PARTITIONS).await;
+    let topic = Struct::new().with("Name", TOPIC).with("Partitions", vec![Struct::new().with("Offset", -1)]);
+    let leader = world.primary.leader(TOPIC, 0).expect("a leader");
+    let (mut direct, deletion) =
+        (Raw::new(world.primary.addresses()[leader], None), Struct::new().with("Topics", vec![topic]));
+
+    block_in_place(|| direct.call(21, 1, &deletion)).expect("an answer");
+
+    world.until_prints(0, "migrate status", "all its spans were dropped");
+    world.until_prints(1, "migrate status", "all its spans were dropped");
+    world.add_mesh(1, FENCE);
+    world.until_prints(2, "migrate status", "all its spans were dropped");
+    assert_eq!(read(&mut consumer(world.client(2), Reset::Earliest), &kept).await.len(), PARTITIONS);
+    world.until_prints(1, "migrate back orders --dry-run", "orders can move from secondary to primary");
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_leader_that_is_killed_while_produces_are_held_leaves_the_topic_on_the_old_cluster() {
     // The stalled instance never confirms the hold.
     let started = with_stalled_instance("a_leader_that_is_killed_while_produces_are_held", "no report");

@@ -4,6 +4,8 @@
 mod access;
 #[path = "copy.rs"]
 mod copy;
+#[path = "migration_dropped.rs"]
+mod dropped;
 #[path = "migration_one_log.rs"]
 mod one_log;
 #[path = "migration_reset.rs"]
@@ -161,6 +163,16 @@ async fn write(ground: &Ground, times: &[i64]) -> Vec<i64> {
         offsets.push(producer.queue(0, record).await.expect("queued").await.expect("acknowledged").offset);
     }
     offsets
+}
+
+/// Deletes records as retention does: on the cluster, without Pointsman.
+fn expire(cluster: &Cluster, partition: i32, before: i64) {
+    let leader = cluster.leader(TOPIC, partition).expect("a leader");
+    let request = about(Struct::new().with("PartitionIndex", partition).with("Offset", before));
+    let answer = block_in_place(|| Raw::new(cluster.addresses()[leader], None).call(21, 1, &request));
+    let answer = answer.expect("an answer");
+    let mut partitions = answer.structs("Topics").flat_map(|topic| topic.structs("Partitions"));
+    assert_eq!(partitions.next().map(|of| of.int("LowWatermark")), Some(before));
 }
 
 async fn grows(cluster: &Cluster) {

@@ -1,8 +1,8 @@
 //! Migrations between chains that switch and fail over. Records reach a standby only when a test replicates them.
 
 use super::{
-    Cluster, ClusterSpec, Ground, LIMIT, PARTITIONS, Proxy, Raw, TOPIC, back, call, commit, expect, grows,
-    member, produce_until, read, reads_exactly, run, shows, spawn, there, until,
+    Cluster, ClusterSpec, Ground, LIMIT, PARTITIONS, Proxy, Raw, TOPIC, back, call, commit, expect, expire,
+    grows, member, produce_until, read, reads_exactly, run, shows, spawn, there, until,
 };
 use pointsman_sandbox::client::{ClientConfig, Consumer, ConsumerConfig, Mirror, MirrorConfig};
 use pointsman_testkit::kafka::free_ports;
@@ -76,7 +76,7 @@ async fn replicate(from: &Cluster, to: &Cluster, groups: &[&str]) {
     mirror.stop().await.expect("the commits are copied");
 }
 
-fn restart(ground: &mut Ground) {
+pub(super) fn restart(ground: &mut Ground) {
     ground.proxy.final_log();
     let directory = ground.proxy.scratch.0.clone();
     ground.proxy.process = spawn(&directory.join("pointsman.yaml"), &directory);
@@ -255,6 +255,25 @@ async fn a_topic_returns_when_the_standby_has_caught_up_and_then_fails_over() {
     until_active(&ground, ["old-standby", "new"]);
     all.extend(ground.produce("c", 3).await);
     a_new_group_reads_each_once(&ground, "all", &all).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_span_is_dropped_only_when_the_standby_has_lost_its_records_too() {
+    let (ground, [of_old, _of_new]) = chains(IDENTICAL).await;
+    ground.produce("a", 3).await;
+    replicate(&ground.primary, &of_old, &[]).await;
+    there(&ground);
+
+    (0..2).for_each(|partition| expire(&ground.primary, partition, 1));
+    expire(&of_old, 1, 1);
+
+    shows(&ground, "migrate status", "with a dropped span: 1; with a span that is still read: 2");
+    let spans = |partition: usize| {
+        let text = ground.proxy.get("/v1/virtual-clusters/main/offsets/orders").expect("an answer");
+        let offsets: serde_json::Value = serde_json::from_str(&text).expect("JSON");
+        offsets["partitions"][partition]["spans"].as_array().map(Vec::len)
+    };
+    assert_eq!([0, 1].map(spans), [Some(2), Some(1)]);
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

@@ -5,6 +5,7 @@
 mod copy;
 mod cut;
 mod direct;
+mod emptied;
 mod evacuate;
 mod fleet;
 mod job;
@@ -57,6 +58,8 @@ pub struct Migrations {
     clock: Clock,
     /// The newest first. Only that one can be running.
     jobs: Arc<Mutex<VecDeque<(Job, CancellationToken)>>>,
+    /// Held by a job, or while dropped spans are stored. The steps of the two must not mix: a release would end the other one's barrier.
+    turn: Arc<tokio::sync::Mutex<()>>,
     /// `None`: this is the only instance.
     relay: Option<Arc<Mutex<Relay>>>,
 }
@@ -86,7 +89,8 @@ impl Migrations {
         clock: Clock,
         in_fleet: bool,
     ) -> Self {
-        Self { snapshots, dialer, clock, jobs: Arc::default(), relay: in_fleet.then(Arc::default) }
+        let relay = in_fleet.then(Arc::default);
+        Self { snapshots, dialer, clock, jobs: Arc::default(), turn: Arc::default(), relay }
     }
 
     pub(crate) fn virtual_cluster(&self, name: &str) -> Option<Arc<VirtualCluster>> {
@@ -154,8 +158,12 @@ impl Run {
     }
 
     async fn act(&self) -> Result<(), Stop> {
-        let checked = timeout(limits::MIGRATION_STEP, self.step(MigrationStep::Check)).await;
-        checked.map_err(|_| Stop::Failed("the state cannot be stored".into()))??;
+        let check = async {
+            let turn = self.all.turn.lock().await;
+            self.step(MigrationStep::Check).await.map(|()| turn)
+        };
+        let checked = timeout(limits::MIGRATION_STEP, check).await;
+        let _turn = checked.map_err(|_| Stop::Failed("the state cannot be stored".into()))??;
         if self.order.copy && self.is_in_fleet() {
             return refuse("a fleet does not support --copy");
         }

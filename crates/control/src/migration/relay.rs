@@ -56,6 +56,8 @@ pub(super) struct Relay {
     cancels: Option<String>,
     taken: VecDeque<String>,
     shown_until: Now,
+    /// This instance is the leader.
+    pub(super) leads: bool,
 }
 
 /// An order that no leader has taken yet.
@@ -144,6 +146,7 @@ impl Migrations {
         let notices: Vec<Notice> =
             peers.notices.iter().filter_map(|text| Notice::deserialize(*text).ok()).collect();
         relay.follow(&notices, peers.election, now);
+        relay.leads = peers.leads;
         for (election, job) in notices.iter().filter_map(|notice| notice.asks.as_ref()) {
             if peers.leads && peers.election == Some(*election) && !relay.taken.contains(&job.id) {
                 relay.taken.push_front(job.id.clone());

@@ -3,7 +3,7 @@
 use crate::clock::Clock;
 use pointsman_core::{
     migration::{Copied, Placement},
-    one_log::{ClusterId, OPEN},
+    one_log::{ClusterId, OPEN, Span},
     snapshot::{Migrated, OneLog},
 };
 use serde_json::{Value, json};
@@ -14,7 +14,11 @@ pub(super) fn topics(migrated: &Migrated) -> Vec<Value> {
     let topic = |(topic, placement): (&Arc<str>, &Placement)| {
         let former = placement.former().map(|cluster| {
             let (records, stray) = remains(migrated, topic, cluster).unzip();
-            json!({ "cluster": all.name(cluster), "records": records, "stray_records": stray })
+            json!({
+                "cluster": all.name(cluster), "records": records, "stray_records": stray,
+                "partitions": all.partitions_with(topic, cluster, Span::is_read),
+                "dropped_partitions": all.partitions_with(topic, cluster, Span::is_dropped),
+            })
         });
         json!({
             "topic": topic, "cluster": all.name(placement.on), "moves": placement.moves, "former": former.collect::<Value>(),

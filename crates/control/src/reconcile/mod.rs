@@ -273,6 +273,7 @@ async fn launch(
     tasks.tracker.spawn(reconciler.run(events, startup.signals, requests));
     tasks.spawn(certificates::remind(handle.clone()));
     tasks.spawn(differences::report(handle.clone()));
+    tasks.spawn(migrations.clone().drop_emptied_spans(handle.clone()));
     ControlPlane { snapshots, handle, tasks, lost, permit, migrations }
 }
 

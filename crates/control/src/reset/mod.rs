@@ -298,7 +298,9 @@ impl Resets {
 
     fn check_no_switch(&self, before: &VirtualCluster) -> Result<(), ResetError> {
         let now = self.settled(&before.name)?;
-        if terms(&now) == terms(before) && now.has_placements_of(before) {
+        // A dropped span changes only the logs, and the meaning of no offset.
+        let [is, was] = [&*now, before].map(|of| of.migrated().map(|all| &all.placements.topics));
+        if terms(&now) == terms(before) && (now.has_placements_of(before) || is == was) {
             Ok(())
         } else {
             Err(Code::InProgress.because("a switch or a migration has interrupted the reset"))

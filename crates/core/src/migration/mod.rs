@@ -6,6 +6,7 @@
 mod chain_logs;
 mod commit;
 mod copied;
+mod dropped;
 mod standbys;
 
 pub use commit::Committed;

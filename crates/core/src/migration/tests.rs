@@ -1,4 +1,4 @@
-//! A model of one partition on three clusters, with a producer, a group, retention, restarts and migrations. It runs the real rules, and each
+//! A model of one partition on three clusters, with a producer, a group, retention, restarts, migrations and drops. It runs the real rules, and each
 //! can be switched off. Requests are instant here, except a produce and a poll that are in flight at a migration.
 
 use super::*;
@@ -22,6 +22,7 @@ enum Rule {
     AskFormerClusters,
     RetireOnlyEmpty,
     CopyCommits,
+    DropOnlyEmpty,
 }
 
 #[derive(Default)]
@@ -73,6 +74,14 @@ impl World {
         self.placements.logs.get(TOPIC, 0).cloned().unwrap_or_else(|| Log::new(self.on()))
     }
 
+    fn readable(&self) -> Log {
+        self.placements.readable_logs().get(TOPIC, 0).cloned().unwrap_or_else(|| self.log())
+    }
+
+    fn start(&self, id: ClusterId) -> i64 {
+        self.clusters.get(usize::from(id.0)).map_or(i64::MAX, |of| of.start)
+    }
+
     fn extent(&self, id: ClusterId) -> Extent {
         let of = &self.clusters[usize::from(id.0)];
         let partitions = std::iter::once(of.start..i64::try_from(of.records.len()).unwrap()).collect();
@@ -110,8 +119,7 @@ impl World {
             }
         }
         let all = Clusters::new(self.on(), [0, 1, 2, u16::MAX].map(ClusterId));
-        let start = |id: ClusterId| self.clusters.get(usize::from(id.0)).map_or(i64::MAX, |of| of.start);
-        self.poll = self.log().read(Position::main(self.position.0), &all, start).section;
+        self.poll = self.readable().read(Position::main(self.position.0), &all, |id| self.start(id)).section;
         Ok(())
     }
 
@@ -163,10 +171,31 @@ impl World {
         }
     }
 
+    fn drop_spans(&mut self, id: ClusterId) -> Verdict {
+        let (before, mut found) = (self.log(), self.extent(id));
+        if !self.has(Rule::DropOnlyEmpty) {
+            found.partitions[0].start = found.partitions[0].end;
+        }
+        self.placements.drop_emptied(&TOPIC.into(), id, &found);
+        self.stored = self.placements.clone();
+        let (after, readable) = (self.log(), self.readable());
+        let mut asked = readable.spans().iter().filter(|span| span.cluster == id);
+        ensure(asked.all(|span| self.start(id) < span.end), "an empty span is still read")?;
+        let bounds = |log: &Log| (log.earliest(|id| self.start(id)), log.latest(0));
+        ensure(bounds(&readable) == bounds(&before), "the log has another start or end")?;
+        let (earliest, number) = (bounds(&before).0, self.committed.0);
+        let meaning = |log: &Log| {
+            let unstamped =
+                log.unread_on(id, number).map(|offset| log.read_at_least(id, offset).max(earliest));
+            (log.end_on(id), unstamped)
+        };
+        ensure(meaning(&after) == meaning(&before), "an offset of the cluster has another meaning")
+    }
+
     fn step(&mut self, random: &mut Seeded) -> Verdict {
         let id = ClusterId(random.pick(&[0, 1, 2]));
         let (is_elsewhere, cluster) = (id != self.on(), &mut self.clusters[usize::from(id.0)]);
-        match random.below(16) {
+        match random.below(18) {
             0..=2 => self.send()?,
             3 | 4 if is_elsewhere => self.migrate(id)?,
             5 => self.commit(self.position),
@@ -178,6 +207,7 @@ impl World {
             9 => cluster.epoch += 700,
             10 => self.retire(),
             11 => (self.placements, self.poll) = (self.stored.clone(), None),
+            12 | 13 => self.drop_spans(id)?,
             _ => self.fetch()?,
         }
         let Extent { epoch, partitions, .. } = self.extent(self.on());
@@ -210,8 +240,8 @@ fn every_record_is_read_once_and_in_order_in_10_000_histories() {
 fn the_model_finds_a_fault_without_any_one_rule() {
     use Rule::*;
     let of_records = [AwaitProduces, AwaitFetches, StoreFirst, CutAtSpanEnd, NewProducerId, ShiftEpochs];
-    for rule in of_records.into_iter().chain([StampCommits, AskFormerClusters, RetireOnlyEmpty, CopyCommits])
-    {
+    let others = [StampCommits, AskFormerClusters, RetireOnlyEmpty, CopyCommits, DropOnlyEmpty];
+    for rule in of_records.into_iter().chain(others) {
         assert!((1..=10_000).any(|seed| play(seed, Some(rule)).is_err()), "{rule:?}");
     }
 }

@@ -18,7 +18,7 @@ pub struct Migrated {
     pub placements: Arc<Placements>,
     /// What a migration waits for.
     pub barrier: Option<Barrier>,
-    /// Their logs.
+    /// Their logs, as readers see them: dropped spans are on no cluster.
     pub one_log: Arc<OneLog>,
     /// A chain that has only these logs, for the translations of `rules::numbers`.
     pub(crate) chain: Chain,
@@ -63,7 +63,7 @@ impl Migrated {
         let all = placements.clusters.keys().copied().chain([ClusterId::RETIRED]);
         let clusters = Clusters::new(ClusterId::RETIRED, all);
         let one_log =
-            Arc::new(OneLog { clusters, logs: placements.logs.clone(), terms, inner, ..OneLog::default() });
+            Arc::new(OneLog { clusters, logs: placements.readable_logs(), terms, inner, ..OneLog::default() });
         let chain = Chain { one_log: Some(one_log.clone()), ..Chain::default() };
         Some(Arc::new(Self { placements: placements.clone(), barrier, one_log, chain, chains, reachable }))
     }

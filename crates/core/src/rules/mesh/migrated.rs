@@ -85,7 +85,7 @@ fn commit(begin: Begin, asked: Asked, migrated: Arc<Migrated>, mut request: Stru
         let placement = earlier.as_ref().unwrap_or(placement);
         for partition in topic.structs_mut("Partitions") {
             let (index, number) = (partition.i32("PartitionIndex"), partition.int("CommittedOffset"));
-            let log = migrated.one_log.logs.get(&name, index).filter(|_| number >= 0);
+            let log = migrated.placements.logs.get(&name, index).filter(|_| number >= 0);
             let metadata = placement.stamped(number, partition.str("CommittedMetadata"));
             let at = Position::from_client(number);
             has_closed_siding |= at.siding && log.is_some_and(|log| at.number < log.open().first);
@@ -122,7 +122,7 @@ fn commit(begin: Begin, asked: Asked, migrated: Arc<Migrated>, mut request: Stru
 
 /// Notes how far a group has read each cluster, for its lag.
 fn note(asked: &Asked, migrated: &Migrated, group: &str, (topic, index): (&str, i32), number: i64) {
-    let Some((placement, log)) = migrated.get(topic).zip(migrated.one_log.logs.get(topic, index)) else {
+    let Some((placement, log)) = migrated.get(topic).zip(migrated.placements.logs.get(topic, index)) else {
         return;
     };
     let at = Position::from_client(number);

@@ -284,10 +284,13 @@ fn peers(
     let mut all = migrated.one_log.clusters.clone();
     all.home = placement.on;
     let asked = scan.asked.get(number).unwrap_or(&Asked::Home);
-    let mut clusters = asked.clusters(migrated.one_log.logs.get(topic, partition.index), &all)?;
+    let log = migrated.one_log.logs.get(topic, partition.index);
+    let mut clusters = asked.clusters(log, &all)?;
     clusters.retain(|cluster| *cluster != ClusterId::RETIRED);
     if clusters.is_empty() && *asked != Asked::Nothing {
-        clusters.push(placement.on);
+        // Nothing is left to delete. The cluster of the first span that is read knows where the log begins.
+        let first = log.and_then(|log| log.spans().iter().find(|span| span.is_read()));
+        clusters.push(first.map_or(placement.on, |span| span.cluster));
     }
     let peer = |cluster| {
         let is_intact = migrated.is_intact(topic, cluster).unwrap_or(cluster == placement.on);
