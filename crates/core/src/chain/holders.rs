@@ -20,7 +20,7 @@ use crate::{Now, chain::producer_ids::ProducerIds, limits::TRANSACTIONAL_IDS};
 use migration::Usage;
 use std::{
     collections::{BTreeSet, HashMap, VecDeque},
-    sync::{Arc, Mutex, MutexGuard, PoisonError},
+    sync::{Arc, Mutex, MutexGuard, PoisonError, atomic::AtomicBool},
     time::Duration,
 };
 
@@ -33,7 +33,11 @@ const RENEWAL: Duration = Duration::from_secs(1);
 
 /// The transactional producers of one virtual cluster, as far as their requests went through here.
 #[derive(Debug, Default)]
-pub struct Holders(Mutex<Table>);
+pub struct Holders {
+    table: Mutex<Table>,
+    /// False only while no topics are leaving and no producer has moved. It changes under the lock, and is read without it.
+    is_migrating: AtomicBool,
+}
 
 #[derive(Debug, Default)]
 struct Table {
@@ -49,6 +53,8 @@ struct Table {
     /// Topics that are being migrated. Their producers may begin no transaction.
     leaving: BTreeSet<Arc<str>>,
     leaving_since: Now,
+    /// The number of producers with [`Holder::moved_to`].
+    moved: usize,
     /// Requests of the same producers pass other instances too.
     is_shared: bool,
 }
@@ -119,7 +125,7 @@ pub enum Next {
 
 impl Holders {
     fn table(&self) -> MutexGuard<'_, Table> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.table.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// The active cluster confirmed that this producer, as the client knows it, holds the transactional id. It aborts transactions that
@@ -130,15 +136,17 @@ impl Holders {
         if let Some(holder) =
             former.filter(|id| *id == producer.id).and_then(|id| table.producers.get_mut(&id))
         {
-            let mut freed = 0;
+            let (mut freed, mut had_moved) = (0, false);
             if holder.epoch != producer.epoch {
                 // A new epoch has no transaction yet, and its sequence numbers begin at 0.
-                (holder.open, holder.topic, holder.deferred, holder.moved_to) = (None, None, false, None);
+                (holder.open, holder.topic, holder.deferred) = (None, None, false);
+                had_moved = holder.moved_to.take().is_some();
                 holder.ended_in = None;
                 freed = holder.set_renewal(Renewal::None);
             }
             (holder.epoch, holder.timeout, holder.seen) = (producer.epoch, timeout, now);
             table.bytes -= freed;
+            table.moved -= usize::from(had_moved);
             return;
         }
         let usage = former.and_then(|former| table.forget(former)?.usage);
@@ -275,6 +283,7 @@ impl Table {
         let holder = self.producers.remove(&producer)?;
         self.names.remove(&holder.name);
         self.bytes -= holder.bytes();
+        self.moved -= usize::from(holder.moved_to.is_some());
         Some(holder)
     }
 

@@ -9,7 +9,7 @@ use crate::{
 };
 use std::{
     collections::{BTreeSet, HashMap},
-    sync::Arc,
+    sync::{Arc, atomic::Ordering},
     time::Duration,
 };
 
@@ -66,6 +66,10 @@ impl Holder {
 }
 
 impl Table {
+    fn is_migrating(&self) -> bool {
+        !self.leaving.is_empty() || self.moved > 0
+    }
+
     pub(super) fn is_leaving(&self, producer: i64) -> bool {
         !self.leaving.is_empty() && self.producers.get(&producer).is_some_and(|h| h.uses_any(&self.leaving))
     }
@@ -127,6 +131,7 @@ impl Holders {
     pub fn hold_topics(&self, topics: BTreeSet<Arc<str>>, now: Now) {
         let mut table = self.table();
         (table.leaving, table.leaving_since) = (topics, now);
+        self.is_migrating.store(table.is_migrating(), Ordering::Release);
     }
 
     /// What a request of this transactional id waits for. `begins`: it may be the first one of its transaction; `cut`: the topics whose
@@ -135,7 +140,14 @@ impl Holders {
     /// A request that waits blocks its connection. So none of an open transaction does. And since a connection may serve several producers,
     /// the others wait for only half of the time that open transactions have to end.
     pub(crate) fn wait(&self, name: &str, begins: bool, cut: Option<&Names>, now: Now) -> Option<Wait> {
+        // A request that misses the start of a migration here is refused by `Holders::next`, which takes the lock.
+        if cut.is_none() && !self.is_migrating.load(Ordering::Acquire) {
+            return None;
+        }
         let table = self.table();
+        if !table.is_migrating() {
+            self.is_migrating.store(false, Ordering::Release);
+        }
         let id = *table.names.get(name)?;
         let holder = table.producers.get(&id).filter(|h| h.open.is_none() && (begins || h.deferred))?;
         // A batch behind a refused one would become the first of the renewed producer.
@@ -169,9 +181,9 @@ impl Holders {
     /// The held topics have migrated to the cluster of this term. Their producers are renewed before their next transaction, wherever it is:
     /// a cluster that remembers one of them would see a gap in its sequence numbers.
     pub fn move_held(&self, term: i64) {
-        let Table { producers, bytes, leaving, .. } = &mut *self.table();
+        let Table { producers, bytes, leaving, moved, .. } = &mut *self.table();
         for holder in producers.values_mut().filter(|holder| holder.uses_any(leaving)) {
-            holder.moved_to = Some(term);
+            *moved += usize::from(holder.moved_to.replace(term).is_none());
             *bytes -= holder.set_renewal(Renewal::None);
         }
     }
@@ -245,6 +257,23 @@ mod tests {
         assert!(!holders.has_moved(0), "a new epoch begins at sequence number 0");
         [0, 1].into_iter().for_each(|id| holders.forget(id));
         assert_eq!(holders.table().bytes, 0);
+    }
+
+    #[test]
+    fn the_table_is_asked_only_from_a_migration_until_its_producers_have_new_epochs_or_are_gone() {
+        let holders = using(&[&["a"], &["a"]]);
+        let look = || (holders.wait("t1", true, None, S), holders.is_migrating.load(Ordering::Acquire));
+        assert_eq!(look(), (None, false));
+        holders.hold_topics(names(&["a"]), S);
+        assert_eq!(look(), (Some(Wait::Cut), true));
+
+        [7, 8].into_iter().for_each(|term| holders.move_held(term));
+        holders.hold_topics(Names::new(), S);
+
+        holders.forget(0);
+        assert_eq!(look(), (Some(Wait::Renewal { producer: of(1), term: 8 }), true));
+        holders.holds("t1", Identity { id: 1, epoch: 4 }, 60 * S, S);
+        assert_eq!(look(), (None, false));
     }
 
     #[test]
