@@ -562,6 +562,9 @@ pub const MIGRATION_STEP: Duration = Duration::from_secs(30);
 pub const BEGINNING_WAIT: Duration = Duration::from_secs(5);
 /// How often it is looked at meanwhile.
 pub const BEGINNING_POLL: Duration = Duration::from_millis(10);
+/// The longest pause between two requests for the renewal that it waits for. Pauses begin at [`BEGINNING_POLL`] and double after every second
+/// request, because a refused renewal is followed by a lookup of the coordinator. That makes 28 requests at most in [`BEGINNING_WAIT`].
+pub const RENEWAL_PAUSE_MAX: Duration = Duration::from_millis(250);
 /// Time between two looks for emptied spans. Each drop stores the state and ends fetch sessions, so the time doubles while looks find some.
 pub const EMPTIED_PAUSE: Duration = Duration::from_secs(5);
 /// The longest such time: Kafka's default of `log.retention.check.interval.ms`.

@@ -91,6 +91,8 @@ struct Holder {
     moved_to: Option<i64>,
     /// When a batch was last refused because its transaction could not begin yet.
     refused_at: Option<Now>,
+    /// Requests for its renewal since that migration, and the earliest time of the next one.
+    attempts: (u32, Now),
 }
 
 /// A transaction that its producer has not ended.
@@ -170,6 +172,7 @@ impl Holders {
             usage,
             moved_to,
             refused_at: None,
+            attempts: (0, Now::ZERO),
         };
         table.bytes += holder.bytes();
         table.producers.insert(producer.id, holder);

@@ -2,10 +2,10 @@
 //!
 //! A producer counts for a topic from the first request that names it, before that request is forwarded.
 
-use super::{Holder, Holders, Identity, Renewal, Table};
+use super::{Holder, Holders, Identity, Next, Renewal, Table};
 use crate::{
     Now,
-    limits::{PRODUCER_TOPICS, SETTLE_WAIT},
+    limits::{BEGINNING_POLL, PRODUCER_TOPICS, RENEWAL_PAUSE_MAX, SETTLE_WAIT},
 };
 use std::{
     collections::{BTreeSet, HashMap},
@@ -164,6 +164,18 @@ impl Holders {
         Some(Wait::Renewal { producer: Identity { id, epoch: holder.epoch }, term })
     }
 
+    /// The transactional id of a waiting producer, if the caller is to ask the cluster of this term for its renewal now.
+    pub(crate) fn renews_ahead(&self, producer: Identity, term: i64, now: Now) -> Option<Arc<str>> {
+        let (count, not_before) = self.table().producers.get(&producer.id)?.attempts;
+        if now < not_before {
+            return None;
+        }
+        let Next::Renew(name) = self.next(producer, term, true, true, now) else { return None };
+        let pause = BEGINNING_POLL.saturating_mul(2_u32.saturating_pow(count / 2)).min(RENEWAL_PAUSE_MAX);
+        self.table().producers.get_mut(&producer.id)?.attempts = (count.saturating_add(1), now + pause);
+        Some(name)
+    }
+
     /// A batch of this producer was refused because its transaction cannot begin yet.
     pub(crate) fn refused_batch(&self, producer: i64, now: Now) {
         if let Some(holder) = self.table().producers.get_mut(&producer) {
@@ -184,6 +196,7 @@ impl Holders {
         let Table { producers, bytes, leaving, moved, .. } = &mut *self.table();
         for holder in producers.values_mut().filter(|holder| holder.uses_any(leaving)) {
             *moved += usize::from(holder.moved_to.replace(term).is_none());
+            holder.attempts = (0, Now::ZERO);
             *bytes -= holder.set_renewal(Renewal::None);
         }
     }
@@ -192,7 +205,7 @@ impl Holders {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::chain::holders::Next;
+    use crate::limits::BEGINNING_WAIT;
 
     const S: Duration = Duration::from_secs(1);
 
@@ -274,6 +287,27 @@ mod tests {
         assert_eq!(look(), (Some(Wait::Renewal { producer: of(1), term: 8 }), true));
         holders.holds("t1", Identity { id: 1, epoch: 4 }, 60 * S, S);
         assert_eq!(look(), (None, false));
+    }
+
+    #[test]
+    fn a_refused_renewal_is_repeated_with_growing_pauses_that_begin_anew_at_the_next_migration() {
+        let holders = using(&[&["a"]]);
+        for begun in [S, S + BEGINNING_WAIT] {
+            holders.hold_topics(names(&["a"]), begun);
+            holders.move_held(8);
+            holders.hold_topics(Names::new(), begun);
+
+            let mut asked = Vec::new();
+            for poll in 0..500_u32 {
+                if holders.renews_ahead(of(0), 8, begun + BEGINNING_POLL * poll).is_some() {
+                    holders.renewed(of(0), 0, None);
+                    asked.push(poll);
+                }
+            }
+
+            assert_eq!(asked[..12], [0, 1, 2, 4, 6, 10, 14, 22, 30, 46, 62, 87]);
+            assert_eq!(asked.len(), 28);
+        }
     }
 
     #[test]

@@ -225,8 +225,8 @@ impl Session {
         else {
             return;
         };
-        let next = self.virtual_cluster.home().commits.holders.next(producer, term, true, true, now);
-        if let Next::Renew(transactional_id) = next {
+        let due = self.virtual_cluster.home().commits.holders.renews_ahead(producer, term, now);
+        if let Some(transactional_id) = due {
             self.ask_identity(self.pipeline.ids().end, producer, &transactional_id, out);
         }
     }
