@@ -25,7 +25,7 @@ pub(crate) enum Kind {
 pub(crate) type Setting = (&'static str, &'static str, Kind);
 
 /// Settings of topics. Those in [`CHOICES`] take only the values listed there.
-pub(crate) const TOPIC: [Setting; 27] = [
+pub(crate) const TOPIC: [Setting; 28] = [
     ("cleanup.policy", "delete", Kind::List),
     ("compression.gzip.level", "-1", Kind::Int),
     ("compression.lz4.level", "9", Kind::Int),
@@ -47,6 +47,7 @@ pub(crate) const TOPIC: [Setting; 27] = [
     ("min.compaction.lag.ms", "0", Kind::Long),
     ("min.insync.replicas", "1", Kind::Int),
     ("preallocate", "false", Kind::Boolean),
+    ("remote.storage.enable", "false", Kind::Boolean),
     ("retention.bytes", "-1", Kind::Long),
     ("retention.ms", "604800000", Kind::Long),
     ("segment.bytes", "1073741824", Kind::Int),
