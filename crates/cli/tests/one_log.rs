@@ -8,6 +8,8 @@ mod exactly_once;
 #[path = "one_log/replicated.rs"]
 mod replicated;
 mod support;
+#[path = "one_log/uncommitted.rs"]
+mod uncommitted;
 
 use bytes::Bytes;
 use exactly_once::Application;

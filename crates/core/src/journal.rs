@@ -22,8 +22,11 @@ pub enum Fact {
     Committed(GroupPartition, Commit),
     /// A group has committed this offset, which may be lower than the one before.
     Rewound(GroupPartition, Commit),
-    /// A group begins to read on this cluster without a commit. This switch point is kept for it.
+    /// A group begins to read on this cluster without a commit. This switch point is kept for it. With one log the cluster's name is empty,
+    /// and this is the number at which it begins.
     Began(GroupPartition, Arc<str>, i64),
+    /// One log: this client id has found no commit of a group, and will ask where the log begins or ends.
+    NoCommit(GroupPartition, Box<str>),
     /// The offset of a group was deleted.
     OffsetDeleted(GroupPartition),
     /// A group was deleted.
@@ -222,6 +225,7 @@ impl Fact {
             Self::Owns((_, group, id), _, successor) => {
                 FACT_BYTES + group.len() + id.len() + successor.as_ref().map_or(0, |(_, id)| id.len())
             }
+            Self::NoCommit(key, client) => key_bytes(key) + client.len(),
             Self::InDoubt(_) => FACT_BYTES,
             Self::Passed((_, name, _), _) | Self::Tail((_, name, _), ..) | Self::GroupBlocked(name) => {
                 FACT_BYTES + name.len()

@@ -178,13 +178,19 @@ impl VirtualCluster {
     /// chains whose topics it reads count. Only a [branch](Self::branch) knows of others.
     pub(crate) fn moved_elsewhere(&self, group: Option<&str>) -> u64 {
         let reads = |chain: &&Elsewhere| group.is_none_or(|group| chain.groups.knows(group));
-        let others = self.branches.elsewhere.iter().filter(reads);
+        let others = self.branches.elsewhere.iter().filter(|chain| !chain.keeps_positions).filter(reads);
         others.map(|chain| chain.members.last_switch()).max().unwrap_or(0)
     }
 
-    /// Whether a group has members on another chain of independent clusters. Only a [branch](Self::branch) knows of others.
+    /// Whether a group has members on another chain. Only a [branch](Self::branch) knows of others.
     pub(crate) fn runs_elsewhere(&self, group: &str) -> bool {
         self.branches.elsewhere.iter().any(|chain| chain.members.is_running(group))
+    }
+
+    /// Whether members may still be rejoining after a switch of another chain. Only a [branch](Self::branch) knows of others.
+    pub(crate) fn has_switched_elsewhere(&self) -> bool {
+        let mut others = self.branches.elsewhere.iter();
+        others.any(|chain| chain.members.has_just_switched() || chain.groups.has_new_generation())
     }
 
     /// A copy of this virtual cluster with only one of its chains, which is its home chain. It has no routes, and lets everybody in.
@@ -199,7 +205,7 @@ impl VirtualCluster {
                     chain: number,
                     chains: self.chains.len(),
                     clusters: clusters.clone(),
-                    elsewhere: others.filter_map(|(_, other)| other.seen_from_home()).collect(),
+                    elsewhere: others.map(|(_, other)| other.seen_from_home()).collect(),
                     state: self.branches.state.clone(),
                     migrated: self.branches.migrated.clone(),
                     ..Branches::default()
@@ -234,7 +240,7 @@ pub struct Branches {
     chains: usize,
     /// By chain, the cluster that serves or has served last.
     clusters: Arc<[Option<Arc<Cluster>>]>,
-    /// Those of the other chains that give consumers other offsets at a switch.
+    /// The other chains.
     elsewhere: Vec<Elsewhere>,
     each: OnceLock<Vec<Arc<VirtualCluster>>>,
     migrated: Option<Arc<Migrated>>,
@@ -261,6 +267,8 @@ impl Branches {
 /// What members of groups have to know of a chain that they have not joined, but read.
 #[derive(Debug)]
 struct Elsewhere {
+    /// Whether the offsets that consumers hold stay valid at its switches.
+    keeps_positions: bool,
     members: Arc<Members>,
     groups: Arc<Groups>,
 }
@@ -345,9 +353,9 @@ impl Chain {
         self.active.is_some() || self.switching
     }
 
-    fn seen_from_home(&self) -> Option<Elsewhere> {
-        let goes_on = self.replication.keeps_offsets() || self.one_log.is_some();
-        (!goes_on).then(|| Elsewhere { members: self.members.clone(), groups: self.groups.clone() })
+    fn seen_from_home(&self) -> Elsewhere {
+        let keeps_positions = self.replication.keeps_offsets() || self.one_log.is_some();
+        Elsewhere { keeps_positions, members: self.members.clone(), groups: self.groups.clone() }
     }
 
     /// This chain as a branch of a mesh sees it. A producer has one state there, whichever chains it writes to.

@@ -28,6 +28,8 @@ pub enum Kind {
     GroupPositions,
     /// Members of classic groups that were recently active.
     LiveMembers,
+    /// Client ids that look for their first offset in a partition.
+    StartingClients,
     /// Who joined which group on which cluster.
     GroupMembers,
     /// Members of KIP-848 groups and share groups in a mesh.
@@ -49,6 +51,7 @@ impl Kind {
             Self::Coordinators => "coordinators",
             Self::GroupPositions => "group_positions",
             Self::LiveMembers => "live_members",
+            Self::StartingClients => "starting_clients",
             Self::GroupMembers => "group_members",
             Self::MeshMembers => "mesh_members",
             Self::IdleOffsets => "idle_offsets",
@@ -64,6 +67,7 @@ impl Kind {
             Self::Coordinators => limits::COORDINATORS,
             Self::GroupPositions => limits::GROUP_POSITIONS,
             Self::LiveMembers => limits::LIVE_MEMBERS,
+            Self::StartingClients => limits::STARTING_CLIENTS,
             Self::GroupMembers => limits::GROUP_MEMBERS,
             Self::MeshMembers => limits::MESH_MEMBERS,
             Self::IdleOffsets => limits::IDLE_OFFSETS,
@@ -79,6 +83,9 @@ impl Kind {
             Self::Coordinators => "the next request of such a group or transactional id asks a broker first",
             Self::GroupPositions => "after a switch, such a group begins by its own auto.offset.reset",
             Self::LiveMembers => "a planned switch does not wait for such a member",
+            Self::StartingClients => {
+                "until its first commit, such a group follows its own auto.offset.reset at a switch"
+            }
             Self::GroupMembers => {
                 "after a switch and back, such a member may go on at its position on the other cluster"
             }
@@ -130,6 +137,8 @@ pub struct Table<K, V> {
     sweep: Now,
     /// Grows with each use.
     turn: u64,
+    /// Whether an entry is evicted only after all others.
+    is_preferred: fn(&V) -> bool,
 }
 
 #[derive(Debug)]
@@ -152,7 +161,13 @@ impl<K: Hash + Eq, V> Table<K, V> {
 
     fn within(bound: Bound, usage: Arc<Usage>) -> Self {
         let (entries, now) = (HashMap::new(), Now::ZERO);
-        Self { entries, bytes: 0, bound, usage, now, sweep: now, turn: 0 }
+        Self { entries, bytes: 0, bound, usage, now, sweep: now, turn: 0, is_preferred: |_| false }
+    }
+
+    /// The same table, which evicts these entries only after all others.
+    #[must_use]
+    pub fn preferring(self, is_preferred: fn(&V) -> bool) -> Self {
+        Self { is_preferred, ..self }
     }
 
     /// Says what time it is, and removes what has not been used for too long. Time does not go back.
@@ -283,19 +298,22 @@ impl<K: Hash + Eq, V> Table<K, V> {
         if self.bytes <= self.bound.bytes {
             return;
         }
-        let mut turns: Vec<(u64, usize)> = self.entries.values().map(|e| (e.turn, e.bytes)).collect();
+        let is_preferred = self.is_preferred;
+        let rank = |entry: &Entry<V>| (is_preferred(&entry.value), entry.turn);
+        let mut turns: Vec<((bool, u64), usize)> =
+            self.entries.values().map(|e| (rank(e), e.bytes)).collect();
         turns.sort_unstable_by(|a, b| b.cmp(a));
         let mut room = self.bound.bytes / 4 * 3;
-        let stays = |(_, bytes): &&(u64, usize)| match room.checked_sub(*bytes) {
+        let stays = |(_, bytes): &&((bool, u64), usize)| match room.checked_sub(*bytes) {
             Some(left) => {
                 room = left;
                 true
             }
             None => false,
         };
-        let oldest = turns.iter().take_while(stays).last().map_or(u64::MAX, |(turn, _)| *turn);
+        let oldest = turns.iter().take_while(stays).last().map_or((true, u64::MAX), |(rank, _)| *rank);
         let before = self.entries.len();
-        self.retain(|_, entry| entry.turn >= oldest);
+        self.retain(|_, entry| rank(entry) >= oldest);
         self.usage.evicted.add((before - self.entries.len()) as u64);
     }
 

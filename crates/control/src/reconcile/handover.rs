@@ -113,6 +113,7 @@ impl Handover {
             Fact::Committed(..)
             | Fact::Rewound(..)
             | Fact::Began(..)
+            | Fact::NoCommit(..)
             | Fact::OffsetDeleted(_)
             | Fact::GroupDeleted(_) => {
                 self.groups.learn(fact);

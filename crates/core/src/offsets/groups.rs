@@ -2,8 +2,9 @@
 //!
 //! A (group, partition) pair is seen when an OffsetCommit succeeds or an OffsetFetch finds an offset. On a cluster where such a
 //! group has committed nothing yet it begins at the switch point; a group that was never seen begins by its own policy. For pairs that
-//! are read before their first commit, see `uncommitted.rs`.
+//! are read before their first commit, see `uncommitted.rs`, and `beginnings.rs` with one log.
 
+mod beginnings;
 mod fleet;
 mod positions;
 mod report;
@@ -36,8 +37,8 @@ const LATELY: Duration = Duration::from_secs(60);
 /// Groups that are worked on at a time while sessions wait.
 const CHUNK: usize = 256;
 
-/// Where the groups of one virtual cluster are. Bounded by [`limits::GROUP_POSITIONS`]; beyond it those that were not seen for longest are
-/// forgotten.
+/// Where the groups of one virtual cluster are. Bounded by [`limits::GROUP_POSITIONS`]; beyond it those without any commit are forgotten,
+/// and then those that were not seen for longest.
 #[derive(Debug, Default)]
 pub struct Groups {
     table: Mutex<Table>,
@@ -48,6 +49,10 @@ struct Table {
     groups: table::Table<Box<str>, Group>,
     /// Members of classic groups that were recently active.
     members: table::Table<(Box<str>, Box<str>), ()>,
+    /// Client ids that look for their first offset in a partition.
+    starts: table::Table<beginnings::Key, beginnings::Start>,
+    /// The newest generation of the logs, and when it was first seen; `None`: no switch has changed a log.
+    generation: Option<(u64, Now)>,
     /// (group, partition) pairs that were first seen in a stay of traffic on a cluster.
     sightings: u64,
     now: Now,
@@ -57,9 +62,11 @@ struct Table {
 
 impl Default for Table {
     fn default() -> Self {
-        let groups = table::Table::new(Usage::of(Kind::GroupPositions));
+        let groups = table::Table::new(Usage::of(Kind::GroupPositions)).preferring(Group::has_commits);
         let members = table::Table::new(Usage::of(Kind::LiveMembers));
-        Self { groups, members, sightings: 0, now: Now::ZERO, journal: None }
+        let starts =
+            table::Table::new(Usage::of(Kind::StartingClients)).preferring(beginnings::Start::has_groups);
+        Self { groups, members, starts, generation: None, sightings: 0, now: Now::ZERO, journal: None }
     }
 }
 
@@ -124,12 +131,13 @@ impl Groups {
         table.now = now;
         table.groups.at(now);
         table.members.at(now);
+        table.starts.at(now);
     }
 
-    /// How much is remembered of groups, and of members.
-    pub fn usages(&self) -> [Arc<Usage>; 2] {
+    /// How much is remembered of groups, of members, and of clients that start to read.
+    pub fn usages(&self) -> [Arc<Usage>; 3] {
         let table = self.table();
-        [table.groups.usage().clone(), table.members.usage().clone()]
+        [table.groups.usage().clone(), table.members.usage().clone(), table.starts.usage().clone()]
     }
 
     /// A group committed this offset on a cluster, or was found to have. `since`: generation of the switch that made it active.
@@ -205,7 +213,7 @@ impl Groups {
         match here {
             Some(spot) if spot.since == since => Place::Gone,
             Some(spot) => Place::Here(spot.offset),
-            None if clusters.iter().any(|c| spot(c).is_some()) => Place::Elsewhere,
+            None if clusters.iter().any(|c| c.is_cluster() && spot(c).is_some()) => Place::Elsewhere,
             None => Place::New,
         }
     }
@@ -313,7 +321,18 @@ impl Groups {
     }
 }
 
+impl Group {
+    fn has_commits(&self) -> bool {
+        self.topics.values().flatten().flat_map(|on| &on.spots).any(|spot| spot.is_commit())
+    }
+}
+
 impl OnCluster {
+    /// Whether it has offsets of a cluster, and not the beginnings in one log.
+    fn is_cluster(&self) -> bool {
+        *self.cluster != *beginnings::WHOLE_LOG
+    }
+
     /// Whether the group itself was there since that generation.
     fn was_here(&self, since: u64) -> bool {
         self.spots.iter().any(|s| s.offset >= 0 && s.since >= since)
@@ -399,8 +418,9 @@ impl Table {
         let Some(group) = self.groups.peek_mut(name) else { return };
         for (topic, clusters) in &mut group.topics {
             let partitions = clusters.iter().map(|c| c.spots.len()).max().unwrap_or(0);
-            let seen =
-                |index: usize| clusters.iter().any(|c| c.spots.get(index).is_some_and(|s| s.offset >= 0));
+            let seen = |index: usize| {
+                clusters.iter().any(|c| c.is_cluster() && c.spots.get(index).is_some_and(|s| s.offset >= 0))
+            };
             let here = clusters.iter().position(|c| c.cluster == point.cluster);
             let spot_here = |index: usize| here.and_then(|at| clusters[at].spots.get(index)).copied();
             let kept: Vec<Spot> = (0..partitions)

@@ -2,6 +2,7 @@
 
 use super::{
     Close, ExchangeId, Output, Session,
+    groups::beginnings,
     output::{bad_request, close},
     pipeline::exchange::{Asked, Exchange, State, Tried, Waiting},
     refuse::Cause,
@@ -176,6 +177,7 @@ impl Session {
         if let Err(why) = prepare(rule, version, &mut frame, body_at, &cx, &mut exchange.scan) {
             return out.close_for(why);
         }
+        exchange.scan.client_id = beginnings::client_id(rule.key, &frame, cx.chain.positions);
         if rule.key == ApiKey::PRODUCE {
             self.order_guard().serves(cx.active.since, now);
         }

@@ -403,6 +403,9 @@ impl Session {
         if let Some(active) = self.serving(Side::Consume) {
             self.members().activated(&active.cluster.name, active.since);
             let joined = self.joined_now(active);
+            if self.has_one_log() {
+                self.virtual_cluster.home().groups.note_generation(joined);
+            }
             if joined > active.since {
                 // Clusters were taken in. The positions that members received do not cover them.
                 self.members().recall_all(&active.cluster.name, joined);
@@ -474,6 +477,7 @@ impl Session {
                 done.state = State::Ready(frame);
             }
             self.track_producer(&done);
+            self.note_beginnings(&done);
             self.pipeline.spares.give(done.scan);
             match done.state {
                 State::Ready(frame) => out.replies.push(frame),

@@ -221,7 +221,7 @@ impl World {
         Struct::new().with("GroupId", "g").with("MemberId", &*self.member).with("GenerationId", 1)
     }
 
-    fn join(&mut self) {
+    pub(crate) fn join(&mut self) {
         let body = Struct::new().with("GroupId", "g").with("ProtocolType", "consumer");
         self.member = self.ask(JOIN_GROUP, 5, &body).str("MemberId").to_owned();
         assert!(!self.member.is_empty());

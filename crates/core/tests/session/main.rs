@@ -53,4 +53,5 @@ mod switch;
 mod traffic;
 mod transaction_offsets;
 mod transactions;
+mod uncommitted;
 mod zones;

@@ -1,11 +1,8 @@
 //! Groups that were running on another cluster at the last switch.
 
 use super::Members;
-use std::{sync::Arc, time::Duration};
-
-/// Time for members to rejoin after a switch: Kafka's default `max.poll.interval.ms`. A group that never commits would otherwise read again
-/// from the switch at each later rebalance.
-const ARRIVAL: Duration = Duration::from_secs(300);
+use crate::limits::ARRIVAL;
+use std::sync::Arc;
 
 impl Members {
     /// Whether members may still be rejoining after a switch.

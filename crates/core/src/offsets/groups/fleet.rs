@@ -42,6 +42,9 @@ impl Groups {
             Fact::Began((group, topic, partition), cluster, offset) => {
                 table.keep_earliest((&**group, &**topic, *partition), cluster, *offset);
             }
+            Fact::NoCommit((group, topic, partition), client) => {
+                table.learn_no_commit(client, (&**group, &**topic, *partition));
+            }
             Fact::OffsetDeleted((group, topic, partition)) => {
                 table.forget_partition(group, topic, *partition);
             }

@@ -30,7 +30,7 @@ impl Groups {
             let idle = (!group.seen.is_zero()).then(|| table.now.saturating_sub(group.seen));
             let mut positions = Vec::new();
             for (topic, clusters) in &group.topics {
-                for on in clusters {
+                for on in clusters.iter().filter(|on| on.is_cluster()) {
                     for (partition, offset) in on.positions(clusters) {
                         let (topic, cluster) = (topic.clone(), on.cluster.clone());
                         positions.push(GroupPosition { topic, partition, cluster, offset });

@@ -32,10 +32,14 @@ impl SavedGroups {
 }
 
 impl Groups {
-    /// What is to be kept: the groups that were seen last, as far as there is room. Sessions are served in between.
+    /// What is to be kept: groups with commits first, and those that were seen last, as far as there is room. Sessions are served in between.
     pub fn saved(&self) -> SavedGroups {
-        let mut names: Vec<(crate::Now, Box<str>)> =
-            self.table().groups.iter().map(|(name, group)| (group.seen, name.clone())).collect();
+        let mut names: Vec<((bool, crate::Now), Box<str>)> = self
+            .table()
+            .groups
+            .iter()
+            .map(|(name, group)| ((group.has_commits(), group.seen), name.clone()))
+            .collect();
         names.sort_by(|a, b| b.cmp(a));
         let (mut saved, mut room) = (SavedGroups::default(), limits::SAVED_POSITIONS);
         for chunk in names.chunks(super::CHUNK) {

@@ -8,18 +8,12 @@ use crate::journal::Fact;
 use std::sync::Arc;
 
 /// Group, topic and partition.
-type Pair<'a> = (&'a str, &'a str, i32);
+pub(super) type Pair<'a> = (&'a str, &'a str, i32);
 
 impl Groups {
     /// Keeps a switch point for a group that begins to read on a cluster, unless an earlier one or a commit is known there.
     pub(crate) fn began(&self, pair: Pair<'_>, cluster: &str, offset: i64) {
-        let mut table = self.table();
-        if table.keep_earliest(pair, cluster, offset)
-            && let Some(journal) = &table.journal
-        {
-            let (group, topic, partition) = pair;
-            journal.note(Fact::Began((group.into(), topic.into(), partition), cluster.into(), offset));
-        }
+        self.table().begin(pair, cluster, offset);
     }
 
     /// Whether a commit of a pair was seen on any cluster.
@@ -36,17 +30,32 @@ impl Groups {
         let Ok(index) = usize::try_from(partition) else { return false };
         let table = self.table();
         let Some(clusters) = table.groups.peek(group).and_then(|g| g.topics.get(topic)) else { return false };
-        clusters.iter().any(|c| c.spots.get(index).is_some_and(|spot| wanted(&c.cluster, *spot)))
+        clusters
+            .iter()
+            .filter(|c| c.is_cluster())
+            .any(|c| c.spots.get(index).is_some_and(|spot| wanted(&c.cluster, *spot)))
     }
 }
 
 impl Table {
+    /// See [`Groups::began`].
+    pub(super) fn begin(&mut self, pair: Pair<'_>, cluster: &str, offset: i64) {
+        if self.keep_earliest(pair, cluster, offset)
+            && let Some(journal) = &self.journal
+        {
+            let (group, topic, partition) = pair;
+            journal.note(Fact::Began((group.into(), topic.into(), partition), cluster.into(), offset));
+        }
+    }
+
     /// Keeps a switch point, unless an earlier one or a commit is known. Returns whether it is news.
     pub(super) fn keep_earliest(&mut self, pair: Pair<'_>, cluster: &str, offset: i64) -> bool {
         let (group, topic, partition) = pair;
         let known = self.spot(group, topic, partition, cluster);
         let is_news = known.offset < 0 || (!known.is_commit() && offset < known.offset);
         if is_news {
+            // A lower one has to be stored too.
+            self.sightings += u64::from(known.offset >= 0);
             self.put(group, topic, partition, &Arc::from(cluster), Spot { offset, ..NOWHERE });
         }
         is_news

@@ -3,7 +3,7 @@
 //! Members receive their next position, perhaps on a siding, and that is remembered for their commits. A request is a member's if it
 //! names partitions and its group has members. Others receive what was committed last: tools, and consumers that never join.
 
-use super::{Call, Next, answered, changed, entries, generation, is_unavailable, name_of};
+use super::{Call, Next, answered, changed, entries, generation, is_unavailable, name_of, uncommitted};
 use crate::{
     Now,
     chain::reported::Reported,
@@ -274,11 +274,12 @@ impl Fetch {
             return failed;
         }
         self.note(group, (topic, index), found, cx);
+        let began = || uncommitted::of_running(group, (topic, index), cx);
         let Some(log) = changed(&self.one_log, topic, index) else {
             let own = found.iter().find(|(cluster, _)| *cluster == self.one_log.clusters.home);
             let Some((own, (entry, metadata))) = own.and_then(|(_, own)| Some((own, entries::read(own)?)))
             else {
-                return reported(index, -1, "");
+                return reported(index, began().unwrap_or(-1), "");
             };
             let epoch = own.get("CommittedLeaderEpoch").as_int().and_then(|epoch| i32::try_from(epoch).ok());
             let epoch = cx.virtual_epoch(epoch.unwrap_or(-1));
@@ -292,7 +293,7 @@ impl Fetch {
             let standing = self.standing(group, (topic, index), log, &entries, cx)?;
             Some(self.next_of(log, (topic, index), &standing).number)
         });
-        reported(index, last.unwrap_or(-1), &metadata)
+        reported(index, last.or_else(began).unwrap_or(-1), &metadata)
     }
 
     /// A consumer that is no member is told a position behind what cannot be read now, so no Fetch of it passes over these records. They
@@ -342,7 +343,11 @@ impl Fetch {
         let clusters = &one_log.clusters;
         self.note(group, (topic, index), found, cx);
         let (entries, metadata) = entries_of(found, cx);
+        let began = || Some(log.standing_since(clusters, uncommitted::of_member(group, (topic, index), cx)?));
         let standing = self.standing(group, (topic, index), log, &entries, cx);
+        // An entry would look like a commit, and the group would never follow its own policy again.
+        let needs_entries = standing.is_some();
+        let standing = standing.or_else(began);
         let member = Member {
             generation: generation(one_log, log),
             home: clusters.home,
@@ -362,7 +367,9 @@ impl Fetch {
         let Some((standing, at)) = standing.zip(at) else { return reported(index, -1, "") };
         let repairs = log.repairs(&standing, at, &member, &entries, clusters);
         // On the coordinator only members can write. The first commit does.
-        for (cluster, entry) in repairs.into_iter().filter(|(cluster, _)| *cluster != clusters.home) {
+        for (cluster, entry) in
+            repairs.into_iter().filter(|(cluster, _)| needs_entries && *cluster != clusters.home)
+        {
             let partition = entries::partition(index, &entry, &metadata);
             taking.missing.push(Missing { cluster, group, topic, partition });
         }

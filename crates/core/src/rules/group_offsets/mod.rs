@@ -25,6 +25,7 @@ mod fetch;
 mod recover;
 mod settings;
 mod transaction;
+pub(crate) mod uncommitted;
 
 use super::{Context, error};
 use crate::{

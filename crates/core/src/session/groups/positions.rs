@@ -3,7 +3,7 @@
 
 use crate::{
     offsets::{self, Presence, Stay},
-    rules::{Context, Partitions, k23_offset_for_leader_epoch, request::Scan},
+    rules::{Context, Partitions, group_offsets::uncommitted, k23_offset_for_leader_epoch, request::Scan},
     session::{pipeline::exchange::Exchange, refuse, split::merge::Answer},
     signal::Moved,
     snapshot::Chain,
@@ -134,6 +134,7 @@ fn beginning(group: &str, topic: &str, partition: i32, cx: &Context<'_>) -> Opti
         Presence::Absent
     };
     offsets::beginning(groups, *positions, &stay, (group, presence), topic, partition)
+        .or_else(|| uncommitted::of_running(group, (topic, partition), cx))
 }
 
 /// Between clusters that hold the same logs: the commit that was seen on the other one and has not been copied yet. A log that was not

@@ -1,0 +1,186 @@
+//! Where groups began in partitions that they have not committed (`positions: one_log`).
+//!
+//! OffsetFetch names the group, and does not show its `auto.offset.reset`. The ListOffsets that follows shows where the client begins, and
+//! does not name the group. The client id links the two: a group began at the lowest offset that its client id got after it had learned that
+//! there is no commit. Clients that share an id can lower that offset, which repeats records.
+//!
+//! A beginning never rises, because a later OffsetFetch may be a tool's.
+
+use super::{Groups, Table, uncommitted::Pair};
+use crate::{Now, journal::Fact, limits};
+
+/// Beginnings are kept, stored and shared as the switch points of a cluster with this name. They are numbers of the log.
+pub(super) const WHOLE_LOG: &str = "";
+
+/// Client id, topic and partition.
+pub(super) type Key = (Box<str>, Box<str>, i32);
+
+/// A client id that looks for its first offset in a partition.
+#[derive(Debug, Default)]
+pub(super) struct Start {
+    /// The groups of which it has found no commit, and when.
+    groups: Vec<(Box<str>, Now)>,
+    /// The lowest offset that ListOffsets has returned to it.
+    lowest: Option<i64>,
+}
+
+impl Start {
+    pub(super) fn has_groups(&self) -> bool {
+        !self.groups.is_empty()
+    }
+
+    fn heap(&self, (client, topic, _): &Key) -> usize {
+        let groups = self.groups.iter().map(|(group, _)| size_of::<(Box<str>, Now)>() + group.len());
+        client.len() + topic.len() + groups.sum::<usize>()
+    }
+}
+
+impl Groups {
+    /// OffsetFetch has returned no offset of a running group to this client id.
+    pub(crate) fn found_no_commit(&self, client: &str, pair: Pair<'_>) {
+        let mut table = self.table();
+        table.add_start(client, pair);
+        if let Some(journal) = &table.journal {
+            let (group, topic, partition) = pair;
+            journal.note(Fact::NoCommit((group.into(), topic.into(), partition), client.into()));
+        }
+    }
+
+    /// Whether answers to ListOffsets matter now.
+    pub(crate) fn awaits_beginnings(&self) -> bool {
+        let table = self.table();
+        table.journal.is_some() || !table.starts.is_empty()
+    }
+
+    /// ListOffsets has returned this number to a client id.
+    pub(crate) fn listed(&self, client: &str, topic: &str, partition: i32, number: i64) {
+        let mut table = self.table();
+        let key: Key = (client.into(), topic.into(), partition);
+        // In a fleet another instance may have answered the OffsetFetch, and its fact can arrive later.
+        if table.journal.is_some() && table.starts.peek(&key).is_none() {
+            let start = Start::default();
+            let heap = start.heap(&key);
+            table.starts.insert(key.clone(), start, heap);
+        }
+        let Some(start) = table.starts.peek_mut(&key) else { return };
+        start.lowest = Some(start.lowest.map_or(number, |lowest| lowest.min(number)));
+        for (group, _) in start.groups.clone() {
+            table.begin((&*group, topic, partition), WHOLE_LOG, number);
+        }
+    }
+
+    /// The number at which a group began; `None`: it is not known, or the group has committed the partition.
+    pub(crate) fn beginning(&self, pair: Pair<'_>) -> Option<i64> {
+        let (group, topic, partition) = pair;
+        let number = self.table().spot(group, topic, partition, WHOLE_LOG).offset;
+        (number >= 0 && !self.has_committed(pair)).then_some(number)
+    }
+
+    /// Members that joined before this generation of the logs have to rejoin.
+    pub(crate) fn note_generation(&self, generation: u64) {
+        let mut table = self.table();
+        if table.generation.is_none_or(|(known, _)| known < generation) {
+            table.generation = Some((generation, table.now));
+        }
+    }
+
+    /// Whether members may still be rejoining because the logs have changed. A start counts, because it may follow a crash during a switch.
+    pub(crate) fn has_new_generation(&self) -> bool {
+        let table = self.table();
+        table.generation.is_some_and(|(_, since)| table.now <= since + limits::ARRIVAL)
+    }
+}
+
+impl Table {
+    /// Applies a [`Fact::NoCommit`].
+    pub(super) fn learn_no_commit(&mut self, client: &str, pair: Pair<'_>) {
+        if let Some(number) = self.add_start(client, pair) {
+            self.begin(pair, WHOLE_LOG, number);
+        }
+    }
+
+    /// Returns the lowest offset that the client id has got so far.
+    fn add_start(&mut self, client: &str, (group, topic, partition): Pair<'_>) -> Option<i64> {
+        let (key, now): (Key, _) = ((client.into(), topic.into(), partition), self.now);
+        let mut start = self.starts.get(&key).map(std::mem::take).unwrap_or_default();
+        start.groups.retain(|(other, at)| **other != *group && *at + limits::STARTING_CLIENTS.unused > now);
+        start.groups.push((group.into(), now));
+        let (heap, lowest) = (start.heap(&key), start.lowest);
+        self.starts.insert(key, start, heap);
+        lowest
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::{
+        super::{LogOffsets, Place, SwitchPoint},
+        *,
+    };
+    use crate::journal::Journal;
+    use std::sync::Arc;
+
+    const PAIR: Pair<'static> = ("g", "t", 0);
+
+    fn begun_at(number: i64) -> Groups {
+        let groups = Groups::default();
+        groups.found_no_commit("app", PAIR);
+        groups.listed("app", "t", 0, number);
+        groups
+    }
+
+    #[test]
+    fn a_beginning_survives_a_restart_and_is_no_position_on_a_cluster() {
+        let text = serde_json::to_string(&begun_at(40).saved()).expect("texts by name");
+        let groups = Groups::restore(&serde_json::from_str(&text).expect("as written"));
+        let ends = LogOffsets::default();
+        groups.keep(&SwitchPoint { generation: 3, cluster: "b".into(), epoch_base: 9, ends });
+        assert_eq!(groups.beginning(PAIR), Some(40));
+        assert_eq!(groups.place("g", "t", 0, "b", 3), Place::New);
+
+        groups.saw("g", "t", 0, &"b".into(), 3, 7);
+        let mut clusters = Vec::new();
+        groups.visit(|_| true, |_, _, positions| clusters.extend(positions.into_iter().map(|p| p.cluster)));
+        assert_eq!((groups.beginning(PAIR), clusters), (None, vec![Arc::<str>::from("b")]));
+    }
+
+    #[test]
+    fn a_lower_beginning_is_stored_again() {
+        let groups = begun_at(40);
+        let stored = groups.sightings();
+        groups.listed("app", "t", 0, 5);
+        assert_eq!((groups.beginning(PAIR), groups.sightings()), (Some(5), stored + 1));
+    }
+
+    #[test]
+    fn both_requests_may_reach_different_instances_in_either_order() {
+        for is_late in [false, true] {
+            let [(one, of_one), (other, of_other)] = [(); 2].map(|()| {
+                let (groups, journal) = (Groups::default(), Arc::<Journal>::default());
+                groups.share(journal.clone());
+                (groups, journal)
+            });
+            let send = |from: &Journal, to: &Groups| from.take(&mut 10_000).iter().for_each(|f| to.learn(f));
+            one.found_no_commit("app", PAIR);
+            if !is_late {
+                send(&of_one, &other);
+            }
+            other.listed("app", "t", 0, 40);
+            send(&of_one, &other);
+            send(&of_other, &one);
+            assert_eq!((one.beginning(PAIR), other.beginning(PAIR)), (Some(40), Some(40)));
+        }
+    }
+
+    #[test]
+    fn groups_without_commits_push_out_no_commits() {
+        let groups = Groups::default();
+        groups.saw("committed", "t", 0, &"a".into(), 1, 7);
+        groups.set_time(Now::from_secs(5));
+        for number in 0..40 {
+            groups.began((&*format!("g{number}"), "t", 49_999), WHOLE_LOG, 0);
+        }
+        assert!(groups.usages()[0].evicted.value() > 0);
+        assert!(Groups::restore(&groups.saved()).has_committed(("committed", "t", 0)));
+    }
+}
