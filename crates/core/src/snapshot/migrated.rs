@@ -62,8 +62,13 @@ impl Migrated {
         // All count as live: readers wait for a cluster that is down, and pass over nothing.
         let all = placements.clusters.keys().copied().chain([ClusterId::RETIRED]);
         let clusters = Clusters::new(ClusterId::RETIRED, all);
-        let one_log =
-            Arc::new(OneLog { clusters, logs: placements.readable_logs(), terms, inner, ..OneLog::default() });
+        let one_log = Arc::new(OneLog {
+            clusters,
+            logs: placements.readable_logs(),
+            terms,
+            inner,
+            ..OneLog::default()
+        });
         let chain = Chain { one_log: Some(one_log.clone()), ..Chain::default() };
         Some(Arc::new(Self { placements: placements.clone(), barrier, one_log, chain, chains, reachable }))
     }
