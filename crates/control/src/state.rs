@@ -25,6 +25,7 @@ pub use writer::{Ticket, Writer};
 
 use crate::chain_id::ChainId;
 use pointsman_core::{
+    chain::members::inherited::SavedMembers,
     cluster::{api_versions::ApiVersions, broker_ordinals::BrokerOrdinals},
     failover::{Reason, Saved},
     migration::Placements,
@@ -114,6 +115,8 @@ pub struct ChainState {
     pub commits_in_doubt: Vec<i64>,
     /// With `positions: one_log`: which cluster holds which part of each log. `None`: the active one holds them from the beginning.
     pub one_log: Option<Arc<SavedLogs>>,
+    /// With `positions: one_log`: the group members that switches have left behind.
+    pub stale_members: Arc<SavedMembers>,
 }
 
 /// A place for the state.

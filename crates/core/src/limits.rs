@@ -276,6 +276,10 @@ pub const LIVE_MEMBERS: Bound = Bound { bytes: 16 << 20, unused: Duration::from_
 pub const GROUP_MEMBERS: Bound = Bound { bytes: 64 << 20, unused: Duration::from_secs(86_400) };
 /// Members of one group among them. They are looked through one by one.
 pub const MEMBERS_OF_GROUP: usize = 1_000;
+/// Stale members that survive a restart: about 100 bytes each in the state file, so 1 MB.
+pub const SAVED_MEMBERS: usize = 10_000;
+/// Time after a restart in which an unknown member may be one of the former process: Kafka's default `max.poll.interval.ms`.
+pub const INHERITED_MEMBERS: Duration = Duration::from_secs(300);
 /// Members of KIP-848 groups and share groups, per mesh: about 400 bytes for a member, 350 for each of its chains and 150 for a partition, so
 /// 20,000 members with ten partitions on three chains. Sessions time out long before an entry does.
 pub const MESH_MEMBERS: Bound = Bound { bytes: 64 << 20, unused: Duration::from_secs(600) };

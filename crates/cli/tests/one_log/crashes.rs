@@ -4,14 +4,14 @@ use crate::{
     Following, Reader, no_lag,
     support::{
         BINARY, Proxy,
-        ground::{Ground, LIMIT, TOPIC, settle},
+        ground::{Ground, LIMIT, TOPIC, read, settle},
         spawn,
     },
     switch,
 };
 use pointsman_sandbox::{
     Cluster,
-    client::{Admin, ClientConfig, Consumer, ConsumerConfig, Reset},
+    client::{Admin, ClientConfig, Consumer, ConsumerConfig, Event, Reset},
 };
 use pointsman_testkit::{
     kafka::free_ports,
@@ -24,7 +24,10 @@ use std::{
     process::{Command, Stdio},
     time::{Duration, Instant},
 };
-use tokio::{task::block_in_place, time::interval};
+use tokio::{
+    task::block_in_place,
+    time::{interval, timeout},
+};
 
 const SETTINGS: &str = "    positions: one_log\n    failover: { failback: manual, hold: 1s }\n";
 
@@ -123,9 +126,7 @@ async fn a_crash_at_each_step_of_a_switch_skips_nothing() {
     let mut ground = Ground::new(SETTINGS).await;
     let mut config = ConsumerConfig::new(ground.client("readers"), "readers", TOPIC);
     (config.reset, config.commit_interval) = (Reset::Latest, Duration::from_millis(50));
-    // A new process does not know the stale members of a cluster, so the group waits until they time out.
-    (config.session_timeout, config.heartbeat_interval) =
-        (Duration::from_secs(6), Duration::from_millis(500));
+    config.heartbeat_interval = Duration::from_millis(500);
     let mut consumer = Consumer::start(config);
     settle(&ground, &mut consumer, "readers").await;
     ground.until_committed("readers", &mut consumer).await;
@@ -157,6 +158,75 @@ async fn a_crash_at_each_step_of_a_switch_skips_nothing() {
     written.extend(ground.produce("round-last", 30).await);
     block_in_place(|| reader.read_until(&written));
     following.read_to(&ground, "round", written.len()).await;
+}
+
+/// A member that commits only at a rebalance. Its group would wait for it for longer than any test.
+fn lasting_member(ground: &Ground, client: &str) -> Consumer {
+    let mut config = ConsumerConfig::new(ground.client(client), "readers", TOPIC);
+    (config.session_timeout, config.rebalance_timeout) = (3 * LIMIT, 3 * LIMIT);
+    (config.reset, config.commit_interval) = (Reset::Latest, 10 * LIMIT);
+    Consumer::start(config)
+}
+
+/// Kills the process, and starts one without a state file that is ready to switch.
+async fn crash_without_file(ground: &mut Ground) {
+    until_copied(ground, &[&ground.primary, &ground.secondary]).await;
+    ground.proxy.process.kill();
+    fs::remove_file(state_file(ground)).expect("removed");
+    start_again(ground);
+    ground.until("quorum", |status| (0..2).all(|at| status["clusters"][at]["quorum"] == true));
+    ground.until_polled(&[0, 1]);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_group_does_not_wait_for_a_member_that_a_former_process_left_behind() {
+    let mut ground = Ground::new(SETTINGS).await;
+    let mut gone = lasting_member(&ground, "gone");
+    settle(&ground, &mut gone, "gone").await;
+    drop(gone);
+    ground.until_polled(&[0, 1]);
+    block_in_place(|| switch(&ground, "secondary"));
+    ground.produce("between", 3).await;
+
+    crash_without_file(&mut ground).await;
+    block_in_place(|| switch(&ground, "primary"));
+
+    let mut next = lasting_member(&ground, "next");
+    settle(&ground, &mut next, "next").await;
+    let after = ground.produce("after", 30).await;
+    assert!(after.is_subset(&BTreeSet::from_iter(read(&mut next, &after).await)));
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_group_without_a_commit_skips_nothing_over_switches_right_after_crashes() {
+    let mut ground = Ground::new(SETTINGS).await;
+    let mut consumer = lasting_member(&ground, "readers");
+    // The second round makes the records of the first one processed.
+    for round in ["first", "second"] {
+        settle(&ground, &mut consumer, round).await;
+    }
+    for to in ["secondary", "primary"] {
+        crash_without_file(&mut ground).await;
+
+        block_in_place(|| switch(&ground, to));
+
+        let (mut unread, mut has_rejoined) = (ground.produce(to, 30).await, false);
+        let reads = async {
+            while !has_rejoined || !unread.is_empty() {
+                match consumer.next().await {
+                    Event::Assigned(partitions) => has_rejoined = !partitions.is_empty(),
+                    Event::Records { records, .. } => {
+                        for value in records.into_iter().filter_map(|record| record.record.value) {
+                            unread.remove(&*String::from_utf8_lossy(&value));
+                        }
+                    }
+                    _ => {}
+                }
+            }
+        };
+        let is_read = timeout(LIMIT, reads).await.is_ok();
+        assert!(is_read, "rejoined: {has_rejoined}, unread: {unread:?}\n{}", ground.proxy.log());
+    }
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

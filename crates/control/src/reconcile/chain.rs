@@ -7,10 +7,12 @@ use super::{
 use crate::{chain_id::ChainId, clock::Clock, handle::Order, state::ChainState};
 use pointsman_core::{
     Now,
+    chain::members::Members,
     config::{Config, FailoverConfig, Positions, Replication, VirtualClusterConfig, duration_text},
     failover::{Drained, Ended, Machine, Reason, Switch},
     health::{Standing, Verdict},
     limits::SWITCH_HISTORY,
+    one_log::SavedLogs,
     passthrough::View,
     status::{DrainStatus, Stranded, SwitchStatus, WaitStatus},
 };
@@ -73,6 +75,10 @@ impl Chain {
             let saved = state.and_then(|state| state.one_log.as_deref());
             ChainLogs::new(saved, machine.active(), &clusters, now)
         });
+        let mut handover = Handover::new(state);
+        if let Some(state) = state.filter(|_| one_log.is_some()) {
+            handover.members = Arc::new(Members::restore(&state.stale_members, now));
+        }
         Self {
             id,
             clusters,
@@ -80,7 +86,7 @@ impl Chain {
             replication: config.replication,
             positions: config.positions,
             machine,
-            handover: Handover::new(state),
+            handover,
             passthrough: Passthrough::new(config),
             one_log,
             waits_since: None,
@@ -304,10 +310,12 @@ impl Chain {
     /// Whether there are groups that the stored state lacks, and it is time to store them.
     pub(crate) fn has_news(&self, now: Now) -> bool {
         let new_groups = self.stores_groups() && self.handover.has_new_groups(now);
-        new_groups || self.one_log.as_ref().is_some_and(|logs| logs.has_news(now))
+        new_groups || self.one_log.as_ref().is_some_and(|logs| logs.has_news(&self.handover.members, now))
     }
 
     pub(crate) fn state(&self) -> ChainState {
+        let one_log = self.one_log.as_ref().map(|logs| Arc::new(logs.saved()));
+        let stale_members = self.handover.members.saved(one_log.as_deref().and_then(SavedLogs::home));
         ChainState {
             failover: self.machine.saved(),
             switches_total: self.switches_total,
@@ -316,7 +324,8 @@ impl Chain {
             switch_point: self.handover.saved(),
             groups: self.handover.saved_groups(),
             commits_in_doubt: self.handover.commits.all(),
-            one_log: self.one_log.as_ref().map(|logs| Arc::new(logs.saved())),
+            one_log,
+            stale_members: Arc::new(stale_members),
         }
     }
 }

@@ -43,6 +43,7 @@ impl State {
         state.virtual_clusters.values_mut().for_each(|v| v.topic_ids = Arc::default());
         for chain in state.chains.values_mut() {
             chain.groups = Arc::default();
+            chain.stale_members = Arc::default();
             chain.switches.iter_mut().for_each(|switch| switch.stranded = None);
         }
         state

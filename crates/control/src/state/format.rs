@@ -1,10 +1,12 @@
 //! The content of the state file. It keeps a virtual cluster and its home chain in one object.
 //!
-//! Format 2 also has further chains, and format 3 migrated topics. A state without either is written in format 1, which every release reads.
+//! Format 2 also has further chains, format 3 migrated topics, and format 4 stale members. A state without these is written in format 1,
+//! which every release reads.
 
 use super::{ChainState, ClusterState, State, VirtualClusterState};
 use crate::chain_id::ChainId;
 use pointsman_core::{
+    chain::members::inherited::SavedMembers,
     failover::{Reason, Saved},
     migration::Placements,
     offsets::{SavedGroups, SwitchPoint},
@@ -17,7 +19,7 @@ use serde::{Deserialize, Serialize};
 use std::{collections::BTreeMap, sync::Arc};
 
 /// The newest format that this release reads.
-pub(super) const NEWEST: u64 = 3;
+pub(super) const NEWEST: u64 = 4;
 
 /// The content of the file.
 #[derive(Serialize, Deserialize)]
@@ -49,6 +51,8 @@ struct Entry {
     commits_in_doubt: Vec<i64>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     one_log: Option<Arc<SavedLogs>>,
+    #[serde(default, skip_serializing_if = "SavedMembers::is_empty")]
+    stale_members: Arc<SavedMembers>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     home: Option<Arc<str>>,
     #[serde(default, skip_serializing_if = "Placements::is_empty")]
@@ -66,8 +70,11 @@ fn is_empty(groups: &SavedGroups) -> bool {
 impl State {
     /// The oldest format that has everything of it.
     pub(super) fn format(&self) -> u64 {
-        if self.virtual_clusters.values().any(|of| !of.migrated.is_empty() || of.barrier.is_some()) {
+        if self.chains.values().any(|chain| !chain.stale_members.is_empty()) {
             return NEWEST;
+        }
+        if self.virtual_clusters.values().any(|of| !of.migrated.is_empty() || of.barrier.is_some()) {
+            return 3;
         }
         if self.chains.keys().any(|id| id.own_name().is_some()) { 2 } else { 1 }
     }
@@ -84,6 +91,7 @@ impl From<Entry> for ChainState {
             groups: entry.groups,
             commits_in_doubt: entry.commits_in_doubt,
             one_log: entry.one_log,
+            stale_members: entry.stale_members,
         }
     }
 }
@@ -99,6 +107,7 @@ impl From<ChainState> for Entry {
             groups: chain.groups,
             commits_in_doubt: chain.commits_in_doubt,
             one_log: chain.one_log,
+            stale_members: chain.stale_members,
             ..Self::default()
         }
     }

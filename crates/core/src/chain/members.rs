@@ -12,6 +12,7 @@
 mod arrivals;
 mod drained;
 mod fleet;
+pub mod inherited;
 mod interruptions;
 mod owners;
 mod parting;
@@ -54,6 +55,7 @@ struct Table {
     active: Option<(Arc<str>, u64)>,
     /// By cluster: generation of the last switch from it to another one.
     left: HashMap<Arc<str>, u64>,
+    inheritance: inherited::Inheritance,
     now: Now,
     /// The first time that was told after the last switch.
     switched: Option<Now>,
@@ -76,6 +78,7 @@ impl Table {
             groups: table::Table::new(usage),
             active: None,
             left: HashMap::new(),
+            inheritance: inherited::Inheritance::default(),
             now: Now::ZERO,
             switched: None,
             interruptions: 0,

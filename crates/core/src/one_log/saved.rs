@@ -45,6 +45,15 @@ pub struct FleetLogs {
     pub fence: Option<u64>,
 }
 
+impl SavedLogs {
+    /// The name of the active cluster, and the generation that took a cluster in last; `None`: no log has spans.
+    pub fn home(&self) -> Option<(&Arc<str>, u64)> {
+        let clusters = self.clusters.as_ref().filter(|_| !self.logs.is_empty())?;
+        let (name, _) = self.ids.iter().find(|(_, id)| **id == clusters.home)?;
+        Some((name, clusters.newest()))
+    }
+}
+
 /// As a map from topics to texts: the logs by partition, with a comma between them. A line for each span would make a state file of
 /// hundreds of megabytes.
 impl Serialize for Logs {

@@ -55,6 +55,7 @@ impl Session {
             }
             Purpose::Expired => Ok(()),
             Purpose::Leave { member, version } => members::left(member, version, frame),
+            Purpose::Describe(described) => self.description_response(peer, &described, frame, out),
             Purpose::Renew(renewal) => self.identity_response(peer, &renewal, frame),
         };
         if let Err(error) = result {

@@ -56,7 +56,11 @@ impl Session {
                     self.call_answered(*id, *number, None, now, out);
                 }
                 Purpose::Coordinator { .. } => self.lookup_lost(peer),
-                Purpose::Spare { .. } | Purpose::Leave { .. } | Purpose::Renew(_) | Purpose::Expired => {}
+                Purpose::Spare { .. }
+                | Purpose::Leave { .. }
+                | Purpose::Describe(_)
+                | Purpose::Renew(_)
+                | Purpose::Expired => {}
             }
         }
         // Pointsman's own requests are cancelled before anything is rerouted.

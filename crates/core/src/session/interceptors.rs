@@ -70,6 +70,9 @@ impl Session {
         }
         self.learn(id, frame, cx, now)?;
         self.note_member(id, frame, now);
+        if let Some(answer) = self.inherit_refused(id, frame) {
+            return Ok(Some(answer));
+        }
         if let Some(answer) = self.mark_generation(id, frame).or_else(|| self.retry_id_request(id, frame)) {
             return Ok(Some(answer));
         }

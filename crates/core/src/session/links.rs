@@ -9,6 +9,7 @@ use pointsman_wire::{ApiKey, error::EncodeError};
 use std::{
     collections::VecDeque,
     hash::{DefaultHasher, Hasher},
+    sync::Arc,
 };
 
 /// A connection to a broker, which answers in the order of the requests.
@@ -53,6 +54,8 @@ pub(crate) enum Purpose {
     Spare { version: i16, poll: Poll },
     /// Pointsman asked a member to leave that a switch left behind.
     Leave { member: StaleMember, version: i16 },
+    /// Pointsman asked for the members of a group, to find those of a former process.
+    Describe(Box<Described>),
     /// Pointsman asked the active cluster for a producer id in the name of a producer.
     Renew(Renewal),
     /// A call in the place of a client's request: its number, what was asked, and the group whose coordinator was.
@@ -63,6 +66,16 @@ pub(crate) enum Purpose {
     ///
     /// `key`: what was asked for where answers do not repeat it.
     Coordinator { kind: CoordinatorKind, key: Option<Box<str>>, version: i16 },
+}
+
+/// A group whose members were asked for.
+#[derive(Debug)]
+pub(crate) struct Described {
+    pub(crate) cluster: Arc<str>,
+    pub(crate) group: Box<str>,
+    /// The client id of the member that joins.
+    pub(crate) client: Box<str>,
+    pub(crate) version: i16,
 }
 
 /// A producer for which an id of the active cluster was asked.

@@ -135,7 +135,10 @@ impl Session {
 
     pub(crate) fn send_whole(&mut self, id: ExchangeId, to: Peer, mut frame: BytesMut, out: &mut Output) {
         match self.exchange_of(id).map(|exchange| exchange.rule.key) {
-            Some(ApiKey::JOIN_GROUP) => self.remove_stale_members(id, to, out),
+            Some(ApiKey::JOIN_GROUP) => {
+                self.inherit_at_join(to, &frame, out);
+                self.remove_stale_members(id, to, out);
+            }
             Some(ApiKey::FETCH) => {
                 self.end_own_session(id, to, &mut frame);
                 self.without_session(id, &mut frame);

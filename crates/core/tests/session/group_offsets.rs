@@ -26,6 +26,7 @@ const JOIN_GROUP: i16 = 11;
 const HEARTBEAT: i16 = 12;
 pub(crate) const LEAVE_GROUP: i16 = 13;
 const SYNC_GROUP: i16 = 14;
+const DESCRIBE_GROUPS: i16 = 15;
 const DELETE_GROUPS: i16 = 42;
 pub(crate) const CONSUMER_GROUP_HEARTBEAT: i16 = 68;
 const OFFSET_DELETE: i16 = 47;
@@ -43,6 +44,8 @@ pub(crate) struct Kept {
     /// The id of `orders`.
     topic_id: u128,
     pub(crate) members: Vec<String>,
+    /// The client id of all members.
+    pub(crate) client: &'static str,
     /// How many have joined.
     joined: usize,
     /// By partition of `orders`: offset and metadata.
@@ -76,6 +79,7 @@ impl Kept {
                 Struct::new()
             }
             OFFSET_FETCH => self.fetch(body),
+            DESCRIBE_GROUPS => self.describe(),
             DELETE_GROUPS => {
                 let result = Struct::new().with("GroupId", "g").with("ErrorCode", self.delete(None));
                 Struct::new().with("Results", vec![result])

@@ -10,7 +10,7 @@ use pointsman_wire::value::{Struct, Value};
 
 impl World {
     /// A heartbeat of a member; `owned`: the partitions that it says to have.
-    fn beat(&mut self, member: &str, epoch: i32, owned: Option<&[i32]>) -> Struct {
+    pub(crate) fn beat(&mut self, member: &str, epoch: i32, owned: Option<&[i32]>) -> Struct {
         let topic = |partitions: &[i32]| {
             let partitions: Vec<Value> = partitions.iter().map(|index| Value::from(*index)).collect();
             Struct::new()
@@ -28,7 +28,7 @@ impl World {
     }
 
     /// Joins, and is assigned a partition.
-    fn beats(&mut self, member: &str) {
+    pub(crate) fn beats(&mut self, member: &str) {
         self.beat(member, 0, Some(&[]));
         member.clone_into(&mut self.member);
     }

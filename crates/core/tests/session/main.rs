@@ -43,6 +43,7 @@ mod redirects;
 mod rejoin;
 mod renewal;
 mod reset;
+mod restart;
 mod seek;
 mod settling;
 mod share;

@@ -30,7 +30,7 @@ use pointsman_wire::{
 /// The member epoch of who leaves.
 pub(crate) const LEAVES: i32 = -1;
 /// When a member that has to join again is to send its next heartbeat.
-const SOON_MS: i32 = 500;
+pub(super) const SOON_MS: i32 = 500;
 
 /// The error that a member with this epoch receives instead of `code`.
 pub(crate) fn code_for(member_epoch: Option<i32>, code: i16) -> i16 {
@@ -103,6 +103,10 @@ impl Session {
         let cluster = &active.cluster.name;
         match code_for(Some(epoch), code) {
             0 if epoch < 0 => self.members().left(cluster, group, member),
+            0 if epoch > 0 && self.may_predate_return(active, group, member) => {
+                self.members().joined(cluster, group, member, 0, join);
+                self.members().recall(cluster, group, member);
+            }
             0 => self.members().joined(cluster, group, member, self.joined_now(active), join),
             _ => {}
         }

@@ -4,6 +4,7 @@ pub(super) mod beginnings;
 mod deferral;
 mod generation;
 pub(super) mod heartbeats;
+mod inherited;
 pub(super) mod library;
 pub(super) mod members;
 mod one_log;

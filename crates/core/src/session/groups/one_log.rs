@@ -180,6 +180,7 @@ impl Session {
         if has_moved(&answer) {
             self.forget_coordinator(peer, group);
         }
+        self.inherit_at_commit(id, peer, key, &answer);
         self.call_answered(id, number, Some(answer), now, out);
         Ok(())
     }

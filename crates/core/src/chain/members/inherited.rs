@@ -1,0 +1,206 @@
+//! With one log: stale members that joined through a former process.
+//!
+//! The state that a switch stores lists the members that it leaves behind, so a restart forgets none of them. They can still commit on the
+//! cluster that they come from, and are removed before their group returns. Valid members are not stored: the list would be out of date
+//! at each rebalance. Sessions find those that the list lacks (`session/groups/inherited.rs`).
+//!
+//! Nothing of this happens in a fleet. Its instances share their members, and an unknown member may belong to another instance.
+
+use super::{Holding, Join, Key, Member, Members, Standing, Table};
+use crate::{
+    Now,
+    limits::{INHERITED_MEMBERS, MEMBERS_OF_GROUP, SAVED_MEMBERS},
+};
+use pointsman_wire::ApiKey;
+use serde::{Deserialize, Serialize};
+use std::{
+    collections::{BTreeMap, HashSet},
+    sync::Arc,
+};
+
+/// Stale members by cluster and group, for the state store. Bounded by [`SAVED_MEMBERS`].
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(transparent)]
+pub struct SavedMembers(BTreeMap<Arc<str>, SavedByGroup>);
+
+type SavedByGroup = BTreeMap<Box<str>, Vec<SavedMember>>;
+
+/// A stale member.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(crate) struct SavedMember {
+    pub(crate) id: String,
+    /// The generation in which it joined.
+    pub(crate) since: u64,
+    /// The API of its heartbeats; `None`: its group is a classic one.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) api: Option<i16>,
+    /// Whether it has partitions.
+    pub(crate) owns: bool,
+}
+
+/// What a process notes while it may meet members of a former one.
+#[derive(Debug, Default)]
+pub(super) struct Inheritance {
+    /// When that time ends; zero: there was no former process.
+    until: Now,
+    /// Stale members were found since the state was stored.
+    has_news: bool,
+    /// The groups whose coordinators have listed their members.
+    described: HashSet<Key>,
+}
+
+impl SavedMembers {
+    /// Whether there are none.
+    pub fn is_empty(&self) -> bool {
+        self.0.is_empty()
+    }
+}
+
+impl Members {
+    /// The table of a process that starts at `now` from a stored state.
+    pub fn restore(saved: &SavedMembers, now: Now) -> Self {
+        let members = Self::default();
+        let mut table = members.table();
+        table.now = now;
+        table.groups.at(now);
+        table.inheritance.until = now + INHERITED_MEMBERS;
+        for (cluster, groups) in &saved.0 {
+            for (group, stale) in groups {
+                stale.iter().for_each(|member| table.inherit(cluster, group, member));
+            }
+        }
+        drop(table);
+        members
+    }
+
+    /// The members that are stale in a state. `home`: its active cluster, and the generation that took a cluster in last; `None`: it has no
+    /// spans. The state may be that of a switch that sessions do not know yet.
+    pub fn saved(&self, home: Option<(&Arc<str>, u64)>) -> SavedMembers {
+        let mut table = self.table();
+        table.inheritance.has_news = false;
+        let mut saved = SavedMembers::default();
+        let Some((home, taken_in)) = home.filter(|_| table.journal.is_none()) else { return saved };
+        let left = table.left(home).max(taken_in);
+        let mut room = SAVED_MEMBERS;
+        for ((cluster, name), group) in table.groups.iter() {
+            let at_home = table.groups.peek(&(home.clone(), name.clone()));
+            // A member that joins by heartbeats has the same id on all clusters.
+            let is_valid = |member: &Member| {
+                at_home.is_some_and(|of| of.members.iter().any(|m| m.id == member.id && !m.is_over(left)))
+            };
+            let stale = group
+                .members
+                .iter()
+                .filter(|member| if cluster == home { member.is_over(left) } else { !is_valid(member) });
+            let stale: Vec<SavedMember> = stale.take(room).map(Member::saved).collect();
+            room -= stale.len();
+            if !stale.is_empty() {
+                saved.0.entry(cluster.clone()).or_default().insert(name.clone(), stale);
+            }
+            if room == 0 {
+                break;
+            }
+        }
+        saved
+    }
+
+    /// Whether stale members were found since the last call of [`saved`](Self::saved).
+    pub fn has_news(&self) -> bool {
+        self.table().inheritance.has_news
+    }
+
+    /// Whether an unknown member may have joined through a former process.
+    pub(crate) fn may_inherit(&self) -> bool {
+        let table = self.table();
+        table.now < table.inheritance.until && table.journal.is_none()
+    }
+
+    /// Adds a stale member to a cluster's group, unless the group has that id.
+    pub(crate) fn inherit(&self, cluster: &Arc<str>, group: &str, member: &SavedMember) {
+        let mut table = self.table();
+        table.inherit(cluster, group, member);
+        table.inheritance.has_news = true;
+    }
+
+    /// Whether a switch has moved a group, and its coordinator on the `serving` cluster has yet to list its members.
+    pub(crate) fn needs_description(&self, serving: &Arc<str>, group: &str) -> bool {
+        let table = self.table();
+        let has_stale = |cluster: &Arc<str>| {
+            let of_group = table.groups.peek(&(cluster.clone(), group.into()));
+            of_group.is_some_and(|of| of.members.iter().any(|member| member.is_over(table.left(cluster))))
+        };
+        let described = &table.inheritance.described;
+        described.len() < SAVED_MEMBERS
+            && !described.contains(&(serving.clone(), group.into()))
+            && table.left.keys().any(has_stale)
+    }
+
+    /// Records that it has listed them.
+    pub(crate) fn note_description(&self, serving: &Arc<str>, group: &str) {
+        self.table().inheritance.described.insert((serving.clone(), group.into()));
+    }
+}
+
+impl Table {
+    /// It is recalled, because the positions that it received are not known: it may be on a siding.
+    fn inherit(&mut self, cluster: &Arc<str>, group: &str, saved: &SavedMember) {
+        // Members are looked for on the clusters that were left.
+        self.left.entry(cluster.clone()).or_default();
+        let key: Key = (cluster.clone(), group.into());
+        let mut of_group = self.take(&key);
+        let members = &mut of_group.members;
+        if members.len() < MEMBERS_OF_GROUP && members.iter().all(|member| member.id != saved.id) {
+            let api = saved.api.map(ApiKey);
+            let join = Join::Heartbeat { api: api.unwrap_or(ApiKey::HEARTBEAT), owns: Some(saved.owns) };
+            members.push(Member {
+                id: saved.id.clone(),
+                since: saved.since,
+                standing: api.map_or(Standing::Joined, Standing::Heartbeats),
+                recalled: true,
+                holding: Holding::seen(None, join, self.now),
+            });
+        }
+        self.keep(key, of_group);
+    }
+}
+
+impl Member {
+    fn saved(&self) -> SavedMember {
+        let api = if let Standing::Heartbeats(api) = self.standing { Some(api.0) } else { None };
+        SavedMember { id: self.id.clone(), since: self.since, api, owns: !self.holding.is_empty() }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_stale_members_are_stored() {
+        let (members, a, b) = (Members::default(), Arc::<str>::from("a"), Arc::<str>::from("b"));
+        let beats = Join::Heartbeat { api: ApiKey::CONSUMER_GROUP_HEARTBEAT, owns: Some(true) };
+        members.joined(&a, "classic", "one", 1, Join::WithId);
+        members.joined(&a, "new", "two", 1, beats);
+        assert!(members.saved(Some((&a, 0))).is_empty());
+        assert!(!members.saved(Some((&a, 2))).is_empty(), "a cluster is taken in");
+
+        members.joined(&b, "new", "two", 3, beats);
+
+        let saved = members.saved(Some((&b, 0)));
+        let text = serde_json::to_string(&saved).expect("it is JSON");
+        assert_eq!(text, r#"{"a":{"classic":[{"id":"one","since":1,"owns":true}]}}"#);
+        let restored = Members::restore(&serde_json::from_str(&text).expect("as written"), Now::ZERO);
+        assert_eq!(restored.saved(Some((&a, 0))), saved, "it stays stale when its cluster is active again");
+    }
+
+    #[test]
+    fn members_are_inherited_for_a_limited_time_and_not_in_a_fleet() {
+        let restored = || Members::restore(&SavedMembers::default(), Now::ZERO);
+        let (late, shared) = (restored(), restored());
+        late.set_time(INHERITED_MEMBERS);
+        shared.share(Arc::default());
+        let inherit = [restored(), Members::default(), late, shared].map(|members| members.may_inherit());
+        assert_eq!(inherit, [true, false, false, false]);
+    }
+}
