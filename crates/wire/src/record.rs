@@ -1,16 +1,42 @@
-//! Uncompressed record batches of one record, for what Pointsman itself stores in Kafka.
+//! Records of uncompressed batches: batches of one record for what Pointsman itself stores in Kafka, and a reader of any.
 
 use crate::{
-    batch::{ATTRIBUTES_AT, BATCH_LENGTH_AT, BatchHeader, CRC_AT, HEADER_LEN, LOG_OVERHEAD},
+    batch::{
+        ATTRIBUTES_AT, BASE_TIMESTAMP_AT, BATCH_LENGTH_AT, BatchHeader, CRC_AT, HEADER_LEN, LOG_OVERHEAD,
+        MAX_TIMESTAMP_AT,
+    },
     crc::crc32c,
 };
+
+/// The bit of `attributes` that gives all records the time of their batch.
+const LOG_APPEND_TIME: i16 = 1 << 3;
+
+/// A record of a batch.
+#[derive(Debug)]
+pub struct Record<'a> {
+    /// Its offset in the log.
+    pub offset: i64,
+    /// In milliseconds of Unix time.
+    pub timestamp: i64,
+    /// Key, value and headers.
+    pub content: &'a [u8],
+}
 
 /// A batch without a producer, whose one record has this value (below 2 GiB) and no key.
 #[must_use]
 pub fn single(value: &[u8], timestamp_ms: i64) -> Vec<u8> {
-    // Attributes, timestamp delta, offset delta, and a key length of −1.
-    let mut head = vec![0, 0, 0, 1];
-    put_length(&mut head, value.len());
+    keyed(None, Some(value), timestamp_ms)
+}
+
+/// Like [`single`], with any key and value. `None` is null.
+#[must_use]
+pub fn keyed(key: Option<&[u8]>, value: Option<&[u8]>, timestamp_ms: i64) -> Vec<u8> {
+    // Attributes, timestamp delta and offset delta.
+    let mut head = vec![0, 0, 0];
+    put_nullable_length(&mut head, key);
+    head.extend(key.unwrap_or_default());
+    put_nullable_length(&mut head, value);
+    let value = value.unwrap_or_default();
     let mut batch = vec![0; LOG_OVERHEAD];
     // Leader epoch and magic; then checksum, attributes and last offset delta.
     batch.extend([0xff, 0xff, 0xff, 0xff, 2]);
@@ -41,6 +67,45 @@ pub fn value_of_single(batches: &[u8]) -> Option<&[u8]> {
     }
     let record = with_length(batches.get(HEADER_LEN..)?)?;
     with_length(record.strip_prefix(&[0, 0, 0, 1])?)
+}
+
+/// Takes the first record off the records of an uncompressed batch.
+pub fn next_record<'a>(records: &mut &'a [u8], header: &BatchHeader, batch: &[u8]) -> Option<Record<'a>> {
+    let length = usize::try_from(varint(records)?).ok()?;
+    let (record, rest) = records.split_at_checked(length)?;
+    *records = rest;
+    let mut content = record.get(1..)?;
+    let created = int64(batch, BASE_TIMESTAMP_AT).wrapping_add(varint(&mut content)?);
+    let offset = header.base_offset.checked_add(varint(&mut content)?)?;
+    let has_own_time = header.attributes & LOG_APPEND_TIME == 0;
+    Some(Record {
+        offset,
+        timestamp: if has_own_time { created } else { int64(batch, MAX_TIMESTAMP_AT) },
+        content,
+    })
+}
+
+/// Takes a zigzag varint off the front.
+pub fn varint(input: &mut &[u8]) -> Option<i64> {
+    let length = input.iter().take(10).position(|byte| *byte < 0x80)? + 1;
+    let (number, rest) = input.split_at(length);
+    *input = rest;
+    let zigzag = number.iter().rev().fold(0_u64, |sum, byte| (sum << 7) | u64::from(byte & 0x7f));
+    Some((zigzag >> 1).cast_signed() ^ -(zigzag & 1).cast_signed())
+}
+
+/// The field at this place of a batch's header; −1 if the header is too short.
+#[must_use]
+pub fn int64(header: &[u8], at: usize) -> i64 {
+    header.get(at..).and_then(<[u8]>::first_chunk::<8>).copied().map_or(-1, i64::from_be_bytes)
+}
+
+fn put_nullable_length(out: &mut Vec<u8>, bytes: Option<&[u8]>) {
+    match bytes {
+        Some(bytes) => put_length(out, bytes.len()),
+        // −1
+        None => out.push(1),
+    }
 }
 
 /// As a zigzag varint.

@@ -11,12 +11,12 @@ use pointsman_wire::{
         PARTITION_LEADER_EPOCH_AT, RECORDS_COUNT_AT,
     },
     crc::crc32c,
+    record::{Record, int64, next_record},
 };
 use std::collections::VecDeque;
 
-/// Bits of `attributes`.
+/// The bits of `attributes` that name the codec.
 const CODEC: i16 = 7;
-const LOG_APPEND_TIME: i16 = 1 << 3;
 /// The values of `compression.type`, by codec.
 const CODECS: [&str; 5] = ["uncompressed", "gzip", "snappy", "lz4", "zstd"];
 /// The most bytes of a record beside its key, value and headers: length, attributes, timestamp and offset.
@@ -51,13 +51,6 @@ pub(super) struct Repacked {
 pub(super) struct Aborted {
     pub(super) producer: i64,
     pub(super) first: i64,
-}
-
-struct Record<'a> {
-    offset: i64,
-    timestamp: i64,
-    /// Key, value and headers.
-    content: &'a [u8],
 }
 
 /// Collects batches in order.
@@ -191,31 +184,6 @@ fn sealed(mut batch: Batch, codec: i16) -> Batch {
     batch
 }
 
-/// Takes the first record off the records of an uncompressed batch.
-fn next_record<'a>(records: &mut &'a [u8], header: &BatchHeader, batch: &[u8]) -> Option<Record<'a>> {
-    let length = usize::try_from(varint(records)?).ok()?;
-    let (record, rest) = records.split_at_checked(length)?;
-    *records = rest;
-    let mut content = record.get(1..)?;
-    let created = int64(batch, BASE_TIMESTAMP_AT).wrapping_add(varint(&mut content)?);
-    let offset = header.base_offset.checked_add(varint(&mut content)?)?;
-    let has_own_time = header.attributes & LOG_APPEND_TIME == 0;
-    Some(Record {
-        offset,
-        timestamp: if has_own_time { created } else { int64(batch, MAX_TIMESTAMP_AT) },
-        content,
-    })
-}
-
-/// Takes a zigzag varint off the front.
-fn varint(input: &mut &[u8]) -> Option<i64> {
-    let length = input.iter().take(10).position(|byte| *byte < 0x80)? + 1;
-    let (number, rest) = input.split_at(length);
-    *input = rest;
-    let zigzag = number.iter().rev().fold(0_u64, |sum, byte| (sum << 7) | u64::from(byte & 0x7f));
-    Some((zigzag >> 1).cast_signed() ^ -(zigzag & 1).cast_signed())
-}
-
 fn put_varint(out: &mut Vec<u8>, number: i64) {
     let mut rest = ((number << 1) ^ (number >> 63)).cast_unsigned();
     while rest >= 0x80 {
@@ -227,10 +195,6 @@ fn put_varint(out: &mut Vec<u8>, number: i64) {
 
 fn put(header: &mut [u8], at: usize, field: &[u8]) {
     header[at..at + field.len()].copy_from_slice(field);
-}
-
-fn int64(header: &[u8], at: usize) -> i64 {
-    header[at..].first_chunk().copied().map_or(-1, i64::from_be_bytes)
 }
 
 #[cfg(test)]
