@@ -140,6 +140,25 @@ fn one_log_status(stranded: &Stranded) -> OneLogStatus {
             records: 9,
             at_ms: 1,
         }],
+        checkpoints: vec![pointsman_core::status::CheckpointsStatus {
+            cluster: "tertiary".into(),
+            positions: 12,
+            error: Some("timed out".into()),
+        }],
+        after_switch: Some(pointsman_core::status::AfterSwitch {
+            from: "primary".into(),
+            to: "secondary".into(),
+            lost: Some(4),
+            read_again_at_least: 20,
+            read_again_at_most: 70,
+            groups_total: 1,
+            groups: vec![pointsman_core::status::ReadAgain {
+                group: "billing".into(),
+                resumed_at: pointsman_core::status::ResumedAt::Checkpoint,
+                at_least: 20,
+                at_most: 70,
+            }],
+        }),
         copy_faults: vec![pointsman_core::status::CopyFault {
             cluster: "tertiary".into(),
             error: "timed out".into(),

@@ -9,6 +9,7 @@ pub mod api;
 mod audit;
 mod certificates;
 pub mod chain_id;
+mod checkpoints;
 pub mod clock;
 mod cluster_id;
 pub mod console;

@@ -13,7 +13,9 @@ mod text;
 mod traffic;
 
 use apis::{apis, latency};
-use chains::{active, chains, differences, drains, last_switch, stranded, switches, uncopied, unread};
+use chains::{
+    active, chains, differences, drains, last_switch, lost, read_again, stranded, switches, uncopied, unread,
+};
 pub use lags::Lags;
 use pointsman_core::{
     metrics::{PROCESS, VirtualClusterMetrics},
@@ -275,6 +277,18 @@ pub const FAMILIES: &[Family] = &[
         "gauge",
         "Records that a replication has not copied, estimated.",
         uncopied,
+    ),
+    family(
+        "pointsman_lost_records",
+        "gauge",
+        "Records that a replication had not copied at the last failover, estimated.",
+        lost,
+    ),
+    family(
+        "pointsman_read_again_records",
+        "gauge",
+        "Records that groups read again after the last switch to a copy.",
+        read_again,
     ),
     family(
         "pointsman_stranded_records",

@@ -8,6 +8,7 @@ use pointsman_core::{
     cluster::topology::{Topology, is_internal},
     config::Address,
     limits::{CONNECT_TIMEOUT, OFFSETS_POLL},
+    mirror::{Copied, Copies},
 };
 use pointsman_socket::Dialer;
 use pointsman_wire::{ApiKey, Struct};
@@ -30,6 +31,13 @@ pub struct Lag {
     pub worst: (u64, Arc<str>),
 }
 
+/// A record, as ListOffsets finds it. Both fields are −1 if there is none.
+#[derive(Debug, Clone, Copy)]
+struct Found {
+    offset: i64,
+    timestamp: i64,
+}
+
 /// Connections to the leaders of one cluster.
 #[derive(Debug)]
 pub struct Leaders {
@@ -43,24 +51,63 @@ pub struct Leaders {
 /// # Errors
 /// A partition has no leader, or its leader does not answer.
 pub async fn lag(source: &mut Leaders, target: &mut Leaders) -> Result<Lag, CallError> {
+    let newest = newest(&source.topology, target).await?;
+    Ok(sum(&lacking(source, &newest).await?))
+}
+
+/// The lag, and how the offsets of each partition differ.
+///
+/// The target's first record with its newest timestamp is the copy of the source's first record with that timestamp: all before it are older.
+pub(crate) async fn measure(source: &mut Leaders, target: &mut Leaders) -> Result<(Lag, Copies), CallError> {
+    let newest = newest(&source.topology, target).await?;
+    let lacking = lacking(source, &newest).await?;
+    let times = newest.iter().filter(|(_, copy)| copy.timestamp >= 0);
+    let times: Vec<(Log, i64)> = times.map(|(log, copy)| (log.clone(), copy.timestamp)).collect();
+    let originals = source.list(times).await?;
+    let copied = |(log, copy): (Log, Found)| {
+        let copied = match originals.get(&log).filter(|original| original.timestamp == copy.timestamp) {
+            Some(original) => Copied::Shift(copy.offset.saturating_sub(original.offset)),
+            None => Copied::Lacks(lacking.get(&log).copied().unwrap_or(0)),
+        };
+        (log, copied)
+    };
+    Ok((sum(&lacking), newest.into_iter().map(copied).collect()))
+}
+
+/// The newest record of each partition on the target that the source has too.
+async fn newest(source: &Topology, target: &mut Leaders) -> Result<BTreeMap<Log, Found>, CallError> {
     let mut asked = Vec::new();
-    for topic in source.topology.topics.values().filter(|topic| is_copied(&topic.name)) {
+    for topic in source.topics.values().filter(|topic| is_copied(&topic.name)) {
         let copied = target.topology.topics.get(&topic.name).map_or(0, |copy| copy.partitions.len());
         let partitions = (0..).take(topic.partitions.len().min(copied));
         asked.extend(partitions.map(|index| ((topic.name.clone(), index), MAX_TIMESTAMP)));
     }
-    let newest = target.list(asked, "Timestamp").await?;
-    let after = newest.into_iter().map(|(log, time)| (log, time.saturating_add(1).max(0))).collect();
-    let mut first = source.list(after, "Offset").await?;
-    first.retain(|_, offset| *offset >= 0);
-    let ends = source.list(first.keys().map(|log| (log.clone(), LATEST)).collect(), "Offset").await?;
-    let mut lag = Lag::default();
-    for (log, first) in first {
+    target.list(asked).await
+}
+
+/// The offsets of each partition of the source from its first record on that is newer than `newest`.
+async fn lacking(
+    source: &mut Leaders,
+    newest: &BTreeMap<Log, Found>,
+) -> Result<BTreeMap<Log, u64>, CallError> {
+    let after =
+        newest.iter().map(|(log, copy)| (log.clone(), copy.timestamp.saturating_add(1).max(0))).collect();
+    let mut first = source.list(after).await?;
+    first.retain(|_, first| first.offset >= 0);
+    let ends = source.list(first.keys().map(|log| (log.clone(), LATEST)).collect()).await?;
+    let records = |(log, first): (Log, Found)| {
         let records =
-            ends.get(&log).and_then(|end| u64::try_from(end.saturating_sub(first)).ok()).unwrap_or(0);
-        lag = Lag { records: lag.records.saturating_add(records), worst: lag.worst.max((records, log.0)) };
-    }
-    Ok(lag)
+            ends.get(&log).and_then(|end| u64::try_from(end.offset.saturating_sub(first.offset)).ok());
+        (log, records.unwrap_or(0))
+    };
+    Ok(first.into_iter().map(records).collect())
+}
+
+fn sum(lacking: &BTreeMap<Log, u64>) -> Lag {
+    lacking.iter().fold(Lag::default(), |lag, ((topic, _), records)| Lag {
+        records: lag.records.saturating_add(*records),
+        worst: lag.worst.max((*records, topic.clone())),
+    })
 }
 
 /// A topic that the target has only with a prefix, as `DefaultReplicationPolicy` names copies: both names.
@@ -70,7 +117,7 @@ pub fn renamed<'a>(source: &Topology, target: &'a Topology) -> Option<(&'a str, 
     names.filter(|(topic, copy)| is_copied(topic) && has(topic) && !has(copy)).min()
 }
 
-fn is_copied(topic: &str) -> bool {
+pub(crate) fn is_copied(topic: &str) -> bool {
     !is_internal(topic) && topic != HEARTBEATS
 }
 
@@ -80,8 +127,8 @@ impl Leaders {
         Self { topology, dialer, open: BTreeMap::new() }
     }
 
-    /// Asks each partition for a time, and returns this field of the answers. The partitions of a topic must be adjacent.
-    async fn list(&mut self, times: Vec<(Log, i64)>, field: &str) -> Result<BTreeMap<Log, i64>, CallError> {
+    /// Asks each partition for a time. The partitions of a topic must be adjacent.
+    async fn list(&mut self, times: Vec<(Log, i64)>) -> Result<BTreeMap<Log, Found>, CallError> {
         let mut by_leader: BTreeMap<&Address, Vec<(Log, i64)>> = BTreeMap::new();
         for ((topic, index), time) in times {
             let leader = self.topology.leader(&topic, index).and_then(|node| self.topology.address(node));
@@ -102,9 +149,10 @@ impl Leaders {
                 for (topic, partition) in
                     topics.flat_map(|t| t.structs("Partitions").map(|p| (t.str("Name"), p)))
                 {
+                    let record =
+                        Found { offset: partition.int("Offset"), timestamp: partition.int("Timestamp") };
                     match partition.i16("ErrorCode") {
-                        0 => found
-                            .insert((topic.into(), partition.i32("PartitionIndex")), partition.int(field)),
+                        0 => found.insert((topic.into(), partition.i32("PartitionIndex")), record),
                         code => return Err(CallError::Code(code)),
                     };
                 }

@@ -26,6 +26,7 @@ pub mod limits;
 pub mod mesh;
 pub mod metrics;
 pub mod migration;
+pub mod mirror;
 pub mod offsets;
 pub mod one_log;
 pub mod passthrough;

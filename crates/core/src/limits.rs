@@ -196,6 +196,15 @@ pub const LATE_ROUNDS: u8 = 3;
 pub const UNCOPIED_BOUND: u64 = 5;
 /// Time between two measurements of a replication's lag. Brokers search the time index of each partition for one.
 pub const UNCOPIED_INTERVAL: Duration = Duration::from_secs(10);
+/// Bytes of MirrorMaker's checkpoints of one cluster, and of the positions that groups received after a switch: about 100,000
+/// (group, partition) pairs each, at [`MIRROR_ENTRY`] and 40 bytes of names.
+pub const MIRROR_BYTES: usize = 16 << 20;
+/// What such a pair takes beside its names.
+pub const MIRROR_ENTRY: usize = 128;
+/// Bytes of one fetch of checkpoints.
+pub const CHECKPOINTS_FETCH: i32 = 1 << 20;
+/// Time between two fetches of checkpoints at the end of their topic, and between two counts of what groups read again.
+pub const CHECKPOINTS_INTERVAL: Duration = Duration::from_secs(1);
 /// Subjects of a schema registry that `check --live` compares, with one request each.
 pub const COMPARED_SUBJECTS: usize = 1_000;
 /// Bytes of one record of a copy of the state: half of what brokers accept by default (`message.max.bytes`).

@@ -1,8 +1,10 @@
 //! The status of the process as `GET /v1/status` shows it and `pointsman status` reads it.
 
 mod fleet;
+mod mirror;
 
 pub use fleet::{FleetStatus, InstanceStatus};
+pub use mirror::{AfterSwitch, CheckpointsStatus, ReadAgain, ResumedAt};
 
 use crate::{
     cluster::{api_versions::FeatureDifferences, topology::TopicDifference},
@@ -286,6 +288,10 @@ pub struct OneLogStatus {
     pub copy_faults: Vec<CopyFault>,
     /// With `replication: mirrormaker2`: how far the copies are behind.
     pub uncopied: Vec<Uncopied>,
+    /// With `replication: mirrormaker2`: the checkpoints on each cluster that has copies.
+    pub checkpoints: Vec<CheckpointsStatus>,
+    /// With `replication: mirrormaker2`: what the last switch of this process has cost.
+    pub after_switch: Option<AfterSwitch>,
 }
 
 /// Records that a replication has not copied, estimated by their timestamps.

@@ -67,6 +67,7 @@ pub(super) fn render_events(chain: &Value, now_ms: u64, table: &mut Table) {
         let colour = if lag["from"] == chain["active"] { Colour::Plain } else { Colour::Warn };
         table.push(Line::new(format!("  {to} lacked about {records} records of {from} {age} s ago"), colour));
     }
+    render_mirror(&chain["one_log"], table);
     for fault in list(&chain["one_log"]["copy_faults"]) {
         let words =
             format!("  no copy of the state on {}: {}", text(&fault["cluster"]), text(&fault["error"]));
@@ -89,5 +90,39 @@ pub(super) fn render_events(chain: &Value, now_ms: u64, table: &mut Table) {
         if number(&standby["total"]) > 0 {
             table.push(Line::new(difference_words(standby, &chain["chain"]), Colour::Warn));
         }
+    }
+}
+
+/// What a switch to a copy has cost, and why checkpoints cannot be used.
+fn render_mirror(one_log: &Value, table: &mut Table) {
+    let after = &one_log["after_switch"];
+    let from = text(&after["from"]);
+    let loss = match after["lost"].as_u64() {
+        None if after.is_object() => {
+            Some(format!("  it is not known how many records were lost with {from}"))
+        }
+        None | Some(0) => None,
+        Some(records) => Some(format!("  about {records} records were not copied, and lost with {from}")),
+    };
+    if let Some(loss) = loss {
+        table.push(Line::new(loss, Colour::Warn));
+    }
+    for group in list(&after["groups"]).iter().take(3) {
+        let (place, colour) = match text(&group["resumed_at"]) {
+            "synced" => ("its synced offset", Colour::Plain),
+            "checkpoint" => ("its checkpoint", Colour::Plain),
+            _ => ("the start", Colour::Warn),
+        };
+        let (name, least, most) =
+            (text(&group["group"]), number(&group["at_least"]), number(&group["at_most"]));
+        table
+            .push(Line::new(format!("  {name} reads {least} to {most} records again, from {place}"), colour));
+    }
+    if let more @ 1.. = number(&after["groups_total"]).saturating_sub(3) {
+        table.push(Line::new(format!("  and {more} more: see after_switch in status --json"), Colour::Plain));
+    }
+    for on in list(&one_log["checkpoints"]).iter().filter(|on| on["error"].is_string()) {
+        let words = format!("  checkpoints on {}: {}", text(&on["cluster"]), text(&on["error"]));
+        table.push(Line::new(words, Colour::Warn));
     }
 }

@@ -1,4 +1,4 @@
-//! The one partition of a topic of Pointsman's own. Each request has a deadline.
+//! The one partition of a topic of Pointsman's own, or of MirrorMaker's. Each request has a deadline.
 
 use crate::{
     clock::Clock,
@@ -83,7 +83,7 @@ impl Partition {
     }
 
     /// The offsets of its records.
-    pub(super) async fn offsets(&mut self) -> Result<Range<i64>, CallError> {
+    pub(crate) async fn offsets(&mut self) -> Result<Range<i64>, CallError> {
         Ok(self.offset(LogPlace::Start).await?..self.offset(LogPlace::End).await?)
     }
 
@@ -94,15 +94,23 @@ impl Partition {
 
     /// The value of a record. It is empty if the batch has another form than those of Pointsman.
     pub(super) async fn read(&mut self, offset: i64) -> Result<Vec<u8>, CallError> {
-        // Brokers return the first batch whatever its size.
-        let partition =
-            Struct::new().with("Partition", 0).with("FetchOffset", offset).with("PartitionMaxBytes", 1);
+        let records = self.fetch(offset, 1).await?;
+        if records.is_empty() {
+            return Err(CallError::Protocol(format!("no record at offset {offset}")));
+        }
+        Ok(record::value_of_single(&records).unwrap_or_default().to_vec())
+    }
+
+    /// The batches from an offset on, without waiting for any. Brokers return the first batch whatever its size.
+    pub(crate) async fn fetch(&mut self, offset: i64, max_bytes: i32) -> Result<Bytes, CallError> {
+        let partition = Struct::new()
+            .with("Partition", 0)
+            .with("FetchOffset", offset)
+            .with("PartitionMaxBytes", max_bytes);
         let topic = Struct::new().with("Topic", &*self.topic).with("Partitions", vec![partition]);
         let request = Struct::new().with("ReplicaId", -1).with("Topics", vec![topic]);
         let answer = call(&mut self.leader, ApiKey::FETCH, &request).await?;
-        let records = only(&answer, "Partitions")?.bytes("Records").filter(|records| !records.is_empty());
-        let records = records.ok_or_else(|| CallError::Protocol(format!("no record at offset {offset}")))?;
-        Ok(record::value_of_single(records).unwrap_or_default().to_vec())
+        Ok(only(&answer, "Partitions")?.bytes("Records").cloned().unwrap_or_default())
     }
 
     /// Appends a record on all in-sync replicas. Returns its offset.

@@ -1,7 +1,7 @@
 //! Metrics of chains. Those of the home chain have the labels of its virtual cluster, and those of another chain also have `chain`.
 
 use super::{Input, count, flag, number, text::Page};
-use pointsman_core::status::{ChainStatus, Stranded, SwitchStatus};
+use pointsman_core::status::{AfterSwitch, ChainStatus, Stranded, SwitchStatus};
 
 type Label<'a> = (&'a str, &'a str);
 
@@ -65,6 +65,27 @@ pub(super) fn uncopied(input: &Input<'_>, page: &mut Page) {
             page.sample(&[labels, &[("from", &*lag.from), ("to", &*lag.to)]].concat(), number(lag.records));
         }
     });
+}
+
+pub(super) fn lost(input: &Input<'_>, page: &mut Page) {
+    samples(input, page, "cluster", |chain| {
+        Vec::from_iter(after_switch(chain).and_then(|after| Some((&*after.from, number(after.lost?)))))
+    });
+}
+
+pub(super) fn read_again(input: &Input<'_>, page: &mut Page) {
+    samples(input, page, "bound", |chain| {
+        after_switch(chain).map_or_else(Vec::new, |after| {
+            vec![
+                ("at_least", number(after.read_again_at_least)),
+                ("at_most", number(after.read_again_at_most)),
+            ]
+        })
+    });
+}
+
+fn after_switch(chain: &ChainStatus) -> Option<&AfterSwitch> {
+    chain.one_log.as_ref()?.after_switch.as_ref()
 }
 
 fn records(left: &[Stranded]) -> Vec<(&str, f64)> {

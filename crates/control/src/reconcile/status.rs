@@ -264,6 +264,8 @@ fn chain(chain: &Chain, reconciler: &Reconciler) -> ChainStatus {
                 .collect(),
             unread: Vec::new(),
             uncopied: logs.uncopied.borrow().clone(),
+            checkpoints: logs.mirroring.checkpoints(),
+            after_switch: logs.mirroring.after_switch(chain.machine.active()),
             copy_faults: logs.copies.faults(),
         }),
         groups_seen: chain.handover.groups.len(),

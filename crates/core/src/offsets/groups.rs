@@ -6,6 +6,7 @@
 
 mod beginnings;
 mod fleet;
+mod former;
 mod positions;
 mod report;
 mod saved;
@@ -26,6 +27,7 @@ use std::{
     time::Duration,
 };
 
+pub use former::FormerCommit;
 pub use positions::GroupPosition;
 pub use report::Unread;
 pub use saved::SavedGroups;

@@ -3,6 +3,7 @@
 use super::Term;
 use crate::{
     limits::MAX_GENERATION,
+    mirror::Mirror,
     offsets::Groups,
     one_log::{ClusterId, Clusters, Generation, Log, Logs, MigratedTopics, Passed, Position, Tails, Topics},
 };
@@ -21,6 +22,8 @@ pub struct OneLog {
     pub passed: Arc<Passed>,
     /// Ends of spans without a record for clients. Shared between snapshots with the same logs.
     pub tails: Arc<Tails>,
+    /// Only used with `replication: mirrormaker2`. Shared between snapshots.
+    pub mirror: Arc<Mirror>,
     /// A term for each cluster of the chain, live or not. That of the active cluster is [`Chain::active`](super::Chain::active). The others
     /// serve no produces; each [`Term::since`] stands for one cluster, so it tells their connections apart.
     pub terms: Vec<(ClusterId, Term)>,

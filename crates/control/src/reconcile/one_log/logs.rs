@@ -2,7 +2,7 @@
 
 mod fleet;
 
-use super::{copies::Copies, late::LateRecords};
+use super::{copies::Copies, late::LateRecords, mirroring::Mirroring};
 use pointsman_core::{
     Now,
     chain::members::Members,
@@ -62,6 +62,7 @@ pub(crate) struct ChainLogs {
     pub(crate) uncopied: watch::Sender<Vec<Uncopied>>,
     /// When to measure it again.
     pub(super) lag_due: Now,
+    pub(crate) mirroring: Mirroring,
     /// For each standby: the first and the last time in a row at which a group could not get its offsets there.
     blocked: BTreeMap<ClusterId, (Now, Now)>,
     /// For each cluster that came back and is not live yet.
@@ -138,6 +139,7 @@ impl ChainLogs {
             copies: Copies::default(),
             uncopied: watch::Sender::default(),
             lag_due: now,
+            mirroring: Mirroring::default(),
             blocked: BTreeMap::new(),
             joined_check,
             started: now,
@@ -440,6 +442,7 @@ impl ChainLogs {
             topics: self.topics.clone(),
             passed: self.passed.clone(),
             tails: self.tails.clone(),
+            mirror: self.mirroring.shared.clone(),
             terms: members.iter().filter_map(term).collect(),
             migrated: self.migrated.clone(),
             inner: Vec::new(),

@@ -82,6 +82,7 @@ impl Reconciler {
     /// `elsewhere`: the members on all other instances have joined again.
     fn decide_logs(&mut self, at: usize, elsewhere: bool, now: Now) {
         let is_replicated = self.chains[at].is_replicated();
+        self.read_checkpoints(at);
         if is_replicated {
             self.measure_lag(at, now);
         }

@@ -5,6 +5,7 @@ mod fleet;
 mod late;
 mod logs;
 mod members;
+mod mirroring;
 mod plan;
 mod replica;
 mod start;

@@ -3,7 +3,7 @@
 use super::super::{chain::Chain, cluster::ClusterMonitor, events::Event, reconciler::Reconciler};
 use crate::{
     clock::Clock,
-    replication::{Lag, Leaders, lag},
+    replication::{Lag, Leaders, lag, measure},
     state::Ticket,
 };
 use pointsman_core::{
@@ -14,7 +14,7 @@ use pointsman_core::{
     status::Uncopied,
 };
 use pointsman_socket::Dialer;
-use std::time::Duration;
+use std::{sync::Arc, time::Duration};
 use tokio::time::{sleep, timeout};
 
 /// Time between two measurements while a planned switch waits.
@@ -56,9 +56,13 @@ impl Reconciler {
             *due = now + UNCOPIED_INTERVAL;
             let [mut source, mut target] = leaders([active, standby], &self.around.dialer);
             let (from, to, last) = (active.config.name.clone(), standby.config.name.clone(), last.clone());
+            let measured = logs.mirroring.measured.clone();
             self.around.tasks.spawn(async move {
-                match timeout(UNCOPIED_INTERVAL, lag(&mut source, &mut target)).await {
-                    Ok(Ok(Lag { records, .. })) => last.send_modify(|all| {
+                match timeout(UNCOPIED_INTERVAL, measure(&mut source, &mut target)).await {
+                    Ok(Ok((Lag { records, .. }, copies))) => last.send_modify(|all| {
+                        measured.send_modify(|all| {
+                            all.insert([from.clone(), to.clone()], Arc::new(copies));
+                        });
                         all.retain(|known| known.from != from || known.to != to);
                         all.push(Uncopied { from, to, records, at_ms: Clock::unix_ms() });
                     }),
@@ -70,6 +74,47 @@ impl Reconciler {
                     }
                 }
             });
+        }
+    }
+
+    /// Reads the checkpoints on each standby, and after a switch on the active cluster too: groups may come late.
+    pub(super) fn read_checkpoints(&mut self, at: usize) {
+        let is_replicated = self.chains[at].is_replicated();
+        let Chain { machine, one_log: Some(logs), clusters, switches, .. } = &mut self.chains[at] else {
+            return;
+        };
+        let (clusters, switches) = (&*clusters, &*switches);
+        let Some(active) = machine.active().filter(|active| logs.is_on(active)) else { return };
+        let former = logs.mirroring.source_of(active).or_else(|| {
+            let others = || clusters.iter().filter(|name| *name != active);
+            let mut left = switches.iter().filter_map(|switch| switch.from.as_deref());
+            left.find_map(|from| others().find(|name| ***name == *from)).or_else(|| others().next())
+        });
+        let former = former.filter(|_| !logs.logs().is_empty()).cloned();
+        let mut wanted = Vec::new();
+        for on in self
+            .clusters
+            .iter()
+            .filter(|c| is_replicated && c.has_topics && clusters.contains(&c.config.name))
+        {
+            let source = if on.config.name == *active { former.clone() } else { Some(active.clone()) };
+            wanted.extend(source.map(|source| (on, source)));
+        }
+        logs.mirroring.read(&wanted, &self.around.dialer, &self.around.tasks);
+    }
+
+    /// Begins the report of what a switch to this cluster costs.
+    pub(super) fn report_switch(&mut self, at: usize, to: &str) {
+        let is_replicated = self.chains[at].is_replicated();
+        let Chain { id, one_log: Some(logs), .. } = &mut self.chains[at] else { return };
+        if !is_replicated || logs.is_home(to) {
+            return;
+        }
+        let from = self.clusters.iter().find(|cluster| logs.is_home(&cluster.config.name));
+        if let (Some(from), Some(to)) =
+            (from, self.clusters.iter().find(|cluster| *cluster.config.name == *to))
+        {
+            logs.mirroring.report(id.name(), [from, to], logs.uncopied.clone(), &self.around.tasks);
         }
     }
 
@@ -102,7 +147,7 @@ impl Reconciler {
 /// Waits until the target lacks nothing. A lag up to [`UNCOPIED_BOUND`] is accepted if it stays.
 async fn caught_up([mut source, mut target]: [Leaders; 2], patience: Duration) -> Result<(), String> {
     let mut last = Err("no answer in time".to_owned());
-    let measure = async {
+    let measuring = async {
         let mut unchanged = 0;
         while unchanged < STEADY && !matches!(last, Ok(Lag { records: 0, .. })) {
             sleep(INTERVAL).await;
@@ -111,7 +156,7 @@ async fn caught_up([mut source, mut target]: [Leaders; 2], patience: Duration) -
             (unchanged, last) = (if is_steady { unchanged + 1 } else { 0 }, now);
         }
     };
-    let _ = timeout(patience, measure).await;
+    let _ = timeout(patience, measuring).await;
     let Lag { records, worst: (most, topic) } =
         last.map_err(|why| format!("the lag of the copy is unknown: {why}"))?;
     if (1..=UNCOPIED_BOUND).contains(&most) {

@@ -125,6 +125,7 @@ impl Reconciler {
 
     /// Makes the logs that come of a switch, in a task of its own: there may be many.
     pub(super) fn make_logs(&mut self, at: usize, to: &str, generation: u64) {
+        self.report_switch(at, to);
         let chain = &self.chains[at];
         let Some(logs) = &chain.one_log else { return };
         let plan = Plan::new(logs, &self.clusters, chain, to, generation);

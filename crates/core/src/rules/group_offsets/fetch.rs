@@ -3,7 +3,7 @@
 //! Members receive their next position, perhaps on a siding, and that is remembered for their commits. A request is a member's if it
 //! names partitions and its group has members. Others receive what was committed last: tools, and consumers that never join.
 
-use super::{Call, Next, answered, changed, entries, generation, is_unavailable, name_of, uncommitted};
+use super::{Call, Next, answered, changed, entries, generation, is_unavailable, name_of, replicated, uncommitted};
 use crate::{
     Now,
     chain::reported::Reported,
@@ -365,6 +365,7 @@ impl Fetch {
             members.set_reported(cluster, group, &topic.into(), index, now);
         }
         let Some((standing, at)) = standing.zip(at) else { return reported(index, -1, "") };
+        replicated::report(one_log, (group, topic, index), log, (at, !entries.is_empty()), cx);
         let repairs = log.repairs(&standing, at, &member, &entries, clusters);
         // On the coordinator only members can write. The first commit does.
         for (cluster, entry) in
@@ -390,7 +391,8 @@ impl Fetch {
             // A group of before the first switch has committed on one cluster only, and that may be down.
             let (cluster, since) = (&cx.active.cluster.name, cx.active.since);
             let place = cx.chain.groups.place(group, topic, index, cluster, since);
-            matches!(place, Place::Elsewhere | Place::Here(_)).then(|| log.standing_since(clusters, 0))
+            let began = || replicated::checkpoint(&self.one_log, (group, topic, index), log, cx).unwrap_or(0);
+            matches!(place, Place::Elsewhere | Place::Here(_)).then(|| log.standing_since(clusters, began()))
         })?;
         let tails = &self.one_log.tails;
         Some(standing.skipping(|cluster, offset| tails.skip(topic, index, cluster, offset)))

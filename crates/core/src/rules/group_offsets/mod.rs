@@ -23,6 +23,7 @@ mod delete;
 mod entries;
 mod fetch;
 mod recover;
+mod replicated;
 mod settings;
 mod transaction;
 pub(crate) mod uncommitted;

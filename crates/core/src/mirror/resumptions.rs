@@ -1,0 +1,71 @@
+//! Where members continued after one switch. Only the first position of a group in a partition counts: later ones follow from it.
+
+use crate::{
+    limits::{MIRROR_BYTES, MIRROR_ENTRY},
+    status::ResumedAt,
+};
+use std::{
+    collections::BTreeSet,
+    sync::{Arc, Mutex, MutexGuard, PoisonError},
+};
+
+/// The position that a group received in one partition.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Resumption {
+    /// The group.
+    pub group: Arc<str>,
+    /// The topic and the partition.
+    pub log: (Arc<str>, i32),
+    /// Its last commit on the former cluster.
+    pub committed: i64,
+    /// The offset at which it continues on the new one.
+    pub offset: i64,
+    /// Where that offset comes from.
+    pub at: ResumedAt,
+}
+
+/// Bounded by [`MIRROR_BYTES`]. Further pairs are not counted.
+#[derive(Debug)]
+pub struct Resumptions {
+    /// The former cluster.
+    pub from: Arc<str>,
+    /// The new one.
+    pub to: Arc<str>,
+    known: Mutex<Known>,
+}
+
+#[derive(Debug, Default)]
+struct Known {
+    pairs: BTreeSet<Pair>,
+    bytes: usize,
+    /// Those that were not taken yet.
+    new: Vec<Resumption>,
+}
+
+type Pair = (Arc<str>, (Arc<str>, i32));
+
+impl Resumptions {
+    /// Of a switch between these clusters.
+    pub fn new(from: Arc<str>, to: Arc<str>) -> Self {
+        Self { from, to, known: Mutex::default() }
+    }
+
+    fn known(&self) -> MutexGuard<'_, Known> {
+        self.known.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Keeps it, unless its group has already received a position in this partition.
+    pub fn add(&self, resumption: Resumption) {
+        let mut known = self.known();
+        let bytes = known.bytes + MIRROR_ENTRY + resumption.group.len() + resumption.log.0.len();
+        if bytes <= MIRROR_BYTES && known.pairs.insert((resumption.group.clone(), resumption.log.clone())) {
+            known.bytes = bytes;
+            known.new.push(resumption);
+        }
+    }
+
+    /// Those that were added since the last call.
+    pub fn take(&self) -> Vec<Resumption> {
+        std::mem::take(&mut self.known().new)
+    }
+}
