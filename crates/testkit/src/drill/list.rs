@@ -1,7 +1,7 @@
 //! The list of all drills. The command and the test of the documentation both read it.
 
 use super::{
-    calm, evacuate, fleet, guesses, logins, mesh, migrate_one_log, one_log, pingpong, reset, traffic,
+    calm, evacuate, fleet, guesses, logins, mesh, migrate_one_log, mirrormaker, one_log, pingpong, reset, traffic,
     transactions,
 };
 
@@ -14,7 +14,7 @@ struct Drill {
     prepare: fn(&[String]) -> Result<Prepared, String>,
 }
 
-const DRILLS: [Drill; 13] = [
+const DRILLS: [Drill; 14] = [
     Drill {
         name: "failover",
         usage: super::USAGE,
@@ -77,6 +77,11 @@ const DRILLS: [Drill; 13] = [
         name: "one-log",
         usage: one_log::USAGE,
         prepare: |args| with(one_log::Options::parse(args)?, one_log::run),
+    },
+    Drill {
+        name: "mirrormaker",
+        usage: mirrormaker::USAGE,
+        prepare: |args| with(mirrormaker::Options::parse(args)?, mirrormaker::run),
     },
 ];
 

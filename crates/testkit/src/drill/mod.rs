@@ -17,6 +17,7 @@ pub mod list;
 pub mod logins;
 pub mod mesh;
 pub mod migrate_one_log;
+pub mod mirrormaker;
 pub mod one_log;
 mod options;
 pub mod pingpong;
