@@ -590,7 +590,7 @@ pub const EMPTIED_PAUSE: Duration = Duration::from_secs(5);
 pub const EMPTIED_PAUSE_MAX: Duration = Duration::from_secs(300);
 /// Topics that one look asks a cluster about, with three requests each.
 pub const EMPTIED_TOPICS: usize = 100;
-/// Time for these three requests.
+/// Time for these three requests. With one log, each cluster with records gets them too in this time.
 pub const EMPTIED_ANSWER: Duration = Duration::from_secs(5);
 /// Migration jobs that a process remembers.
 pub const MIGRATION_JOBS: usize = 20;

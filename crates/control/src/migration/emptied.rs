@@ -9,9 +9,9 @@ use pointsman_core::{
     limits,
     migration::{Extent, Placements},
     one_log::{ClusterId, Span},
-    snapshot::VirtualCluster,
+    snapshot::{ChainIndex, OneLog, VirtualCluster},
 };
-use std::sync::Arc;
+use std::{collections::BTreeMap, sync::Arc};
 use tokio::time::{sleep, timeout};
 
 type Suspect = (Arc<str>, ClusterId);
@@ -63,15 +63,36 @@ impl Migrations {
 
     /// What the chain of a cluster has of a topic. `None`: that is not known.
     async fn extent(&self, of: &VirtualCluster, topic: &str, cluster: ClusterId) -> Option<Extent> {
-        let chain = of.migrated()?.chain_of(cluster)?;
-        let mut requests = Requests::new(of, chain, &self.dialer, self.clock).ok()?;
-        let found = requests.extent(topic).await;
-        let mut found =
-            found.inspect_err(|why| tracing::debug!(topic, ?why, "no span is dropped")).ok()??;
+        let migrated = of.migrated()?;
+        let chain = migrated.chain_of(cluster)?;
+        let mut found = ask(Requests::new(of, chain, &self.dialer, self.clock).ok()?, topic).await?;
         for (index, offsets) in (0..).zip(&mut found.partitions) {
             offsets.start = offsets.start.min(polled_start(of, cluster, topic, index).unwrap_or(0));
         }
+        if let Some(inner) = migrated.logs_on(cluster, topic) {
+            let answers = Box::pin(self.ask_holders(of, chain, inner, topic)).await;
+            confirm_starts(&mut found, inner, topic, &answers);
+        }
         Some(found)
+    }
+
+    /// What the clusters of a chain with one log have, in their own offsets. The chain itself answers from polled offsets.
+    async fn ask_holders(
+        &self,
+        of: &VirtualCluster,
+        chain: ChainIndex,
+        inner: &OneLog,
+        topic: &str,
+    ) -> BTreeMap<ClusterId, Extent> {
+        let mut answers = BTreeMap::new();
+        for (id, term) in &inner.terms {
+            if *id == inner.clusters.home || inner.holds(*id, topic) {
+                let answer = ask(Requests::direct(of, chain, term, &self.dialer, self.clock), topic).await;
+                // The answer has renewed the topic's id in the topology.
+                answers.extend(answer.filter(|_| !inner.is_replaced(*id, topic)).map(|found| (*id, found)));
+            }
+        }
+        answers
     }
 
     /// Returns whether the new placements are in effect. They are not if a job is running, or has changed the old ones.
@@ -94,6 +115,21 @@ impl Migrations {
     }
 }
 
+/// `None`: there is no answer, or no such topic.
+async fn ask(mut requests: Requests, topic: &str) -> Option<Extent> {
+    let found = requests.extent(topic).await;
+    found.inspect_err(|why| tracing::debug!(topic, ?why, "no span is dropped")).ok()?
+}
+
+/// Lowers the starts of a chain with one log to what its clusters have confirmed. One without an answer counts as having all its records.
+fn confirm_starts(found: &mut Extent, inner: &OneLog, topic: &str, answers: &BTreeMap<ClusterId, Extent>) {
+    for (index, (at, offsets)) in (0..).zip(found.partitions.iter_mut().enumerate()) {
+        let start =
+            |on: ClusterId| answers.get(&on).and_then(|of| of.partitions.get(at)).map_or(0, |of| of.start);
+        offsets.start = offsets.start.min(inner.logs.get(topic, index).map_or(0, |log| log.earliest(start)));
+    }
+}
+
 /// Each look begins with others, so that those that are never confirmed keep none waiting.
 fn suspects(of: &VirtualCluster, look: usize) -> Vec<Suspect> {
     let Some(migrated) = of.migrated().filter(|all| all.barrier.is_none()) else { return Vec::new() };
@@ -102,13 +138,16 @@ fn suspects(of: &VirtualCluster, look: usize) -> Vec<Suspect> {
     all.iter().cycle().skip(first).take(all.len().min(limits::EMPTIED_TOPICS)).cloned().collect()
 }
 
-/// The lowest first offset on the clusters of a chain: a standby may have records that the active one lacks. `None`: it is not known.
+/// Where a partition begins on a chain. `None`: it is not known.
 fn polled_start(of: &VirtualCluster, cluster: ClusterId, topic: &str, index: i32) -> Option<i64> {
-    let chain = of.chain(of.migrated()?.chain_of(cluster)?);
-    // Spans then lie over the numbers of that log, which no offset of a cluster can be compared with.
-    if chain.one_log.as_ref().is_some_and(|inner| inner.logs.get(topic, index).is_some()) {
-        return None;
+    let migrated = of.migrated()?;
+    if migrated.logs_on(cluster, topic).is_some() {
+        // Spans then lie over the numbers of that log, which no offset of a cluster can be compared with.
+        let inner = migrated.one_log.inner_log(cluster, topic, index);
+        return inner.map(|_| migrated.one_log.start(cluster, topic, index));
     }
+    // A standby may have records that the active cluster lacks.
+    let chain = of.chain(migrated.chain_of(cluster)?);
     chain.clusters.iter().try_fold(i64::MAX, |least, on| Some(least.min(on.ends.start(topic, index)?)))
 }
 
@@ -139,5 +178,25 @@ mod tests {
         };
         assert_eq!([false, true, false].map(looks), [false, true, false]);
         assert!(Migrations::default().leads());
+    }
+
+    #[test]
+    fn a_chain_with_one_log_begins_at_the_first_record_that_no_cluster_has_confirmed_as_deleted() {
+        let extent =
+            |start: i64| Extent { partitions: std::iter::once(start..start).collect(), ..Extent::default() };
+        let mut inner = OneLog::default();
+        // The second span has the generation that marks a dropped span in the log of a migration.
+        let log: pointsman_core::one_log::Log = "0:0:0:10;11:1:70:74:2;15:1:74:".parse().unwrap();
+        inner.logs.set("orders".into(), [log].into());
+        let start = |starts: [Option<i64>; 2]| {
+            let answers = (0..).zip(starts).filter_map(|(id, start)| Some((ClusterId(id), extent(start?))));
+            let mut found = extent(15);
+            confirm_starts(&mut found, &inner, "orders", &answers.collect());
+            found.partitions[0].start
+        };
+
+        assert_eq!(start([Some(10), Some(74)]), 15);
+        assert_eq!([[Some(9), Some(74)], [Some(10), Some(73)]].map(start), [9, 14]);
+        assert_eq!([[None, Some(74)], [Some(10), None]].map(start), [0, 11]);
     }
 }

@@ -147,6 +147,26 @@ mod tests {
     }
 
     #[test]
+    fn a_commit_on_a_chain_with_one_log_keeps_its_meaning_when_spans_are_dropped() {
+        let before = moved(4);
+        let mut after = before.clone();
+        after.drop_emptied(&topic(), OLD, &extent("old", 20..20));
+        after.drop_emptied(&topic(), NEW, &extent("new", 10..20));
+        assert_eq!(text(&after.logs), "10:1:0:10:2;20:0:10:20:2;30:1:10:20;40:0:20:");
+
+        for (chain, start) in [(OLD, 20), (NEW, 10)] {
+            for number in 0..45 {
+                let offset = before.logs.get("orders", 0).unwrap().unread_on(chain, number).unwrap();
+                let read = |metadata: &str| {
+                    after.committed_on_log(("orders", 0), chain, (offset, start), metadata).unwrap().number
+                };
+                assert_eq!(read(&before.topics["orders"].stamped(number, "")), number);
+                assert!(read("") <= number.max(30), "without its stamp, {number} skips no record");
+            }
+        }
+    }
+
+    #[test]
     fn a_topic_that_moves_often_keeps_one_dropped_span_of_each_cluster() {
         let mut placements = moved(20);
 
