@@ -58,6 +58,24 @@ impl Log {
         }
     }
 
+    /// The end of the last span of a chain in which a reader at this number of an outer log has no record left, or 0. `start` is where a
+    /// cluster of the `inner` log begins. Each has its own retention, so the end of a span can be deleted before its beginning.
+    pub fn exhausted(
+        &self,
+        chain: ClusterId,
+        number: i64,
+        inner: &Self,
+        start: impl Fn(ClusterId) -> i64,
+    ) -> i64 {
+        let unread = self.unread_on(chain, number).unwrap_or(0);
+        let next_in = |span: &Span| {
+            let from = span.offset(unread).max(start(span.cluster));
+            (from < span.end).then(|| span.number(from))
+        };
+        let next = inner.spans().iter().find_map(next_in).unwrap_or(0);
+        self.spans().iter().rfind(|span| span.cluster == chain && span.end <= next).map_or(0, |span| span.end)
+    }
+
     /// An outer log in the offsets of clusters, for operators. `inner` has the spans of a chain, if it has any.
     pub fn flattened(&self, inner: impl Fn(ClusterId) -> Option<Vec<Span>>) -> Option<Self> {
         let mut spans = Vec::new();
@@ -102,6 +120,16 @@ mod tests {
         assert_eq!(outer.resumed(chain, (siding(4), 0), 30), siding(14));
         assert_eq!(outer.committed_on(chain, siding(3)), Some(0));
         assert_eq!(outer.resumed(ClusterId(0), (siding(3), 0), 3), Position::main(3));
+    }
+
+    #[test]
+    fn a_span_is_exhausted_only_for_readers_that_have_no_record_left_in_it() {
+        let (outer, inner) = (log("0:0:0:15;15:1:0:"), log("0:7:0:10;11:8:70:74;15:8:74:"));
+        let exhausted = |number, on_last| {
+            outer.exhausted(ClusterId(0), number, &inner, |on| if on == ClusterId(8) { on_last } else { 0 })
+        };
+        assert_eq!([9, 10, 14].map(|number| exhausted(number, 74)), [0, 15, 15]);
+        assert_eq!([9, 10, 14].map(|number| exhausted(number, 73)), [0; 3]);
     }
 
     #[test]

@@ -86,6 +86,21 @@ impl OneLog {
         self.term(cluster).and_then(|term| term.cluster.ends.start(topic, partition)).unwrap_or(0)
     }
 
+    /// [`OneLog::start`] for a reader of a log. It lies behind the spans in which an inner log has no record left for that reader.
+    pub fn start_for(
+        &self,
+        (log, at): (&Log, Position),
+        cluster: ClusterId,
+        topic: &str,
+        partition: i32,
+    ) -> i64 {
+        let layer = self.inner_log(cluster, topic, partition).filter(|_| !at.siding);
+        let exhausted = layer.map_or(0, |(inner, own)| {
+            log.exhausted(cluster, at.number, own, |on| inner.start(on, topic, partition))
+        });
+        self.start(cluster, topic, partition).max(exhausted)
+    }
+
     /// The logs of the chain that a cluster stands for, with that of a partition; `None`: its numbers are offsets.
     pub fn inner_log(&self, chain: ClusterId, topic: &str, partition: i32) -> Option<(&Self, &Log)> {
         let (_, inner) = self.inner.iter().find(|(id, _)| *id == chain)?;

@@ -141,7 +141,8 @@ impl Asker<'_> {
         let offset = read_i64(bytes);
         let Some((one_log, log, topic, partition)) = self.log().filter(|_| offset >= 0) else { return };
         let at = Position::from_client(self.finished.next(topic, partition, offset));
-        let reading = log.read(at, &one_log.clusters, start(one_log, topic, partition));
+        let reading =
+            log.read(at, &one_log.clusters, |on| one_log.start_for((log, at), on, topic, partition));
         if !reading.passed.is_empty() && one_log.is_sealed(topic) {
             // These records would not be offered again, so the reader waits for their cluster.
             return self.note(Asked::Nothing);
