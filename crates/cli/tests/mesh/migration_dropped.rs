@@ -5,7 +5,7 @@ use super::{
     shows, standbys::restart, there, until, write,
 };
 
-const ALL_DROPPED: &str = "all its spans were dropped";
+pub(super) const ALL_DROPPED: &str = "all its spans were dropped";
 
 /// Returns where the log begins afterwards.
 fn delete(ground: &Ground, before: i64) -> i64 {

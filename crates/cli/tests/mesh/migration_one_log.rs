@@ -2,6 +2,8 @@
 
 #[path = "migration_one_log/chains.rs"]
 mod chains;
+#[path = "migration_one_log/dropped.rs"]
+mod dropped;
 #[path = "migration_one_log/random.rs"]
 mod random;
 #[path = "migration_one_log/readers.rs"]
