@@ -42,6 +42,8 @@ pub enum Fact {
     /// One log: a member took part in this rebalance (generations of the switch and of the group). The cluster of a later term may have given
     /// it another id.
     Owns(GroupMember, (u64, i32), Option<(u64, Box<str>)>),
+    /// One log: the offsets of this group were set or deleted by somebody who is no member. Its members do not keep their partitions.
+    Disowned(Box<str>),
     /// A member has left.
     Left(GroupMember),
     /// The commit of this producer's transaction was in flight at a fence.
@@ -217,7 +219,9 @@ impl Fact {
             | Self::Rewound(key, _)
             | Self::Began(key, ..)
             | Self::OffsetDeleted(key) => key_bytes(key),
-            Self::GroupDeleted(group) | Self::Reset(group) => FACT_BYTES + group.len(),
+            Self::GroupDeleted(group) | Self::Reset(group) | Self::Disowned(group) => {
+                FACT_BYTES + group.len()
+            }
             Self::Joined((_, group, id), ..)
             | Self::Joining((_, group, id), _)
             | Self::JoinedEarlier((_, group, id), ..)

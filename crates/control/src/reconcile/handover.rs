@@ -105,6 +105,7 @@ impl Handover {
             }
             Fact::JoinedEarlier(..)
             | Fact::Owns(..)
+            | Fact::Disowned(_)
             | Fact::Left(_)
             | Fact::Reset(_)
             | Fact::Reported(..) => {

@@ -3,7 +3,7 @@
 //! Nobody else has got their partitions, so they may keep them over a planned switch (`session/groups/succession.rs`). The list belongs to
 //! no cluster. A member stays in it while switches interrupt its joins, although its id is removed as stale meanwhile.
 
-use super::{Group, Member, Members, Table, without_cluster};
+use super::{Member, Members, Table, without_cluster};
 use crate::{journal::Fact, limits};
 use std::sync::Arc;
 
@@ -60,6 +60,14 @@ impl Owners {
         self.members.push(owner);
     }
 
+    /// Disowns all. Rounds are counted anew, because the generations of a group that was deleted begin at 1 again.
+    fn end(&mut self) {
+        (self.last, self.before) = Default::default();
+        for owner in &mut self.members {
+            (owner.is_disowned, owner.round.1) = (true, 0);
+        }
+    }
+
     pub(super) fn is_empty(&self) -> bool {
         self.members.is_empty()
     }
@@ -87,6 +95,13 @@ impl Table {
         self.groups.peek(&without_cluster(group))?.owners.get(id)
     }
 
+    /// Whether a member of a cluster's group has to give its positions up.
+    fn gives_up(&self, cluster: &Arc<str>, group: &str, id: &str) -> bool {
+        self.groups.peek(&(cluster.clone(), group.into())).is_some_and(|of| {
+            of.reported.has_sidings() || of.members.iter().any(|m| m.id == id && m.must_give_up())
+        })
+    }
+
     fn change_owners(&mut self, group: &str, change: impl FnOnce(&mut Owners)) {
         let key = without_cluster(group);
         let mut of_group = self.take(&key);
@@ -108,7 +123,13 @@ impl Table {
                 let owner = Owner { successor: successor.clone(), ..Owner::new(cluster, id, *round) };
                 self.change_owners(group, |owners| owners.add(owner));
             }
-            Fact::Left((cluster, group, id)) if !self.is_active(cluster) => self.disown(group, id),
+            // The member's entry goes now, and with it the reason why it must not keep its partitions.
+            Fact::Left((cluster, group, id))
+                if !self.is_active(cluster) || self.gives_up(cluster, group, id) =>
+            {
+                self.disown(group, id);
+            }
+            Fact::Disowned(group) => self.change_owners(group, Owners::end),
             _ => {}
         }
     }
@@ -118,6 +139,18 @@ impl Table {
         let Some(of_group) = self.groups.get(&without_cluster(group)) else { return };
         if let Some(owner) = of_group.owners.members.iter_mut().find(|owner| *owner.id == *id) {
             owner.is_disowned = true;
+        }
+    }
+
+    /// No member of a group may keep its partitions, until it joins or its coordinator accepts a heartbeat.
+    pub(super) fn disown_all(&mut self, group: &str) {
+        let of_group = self.groups.peek(&without_cluster(group));
+        if of_group.is_none_or(|of| of.owners.members.iter().all(|owner| owner.is_disowned)) {
+            return;
+        }
+        self.change_owners(group, Owners::end);
+        if let Some(journal) = &self.journal {
+            journal.note(Fact::Disowned(group.into()));
         }
     }
 
@@ -135,13 +168,21 @@ impl Members {
         self.table().add_owner(group, Owner::new(cluster, id, round));
     }
 
+    /// Somebody who is no member sets a group's offsets. A coordinator accepts that if the members have expired or have not joined there
+    /// yet, and then their positions must not replace these offsets.
+    pub(crate) fn note_outside_commit(&self, group: &str) {
+        self.table().disown_all(group);
+    }
+
     /// A cluster has accepted a heartbeat. So the member took part in the last round, perhaps through a former process.
     pub(crate) fn confirm_owner(&self, cluster: &Arc<str>, group: &str, id: &str) {
         let mut table = self.table();
         let Some(since) = table.find(cluster, group, id).map(|member| member.since) else { return };
         let last = table.groups.get(&without_cluster(group)).map(|of| of.owners.last).unwrap_or_default();
         let round = if last.0 == since { last } else { (since, 0) };
-        if round >= last && table.owner(group, id).is_none_or(|owner| owner.round < round) {
+        if round >= last
+            && table.owner(group, id).is_none_or(|owner| owner.is_disowned || owner.round < round)
+        {
             table.add_owner(group, Owner::new(cluster, id, round));
         }
     }
@@ -153,11 +194,7 @@ impl Members {
         let owners = &table.groups.peek(&without_cluster(group))?.owners;
         let owner = owners.get(id).filter(|owner| !owner.is_disowned)?;
         let needed = if joins == Some(owners.last) { owners.before } else { owners.last };
-        let gives_up = |of: &Group| {
-            of.reported.has_sidings() || of.members.iter().any(|m| m.id == id && m.must_give_up())
-        };
-        let home = table.groups.peek(&(owner.cluster.clone(), group.into()));
-        (owner.round >= needed && !home.is_some_and(gives_up)).then_some(owner.round.0)
+        (owner.round >= needed && !table.gives_up(&owner.cluster, group, id)).then_some(owner.round.0)
     }
 
     /// Whether a member is known to have joined before this generation.

@@ -62,6 +62,9 @@ impl Session {
         if rule.key == ApiKey::HEARTBEAT || scan.member_epoch.is_some() {
             self.end_sidings(&serving.cluster.name, group);
         }
+        if rule.key == ApiKey::OFFSET_COMMIT && member.is_empty() {
+            self.members().note_outside_commit(group);
+        }
         // Its positions in topics of another chain may be those of a former cluster.
         let elsewhere = self.virtual_cluster.moved_elsewhere(Some(group));
         let place = if member.is_empty() {

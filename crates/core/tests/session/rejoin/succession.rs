@@ -10,7 +10,12 @@ use crate::{
     harness::{BASE, Rig, Sent},
     one_log::{PRIMARY, SECONDARY, SPANS, cluster_of, one_log},
 };
-use pointsman_core::{Now, journal::Journal, one_log::Clusters, snapshot::OneLog};
+use pointsman_core::{
+    Now,
+    journal::{Fact, Journal},
+    one_log::Clusters,
+    snapshot::OneLog,
+};
 use pointsman_wire::value::Struct;
 use std::sync::Arc;
 
@@ -241,4 +246,60 @@ fn a_member_keeps_its_partitions_if_only_another_instance_has_seen_its_heartbeat
     switch(&mut second, |_| {});
 
     assert_keeps(&mut second, "old", "new");
+}
+
+/// A tool sets the offsets of the group before the first switch, and gets this answer.
+fn commit_from_outside(rig: &mut Rig, code: i16) {
+    let partition = Struct::new().with("PartitionIndex", 0).with("ErrorCode", code);
+    let topic = Struct::new().with("Name", "orders").with("Partitions", vec![partition]);
+    rig.ask(OFFSET_COMMIT.0, OFFSET_COMMIT.1, &commit("").with("GenerationIdOrMemberEpoch", -1));
+    let sent = rig.sent_one();
+    rig.answer(&sent, &Struct::new().with("Topics", vec![topic]));
+    rig.reply();
+}
+
+#[test]
+fn an_expired_member_loses_its_positions_on_each_instance_if_a_tool_has_set_the_offsets() {
+    let (mut first, mut second, journal) = (instance(JAVA), instance(JAVA), Arc::<Journal>::default());
+    first.view.home().members.share(journal.clone());
+    joined(&mut first, "old");
+
+    commit_from_outside(&mut first, 0);
+
+    deliver(&journal, &second);
+    for rig in [&mut first, &mut second] {
+        switch(rig, |_| {});
+        assert_eq!(reported(rig, JOIN_GROUP, &join("old", true)), UNKNOWN_MEMBER_ID);
+    }
+}
+
+#[test]
+fn a_live_member_keeps_its_partitions_although_a_tool_has_tried_to_set_the_offsets() {
+    let (mut first, mut second, journal) = (instance(JAVA), instance(JAVA), Arc::<Journal>::default());
+    first.view.home().members.share(journal.clone());
+    exchange(&mut first, JOIN_GROUP, &join("", false), &given("old", 0).with("GenerationId", 7));
+    exchange(&mut first, SYNC_GROUP, &member("old"), &Struct::new());
+    commit_from_outside(&mut first, UNKNOWN_MEMBER_ID);
+
+    exchange(&mut first, HEARTBEAT, &member("old"), &Struct::new());
+
+    deliver(&journal, &second);
+    for rig in [&mut first, &mut second] {
+        switch(rig, |_| {});
+        assert_keeps(rig, "old", "new");
+    }
+}
+
+#[test]
+fn invalid_claims_stay_invalid_when_another_instance_removes_their_stale_member() {
+    let mut rig = instance("kgo");
+    let old = || (rig.primary.name.clone(), Box::from("g"), Box::from("old"));
+    let (joins, leaves) = ([Fact::Joining(old(), 1), Fact::Owns(old(), (1, 1), None)], Fact::Left(old()));
+    joins.iter().for_each(|fact| rig.view.home().members.learn(fact, Now::ZERO));
+    switch(&mut rig, |_| {});
+    switch_back(&mut rig);
+
+    rig.view.home().members.learn(&leaves, Now::ZERO);
+
+    assert_eq!(reported(&mut rig, JOIN_GROUP, &join("old", true)), UNKNOWN_MEMBER_ID);
 }
