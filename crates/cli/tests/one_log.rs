@@ -1,6 +1,8 @@
 //! One log per partition over switches, on two clusters of the sandbox: consumers that are behind read on where they are, with a group and without,
 //! and in transactions.
 
+#[path = "one_log/cooperative.rs"]
+mod cooperative;
 #[path = "one_log/crashes.rs"]
 mod crashes;
 #[path = "one_log/exactly_once.rs"]
