@@ -60,6 +60,7 @@ pub(in super::super) async fn restore(
     let reads_copies = stored.is_none() || !matches!(config.state, StateConfig::Etcd(_));
     let mut state = stored.clone();
     for of in &config.virtual_clusters {
+        let mut shared = stored.as_ref().map_or(0, |stored| stored.generation);
         for (place, chain) in of.chains().into_iter().enumerate() {
             let id =
                 if place == 0 { ChainId::home(&of.name) } else { ChainId::further(&of.name, &chain.name) };
@@ -91,7 +92,7 @@ pub(in super::super) async fn restore(
             }
             let Found { newest, silent } = find(config, (&id, &chain), own.is_some(), dialer).await?;
             let generation = own.and(stored.as_ref()).map_or(0, |stored| stored.generation);
-            let Some((mut copy, cluster)) = newest.filter(|(copy, _)| copy.generation > generation) else {
+            let Some((copy, cluster)) = newest.filter(|(copy, _)| copy.generation > generation) else {
                 continue;
             };
             let what = if own.is_some() { "older than its copy" } else { "missing" };
@@ -99,8 +100,7 @@ pub(in super::super) async fn restore(
                 virtual_cluster = id.name(),
                 "the stored state is {what}: restored from {cluster}"
             );
-            doubt(&mut copy, &id, &silent);
-            adopt(state.get_or_insert_default(), copy, &id);
+            adopt(state.get_or_insert_default(), copy, (&id, &silent), &mut shared);
         }
     }
     Ok(state)
@@ -205,13 +205,23 @@ fn doubt(copy: &mut State, id: &ChainId, silent: &[(Arc<str>, String)]) {
     copy.generation = copy.generation.max(Clock::unix_ms());
 }
 
-/// Puts the copy of a chain into the state.
-fn adopt(state: &mut State, mut copy: State, id: &ChainId) {
+/// Puts the copy of a chain into the state. `shared`: the generation in which the state's part about the virtual cluster was written.
+fn adopt(
+    state: &mut State,
+    mut copy: State,
+    (id, silent): (&ChainId, &[(Arc<str>, String)]),
+    shared: &mut u64,
+) {
+    // That part has the migrated topics. A doubt or another virtual cluster raises the generation, but makes them no newer.
+    if copy.generation > *shared {
+        *shared = copy.generation;
+        state.virtual_clusters.append(&mut copy.virtual_clusters);
+    }
+    doubt(&mut copy, id, silent);
     state.chains.extend(copy.chains.remove_entry(id));
     if copy.generation > state.generation {
         state.generation = copy.generation;
         std::mem::swap(&mut state.clusters, &mut copy.clusters);
-        std::mem::swap(&mut state.virtual_clusters, &mut copy.virtual_clusters);
     }
     // Chains share these, and the older state only adds what the newer one lacks.
     for (name, cluster) in copy.clusters {
@@ -219,5 +229,53 @@ fn adopt(state: &mut State, mut copy: State, id: &ChainId) {
     }
     for (name, virtual_cluster) in copy.virtual_clusters {
         state.virtual_clusters.entry(name).or_insert(virtual_cluster);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::state::VirtualClusterState;
+    use pointsman_core::one_log::{ClusterId, SavedLogs};
+
+    /// The copy of a chain with the cluster `silent`. Its virtual cluster has the generation as its `home`.
+    fn copy(id: &ChainId, generation: u64) -> State {
+        let logs = SavedLogs { ids: [("silent".into(), ClusterId(1))].into(), ..SavedLogs::default() };
+        let chain = ChainState { one_log: Some(Arc::new(logs)), ..ChainState::default() };
+        let of = VirtualClusterState {
+            home: Some(generation.to_string().into()),
+            ..VirtualClusterState::default()
+        };
+        State {
+            generation,
+            chains: [(id.clone(), chain)].into(),
+            virtual_clusters: [(id.virtual_cluster().into(), of)].into(),
+            ..State::default()
+        }
+    }
+
+    #[test]
+    fn an_older_copy_in_doubt_does_not_replace_newer_placements() {
+        let (stale, fresh) = (ChainId::further("main", "stale"), ChainId::further("main", "fresh"));
+        let silent: [(Arc<str>, String); 1] = [("silent".into(), String::new())];
+        let copies = [(&stale, 5, &silent[..]), (&fresh, 9, &silent[..0])];
+        for order in [copies, [copies[1], copies[0]]] {
+            let (mut state, mut shared) = (State::default(), 0);
+            for (id, generation, silent) in order {
+                adopt(&mut state, copy(id, generation), (id, silent), &mut shared);
+            }
+            assert_eq!(state.virtual_clusters["main"].home.as_deref(), Some("9"));
+            assert!(state.generation > 9, "the silent cluster may know later generations");
+        }
+    }
+
+    #[test]
+    fn each_virtual_cluster_gets_its_placements_from_its_own_copy() {
+        let (first, second) = (ChainId::further("first", "a"), ChainId::further("second", "a"));
+        let mut state = copy(&second, 5);
+        for id in [&first, &second] {
+            adopt(&mut state, copy(id, 9), (id, &[]), &mut 5);
+        }
+        assert_eq!(state.virtual_clusters["second"].home.as_deref(), Some("9"));
     }
 }
