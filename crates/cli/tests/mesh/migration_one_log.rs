@@ -4,6 +4,8 @@
 mod chains;
 #[path = "migration_one_log/dropped.rs"]
 mod dropped;
+#[path = "migration_one_log/guards.rs"]
+mod guards;
 #[path = "migration_one_log/random.rs"]
 mod random;
 #[path = "migration_one_log/readers.rs"]

@@ -1,8 +1,9 @@
 //! The chains that hold migrated topics: which configurations can serve them, and the ids that the topics have after a switch.
 
 use super::{chain::Chain, cluster::ClusterMonitor};
+use crate::chain_id::ChainId;
 use pointsman_core::{
-    config::{Positions, VirtualClusterConfig},
+    config::{ChainConfig, Positions, VirtualClusterConfig},
     migration::{Placements, chain_named},
     one_log::ClusterId,
 };
@@ -38,6 +39,44 @@ pub(super) fn conflict(of: &VirtualClusterConfig, placements: &Placements) -> Op
                     return Some(format!(
                         "{name} and {} hold different records of migrated topics: keep their chains without a common cluster",
                         placements.name(other)
+                    ));
+                }
+            }
+        }
+    }
+    None
+}
+
+/// What a chain was before a start or a reload.
+#[derive(Default)]
+pub(super) struct Before {
+    pub(super) active: Option<Arc<str>>,
+    /// The clusters that its one log knows; none: that log has not begun.
+    pub(super) in_log: Vec<Arc<str>>,
+}
+
+/// Why one log cannot begin on a chain with migrated topics. It takes the offsets of the active cluster for those of their spans.
+pub(super) fn misplaced(
+    of: &VirtualClusterConfig,
+    placements: &Placements,
+    before: impl Fn(&ChainId, &ChainConfig) -> Option<Before>,
+) -> Option<String> {
+    if of.positions != Positions::OneLog {
+        return None;
+    }
+    for (place, chain) in of.chains().iter().enumerate().filter(|(_, chain)| chain.clusters.len() > 1) {
+        let id = if place == 0 { ChainId::home(&of.name) } else { ChainId::further(&of.name, &chain.name) };
+        let Before { active, in_log } = before(&id, chain).unwrap_or_default();
+        for (topic, placement) in &placements.topics {
+            for holder in placement.holders.keys() {
+                let (name, needed) = (placements.name(*holder), placements.id_read_on(placement, *holder));
+                let fits =
+                    if in_log.is_empty() { active.as_ref() == Some(&needed) } else { in_log.contains(&name) };
+                if chain.clusters.contains(&name) && !fits {
+                    return Some(format!(
+                        "virtual cluster {}: the migrated topic {topic} is on {needed}, and one log of chain {} would begin on another \
+                         cluster: keep the name of its chain, and make {needed} active before you change the configuration",
+                        of.name, chain.name
                     ));
                 }
             }

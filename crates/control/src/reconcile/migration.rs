@@ -1,17 +1,22 @@
 //! The reconcile loop's part in migrations: it publishes barriers, and stores placements before it publishes them.
 
 use super::{
-    chain::Chain, migrated_chains, migrated_logs, one_log::ChainLogs, reconciler::Reconciler,
+    chain::Chain,
+    migrated_chains::{self, Before},
+    migrated_logs,
+    one_log::ChainLogs,
+    reconciler::Reconciler,
     virtual_cluster::VirtualCluster,
 };
 use crate::{
+    chain_id::ChainId,
     clock::Clock,
     handle::{MigrationStep, StepError},
     state::State,
 };
 use pointsman_core::{
     cluster::topology::Topic,
-    config::{Config, OnStateLoss, Positions, Replication, StateConfig, VirtualClusterConfig},
+    config::{ChainConfig, Config, OnStateLoss, Positions, Replication, StateConfig, VirtualClusterConfig},
     limits::LOGS_WAIT,
     migration::Placements,
     snapshot::Barrier,
@@ -130,9 +135,17 @@ impl Reconciler {
 
     /// A line for each virtual cluster whose migrated topics a new configuration could not serve.
     pub(super) fn stranded_migrations(&self, new: &Config) -> Vec<String> {
+        let before = |id: &ChainId, _: &ChainConfig| {
+            let chain = &self.chains[self.find(id)?];
+            let has_log = chain.one_log.as_ref().is_some_and(|logs| logs.clusters().is_some());
+            let in_log = if has_log { chain.clusters.clone() } else { Vec::new() };
+            Some(Before { active: chain.machine.active().cloned(), in_log })
+        };
         let all = self.virtual_clusters.iter();
         all.filter_map(|of| {
-            conflict(new, &of.config.name, of.next_placements.as_ref().unwrap_or(&of.placements))
+            let (name, placements) = (&of.config.name, of.next_placements.as_ref().unwrap_or(&of.placements));
+            let config = new.virtual_clusters.iter().find(|v| v.name == *name)?;
+            conflict(new, name, placements).or_else(|| migrated_chains::misplaced(config, placements, before))
         })
         .collect()
     }
@@ -190,7 +203,17 @@ pub(super) fn check_start(config: &Config, state: Option<&State>) -> Result<(), 
     {
         return Err("the fleet is migrating topics, which needs `on_state_loss: fence`".into());
     }
-    stored.find_map(|(name, of)| conflict(config, name, &of.migrated)).map_or(Ok(()), Err)
+    let before = |id: &ChainId, chain: &ChainConfig| {
+        let saved = state?.chain(id, &chain.name, &chain.clusters)?;
+        let begun = saved.one_log.iter().filter(|logs| logs.clusters.is_some());
+        let in_log = begun.flat_map(|logs| logs.ids.keys().cloned()).collect();
+        Some(Before { active: saved.failover.active.clone(), in_log })
+    };
+    let found = stored.find_map(|(name, of)| {
+        let new = config.virtual_clusters.iter().find(|v| v.name == *name)?;
+        conflict(config, name, &of.migrated).or_else(|| migrated_chains::misplaced(new, &of.migrated, before))
+    });
+    found.map_or(Ok(()), Err)
 }
 
 pub(super) fn conflict(config: &Config, name: &str, placements: &Placements) -> Option<String> {

@@ -21,7 +21,7 @@ use std::{collections::BTreeSet, fs, path::PathBuf, time::Duration};
 use tokio::{task::block_in_place, time::timeout};
 
 pub(super) const CHAINS: [[&str; 2]; 2] = [["old", "old-standby"], ["new", "new-standby"]];
-const ONE_LOG: &str = "chain: [old, old-standby]\n    routes: [{ topics: 'new-*', chain: [new, new-standby] }]\n    \
+pub(super) const ONE_LOG: &str = "chain: [old, old-standby]\n    routes: [{ topics: 'new-*', chain: [new, new-standby] }]\n    \
                        positions: one_log\n    failover: { failback: manual, hold: 200ms }";
 const PLAIN: &str = "chain: [old]\n    routes: [{ topics: 'new-*', chain: [new] }]";
 
@@ -46,7 +46,8 @@ impl Chains {
         Self::start_with(PLAIN).await
     }
 
-    async fn start_with(keys: &str) -> Self {
+    /// `keys`: see [`config`].
+    pub(super) async fn start_with(keys: &str) -> Self {
         let start = async |name| Cluster::start(ClusterSpec::new(name, 1)).await.expect("a sandbox");
         let (primary, secondary) = (start("old").await, start("new").await);
         let standbys = [start("old-standby").await, start("new-standby").await];
@@ -64,11 +65,16 @@ impl Chains {
         chains
     }
 
+    /// Writes the file for the next reload or start.
+    pub(super) fn configure(&self, keys: &str) {
+        let proxy = &self.ground.proxy;
+        let text = config(self.clusters(), [proxy.admin, proxy.ports[0]], keys);
+        fs::write(self.file("pointsman.yaml"), text).expect("a file");
+    }
+
     /// Reloads with one log and the standbys.
     pub(super) fn turn_on_one_log(&self) {
-        let proxy = &self.ground.proxy;
-        let text = config(self.clusters(), [proxy.admin, proxy.ports[0]], ONE_LOG);
-        fs::write(self.file("pointsman.yaml"), text).expect("a file");
+        self.configure(ONE_LOG);
         self.run("reload");
         self.ground
             .until("one log", |status| of_chains(status).iter().all(|chain| chain["one_log"].is_object()));

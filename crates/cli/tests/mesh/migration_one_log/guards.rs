@@ -1,0 +1,46 @@
+//! Configurations and outages in which a migrated topic with one log could lose records or positions.
+
+use super::chains::{Chains, ONE_LOG};
+use crate::migration::until;
+
+const ALONE: &str = "chain: [old]\n    failover: { failback: manual, hold: 200ms }\n    routes: [\
+                     { topics: 'new-*', chain: [new, new-standby] }, { topics: 'moved-*', chain: [new], name: new-alone }]";
+const MISPLACED: &str = "make new active";
+
+/// The topic is on `new`, while the chain `[new, new-standby]` is on its standby. The file has one log.
+async fn beside_an_active_standby() -> Chains {
+    let mut chains = Chains::start_with(ALONE).await;
+    chains.write("a").await;
+    chains.migrate("new-alone");
+    chains.write("b").await;
+    chains.switch("new-standby");
+    chains.configure(ONE_LOG);
+    chains
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_reload_turns_one_log_on_only_while_the_cluster_with_the_topic_is_active() {
+    let mut chains = beside_an_active_standby().await;
+
+    let text = chains.exits("reload", 1);
+
+    assert!(text.contains(MISPLACED), "{text}");
+    chains.switch("new --chain new");
+    chains.run("reload");
+    chains.write("c").await;
+    chains.assert_exact();
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_start_does_not_begin_one_log_on_a_cluster_without_the_topic() {
+    let mut chains = beside_an_active_standby().await;
+    // A job stores the state before it does anything else.
+    chains.run("migrate orders --to new-alone --dry-run");
+    chains.ground.proxy.process.kill();
+
+    chains.spawn();
+
+    let proxy = &mut chains.ground.proxy;
+    let exit = until(|| proxy.process.try_exit().ok_or_else(|| proxy.log()));
+    assert!(!exit.success() && proxy.log().contains(MISPLACED), "{}", proxy.log());
+}
