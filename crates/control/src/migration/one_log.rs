@@ -76,6 +76,12 @@ fn ends(logs: &OneLog, (cluster, topic): (ClusterId, &str), found: &Extent) -> V
     ends.collect()
 }
 
+/// Whether a sealed log of a topic needs a cluster that the configuration no longer has in the chain.
+fn has_removed_holder(logs: &OneLog, topic: &str) -> bool {
+    let all = (0..).map_while(|index| logs.logs.get(topic, index));
+    all.flat_map(Log::holders).any(|holder| logs.term(holder).is_none())
+}
+
 /// Fails until the standbys of the source answer, their spans end where their logs do, and all members know these spans.
 pub(super) async fn check_source(
     run: &Run,
@@ -84,6 +90,12 @@ pub(super) async fn check_source(
     topic: &str,
 ) -> Result<(), Stop> {
     let Some(logs) = of.chain(from).one_log.as_deref() else { return Ok(()) };
+    if has_removed_holder(logs, topic) {
+        // Readers pass over such a cluster now, and would wait for it after the migration.
+        return refuse(
+            "a cluster with its records or committed offsets is no longer in its chain: add it again",
+        );
+    }
     let taken_in = logs.clusters.newest();
     if taken_in > 0
         && has_log(of.chain(from), topic)
@@ -173,7 +185,7 @@ pub(super) async fn check_empty(
     let mut groups = Vec::new();
     let Some(logs) = of.chain(chain).one_log.as_deref() else { return Ok(groups) };
     let all = || (0..).map_while(|index| logs.logs.get(topic, index));
-    if all().flat_map(Log::holders).any(|holder| logs.term(holder).is_none()) {
+    if has_removed_holder(logs, topic) {
         return refuse(
             "a cluster with its records is no longer in its chain: add it again, or give them up with --force",
         );

@@ -44,3 +44,17 @@ async fn a_start_does_not_begin_one_log_on_a_cluster_without_the_topic() {
     let exit = until(|| proxy.process.try_exit().ok_or_else(|| proxy.log()));
     assert!(!exit.success() && proxy.log().contains(MISPLACED), "{}", proxy.log());
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_topic_does_not_leave_a_chain_that_no_longer_has_a_cluster_with_its_records() {
+    let mut chains = Chains::start().await;
+    chains.switch("old-standby");
+    chains.write("a").await;
+    chains.switch("old");
+    chains.configure(&ONE_LOG.replace("[old, old-standby]", "[old]"));
+    chains.run("reload");
+
+    let text = chains.exits("migrate orders --to new --create", 1);
+
+    assert!(text.contains("no longer in its chain"), "{text}");
+}
