@@ -118,6 +118,14 @@ impl OneLog {
         log.is_some_and(|log| log.holders().any(|cluster| !self.clusters.is_live(cluster)))
     }
 
+    /// Whether a sealed log lacks a cluster that has been active, if only without records. A group that began then has committed only there.
+    pub fn may_lack_group(&self, topic: &str, partition: i32) -> bool {
+        let log = self.logs.get(topic, partition).filter(|_| self.is_sealed(topic));
+        let mut left_out = self.terms.iter().map(|(id, _)| *id).filter(|id| !self.clusters.is_live(*id));
+        self.is_incomplete(topic, partition)
+            || log.is_some_and(|log| left_out.any(|id| log.end_on(id).is_some()))
+    }
+
     /// Whether a cluster has spans of a topic, as in [`Log::holders`].
     pub fn holds(&self, cluster: ClusterId, topic: &str) -> bool {
         let mut logs = (0..).map_while(|partition| self.logs.get(topic, partition));

@@ -1,7 +1,14 @@
 //! Configurations and outages in which a migrated topic with one log could lose records or positions.
 
-use super::chains::{Chains, ONE_LOG};
-use crate::migration::until;
+use super::{
+    chains::{Chains, ONE_LOG},
+    readers::ends,
+};
+use crate::{
+    migration::until,
+    support::{ground::TOPIC, raw::Raw},
+};
+use pointsman_wire::{Struct, Value};
 
 const ALONE: &str = "chain: [old]\n    failover: { failback: manual, hold: 200ms }\n    routes: [\
                      { topics: 'new-*', chain: [new, new-standby] }, { topics: 'moved-*', chain: [new], name: new-alone }]";
@@ -57,4 +64,32 @@ async fn a_topic_does_not_leave_a_chain_that_no_longer_has_a_cluster_with_its_re
     let text = chains.exits("migrate orders --to new --create", 1);
 
     assert!(text.contains("no longer in its chain"), "{text}");
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_group_waits_for_a_former_cluster_that_has_its_only_commit_but_no_record() {
+    const COORDINATOR_LOAD_IN_PROGRESS: i16 = 14;
+    let mut chains = Chains::start().await;
+    let positions = ends(&chains.write("a").await);
+    chains.switch("old-standby");
+    chains.kill("old");
+    chains
+        .ground
+        .until("old is left out", |status| status["virtual_clusters"][0]["one_log"]["left_out"][0] == "old");
+    chains.commit("idle", &positions);
+    chains.bring_back("old").await;
+    chains.migrate("new");
+
+    chains.kill("old-standby");
+
+    let topic = Struct::new().with("Name", TOPIC).with("PartitionIndexes", vec![Value::from(0_i32)]);
+    let request = Struct::new().with("GroupId", "idle").with("Topics", vec![topic]);
+    let mut connection = Raw::new(chains.ground.proxy.bootstrap().parse().expect("an address"), None);
+    for _ in 0..3 {
+        let answer = chains.ground.proxy.until(|| connection.call(9, 7, &request));
+        assert_eq!(answer.i16("ErrorCode"), COORDINATOR_LOAD_IN_PROGRESS, "{answer:?}");
+    }
+    chains.bring_back("old-standby").await;
+    let found = chains.positions("idle");
+    assert!(found.iter().zip(&positions).all(|(found, end)| (0..=*end).contains(found)), "{found:?}");
 }

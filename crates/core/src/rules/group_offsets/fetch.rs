@@ -3,7 +3,9 @@
 //! Members receive their next position, perhaps on a siding, and that is remembered for their commits. A request is a member's if it
 //! names partitions and its group has members. Others receive what was committed last: tools, and consumers that never join.
 
-use super::{Call, Next, answered, changed, entries, generation, is_unavailable, name_of, replicated, uncommitted};
+use super::{
+    Call, Next, answered, changed, entries, generation, is_unavailable, name_of, replicated, uncommitted,
+};
 use crate::{
     Now,
     chain::reported::Reported,
@@ -234,7 +236,7 @@ impl Fetch {
             // The group may have committed only on a cluster that was not asked.
             let all = (0..).take_while(|index| one_log.logs.get(name, *index).is_some());
             places.extend(
-                all.filter(|index| one_log.is_incomplete(name, *index)).map(|index| (&**name, index)),
+                all.filter(|index| one_log.may_lack_group(name, *index)).map(|index| (&**name, index)),
             );
         }
         let names: BTreeSet<&str> = places.iter().map(|(name, _)| *name).collect();
@@ -252,7 +254,10 @@ impl Fetch {
 
     /// The answer for a partition for which a cluster returned an error.
     fn failed(&self, (topic, index): (&str, i32), found: &[(ClusterId, &Struct)]) -> Option<Struct> {
-        if self.one_log.is_incomplete(topic, index) {
+        let is_unknown = found.iter().all(|(_, partition)| partition.int("CommittedOffset") < 0);
+        if self.one_log.is_incomplete(topic, index)
+            || (is_unknown && self.one_log.may_lack_group(topic, index))
+        {
             return Some(reported(index, -1, "").with("ErrorCode", error::COORDINATOR_LOAD_IN_PROGRESS));
         }
         let changed = changed(&self.one_log, topic, index).is_some();
