@@ -20,7 +20,20 @@ impl Log {
     pub fn closed_before(&self, number: i64) -> Self {
         let open = self.open();
         let end = open.offset(number);
-        self.migrated(end, open.cluster, end).filter(|_| number > open.first).unwrap_or_else(|| self.clone())
+        let Some(closed) = self.migrated(end, open.cluster, end).filter(|_| number > open.first) else {
+            return self.clone();
+        };
+        // Stays without a switch between them share a span: a log keeps only so many.
+        let mut spans = closed.spans().to_vec();
+        if let [.., earlier, later, _] = &mut spans[..]
+            && (earlier.cluster, earlier.end, earlier.number(earlier.end))
+                == (later.cluster, later.real, later.first)
+            && later.since == 0
+        {
+            earlier.end = later.end;
+            spans.remove(spans.len() - 2);
+        }
+        Self::of(spans).unwrap_or(closed)
     }
 
     /// The clusters without which a sealed log cannot be read: those with records, and the first one, which alone has the oldest commits.
@@ -110,6 +123,12 @@ mod tests {
         let closed = log("0:0:0:10;11:1:70:").closed_before(15);
         assert_eq!(closed, log("0:0:0:10;11:1:70:74;15:1:74:"));
         assert_eq!([10, 15].map(|number| closed.closed_before(number)), [closed.clone(), closed.clone()]);
+    }
+
+    #[test]
+    fn migrations_without_a_switch_add_no_spans() {
+        let closed = (1..=100).fold(log("0:0:0:"), |log, number| log.closed_before(number));
+        assert_eq!(closed, log("0:0:0:100;100:0:100:"));
     }
 
     #[test]
