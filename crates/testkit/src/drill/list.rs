@@ -1,8 +1,8 @@
 //! The list of all drills. The command and the test of the documentation both read it.
 
 use super::{
-    calm, evacuate, fleet, guesses, logins, mesh, migrate_one_log, mirrormaker, one_log, pingpong, reset, traffic,
-    transactions,
+    calm, evacuate, fleet, guesses, logins, mesh, migrate_one_log, mirrormaker, one_log, pingpong, reset,
+    traffic, transactions,
 };
 
 /// A drill whose options have been read.
