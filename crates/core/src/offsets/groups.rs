@@ -64,7 +64,9 @@ struct Table {
 
 impl Default for Table {
     fn default() -> Self {
-        let groups = table::Table::new(Usage::of(Kind::GroupPositions)).preferring(Group::has_commits);
+        // A group is inserted without topics, and must stay until it gets its first position.
+        let groups = table::Table::new(Usage::of(Kind::GroupPositions))
+            .preferring(|group: &Group| group.topics.is_empty() || group.has_commits());
         let members = table::Table::new(Usage::of(Kind::LiveMembers));
         let starts =
             table::Table::new(Usage::of(Kind::StartingClients)).preferring(beginnings::Start::has_groups);

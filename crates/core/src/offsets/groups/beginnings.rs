@@ -173,6 +173,17 @@ mod tests {
     }
 
     #[test]
+    fn a_full_table_keeps_the_first_commit_of_a_new_group() {
+        let (groups, long) = (Groups::default(), "g".repeat(30_000));
+        for number in 0..1_500 {
+            let name = format!("{long}{number}");
+            groups.saw(&name, "t", 0, &"a".into(), 1, 7);
+            assert!(groups.has_committed((&*name, "t", 0)), "group {number}");
+        }
+        assert!(groups.usages()[0].evicted.value() > 0);
+    }
+
+    #[test]
     fn groups_without_commits_push_out_no_commits() {
         let groups = Groups::default();
         groups.saw("committed", "t", 0, &"a".into(), 1, 7);
