@@ -22,7 +22,7 @@ pub enum Fact {
     Committed(GroupPartition, Commit),
     /// A group has committed this offset, which may be lower than the one before.
     Rewound(GroupPartition, Commit),
-    /// A group begins to read on this cluster without a commit. This switch point is kept for it. With one log the cluster's name is empty,
+    /// A group begins to read on this cluster without a commit. This switch point is kept for it. With one log the name is that of the log,
     /// and this is the number at which it begins.
     Began(GroupPartition, Arc<str>, i64),
     /// One log: this client id has found no commit of a group, and will ask where the log begins or ends.

@@ -163,6 +163,12 @@ impl TopicIds {
         self.inner.read().unwrap_or_else(PoisonError::into_inner).by_id.get(&virtual_id).cloned()
     }
 
+    /// How often a topic was seen to be created again.
+    pub(crate) fn incarnation(&self, topic: &str) -> u32 {
+        let inner = self.inner.read().unwrap_or_else(PoisonError::into_inner);
+        inner.by_name.peek(topic).map_or(0, |entry| entry.incarnation)
+    }
+
     /// How often an incarnation was raised since the start: when it grows, what the state store keeps is old.
     pub fn raised(&self) -> u64 {
         self.raised.load(Ordering::Relaxed)

@@ -334,7 +334,7 @@ impl Group {
 impl OnCluster {
     /// Whether it has offsets of a cluster, and not the beginnings in one log.
     fn is_cluster(&self) -> bool {
-        *self.cluster != *beginnings::WHOLE_LOG
+        !beginnings::is_log(&self.cluster)
     }
 
     /// Whether the group itself was there since that generation.

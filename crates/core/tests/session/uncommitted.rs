@@ -7,6 +7,7 @@ use crate::{
 };
 use pointsman_core::{config::Positions, limits::ARRIVAL};
 use pointsman_wire::value::Struct;
+use uuid::Uuid;
 
 const LIST_OFFSETS: i16 = 2;
 /// The client id of the harness.
@@ -96,6 +97,21 @@ fn the_lowest_offset_of_its_own_client_id_counts() {
     }
     world.switch(SPANS, |_| {});
     assert_eq!(world.rejoined(), 20);
+}
+
+#[test]
+fn in_a_topic_that_was_created_again_it_begins_at_the_start() {
+    for asks_again in [false, true] {
+        let mut world = World::begun_at(150);
+        for real in [0xa1, 0xa9] {
+            world.rig.topic_ids.to_virtual(&world.rig.primary.name, "orders", Uuid::from_u128(real));
+        }
+        if asks_again {
+            world.list(OWN, 180);
+        }
+        world.switch(SPANS, |_| {});
+        assert_eq!(world.rejoined(), 0);
+    }
 }
 
 #[test]

@@ -4,13 +4,14 @@
 //! does not name the group. The client id links the two: a group began at the lowest offset that its client id got after it had learned that
 //! there is no commit. Clients that share an id can lower that offset, which repeats records.
 //!
-//! A beginning never rises, because a later OffsetFetch may be a tool's.
+//! A beginning never rises, because a later OffsetFetch may be a tool's. After a topic was created again, its groups begin at 0.
 
 use super::{Groups, Table, uncommitted::Pair};
 use crate::{Now, journal::Fact, limits};
 
-/// Beginnings are kept, stored and shared as the switch points of a cluster with this name. They are numbers of the log.
-pub(super) const WHOLE_LOG: &str = "";
+/// Beginnings are kept, stored and shared as the switch points of a cluster whose name is this and the incarnation of the topic. They are
+/// numbers of the log.
+const LOG: &str = "log #";
 
 /// Client id, topic and partition.
 pub(super) type Key = (Box<str>, Box<str>, i32);
@@ -20,8 +21,8 @@ pub(super) type Key = (Box<str>, Box<str>, i32);
 pub(super) struct Start {
     /// The groups of which it has found no commit, and when.
     groups: Vec<(Box<str>, Now)>,
-    /// The lowest offset that ListOffsets has returned to it.
-    lowest: Option<i64>,
+    /// The incarnation of the topic, and the lowest offset that ListOffsets has returned to it.
+    lowest: Option<(u32, i64)>,
 }
 
 impl Start {
@@ -53,7 +54,13 @@ impl Groups {
     }
 
     /// ListOffsets has returned this number to a client id.
-    pub(crate) fn listed(&self, client: &str, topic: &str, partition: i32, number: i64) {
+    pub(crate) fn listed(
+        &self,
+        client: &str,
+        (topic, partition): (&str, i32),
+        incarnation: u32,
+        number: i64,
+    ) {
         let mut table = self.table();
         let key: Key = (client.into(), topic.into(), partition);
         // In a fleet another instance may have answered the OffsetFetch, and its fact can arrive later.
@@ -63,17 +70,17 @@ impl Groups {
             table.starts.insert(key.clone(), start, heap);
         }
         let Some(start) = table.starts.peek_mut(&key) else { return };
-        start.lowest = Some(start.lowest.map_or(number, |lowest| lowest.min(number)));
+        let before = start.lowest.filter(|(of, _)| *of == incarnation);
+        start.lowest = Some((incarnation, before.map_or(number, |(_, lowest)| lowest.min(number))));
         for (group, _) in start.groups.clone() {
-            table.begin((&*group, topic, partition), WHOLE_LOG, number);
+            table.begin((&*group, topic, partition), &log_name(incarnation), number);
         }
     }
 
     /// The number at which a group began; `None`: it is not known, or the group has committed the partition.
-    pub(crate) fn beginning(&self, pair: Pair<'_>) -> Option<i64> {
-        let (group, topic, partition) = pair;
-        let number = self.table().spot(group, topic, partition, WHOLE_LOG).offset;
-        (number >= 0 && !self.has_committed(pair)).then_some(number)
+    pub(crate) fn beginning(&self, pair: Pair<'_>, incarnation: u32) -> Option<i64> {
+        let number = self.table().beginning(pair, incarnation)?;
+        (!self.has_committed(pair)).then_some(number)
     }
 
     /// Members that joined before this generation of the logs have to rejoin.
@@ -92,15 +99,26 @@ impl Groups {
 }
 
 impl Table {
+    fn beginning(&self, (group, topic, partition): Pair<'_>, incarnation: u32) -> Option<i64> {
+        let (index, present) = (usize::try_from(partition).ok()?, log_name(incarnation));
+        let clusters = self.groups.peek(group)?.topics.get(topic)?;
+        let numbers = clusters.iter().filter(|on| !on.is_cluster()).filter_map(|on| {
+            let spot = on.spots.get(index).filter(|spot| spot.offset >= 0)?;
+            // A number of a former topic could be behind unread records.
+            Some(if *on.cluster == *present { spot.offset } else { 0 })
+        });
+        numbers.min()
+    }
+
     /// Applies a [`Fact::NoCommit`].
     pub(super) fn learn_no_commit(&mut self, client: &str, pair: Pair<'_>) {
-        if let Some(number) = self.add_start(client, pair) {
-            self.begin(pair, WHOLE_LOG, number);
+        if let Some((incarnation, number)) = self.add_start(client, pair) {
+            self.begin(pair, &log_name(incarnation), number);
         }
     }
 
-    /// Returns the lowest offset that the client id has got so far.
-    fn add_start(&mut self, client: &str, (group, topic, partition): Pair<'_>) -> Option<i64> {
+    /// Returns the lowest offset that the client id has got so far, as in [`Start`].
+    fn add_start(&mut self, client: &str, (group, topic, partition): Pair<'_>) -> Option<(u32, i64)> {
         let (key, now): (Key, _) = ((client.into(), topic.into(), partition), self.now);
         let mut start = self.starts.get(&key).map(std::mem::take).unwrap_or_default();
         start.groups.retain(|(other, at)| **other != *group && *at + limits::STARTING_CLIENTS.unused > now);
@@ -109,6 +127,15 @@ impl Table {
         self.starts.insert(key, start, heap);
         lowest
     }
+}
+
+fn log_name(incarnation: u32) -> String {
+    format!("{LOG}{incarnation}")
+}
+
+/// Whether a name stands for beginnings, and not for a cluster.
+pub(super) fn is_log(name: &str) -> bool {
+    name.starts_with(LOG)
 }
 
 #[cfg(test)]
@@ -125,7 +152,7 @@ mod tests {
     fn begun_at(number: i64) -> Groups {
         let groups = Groups::default();
         groups.found_no_commit("app", PAIR);
-        groups.listed("app", "t", 0, number);
+        groups.listed("app", ("t", 0), 0, number);
         groups
     }
 
@@ -135,21 +162,21 @@ mod tests {
         let groups = Groups::restore(&serde_json::from_str(&text).expect("as written"));
         let ends = LogOffsets::default();
         groups.keep(&SwitchPoint { generation: 3, cluster: "b".into(), epoch_base: 9, ends });
-        assert_eq!(groups.beginning(PAIR), Some(40));
+        assert_eq!(groups.beginning(PAIR, 0), Some(40));
         assert_eq!(groups.place("g", "t", 0, "b", 3), Place::New);
 
         groups.saw("g", "t", 0, &"b".into(), 3, 7);
         let mut clusters = Vec::new();
         groups.visit(|_| true, |_, _, positions| clusters.extend(positions.into_iter().map(|p| p.cluster)));
-        assert_eq!((groups.beginning(PAIR), clusters), (None, vec![Arc::<str>::from("b")]));
+        assert_eq!((groups.beginning(PAIR, 0), clusters), (None, vec![Arc::<str>::from("b")]));
     }
 
     #[test]
     fn a_lower_beginning_is_stored_again() {
         let groups = begun_at(40);
         let stored = groups.sightings();
-        groups.listed("app", "t", 0, 5);
-        assert_eq!((groups.beginning(PAIR), groups.sightings()), (Some(5), stored + 1));
+        groups.listed("app", ("t", 0), 0, 5);
+        assert_eq!((groups.beginning(PAIR, 0), groups.sightings()), (Some(5), stored + 1));
     }
 
     #[test]
@@ -165,10 +192,10 @@ mod tests {
             if !is_late {
                 send(&of_one, &other);
             }
-            other.listed("app", "t", 0, 40);
+            other.listed("app", ("t", 0), 0, 40);
             send(&of_one, &other);
             send(&of_other, &one);
-            assert_eq!((one.beginning(PAIR), other.beginning(PAIR)), (Some(40), Some(40)));
+            assert_eq!((one.beginning(PAIR, 0), other.beginning(PAIR, 0)), (Some(40), Some(40)));
         }
     }
 
@@ -189,7 +216,7 @@ mod tests {
         groups.saw("committed", "t", 0, &"a".into(), 1, 7);
         groups.set_time(Now::from_secs(5));
         for number in 0..40 {
-            groups.began((&*format!("g{number}"), "t", 49_999), WHOLE_LOG, 0);
+            groups.began((&*format!("g{number}"), "t", 49_999), &log_name(0), 0);
         }
         assert!(groups.usages()[0].evicted.value() > 0);
         assert!(Groups::restore(&groups.saved()).has_committed(("committed", "t", 0)));

@@ -7,7 +7,11 @@ use crate::{config::Positions, rules::Context};
 /// The number at which a member continues; `None`: it follows its own policy.
 pub(super) fn of_member(group: &str, (topic, index): (&str, i32), cx: &Context<'_>) -> Option<i64> {
     let chain = cx.chain;
-    let began = chain.groups.beginning((group, topic, index))?;
+    if chain.positions != Positions::OneLog {
+        return None;
+    }
+    let incarnation = cx.virtual_cluster.topic_ids.incarnation(topic);
+    let began = chain.groups.beginning((group, topic, index), incarnation)?;
     let log = chain.one_log.as_deref().and_then(|all| Some((all, changed(all, topic, index)?)));
     // The group has begun since the last switch.
     let is_new = log.is_some_and(|(all, log)| {
@@ -21,7 +25,7 @@ pub(super) fn of_member(group: &str, (topic, index): (&str, i32), cx: &Context<'
         Some((all, log)) => log.earliest(|cluster| all.start(cluster, topic, index)),
         None => cx.active.cluster.ends.start(topic, index).unwrap_or(0),
     };
-    (rejoins && chain.positions == Positions::OneLog).then_some(began.max(start))
+    rejoins.then_some(began.max(start))
 }
 
 /// The same for a request that may be a tool's, or that of a member whose group is on another chain.

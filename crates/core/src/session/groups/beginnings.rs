@@ -75,11 +75,13 @@ impl Session {
     fn note_listed(&self, client: &str, answer: &Struct) {
         let groups = &self.virtual_cluster.home().groups;
         for topic in answer.structs("Topics") {
+            let name = topic.str("Name");
+            let incarnation = self.virtual_cluster.topic_ids.incarnation(name);
             for partition in answered(topic) {
                 let old_style = || partition.array("OldStyleOffsets").first()?.as_int();
                 let number = partition.get("Offset").as_int().or_else(old_style);
                 if let Some(number) = number.filter(|number| *number >= 0) {
-                    groups.listed(client, topic.str("Name"), partition.i32("PartitionIndex"), number);
+                    groups.listed(client, (name, partition.i32("PartitionIndex")), incarnation, number);
                 }
             }
         }
