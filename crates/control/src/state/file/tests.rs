@@ -9,6 +9,7 @@ use pointsman_core::{
     failover::{Ended, Reason, Saved},
     offsets::SwitchPoint,
     one_log::{ClusterId, Clusters, Log, SavedLogs},
+    snapshot::{Barrier, ChainIndex},
     status::{DrainStatus, SwitchStatus},
 };
 use pointsman_testkit::process::run_dir;
@@ -111,6 +112,25 @@ fn only_a_state_with_further_chains_needs_this_release() {
 
     assert_eq!(format(), "{\"format\":2");
     assert_eq!(store.load().unwrap(), Some(mesh));
+}
+
+#[test]
+fn format_3_is_read_and_only_stale_members_need_format_4() {
+    let (_directory, store) = store("formats");
+    let mut state = state();
+    state.virtual_clusters.get_mut("main").unwrap().barrier = Some(Barrier::Fetches(ChainIndex::HOME));
+    let stale = r#"{"a":{"g":[{"id":"m","since":1,"owns":true}]}}"#;
+    for (members, format) in [("{}", 3), (stale, 4), ("{}", 3)] {
+        for chain in state.chains.values_mut() {
+            chain.stale_members = serde_json::from_str(members).unwrap();
+        }
+        store.store(&state).unwrap();
+
+        let text = fs::read_to_string(&store.path).unwrap();
+        assert!(text.starts_with(&format!("{{\"format\":{format},")), "{text}");
+        assert_eq!(text.contains("stale_members"), format == 4, "older releases refuse unknown fields");
+        assert_eq!(store.load().unwrap().as_ref(), Some(&state));
+    }
 }
 
 #[test]
