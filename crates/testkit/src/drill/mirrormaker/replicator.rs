@@ -33,6 +33,7 @@ status.storage.replication.factor=1
 config.storage.replication.factor=1
 offset.storage.partitions=1
 status.storage.partitions=1
+plugin.discovery=service_load
 secondary.plugin.discovery=service_load
 secondary.scheduled.rebalance.max.delay.ms=0
 secondary.session.timeout.ms=300000
