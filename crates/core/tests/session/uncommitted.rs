@@ -5,8 +5,16 @@ use crate::{
     group_offsets::{CONSUMER_GROUP_HEARTBEAT, SIDING, World},
     one_log::{ONE, PRIMARY, SECONDARY, SPANS},
 };
-use pointsman_core::{config::Positions, limits::ARRIVAL};
+use pointsman_core::{
+    config::{Positions, Replication},
+    limits::ARRIVAL,
+    mirror::{
+        Checkpoints,
+        checkpoint::{Checkpoint, Offsets},
+    },
+};
 use pointsman_wire::value::Struct;
+use std::sync::Arc;
 use uuid::Uuid;
 
 const LIST_OFFSETS: i16 = 2;
@@ -156,4 +164,20 @@ fn a_member_that_joins_by_heartbeats_gets_its_beginning() {
     world.list(OWN, 150);
     world.switch(SPANS, |_| {});
     assert_eq!(join(&mut world), 150);
+}
+
+#[test]
+fn in_a_copy_it_continues_at_the_first_record_and_ignores_the_checkpoint_of_a_former_group() {
+    let mut world = World::begun_at(150);
+    world.rig.replication = Replication::MirrorMaker2;
+    world.secondary_ends(190);
+    let (checkpoints, offsets) = (Arc::<Checkpoints>::default(), Offsets { upstream: 180, downstream: 170 });
+    let checkpoint = Checkpoint { group: "g", topic: "orders", partition: 0, offsets: Some(offsets) };
+    assert!(checkpoints.insert(&checkpoint, None));
+    let secondary = world.rig.secondary.name.clone();
+    world.switch("201:1:0:", |logs| {
+        logs.clusters.leave_out(PRIMARY);
+        logs.mirror.set_checkpoints([(secondary, checkpoints)].into());
+    });
+    assert_eq!(world.rejoined(), 201);
 }

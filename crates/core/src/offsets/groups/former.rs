@@ -8,10 +8,8 @@ use std::sync::Arc;
 pub struct FormerCommit {
     /// The cluster.
     pub cluster: Arc<str>,
-    /// The offset there.
+    /// The offset there. After a restart it is the stored one, so later commits may be missing.
     pub offset: i64,
-    /// It comes from the stored state, so later commits may be missing.
-    pub is_restored: bool,
 }
 
 impl Groups {
@@ -29,6 +27,6 @@ impl Groups {
         let spots = others.filter_map(|on| Some((&on.cluster, *on.spots.get(index)?)));
         let commits = spots.filter(|(_, spot)| spot.offset >= 0 && spot.is_commit());
         let (cluster, spot) = commits.max_by_key(|(_, spot)| spot.since)?;
-        Some(FormerCommit { cluster: cluster.clone(), offset: spot.offset, is_restored: spot.noted == 0 })
+        Some(FormerCommit { cluster: cluster.clone(), offset: spot.offset })
     }
 }

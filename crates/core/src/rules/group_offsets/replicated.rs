@@ -25,7 +25,8 @@ pub(super) fn checkpoint(one_log: &OneLog, pair: Pair<'_>, log: &Log, cx: &Conte
     let commit = cx.chain.groups.former_commit(group, topic, index, &cluster.name)?;
     let topic_id = cx.topology.topics.get(topic)?.id;
     let offsets = one_log.mirror.checkpoints(&cluster.name)?.get(group, topic, index, topic_id)?;
-    let was_reset = !commit.is_restored && commit.offset < offsets.upstream;
+    // MirrorMaker keeps the old checkpoint if it cannot translate the offset of a reset.
+    let was_reset = commit.offset < offsets.upstream;
     if was_reset || offsets.downstream > cluster.ends.end(topic, index)? {
         return None;
     }
@@ -54,7 +55,8 @@ pub(super) fn report(
     } else {
         checkpoint(one_log, pair, log, cx).map_or(ResumedAt::Start, |_| ResumedAt::Checkpoint)
     };
-    let offset = log.open().real.saturating_add(position.number.saturating_sub(log.open().first));
+    // The position in an empty copy lies below the span.
+    let offset = log.open().real.saturating_add(position.number.saturating_sub(log.open().first).max(0));
     let (group, log) = (group.into(), (topic.into(), index));
     all.add(Resumption { group, log, committed: commit.offset, offset, at });
 }
