@@ -3,9 +3,8 @@
 use crate::{
     Following, no_lag,
     support::{
-        BINARY, Listen, Proxy,
+        BINARY,
         ground::{Ground, LIMIT, PARTITIONS, TOPIC, produce, read, start},
-        patient,
     },
     switch,
 };
@@ -126,11 +125,7 @@ const CHECKPOINTS: &str = "a.checkpoints.internal";
 async fn with_checkpoints() -> Ground {
     let (primary, secondary) = (start("primary").await, start("secondary").await);
     secondary.create_topic(CHECKPOINTS, 1, 3, &[]).expect("a topic");
-    let clusters = [("primary", patient(&primary)), ("secondary", patient(&secondary))];
-    let proxy = Proxy::start(&clusters, &Listen::Range, "    replication: mirrormaker2\n");
-    proxy.wait_active("primary", LIMIT);
-    proxy.until_quorum(1);
-    Ground { primary, secondary, proxy }
+    Ground::on(primary, secondary, "20s", "    replication: mirrormaker2\n")
 }
 
 async fn write(client: ClientConfig, topic: &str, records: Vec<(i32, Record)>) {

@@ -40,7 +40,11 @@ impl Ground {
 
     /// For tests in which probes have to time out.
     pub(crate) async fn with_probe_timeout(probe_timeout: &str, more: &str) -> Self {
-        let (primary, secondary) = (start("primary").await, start("secondary").await);
+        Self::on(start("primary").await, start("secondary").await, probe_timeout, more)
+    }
+
+    /// For tests that prepare the clusters before Pointsman starts.
+    pub(crate) fn on(primary: Cluster, secondary: Cluster, probe_timeout: &str, more: &str) -> Self {
         let servers = |cluster: &Cluster| {
             format!(
                 "{{ bootstrap_servers: [{}], health: {{ interval: 100ms, timeout: {probe_timeout} }} }}",

@@ -53,7 +53,7 @@ impl Log {
     /// The writes for a position. Only the entries of its own cluster and of the coordinator change each time. The others change when the
     /// member enters another span.
     pub fn commit(&self, at: Position, member: &Member, clusters: &Clusters) -> Result<Commit, JoinAgain> {
-        let place = self.readable(at, clusters).ok_or(JoinAgain)?;
+        let place = self.live_place(at, clusters).ok_or(JoinAgain)?;
         let cluster = self.spans()[place.span].cluster;
         let speaks_of =
             |c| clusters.since(c).is_some_and(|since| since.max(self.anew(c)) <= member.generation);
@@ -94,7 +94,7 @@ impl Log {
     }
 
     /// The place of a position, or the start of the next live span if its cluster is gone. What was left behind there stays recorded there.
-    fn readable(&self, at: Position, clusters: &Clusters) -> Option<Place> {
+    fn live_place(&self, at: Position, clusters: &Clusters) -> Option<Place> {
         let place = self.place_of(at)?;
         if clusters.is_live(self.spans()[place.span].cluster) {
             return Some(place);
