@@ -2,7 +2,7 @@
 
 mod fleet;
 
-use super::{copies::Copies, late::LateRecords, mirroring::Mirroring};
+use super::{copies::Copies, late::LateRecords, mirroring::Mirroring, switched::SwitchedLogs};
 use pointsman_core::{
     Now,
     chain::members::Members,
@@ -95,17 +95,6 @@ struct Kept {
     back: Now,
     /// `None`: they were not polled since.
     ends: Option<LogOffsets>,
-}
-
-/// What comes of a switch.
-#[derive(Debug, Clone)]
-pub(crate) struct SwitchedLogs {
-    pub(crate) generation: u64,
-    pub(crate) clusters: Clusters,
-    pub(crate) logs: Logs,
-    pub(crate) topics: Arc<Topics>,
-    /// The clusters that it takes in.
-    pub(crate) returned: Vec<ClusterId>,
 }
 
 impl ChainLogs {

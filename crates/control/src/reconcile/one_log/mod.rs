@@ -10,16 +10,18 @@ mod plan;
 mod replica;
 mod start;
 mod switch;
+mod switched;
 
 use super::{publish, reconciler::Reconciler};
 use crate::{chain_id::ChainId, topic_offsets::NoLogs};
 pub(super) use fleet::check_others;
-pub(crate) use logs::{ChainLogs, SwitchedLogs};
+pub(crate) use logs::ChainLogs;
 use pointsman_core::{
     config::{Config, Positions},
     snapshot::OneLog,
 };
 pub(super) use start::restore;
+pub(crate) use switched::SwitchedLogs;
 
 impl Reconciler {
     /// A line for each chain whose logs a new configuration would drop.

@@ -12,9 +12,9 @@
 
 use super::{
     super::{chain::Chain, events::Event, publish, reconciler::Reconciler},
-    logs::SwitchedLogs,
     members::can_switch,
     plan::Plan,
+    switched::SwitchedLogs,
 };
 use pointsman_core::{
     limits::{ENDS_WAIT, FENCE_WAIT, LOGS_WAIT, SETTLE_WAIT},
