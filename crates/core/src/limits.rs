@@ -253,7 +253,7 @@ pub const SWITCH_POINT: usize = 200_000;
 /// groups with 20 partitions each on two clusters. A group that has not been seen for so long is forgotten: Kafka keeps the offsets of an
 /// empty group for as long.
 pub const GROUP_POSITIONS: Bound = Bound { bytes: 32 << 20, unused: Duration::from_secs(7 * 86_400) };
-/// Client ids that have found no commit of a partition and will ask for its start or end, per virtual cluster with one log: about 300 bytes
+/// Client ids that have found no commit of a partition and will ask for its start or end, per chain with one log or in a mesh: about 300 bytes
 /// for each partition with names, so 100,000 partitions. Clients ask at once, unless the partition has no leader.
 pub const STARTING_CLIENTS: Bound = Bound { bytes: 32 << 20, unused: Duration::from_secs(300) };
 /// Time for members to rejoin after a switch: Kafka's default `max.poll.interval.ms`. A group that never commits would otherwise read again

@@ -71,6 +71,7 @@ impl Reconciler {
             let has = |c: &ClusterMonitor, name: &str| c.shared.topology.load().topics.contains_key(name);
             let exists = |name: &str| self.clusters.iter().any(|c| has(c, name));
             virtual_cluster.topic_ids.set_time(now, exists);
+            virtual_cluster.mesh.note_placements(&virtual_cluster.placements, now);
         }
         self.begin_fleet_tick();
         for at in 0..self.chains.len() {

@@ -6,7 +6,7 @@ pub(crate) mod members;
 pub(crate) mod subscription;
 pub(crate) mod topic_lists;
 
-use crate::{Now, limits, routes::ChainIndex, table::Usage};
+use crate::{Now, limits, migration::Placements, routes::ChainIndex, table::Usage};
 use idle_offsets::IdleOffsets;
 use members::Members;
 use std::{
@@ -21,12 +21,43 @@ pub struct MeshState {
     pub(crate) idle_offsets: IdleOffsets,
     /// When clients last created, deleted or extended a topic of each chain.
     topic_changes: Mutex<BTreeMap<ChainIndex, Now>>,
+    migrations: Mutex<Migrations>,
+}
+
+/// When topics migrated.
+#[derive(Debug, Default)]
+struct Migrations {
+    /// The placements that were noted last.
+    noted: Arc<Placements>,
+    /// By topic: the number of its migrations, and when that number was first seen.
+    topics: BTreeMap<Arc<str>, (u32, Now)>,
 }
 
 impl MeshState {
     /// How full its tables are.
     pub fn usages(&self) -> [Arc<Usage>; 2] {
         [self.members.usage(), self.idle_offsets.usage()]
+    }
+
+    /// Notes which topics have migrated. A start counts for all of them, because it may follow a crash during a migration.
+    pub fn note_placements(&self, placements: &Arc<Placements>, now: Now) {
+        let mut migrations = self.migrations.lock().unwrap_or_else(PoisonError::into_inner);
+        if Arc::ptr_eq(&migrations.noted, placements) {
+            return;
+        }
+        migrations.noted = placements.clone();
+        migrations.topics.retain(|topic, _| placements.topics.contains_key(topic));
+        for (topic, placement) in &placements.topics {
+            if migrations.topics.get(topic).is_none_or(|(moves, _)| *moves != placement.moves) {
+                migrations.topics.insert(topic.clone(), (placement.moves, now));
+            }
+        }
+    }
+
+    /// Whether members may still be getting a topic's partitions again after its migration.
+    pub(crate) fn has_just_migrated(&self, topic: &str, now: Now) -> bool {
+        let migrations = self.migrations.lock().unwrap_or_else(PoisonError::into_inner);
+        migrations.topics.get(topic).is_some_and(|(_, at)| now <= *at + limits::ARRIVAL)
     }
 
     pub(crate) fn note_topic_change(&self, chain: ChainIndex, now: Now) {

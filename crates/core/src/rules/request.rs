@@ -191,7 +191,7 @@ pub struct Scan {
     pub share_coordinator: bool,
     /// Whether a Fetch comes from a replica, which only brokers are.
     pub as_replica: bool,
-    /// The client id, if the answer may show where a group begins in one log.
+    /// The client id, if the answer may show where a group begins.
     pub(crate) client_id: Option<Box<str>>,
     /// Whether traffic was governed when the request came. Only then does the translation fill `produced`.
     pub(crate) is_governed: bool,

@@ -2,7 +2,6 @@
 
 use super::{
     Close, ExchangeId, Output, Session,
-    groups::beginnings,
     output::{bad_request, close},
     pipeline::exchange::{Asked, Exchange, State, Tried, Waiting},
     refuse::Cause,
@@ -177,7 +176,7 @@ impl Session {
         if let Err(why) = prepare(rule, version, &mut frame, body_at, &cx, &mut exchange.scan) {
             return out.close_for(why);
         }
-        exchange.scan.client_id = beginnings::client_id(rule.key, &frame, cx.chain.positions);
+        self.watch_beginnings(id, rule.key, &frame);
         if rule.key == ApiKey::PRODUCE {
             self.order_guard().serves(cx.active.since, now);
         }

@@ -1,4 +1,4 @@
-//! Where groups began in partitions that they have not committed (`positions: one_log`).
+//! Where groups began in partitions that they have not committed (`positions: one_log`, and in a mesh).
 //!
 //! OffsetFetch names the group, and does not show its `auto.offset.reset`. The ListOffsets that follows shows where the client begins, and
 //! does not name the group. The client id links the two: a group began at the lowest offset that its client id got after it had learned that
@@ -10,7 +10,7 @@ use super::{Groups, Table, uncommitted::Pair};
 use crate::{Now, journal::Fact, limits};
 
 /// Beginnings are kept, stored and shared as the switch points of a cluster whose name is this and the incarnation of the topic. They are
-/// numbers of the log.
+/// numbers of the log. If they hold on one cluster only, `@` and its name follow.
 const LOG: &str = "log #";
 
 /// Client id, topic and partition.
@@ -21,8 +21,8 @@ pub(super) type Key = (Box<str>, Box<str>, i32);
 pub(super) struct Start {
     /// The groups of which it has found no commit, and when.
     groups: Vec<(Box<str>, Now)>,
-    /// The incarnation of the topic, and the lowest offset that ListOffsets has returned to it.
-    lowest: Option<(u32, i64)>,
+    /// The name of the log, and the lowest offset that ListOffsets has returned to it.
+    lowest: Option<(String, i64)>,
 }
 
 impl Start {
@@ -53,12 +53,12 @@ impl Groups {
         table.journal.is_some() || !table.starts.is_empty()
     }
 
-    /// ListOffsets has returned this number to a client id.
+    /// ListOffsets has returned this number to a client id. `cluster`: the only one on which the number has its meaning.
     pub(crate) fn listed(
         &self,
         client: &str,
         (topic, partition): (&str, i32),
-        incarnation: u32,
+        (incarnation, cluster): (u32, Option<&str>),
         number: i64,
     ) {
         let mut table = self.table();
@@ -70,16 +70,27 @@ impl Groups {
             table.starts.insert(key.clone(), start, heap);
         }
         let Some(start) = table.starts.peek_mut(&key) else { return };
-        let before = start.lowest.filter(|(of, _)| *of == incarnation);
-        start.lowest = Some((incarnation, before.map_or(number, |(_, lowest)| lowest.min(number))));
+        let log = log_name(incarnation) + &cluster.map(|name| format!("@{name}")).unwrap_or_default();
+        let before = start.lowest.take().filter(|(of, _)| *of == log);
+        start.lowest = Some((log.clone(), before.map_or(number, |(_, lowest)| lowest.min(number))));
         for (group, _) in start.groups.clone() {
-            table.begin((&*group, topic, partition), &log_name(incarnation), number);
+            table.begin((&*group, topic, partition), &log, number);
         }
     }
 
     /// The number at which a group began; `None`: it is not known, or the group has committed the partition.
     pub(crate) fn beginning(&self, pair: Pair<'_>, incarnation: u32) -> Option<i64> {
-        let number = self.table().beginning(pair, incarnation)?;
+        self.beginning_on(pair, incarnation, |_| false)
+    }
+
+    /// The same, with the offsets of those clusters that `counts` accepts.
+    pub(crate) fn beginning_on(
+        &self,
+        pair: Pair<'_>,
+        incarnation: u32,
+        counts: impl Fn(&str) -> bool,
+    ) -> Option<i64> {
+        let number = self.table().beginning(pair, incarnation, counts)?;
         (!self.has_committed(pair)).then_some(number)
     }
 
@@ -99,31 +110,40 @@ impl Groups {
 }
 
 impl Table {
-    fn beginning(&self, (group, topic, partition): Pair<'_>, incarnation: u32) -> Option<i64> {
+    fn beginning(
+        &self,
+        (group, topic, partition): Pair<'_>,
+        incarnation: u32,
+        counts: impl Fn(&str) -> bool,
+    ) -> Option<i64> {
         let (index, present) = (usize::try_from(partition).ok()?, log_name(incarnation));
         let clusters = self.groups.peek(group)?.topics.get(topic)?;
         let numbers = clusters.iter().filter(|on| !on.is_cluster()).filter_map(|on| {
             let spot = on.spots.get(index).filter(|spot| spot.offset >= 0)?;
+            let log = match on.cluster.split_once('@') {
+                Some((log, cluster)) => counts(cluster).then_some(log)?,
+                None => &*on.cluster,
+            };
             // A number of a former topic could be behind unread records.
-            Some(if *on.cluster == *present { spot.offset } else { 0 })
+            Some(if log == present { spot.offset } else { 0 })
         });
         numbers.min()
     }
 
     /// Applies a [`Fact::NoCommit`].
     pub(super) fn learn_no_commit(&mut self, client: &str, pair: Pair<'_>) {
-        if let Some((incarnation, number)) = self.add_start(client, pair) {
-            self.begin(pair, &log_name(incarnation), number);
+        if let Some((log, number)) = self.add_start(client, pair) {
+            self.begin(pair, &log, number);
         }
     }
 
     /// Returns the lowest offset that the client id has got so far, as in [`Start`].
-    fn add_start(&mut self, client: &str, (group, topic, partition): Pair<'_>) -> Option<(u32, i64)> {
+    fn add_start(&mut self, client: &str, (group, topic, partition): Pair<'_>) -> Option<(String, i64)> {
         let (key, now): (Key, _) = ((client.into(), topic.into(), partition), self.now);
         let mut start = self.starts.get(&key).map(std::mem::take).unwrap_or_default();
         start.groups.retain(|(other, at)| **other != *group && *at + limits::STARTING_CLIENTS.unused > now);
         start.groups.push((group.into(), now));
-        let (heap, lowest) = (start.heap(&key), start.lowest);
+        let (heap, lowest) = (start.heap(&key), start.lowest.clone());
         self.starts.insert(key, start, heap);
         lowest
     }
@@ -152,7 +172,7 @@ mod tests {
     fn begun_at(number: i64) -> Groups {
         let groups = Groups::default();
         groups.found_no_commit("app", PAIR);
-        groups.listed("app", ("t", 0), 0, number);
+        groups.listed("app", ("t", 0), (0, None), number);
         groups
     }
 
@@ -172,10 +192,19 @@ mod tests {
     }
 
     #[test]
+    fn an_offset_of_one_cluster_is_a_beginning_only_there() {
+        let groups = Groups::default();
+        groups.found_no_commit("app", PAIR);
+        groups.listed("app", ("t", 0), (0, Some("a")), 40);
+        let on = |name: &str| groups.beginning_on(PAIR, 0, |cluster| cluster == name);
+        assert_eq!((on("a"), on("b"), groups.beginning(PAIR, 0)), (Some(40), None, None));
+    }
+
+    #[test]
     fn a_lower_beginning_is_stored_again() {
         let groups = begun_at(40);
         let stored = groups.sightings();
-        groups.listed("app", ("t", 0), 0, 5);
+        groups.listed("app", ("t", 0), (0, None), 5);
         assert_eq!((groups.beginning(PAIR, 0), groups.sightings()), (Some(5), stored + 1));
     }
 
@@ -192,7 +221,7 @@ mod tests {
             if !is_late {
                 send(&of_one, &other);
             }
-            other.listed("app", ("t", 0), 0, 40);
+            other.listed("app", ("t", 0), (0, None), 40);
             send(&of_one, &other);
             send(&of_other, &one);
             assert_eq!((one.beginning(PAIR, 0), other.beginning(PAIR, 0)), (Some(40), Some(40)));

@@ -4,6 +4,7 @@ use super::{
     Answers, Asked, Call, Next, Then, keep, migrated_settings as settings,
     offsets::failed,
     table::{Begin, answered},
+    uncommitted,
 };
 use crate::{
     migration::{Committed, Placement},
@@ -37,6 +38,8 @@ pub(crate) fn serve(begin: Begin, asked: &Asked, request: Struct) -> Next {
         ApiKey::OFFSET_FETCH
             if groups(&request).iter().any(|group| is_all(group) || asked.names_migrated(group)) =>
         {
+            // The control plane notes a migration only at its next tick.
+            asked.state().note_placements(&migrated.placements, asked.now);
             let fallback = unavailable(asked, &request);
             let first = answered(begin, asked, request.clone(), fallback);
             first.and_then(move |answer| ask_former(of, migrated, request, answer))
@@ -241,11 +244,14 @@ impl Merge<'_> {
             let Some(placement) = self.migrated.get(&name) else { continue };
             for partition in topic.structs_mut("Partitions").filter(|p| p.int("ErrorCode") == 0) {
                 let newest = self.newest(&name, placement, partition)?;
-                let (number, metadata) =
+                let (mut number, metadata) =
                     newest.map_or((-1, String::new()), |c| (c.number, c.metadata.to_owned()));
+                let place = (&*name, partition.i32("PartitionIndex"));
                 if number >= 0 {
-                    let place = (&*name, partition.i32("PartitionIndex"));
                     note(self.asked, self.migrated, self.group.str("GroupId"), place, number);
+                } else if !all {
+                    number =
+                        uncommitted::beginning(self.asked, self.migrated, self.group, place).unwrap_or(-1);
                 }
                 partition.set("CommittedOffset", number);
                 partition.set("CommittedLeaderEpoch", -1);

@@ -17,6 +17,7 @@ mod renewal;
 mod share;
 mod table;
 mod transactions;
+mod uncommitted;
 
 pub(crate) use migrated::serve;
 pub(crate) use share::ShareCell;

@@ -1,13 +1,16 @@
-//! Answers that show where a group without a commit begins (`positions: one_log`): OffsetFetch, and the ListOffsets that follows.
+//! Answers that show where a group without a commit begins (`positions: one_log`, and in a mesh): OffsetFetch, and the ListOffsets that follows.
 //!
-//! They are read as the client gets them, so their offsets are numbers of the log. No answer is changed here.
+//! ListOffsets is read as the client gets it, so its offsets are the client's numbers. In a mesh that happens in front of the branches,
+//! because a chain has other numbers for a migrated topic. No answer is changed here.
 
 use crate::{
     config::Positions,
+    rules::Side,
     session::{
-        Session,
+        ExchangeId, Session,
         pipeline::exchange::{Exchange, State},
     },
+    snapshot::{Chain, VirtualCluster},
 };
 use pointsman_wire::{
     ApiKey, header,
@@ -19,23 +22,29 @@ use uuid::Uuid;
 /// Bytes of a client id that tell it from others. It is kept for each partition.
 const CLIENT_ID: usize = 128;
 
-/// The client id of a request frame whose answer has to be read.
-pub(crate) fn client_id(key: ApiKey, frame: &[u8], positions: Positions) -> Option<Box<str>> {
-    (positions == Positions::OneLog && matches!(key, ApiKey::OFFSET_FETCH | ApiKey::LIST_OFFSETS)).then(
-        || {
-            let id = header::client_id(&frame[4..]).unwrap_or_default();
-            String::from_utf8_lossy(&id[..id.len().min(CLIENT_ID)]).into()
-        },
-    )
-}
-
 impl Session {
+    /// Keeps the client id of a request frame whose answer has to be read.
+    #[inline]
+    pub(crate) fn watch_beginnings(&mut self, id: ExchangeId, key: ApiKey, frame: &[u8]) {
+        let has_one_log = || self.virtual_cluster.home().positions == Positions::OneLog;
+        let is_read = match key {
+            ApiKey::OFFSET_FETCH => self.mesh.is_none() && (self.client.is_branch || has_one_log()),
+            ApiKey::LIST_OFFSETS => !self.client.is_branch && (self.mesh.is_some() || has_one_log()),
+            _ => false,
+        };
+        if is_read && let Some(exchange) = self.exchange(id) {
+            let client = header::client_id(&frame[4..]).unwrap_or_default();
+            let client = String::from_utf8_lossy(&client[..client.len().min(CLIENT_ID)]);
+            exchange.scan.client_id = Some(client.into());
+        }
+    }
+
     /// Takes an exchange whose answer leaves now.
     #[inline]
     pub(crate) fn note_beginnings(&self, done: &Exchange) {
         let (Some(client), State::Ready(frame)) = (&done.scan.client_id, &done.state) else { return };
         let is_list = done.rule.key == ApiKey::LIST_OFFSETS;
-        if is_list && !self.virtual_cluster.home().groups.awaits_beginnings() {
+        if is_list && !self.virtual_cluster.chains.iter().any(|chain| chain.groups.awaits_beginnings()) {
             return;
         }
         let Ok((_, body)) = value::decode_response(done.rule.key.0, done.version, &frame.slice(4..)) else {
@@ -73,19 +82,42 @@ impl Session {
     }
 
     fn note_listed(&self, client: &str, answer: &Struct) {
-        let groups = &self.virtual_cluster.home().groups;
+        let of = &*self.virtual_cluster;
         for topic in answer.structs("Topics") {
             let name = topic.str("Name");
-            let incarnation = self.virtual_cluster.topic_ids.incarnation(name);
+            let (log, chains) = ((of.topic_ids.incarnation(name), only_cluster(of, name)), holders(of, name));
             for partition in answered(topic) {
                 let old_style = || partition.array("OldStyleOffsets").first()?.as_int();
                 let number = partition.get("Offset").as_int().or_else(old_style);
                 if let Some(number) = number.filter(|number| *number >= 0) {
-                    groups.listed(client, (name, partition.i32("PartitionIndex")), incarnation, number);
+                    for chain in &chains {
+                        chain.groups.listed(client, (name, partition.i32("PartitionIndex")), log, number);
+                    }
                 }
             }
         }
     }
+}
+
+/// The chain of a topic, and its former ones: it may have migrated since the OffsetFetch.
+fn holders<'a>(of: &'a VirtualCluster, topic: &str) -> Vec<&'a Chain> {
+    let mut chains: Vec<_> = of.chain_of(topic).into_iter().collect();
+    if let Some(migrated) = of.migrated()
+        && let Some(placement) = migrated.get(topic)
+    {
+        chains.extend(placement.former().filter_map(|cluster| migrated.chain_of(cluster)));
+    }
+    chains.into_iter().map(|chain| of.chain(chain)).collect()
+}
+
+/// The cluster whose offsets consumers of a topic see; `None`: their numbers hold on all clusters.
+fn only_cluster<'a>(of: &'a VirtualCluster, topic: &str) -> Option<&'a str> {
+    let chain = of.chain(of.chain_of(topic)?);
+    let is_migrated = of.migrated().is_some_and(|all| all.get(topic).is_some());
+    if is_migrated || chain.positions == Positions::OneLog || chain.replication.keeps_offsets() {
+        return None;
+    }
+    Some(chain.serving(Side::Consume).or(chain.last.as_ref()).map_or("", |term| &*term.cluster.name))
 }
 
 /// The partitions of a topic that have no error.

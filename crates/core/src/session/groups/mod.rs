@@ -1,6 +1,6 @@
 //! Members of groups: after a switch they join the group of the other cluster, and begin at a position there.
 
-pub(super) mod beginnings;
+mod beginnings;
 mod deferral;
 mod generation;
 pub(super) mod heartbeats;
