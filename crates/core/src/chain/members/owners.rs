@@ -168,9 +168,9 @@ impl Members {
         self.table().add_owner(group, Owner::new(cluster, id, round));
     }
 
-    /// Somebody who is no member sets a group's offsets. A coordinator accepts that if the members have expired or have not joined there
-    /// yet, and then their positions must not replace these offsets.
-    pub(crate) fn note_outside_commit(&self, group: &str) {
+    /// Somebody who is no member sets or deletes a group's offsets. A coordinator accepts that if the members have expired or have not joined
+    /// there yet, and then their positions must not replace these offsets.
+    pub(crate) fn note_outside_change(&self, group: &str) {
         self.table().disown_all(group);
     }
 

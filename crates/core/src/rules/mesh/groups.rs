@@ -180,6 +180,7 @@ fn delete_described(asked: &Asked, request: Struct, described: &BTreeMap<String,
         } else if is_unavailable {
             refused.push(failed(&group, error::COORDINATOR_LOAD_IN_PROGRESS));
         } else {
+            asked.note_outside_change(&group);
             groups.push(group);
         }
     }

@@ -158,6 +158,11 @@ impl Asked {
         self.virtual_cluster.routes.as_ref().map_or(ChainIndex::HOME, |routes| routes.groups.chain_of(group))
     }
 
+    /// Somebody who is no member changes a group's offsets. Its home chain has the members, and may not see that change.
+    fn note_outside_change(&self, group: &str) {
+        self.virtual_cluster.chain(self.home_of(group)).members.note_outside_change(group);
+    }
+
     fn may(&self, operation: Operation, topic: &str) -> bool {
         self.rights.as_ref().is_none_or(|rights| rights.allows(operation, Resource::Topic, topic))
     }

@@ -186,6 +186,9 @@ pub(super) fn commit(asked: &Asked, request: Struct) -> Next {
     if let Some(member) = asked.state().members.get(request.str("GroupId"), request.str("MemberId")) {
         return commit_with_epochs(asked, &request, &shares, &member);
     }
+    if request.str("MemberId").is_empty() {
+        asked.note_outside_change(request.str("GroupId"));
+    }
     // The home chain refuses all of it to a member that has to join again.
     if shares.is_home() || has_moved(asked, &request) {
         return Next::Pass(shares.home_chain);
@@ -446,6 +449,7 @@ pub(super) fn delete(asked: &Asked, request: Struct) -> Next {
     if shares.is_home() {
         return Next::Pass(shares.home_chain);
     }
+    asked.note_outside_change(request.str("GroupId"));
     let describe = Struct::new().with("Groups", vec![Value::from(request.str("GroupId"))]);
     let call = asked.call_api(shares.home_chain, ApiKey(15), i16::MAX, describe);
     let asked = asked.clone();

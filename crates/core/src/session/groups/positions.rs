@@ -50,13 +50,17 @@ pub(crate) fn look(exchange: &Exchange, body: &mut Struct, cx: &Context<'_>) -> 
         }
         ApiKey::DELETE_GROUPS => {
             let deleted = body.structs("Results").filter(|r| r.i16("ErrorCode") == 0);
-            deleted.for_each(|r| cx.chain.groups.forget(r.str("GroupId")));
+            for group in deleted.map(|r| r.str("GroupId")) {
+                cx.chain.groups.forget(group);
+                cx.chain.members.note_outside_change(group);
+            }
         }
         ApiKey::OFFSET_DELETE => {
             for topic in body.structs("Topics") {
                 for partition in topic.structs("Partitions").filter(|p| p.i16("ErrorCode") == 0) {
                     let index = partition.i32("PartitionIndex");
                     cx.chain.groups.forget_partition(group, topic.str("Name"), index);
+                    cx.chain.members.note_outside_change(group);
                 }
             }
         }

@@ -63,7 +63,7 @@ impl Session {
             self.end_sidings(&serving.cluster.name, group);
         }
         if rule.key == ApiKey::OFFSET_COMMIT && member.is_empty() {
-            self.members().note_outside_commit(group);
+            self.members().note_outside_change(group);
         }
         // Its positions in topics of another chain may be those of a former cluster.
         let elsewhere = self.virtual_cluster.moved_elsewhere(Some(group));

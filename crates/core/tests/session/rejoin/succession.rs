@@ -16,7 +16,7 @@ use pointsman_core::{
     one_log::Clusters,
     snapshot::OneLog,
 };
-use pointsman_wire::value::Struct;
+use pointsman_wire::value::{Struct, Value};
 use std::sync::Arc;
 
 const JAVA: &str = "apache-kafka-java";
@@ -271,6 +271,20 @@ fn an_expired_member_loses_its_positions_on_each_instance_if_a_tool_has_set_the_
         switch(rig, |_| {});
         assert_eq!(reported(rig, JOIN_GROUP, &join("old", true)), UNKNOWN_MEMBER_ID);
     }
+}
+
+#[test]
+fn an_expired_member_loses_its_positions_if_its_group_was_deleted_before_the_first_switch() {
+    let mut rig = instance(JAVA);
+    joined(&mut rig, "old");
+
+    rig.ask(42, 1, &Struct::new().with("GroupsNames", vec![Value::from("g")]));
+    let sent = rig.sent_one();
+    rig.answer(&sent, &Struct::new().with("Results", vec![Struct::new().with("GroupId", "g")]));
+    rig.reply();
+
+    switch(&mut rig, |_| {});
+    assert_eq!(reported(&mut rig, JOIN_GROUP, &join("old", true)), UNKNOWN_MEMBER_ID);
 }
 
 #[test]

@@ -9,7 +9,11 @@ use crate::{
     bodies::{code, errors},
     harness::{Rig, cluster, topic},
 };
-use pointsman_core::cluster::topology::CoordinatorKind::Group;
+use pointsman_core::{
+    cluster::topology::CoordinatorKind::Group,
+    config::Positions,
+    journal::{Fact, Journal},
+};
 use pointsman_wire::value::{Struct, Value};
 use std::sync::Arc;
 
@@ -105,4 +109,23 @@ fn a_commit_with_a_marked_generation_reaches_no_chain() {
     rig.view.home().members.share(Arc::default());
     let marked = commit(&["apricots"]).with("GenerationIdOrMemberEpoch", !4_i32);
     assert_eq!(reported(&mut rig, OFFSET_COMMIT, &marked), REBALANCE_IN_PROGRESS);
+}
+
+#[test]
+fn a_tool_that_sets_offsets_on_another_chain_ends_the_claims_of_the_members() {
+    for (member, generation) in [("m", 4), ("", -1)] {
+        let (mut rig, journal) = (group(), Arc::<Journal>::default());
+        rig.change_chain(0, |chain| {
+            (chain.positions, chain.one_log) = (Positions::OneLog, Some(Arc::default()))
+        });
+        joined(&mut rig, "g", "m", "apricots");
+        rig.view.home().members.share(journal.clone());
+        let request =
+            commit(&["apricots"]).with("MemberId", member).with("GenerationIdOrMemberEpoch", generation);
+
+        rig.ask(OFFSET_COMMIT.0, OFFSET_COMMIT.1, &request);
+
+        let is_disowned = journal.take(&mut 10_000).iter().any(|fact| matches!(fact, Fact::Disowned(_)));
+        assert_eq!(is_disowned, member.is_empty());
+    }
 }
