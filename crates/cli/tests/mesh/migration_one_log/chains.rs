@@ -188,11 +188,14 @@ impl Chains {
         of_chains(&status).map(|chain| chain["active"].as_str().expect("a name").to_owned())
     }
 
-    /// Waits until Pointsman knows the present ends on all clusters. None may be down.
+    /// Waits until Pointsman knows the present ends on all clusters that have the topic. None may be down.
     pub(super) fn until_polled(&self) {
         let status = self.ground.proxy.status();
-        let count = status["clusters"].as_array().expect("clusters").len();
-        self.ground.until_polled(&Vec::from_iter(0..count));
+        let clusters = status["clusters"].as_array().expect("clusters");
+        let has_topic = |at: &usize| {
+            self.cluster(clusters[*at]["name"].as_str().expect("a name")).leader(TOPIC, 0).is_some()
+        };
+        self.ground.until_polled(&Vec::from_iter((0..clusters.len()).filter(has_topic)));
     }
 
     /// Commits an offset of each partition without joining the group.

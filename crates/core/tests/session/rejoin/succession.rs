@@ -12,6 +12,7 @@ use crate::{
 };
 use pointsman_core::{
     Now,
+    cluster::topology::CoordinatorKind::Group,
     journal::{Fact, Journal},
     one_log::Clusters,
     snapshot::OneLog,
@@ -210,6 +211,7 @@ fn partitions_outlive_switches_that_interrupt_the_join() {
     begin(&mut rig, "old", "second");
     switch_back(&mut rig);
     assert_eq!(rig.reply().i16("ErrorCode"), NOT_COORDINATOR);
+    rig.primary.topology.set_coordinator(Group, "g", Some(2));
     // This removes `old` from the primary.
     begin(&mut rig, "old", "third");
     let mut logs = one_log(&rig, "0:0:0:200;201:1:70:130;262:0:200:210;273:1:130:");
@@ -217,6 +219,7 @@ fn partitions_outlive_switches_that_interrupt_the_join() {
     rig.one_log = Some(logs.into());
     rig.switch_again();
     assert_eq!(rig.reply().i16("ErrorCode"), NOT_COORDINATOR);
+    rig.secondary.topology.set_coordinator(Group, "g", Some(1));
 
     rig.ask(JOIN_GROUP.0, JOIN_GROUP.1, &join("old", true));
 
@@ -252,6 +255,8 @@ fn a_member_keeps_its_partitions_if_only_another_instance_has_seen_its_heartbeat
 fn commit_from_outside(rig: &mut Rig, code: i16) {
     let partition = Struct::new().with("PartitionIndex", 0).with("ErrorCode", code);
     let topic = Struct::new().with("Name", "orders").with("Partitions", vec![partition]);
+    // On a member's connection such a commit is refused.
+    rig.reconnect();
     rig.ask(OFFSET_COMMIT.0, OFFSET_COMMIT.1, &commit("").with("GenerationIdOrMemberEpoch", -1));
     let sent = rig.sent_one();
     rig.answer(&sent, &Struct::new().with("Topics", vec![topic]));
