@@ -138,8 +138,7 @@ impl Reconciler {
 
 /// Whether enough is known of the cluster that the logs are open on, and of the active one.
 pub(super) fn can_switch(logs: &ChainLogs, clusters: &[ClusterMonitor], active: &str, now: Now) -> bool {
-    let is_polled =
-        |c: &ClusterMonitor| c.shared.ends.polled().is_some() || (c.has_topics && topics(c).is_empty());
+    let is_polled = |c: &ClusterMonitor| c.shared.ends.polled().is_some() || is_empty(c);
     let is_lost = |c: &ClusterMonitor| c.health.verdict().standing == Standing::Lost;
     let are_known = clusters.iter().all(|cluster| {
         let name = &*cluster.config.name;
@@ -147,6 +146,11 @@ pub(super) fn can_switch(logs: &ChainLogs, clusters: &[ClusterMonitor], active: 
             && (name != active || is_polled(cluster))
     });
     are_known || now >= logs.started + START_WAIT
+}
+
+/// Whether a cluster is known to have no topic. Its ends are never polled then.
+fn is_empty(cluster: &ClusterMonitor) -> bool {
+    cluster.has_topics && topics(cluster).is_empty()
 }
 
 /// Whether only the probes of a fleet's leader ask for leaving a standby out or taking it in. `agreed`: its standing for the fleet.
@@ -193,8 +197,8 @@ fn check(
         );
         return if logs.leave_out(id) { Change::Published } else { Change::Nothing };
     }
-    let is_back =
-        verdict.standing == Standing::Quorum && logs.note_return(id, verdict.since, &cluster.shared.ends);
+    let is_back = verdict.standing == Standing::Quorum
+        && (logs.note_return(id, verdict.since, &cluster.shared.ends) || is_empty(cluster));
     if !is_back || now < logs.retry_at.max(verdict.since + hold) {
         return Change::Nothing;
     }

@@ -29,7 +29,9 @@ impl Session {
         let has_one_log = || self.virtual_cluster.home().positions == Positions::OneLog;
         let is_read = match key {
             ApiKey::OFFSET_FETCH => self.mesh.is_none() && (self.client.is_branch || has_one_log()),
-            ApiKey::LIST_OFFSETS => !self.client.is_branch && (self.mesh.is_some() || has_one_log()),
+            ApiKey::LIST_OFFSETS => {
+                !self.virtual_cluster.is_branch() && (self.mesh.is_some() || has_one_log())
+            }
             _ => false,
         };
         if is_read && let Some(exchange) = self.exchange(id) {
