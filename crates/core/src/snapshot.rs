@@ -158,11 +158,6 @@ impl VirtualCluster {
         chains.find(|chain| self.chain(*chain).is_live()).unwrap_or(preferred)
     }
 
-    /// Whether this is one [branch](Self::branch) of a mesh. Its offsets are then those of its chain, not those that clients see.
-    pub(crate) fn is_branch(&self) -> bool {
-        self.branches.chains > 0
-    }
-
     /// The slots, as they are dealt to the brokers of the home chain.
     pub fn slots_of_chain(&self) -> Slots {
         let (chain, chains) = (self.branches.chain, self.chains.len().max(self.branches.chains));

@@ -20,6 +20,8 @@ async fn a_group_without_a_commit_continues_where_it_began_on_a_former_chain() {
     let mut consumer = Consumer::start(config);
     settle(&chains.ground, &mut consumer, "readers").await;
     chains.run("migrate back orders");
+    // A job asks single chains for their offsets. These are no beginnings.
+    chains.run("migrate orders --to new --dry-run");
     chains.until_polled();
 
     // When its coordinator is lost, and records are written at once.

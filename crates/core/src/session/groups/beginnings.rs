@@ -27,11 +27,11 @@ impl Session {
     #[inline]
     pub(crate) fn watch_beginnings(&mut self, id: ExchangeId, key: ApiKey, frame: &[u8]) {
         let has_one_log = || self.virtual_cluster.home().positions == Positions::OneLog;
+        // A branch or a migration job gets the offsets of one chain, and not those that clients see.
+        let sees_one_of_several = || self.client.is_branch || self.virtual_cluster.migrated().is_some();
         let is_read = match key {
             ApiKey::OFFSET_FETCH => self.mesh.is_none() && (self.client.is_branch || has_one_log()),
-            ApiKey::LIST_OFFSETS => {
-                !self.virtual_cluster.is_branch() && (self.mesh.is_some() || has_one_log())
-            }
+            ApiKey::LIST_OFFSETS => self.mesh.is_some() || (has_one_log() && !sees_one_of_several()),
             _ => false,
         };
         if is_read && let Some(exchange) = self.exchange(id) {

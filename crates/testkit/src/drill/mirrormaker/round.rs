@@ -145,7 +145,8 @@ impl Round {
     }
 
     pub(super) fn switch(&self) -> Result<(), String> {
-        self.place.switch("secondary").map_err(|e| self.failed("the planned switch has failed", &e))
+        let switched = self.place.run_switch("secondary", &["--virtual-cluster", &self.plan.topic()]);
+        switched.map_err(|e| self.failed("the planned switch has failed", &e))
     }
 
     /// Lets the clients continue on the secondary, stops the producer, and lets the consumers read to the end.
