@@ -1,7 +1,9 @@
 //! Consumers that join by heartbeats (KIP-848) over a planned switch with one log per partition: they repeat nothing.
 
 use crate::{
-    group_offsets::{CONSUMER_GROUP_HEARTBEAT, NOT_COORDINATOR, OFFSET_COMMIT, UNKNOWN_MEMBER_ID, World},
+    group_offsets::{
+        CONSUMER_GROUP_HEARTBEAT, NOT_COORDINATOR, OFFSET_COMMIT, OFFSET_FETCH, UNKNOWN_MEMBER_ID, World,
+    },
     harness::MS,
     one_log::{PRIMARY, SECONDARY, SPANS},
 };
@@ -141,4 +143,25 @@ fn a_heartbeat_in_flight_at_a_planned_switch_is_repeated() {
 
     assert_eq!(world.rig.reply().i16("ErrorCode"), NOT_COORDINATOR);
     assert!(takes_all(&world.beat("one", 1, None)));
+}
+
+#[test]
+fn a_member_gets_its_offsets_when_it_has_joined_again() {
+    const COORDINATOR_LOAD_IN_PROGRESS: i16 = 14;
+    let fetch = |world: &mut World| {
+        let topic = Struct::new().with("Name", "orders").with("PartitionIndexes", vec![Value::from(0)]);
+        let member = Struct::new().with("GroupId", "g").with("MemberId", "one").with("MemberEpoch", 1);
+        let body = Struct::new().with("Groups", vec![member.with("Topics", vec![topic])]);
+        let reply = world.ask(OFFSET_FETCH, 9, &body);
+        reply.structs("Groups").next().expect("one group").i16("ErrorCode")
+    };
+    let mut world = World::empty();
+    world.beats("one");
+
+    world.switch(SPANS, |_| {});
+
+    assert_eq!(fetch(&mut world), COORDINATOR_LOAD_IN_PROGRESS);
+    assert_eq!(world.beat("one", 1, Some(&[])).i16("ErrorCode"), UNKNOWN_MEMBER_ID);
+    world.beats("one");
+    assert_eq!(fetch(&mut world), 0);
 }

@@ -8,7 +8,7 @@ use super::{
 };
 use crate::{
     Now,
-    chain::reported::Reported,
+    chain::{members, reported::Reported},
     config::Replication,
     offsets::Place,
     one_log::{ClusterId, Entry, Log, Member, Position, Standing},
@@ -136,6 +136,11 @@ impl Fetch {
     /// The answer about one group.
     fn group<'a>(&'a self, asked: &'a Struct, answers: &[Option<Struct>], taking: &mut Taking<'a>) -> Struct {
         let (id, cx) = (asked.str("GroupId"), taking.cx);
+        let place = |member| cx.chain.members.place(&cx.active.cluster.name, id, member);
+        if asked.opt_str("MemberId").map(place) == Some(members::Place::Elsewhere) {
+            // It retries until it has joined again. Java would pass the coordinator's UNKNOWN_MEMBER_ID on to its application.
+            return self.refused(asked, error::COORDINATOR_LOAD_IN_PROGRESS, cx);
+        }
         let mut found = Found::new();
         for (cluster, answer) in self.clusters.iter().zip(answers) {
             let reported = answer.as_ref().map(|answer| answer.structs("Groups").next().unwrap_or(answer));
