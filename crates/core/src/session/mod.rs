@@ -121,6 +121,8 @@ struct Client {
     needs_leader_hint: bool,
     /// It resends a refused batch to the slot that the response names, and has retries to spare.
     follows_leader_hint: bool,
+    /// By its name, it reads at a position on a siding.
+    takes_sidings: bool,
     /// `None` until it produces after a switch.
     redirects: Option<Box<Redirects>>,
     /// Its record among the open connections.
@@ -158,6 +160,7 @@ impl Session {
                 library: Library::default(),
                 needs_leader_hint: false,
                 follows_leader_hint: false,
+                takes_sidings: false,
                 redirects: None,
                 tracker: Tracker::default(),
                 origin: None,

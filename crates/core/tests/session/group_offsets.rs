@@ -182,7 +182,8 @@ pub(crate) struct World {
 impl World {
     /// The group has no member.
     pub(crate) fn empty() -> Self {
-        let rig = Rig::new();
+        let mut rig = Rig::new();
+        rig.introduce("apache-kafka-java");
         rig.primary.topology.set_coordinator(Group, "g", Some(2));
         rig.secondary.topology.set_coordinator(Group, "g", Some(1));
         let kept = [0xa1, 0xb1].map(|topic_id| Kept { topic_id, ..Kept::default() });

@@ -47,6 +47,7 @@ mod restart;
 mod seek;
 mod settling;
 mod share;
+mod sidings;
 mod split;
 mod standby;
 mod stream;

@@ -13,7 +13,6 @@ const OFFSET_COMMIT: (i16, i16) = (8, 8);
 const JOIN_GROUP: (i16, i16) = (11, 7);
 const HEARTBEAT: (i16, i16) = (12, 4);
 const SYNC_GROUP: (i16, i16) = (14, 5);
-const API_VERSIONS: (i16, i16) = (18, 3);
 const NOT_COORDINATOR: i16 = 16;
 const UNKNOWN_MEMBER_ID: i16 = 25;
 const REBALANCE_IN_PROGRESS: i16 = 27;
@@ -32,14 +31,8 @@ fn franz_go() -> Rig {
 
 fn of_library(name: &str) -> Rig {
     let mut rig = rig();
-    name_library(&mut rig, name);
+    rig.introduce(name);
     rig
-}
-
-fn name_library(rig: &mut Rig, name: &str) {
-    let software = Struct::new().with("ClientSoftwareName", name).with("ClientSoftwareVersion", "1.22.2");
-    rig.ask(API_VERSIONS.0, API_VERSIONS.1, &software);
-    rig.reply();
 }
 
 fn member(id: &str) -> Struct {
@@ -263,7 +256,7 @@ fn kafka_python_gives_up_its_positions_also_on_another_connection() {
         let mut rig = lost_in_join();
         rig.wait(std::time::Duration::from_secs(pause));
         rig.reconnect();
-        name_library(&mut rig, "kafka-python");
+        rig.introduce("kafka-python");
         assert_eq!(asks_for_partitions(&mut rig, ""), is_new_consumer);
     }
 }

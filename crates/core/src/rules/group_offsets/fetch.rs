@@ -42,6 +42,8 @@ pub(crate) struct Fetch {
     answer: Option<Struct>,
     /// A standby cluster without which a group could not be answered.
     pub(super) blocked_by: Option<ClusterId>,
+    /// Without sidings a member reads again what its group has committed later in the log.
+    pub(crate) gives_sidings: bool,
 }
 
 /// The partitions that clusters returned, each with the clusters that did.
@@ -88,6 +90,7 @@ impl Fetch {
             require_stable,
             answer: None,
             blocked_by: None,
+            gives_sidings: false,
         }
     }
 
@@ -411,7 +414,8 @@ impl Fetch {
     /// The first place that the group has not read.
     fn next_of(&self, log: &Log, (topic, index): (&str, i32), standing: &Standing) -> Position {
         let latest = self.one_log.latest(log, topic, index);
-        log.resume(standing, latest, |cluster| self.one_log.start(cluster, topic, index))
+        let next = log.resume(standing, latest, |cluster| self.one_log.start(cluster, topic, index));
+        Position { siding: next.siding && self.gives_sidings, ..next }
     }
 
     /// Takes note of where the group is on each cluster.

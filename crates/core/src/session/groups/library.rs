@@ -8,6 +8,7 @@
 //! | franz-go | it reports a position that a validation moves backwards as lost records | `validation.rs` |
 //! | Java, librdkafka, franz-go | they follow a leader hint, so they can be redirected after a switch | `producers/redirect.rs` |
 //! | kafka-python | it keeps its positions if it learns while it joins that it is unknown | `stale_positions.rs`, `succession.rs` |
+//! | sarama, kafka-go, and all that are not known | they may refuse a position behind the end of the log, so they get no siding | [`takes_sidings`](Session::takes_sidings) |
 //! | sarama, kafkajs | they fail a batch after a few retries, so limits make them wait instead | `traffic/produce.rs` |
 //! | sarama | it sleeps for a whole throttle time, even if the limit ends meanwhile | `traffic/mod.rs` |
 
@@ -63,9 +64,17 @@ impl Session {
             self.client.needs_leader_hint =
                 Library::named(name) == Library::FranzGo && backs_off_at_hint(version);
             self.client.follows_leader_hint = self.client.needs_leader_hint || is_java_or_librdkafka(name);
+            self.client.takes_sidings = is_java_or_librdkafka(name)
+                || matches!(name, "kgo" | "kafka-python" | "aiokafka" | "pointsman-sandbox");
         }
         self.client.library =
             request.map(|(.., body)| Library::named(body.str("ClientSoftwareName"))).unwrap_or_default();
+    }
+
+    /// Whether the client is known to fetch at a committed offset without comparing it with the end of the log. sarama compares, and follows
+    /// its reset policy at a siding. aiokafka and kafkajs give no name, but their default client ids do.
+    pub(super) fn takes_sidings(&self, client_id: &str) -> bool {
+        self.client.takes_sidings || ["aiokafka", "kafkajs"].iter().any(|name| client_id.starts_with(name))
     }
 
     /// The error for a member that a switch has left behind: one that its library handles internally.

@@ -84,7 +84,10 @@ impl Session {
         };
         match value::decode_request(&frame.slice(4..)) {
             Ok((_, version, _, client, request)) => {
-                let (work, next) = Work::begin((key, version), request, producer, one_log, cx, now);
+                let (mut work, next) = Work::begin((key, version), request, producer, one_log, cx, now);
+                if let Work::Fetch(fetch) = &mut work {
+                    fetch.gives_sidings = self.takes_sidings(client.as_deref().unwrap_or_default());
+                }
                 let asking = Asking { work, client, answers: Vec::new(), due: 0, until: None };
                 self.go_on(id, Box::new(asking), next, cx, now, out);
             }

@@ -224,6 +224,7 @@ impl Session {
             session.client.library = self.client.library;
             session.client.needs_leader_hint = self.client.needs_leader_hint;
             session.client.follows_leader_hint = self.client.follows_leader_hint;
+            session.client.takes_sidings = self.client.takes_sidings;
             session.client.authentication = self.client.authentication.of_branch();
             *place = Some(Box::new(Branch {
                 session,
