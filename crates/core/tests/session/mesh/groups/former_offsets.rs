@@ -116,7 +116,7 @@ fn a_tool_that_sets_offsets_on_another_chain_ends_the_claims_of_the_members() {
     for (member, generation) in [("m", 4), ("", -1)] {
         let (mut rig, journal) = (group(), Arc::<Journal>::default());
         rig.change_chain(0, |chain| {
-            (chain.positions, chain.one_log) = (Positions::OneLog, Some(Arc::default()))
+            (chain.positions, chain.one_log) = (Positions::OneLog, Some(Arc::default()));
         });
         joined(&mut rig, "g", "m", "apricots");
         rig.view.home().members.share(journal.clone());
