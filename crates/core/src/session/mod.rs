@@ -481,6 +481,7 @@ impl Session {
             }
             self.track_producer(&done);
             self.note_beginnings(&done);
+            self.repeat_group_error(&mut done);
             self.pipeline.spares.give(done.scan);
             match done.state {
                 State::Ready(frame) => out.replies.push(frame),

@@ -56,4 +56,5 @@ mod traffic;
 mod transaction_offsets;
 mod transactions;
 mod uncommitted;
+mod unread_error;
 mod zones;

@@ -16,6 +16,7 @@ mod same_member;
 mod seek;
 mod stale_positions;
 mod succession;
+mod unread_error;
 mod validation;
 
 use same_member::Membership;

@@ -1,0 +1,50 @@
+//! aiokafka does not read the error of a whole OffsetFetch response, only those of its partitions. It takes a refusal for "no commit", and
+//! follows `auto.offset.reset`. Switches cause such refusals. So the response gets one partition with the error, and aiokafka retries.
+//!
+//! The partition's name is not looked at. Other libraries read the error of the response first.
+
+use super::library::Library;
+use crate::{
+    rules::error,
+    session::{
+        Session,
+        pipeline::exchange::{Exchange, State},
+    },
+};
+use pointsman_wire::{
+    ApiKey,
+    value::{self, Struct},
+};
+use std::ops::RangeInclusive;
+
+/// aiokafka's versions that have an error for the whole response.
+const VERSIONS: RangeInclusive<i16> = 2..=3;
+
+impl Session {
+    /// Takes an exchange whose answer leaves now.
+    #[inline]
+    pub(crate) fn repeat_group_error(&self, done: &mut Exchange) {
+        let is_concerned = done.rule.key == ApiKey::OFFSET_FETCH && VERSIONS.contains(&done.version);
+        if is_concerned && self.client.library == Library::Unnamed && !self.client.is_branch {
+            add_partition(done);
+        }
+    }
+}
+
+fn add_partition(done: &mut Exchange) {
+    let (State::Ready(frame), key) = (&done.state, done.rule.key.0) else { return };
+    let Ok((correlation, body)) = value::decode_response(key, done.version, &frame.slice(4..)) else {
+        return;
+    };
+    let code = match body.i16("ErrorCode") {
+        _ if !body.array("Topics").is_empty() => return,
+        error::COORDINATOR_LOAD_IN_PROGRESS => error::COORDINATOR_LOAD_IN_PROGRESS,
+        error::COORDINATOR_NOT_AVAILABLE | error::NOT_COORDINATOR => error::NOT_COORDINATOR,
+        _ => return,
+    };
+    let partition = Struct::new().with("CommittedOffset", -1).with("Metadata", "").with("ErrorCode", code);
+    let body = body.with("Topics", vec![Struct::new().with("Name", "").with("Partitions", vec![partition])]);
+    if let Ok(frame) = value::encode_response(key, done.version, correlation, &body) {
+        done.state = State::Ready(frame.into());
+    }
+}
