@@ -13,7 +13,7 @@ use std::{
     },
     time::{Duration, Instant},
 };
-use tokio::{net::TcpListener, time::timeout};
+use tokio::{net::TcpListener, sync::Notify, time::timeout};
 
 const DEADLINE: Duration = Duration::from_secs(150);
 /// How long dialling may take at most; far more than it takes.
@@ -62,9 +62,11 @@ async fn a_resolver_that_goes_silent_does_not_keep_anybody_from_connecting() {
     let (_listener, port) = listener("127.0.0.1").await;
     let (release, hangs) = mpsc::channel::<()>();
     let (asked, hangs) = (Arc::new(AtomicUsize::new(0)), std::sync::Mutex::new(hangs));
-    let count = asked.clone();
+    let (count, hanging) = (asked.clone(), Arc::new(Notify::new()));
+    let begins = hanging.clone();
     let dialer = Dialer::with_resolver(move |_| {
         if count.fetch_add(1, Ordering::SeqCst) > 0 {
+            begins.notify_one();
             let _ = hangs.lock().expect("no panic").recv();
         }
         Ok(vec![ip("127.0.0.1")])
@@ -74,7 +76,8 @@ async fn a_resolver_that_goes_silent_does_not_keep_anybody_from_connecting() {
     for _ in 0..8 {
         dial(&dialer, port).await.expect("the address is known");
     }
-    // then they have all waited for the same look-up
+    // then they have all waited for the same look-up, whose thread may begin late
+    timeout(DEADLINE, hanging.notified()).await.expect("a second look-up");
     assert_eq!(asked.load(Ordering::SeqCst), 2, "one thread hangs, not one for each connection");
     drop(release);
 }
