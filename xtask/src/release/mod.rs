@@ -5,18 +5,31 @@
 //! ```
 //!
 //! Code that the training leaves out becomes slower. So it covers the hot paths: produces and fetches before and after a
-//! switch, in both modes, and groups that are moved. It has no transactional or admin requests.
+//! switch, in both modes, with TLS, a mesh, one log and traffic governance, and groups that are moved. It has no transactional or
+//! admin requests.
+
+mod order;
 
 use std::{
-    env, fs,
+    env,
+    ffi::OsString,
+    fs,
     path::{Path, PathBuf},
     process::Command,
 };
 
 const BINARY: &str = "pointsman";
-const BENCH: &str = "run --profile dist --locked --package pointsman-testkit --no-default-features --features bench --bin bench -- \
-                     --rounds 1 --seconds 2 --sides sink --subjects pointsman,switched,passthrough \
-                     --workloads produce,produce-large,fetch,fetch-small,small,latency,many --binary";
+const BENCH: &str = "run --profile dist --locked --package pointsman-testkit --no-default-features --features bench --bin bench --";
+/// What every installation runs.
+const PLAIN: &str = "--rounds 1 --seconds 2 --sides sink --subjects pointsman,switched,passthrough \
+                     --workloads produce,produce-large,fetch,fetch-small,small,latency,many,busy";
+/// What only some configurations run.
+const FEATURES: [&str; 4] = [
+    "--tls --rounds 1 --subjects pointsman",
+    "--mesh --rounds 1",
+    "--one-log --rounds 1",
+    "--traffic --rounds 1",
+];
 const DEMOS: [&str; 2] = ["demo --headless", "demo --headless --passthrough"];
 
 /// Takes no arguments.
@@ -36,13 +49,33 @@ pub(crate) fn run(args: &[String]) -> Result<(), String> {
     let counting =
         compiler.build(&dir.join("counting"), &format!("-Cprofile-generate={}", counts.display()))?;
     println!("==> training");
-    call(Command::new("cargo").args(BENCH.split(' ')).arg(&counting).current_dir(workspace()))?;
+    let bench = |options: &str| {
+        let mut cargo = Command::new("cargo");
+        cargo.args(BENCH.split(' ')).args(options.split(' ')).arg("--binary").arg(&counting);
+        call(cargo.current_dir(workspace()))
+    };
+    let so_far = || output(Command::new(&merge).args(["merge", "--text", "-o", "-"]).arg(&counts));
+    bench(PLAIN)?;
+    let mut profiles = vec![so_far()?];
+    FEATURES.into_iter().try_for_each(bench)?;
+    profiles.push(so_far()?);
     for demo in DEMOS {
         call(Command::new(&counting).args(demo.split(' ')))?;
     }
-    call(Command::new(merge).arg("merge").arg("-o").arg(&merged).arg(&counts))?;
+    call(Command::new(&merge).arg("merge").arg("-o").arg(&merged).arg(&counts))?;
     println!("==> optimized build");
-    let built = compiler.build(&led, &format!("-Cprofile-use={}", merged.display()))?;
+    let mut flags = format!("-Cprofile-use={}", merged.display());
+    if reads_linker_scripts() {
+        let script = dir.join("order.ld");
+        fs::write(&script, order::script(&profiles))
+            .map_err(|e| format!("release: {}: {e}", script.display()))?;
+        // Otherwise LLVM puts `hot` and `unlikely` into the names of sections.
+        flags = format!(
+            "{flags} -Cllvm-args=-profile-guided-section-prefix=false -Clink-arg=-T{}",
+            script.display()
+        );
+    }
+    let built = compiler.build(&led, &flags)?;
     let shipped = dir.join(BINARY);
     let unstripped = shipped.with_extension("debug");
     fs::copy(&built, &unstripped).map_err(|e| format!("release: {}: {e}", unstripped.display()))?;
@@ -50,6 +83,15 @@ pub(crate) fn run(args: &[String]) -> Result<(), String> {
     call(Command::new(&shipped).arg("--version"))?;
     println!("{}", shipped.display());
     Ok(())
+}
+
+/// Whether the linker is the default one of Linux. Others, such as mold, do not read linker scripts.
+fn reads_linker_scripts() -> bool {
+    let names_linker = |(name, value): (OsString, OsString)| {
+        name.to_string_lossy().ends_with("_LINKER")
+            || name == "RUSTFLAGS" && value.to_string_lossy().contains("link")
+    };
+    cfg!(target_os = "linux") && !env::vars_os().any(names_linker)
 }
 
 /// The compiler of this workspace.
@@ -76,8 +118,8 @@ impl Compiler {
         if tool.is_file() { Ok(tool) } else { Err(format!("release: {} is missing", tool.display())) }
     }
 
-    /// Builds the binary with one more flag. Programs that only the build runs do not get it: a target is named.
-    fn build(&self, target_dir: &Path, flag: &str) -> Result<PathBuf, String> {
+    /// Builds the binary with more flags. Programs that only the build runs do not get them: a target is named.
+    fn build(&self, target_dir: &Path, more: &str) -> Result<PathBuf, String> {
         let flags = env::var("RUSTFLAGS").unwrap_or_default();
         let mut cargo = Command::new("cargo");
         cargo.args(["build", "--profile", "dist", "--locked", "--bin", BINARY, "--target", &self.host]);
@@ -85,7 +127,7 @@ impl Compiler {
             .current_dir(workspace())
             .arg("--target-dir")
             .arg(target_dir)
-            .env("RUSTFLAGS", format!("{flags} {flag}"));
+            .env("RUSTFLAGS", format!("{flags} {more}"));
         call(&mut cargo)?;
         Ok(target_dir.join(&self.host).join("dist").join(BINARY))
     }
