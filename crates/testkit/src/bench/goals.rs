@@ -36,13 +36,16 @@ use Limit::{AtLeast, AtMost};
 use Subject::{Direct, Envoy, Nginx, Passthrough, Pointsman, Splice};
 use Workload::{Busy, Fetch, Half, Idle, Produce, ProduceLarge, Small};
 
-const GOALS: [Goal; 20] = [
+const GOALS: [Goal; 25] = [
     goal("CPU per GB, produce, × best TCP proxy", AtMost(0.75), |r| r.to_best(Pointsman, Produce)),
     goal("CPU per GB, fetch, × best TCP proxy", AtMost(0.45), |r| r.to_best(Pointsman, Fetch)),
     goal("CPU per GB, produce, × splice loop", AtMost(1.25), |r| {
         r.ratio(Pointsman, Produce, PER_GB, Splice)
     }),
     goal("CPU per GB, fetch, × splice loop", AtMost(1.25), |r| r.ratio(Pointsman, Fetch, PER_GB, Splice)),
+    goal("CPU per GB, produce, × copying loop", AtMost(1.1), |r| {
+        r.ratio(Pointsman, Produce, PER_GB, Subject::Copy)
+    }),
     goal("p99 at half of the direct load, × direct", AtMost(1.3), |r| r.ratio(Pointsman, Half, P99, Direct)),
     goal("added p50 at a fixed rate, × nginx", AtMost(1.0), |r| r.added(P50)),
     goal("CPU per message at a fixed rate, × nginx", AtMost(1.0), |r| {
@@ -77,15 +80,31 @@ const GOALS: [Goal; 20] = [
         r.ratio(Passthrough, Fetch, PER_GB, Splice)
     }),
     goal("passthrough: KiB of an idle connection", AtMost(8.0), |r| r.median(Idle, Passthrough, HELD)),
+    goal("TLS to plain: produce, × best TCP proxy", AtMost(1.0), |r| {
+        r.on(Side::Tls).to_best(Pointsman, Produce)
+    }),
+    goal("TLS to plain: fetch, × best TCP proxy", AtMost(1.0), |r| {
+        r.on(Side::Tls).to_best(Pointsman, Fetch)
+    }),
+    goal("TLS to TLS: produce, × best TCP proxy", AtMost(1.0), |r| {
+        r.on(Side::TlsTls).to_best(Pointsman, Produce)
+    }),
+    goal("TLS to TLS: fetch, × best TCP proxy", AtMost(1.0), |r| {
+        r.on(Side::TlsTls).to_best(Pointsman, Fetch)
+    }),
 ];
 
-/// The cells of a run.
-struct Run<'a>(&'a [Cell]);
+/// The cells of a run, and the side that is asked about.
+struct Run<'a>(&'a [Cell], Side);
 
 impl Run<'_> {
-    /// On the sink, or of the workload that is measured on Kafka only.
+    fn on(&self, side: Side) -> Self {
+        Self(self.0, side)
+    }
+
+    /// On the side, or of the workload that is measured on Kafka only.
     fn median(&self, workload: Workload, subject: Subject, of: Figure) -> Option<f64> {
-        let side = if workload == Half { Side::Kafka } else { Side::Sink };
+        let side = if workload == Half { Side::Kafka } else { self.1 };
         let cells = self.0.iter().filter(|c| (c.side, c.workload, c.subject) == (side, workload, subject));
         median(&cells.filter_map(of).collect::<Vec<_>>())
     }
@@ -114,7 +133,7 @@ impl Run<'_> {
 
 /// The table of the goals of which the run says something; empty if of none.
 pub(super) fn of(cells: &[Cell]) -> String {
-    let run = Run(cells);
+    let run = Run(cells, Side::Sink);
     let rows: Vec<Vec<String>> = GOALS.iter().filter_map(|goal| Some(row(goal, (goal.of)(&run)?))).collect();
     if rows.is_empty() {
         return String::new();
@@ -184,6 +203,14 @@ mod tests {
         assert_eq!(line(&text, "  CPU per GB, produce, × best"), ["yes", "0.75", "≤", "0.75"]);
         let slower = of(&[cost_of(Passthrough, 0.23), cost_of(Splice, 0.2)]);
         assert_eq!(line(&slower, "passthrough: CPU per GB, produce, × splice"), ["no", "1.1", "≤", "1.15"]);
+    }
+
+    #[test]
+    fn tls_is_compared_with_proxies_of_the_same_side() {
+        let with_tls = |subject, cpu| Cell { side: Side::TlsTls, ..cost_of(subject, cpu) };
+        let text = of(&[with_tls(Pointsman, 0.9), with_tls(Envoy, 1.0), cost_of(Nginx, 0.4)]);
+        assert_eq!(line(&text, "TLS to TLS: produce"), ["yes", "1", "≤", "0.90"]);
+        assert!(!text.contains("TLS to plain"), "{text}");
     }
 
     #[test]

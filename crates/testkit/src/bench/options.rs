@@ -290,7 +290,8 @@ impl Options {
         let forwards = subject == Subject::Passthrough;
         let others = subject.is_tcp_proxy() || matches!(subject, Subject::Direct | Subject::Pointsman);
         let wanted = match (side, workload) {
-            (Side::Sink, Workload::Produce | Workload::Fetch) => others || floor || forwards,
+            (Side::Sink, Workload::Produce) => others || floor || forwards || subject == Subject::Copy,
+            (Side::Sink, Workload::Fetch) => others || floor || forwards,
             (Side::Sink, Workload::ProduceLarge) => subject.is_tcp_proxy() || floor || forwards,
             (Side::Sink, Workload::Small) => others || floor,
             (Side::Sink, Workload::Latency) => others,
