@@ -86,11 +86,11 @@ impl Commits {
         Ok(Self { side, at: now_ns(), offsets })
     }
 
-    /// Waits until every group has committed on the primary. One that does not is a result, which the goals name.
-    pub(super) fn wait(bench: &Bench, topic: &str, partitions: u32) {
+    /// Waits until every group has committed on a cluster. One that does not is a result, which the goals name.
+    pub(super) fn wait(bench: &Bench, side: Side, topic: &str, partitions: u32) {
         let _ = wait_for(COMMIT_LIMIT, || {
             sleep(POLL);
-            let all = Self::read(bench, Side::Primary, topic)?.offsets;
+            let all = Self::read(bench, side, topic)?.offsets;
             let are_complete = all.values().all(|offsets| offsets.len() == partitions as usize);
             if are_complete { Ok(()) } else { Err(format!("{all:?}")) }
         });

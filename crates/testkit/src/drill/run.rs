@@ -104,7 +104,7 @@ pub(super) fn run(bench: &mut Bench, options: &Options, number: usize) -> Result
     let steady_at = now_ns();
     // With `latest`, waiting would hide what a group skips if the fault comes before its first commit.
     if options.goals && options.reset != Reset::Latest {
-        Commits::wait(bench, &topic, PARTITIONS);
+        Commits::wait(bench, Side::Primary, &topic, PARTITIONS);
     }
     sleep(SETTLE);
     let mut commits = Vec::new();
@@ -125,6 +125,10 @@ pub(super) fn run(bench: &mut Bench, options: &Options, number: usize) -> Result
         &topic,
         Window { start: failed_at, end: u64::MAX, to: Side::Secondary },
     );
+    if options.goals {
+        // Java first commits 5 s after it has joined. Only committed records can be judged at the failback.
+        Commits::wait(bench, Side::Secondary, &topic, PARTITIONS);
+    }
     if options.one_log {
         commits.push(Commits::read(bench, Side::Secondary, &topic)?);
     }
