@@ -11,13 +11,7 @@ pub(super) const RULE: Rule = Rule::new(18, Route::Local, Fail::Close);
 const FEATURES_FROM_0: i16 = 4;
 
 /// The response for an offer, to a request of that version.
-pub(crate) fn response(api_versions: &ApiVersions, version: i16, error: i16) -> Struct {
-    let api = |(key, (min, max)): (&i16, &(i16, i16))| {
-        Struct::new()
-            .with("ApiKey", *key)
-            .with("MinVersion", advertised_min(*key, *min))
-            .with("MaxVersion", *max)
-    };
+pub(crate) fn response(api_versions: &ApiVersions, version: i16) -> Struct {
     // Java clients up to 3.7 end the connection over a least version of 0, so brokers leave such features out (KAFKA-17492).
     let readable = |(_, (min, _)): &(&Arc<str>, &(i16, i16))| *min > 0 || version >= FEATURES_FROM_0;
     let supported = api_versions.supported.iter().filter(readable).map(|(name, (min, max))| {
@@ -27,11 +21,24 @@ pub(crate) fn response(api_versions: &ApiVersions, version: i16, error: i16) -> 
         Struct::new().with("Name", &**name).with("MinVersionLevel", *min).with("MaxVersionLevel", *max)
     });
     Struct::new()
-        .with("ErrorCode", error)
+        .with("ErrorCode", 0)
         .with("ApiKeys", api_versions.apis.iter().map(api).collect::<Vec<_>>())
         .with("SupportedFeatures", supported.collect::<Vec<_>>())
         .with("FinalizedFeatures", finalized.collect::<Vec<_>>())
         .with("FinalizedFeaturesEpoch", i64::try_from(api_versions.finalized_epoch).unwrap_or(i64::MAX))
+}
+
+/// The response, in version 0, to a request that is too new. Like Kafka's it lists only ApiVersions (KIP-511). franz-go would accept a full
+/// list and not ask again, so its connection would never name its library.
+pub(crate) fn unsupported(api_versions: &ApiVersions) -> Struct {
+    let own = api_versions.apis.get_key_value(&ApiKey::API_VERSIONS.0);
+    Struct::new()
+        .with("ErrorCode", error::UNSUPPORTED_VERSION)
+        .with("ApiKeys", own.into_iter().map(api).collect::<Vec<_>>())
+}
+
+fn api((key, (min, max)): (&i16, &(i16, i16))) -> Struct {
+    Struct::new().with("ApiKey", *key).with("MinVersion", advertised_min(*key, *min)).with("MaxVersion", *max)
 }
 
 /// librdkafka detects features by version 0 of an API, although it sends a later one. Without Produce 0 it takes a broker as too old for message
@@ -39,9 +46,6 @@ pub(crate) fn response(api_versions: &ApiVersions, version: i16, error: i16) -> 
 fn advertised_min(key: i16, min: i16) -> i16 {
     if matches!(ApiKey(key), ApiKey::PRODUCE | ApiKey::SASL_HANDSHAKE) { 0 } else { min }
 }
-
-/// The error of an ApiVersions request in a version that is not offered; it is answered in version 0.
-pub(crate) const UNSUPPORTED: i16 = error::UNSUPPORTED_VERSION;
 
 #[cfg(test)]
 mod tests {
@@ -51,7 +55,7 @@ mod tests {
     fn version_0_is_advertised_where_librdkafka_detects_a_feature_by_it() {
         let offered = ApiVersions { apis: [(0, (3, 9)), (1, (4, 12))].into(), ..ApiVersions::default() };
 
-        let answer = response(&offered.with_logins(), 3, 0);
+        let answer = response(&offered.with_logins(), 3);
 
         let lowest = answer.structs("ApiKeys").map(|api| (api.i16("ApiKey"), api.i16("MinVersion")));
         assert_eq!(lowest.collect::<Vec<_>>(), [(0, 0), (1, 4), (17, 0), (36, 0)]);

@@ -40,7 +40,7 @@ impl Session {
             Route::Local if rule.key == ApiKey::SASL_AUTHENTICATE => self.authenticate(id, &frame, now, out),
             Route::Local => {
                 self.note_software(&frame);
-                let offered = k18_api_versions::response(&self.virtual_cluster.api_versions, version, 0);
+                let offered = k18_api_versions::response(&self.virtual_cluster.api_versions, version);
                 self.answer(id, &offered, out);
             }
             _ if self.is_governed() && !self.meter_request(id, &frame, now, out) => return,
@@ -125,8 +125,7 @@ impl Session {
         let (Some(ApiKey::API_VERSIONS), Some(correlation), Some(rule)) = (key, correlation, rule) else {
             return bad_request(detail.to_owned(), out);
         };
-        let body =
-            k18_api_versions::response(&self.virtual_cluster.api_versions, 0, k18_api_versions::UNSUPPORTED);
+        let body = k18_api_versions::unsupported(&self.virtual_cluster.api_versions);
         let Ok(reply) = value::encode_response(rule.key.0, 0, correlation, &body) else {
             return bad_request(detail.to_owned(), out);
         };

@@ -174,5 +174,7 @@ fn an_api_versions_request_that_is_too_new_gets_an_answer_in_version_0() {
     let reply = rig.raw_replies().remove(0);
     let (correlation, body) = value::decode_response(18, 0, &reply.slice(4..)).expect("version 0");
     assert_eq!((correlation, body.i16("ErrorCode")), (5, 35));
-    assert!(body.structs("ApiKeys").count() > 50 && rig.close.is_none());
+    let listed: Vec<i16> = body.structs("ApiKeys").map(|api| api.i16("ApiKey")).collect();
+    assert_eq!(listed, [18], "as Kafka does");
+    assert!(rig.close.is_none());
 }

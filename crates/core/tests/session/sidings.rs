@@ -1,10 +1,11 @@
 //! Which clients get a position on a siding. It lies behind the end of the log, and some clients check that.
 
 use crate::{
-    group_offsets::{SIDING, after_an_outage},
+    group_offsets::{OFFSET_FETCH, SIDING, after_an_outage},
     harness::Rig,
+    one_log::cluster_of,
 };
-use pointsman_wire::value::Struct;
+use pointsman_wire::value::{self, Struct, Value};
 
 const API_VERSIONS: i16 = 18;
 
@@ -26,6 +27,45 @@ fn only_libraries_that_are_known_to_read_there_get_a_siding() {
             world.rig.introduce(name);
             assert_eq!(world.position(), position, "{name}");
         }
+    }
+}
+
+#[test]
+fn franz_go_gets_a_siding_on_a_connection_that_began_with_a_newer_api_versions() {
+    let mut world = after_an_outage(120);
+    world.rig.introduce("");
+
+    world.rig.feed(&[0, 0, 0, 10, 0, 18, 0, 99, 0, 0, 0, 5, 255, 255]);
+    let refusal = world.rig.raw_replies().remove(0);
+    let (_, refusal) = value::decode_response(API_VERSIONS, 0, &refusal.slice(4..)).expect("version 0");
+    // It accepts a longer list as the offer, and does not ask again.
+    if refusal.array("ApiKeys").len() == 1 {
+        world.rig.introduce("kgo");
+    }
+
+    assert_eq!(world.position(), SIDING + 120);
+}
+
+#[test]
+fn a_default_client_id_stands_for_the_name_of_a_library() {
+    let topic = Struct::new().with("Name", "orders").with("PartitionIndexes", vec![Value::from(0)]);
+    let request = Struct::new().with("GroupId", "g").with("Topics", vec![topic]);
+    for (client, siding) in [("aiokafka-0.12.0", SIDING), ("kafkajs", SIDING), ("kgo", SIDING), ("app", 0)] {
+        let mut world = after_an_outage(120);
+        world.rig.introduce("");
+
+        world
+            .rig
+            .feed(&value::encode_request(OFFSET_FETCH, 5, 999, Some(client), &request).expect("encodes"));
+        for sent in world.rig.sent() {
+            let answer = world.kept[usize::from(cluster_of(&world.rig, &sent).0)].answer(&sent);
+            world.rig.answer(&sent, &answer);
+        }
+
+        let reply = world.rig.raw_replies().remove(0);
+        let (_, reply) = value::decode_response(OFFSET_FETCH, 5, &reply.slice(4..)).expect("decodes");
+        let partition = reply.structs("Topics").flat_map(|t| t.structs("Partitions")).next().expect("one");
+        assert_eq!(partition.int("CommittedOffset"), siding + 120, "{client}");
     }
 }
 

@@ -73,9 +73,11 @@ impl Session {
     }
 
     /// Whether the client is known to fetch at a committed offset without comparing it with the end of the log. sarama compares, and follows
-    /// its reset policy at a siding. aiokafka and kafkajs give no name, but their default client ids do.
+    /// its reset policy at a siding. aiokafka and kafkajs give no name, and franz-go before 1.21 only on its first connection to a broker.
+    /// Their default client ids name them.
     pub(super) fn takes_sidings(&self, client_id: &str) -> bool {
-        self.client.takes_sidings || ["aiokafka", "kafkajs"].iter().any(|name| client_id.starts_with(name))
+        self.client.takes_sidings
+            || ["aiokafka", "kafkajs", "kgo"].iter().any(|name| client_id.starts_with(name))
     }
 
     /// The error for a member that a switch has left behind: one that its library handles internally.
