@@ -8,7 +8,7 @@ mod partition;
 use crate::{chain_id::ChainId, kafka::CallError};
 pub(crate) use partition::Partition;
 use pointsman_core::limits::{COPY_CHUNK, COPY_RETENTION, MAX_STATE};
-use std::sync::Arc;
+use std::{ops::Range, sync::Arc};
 
 /// Characters of a writer's name that are shown.
 const NAME: usize = 120;
@@ -74,21 +74,20 @@ impl Partition {
         Ok(None)
     }
 
-    /// Appends a copy. Returns the end offset behind it.
-    pub(crate) async fn write_copy(&mut self, text: &[u8], writer: &str) -> Result<i64, CallError> {
-        let (count, mut end) = (text.len().div_ceil(COPY_CHUNK), 0);
+    /// Appends a copy. Returns the offsets from its first record to its last.
+    pub(crate) async fn write_copy(&mut self, text: &[u8], writer: &str) -> Result<Range<i64>, CallError> {
+        let (count, mut first, mut end) = (text.len().div_ceil(COPY_CHUNK), None, 0);
         for (index, part) in text.chunks(COPY_CHUNK).enumerate() {
             let value = [format!("{index} {count} {writer}\n").as_bytes(), part].concat();
-            end = self.append(&value).await?.saturating_add(1);
+            let offset = self.append(&value).await?;
+            (first, end) = (first.or(Some(offset)), offset.saturating_add(1));
         }
-        Ok(end)
+        Ok(first.unwrap_or(end)..end)
     }
 
-    /// Who has written the last record, if the log has grown beyond `end`.
-    pub(crate) async fn writer_since(&mut self, end: i64) -> Result<Option<String>, CallError> {
-        let Some(last) = self.offsets().await?.next_back().filter(|last| *last >= end) else {
-            return Ok(None);
-        };
+    /// Who has written the last record among these offsets. Without any it sends no request.
+    pub(crate) async fn last_writer(&mut self, mut offsets: Range<i64>) -> Result<Option<String>, CallError> {
+        let Some(last) = offsets.next_back() else { return Ok(None) };
         let value = self.read(last).await?;
         Ok(Chunk::parse(&value)
             .map(|chunk| chunk.writer.chars().filter(|c| !c.is_control()).take(NAME).collect()))
@@ -135,10 +134,12 @@ mod tests {
         let text: Vec<u8> = (0..=250).cycle().take(2 * COPY_CHUNK + 1).collect();
         let attempt = async || {
             let mut partition = Partition::create(&Dialer::default(), &servers, &topic).await?;
-            let end = partition.write_copy(&text, "one").await?;
-            let before = partition.writer_since(end).await?;
-            partition.append(b"0 2 another\ninterrupted").await?;
-            Ok::<_, CallError>((partition.read_copy().await?, before, partition.writer_since(end).await?))
+            let first = partition.write_copy(b"first", "one").await?;
+            let second = partition.write_copy(&text, "one").await?;
+            let before = partition.last_writer(first.end..second.start).await?;
+            let other = partition.append(b"0 2 another\ninterrupted").await?;
+            let after = partition.last_writer(second.end..other + 1).await?;
+            Ok::<_, CallError>((partition.read_copy().await?, before, after))
         };
         let mut retries = interval(Duration::from_millis(50));
         let done = timeout(Duration::from_secs(120), async {

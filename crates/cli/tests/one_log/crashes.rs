@@ -67,6 +67,24 @@ async fn until_copied(ground: &Ground, clusters: &[&Cluster]) {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn no_copy_of_a_fence_delays_the_copy_that_a_switch_waits_for() {
+    let ground = Ground::new(SETTINGS).await;
+    ground.produce("before", 30).await;
+    ground.until_polled(&[0, 1]);
+    block_in_place(|| switch(&ground, "secondary"));
+
+    (0..3).for_each(|broker| ground.secondary.kill(broker));
+
+    block_in_place(|| ground.proxy.wait_active("primary", LIMIT));
+    until_copied(&ground, &[&ground.primary]).await;
+    let admin = Admin::new(ClientConfig::new(ground.primary.bootstrap().split(',').map(str::to_owned)));
+    for copy in admin.read_partition("__pointsman-main", 0).await.expect("the copies") {
+        let text = String::from_utf8_lossy(copy.record.value.as_ref().expect("a value"));
+        assert!(text.split_whitespace().collect::<String>().contains(r#""failover":{"active":""#), "{text}");
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn offsets_keep_their_meaning_when_the_state_file_is_removed_or_old() {
     let mut ground = Ground::new(SETTINGS).await;
     let mut written = ground.produce("before", 30).await;

@@ -16,10 +16,10 @@ use tokio::{
     time::{Instant, timeout},
 };
 
-/// First pause after a failed write. It doubles with each failure.
+/// Pause after the second failed write in a row. It doubles with each further one.
 const RETRY: Duration = Duration::from_millis(50);
 /// Failures in a row that are not reported: a new topic needs a moment until it has a leader.
-const TOLERATED: u32 = 5;
+const TOLERATED: u32 = 6;
 /// Time after which the state is written again while another process writes too. The one that stays then has the last copy.
 const CONTESTED: Duration = Duration::from_secs(10);
 /// Time after which an unchanged state is written again, in case its topic was deleted or has a retention time.
@@ -152,7 +152,9 @@ impl Writer {
             let pause = match failures {
                 0 if self.report.borrow().fault.is_some() => CONTESTED,
                 0 => REFRESH,
-                _ => RETRY * (1 << (failures - 1).min(8)),
+                // Brokers close idle connections, and a switch may be waiting.
+                1 => Duration::ZERO,
+                _ => RETRY * (1 << (failures - 2).min(8)),
             };
             if let Ok(Err(_)) = timeout(pause, states.changed()).await {
                 return;
@@ -160,21 +162,23 @@ impl Writer {
         }
     }
 
-    /// Writes a copy. Returns the name of another process that has written one lately.
+    /// Writes a copy. Returns the name of another process that has written one lately. Switches wait for this, so a process that is alone
+    /// sends nothing but the copy.
     async fn write(&mut self, state: Arc<State>, servers: &[Address]) -> Result<Option<String>, CallError> {
         let mut partition = match self.partition.take() {
             Some(partition) => partition,
             None => Partition::create(&self.dialer, servers, &self.topic).await?,
         };
         let name = own_name();
-        let other = match self.end {
-            None => partition.prepare_groups().await.map(|()| None)?,
-            Some(end) => partition.writer_since(end).await?.filter(|writer| *writer != name),
-        };
+        if self.end.is_none() {
+            partition.prepare_groups().await?;
+        }
         let text = spawn_blocking(move || text::encode(&state, MAX_STATE))
             .await
             .map_err(std::io::Error::other)??;
-        self.end = Some(partition.write_copy(text.as_bytes(), &name).await?);
+        let written = partition.write_copy(text.as_bytes(), &name).await?;
+        let between = self.end.replace(written.end).unwrap_or(written.start)..written.start;
+        let other = partition.last_writer(between).await?.filter(|writer| *writer != name);
         self.partition = Some(partition);
         let recent = self.other.take().filter(|(_, seen)| seen.elapsed() < 2 * CONTESTED);
         self.other = other.map(|name| (name, Instant::now())).or(recent);
