@@ -1,6 +1,10 @@
 //! Groups of tasks that end together.
 
-use std::future::Future;
+use std::{
+    future::{Future, poll_fn},
+    panic::{AssertUnwindSafe, catch_unwind},
+    task::Poll,
+};
 use tokio_util::{sync::CancellationToken, task::TaskTracker};
 
 /// A group of tasks. None of them outlives it.
@@ -29,4 +33,13 @@ impl Tasks {
         self.tracker.close();
         self.tracker.wait().await;
     }
+}
+
+/// The result of `work`; `None`: it has panicked, and the panic hook has logged that. For callers that must record the end of a job.
+pub(crate) fn catch_panic<F: Future>(work: F) -> impl Future<Output = Option<F::Output>> {
+    let mut work = Box::pin(work);
+    poll_fn(move |context| match catch_unwind(AssertUnwindSafe(|| work.as_mut().poll(context))) {
+        Ok(polled) => polled.map(Some),
+        Err(_) => Poll::Ready(None),
+    })
 }

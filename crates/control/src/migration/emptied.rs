@@ -4,7 +4,10 @@
 //! is asked again, with the topic's id. This is no job: it changes no commit, and an order that arrives meanwhile is not refused.
 
 use super::{Migrations, placements, requests::Requests};
-use crate::handle::{Handle, MigrationStep};
+use crate::{
+    handle::{Handle, MigrationStep},
+    tasks::catch_panic,
+};
 use pointsman_core::{
     limits,
     migration::{Extent, Placements},
@@ -29,7 +32,7 @@ impl Migrations {
                 let suspects = if may_look { suspects(of, look) } else { Vec::new() };
                 if !suspects.is_empty() {
                     has_found = true;
-                    Box::pin(self.drop_confirmed(of, suspects, &handle)).await;
+                    catch_panic(self.drop_confirmed(of, suspects, &handle)).await;
                 }
             }
             pause = match has_found {

@@ -25,6 +25,7 @@ pub(crate) use status::remains;
 use crate::{
     clock::Clock,
     handle::{Handle, MigrationStep, StepError},
+    tasks::catch_panic,
 };
 use job::{Action, State, Stop, refuse};
 use pointsman_core::{
@@ -39,6 +40,7 @@ use serde_json::{Value, json};
 use std::{
     collections::{BTreeMap, VecDeque},
     future::Future,
+    pin::Pin,
     sync::{Arc, Mutex, MutexGuard, PoisonError},
     time::Duration,
 };
@@ -49,6 +51,11 @@ use tokio::{
 use tokio_util::sync::CancellationToken;
 
 const RETRY_PAUSE: Duration = Duration::from_millis(250);
+const PANICKED: &str =
+    "internal error; see the log, check the topics with `pointsman migrate status`, and repeat the command";
+
+/// What a job does.
+type Work<'a> = Pin<Box<dyn Future<Output = Result<(), Stop>> + Send + 'a>>;
 
 /// Migrates topics. It is cheap to clone.
 #[derive(Debug, Clone)]
@@ -146,7 +153,11 @@ impl Migrations {
 impl Run {
     /// Carries out the order. The future may be dropped only when the process ends: produces may be held.
     pub(crate) async fn complete(self) {
-        let (state, reason) = match self.act().await {
+        self.complete_with(Box::pin(self.act())).await;
+    }
+
+    async fn complete_with(&self, work: Work<'_>) {
+        let (state, reason) = match self.in_turn(work).await {
             Ok(()) => (State::Done, None),
             Err(Stop::Refused(why)) => (State::Refused, Some(why)),
             Err(Stop::Failed(why)) => (State::Failed, Some(why)),
@@ -157,13 +168,23 @@ impl Run {
         self.edit(|job| (job.state, job.reason) = (state, reason));
     }
 
-    async fn act(&self) -> Result<(), Stop> {
+    /// Does the work while nothing else makes steps. If it panics, held produces go on with the placements that are stored.
+    async fn in_turn(&self, work: Work<'_>) -> Result<(), Stop> {
         let check = async {
             let turn = self.all.turn.lock().await;
             self.step(MigrationStep::Check).await.map(|()| turn)
         };
         let checked = timeout(limits::MIGRATION_STEP, check).await;
         let _turn = checked.map_err(|_| Stop::Failed("the state cannot be stored".into()))??;
+        if let Some(result) = catch_panic(work).await {
+            return result;
+        }
+        // No store is in flight: a job does nothing else while it waits for one.
+        self.step(MigrationStep::Release).await?;
+        Err(Stop::Failed(PANICKED.into()))
+    }
+
+    async fn act(&self) -> Result<(), Stop> {
         if self.order.copy && self.is_in_fleet() {
             return refuse("a fleet does not support --copy");
         }
@@ -274,4 +295,41 @@ impl Run {
 
 fn placements(of: &VirtualCluster) -> Arc<Placements> {
     of.migrated().map(|all| all.placements.clone()).unwrap_or_default()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::handle::Request;
+    use std::{future::poll_fn, task::Poll};
+
+    #[tokio::test]
+    async fn a_job_that_panics_releases_produces_fails_and_can_be_repeated() {
+        let (all, (handle, mut requests)) = (Migrations::default(), Handle::new());
+        let begin = |handle: Handle| {
+            let order =
+                serde_json::from_value(json!({ "action": "back", "topics": ["t"] })).expect("an order");
+            all.begin("main".into(), order, handle).and_then(|(_, run)| run)
+        };
+        let job = async {
+            let run = begin(handle).expect("no job is running");
+            run.complete_with(Box::pin(poll_fn(|_| -> Poll<Result<(), Stop>> { panic!("a bug") }))).await;
+        };
+        let reconciler = async {
+            let mut steps = Vec::new();
+            while let Some(Request::Migrate(_, step, reply)) = requests.recv().await {
+                assert!(all.turn.try_lock().is_err(), "{step:?} could mix with the steps of others");
+                steps.push(step);
+                drop(reply.send(Ok(())));
+            }
+            steps
+        };
+
+        let ((), steps) = tokio::join!(job, reconciler);
+
+        assert!(matches!(steps[..], [MigrationStep::Check, MigrationStep::Release]), "{steps:?}");
+        let ended = all.jobs()[0].0.clone();
+        assert_eq!((ended.state, ended.reason.as_deref()), (State::Failed, Some(PANICKED)));
+        assert!(all.turn.try_lock().is_ok() && begin(Handle::new().0).is_some());
+    }
 }

@@ -13,7 +13,7 @@ mod steps;
 pub(crate) use error::{Code, ResetError};
 pub(crate) use steps::Plan;
 
-use crate::{clock::Clock, direct_members, own_client::OwnClient};
+use crate::{clock::Clock, direct_members, own_client::OwnClient, tasks::catch_panic};
 use history::{Entry, History, State};
 use pointsman_core::{
     limits,
@@ -111,7 +111,8 @@ impl Resets {
         if let (State::Committed, Some(plan)) = (entry.state, entry.plan.clone()) {
             return Ok(Report { id: order.id, outcome: Outcome::Repeated, plan });
         }
-        let result = Box::pin(self.plan_and_commit(&mut entry, words)).await;
+        let result = catch_panic(self.plan_and_commit(&mut entry, words)).await;
+        let result = result.unwrap_or_else(|| Err(Code::Incomplete.because("internal error; see the log")));
         entry.state = if result.is_ok() { State::Committed } else { State::Failed };
         self.history().end(entry);
         let (outcome, plan) = result?;
