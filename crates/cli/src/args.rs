@@ -108,8 +108,8 @@ pub(crate) struct StatusArgs {
 pub(crate) struct SwitchArgs {
     /// The cluster; `None`: the decision is given back to automatic failback.
     pub(crate) to: Option<String>,
-    /// The virtual cluster.
-    pub(crate) virtual_cluster: String,
+    /// The virtual cluster; `None`: the only one, or `main`.
+    pub(crate) virtual_cluster: Option<String>,
     /// The chain, if the command could mean several.
     pub(crate) chain: Option<String>,
     /// Also without quorum.
@@ -241,12 +241,12 @@ fn parse_status(parser: &mut lexopt::Parser) -> Result<Command, lexopt::Error> {
 
 fn parse_switch(parser: &mut lexopt::Parser) -> Result<Command, lexopt::Error> {
     let mut automatic = false;
-    let mut args = SwitchArgs { virtual_cluster: "main".into(), ..SwitchArgs::default() };
+    let mut args = SwitchArgs::default();
     while let Some(arg) = parser.next()? {
         match arg {
             Long("to") => args.to = Some(parser.value()?.string()?),
             Long("automatic") => automatic = true,
-            Long("virtual-cluster") => args.virtual_cluster = parser.value()?.string()?,
+            Long("virtual-cluster") => args.virtual_cluster = Some(parser.value()?.string()?),
             Long("chain") => args.chain = Some(parser.value()?.string()?),
             Long("force") => args.force = true,
             Long("accept-differences") => args.accept_differences = true,
@@ -385,7 +385,7 @@ Options:
       --reason TEXT           The reason, for the history and the log
       --automatic             Allow automatic failback again. A preferred cluster takes over when it
                               has had quorum for `hold`, which may be at once
-      --virtual-cluster NAME  The virtual cluster [default: main]
+      --virtual-cluster NAME  The virtual cluster [default: the only one, or main]
       --chain NAME            The chain, if the virtual cluster has several with this cluster
       --admin ADDRESS         The admin API, as host:port or https://host:port
                               [default: 127.0.0.1:9901]

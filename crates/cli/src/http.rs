@@ -11,6 +11,7 @@ use pointsman_core::{
     secret::Secret,
 };
 use pointsman_socket::tls::Reads;
+use serde_json::Value;
 use std::{
     env,
     io::{self, IsTerminal, Read, Write},
@@ -58,6 +59,15 @@ impl Server {
 
     pub(crate) fn address(&self) -> &str {
         &self.address
+    }
+
+    /// The virtual cluster that a command is for: the named one, or else the only one, or else `main`.
+    pub(crate) fn virtual_cluster(&self, named: Option<&str>) -> Result<String, String> {
+        if let Some(name) = named {
+            return Ok(name.to_owned());
+        }
+        let (_, body) = self.get_any("/v1/config")?;
+        Ok(only_virtual_cluster(&body).unwrap_or_else(|| "main".to_owned()))
     }
 
     /// The body of a 200 answer; anything else in words.
@@ -132,6 +142,13 @@ impl Server {
         let session = ClientConnection::new(tls.clone(), name).map_err(io::Error::other)?;
         exchange(StreamOwned::new(session, stream), &request)
     }
+}
+
+/// From the answer to `GET /v1/config`. `None`: there are several, or the answer names none.
+fn only_virtual_cluster(body: &str) -> Option<String> {
+    let answer: Value = serde_json::from_str(body).ok()?;
+    let all = answer["config"]["virtual_clusters"].as_object()?;
+    all.keys().next().filter(|_| all.len() == 1).cloned()
 }
 
 /// What to do about an admin API that does not answer.
@@ -223,6 +240,15 @@ mod tests {
             stream.write_all(answer.as_bytes()).expect("an open connection");
         });
         server(&address)
+    }
+
+    #[test]
+    fn none_of_several_virtual_clusters_is_the_only_one() {
+        let only = |all: &str| only_virtual_cluster(&format!(r#"{{"config":{{"virtual_clusters":{all}}}}}"#));
+        assert_eq!(only(r#"{"eu":{}}"#).as_deref(), Some("eu"));
+        for all in [r#"{"eu":{},"main":{}}"#, r#"{"eu":{},"us":{}}"#, "{}", "null", "<html>"] {
+            assert_eq!(only(all), None, "{all}");
+        }
     }
 
     #[test]

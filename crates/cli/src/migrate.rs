@@ -17,12 +17,13 @@ pub(crate) fn run(args: &MigrateArgs) -> ExitCode {
 
 fn command(args: &MigrateArgs) -> Result<ExitCode, String> {
     let server = Server::new(&args.admin)?;
+    let name = server.virtual_cluster(args.virtual_cluster.as_deref())?;
     if args.order["action"] == "status" {
-        let status = parsed(server.get_any(&path(&args.virtual_cluster))?)?;
+        let status = parsed(server.get_any(&path(&name))?)?;
         return Ok(crate::say(&if args.json { format!("{status}\n") } else { page(&status) }));
     }
     let mut shown = BTreeSet::new();
-    let job = complete(&server, &args.virtual_cluster, &args.order, |job| {
+    let job = complete(&server, &name, &args.order, |job| {
         for line in progress(job).into_iter().filter(|line| !args.json && shown.insert(line.clone())) {
             crate::say(&line);
         }

@@ -11,14 +11,18 @@ use std::{fmt::Write, process::ExitCode};
 
 /// Asks the admin API, and prints a table.
 pub(crate) fn run(args: &OffsetsArgs) -> ExitCode {
-    let mut path =
-        format!("/v1/virtual-clusters/{}/offsets/{}", encoded(&args.virtual_cluster), encoded(&args.topic));
-    path.extend(args.group.as_deref().map(|group| format!("/groups/{}", encoded(group))));
-    let answer = Server::new(&args.admin).and_then(|server| server.get_any(&path));
-    match answer.and_then(|(code, body)| page(code, &body, args.json)) {
+    match ask(args).and_then(|(code, body)| page(code, &body, args.json)) {
         Ok(page) => crate::say(&page),
         Err(why) => crate::fail(&why),
     }
+}
+
+fn ask(args: &OffsetsArgs) -> Result<(u16, String), String> {
+    let server = Server::new(&args.admin)?;
+    let name = server.virtual_cluster(args.virtual_cluster.as_deref())?;
+    let mut path = format!("/v1/virtual-clusters/{}/offsets/{}", encoded(&name), encoded(&args.topic));
+    path.extend(args.group.as_deref().map(|group| format!("/groups/{}", encoded(group))));
+    server.get_any(&path)
 }
 
 fn page(code: u16, body: &str, json: bool) -> Result<String, String> {

@@ -33,15 +33,15 @@ pub(crate) fn run(args: &ResetArgs) -> ExitCode {
 /// An error means that nothing has changed.
 fn reset(args: &ResetArgs) -> Result<ExitCode, String> {
     let (kind, name) = args.client_id.as_ref().map_or(("groups", &args.group), |id| ("clients", id));
-    let path =
-        format!("/v1/virtual-clusters/{}/{kind}/{}/reset", encoded(&args.virtual_cluster), encoded(name));
     let mut body = json!({ "topics": args.topics, "to": args.to, "dry_run": args.dry_run });
     if let Some(id) = &args.id {
         body["id"] = id.as_str().into();
     }
     let server = Server::new(&args.admin)?;
     // Fails for a wrong address or login. So a later failure means that the reset may have begun.
-    server.get_any("/v1/config")?;
+    let default = server.virtual_cluster(None)?;
+    let virtual_cluster = encoded(args.virtual_cluster.as_ref().unwrap_or(&default));
+    let path = format!("/v1/virtual-clusters/{virtual_cluster}/{kind}/{}/reset", encoded(name));
     let (status, answer) = match server.post(&path, &body.to_string()) {
         Ok((status, answer)) => {
             (status, serde_json::from_str(&answer).unwrap_or_else(|_| json!({ "error": answer.trim() })))

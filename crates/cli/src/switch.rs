@@ -51,11 +51,15 @@ fn command(args: &SwitchArgs) -> Outcome {
         Some(to) => ("switch", wish(to, args)),
         None => ("automatic", args.chain.as_ref().map_or(Value::Null, |chain| json!({ "chain": chain }))),
     };
-    let path = format!("/v1/virtual-clusters/{}/{what}", encoded(&args.virtual_cluster));
     let server = match Server::new(&args.admin) {
         Ok(server) => server,
         Err(words) => return Outcome::Refused(words),
     };
+    let name = &match server.virtual_cluster(args.virtual_cluster.as_deref()) {
+        Ok(name) => name,
+        Err(words) => return Outcome::Refused(words),
+    };
+    let path = format!("/v1/virtual-clusters/{}/{what}", encoded(name));
     let begun = Instant::now();
     let answer = server.post(&path, &body.to_string());
     let is_unsure = answer.as_ref().is_ok_and(|(_, body)| {
@@ -66,7 +70,6 @@ fn command(args: &SwitchArgs) -> Outcome {
         Err(words) if is_unsure => return Outcome::Unsure(words),
         Err(words) => return Outcome::Refused(words),
     };
-    let name = &args.virtual_cluster;
     if args.dry_run {
         let (refused, words) = preview::words(name, &decided);
         return if refused { Outcome::Refused(words) } else { Outcome::Done(words) };

@@ -33,7 +33,7 @@ pub(crate) fn page(args: &TrafficArgs) -> Result<String, String> {
     };
     let (server, mut parameters) = (Server::new(&args.admin)?, args.parameters.clone());
     let (code, body) = if let Some(action) = &args.action {
-        let name = encoded(parameters.remove("virtual_cluster").as_deref().unwrap_or("main"));
+        let name = encoded(&server.virtual_cluster(parameters.remove("virtual_cluster").as_deref())?);
         server
             .post(&format!("/v1/virtual-clusters/{name}/{path}/{action}"), &json!(parameters).to_string())?
     } else {

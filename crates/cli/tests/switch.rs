@@ -155,6 +155,28 @@ async fn clients_are_not_moved_to_a_cluster_that_lacks_their_topics_without_a_wo
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn the_only_virtual_cluster_is_the_default_but_replaces_no_named_one() {
+    let mut stage = Stage::start("").await;
+    let ports = pointsman_testkit::kafka::free_ports(1).expect("a port");
+    let ([primary, secondary], port) = (stage.clusters.each_ref().map(support::patient), ports[0]);
+    let config = |admin: u16| {
+        format!(
+            "admin: {{ listen: 127.0.0.1:{admin} }}\nclusters: {{ primary: {primary}, secondary: {secondary} }}\n\
+             virtual_clusters: {{ eu: {{ listen: 127.0.0.1:{port}, chain: [primary, secondary] }} }}\n"
+        )
+    };
+    stage.proxy = block_in_place(|| Proxy::start_on(ports, config));
+    stage.wait_active("primary");
+    stage.wait_quorum(1, true);
+
+    let named = printed(&stage.switch(&["--to", "secondary", "--virtual-cluster", "main"]));
+    let (code, words) = printed(&stage.switch(&["--to", "secondary"]));
+
+    assert!(named.0 == Some(1) && named.1.contains("there is no virtual cluster \"main\""), "{named:?}");
+    assert!(code == Some(0) && words.starts_with("eu: primary → secondary"), "{words}");
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn what_is_refused_changes_nothing_and_exits_with_1() {
     let stage = Stage::start("").await;
     stage.clusters[1].kill(0);

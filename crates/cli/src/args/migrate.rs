@@ -11,12 +11,12 @@ pub(crate) struct MigrateArgs {
     /// The body of the request. Its `action` can also be `status` or `cancel`.
     pub(crate) order: serde_json::Value,
     pub(crate) json: bool,
-    pub(crate) virtual_cluster: String,
+    pub(crate) virtual_cluster: Option<String>,
     pub(crate) admin: AdminArgs,
 }
 
 pub(super) fn parse(parser: &mut lexopt::Parser, command: &str) -> Result<Command, lexopt::Error> {
-    let mut args = MigrateArgs { virtual_cluster: "main".into(), ..MigrateArgs::default() };
+    let mut args = MigrateArgs::default();
     let (mut words, order, evacuates) = (Vec::new(), &mut args.order, command == "evacuate");
     while let Some(arg) = parser.next()? {
         match arg {
@@ -29,7 +29,7 @@ pub(super) fn parse(parser: &mut lexopt::Parser, command: &str) -> Result<Comman
             Long("copy") => order["copy"] = true.into(),
             Long("rate") => order["rate"] = parser.value()?.parse::<NonZeroU64>()?.get().into(),
             Long("json") => args.json = true,
-            Long("virtual-cluster") => args.virtual_cluster = parser.value()?.string()?,
+            Long("virtual-cluster") => args.virtual_cluster = Some(parser.value()?.string()?),
             Long(option) if AdminArgs::has(option) => {
                 let option = option.to_owned();
                 args.admin.set(&option, parser.value()?)?;
@@ -83,7 +83,7 @@ Options:
       --rate BYTES            Bytes per second of the copy [default: 10485760]
       --force                 Give up the records and committed offsets on former clusters
       --json                  Print the JSON of the admin API
-      --virtual-cluster NAME  The virtual cluster [default: main]
+      --virtual-cluster NAME  The virtual cluster [default: the only one, or main]
       --admin ADDRESS         The admin API, as host:port or https://host:port
                               [default: 127.0.0.1:9901]
       --ca-file FILE          CA of its certificate [default: the CAs that this system trusts]
@@ -113,7 +113,7 @@ Options:
       --pause SECONDS         Time between two topics [default: 1]
       --limit N               Stop after so many topics
       --json                  Print the JSON of the admin API
-      --virtual-cluster NAME  The virtual cluster [default: main]
+      --virtual-cluster NAME  The virtual cluster [default: the only one, or main]
       --admin ADDRESS         The admin API, as host:port or https://host:port
                               [default: 127.0.0.1:9901]
       --ca-file FILE          CA of its certificate [default: the CAs that this system trusts]

@@ -10,8 +10,8 @@ pub(crate) struct OffsetsArgs {
     pub(crate) topic: String,
     /// A group whose position is shown too.
     pub(crate) group: Option<String>,
-    /// The virtual cluster.
-    pub(crate) virtual_cluster: String,
+    /// The virtual cluster; `None`: the only one, or `main`.
+    pub(crate) virtual_cluster: Option<String>,
     /// Whether to print the API's response as it is.
     pub(crate) json: bool,
     /// The admin API.
@@ -19,10 +19,10 @@ pub(crate) struct OffsetsArgs {
 }
 
 pub(super) fn parse(parser: &mut lexopt::Parser) -> Result<Command, lexopt::Error> {
-    let mut args = OffsetsArgs { virtual_cluster: "main".into(), ..OffsetsArgs::default() };
+    let mut args = OffsetsArgs::default();
     while let Some(arg) = parser.next()? {
         match arg {
-            Long("virtual-cluster") => args.virtual_cluster = parser.value()?.string()?,
+            Long("virtual-cluster") => args.virtual_cluster = Some(parser.value()?.string()?),
             Long("group") => args.group = Some(parser.value()?.string()?),
             Long("json") => args.json = true,
             Long(option) if AdminArgs::has(option) => {
@@ -49,7 +49,7 @@ Usage: pointsman offsets TOPIC [--group GROUP] [--virtual-cluster NAME] [--json]
 
 Options:
       --group GROUP           Also show where this group is, and how far behind
-      --virtual-cluster NAME  The virtual cluster [default: main]
+      --virtual-cluster NAME  The virtual cluster [default: the only one, or main]
       --json                  Print the JSON of the admin API
       --admin ADDRESS         The admin API, as host:port or https://host:port
                               [default: 127.0.0.1:9901]
@@ -69,8 +69,8 @@ mod tests {
 
     #[test]
     fn a_topic_is_needed_and_one_is_enough() {
-        let args = |topic: &str, virtual_cluster: &str, json| {
-            let (topic, virtual_cluster) = (topic.into(), virtual_cluster.into());
+        let args = |topic: &str, virtual_cluster: Option<&str>, json| {
+            let (topic, virtual_cluster) = (topic.into(), virtual_cluster.map(Into::into));
             Command::Offsets(OffsetsArgs {
                 topic,
                 group: None,
@@ -79,8 +79,8 @@ mod tests {
                 admin: "127.0.0.1:9901".into(),
             })
         };
-        assert_eq!(of("offsets orders"), Ok(args("orders", "main", false)));
-        assert_eq!(of("offsets --json orders --virtual-cluster eu"), Ok(args("orders", "eu", true)));
+        assert_eq!(of("offsets orders"), Ok(args("orders", None, false)));
+        assert_eq!(of("offsets --json orders --virtual-cluster eu"), Ok(args("orders", Some("eu"), true)));
         assert!(of("offsets").is_err_and(|e| e.starts_with("expected a topic")));
         assert!(of("offsets a b").is_err());
     }

@@ -17,12 +17,12 @@ pub(crate) struct ResetArgs {
     pub(crate) id: Option<String>,
     pub(crate) dry_run: bool,
     pub(crate) json: bool,
-    pub(crate) virtual_cluster: String,
+    pub(crate) virtual_cluster: Option<String>,
     pub(crate) admin: AdminArgs,
 }
 
 pub(super) fn parse(parser: &mut lexopt::Parser) -> Result<Command, lexopt::Error> {
-    let mut args = ResetArgs { virtual_cluster: "main".into(), ..ResetArgs::default() };
+    let mut args = ResetArgs::default();
     while let Some(arg) = parser.next()? {
         match arg {
             Long("topic") => args.topics.push(parser.value()?.string()?),
@@ -31,7 +31,7 @@ pub(super) fn parse(parser: &mut lexopt::Parser) -> Result<Command, lexopt::Erro
             Long("client-id") => args.client_id = Some(parser.value()?.string()?),
             Long("dry-run") => args.dry_run = true,
             Long("json") => args.json = true,
-            Long("virtual-cluster") => args.virtual_cluster = parser.value()?.string()?,
+            Long("virtual-cluster") => args.virtual_cluster = Some(parser.value()?.string()?),
             Long(option) if AdminArgs::has(option) => {
                 let option = option.to_owned();
                 args.admin.set(&option, parser.value()?)?;
@@ -80,7 +80,7 @@ Options:
       --dry-run               Only show what would be read again or skipped
       --id ID                 A name for this reset. Repeating it then changes nothing
       --json                  Print the JSON of the admin API, and do not wait for the members
-      --virtual-cluster NAME  The virtual cluster [default: main]
+      --virtual-cluster NAME  The virtual cluster [default: the only one, or main]
       --admin ADDRESS         The admin API, as host:port or https://host:port
                               [default: 127.0.0.1:9901]
       --ca-file FILE          CA of its certificate [default: the CAs that this system trusts]

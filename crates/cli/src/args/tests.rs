@@ -22,8 +22,8 @@ fn every_command_is_read() {
         panic!("not --ready");
     };
     assert_eq!(of("status --admin localhost:9902"), Ok(status("localhost:9902", false, false)));
-    let switch = |to: Option<&str>, virtual_cluster: &str, force| {
-        let (to, virtual_cluster) = (to.map(Into::into), virtual_cluster.into());
+    let switch = |to: Option<&str>, virtual_cluster: Option<&str>, force| {
+        let (to, virtual_cluster) = (to.map(Into::into), virtual_cluster.map(Into::into));
         Command::Switch(SwitchArgs {
             to,
             virtual_cluster,
@@ -36,9 +36,9 @@ fn every_command_is_read() {
         panic!("no switch");
     };
     assert_eq!((all.dry_run, all.accept_differences, all.reason.as_deref()), (true, true, Some("rack-3")));
-    assert_eq!(of("switch --to b"), Ok(switch(Some("b"), "main", false)));
-    assert_eq!(of("switch --force --to=b --virtual-cluster v"), Ok(switch(Some("b"), "v", true)));
-    assert_eq!(of("switch --automatic --admin 127.0.0.1:9901"), Ok(switch(None, "main", false)));
+    assert_eq!(of("switch --to b"), Ok(switch(Some("b"), None, false)));
+    assert_eq!(of("switch --force --to=b --virtual-cluster v"), Ok(switch(Some("b"), Some("v"), true)));
+    assert_eq!(of("switch --automatic --admin 127.0.0.1:9901"), Ok(switch(None, None, false)));
     let demo =
         |kafka, headless, json| Command::Demo(DemoArgs { kafka, headless, json, ..DemoArgs::default() });
     assert_eq!(of("demo --kafka --headless --json"), Ok(demo(true, true, true)));

@@ -168,7 +168,7 @@ Options:
       --connection-rate RATE  New connections
       --burst DURATION        For how long an unused rate is saved up [default: 1s]
       --shared                One budget for all names that match
-      --virtual-cluster NAME  The virtual cluster [default: main]
+      --virtual-cluster NAME  The virtual cluster [default: the only one, or main]
 ",
     "pointsman limit set --client-id 'batch-*' --produce 5MB/s"
 );
@@ -193,7 +193,7 @@ Options:
       --for DURATION          Close it after this time [default: by command]
       --reason TEXT           For the list, the log and the errors of clients
       --name NAME             Its name [default: its topic, principal, client id or cluster]
-      --virtual-cluster NAME  The virtual cluster [default: main]
+      --virtual-cluster NAME  The virtual cluster [default: the only one, or main]
 ",
     "pointsman breaker open orders --consume --for 10m --reason 'bad deployment'"
 );

@@ -123,8 +123,9 @@ fn command(words: &str, admin: u16) -> Result<Value, String> {
     let Ok(Command::Migrate(args)) = args::parse(line.split(' ').map(std::ffi::OsString::from)) else {
         return Err(format!("`{words}` is no command"));
     };
-    let job =
-        crate::migrate::complete(&Server::new(&args.admin)?, &args.virtual_cluster, &args.order, |_| {})?;
+    let server = Server::new(&args.admin)?;
+    let name = server.virtual_cluster(args.virtual_cluster.as_deref())?;
+    let job = crate::migrate::complete(&server, &name, &args.order, |_| {})?;
     if job["state"] == "done" { Ok(job) } else { Err(format!("{words}: {}", job["reason"])) }
 }
 
