@@ -20,7 +20,7 @@ pub(super) enum Axis {
     Chains,
     /// Routes by prefix, which are looked up.
     Prefixes,
-    /// Routes by other patterns, which are tried one by one.
+    /// Routes by other patterns, whose result is cached for each topic if they are many.
     Patterns,
 }
 
