@@ -9,6 +9,7 @@ use pointsman_control::{
 use pointsman_core::{
     config::{Config, Failback, Positions},
     failover::Command,
+    journal::Fact,
     signal::Signal,
     snapshot::Snapshot,
     status::Status,
@@ -140,6 +141,25 @@ async fn a_restart_goes_on_with_the_stored_logs() {
     assert_eq!((&after.logs, &after.clusters), (&before.logs, &before.clusters));
     assert_eq!(after.passed.all(), before.passed.all());
     assert_eq!(control.active().as_deref(), Some("secondary"));
+    control.stop().await;
+}
+
+#[tokio::test]
+async fn the_first_step_of_a_switch_stores_where_groups_began() {
+    let (_primary, _secondary, config, control) = started(|_| {}).await;
+    control.stop().await;
+    // The switch stays in its first step for as long as it may.
+    let control = Control::try_start(config.clone(), TestFence(false)).await.expect("it starts");
+    control.until_status("quorum", |s| s.clusters.iter().all(|c| c.quorum)).await;
+    let began = Fact::Began(("billing".into(), "orders".into(), 5), "log #0".into(), 40);
+    control.main().home().groups.learn(&began);
+
+    let command = Command::Switch { to: "secondary".into(), seen: None, force: false };
+    control.plane.handle().command("main".into(), command).await.expect("it runs").expect("it has begun");
+
+    let has_left = |_: &Status| stored(&config).chains["main"].failover.active.as_deref() != Some("primary");
+    control.until_status("the first step", has_left).await;
+    assert!(!stored(&config).chains["main"].groups.is_empty());
     control.stop().await;
 }
 

@@ -248,6 +248,27 @@ async fn a_group_without_a_commit_skips_nothing_over_switches_right_after_crashe
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_state_file_from_before_a_group_began_gets_its_beginning_from_the_copies() {
+    let mut ground = Ground::new(SETTINGS).await;
+    ground.until("quorum", |status| (0..2).all(|at| status["clusters"][at]["quorum"] == true));
+    ground.until_polled(&[0, 1]);
+    let file = state_file(&ground);
+    let old = fs::read(&file).expect("readable");
+    let has_beginning = || fs::read_to_string(&file).expect("readable").contains("log #");
+    let mut consumer = lasting_member(&ground, "readers");
+    settle(&ground, &mut consumer, "readers").await;
+    ground.until("a stored beginning", |_| has_beginning());
+    drop(consumer);
+    until_copied(&ground, &[&ground.primary, &ground.secondary]).await;
+
+    ground.proxy.process.kill();
+    fs::write(&file, old).expect("writable");
+    start_again(&mut ground);
+
+    assert!(has_beginning(), "{}", ground.proxy.log());
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_second_process_with_the_same_virtual_cluster_is_named() {
     let ground = Ground::new(SETTINGS).await;
     until_copied(&ground, &[&ground.primary, &ground.secondary]).await;

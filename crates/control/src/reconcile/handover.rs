@@ -19,6 +19,8 @@ use std::{collections::BTreeMap, sync::Arc, time::Duration};
 /// Least time between two writes of the state because of new groups. After a crash, groups that were first seen since
 /// then count as new.
 const GROUPS_INTERVAL: Duration = Duration::from_secs(10);
+/// The same for new beginnings of groups without a commit. If a crash loses one, its group can skip records at the next switch.
+const BEGINNINGS_INTERVAL: Duration = Duration::from_secs(1);
 /// Longest list of topics with stranded records, and of absent groups.
 const LISTED: usize = 20;
 /// Time between two checks of how far consumers have read during a drain, and of open transactions.
@@ -32,6 +34,8 @@ pub(crate) struct Handover {
     saved_groups: Arc<SavedGroups>,
     /// When `saved_groups` was copied, and the number of sightings at that time.
     saved_at: (Now, u64),
+    /// The number of beginnings at that time.
+    saved_beginnings: u64,
     pub(crate) point: Arc<SwitchPoint>,
     /// The end offsets of each cluster that traffic has left.
     left: BTreeMap<Arc<str>, Arc<LogOffsets>>,
@@ -75,6 +79,7 @@ impl Handover {
             members: Arc::default(),
             saved_groups,
             saved_at: (Now::ZERO, 0),
+            saved_beginnings: 0,
             point: Arc::new(point),
             left: BTreeMap::new(),
             drained: None,
@@ -294,13 +299,20 @@ impl Handover {
     /// Copies the positions of groups for the state store.
     pub(crate) fn refresh_groups(&mut self, now: Now) {
         self.saved_at = (now, self.groups.sightings());
+        self.saved_beginnings = self.groups.beginnings();
         self.saved_groups = Arc::new(self.groups.saved());
     }
 
     /// Whether there are groups that the stored state lacks, and it is time to store them.
     pub(crate) fn has_new_groups(&self, now: Now) -> bool {
         let (at, sightings) = self.saved_at;
-        now >= at + GROUPS_INTERVAL && self.groups.sightings() != sightings
+        (now >= at + GROUPS_INTERVAL && self.groups.sightings() != sightings)
+            || (now >= at + BEGINNINGS_INTERVAL && self.has_new_beginnings())
+    }
+
+    /// Whether the last copy lacks where a group without a commit began.
+    pub(crate) fn has_new_beginnings(&self) -> bool {
+        self.groups.beginnings() != self.saved_beginnings
     }
 
     /// The last copy of the positions of groups.
@@ -342,6 +354,21 @@ fn count(groups: &Groups, cluster: &Arc<str>, ends: &LogOffsets) -> Stranded {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_beginning_is_stored_sooner_than_a_new_group_unless_a_fleet_shares_it() {
+        let began = Fact::Began(("new".into(), "orders".into(), 0), "log #0".into(), 40);
+        let (mut alone, shared) = (Handover::new(None), Handover::new(None));
+        shared.share();
+        for handover in [&alone, &shared] {
+            handover.groups.saw("committed", "orders", 0, &"primary".into(), 1, 7);
+            assert!(!handover.has_new_groups(BEGINNINGS_INTERVAL));
+            handover.learn(&began, Now::ZERO);
+        }
+        assert!(alone.has_new_groups(BEGINNINGS_INTERVAL) && !shared.has_new_groups(BEGINNINGS_INTERVAL));
+        alone.refresh_groups(BEGINNINGS_INTERVAL);
+        assert!(!alone.has_new_beginnings());
+    }
 
     /// The end limits the commits of the former cluster, so a later one would let groups skip the records between both.
     #[test]

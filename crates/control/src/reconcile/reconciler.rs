@@ -177,6 +177,11 @@ impl Reconciler {
         if self.note_change() || self.follows() {
             return self.writer.ticket();
         }
+        // A switch may be about to make groups rejoin, and a crash may follow any of its steps.
+        let now = self.around.clock.now();
+        for chain in self.chains.iter_mut().filter(|chain| chain.handover.has_new_beginnings()) {
+            chain.refresh_state(now);
+        }
         let state = self.state();
         self.copy_state(&state);
         self.writer.write(state)

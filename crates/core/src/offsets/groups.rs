@@ -38,6 +38,9 @@ const LIVES: Duration = limits::LIVE_MEMBERS.unused;
 const LATELY: Duration = Duration::from_secs(60);
 /// Groups that are worked on at a time while sessions wait.
 const CHUNK: usize = 256;
+/// Beginnings are kept, stored and shared as the switch points of a cluster whose name is this and the incarnation of the topic. They are
+/// numbers of the log. If they hold on one cluster only, `@` and its name follow.
+const LOG: &str = "log #";
 
 /// Where the groups of one virtual cluster are. Bounded by [`limits::GROUP_POSITIONS`]; beyond it those without any commit are forgotten,
 /// and then those that were not seen for longest.
@@ -57,6 +60,8 @@ struct Table {
     generation: Option<(u64, Now)>,
     /// (group, partition) pairs that were first seen in a stay of traffic on a cluster.
     sightings: u64,
+    /// Beginnings that were new or lower, and that no other instance keeps.
+    beginnings: u64,
     now: Now,
     /// Only in a fleet.
     journal: Option<Arc<Journal>>,
@@ -70,7 +75,16 @@ impl Default for Table {
         let members = table::Table::new(Usage::of(Kind::LiveMembers));
         let starts =
             table::Table::new(Usage::of(Kind::StartingClients)).preferring(beginnings::Start::has_groups);
-        Self { groups, members, starts, generation: None, sightings: 0, now: Now::ZERO, journal: None }
+        Self {
+            groups,
+            members,
+            starts,
+            generation: None,
+            sightings: 0,
+            beginnings: 0,
+            now: Now::ZERO,
+            journal: None,
+        }
     }
 }
 
@@ -314,6 +328,11 @@ impl Groups {
         self.table().sightings
     }
 
+    /// Rises when a group without a commit gets a beginning or a lower one. It stays 0 in a fleet, whose instances share beginnings.
+    pub fn beginnings(&self) -> u64 {
+        self.table().beginnings
+    }
+
     /// Groups that are known.
     pub fn len(&self) -> usize {
         self.table().groups.len()
@@ -334,7 +353,7 @@ impl Group {
 impl OnCluster {
     /// Whether it has offsets of a cluster, and not the beginnings in one log.
     fn is_cluster(&self) -> bool {
-        !beginnings::is_log(&self.cluster)
+        !is_log(&self.cluster)
     }
 
     /// Whether the group itself was there since that generation.
@@ -349,6 +368,11 @@ impl OnCluster {
         };
         self.positions(clusters).map(of).reduce(u64::saturating_add)
     }
+}
+
+/// Whether a name stands for beginnings, and not for a cluster.
+fn is_log(name: &str) -> bool {
+    name.starts_with(LOG)
 }
 
 fn seconds(now: Now) -> u32 {

@@ -92,9 +92,13 @@ pub(in super::super) async fn restore(
             }
             let Found { newest, silent } = find(config, (&id, &chain), own.is_some(), dialer).await?;
             let generation = own.and(stored.as_ref()).map_or(0, |stored| stored.generation);
-            let Some((copy, cluster)) = newest.filter(|(copy, _)| copy.generation > generation) else {
+            let Some((copy, cluster)) = newest.filter(|(copy, _)| copy.generation >= generation) else {
                 continue;
             };
+            if copy.generation == generation {
+                add_beginnings(state.get_or_insert_default(), &copy, &id);
+                continue;
+            }
             let what = if own.is_some() { "older than its copy" } else { "missing" };
             tracing::warn!(
                 virtual_cluster = id.name(),
@@ -104,6 +108,15 @@ pub(in super::super) async fn restore(
         }
     }
     Ok(state)
+}
+
+/// Groups begin without a new generation, so a copy of the same generation may be newer than the file.
+fn add_beginnings(state: &mut State, copy: &State, id: &ChainId) {
+    if let Some((own, copied)) = state.chains.get_mut(id).zip(copy.chains.get(id))
+        && own.groups != copied.groups
+    {
+        own.groups = Arc::new(own.groups.with_beginnings_of(&copied.groups));
+    }
 }
 
 fn has_closed_spans(chain: &ChainState) -> bool {

@@ -6,12 +6,8 @@
 //!
 //! A beginning never rises, because a later OffsetFetch may be a tool's. After a topic was created again, its groups begin at 0.
 
-use super::{Groups, Table, uncommitted::Pair};
+use super::{Groups, LOG, Table, uncommitted::Pair};
 use crate::{Now, journal::Fact, limits};
-
-/// Beginnings are kept, stored and shared as the switch points of a cluster whose name is this and the incarnation of the topic. They are
-/// numbers of the log. If they hold on one cluster only, `@` and its name follow.
-const LOG: &str = "log #";
 
 /// Client id, topic and partition.
 pub(super) type Key = (Box<str>, Box<str>, i32);
@@ -153,11 +149,6 @@ fn log_name(incarnation: u32) -> String {
     format!("{LOG}{incarnation}")
 }
 
-/// Whether a name stands for beginnings, and not for a cluster.
-pub(super) fn is_log(name: &str) -> bool {
-    name.starts_with(LOG)
-}
-
 #[cfg(test)]
 mod tests {
     use super::{
@@ -206,6 +197,16 @@ mod tests {
         let stored = groups.sightings();
         groups.listed("app", ("t", 0), (0, None), 5);
         assert_eq!((groups.beginning(PAIR, 0), groups.sightings()), (Some(5), stored + 1));
+    }
+
+    #[test]
+    fn a_state_takes_the_lowest_beginnings_of_another_and_nothing_else() {
+        let other = begun_at(40);
+        other.saw("h", "t", 0, &"a".into(), 1, 7);
+        for (own, lowest) in [(Groups::default(), 40), (begun_at(90), 40), (begun_at(5), 5)] {
+            let both = Groups::restore(&own.saved().with_beginnings_of(&other.saved()));
+            assert_eq!((both.beginning(PAIR, 0), both.knows("h")), (Some(lowest), false));
+        }
     }
 
     #[test]

@@ -1,6 +1,6 @@
 //! What is known of groups in the form that the state store keeps.
 
-use super::{Group, Groups, OnCluster, Spot};
+use super::{Group, Groups, OnCluster, Spot, is_log};
 use crate::limits;
 use serde::{Deserialize, Deserializer, Serialize, Serializer, de::Error};
 use std::{collections::BTreeMap, fmt::Write, sync::Arc};
@@ -28,6 +28,18 @@ impl SavedGroups {
     pub fn newest_generation(&self) -> u64 {
         let spots = self.0.values().flat_map(BTreeMap::values).flat_map(BTreeMap::values);
         spots.flat_map(|spots| &spots.0).map(|spot| spot.since).max().unwrap_or(0)
+    }
+
+    /// These groups, with the beginnings of another state that may be newer. Of two beginnings the lower one stays.
+    #[must_use]
+    pub fn with_beginnings_of(&self, other: &Self) -> Self {
+        let mut beginnings = other.clone();
+        for clusters in beginnings.0.values_mut().flat_map(BTreeMap::values_mut) {
+            clusters.retain(|name, _| is_log(name));
+        }
+        let groups = Groups::restore(self);
+        groups.merge(&beginnings);
+        groups.saved()
     }
 }
 

@@ -3,7 +3,7 @@
 //! Such a pair has only switch points. They decide where it begins after a switch. They do not say how far it has read, so drains and
 //! reports ignore the pair.
 
-use super::{Groups, NOWHERE, OnCluster, Spot, Table};
+use super::{Groups, NOWHERE, OnCluster, Spot, Table, is_log};
 use crate::journal::Fact;
 use std::sync::Arc;
 
@@ -56,6 +56,7 @@ impl Table {
         if is_news {
             // A lower one has to be stored too.
             self.sightings += u64::from(known.offset >= 0);
+            self.beginnings += u64::from(is_log(cluster) && self.journal.is_none());
             self.put(group, topic, partition, &Arc::from(cluster), Spot { offset, ..NOWHERE });
         }
         is_news
