@@ -168,6 +168,8 @@ pub const ALL_TOPICS_INTERVAL: Duration = Duration::from_secs(30);
 /// How long a switch waits for connections that still use an older snapshot. They are cut off by then: a lease of a
 /// request in flight is checked when its answer is released.
 pub const FENCE_WAIT: Duration = Duration::from_millis(250);
+/// How long a new process lets clients wait for an active cluster before it accepts them: a probe's default time-out, and a switch.
+pub const START_HOLD: Duration = Duration::from_secs(2);
 /// How long a planned switch waits for the old cluster's answers to produces. Brokers answer within milliseconds, unless
 /// a follower is slow; clients give up after 30 s. A produce that is not answered by then is retried on the new cluster.
 pub const SETTLE_WAIT: Duration = Duration::from_secs(2);

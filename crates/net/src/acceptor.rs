@@ -95,6 +95,7 @@ impl Client {
 
 impl Acceptor {
     pub(crate) async fn run(self: Arc<Self>, socket: net::TcpListener) {
+        self.stop.run_until_cancelled(self.await_cluster()).await;
         let mut backlog = Backlog::new(socket, &self.shared.metrics.failed_logins);
         loop {
             let accepted = tokio::select! {
@@ -116,6 +117,20 @@ impl Acceptor {
                 }
             }
         }
+    }
+
+    /// Leaves clients in the kernel's queue until a restart has found its cluster. A process that ended during a switch has stored none, and
+    /// sessions would close at the first Metadata request. franz-go then fails its records and waits for 5 s, and librdkafka backs off.
+    async fn await_cluster(&self) {
+        let is_ready = |snapshot: &Arc<Snapshot>| {
+            snapshot.virtual_cluster(&self.shared.name).is_none_or(|of| {
+                let was_never_served = of.api_versions.apis.is_empty();
+                self.passthrough || was_never_served || of.chains.iter().any(|chain| chain.active.is_some())
+            })
+        };
+        let mut snapshots = self.snapshots.clone();
+        // Without a cluster, sessions answer as in any outage.
+        drop(timeout(limits::START_HOLD, snapshots.wait_for(is_ready)).await);
     }
 
     /// Why a new client is refused; `None`: it is served.

@@ -314,7 +314,10 @@ impl ClusterMonitor {
             return false;
         }
         self.leaderless = refreshed.leaderless;
-        self.has_topics = true;
+        if !std::mem::replace(&mut self.has_topics, true) {
+            // The first poll knew no partitions. After a crash during a switch, clients wait for the next one.
+            drop(self.poller.asker().poll());
+        }
         self.health.discovered(&refreshed.brokers, self.clock.now());
         self.set_api_versions(&refreshed.broker, refreshed.api_versions)
     }

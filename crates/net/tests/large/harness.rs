@@ -194,6 +194,14 @@ impl World {
         self.plane.shut_down(DEADLINE).await
     }
 
+    /// Publishes a snapshot without an active cluster.
+    pub(crate) fn deactivate(&self) {
+        let mut first = snapshot(1, &self.chain, 0, &self.topic_ids);
+        let main = Arc::get_mut(&mut first).and_then(|first| Arc::get_mut(&mut first.virtual_clusters[0]));
+        main.expect("nobody else has it").chains[0].active = None;
+        self.snapshots.send_replace(first);
+    }
+
     pub(crate) fn switch(&self) {
         self.snapshots.send_replace(snapshot(2, &self.chain, 1, &self.topic_ids));
     }
