@@ -69,6 +69,9 @@ impl Session {
             return Ok(None);
         }
         self.learn(id, frame, cx, now)?;
+        if let Some(answer) = self.recall_unassigned(id, frame) {
+            return Ok(Some(answer));
+        }
         self.note_member(id, frame, now);
         if let Some(answer) = self.inherit_refused(id, frame) {
             return Ok(Some(answer));

@@ -138,6 +138,24 @@ fn a_member_that_is_still_valid_after_two_switches_skips_nothing() {
     );
 }
 
+/// The former process may have given it the empty assignment, after which it does not join by itself.
+#[test]
+fn kafka_python_joins_once_more_after_a_restart() {
+    const REBALANCE_IN_PROGRESS: i16 = 27;
+    for (library, first) in [("kafka-python", REBALANCE_IN_PROGRESS), ("librdkafka", 0)] {
+        let mut world = World::new();
+        world.switch(SPANS, |_| {});
+        world.rejoin(150);
+        world.restart(&world.saved());
+        world.rig.introduce(library);
+
+        assert_eq!(world.heartbeat(), first, "{library}");
+
+        assert_eq!(world.ask_to_join(&world.member.clone()).i16("ErrorCode"), 0);
+        assert_eq!(world.heartbeat(), 0, "{library}");
+    }
+}
+
 #[test]
 fn a_member_that_joins_by_heartbeats_commits_where_it_comes_from() {
     for is_stored in [true, false] {

@@ -9,8 +9,13 @@
 //! | a group that was moved gets a new member | unknown members with the same client id are stale: the crash lost their JoinGroup responses |
 //!
 //! Only the last rule can remove a live member: one that has sent no heartbeat since the restart. It joins again, and skips nothing.
+//!
+//! An unknown member of kafka-python may hold the empty assignment of `rejoin.rs`, and would keep it for ever. So it is asked to join again.
 
-use super::heartbeats::{SOON_MS, code_for};
+use super::{
+    heartbeats::{SOON_MS, code_for},
+    library::Library,
+};
 use crate::{
     chain::members::{Place, inherited::SavedMember},
     rules::{Side, error},
@@ -98,6 +103,18 @@ impl Session {
         }
         self.remove_stale(cluster, group, peer, out);
         Ok(())
+    }
+
+    /// Takes the active cluster's response, before the member becomes known by it. Returns another one if the member may wait in vain for
+    /// a former process to end its empty assignment.
+    pub(crate) fn recall_unassigned(&self, id: ExchangeId, frame: &BytesMut) -> Option<Struct> {
+        let waits = self.client.library == Library::KafkaPython && self.has_one_log();
+        let exchange = self.exchange_of(id).filter(|e| waits && e.rule.key == ApiKey::HEARTBEAT)?;
+        let (member, group) = (exchange.scan.member.as_deref()?, exchange.scan.keys.first()?);
+        self.inheriting().filter(|serving| self.is_unknown(serving, group, member))?;
+        let response = frame.clone().freeze().slice(4..);
+        let (_, body) = value::decode_response(ApiKey::HEARTBEAT.0, exchange.version, &response).ok()?;
+        (body.i16("ErrorCode") == 0).then(|| Struct::new().with("ErrorCode", error::REBALANCE_IN_PROGRESS))
     }
 
     /// Takes the active cluster's response to a member. Returns another one for a heartbeat, if the member can commit before it joins again.

@@ -8,7 +8,7 @@
 //! | franz-go | it reports a position that a validation moves backwards as lost records | `validation.rs` |
 //! | Java, librdkafka, franz-go | they follow a leader hint, so they can be redirected after a switch | `producers/redirect.rs` |
 //! | aiokafka | it takes a refused OffsetFetch for "no commit" | `unread_error.rs` |
-//! | kafka-python | it keeps its positions if it learns while it joins that it is unknown | `stale_positions.rs`, `succession.rs` |
+//! | kafka-python | it keeps its positions if it learns while it joins that it is unknown | `stale_positions.rs`, `succession.rs`, `inherited.rs` |
 //! | sarama, kafka-go, and all that are not known | they may refuse a position behind the end of the log, so they get no siding | [`takes_sidings`](Session::takes_sidings) |
 //! | sarama, kafkajs | they fail a batch after a few retries, so limits make them wait instead | `traffic/produce.rs` |
 //! | sarama | it sleeps for a whole throttle time, even if the limit ends meanwhile | `traffic/mod.rs` |
