@@ -21,7 +21,7 @@ cargo xtask drill pingpong [options]
   --goals               with --one-log: also judge how long clients are silent, on a quiet machine
   --crash STATE         with --one-log: kill -9 Pointsman during each switch; its state file is kept, removed or old.
                         No record may be lost or skipped. With --goals, after removed or old, no client may be still for more than 5 s
-                        once Pointsman listens again
+                        once Pointsman listens again. These crashes are at least 12 s apart, so that each is measured by itself
   --kip-848             java and librdkafka use group.protocol=consumer
   --brokers N           of each cluster, default 3
   --observe SECONDS     longest wait for every producer after the last switch, default 30

@@ -36,6 +36,9 @@ const CATCH_UP: Duration = Duration::from_secs(30);
 const FLUSH: Duration = Duration::from_secs(15);
 /// A coordinator waits for a member that is gone until its session has ended, by default for 45 s.
 const REJOIN_LIMIT: Duration = Duration::from_secs(90);
+/// Time after a crash until clients have forgotten it. librdkafka resets its back-off 10 s after its last connection attempt
+/// (`reconnect.backoff.max.ms`). And a consumer reads on for a heartbeat interval before it rejoins, so earlier records prove nothing.
+const AFTER_CRASH: Duration = Duration::from_secs(12);
 const CLOSE_LIMIT: Duration = Duration::from_secs(20);
 
 pub(super) struct Client {
@@ -291,6 +294,7 @@ fn reads(client: &Client, since: u64) -> Result<(), String> {
 
 /// Waits until every client has written and read every partition, so that each crash is measured by itself. One that does not is a result.
 fn wait_until_served(clients: &[Client], limit: Duration) {
+    sleep(AFTER_CRASH);
     let since = now_ns();
     let _ = wait_for(limit, || {
         sleep(Duration::from_millis(250));
