@@ -7,6 +7,7 @@
 //! | franz-go | it joins and commits on different connections, so in a fleet through different instances | `generation.rs` |
 //! | franz-go | it reports a position that a validation moves backwards as lost records | `validation.rs` |
 //! | Java, librdkafka, franz-go | they follow a leader hint, so they can be redirected after a switch | `producers/redirect.rs` |
+//! | librdkafka | it pauses for 2 s if its JoinGroup gets UNKNOWN_MEMBER_ID | `rejoin.rs` |
 //! | aiokafka | it takes a refused OffsetFetch for "no commit" | `unread_error.rs` |
 //! | kafka-python | it keeps its positions if it learns while it joins that it is unknown | `stale_positions.rs`, `succession.rs`, `inherited.rs` |
 //! | sarama, kafka-go, and all that are not known | they may refuse a position behind the end of the log, so they get no siding | [`takes_sidings`](Session::takes_sidings) |
@@ -26,6 +27,7 @@ pub(crate) enum Library {
     Other,
     FranzGo,
     KafkaPython,
+    Librdkafka,
     Sarama,
     /// It gives no name, like kafkajs.
     Unnamed,
@@ -37,6 +39,9 @@ impl Library {
         match name {
             "kgo" => Self::FranzGo,
             "kafka-python" => Self::KafkaPython,
+            "librdkafka" => Self::Librdkafka,
+            // Confluent's bindings of librdkafka give their own names.
+            _ if name.starts_with("confluent-kafka-") => Self::Librdkafka,
             "sarama" => Self::Sarama,
             "" => Self::Unnamed,
             _ => Self::Other,
@@ -50,9 +55,8 @@ fn backs_off_at_hint(version: &str) -> bool {
     numbers.map_while(|number| number.parse::<u32>().ok()).ge([1, 21, 7])
 }
 
-/// Confluent's bindings of librdkafka give their own names.
 fn is_java_or_librdkafka(name: &str) -> bool {
-    matches!(name, "apache-kafka-java" | "librdkafka") || name.starts_with("confluent-kafka-")
+    name == "apache-kafka-java" || Library::named(name) == Library::Librdkafka
 }
 
 impl Session {

@@ -18,6 +18,10 @@
 //! not join again by itself, so its next heartbeat gets REBALANCE_IN_PROGRESS.
 //!
 //! With one log a planned switch takes no partitions from such members (`succession.rs`).
+//!
+//! librdkafka pauses for 2 s after each error of a JoinGroup but MEMBER_ID_REQUIRED. So with one log, if it claims nothing, its JoinGroup
+//! is forwarded without the former id, and the cluster gives it a new one. Other libraries retry sooner, and not all of them accept
+//! MEMBER_ID_REQUIRED for a request that had an id.
 
 use super::library::Library;
 use crate::{
@@ -95,7 +99,7 @@ impl Session {
         self.members().set_time(now);
         if rule.key == ApiKey::JOIN_GROUP
             && place == Place::Elsewhere
-            && self.begin_succession(id, frame, (group, member))
+            && (self.begin_succession(id, frame, (group, member)) || self.join_without_id(id, frame, member))
         {
             return Ok(());
         }
@@ -133,6 +137,25 @@ impl Session {
             }
             _ => Ok(()),
         }
+    }
+
+    /// Turns the JoinGroup of a former member into the one that librdkafka would send after its pause. Returns whether it has done so.
+    fn join_without_id(&mut self, id: ExchangeId, frame: &mut BytesMut, member: &str) -> bool {
+        if self.client.library != Library::Librdkafka || !self.has_one_log() {
+            return false;
+        }
+        let Some(mut request) = self.exchange_of(id).and_then(|exchange| exchange.decode(frame)) else {
+            return false;
+        };
+        let has_claims = k11_join_group::strip_claims(&mut request, true);
+        if has_claims || !self.replace_request(id, frame, &request.with("MemberId", "")) {
+            return false;
+        }
+        self.end_membership(member);
+        if let Some(exchange) = self.exchange(id) {
+            exchange.scan.member = Some("".into());
+        }
+        true
     }
 
     /// Answers a member that joined on another cluster.

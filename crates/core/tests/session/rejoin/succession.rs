@@ -140,6 +140,29 @@ fn a_member_without_claims_is_told_that_it_is_unknown() {
 }
 
 #[test]
+fn librdkafka_without_claims_gets_a_new_id_instead_of_an_error_that_makes_it_pause() {
+    for library in ["librdkafka", "confluent-kafka-python"] {
+        let mut rig = moved(library);
+
+        let first = exchange(&mut rig, JOIN_GROUP, &join("old", false), &given("new", MEMBER_ID_REQUIRED));
+
+        assert_eq!((first.body.str("MemberId"), subscribed(&first)), ("", subscription(false)));
+        let second = exchange(&mut rig, JOIN_GROUP, &join("new", false), &given("new", 0));
+        assert_eq!(second.body.str("MemberId"), "new");
+    }
+}
+
+#[test]
+fn librdkafka_is_told_that_it_is_unknown_if_it_cannot_keep_its_claims() {
+    let mut rig = instance("librdkafka");
+    joined(&mut rig, "old");
+
+    switch(&mut rig, |logs| logs.clusters.leave_out(PRIMARY));
+
+    assert_eq!(reported(&mut rig, JOIN_GROUP, &join("old", true)), UNKNOWN_MEMBER_ID);
+}
+
+#[test]
 fn claims_outlive_no_failover_no_return_of_a_cluster_and_no_reset() {
     for case in ["failover", "return", "reset"] {
         let mut rig = instance("kgo");
