@@ -169,7 +169,8 @@ impl Session {
         exchange.since = Some(cx.active.since);
         exchange.scan.is_governed = is_governed;
         let is_about_broker = matches!(rule.route, Route::Slot(_) | Route::ConfigResources);
-        if matches!(rule.fail, Fail::Replay) || is_about_broker {
+        let may_replay = cx.chain.one_log.is_some() && is_about_offsets(rule.key);
+        if matches!(rule.fail, Fail::Replay) || is_about_broker || may_replay {
             exchange.original = Some(Bytes::copy_from_slice(&frame));
         }
         if let Err(why) = prepare(rule, version, &mut frame, body_at, &cx, &mut exchange.scan) {
@@ -216,6 +217,11 @@ impl Session {
         drop(frame);
         self.refuse(id, Cause::Switch, now, out);
     }
+}
+
+/// Whether a request reads or writes a group's offsets outside a transaction. With one log it means the same before and after a switch.
+pub(super) fn is_about_offsets(key: ApiKey) -> bool {
+    matches!(key, ApiKey::OFFSET_COMMIT | ApiKey::OFFSET_FETCH)
 }
 
 /// Edits and translates a request in place, and notes in `scan` what it is about.

@@ -2,6 +2,7 @@
 
 use super::{
     ExchangeId, Output, Peer, Session, Switched,
+    dispatch::is_about_offsets,
     links::{Link, Purpose},
     output::close,
     pipeline::exchange::State,
@@ -88,7 +89,7 @@ impl Session {
         idle
     }
 
-    /// Fails all in-flight requests to the old cluster, each with an error that its client retries at once.
+    /// Ends all in-flight requests to the old cluster. Each is replayed, or gets an error that its client retries.
     pub(crate) fn switch(&mut self, switched: Switched, now: Now, out: &mut Output) {
         if switched.consume {
             self.reads.end_sessions();
@@ -98,6 +99,7 @@ impl Session {
         if let Some(incoming) = self.incoming.as_mut().filter(|_| switched.produce) {
             incoming.expire();
         }
+        self.park_for_replay();
         for (peer, link) in self.ended_links() {
             out.drop_links.push(peer);
             self.abandon(peer, &link, now, out);
@@ -137,6 +139,26 @@ impl Session {
             }
         }
         self.flush(now, out);
+    }
+
+    /// Whether a request about a group's offsets is replayed after a switch. kafkajs would stop all its fetchers at an error.
+    ///
+    /// Only the newest request of a connection is, because a commit must not overwrite a later one.
+    fn replays_offsets(&self, id: ExchangeId) -> bool {
+        self.has_one_log()
+            && id + 1 == self.pipeline.ids().end
+            && self.exchange_of(id).is_some_and(|exchange| is_about_offsets(exchange.rule.key))
+    }
+
+    /// Keeps the request that will be replayed from failing with its connections.
+    fn park_for_replay(&mut self) {
+        let newest = self.pipeline.ids().next_back();
+        let Some(id) = newest.filter(|id| self.replays_offsets(*id) && self.is_orphan(*id)) else { return };
+        if let Some(exchange) = self.exchange(id)
+            && matches!(exchange.state, State::Whole | State::Asking(_))
+        {
+            exchange.state = State::Parked;
+        }
     }
 
     /// A request ends after a fence even if the same term goes on then, as in a fleet without etcd: its link is gone.
@@ -259,13 +281,20 @@ impl Session {
 
     /// Asks another broker where that is harmless, else answers with an error.
     fn retry_or_refuse(&mut self, id: ExchangeId, cause: Cause, now: Now, out: &mut Output) {
+        // An answer to the first attempt must not be taken for one to the second.
+        let is_due = |link: &Link| link.exchanges().any(|due| due == id);
+        let replays = cause == Cause::Switch && self.replays_offsets(id) && !self.links.values().any(is_due);
         let Some(exchange) = self.exchange(id) else { return };
         if cause == Cause::Switch {
             exchange.tried.clear();
         }
         let side = exchange.side;
         // A request with side effects that may have been applied has already closed the connection.
-        let is_harmless = cause == Cause::Broker || matches!(exchange.rule.fail, Fail::Replay);
+        let is_harmless = if is_about_offsets(exchange.rule.key) {
+            replays
+        } else {
+            cause == Cause::Broker || matches!(exchange.rule.fail, Fail::Replay)
+        };
         let again = exchange.original.clone().filter(|_| is_harmless);
         let Some(original) = again.filter(|_| self.serving(side).is_some()) else {
             return self.refuse(id, cause, now, out);
@@ -275,6 +304,7 @@ impl Session {
         };
         if let Some(exchange) = self.exchange(id) {
             exchange.state = State::Routing;
+            exchange.scan.clear();
         }
         self.dispatch(id, BytesMut::from(&original[..]), 4 + len, now, out);
     }

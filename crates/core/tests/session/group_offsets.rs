@@ -201,6 +201,11 @@ impl World {
     /// The brokers answer until there is an answer for the client.
     pub(crate) fn ask(&mut self, key: i16, version: i16, body: &Struct) -> Struct {
         self.rig.ask(key, version, body);
+        self.complete(key)
+    }
+
+    /// The same for a request that the client has sent.
+    pub(crate) fn complete(&mut self, key: i16) -> Struct {
         loop {
             let sent = self.rig.sent();
             if sent.is_empty() {
@@ -254,15 +259,20 @@ impl World {
         self.ask(HEARTBEAT, 3, &self.member()).i16("ErrorCode")
     }
 
-    pub(crate) fn commit(&mut self, offset: i64) -> i16 {
+    /// Sends a commit, and does not wait for its answer.
+    pub(crate) fn send_commit(&mut self, offset: i64) {
         let partition = Struct::new().with("PartitionIndex", 0).with("CommittedOffset", offset);
         let partition = partition.with("CommittedLeaderEpoch", -1).with("CommittedMetadata", "mine");
         let topic = Struct::new().with("Name", "orders").with("Partitions", vec![partition]);
         let body = Struct::new().with("GroupId", "g").with("MemberId", &*self.member);
         let epoch = if self.member.is_empty() { -1 } else { 1 };
         let body = body.with("GenerationIdOrMemberEpoch", epoch).with("Topics", vec![topic]);
-        let reply = self.ask(OFFSET_COMMIT, 8, &body);
-        reply.structs("Topics").flat_map(|t| t.structs("Partitions")).next().expect("one").i16("ErrorCode")
+        self.rig.ask(OFFSET_COMMIT, 8, &body);
+    }
+
+    pub(crate) fn commit(&mut self, offset: i64) -> i16 {
+        self.send_commit(offset);
+        commit_code(&self.complete(OFFSET_COMMIT))
     }
 
     /// What OffsetFetch says of partition 0, if it is named, or of all.
@@ -317,6 +327,10 @@ impl World {
     pub(crate) fn offset(&self, cluster: ClusterId) -> Option<i64> {
         self.kept[usize::from(cluster.0)].commits.get(&0).map(|(offset, _)| *offset)
     }
+}
+
+pub(crate) fn commit_code(reply: &Struct) -> i16 {
+    reply.structs("Topics").flat_map(|t| t.structs("Partitions")).next().expect("one").i16("ErrorCode")
 }
 
 #[test]

@@ -23,6 +23,7 @@ mod heartbeats;
 mod hostile;
 mod identical;
 mod ids;
+mod in_flight;
 mod links;
 mod markers;
 mod members;

@@ -1,0 +1,91 @@
+//! With one log, requests of consumers that are in flight at a planned switch get no error that would make their client pause.
+
+use crate::{
+    group_offsets::{NOT_COORDINATOR, OFFSET_COMMIT, OFFSET_FETCH, World, commit_code},
+    one_log::{PRIMARY, SECONDARY, SPANS},
+};
+use pointsman_wire::value::{Struct, Value};
+use std::sync::Arc;
+
+/// The spans after a switch back to the primary.
+const BACK: &str = "0:0:0:200;201:1:70:130;262:0:200:";
+
+/// A member that has joined on the secondary, and has committed 150.
+fn on_secondary() -> World {
+    let mut world = World::new();
+    world.switch(SPANS, |_| {});
+    assert_eq!((world.rejoin(150), world.position()), (0, 150));
+    world
+}
+
+/// The clusters never answer what they have been asked.
+fn lose_requests(world: &mut World) {
+    assert!(!world.rig.sent().is_empty() && world.rig.replies().is_empty());
+}
+
+#[test]
+fn a_commit_is_replayed_after_the_first_switch() {
+    for is_fenced in [false, true] {
+        let mut world = World::new();
+        world.rig.one_log = Some(Arc::default());
+        world.rig.publish();
+        world.send_commit(150);
+        lose_requests(&mut world);
+        if is_fenced {
+            world.rig.fence();
+        }
+
+        world.switch(SPANS, |_| {});
+
+        assert_eq!(commit_code(&world.complete(OFFSET_COMMIT)), 0);
+        assert_eq!(world.offset(PRIMARY), Some(150));
+    }
+}
+
+#[test]
+fn a_commit_is_replayed_after_a_later_switch() {
+    for is_fenced in [false, true] {
+        let mut world = on_secondary();
+        world.send_commit(211);
+        lose_requests(&mut world);
+        if is_fenced {
+            world.rig.fence();
+        }
+
+        world.switch_home(BACK);
+
+        assert_eq!(commit_code(&world.complete(OFFSET_COMMIT)), 0);
+        assert_eq!(world.offset(SECONDARY), Some(80));
+    }
+}
+
+#[test]
+fn a_commit_is_not_replayed_if_a_later_request_has_followed_it() {
+    let mut world = on_secondary();
+    world.send_commit(211);
+    world.send_commit(221);
+    lose_requests(&mut world);
+    world.rig.fence();
+
+    world.switch_home(BACK);
+
+    assert_eq!(commit_code(&world.rig.reply()), NOT_COORDINATOR);
+    assert_eq!(commit_code(&world.complete(OFFSET_COMMIT)), 0);
+    assert_eq!(world.offset(SECONDARY), Some(90));
+}
+
+#[test]
+fn a_request_for_committed_offsets_is_replayed() {
+    let mut world = on_secondary();
+    let topic = Struct::new().with("Name", "orders").with("PartitionIndexes", vec![Value::from(0)]);
+    let group = Struct::new().with("GroupId", "g").with("Topics", vec![topic]);
+    world.rig.ask(OFFSET_FETCH, 8, &Struct::new().with("Groups", vec![group]));
+    lose_requests(&mut world);
+
+    world.switch_home(BACK);
+
+    let reply = world.complete(OFFSET_FETCH);
+    let topics = reply.structs("Groups").flat_map(|group| group.structs("Topics"));
+    let offsets = topics.flat_map(|topic| topic.structs("Partitions")).map(|p| p.int("CommittedOffset"));
+    assert_eq!(offsets.collect::<Vec<_>>(), [150]);
+}
