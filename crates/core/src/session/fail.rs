@@ -99,6 +99,7 @@ impl Session {
         if let Some(incoming) = self.incoming.as_mut().filter(|_| switched.produce) {
             incoming.expire();
         }
+        self.end_fetches(out);
         self.park_for_replay();
         for (peer, link) in self.ended_links() {
             out.drop_links.push(peer);
@@ -139,6 +140,29 @@ impl Session {
             }
         }
         self.flush(now, out);
+    }
+
+    /// Answers Fetch requests to the old cluster as if there were no new records, where an error would make the client pause.
+    fn end_fetches(&mut self, out: &mut Output) {
+        if !self.spares_fetch_errors() {
+            return;
+        }
+        for id in self.pipeline.ids() {
+            if let Some(exchange) = self.exchange_of(id).filter(|_| self.is_orphan(id))
+                && let (ApiKey::FETCH, Route::Leaders(shape)) = (exchange.rule.key, exchange.rule.route)
+                && matches!(exchange.state, State::Whole | State::Merging(_))
+                && let Some(empty) = refuse::partitions(
+                    (ApiKey::FETCH, exchange.version),
+                    shape,
+                    &exchange.scan,
+                    None,
+                    0,
+                    None,
+                )
+            {
+                self.answer_with(id, &empty, out);
+            }
+        }
     }
 
     /// Whether a request about a group's offsets is replayed after a switch. kafkajs would stop all its fetchers at an error.

@@ -54,3 +54,12 @@ fn after_a_failover_a_member_is_asked_at_once() {
     send_heartbeat(&mut world);
     assert_eq!(world.rig.reply().i16("ErrorCode"), REBALANCE_IN_PROGRESS);
 }
+
+#[test]
+fn sarama_is_asked_at_once_because_it_validates_nothing() {
+    let mut world = World::new();
+    world.rig.introduce("sarama");
+    world.switch(SPANS, |_| {});
+    send_heartbeat(&mut world);
+    assert_eq!(world.rig.reply().i16("ErrorCode"), REBALANCE_IN_PROGRESS);
+}

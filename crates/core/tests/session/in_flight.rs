@@ -1,14 +1,18 @@
 //! With one log, requests of consumers that are in flight at a planned switch get no error that would make their client pause.
 
 use crate::{
+    bodies::{code, each, errors, of},
     group_offsets::{NOT_COORDINATOR, OFFSET_COMMIT, OFFSET_FETCH, World, commit_code},
-    one_log::{PRIMARY, SECONDARY, SPANS},
+    one_log::{FETCH, ONE, PRIMARY, SECONDARY, SPANS, cluster_of, fetch_at},
 };
 use pointsman_wire::value::{Struct, Value};
 use std::sync::Arc;
 
 /// The spans after a switch back to the primary.
 const BACK: &str = "0:0:0:200;201:1:70:130;262:0:200:";
+
+const NOT_LEADER_OR_FOLLOWER: i16 = 6;
+const FENCED_LEADER_EPOCH: i16 = 74;
 
 /// A member that has joined on the secondary, and has committed 150.
 fn on_secondary() -> World {
@@ -88,4 +92,62 @@ fn a_request_for_committed_offsets_is_replayed() {
     let topics = reply.structs("Groups").flat_map(|group| group.structs("Topics"));
     let offsets = topics.flat_map(|topic| topic.structs("Partitions")).map(|p| p.int("CommittedOffset"));
     assert_eq!(offsets.collect::<Vec<_>>(), [150]);
+}
+
+fn consumer(library: &str) -> World {
+    let mut world = World::empty();
+    world.rig.introduce(library);
+    world
+}
+
+/// Sends a Fetch at the end of the primary's span, with a leader epoch of the primary.
+fn send_fetch(world: &mut World) {
+    let mut body = fetch_at(ONE, 200);
+    let partitions = body.structs_mut("Topics").flat_map(|topic| topic.structs_mut("Partitions"));
+    partitions.for_each(|partition| partition.set("CurrentLeaderEpoch", 3));
+    world.rig.ask(FETCH, 12, &body);
+}
+
+#[test]
+fn sarama_gets_an_empty_answer_to_a_fetch_and_java_gets_the_new_leader() {
+    for (library, expected) in [("sarama", 0), ("apache-kafka-java", NOT_LEADER_OR_FOLLOWER)] {
+        let mut world = consumer(library);
+        send_fetch(&mut world);
+        lose_requests(&mut world);
+
+        world.switch(SPANS, |_| {});
+
+        let reply = world.rig.reply();
+        assert_eq!((errors(FETCH, &reply), world.rig.ended.len()), (vec![code("orders", 0, expected)], 1));
+        assert_eq!(each(FETCH, &reply, "HighWatermark"), [of("orders", 0, -1)]);
+    }
+}
+
+#[test]
+fn sarama_reads_on_with_its_former_leader_epoch() {
+    let mut world = consumer("sarama");
+    world.switch(SPANS, |_| {});
+
+    send_fetch(&mut world);
+
+    let sent = world.rig.sent_one();
+    let partition = sent.body.structs("Topics").flat_map(|t| t.structs("Partitions")).next().expect("one");
+    let asked = (partition.int("FetchOffset"), partition.int("CurrentLeaderEpoch"));
+    assert_eq!((cluster_of(&world.rig, &sent), asked), (SECONDARY, (70, -1)));
+}
+
+#[test]
+fn a_former_leader_epoch_is_fenced_for_java_and_after_a_failover() {
+    for (library, is_failover) in [("apache-kafka-java", false), ("sarama", true)] {
+        let mut world = consumer(library);
+        world.switch(SPANS, |logs| {
+            if is_failover {
+                logs.clusters.leave_out(PRIMARY);
+            }
+        });
+
+        send_fetch(&mut world);
+
+        assert_eq!(errors(FETCH, &world.rig.reply()), [code("orders", 0, FENCED_LEADER_EPOCH)], "{library}");
+    }
 }

@@ -12,6 +12,8 @@
 //! | kafka-python | it keeps its positions if it learns while it joins that it is unknown | `stale_positions.rs`, `succession.rs`, `inherited.rs` |
 //! | sarama, kafka-go, and all that are not known | they may refuse a position behind the end of the log, so they get no siding | [`takes_sidings`](Session::takes_sidings) |
 //! | sarama, kafkajs | they fail a batch after a few retries, so limits make them wait instead | `traffic/produce.rs` |
+//! | sarama | it pauses for 2 s at any error of a Fetch | [`spares_fetch_errors`](Session::spares_fetch_errors) |
+//! | sarama | it validates no position, and its Fetch requests wait behind a held heartbeat | `deferral.rs` |
 //! | sarama | it sleeps for a whole throttle time, even if the limit ends meanwhile | `traffic/mod.rs` |
 
 use crate::{rules::error, session::Session};
@@ -82,6 +84,14 @@ impl Session {
     pub(super) fn takes_sidings(&self, client_id: &str) -> bool {
         self.client.takes_sidings
             || ["aiokafka", "kafkajs", "kgo"].iter().any(|name| client_id.starts_with(name))
+    }
+
+    /// Whether a planned switch gives the client's Fetch requests no error. With one log positions stay valid, and any slot serves any
+    /// partition. Other libraries retry at once, and should learn the new leader epoch before they commit (`deferral.rs`).
+    pub(crate) fn spares_fetch_errors(&self) -> bool {
+        self.client.library == Library::Sarama
+            && self.has_one_log()
+            && self.virtual_cluster.home().one_log.as_ref().is_some_and(|one_log| one_log.is_whole())
     }
 
     /// The error for a member that a switch has left behind: one that its library handles internally.

@@ -38,6 +38,7 @@ enum Way {
 impl Session {
     /// Takes the body of a translated request.
     pub(crate) fn attend_logs(&mut self, id: ExchangeId, body: &mut [u8], cx: &Context<'_>) {
+        let spares_errors = self.spares_fetch_errors();
         let Some(exchange) = self.pipeline.get_mut(id) else { return };
         let api = (exchange.rule.key, exchange.version);
         // The others name no offset.
@@ -46,6 +47,12 @@ impl Session {
             let finished = &self.reads.finished;
             let asked = numbers::request::ask(api, body, &mut exchange.scan, finished, cx);
             debug_assert!(asked.is_ok(), "it was walked before");
+            if spares_errors {
+                let scan = &mut *exchange.scan;
+                for (partition, asked) in scan.partitions.iter_mut().zip(&scan.asked) {
+                    partition.fenced &= !matches!(asked, Asked::Section(_));
+                }
+            }
         }
     }
 
