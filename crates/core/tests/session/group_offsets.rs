@@ -373,32 +373,6 @@ fn a_member_goes_on_over_a_planned_switch_where_it_was() {
 }
 
 #[test]
-fn a_group_is_not_sent_on_without_the_word_of_every_live_cluster() {
-    let mut world = World::new();
-    world.switch(SPANS, |_| {});
-    world.rejoin(150);
-    let topic = Struct::new().with("Name", "orders").with("PartitionIndexes", vec![Value::from(0)]);
-    let group = Struct::new().with("GroupId", "g").with("Topics", vec![topic]);
-    world.rig.ask(OFFSET_FETCH, 8, &Struct::new().with("Groups", vec![group]));
-    let sent = world.rig.sent();
-    assert_eq!(sent.len(), 2);
-    for sent in sent {
-        let cluster = cluster_of(&world.rig, &sent);
-        let answer = if cluster == PRIMARY {
-            let refused = Struct::new().with("GroupId", "g").with("ErrorCode", NOT_COORDINATOR);
-            Struct::new().with("Groups", vec![refused])
-        } else {
-            world.kept[1].answer(&sent)
-        };
-        world.rig.answer(&sent, &answer);
-    }
-    let reply = world.rig.reply();
-    assert_eq!(reply.structs("Groups").next().map(|group| group.i16("ErrorCode")), Some(NOT_COORDINATOR));
-    // The next request looks for the coordinator first.
-    assert_eq!(world.rig.primary.topology.coordinator(Group, "g"), None);
-}
-
-#[test]
 fn a_group_reads_on_after_a_failover_and_gets_the_rest_when_the_cluster_is_back() {
     let mut world = World::new();
     // When the primary is down, 195 of its records are known.

@@ -4,6 +4,7 @@ use crate::{
     bodies::{code, each, errors, of},
     group_offsets::{NOT_COORDINATOR, OFFSET_COMMIT, OFFSET_FETCH, World, commit_code},
     one_log::{FETCH, ONE, PRIMARY, SECONDARY, SPANS, cluster_of, fetch_at},
+    standby::moved,
 };
 use pointsman_wire::value::{Struct, Value};
 use std::sync::Arc;
@@ -13,14 +14,6 @@ const BACK: &str = "0:0:0:200;201:1:70:130;262:0:200:";
 
 const NOT_LEADER_OR_FOLLOWER: i16 = 6;
 const FENCED_LEADER_EPOCH: i16 = 74;
-
-/// A member that has joined on the secondary, and has committed 150.
-fn on_secondary() -> World {
-    let mut world = World::new();
-    world.switch(SPANS, |_| {});
-    assert_eq!((world.rejoin(150), world.position()), (0, 150));
-    world
-}
 
 /// The clusters never answer what they have been asked.
 fn lose_requests(world: &mut World) {
@@ -49,7 +42,7 @@ fn a_commit_is_replayed_after_the_first_switch() {
 #[test]
 fn a_commit_is_replayed_after_a_later_switch() {
     for is_fenced in [false, true] {
-        let mut world = on_secondary();
+        let mut world = moved();
         world.send_commit(211);
         lose_requests(&mut world);
         if is_fenced {
@@ -65,7 +58,7 @@ fn a_commit_is_replayed_after_a_later_switch() {
 
 #[test]
 fn a_commit_is_not_replayed_if_a_later_request_has_followed_it() {
-    let mut world = on_secondary();
+    let mut world = moved();
     world.send_commit(211);
     world.send_commit(221);
     lose_requests(&mut world);
@@ -80,7 +73,7 @@ fn a_commit_is_not_replayed_if_a_later_request_has_followed_it() {
 
 #[test]
 fn a_request_for_committed_offsets_is_replayed() {
-    let mut world = on_secondary();
+    let mut world = moved();
     let topic = Struct::new().with("Name", "orders").with("PartitionIndexes", vec![Value::from(0)]);
     let group = Struct::new().with("GroupId", "g").with("Topics", vec![topic]);
     world.rig.ask(OFFSET_FETCH, 8, &Struct::new().with("Groups", vec![group]));

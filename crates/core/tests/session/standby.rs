@@ -4,12 +4,14 @@ use crate::{
     group_offsets::{NOT_COORDINATOR, OFFSET_COMMIT, OFFSET_FETCH, World},
     one_log::{PRIMARY, SECONDARY, SPANS, cluster_of},
 };
-use pointsman_core::{config::Replication, limits::STANDBY_WAIT, signal::Signal};
+use pointsman_core::{
+    cluster::topology::CoordinatorKind::Group, config::Replication, limits::STANDBY_WAIT, signal::Signal,
+};
 use pointsman_wire::value::{Struct, Value};
 use std::sync::Arc;
 
 /// The member has joined on the secondary, and has not committed there.
-fn moved() -> World {
+pub(crate) fn moved() -> World {
     let mut world = World::new();
     world.switch(SPANS, |_| {});
     world.rejoin(150);
@@ -114,4 +116,28 @@ fn a_position_of_before_the_switch_does_not_replace_a_synced_offset() {
     world.switch("201:1:0:", |logs| logs.clusters.leave_out(PRIMARY));
     assert_eq!((world.commit(150), world.position()), (0, 341));
     assert_eq!((world.commit(211), world.offset(SECONDARY)), (0, Some(10)));
+}
+
+#[test]
+fn a_group_is_not_sent_on_without_the_word_of_every_live_cluster() {
+    let mut world = moved();
+    let topic = Struct::new().with("Name", "orders").with("PartitionIndexes", vec![Value::from(0)]);
+    let group = Struct::new().with("GroupId", "g").with("Topics", vec![topic]);
+    world.rig.ask(OFFSET_FETCH, 8, &Struct::new().with("Groups", vec![group]));
+    let sent = world.rig.sent();
+    assert_eq!(sent.len(), 2);
+    for sent in sent {
+        let cluster = cluster_of(&world.rig, &sent);
+        let answer = if cluster == PRIMARY {
+            let refused = Struct::new().with("GroupId", "g").with("ErrorCode", NOT_COORDINATOR);
+            Struct::new().with("Groups", vec![refused])
+        } else {
+            world.kept[1].answer(&sent)
+        };
+        world.rig.answer(&sent, &answer);
+    }
+    let reply = world.rig.reply();
+    assert_eq!(reply.structs("Groups").next().map(|group| group.i16("ErrorCode")), Some(NOT_COORDINATOR));
+    // The next request looks for the coordinator first.
+    assert_eq!(world.rig.primary.topology.coordinator(Group, "g"), None);
 }
