@@ -225,6 +225,12 @@ pub const JOIN_WAIT: Duration = Duration::from_secs(9);
 /// Time after a planned switch with one log in which consumers validate their positions, and are not asked to join again. They need a backoff
 /// of 100 ms, Metadata and OffsetForLeaderEpoch, which may wait behind a Fetch of 500 ms.
 pub const REJOIN_DELAY: Duration = Duration::from_secs(1);
+/// How long switches in quick succession may put off a revocation of a KIP-848 member. With a heartbeat interval of 5 s before and 15 s for the
+/// revocation itself, that is below its session timeout of 45 s.
+pub const REVOCATION_DELAY: Duration = Duration::from_secs(10);
+/// Longest wait of a planned switch or a migration for a KIP-848 member that has got an assignment: a poll and a commit. Producers wait too,
+/// so it is a quarter of [`SETTLE_WAIT`].
+pub const RECONCILIATION_WAIT: Duration = Duration::from_millis(500);
 /// Longest `consumer_drain`. Groups that were asked to leave send no heartbeats: this is well below their session timeout of 45 s.
 pub const CONSUMER_DRAIN_MAX: Duration = Duration::from_secs(30);
 /// Longest `transaction_wait`: producers wait `max.block.ms` for a transaction to begin, 60 s by default.

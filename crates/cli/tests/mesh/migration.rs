@@ -517,7 +517,7 @@ async fn a_kip_848_group_gets_a_migrated_topic_only_after_its_owner_has_released
 
     there(&ground);
 
-    assert!(beat(&mut owner).is_err(), "its partitions are revoked");
+    until(|| beat(&mut owner).err().ok_or_else(|| "its partitions are not revoked".to_owned()));
     assert!((0..5).all(|_| beat(&mut second).is_err()));
     let last = about(Struct::new().with("CommittedOffset", 1).with("CommittedMetadata", "mine"))
         .with("GroupId", "g");

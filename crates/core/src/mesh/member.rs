@@ -35,6 +35,8 @@ pub(crate) struct Member {
     pub(crate) rebalance_timeout_ms: Option<i32>,
     /// The assignment in the last response.
     pub(crate) announced: Partitions,
+    /// Since when a revocation is put off.
+    postponed: Option<Now>,
     pub(crate) chains: BTreeMap<ChainIndex, Membership>,
 }
 
@@ -112,6 +114,18 @@ impl Member {
         if let Some(assigned) = assigned {
             membership.assigned = assigned;
         }
+    }
+
+    /// Whether the next assignment waits, because it revokes partitions while the client may be validating its positions. Lost ones do not wait.
+    pub(crate) fn postpone(&mut self, may_validate: bool, now: Now) -> bool {
+        let stays = |partition: &([u8; 16], i32)| {
+            self.chains.values().any(|on| !on.unsubscribed && on.assigned.contains(partition))
+        };
+        let waits = may_validate
+            && !self.announced.iter().all(stays)
+            && !self.chains.values().any(Membership::is_lost);
+        self.postponed = waits.then(|| self.postponed.unwrap_or(now));
+        self.postponed.is_some_and(|since| now < since + limits::REVOCATION_DELAY)
     }
 
     /// Makes the union of all assignments the announced one. Returns whether it has changed.

@@ -56,8 +56,13 @@ impl MeshState {
 
     /// Whether members may still be getting a topic's partitions again after its migration.
     pub(crate) fn has_just_migrated(&self, topic: &str, now: Now) -> bool {
+        self.migrated_at(topic).is_some_and(|at| now <= at + limits::ARRIVAL)
+    }
+
+    /// When the last migration of a topic was noted.
+    pub(crate) fn migrated_at(&self, topic: &str) -> Option<Now> {
         let migrations = self.migrations.lock().unwrap_or_else(PoisonError::into_inner);
-        migrations.topics.get(topic).is_some_and(|(_, at)| now <= *at + limits::ARRIVAL)
+        migrations.topics.get(topic).map(|(_, at)| *at)
     }
 
     pub(crate) fn note_topic_change(&self, chain: ChainIndex, now: Now) {

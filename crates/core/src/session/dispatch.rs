@@ -35,6 +35,7 @@ impl Session {
         let (key, version, correlation, len) = header;
         let side = side::of_request(key, &frame);
         let Some((id, rule)) = self.admit(key, version, side, correlation, now, out) else { return };
+        self.begin_reconciliation(rule.key, now);
         match rule.route {
             Route::Local if rule.key == ApiKey::SASL_HANDSHAKE => self.handshake(id, &frame, out),
             Route::Local if rule.key == ApiKey::SASL_AUTHENTICATE => self.authenticate(id, &frame, now, out),

@@ -193,7 +193,8 @@ impl Session {
                 self.incoming.is_some() || self.pipeline.is_full() || self.client.authentication.is_paused();
             return !busy && mesh.accepts();
         }
-        let busy = self.is_routing() || self.incoming.is_some() || self.is_settling();
+        let is_held = self.is_settling() && !self.is_reconciling();
+        let busy = self.is_routing() || self.incoming.is_some() || is_held;
         !busy && !self.is_switching() && !self.pipeline.is_full() && !self.client.authentication.is_paused()
     }
 
@@ -234,8 +235,11 @@ impl Session {
         }
     }
 
-    /// Whether no produce is on its way to a broker or waits for its answer.
+    /// Whether no produce is on its way to a broker or waits for its answer, and the client is not applying an assignment.
     pub fn is_settled(&self) -> bool {
+        if self.reconciliation_deadline().is_some() {
+            return false;
+        }
         if let Some(mesh) = &self.mesh {
             let settling = |session: &&Session| session.virtual_cluster.home().settling;
             return mesh.sessions().filter(settling).all(Self::is_settled) && self.has_passed_barrier();
@@ -310,7 +314,8 @@ impl Session {
         });
         let branches = self.mesh.iter().flat_map(|mesh| mesh.sessions()).filter_map(Self::deadline);
         let held = self.mesh.as_deref().and_then(Mesh::deadline);
-        [incoming, exchanges.min(), paused, held].into_iter().flatten().chain(branches).min()
+        let own = [incoming, exchanges.min(), paused, held, self.reconciliation_deadline()];
+        own.into_iter().flatten().chain(branches).min()
     }
 
     /// Whether the observed topology has moved on since the session last looked.
@@ -344,6 +349,7 @@ impl Session {
     /// Takes the newest topology, routes what waited for one, and answers what is due.
     pub fn tick(&mut self, now: Now, out: &mut Output) {
         self.unmute(now);
+        self.expire_reconciliation(now);
         self.complete_login(now, out);
         self.complete_late(out);
         if self.mesh.is_some() {
@@ -480,6 +486,7 @@ impl Session {
                 done.state = State::Ready(frame);
             }
             self.track_producer(&done);
+            self.end_reconciliation(&done);
             self.note_beginnings(&done);
             self.repeat_group_error(&mut done);
             self.pipeline.spares.give(done.scan);

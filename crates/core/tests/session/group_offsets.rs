@@ -209,9 +209,7 @@ impl World {
         loop {
             let sent = self.rig.sent();
             if sent.is_empty() {
-                if matches!(key, HEARTBEAT | CONSUMER_GROUP_HEARTBEAT)
-                    && self.rig.session.deadline().is_some()
-                {
+                if key == HEARTBEAT && self.rig.session.deadline().is_some() {
                     self.rig.wait(REJOIN_DELAY);
                 }
                 return self.rig.reply();

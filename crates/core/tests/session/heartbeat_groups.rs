@@ -7,12 +7,28 @@ use crate::{
     harness::MS,
     one_log::{PRIMARY, SECONDARY, SPANS},
 };
-use pointsman_core::limits::REJOIN_DELAY;
+use pointsman_core::{
+    limits::{RECONCILIATION_WAIT, REJOIN_DELAY, REVOCATION_DELAY},
+    session::Output,
+};
 use pointsman_wire::value::{Struct, Value};
+use std::sync::Arc;
+
+const BACK: &str = "0:0:0:200;201:1:70:130;262:0:200:";
 
 impl World {
-    /// A heartbeat of a member; `owned`: the partitions that it says to have.
+    /// A heartbeat of a member, and the next one if it is given time to validate its positions.
     pub(crate) fn beat(&mut self, member: &str, epoch: i32, owned: Option<&[i32]>) -> Struct {
+        let answer = self.beat_once(member, epoch, owned);
+        if !keeps_all(&answer) {
+            return answer;
+        }
+        self.rig.wait(REJOIN_DELAY);
+        self.beat_once(member, epoch, owned)
+    }
+
+    /// A heartbeat of a member; `owned`: the partitions that it says to have.
+    fn beat_once(&mut self, member: &str, epoch: i32, owned: Option<&[i32]>) -> Struct {
         let topic = |partitions: &[i32]| {
             let partitions: Vec<Value> = partitions.iter().map(|index| Value::from(*index)).collect();
             Struct::new()
@@ -34,6 +50,12 @@ impl World {
         self.beat(member, 0, Some(&[]));
         member.clone_into(&mut self.member);
     }
+}
+
+/// Whether a member keeps its partitions for the whole time of a validation.
+fn keeps_all(answer: &Struct) -> bool {
+    let interval = answer.get("HeartbeatIntervalMs").as_int().and_then(|ms| u32::try_from(ms).ok());
+    answer.nested("Assignment").is_none() && interval.is_some_and(|ms| ms * MS == REJOIN_DELAY)
 }
 
 /// Whether a member is asked to give up all that it has.
@@ -121,7 +143,7 @@ fn a_member_commits_where_it_joined_last_although_the_active_cluster_still_lists
     assert_eq!(world.position(), 150);
     assert_eq!(world.kept[0].members, ["one"], "nothing was written there, so it has not left");
 
-    world.switch_home("0:0:0:200;201:1:70:130;262:0:200:");
+    world.switch_home(BACK);
 
     assert!(takes_all(&world.beat("one", 1, None)));
     assert_eq!(world.commit(231), 0);
@@ -139,7 +161,6 @@ fn a_heartbeat_in_flight_at_a_planned_switch_is_repeated() {
     assert_eq!(world.rig.sent().len(), 1);
 
     world.switch(SPANS, |_| {});
-    world.rig.wait(REJOIN_DELAY);
 
     assert_eq!(world.rig.reply().i16("ErrorCode"), NOT_COORDINATOR);
     assert!(takes_all(&world.beat("one", 1, None)));
@@ -164,4 +185,86 @@ fn a_member_gets_its_offsets_when_it_has_joined_again() {
     assert_eq!(world.beat("one", 1, Some(&[])).i16("ErrorCode"), UNKNOWN_MEMBER_ID);
     world.beats("one");
     assert_eq!(fetch(&mut world), 0);
+}
+
+/// The members have partitions of the primary, and the secondary has just become active.
+fn switched(members: &[&str]) -> World {
+    let mut world = World::empty();
+    members.iter().for_each(|member| world.beats(member));
+    world.switch(SPANS, |_| {});
+    world
+}
+
+/// The next planned switch begins.
+fn settle(world: &mut World) {
+    let mut settling = world.rig.seen(world.rig.view.home().active.clone(), true);
+    settling.chains[0].settling = true;
+    world.rig.session.adopt(Arc::new(settling), world.rig.now, &mut Output::default());
+}
+
+#[test]
+fn a_member_keeps_its_partitions_until_it_has_validated_after_the_last_switch() {
+    let mut world = switched(&["one"]);
+    assert!(keeps_all(&world.beat_once("one", 1, None)));
+    assert_eq!(world.commit(150), 0, "commits do not wait");
+    world.rig.wait(REJOIN_DELAY / 2);
+
+    world.rig.fence();
+    world.switch_home(BACK);
+
+    assert!(keeps_all(&world.beat_once("one", 1, None)));
+    world.rig.wait(REJOIN_DELAY.saturating_sub(MS));
+    assert!(!takes_all(&world.beat_once("one", 1, None)));
+    world.rig.wait(MS);
+    assert!(takes_all(&world.beat_once("one", 1, None)));
+}
+
+#[test]
+fn a_member_keeps_its_partitions_while_a_switch_begins_for_a_limited_time() {
+    let mut world = switched(&["one"]);
+    assert!(keeps_all(&world.beat_once("one", 1, None)));
+
+    settle(&mut world);
+
+    world.rig.wait(REVOCATION_DELAY.saturating_sub(MS));
+    assert!(keeps_all(&world.beat_once("one", 1, None)));
+    world.rig.wait(MS);
+    assert!(takes_all(&world.beat_once("one", 1, None)));
+    assert!(world.rig.session.is_settled(), "the switch may have gone on already");
+}
+
+#[test]
+fn others_wait_for_a_member_that_keeps_its_partitions() {
+    let mut world = switched(&["one", "two"]);
+    world.rig.wait(REVOCATION_DELAY);
+    assert!(keeps_all(&world.beat_once("two", 1, None)));
+
+    let answer = world.beat_once("one", 1, Some(&[]));
+
+    assert!(!takes_all(&answer), "it is not asked to join");
+}
+
+#[test]
+fn a_planned_switch_waits_until_a_member_has_released_its_partitions() {
+    let mut world = switched(&["one"]);
+    assert!(takes_all(&world.beat("one", 1, None)));
+
+    settle(&mut world);
+
+    assert_eq!(world.commit(150), 0);
+    assert!(world.rig.session.accepts() && !world.rig.session.is_settled());
+    assert_eq!(world.beat("one", 1, Some(&[])).i16("ErrorCode"), UNKNOWN_MEMBER_ID);
+    assert!(!world.rig.session.accepts() && world.rig.session.is_settled());
+}
+
+#[test]
+fn a_planned_switch_waits_for_a_slow_member_for_a_limited_time() {
+    let mut world = switched(&["one"]);
+    assert!(takes_all(&world.beat("one", 1, None)));
+
+    settle(&mut world);
+
+    assert_eq!(world.rig.session.deadline(), Some(world.rig.now + RECONCILIATION_WAIT));
+    world.rig.wait(RECONCILIATION_WAIT);
+    assert!(!world.rig.session.accepts() && world.rig.session.is_settled());
 }

@@ -4,7 +4,7 @@
 //! they had, for a limited time.
 
 use super::{Join, Member, Members};
-use crate::Now;
+use crate::{Now, limits::REVOCATION_DELAY};
 use std::{sync::Arc, time::Duration};
 
 /// Longest wait for all members. Applications commit between two polls, and brokers keep a silent member for 45 s by default.
@@ -17,8 +17,10 @@ const LIVES: Duration = Duration::from_secs(10);
 pub(super) struct Holding {
     /// Whether it has some.
     owns: bool,
-    /// When its cluster accepted a heartbeat last.
+    /// When its last heartbeat was accepted.
     last_seen: Now,
+    /// When it was first allowed to keep them after a switch.
+    postponed: Option<Now>,
     /// When it was asked to give them up.
     asked: Option<Now>,
 }
@@ -28,7 +30,7 @@ impl Holding {
     pub(super) fn seen(before: Option<&Member>, join: Join, now: Now) -> Self {
         let owns = if let Join::Heartbeat { owns, .. } = join { owns } else { Some(true) };
         let owned = before.is_none_or(|before| before.holding.owns);
-        Self { owns: owns.unwrap_or(owned), last_seen: now, asked: None }
+        Self { owns: owns.unwrap_or(owned), last_seen: now, postponed: None, asked: None }
     }
 
     /// Whether it has nothing that it could still commit.
@@ -87,6 +89,21 @@ impl Members {
                 && (keeps || member.since < generation)
         };
         !self.table().groups.iter().any(|(_, group)| group.members.iter().any(is_awaited))
+    }
+
+    /// A member that has to join again sends a heartbeat while it may be validating its positions. Returns whether it keeps its partitions.
+    pub(crate) fn postpone(&self, serving: &Arc<str>, group: &str, id: &str, now: Now) -> bool {
+        let Some((cluster, _)) = self.joined_on(serving, group, id) else { return false };
+        let mut table = self.table();
+        let Some(Member { holding, .. }) = table.find(&cluster, group, id) else { return false };
+        let keeps = holding.owns
+            && holding.asked.is_none()
+            && now < *holding.postponed.get_or_insert(now) + REVOCATION_DELAY;
+        if keeps {
+            // The other members have to wait for it.
+            holding.last_seen = now;
+        }
+        keeps
     }
 
     /// A member that has to join again sends a heartbeat. `serving`: the cluster that serves its group; `owns`: whether it has partitions, if it

@@ -47,6 +47,8 @@ struct Heartbeat {
     member: Member,
     /// The client joins, or may have missed a response.
     needs_assignment: bool,
+    /// The client may be validating positions, which its commits omit (`session/groups/reconciliation.rs`).
+    may_validate: bool,
     interval_ms: Option<i32>,
     throttle_ms: i64,
     /// An error for the client.
@@ -93,8 +95,17 @@ pub(super) fn heartbeat(asked: &Asked, mut request: Struct) -> Next {
         ["SubscribedTopicNames", "SubscribedTopicRegex"].iter().any(|name| !request.get(name).is_null());
     let needs_assignment = is_full || epoch == JOIN || epoch != member.epoch;
     let asked = asked.clone();
-    Heartbeat { asked, request, member, needs_assignment, interval_ms: None, throttle_ms: 0, failure: None }
-        .begin()
+    Heartbeat {
+        asked,
+        request,
+        member,
+        needs_assignment,
+        may_validate: false,
+        interval_ms: None,
+        throttle_ms: 0,
+        failure: None,
+    }
+    .begin()
 }
 
 /// A chain that misses the request removes the member when its session times out.
@@ -137,6 +148,7 @@ impl Heartbeat {
         self.read_request();
         match self.topics() {
             Ok(mut topics) => {
+                self.may_validate = self.has_new_epochs(&topics);
                 self.await_release(&mut topics);
                 self.member.subscribe(topics);
             }
@@ -195,6 +207,24 @@ impl Heartbeat {
             }
         }
         Ok(topics)
+    }
+
+    /// Whether a migration or a switch with one log has just raised the leader epochs of these topics, or may be about to.
+    fn has_new_epochs(&self, topics: &BTreeMap<ChainIndex, BTreeSet<Arc<str>>>) -> bool {
+        let (of, state, now) = (&self.asked.virtual_cluster, self.asked.state(), self.asked.now);
+        let mut is_settling = of.chains.iter().any(|chain| chain.settling);
+        if let Some(migrated) = of.migrated() {
+            // The control plane notes a migration only at its next tick.
+            state.note_placements(&migrated.placements, now);
+            is_settling |= migrated.barrier.is_some();
+        }
+        let is_new = |(chain, names): (&ChainIndex, &BTreeSet<Arc<str>>)| {
+            let chain = of.chain(*chain);
+            let switched = chain.one_log.is_some().then(|| chain.members.switched_at(now));
+            let last = names.iter().filter_map(|name| state.migrated_at(name)).chain(switched).max();
+            last.is_some_and(|at| is_settling || chain.switching || now < at + limits::REJOIN_DELAY)
+        };
+        self.asked.key == ApiKey::CONSUMER_GROUP_HEARTBEAT && topics.iter().any(is_new)
     }
 
     /// Leaves out a migrated topic until the whole group has released it on its former chain. Two coordinators would assign it otherwise.
@@ -357,7 +387,11 @@ impl Heartbeat {
     }
 
     fn response(&mut self) -> Struct {
-        let has_changed = self.member.announce();
+        let waits = self.member.postpone(self.may_validate, self.asked.now);
+        if waits {
+            self.limit_interval(RETRY_MS);
+        }
+        let has_changed = !waits && self.member.announce();
         let assignment = || Struct::new().with("TopicPartitions", encoded(&self.member.announced));
         Struct::new()
             .with("ThrottleTimeMs", self.throttle_ms)

@@ -1,4 +1,4 @@
-//! With one log: the request to join again waits until the consumers have validated their positions.
+//! With one log: the request to join again waits until classic members have validated their positions.
 //!
 //! A switch answers every Fetch in flight with a new leader epoch, and at the same moment the heartbeats that have waited for it. Java's
 //! consumer then validates its positions (OffsetForLeaderEpoch), and until that is answered its commits omit them
@@ -20,7 +20,7 @@ impl Session {
     pub(crate) fn defer_rejoin(&mut self, id: ExchangeId, now: Now) {
         let may_validate = self.client.library != Library::Sarama;
         let Some(exchange) = self.exchange_of(id).filter(|_| may_validate) else { return };
-        let is_heartbeat = matches!(exchange.rule.key, ApiKey::HEARTBEAT | ApiKey::CONSUMER_GROUP_HEARTBEAT);
+        let is_heartbeat = exchange.rule.key == ApiKey::HEARTBEAT;
         let member = exchange.scan.keys.first().zip(exchange.scan.member.as_deref());
         if !is_heartbeat || !member.is_some_and(|(group, member)| self.may_commit(group, member)) {
             return;

@@ -13,11 +13,12 @@
 //!
 //! A member that receives error 25 gives its partitions up and rejoins, without notifying the application. It commits nothing before. So where
 //! logs go on over a switch, consumers are first assigned nothing, as in any rebalance: they commit, give up what they had, and confirm that.
-//! Only then do they receive error 25.
+//! Only then do they receive error 25. They keep their partitions until they have validated their positions (`reconciliation.rs`).
 
 use crate::{
     Now,
     chain::members::{Join, Parting, Place},
+    limits::REJOIN_DELAY,
     rules::{Side, error, request::Scan},
     session::{ExchangeId, Session, pipeline::exchange::Exchange},
 };
@@ -62,6 +63,7 @@ impl Session {
         let scan = &exchange.scan;
         let epoch = scan.member_epoch.filter(|epoch| *epoch != 0 && place == Place::Elsewhere)?;
         let (group, member) = (scan.keys.first()?, scan.member.as_deref()?);
+        let known = Struct::new().with("MemberId", member).with("MemberEpoch", epoch);
         let parting = if self.commits_first(exchange.rule.key, scan) {
             let owned = |request: Struct| match request.get("TopicPartitions") {
                 Value::Array(owned) => Some(!owned.is_empty()),
@@ -69,14 +71,16 @@ impl Session {
             };
             let owns = if epoch < 0 { Some(false) } else { exchange.decode(frame).and_then(owned) };
             let serving = &self.serving(Side::Consume)?.cluster.name;
+            if let Some(ms) = self.validation_ms(now).filter(|_| owns != Some(false))
+                && self.members().postpone(serving, group, member, now)
+            {
+                return Some(known.with("HeartbeatIntervalMs", ms));
+            }
             self.members().part(serving, group, member, owns, now)
         } else {
             Parting::Joins
         };
-        let known = Struct::new()
-            .with("MemberId", member)
-            .with("MemberEpoch", epoch)
-            .with("HeartbeatIntervalMs", SOON_MS);
+        let known = known.with("HeartbeatIntervalMs", SOON_MS);
         let nothing = || Struct::new().with("TopicPartitions", Vec::<Value>::new());
         let answer = match parting {
             Parting::Joins => Struct::new().with("ErrorCode", error::UNKNOWN_MEMBER_ID),
@@ -84,6 +88,13 @@ impl Session {
             Parting::GivesUp { again: true } | Parting::Waits => known,
         };
         (epoch > 0).then_some(answer)
+    }
+
+    /// For how many more milliseconds consumers may be validating their positions, after the last switch or one that has begun.
+    fn validation_ms(&self, now: Now) -> Option<i32> {
+        let switched = if self.is_settling() { now } else { self.members().switched_at(now) };
+        let left = (switched + REJOIN_DELAY).saturating_sub(now);
+        i32::try_from(left.as_millis()).ok().filter(|ms| *ms > 0)
     }
 
     /// Takes note of a cluster's answer to a heartbeat. Returns the answer for the client where it is another one.

@@ -10,6 +10,7 @@ pub(super) mod members;
 mod one_log;
 mod pending_ids;
 pub(super) mod positions;
+mod reconciliation;
 mod rejoin;
 mod reset;
 mod same_member;
@@ -19,6 +20,7 @@ mod succession;
 mod unread_error;
 mod validation;
 
+use crate::Now;
 use same_member::Membership;
 
 /// The group member that a connection is.
@@ -32,4 +34,6 @@ pub(crate) struct Member {
     succession: Option<Box<succession::Succession>>,
     /// A cluster has refused the short session timeout of a request for a member id.
     needs_own_timeout: bool,
+    /// It may be applying an assignment. The time is checked only while a cluster settles, or at a tick.
+    reconciles_until: Option<Now>,
 }

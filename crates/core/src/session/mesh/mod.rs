@@ -92,12 +92,13 @@ fn branch_of(peer: Peer) -> Option<ChainIndex> {
 }
 
 impl Branch {
-    /// Passes on what waits.
-    fn run(&mut self, now: Now, out: &mut Output) {
+    /// Passes on what waits. `is_reconciling`: see [`Session::is_reconciling`].
+    fn run(&mut self, is_reconciling: bool, now: Now, out: &mut Output) {
         if self.session.is_receiving() {
             self.session.receive(&mut self.input, now, out);
         }
-        while let Some(next) = self.waiting.pop_front_if(|next| self.session.takes(next.is_part)) {
+        let takes = if is_reconciling { Session::has_room } else { Session::takes };
+        while let Some(next) = self.waiting.pop_front_if(|next| takes(&self.session, next.is_part)) {
             self.session.serve(next, now, out);
         }
     }
@@ -155,7 +156,12 @@ impl Mesh {
 impl Session {
     /// Whether a branch takes another request. `is_part`: see [`Request::is_part`].
     fn takes(&self, is_part: bool) -> bool {
-        let busy = self.is_routing() || self.incoming.is_some() || self.is_settling();
+        !self.is_settling() && self.has_room(is_part)
+    }
+
+    /// As [`takes`](Self::takes), even if its cluster settles.
+    fn has_room(&self, is_part: bool) -> bool {
+        let busy = self.is_routing() || self.incoming.is_some();
         !busy && (is_part || !self.is_switching()) && !self.pipeline.is_full()
     }
 
@@ -274,12 +280,13 @@ impl Session {
         }
         loop {
             self.hand_on(out);
+            let is_reconciling = self.is_reconciling();
             let Some(mesh) = self.mesh.as_deref_mut() else { return };
             for at in 0..mesh.begun.len() {
                 let chain = mesh.begun[at];
                 let Some(branch) = mesh.branches[chain.0].as_deref_mut() else { continue };
                 if !branch.waiting.is_empty() || branch.session.is_receiving() {
-                    branch.run(now, &mut mesh.effects);
+                    branch.run(is_reconciling, now, &mut mesh.effects);
                     mesh.take_effects(chain, out);
                 }
             }

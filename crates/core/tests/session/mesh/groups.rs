@@ -1,7 +1,7 @@
 //! Offsets of groups: members are the home chain's, and each topic's offsets are on its own cluster.
 
 mod former_offsets;
-mod uncommitted;
+pub(super) mod uncommitted;
 
 use super::{SLOTS, clusters, routes};
 use crate::{

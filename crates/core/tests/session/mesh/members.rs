@@ -3,7 +3,7 @@
 use super::{
     c1, c2, c3,
     coordinator::{Coordinator, Partitions, decode, encode},
-    groups::{commit, committed, group},
+    groups::{commit, committed, group, uncommitted::migrate},
     rights::logged_in,
 };
 use crate::{
@@ -386,4 +386,28 @@ fn a_full_group_takes_no_member_until_one_is_silent() {
     assert_eq!(join(&mut world, 0, "apples"), 0, "a member may join again");
     world.rig.now += limits::MESH_SESSION;
     assert_eq!(join(&mut world, most, "bananas"), 0);
+}
+
+#[test]
+fn a_member_keeps_a_migrated_topic_until_it_has_validated_its_positions() {
+    let (mut world, mut client) = (World::new(), Client::new("m", &["apples", "apricots"]));
+    let before = world.step(&mut client);
+
+    migrate(&mut world.rig, ["c2", "c3"], 2);
+
+    assert_eq!(world.step(&mut client), before);
+    world.rig.wait(limits::REJOIN_DELAY);
+    assert_eq!(world.step(&mut client), "apples-0 apples-1");
+}
+
+#[test]
+fn a_planned_switch_waits_until_a_member_has_applied_its_assignment() {
+    let (mut world, mut client) = World::with_member();
+
+    world.rig.change_chain(0, |chain| chain.settling = true);
+
+    assert_eq!(world.commit(client.epoch, &["apples"]), (vec![(0, 11)], vec![0]));
+    assert!(!world.rig.session.is_settled());
+    assert_eq!(world.step(&mut client), EVERYTHING);
+    assert!(world.rig.session.is_settled());
 }

@@ -73,7 +73,7 @@ fn after_a_switch_of_its_home_it_continues_where_it_began_in_one_log() {
 }
 
 /// `apricots` has migrated between two clusters, with 100 records in each partition.
-fn migrate(rig: &mut Rig, [from, to]: [&str; 2], chain: usize) {
+pub(crate) fn migrate(rig: &mut Rig, [from, to]: [&str; 2], chain: usize) {
     let extent = |cluster: &str, end: i64| Extent {
         cluster: cluster.into(),
         id: Uuid::from_u128(0xb1),

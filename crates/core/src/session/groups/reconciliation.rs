@@ -1,0 +1,61 @@
+//! A planned switch or a migration waits for a KIP-848 member that is applying an assignment.
+//!
+//! The member commits before it releases partitions. Java omits the positions that it is validating (`SubscriptionState.allConsumed`), and
+//! sends no commit if that leaves none. It validates all of them at a new leader epoch. So the two must not overlap:
+//!
+//! | first | then | where |
+//! | --- | --- | --- |
+//! | a new leader epoch | the member keeps its partitions for [`REJOIN_DELAY`](crate::limits::REJOIN_DELAY) | `heartbeats.rs`, `rules/mesh/members.rs` |
+//! | an assignment | the member's connection does not settle, and serves its commit, until its next heartbeat | here |
+//!
+//! Members send that heartbeat as soon as they have applied the assignment. [`RECONCILIATION_WAIT`] limits the wait.
+
+use crate::{
+    Now,
+    limits::RECONCILIATION_WAIT,
+    session::{
+        Session,
+        pipeline::exchange::{Exchange, State},
+    },
+};
+use pointsman_wire::{ApiKey, value};
+
+impl Session {
+    /// Takes a client's request. The wait begins before the response is known. It never begins while a cluster settles, because the
+    /// connection may already count as settled.
+    #[inline]
+    pub(crate) fn begin_reconciliation(&mut self, key: ApiKey, now: Now) {
+        if key == ApiKey::CONSUMER_GROUP_HEARTBEAT && !self.is_settling() {
+            self.member.reconciles_until = Some(now + RECONCILIATION_WAIT);
+        }
+    }
+
+    /// Takes an exchange whose answer leaves now.
+    #[inline]
+    pub(crate) fn end_reconciliation(&mut self, done: &Exchange) {
+        if self.is_reconciling() && done.rule.key == ApiKey::CONSUMER_GROUP_HEARTBEAT && !has_assignment(done)
+        {
+            self.member.reconciles_until = None;
+        }
+    }
+
+    pub(crate) fn expire_reconciliation(&mut self, now: Now) {
+        self.member.reconciles_until.take_if(|until| *until <= now);
+    }
+
+    /// Whether the client may be applying an assignment.
+    pub(crate) fn is_reconciling(&self) -> bool {
+        self.member.reconciles_until.is_some()
+    }
+
+    /// When a switch or a migration stops waiting for the client.
+    pub(crate) fn reconciliation_deadline(&self) -> Option<Now> {
+        self.member.reconciles_until.filter(|_| self.is_settling())
+    }
+}
+
+fn has_assignment(done: &Exchange) -> bool {
+    let State::Ready(frame) = &done.state else { return false };
+    value::decode_response(done.rule.key.0, done.version, &frame.slice(4..))
+        .is_ok_and(|(_, body)| body.nested("Assignment").is_some())
+}
