@@ -412,8 +412,13 @@ impl Members {
 
     /// The offset of a group at a partition was deleted, or (`None`) the group: should it come again, it is new.
     pub(crate) fn forget_reported(&self, group: &str, partition: Option<(&str, i32)>) {
+        self.table().disown_all(group);
+        self.forget_positions(group, partition);
+    }
+
+    /// Forgets the positions that members of a group received on any cluster, of one partition or (`None`) of all.
+    pub(crate) fn forget_positions(&self, group: &str, partition: Option<(&str, i32)>) {
         let mut table = self.table();
-        table.disown_all(group);
         let left = table.left.keys().cloned();
         let clusters: Vec<Arc<str>> =
             left.chain(table.active.iter().map(|(active, _)| active.clone())).collect();

@@ -247,6 +247,9 @@ impl Merge<'_> {
                 let (mut number, metadata) =
                     newest.map_or((-1, String::new()), |c| (c.number, c.metadata.to_owned()));
                 let place = (&*name, partition.i32("PartitionIndex"));
+                if !all {
+                    self.forget_on_former(placement, place);
+                }
                 if number >= 0 {
                     note(self.asked, self.migrated, self.group.str("GroupId"), place, number);
                 } else if !all {
@@ -261,6 +264,17 @@ impl Merge<'_> {
         }
         keep(reported, "Topics", |topic| !all || !topic.array("Partitions").is_empty());
         Some(())
+    }
+
+    /// The group gets its position from the present chain. A classic member keeps it if the topic returns to a former one. Its commits there
+    /// must not have the generation of a position that it received before, or an older commit on another cluster would count as the newest.
+    fn forget_on_former(&self, placement: &Placement, place: (&str, i32)) {
+        let former = placement.former().filter_map(|cluster| self.migrated.chain_of(cluster));
+        for chain in former.map(|chain| self.asked.virtual_cluster.chain(chain)) {
+            if chain.one_log.is_some() {
+                chain.members.forget_positions(self.group.str("GroupId"), Some(place));
+            }
+        }
     }
 
     /// `None`: it is not known.
