@@ -144,3 +144,19 @@ fn a_former_leader_epoch_is_fenced_for_java_and_after_a_failover() {
         assert_eq!(errors(FETCH, &world.rig.reply()), [code("orders", 0, FENCED_LEADER_EPOCH)], "{library}");
     }
 }
+
+#[test]
+fn a_commit_counts_although_its_member_was_told_no_position_in_its_term() {
+    // given a position that an earlier member has committed on the primary, and a newer commit on the secondary
+    let mut world = World::new();
+    world.switch(SPANS, |_| {});
+    assert_eq!(world.rejoin(150), 0);
+    assert_eq!((world.position(), world.commit(211)), (150, 0));
+    world.switch_home(BACK);
+    assert_eq!(world.rejoin(221), 0);
+
+    // when it commits without an OffsetFetch in this term, as if the next switch had come before that request
+    assert_eq!(world.commit(241), 0);
+
+    assert_eq!(world.position(), 241);
+}

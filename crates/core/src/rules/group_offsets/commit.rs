@@ -388,8 +388,19 @@ impl Committer {
         if is_over {
             return None;
         }
-        let Some(mut reported) = here else {
-            // It received its position before the first switch, or from a former process.
+        let back = one_log
+            .clusters
+            .live()
+            .map(|cluster| log.anew(cluster))
+            .fold(one_log.clusters.newest(), Generation::max);
+        // With the generation of a position from before it joined, its commit would lose against those made since. That generation is needed
+        // only if it must keep the member from speaking of a cluster.
+        let is_outdated = |reported: &Reported| {
+            !at.siding
+                && self.joined.is_some_and(|joined| (back..joined).contains(&reported.member.generation))
+        };
+        let Some(mut reported) = here.filter(|reported| !is_outdated(reported)) else {
+            // It received its position before the first switch, from a former process, or after it had to join again.
             let is_known = self.joined.is_some() || one_log.clusters.joining.is_none();
             return (is_known && !at.siding).then(|| new(self.joined.unwrap_or(newest), 0));
         };
