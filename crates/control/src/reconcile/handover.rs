@@ -35,7 +35,7 @@ pub(crate) struct Handover {
     /// When `saved_groups` was copied, and the number of sightings at that time.
     saved_at: (Now, u64),
     /// The number of beginnings at that time.
-    saved_beginnings: u64,
+    pub(crate) saved_beginnings: u64,
     pub(crate) point: Arc<SwitchPoint>,
     /// The end offsets of each cluster that traffic has left.
     left: BTreeMap<Arc<str>, Arc<LogOffsets>>,

@@ -32,6 +32,8 @@ pub(crate) struct Copies {
     number: u64,
     /// In a fleet: the version of its spans.
     version: Option<u64>,
+    /// The number of beginnings of groups in the newest state.
+    beginnings: u64,
     writers: BTreeMap<Arc<str>, (watch::Sender<Wanted>, watch::Receiver<Progress>)>,
 }
 
@@ -71,9 +73,12 @@ impl Copies {
         faults.collect()
     }
 
-    /// Notes the version of a state's spans, and returns whether to copy it. `is_step`: a switch is in progress, and its end is stored too.
-    pub(super) fn is_due(&mut self, version: Option<u64>, is_step: bool) -> bool {
-        std::mem::replace(&mut self.version, version) != version || !is_step
+    /// Notes the version of a state's spans and its number of beginnings, and returns whether to copy it. `is_step`: a switch is in progress,
+    /// and its end is stored too. A crash may come before that end, and a group whose beginning is lost can skip records.
+    pub(super) fn is_due(&mut self, version: Option<u64>, beginnings: u64, is_step: bool) -> bool {
+        let has_news = (self.version, self.beginnings) != (version, beginnings);
+        (self.version, self.beginnings) = (version, beginnings);
+        has_news || !is_step
     }
 
     /// Hands a chain's part of a state to the writers. `clusters`: those of the chain, each with whether it gets a copy.
@@ -212,10 +217,18 @@ mod tests {
     use super::Copies;
 
     #[test]
-    fn a_step_of_a_switch_is_copied_only_if_it_has_new_spans() {
+    fn a_step_of_a_switch_is_copied_once_for_new_spans() {
         let mut copies = Copies::default();
         let states = [(4, false), (4, true), (4, false), (7, true), (7, true)];
-        let due = states.map(|(version, is_step)| copies.is_due(Some(version), is_step));
+        let due = states.map(|(version, is_step)| copies.is_due(Some(version), 0, is_step));
         assert_eq!(due, [true, false, true, true, false]);
+    }
+
+    #[test]
+    fn a_step_of_a_switch_is_copied_once_for_new_beginnings() {
+        let mut copies = Copies::default();
+        let states = [(0, true), (2, false), (2, true), (3, true), (3, true)];
+        let due = states.map(|(beginnings, is_step)| copies.is_due(None, beginnings, is_step));
+        assert_eq!(due, [false, true, false, true, false]);
     }
 }

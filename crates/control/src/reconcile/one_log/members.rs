@@ -28,8 +28,8 @@ enum Change {
 }
 
 impl Reconciler {
-    /// Copies each chain's part of a state to the clusters that are live in it. While clients wait for a switch, its steps are not copied:
-    /// that would delay the switch, and the copy of its logs.
+    /// Copies each chain's part of a state to the clusters that are live in it. While clients wait for a switch, its steps are not copied
+    /// unless they have news: that would delay the switch, and the copy of its logs.
     pub(in super::super) fn copy_state(&mut self, state: &State) {
         // A migration waits for the copies of its placements, also during a fence.
         let migrates = self.virtual_clusters.iter().any(|of| of.next_placements.is_some());
@@ -39,9 +39,11 @@ impl Reconciler {
             let saved = state.chains.get(&chain.id).and_then(|chain| chain.one_log.as_ref());
             let version = saved.and_then(|saved| saved.fleet).map(|fleet| fleet.version);
             let is_planned = chain.machine.settling().is_some() || chain.machine.planned().is_some();
-            let is_fenced = chain.machine.switching() && !migrates;
+            // Without new logs, clients get the next epochs before any further copy is written.
+            let moves_logs = chain.machine.heading().is_some_and(|to| !logs.is_on(to));
+            let is_fenced = chain.machine.switching() && moves_logs && !migrates;
             let is_step = logs.is_making() || if self.fleet.is_some() { is_planned } else { is_fenced };
-            if !logs.copies.is_due(version, is_step) {
+            if !logs.copies.is_due(version, chain.handover.saved_beginnings, is_step) {
                 continue;
             }
             let live = saved.and_then(|saved| saved.clusters.as_ref());
