@@ -21,6 +21,8 @@ use std::{collections::BTreeMap, sync::Arc, time::Duration};
 const GROUPS_INTERVAL: Duration = Duration::from_secs(10);
 /// The same for new beginnings of groups without a commit. If a crash loses one, its group can skip records at the next switch.
 const BEGINNINGS_INTERVAL: Duration = Duration::from_secs(1);
+/// That interval counts once for so many bytes of the table of groups, because the reconcile loop copies the table for each write.
+const BYTES_PER_INTERVAL: u64 = 1 << 20;
 /// Longest list of topics with stranded records, and of absent groups.
 const LISTED: usize = 20;
 /// Time between two checks of how far consumers have read during a drain, and of open transactions.
@@ -307,7 +309,13 @@ impl Handover {
     pub(crate) fn has_new_groups(&self, now: Now) -> bool {
         let (at, sightings) = self.saved_at;
         (now >= at + GROUPS_INTERVAL && self.groups.sightings() != sightings)
-            || (now >= at + BEGINNINGS_INTERVAL && self.has_new_beginnings())
+            || (self.has_new_beginnings() && now >= at + self.beginnings_interval())
+    }
+
+    fn beginnings_interval(&self) -> Duration {
+        let [table, ..] = self.groups.usages();
+        let times = u32::try_from(table.bytes.value().div_ceil(BYTES_PER_INTERVAL)).unwrap_or(u32::MAX);
+        BEGINNINGS_INTERVAL.saturating_mul(times).clamp(BEGINNINGS_INTERVAL, GROUPS_INTERVAL)
     }
 
     /// Whether the last copy lacks where a group without a commit began.
@@ -368,6 +376,17 @@ mod tests {
         assert!(alone.has_new_groups(BEGINNINGS_INTERVAL) && !shared.has_new_groups(BEGINNINGS_INTERVAL));
         alone.refresh_groups(BEGINNINGS_INTERVAL);
         assert!(!alone.has_new_beginnings());
+    }
+
+    #[test]
+    fn a_large_table_of_groups_is_not_copied_every_second() {
+        let handover = Handover::new(None);
+        for group in 0..200 {
+            let pair = (format!("group-{group}").into(), "orders".into(), 999);
+            handover.learn(&Fact::Began(pair, "log #0".into(), 40), Now::ZERO);
+        }
+        assert!(!handover.has_new_groups(2 * BEGINNINGS_INTERVAL));
+        assert!(handover.has_new_groups(GROUPS_INTERVAL));
     }
 
     /// The end limits the commits of the former cluster, so a later one would let groups skip the records between both.
