@@ -30,7 +30,7 @@ pub(super) fn handle(call: &Call<'_>) -> Answer {
     let offset = call.shared.lock().brokers[call.broker].view.offset;
     Answer::Body(
         Struct::new()
-            .with("ApiKeys", keys())
+            .with("ApiKeys", keys(&SERVED))
             .with("SupportedFeatures", array(supported))
             .with("FinalizedFeaturesEpoch", offset)
             .with("FinalizedFeatures", array(finalized)),
@@ -44,13 +44,14 @@ fn software(name: &str) -> bool {
     edge(name.bytes().next()) && edge(name.bytes().next_back()) && name.bytes().all(inner)
 }
 
-/// The answer to a version that is not known: in version 0, with what is known (KIP-511).
+/// The answer to a version that is not known: in version 0, with the versions of ApiVersions alone (KIP-511).
 pub(super) fn unsupported(_: &Shared) -> Answer {
-    Answer::OtherVersion(Struct::new().with("ErrorCode", UNSUPPORTED_VERSION).with("ApiKeys", keys()), 0)
+    let body = Struct::new().with("ErrorCode", UNSUPPORTED_VERSION).with("ApiKeys", keys(&[KEY]));
+    Answer::OtherVersion(body, 0)
 }
 
-fn keys() -> pointsman_wire::Value {
-    let mut served = SERVED;
+fn keys(served: &[i16]) -> pointsman_wire::Value {
+    let mut served = served.to_vec();
     served.sort_unstable();
     let key = |key: i16| {
         let (min, max) = versions(key)?;

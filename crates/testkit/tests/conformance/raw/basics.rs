@@ -36,7 +36,7 @@ fn api_versions(context: &Context<'_>) -> Result<(), String> {
     })
 }
 
-/// A version that the broker does not know is answered with 35 in the body of v0, which names the versions it knows.
+/// A version that the broker does not know is answered with 35 in the body of v0, which lists ApiVersions alone.
 fn api_versions_too_new(context: &Context<'_>) -> Result<(), String> {
     let mut conn = context.broker(0)?;
     let mut frame = encode_request(18, 3, 77, Some("conformance"), &named()).map_err(|e| e.to_string())?;
@@ -47,6 +47,7 @@ fn api_versions_too_new(context: &Context<'_>) -> Result<(), String> {
     same("error", answer.i16("ErrorCode"), 35)?;
     let own =
         answer.structs("ApiKeys").find(|api| api.i16("ApiKey") == 18).ok_or("no entry of ApiVersions")?;
+    same("listed APIs", answer.array("ApiKeys").len(), 1)?;
     same("newest version", own.i16("MaxVersion"), context.newest(18))?;
     // The connection stays usable.
     let answer = conn.call(18, 0, &Struct::new())?;
