@@ -83,7 +83,7 @@ impl Session {
             return Ok(Some(answer));
         }
         self.note_transaction(id, frame, now);
-        Ok(None)
+        Ok(self.hasten_heartbeat(id, frame))
     }
 
     pub(crate) fn intercepted(&mut self, id: ExchangeId, what: Intercepted, out: &mut Output) {

@@ -108,6 +108,7 @@ impl Kept {
             _ => {}
         }
         let known = Struct::new().with("MemberId", id).with("MemberEpoch", epoch.clamp(-1, 1));
+        let known = known.with("HeartbeatIntervalMs", 5_000);
         let partitions = Struct::new()
             .with("TopicId", self.topic_id.to_be_bytes())
             .with("Partitions", vec![Value::from(0)]);

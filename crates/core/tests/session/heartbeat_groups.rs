@@ -14,6 +14,7 @@ use pointsman_core::{
 use pointsman_wire::value::{Struct, Value};
 use std::sync::Arc;
 
+const COORDINATOR_LOAD_IN_PROGRESS: i16 = 14;
 const BACK: &str = "0:0:0:200;201:1:70:130;262:0:200:";
 
 impl World {
@@ -166,16 +167,17 @@ fn a_heartbeat_in_flight_at_a_planned_switch_is_repeated() {
     assert!(takes_all(&world.beat("one", 1, None)));
 }
 
+/// The error of the OffsetFetch of member `one`.
+fn fetch(world: &mut World) -> i16 {
+    let topic = Struct::new().with("Name", "orders").with("PartitionIndexes", vec![Value::from(0)]);
+    let member = Struct::new().with("GroupId", "g").with("MemberId", "one").with("MemberEpoch", 1);
+    let body = Struct::new().with("Groups", vec![member.with("Topics", vec![topic])]);
+    let reply = world.ask(OFFSET_FETCH, 9, &body);
+    reply.structs("Groups").next().expect("one group").i16("ErrorCode")
+}
+
 #[test]
 fn a_member_gets_its_offsets_when_it_has_joined_again() {
-    const COORDINATOR_LOAD_IN_PROGRESS: i16 = 14;
-    let fetch = |world: &mut World| {
-        let topic = Struct::new().with("Name", "orders").with("PartitionIndexes", vec![Value::from(0)]);
-        let member = Struct::new().with("GroupId", "g").with("MemberId", "one").with("MemberEpoch", 1);
-        let body = Struct::new().with("Groups", vec![member.with("Topics", vec![topic])]);
-        let reply = world.ask(OFFSET_FETCH, 9, &body);
-        reply.structs("Groups").next().expect("one group").i16("ErrorCode")
-    };
     let mut world = World::empty();
     world.beats("one");
 
@@ -267,4 +269,27 @@ fn a_planned_switch_waits_for_a_slow_member_for_a_limited_time() {
     assert_eq!(world.rig.session.deadline(), Some(world.rig.now + RECONCILIATION_WAIT));
     world.rig.wait(RECONCILIATION_WAIT);
     assert!(!world.rig.session.accepts() && world.rig.session.is_settled());
+}
+
+#[test]
+fn with_one_log_a_heartbeat_follows_soon_after_an_assignment_is_confirmed() {
+    for (has_one_log, expected) in [(true, [500, 5_000]), (false, [5_000, 5_000])] {
+        let mut world = World::empty();
+        world.rig.one_log = has_one_log.then(Arc::default);
+        world.rig.publish();
+        world.beats("one");
+
+        let answers = [world.beat_once("one", 1, Some(&[0])), world.beat_once("one", 1, None)];
+
+        assert_eq!(answers.map(|answer| answer.i32("HeartbeatIntervalMs")), expected);
+    }
+}
+
+#[test]
+fn a_member_that_is_refused_its_offsets_gives_its_partitions_up_at_once() {
+    let mut world = switched(&["one"]);
+
+    assert_eq!(fetch(&mut world), COORDINATOR_LOAD_IN_PROGRESS);
+
+    assert!(takes_all(&world.beat_once("one", 1, None)));
 }

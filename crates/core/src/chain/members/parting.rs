@@ -21,6 +21,8 @@ pub(super) struct Holding {
     last_seen: Now,
     /// When it was first allowed to keep them after a switch.
     postponed: Option<Now>,
+    /// Its OffsetFetch was refused, so it does not read before it has joined again.
+    is_stalled: bool,
     /// When it was asked to give them up.
     asked: Option<Now>,
 }
@@ -30,7 +32,7 @@ impl Holding {
     pub(super) fn seen(before: Option<&Member>, join: Join, now: Now) -> Self {
         let owns = if let Join::Heartbeat { owns, .. } = join { owns } else { Some(true) };
         let owned = before.is_none_or(|before| before.holding.owns);
-        Self { owns: owns.unwrap_or(owned), last_seen: now, postponed: None, asked: None }
+        Self { owns: owns.unwrap_or(owned), last_seen: now, postponed: None, is_stalled: false, asked: None }
     }
 
     /// Whether it has nothing that it could still commit.
@@ -91,12 +93,21 @@ impl Members {
         !self.table().groups.iter().any(|(_, group)| group.members.iter().any(is_awaited))
     }
 
+    /// A member that has to join again asks for its positions in vain.
+    pub(crate) fn stall(&self, serving: &Arc<str>, group: &str, id: &str) {
+        let Some((cluster, _)) = self.joined_on(serving, group, id) else { return };
+        if let Some(member) = self.table().find(&cluster, group, id) {
+            member.holding.is_stalled = true;
+        }
+    }
+
     /// A member that has to join again sends a heartbeat while it may be validating its positions. Returns whether it keeps its partitions.
     pub(crate) fn postpone(&self, serving: &Arc<str>, group: &str, id: &str, now: Now) -> bool {
         let Some((cluster, _)) = self.joined_on(serving, group, id) else { return false };
         let mut table = self.table();
         let Some(Member { holding, .. }) = table.find(&cluster, group, id) else { return false };
         let keeps = holding.owns
+            && !holding.is_stalled
             && holding.asked.is_none()
             && now < *holding.postponed.get_or_insert(now) + REVOCATION_DELAY;
         if keeps {

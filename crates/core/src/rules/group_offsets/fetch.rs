@@ -142,6 +142,7 @@ impl Fetch {
         let place = |member| cx.chain.members.place(&cx.active.cluster.name, id, member);
         if asked.opt_str("MemberId").map(place) == Some(members::Place::Elsewhere) {
             // It retries until it has joined again. Java would pass the coordinator's UNKNOWN_MEMBER_ID on to its application.
+            cx.chain.members.stall(&cx.active.cluster.name, id, asked.str("MemberId"));
             return self.refused(asked, error::COORDINATOR_LOAD_IN_PROGRESS, cx);
         }
         let mut found = Found::new();

@@ -36,4 +36,6 @@ pub(crate) struct Member {
     needs_own_timeout: bool,
     /// It may be applying an assignment. The time is checked only while a cluster settles, or at a tick.
     reconciles_until: Option<Now>,
+    /// The coordinator's last answer to a KIP-848 heartbeat had an assignment.
+    was_assigned: bool,
 }

@@ -9,16 +9,24 @@
 //! | an assignment | the member's connection does not settle, and serves its commit, until its next heartbeat | here |
 //!
 //! Members send that heartbeat as soon as they have applied the assignment. [`RECONCILIATION_WAIT`] limits the wait.
+//!
+//! Then they ask for the offsets of their new partitions. After a switch that is refused until they have joined again, which only a heartbeat
+//! tells them. So one more heartbeat follows soon.
 
+use super::heartbeats::SOON_MS;
 use crate::{
     Now,
     limits::RECONCILIATION_WAIT,
     session::{
-        Session,
+        ExchangeId, Session,
         pipeline::exchange::{Exchange, State},
     },
 };
-use pointsman_wire::{ApiKey, value};
+use bytes::Bytes;
+use pointsman_wire::{
+    ApiKey,
+    value::{self, Struct},
+};
 
 impl Session {
     /// Takes a client's request. The wait begins before the response is known. It never begins while a cluster settles, because the
@@ -37,6 +45,19 @@ impl Session {
         {
             self.member.reconciles_until = None;
         }
+    }
+
+    /// Takes a coordinator's response. Returns one with a short heartbeat interval, if it is the first after an assignment.
+    pub(crate) fn hasten_heartbeat(&mut self, id: ExchangeId, frame: &[u8]) -> Option<Struct> {
+        let exchange = self.exchange_of(id).filter(|e| e.rule.key == ApiKey::CONSUMER_GROUP_HEARTBEAT)?;
+        self.virtual_cluster.home().one_log.as_ref()?;
+        let response = Bytes::copy_from_slice(&frame[4..]);
+        let (_, body) = value::decode_response(exchange.rule.key.0, exchange.version, &response).ok()?;
+        // An assignment has topic ids, which are still to be translated.
+        let is_assigned = body.nested("Assignment").is_some();
+        let follows = std::mem::replace(&mut self.member.was_assigned, is_assigned) && !is_assigned;
+        let is_long = body.i32("HeartbeatIntervalMs") > SOON_MS;
+        (follows && is_long && body.i16("ErrorCode") == 0).then(|| body.with("HeartbeatIntervalMs", SOON_MS))
     }
 
     pub(crate) fn expire_reconciliation(&mut self, now: Now) {
