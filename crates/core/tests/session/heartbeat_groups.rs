@@ -272,6 +272,16 @@ fn a_planned_switch_waits_for_a_slow_member_for_a_limited_time() {
 }
 
 #[test]
+fn a_planned_switch_waits_for_no_member_without_one_log() {
+    let mut world = World::empty();
+    world.beats("one");
+
+    settle(&mut world);
+
+    assert!(!world.rig.session.accepts() && world.rig.session.is_settled());
+}
+
+#[test]
 fn with_one_log_a_heartbeat_follows_soon_after_an_assignment_is_confirmed() {
     for (has_one_log, expected) in [(true, [500, 5_000]), (false, [5_000, 5_000])] {
         let mut world = World::empty();

@@ -33,7 +33,9 @@ impl Session {
     /// connection may already count as settled.
     #[inline]
     pub(crate) fn begin_reconciliation(&mut self, key: ApiKey, now: Now) {
-        if key == ApiKey::CONSUMER_GROUP_HEARTBEAT && !self.is_settling() {
+        // Only a migration and a switch with one log keep positions valid.
+        let keeps_positions = || self.mesh.is_some() || self.virtual_cluster.home().one_log.is_some();
+        if key == ApiKey::CONSUMER_GROUP_HEARTBEAT && keeps_positions() && !self.is_settling() {
             self.member.reconciles_until = Some(now + RECONCILIATION_WAIT);
         }
     }
