@@ -46,7 +46,12 @@ impl MeshState {
             return;
         }
         migrations.noted = placements.clone();
-        migrations.topics.retain(|topic, _| placements.topics.contains_key(topic));
+        // These may be the placements of a connection that has not adopted a topic's first migration yet.
+        migrations.topics.retain(|topic, (moves, at)| {
+            let is_listed = placements.topics.contains_key(topic);
+            *moves = if is_listed { *moves } else { 0 };
+            is_listed || now <= *at + limits::ARRIVAL
+        });
         for (topic, placement) in &placements.topics {
             if migrations.topics.get(topic).is_none_or(|(moves, _)| *moves != placement.moves) {
                 migrations.topics.insert(topic.clone(), (placement.moves, now));
@@ -82,5 +87,24 @@ impl MeshState {
     pub(crate) fn has_topic_change(&self, chain: ChainIndex, now: Now) -> bool {
         let changes = self.topic_changes.lock().unwrap_or_else(PoisonError::into_inner);
         changes.get(&chain).is_some_and(|at| now < *at + limits::MESH_TOPIC_CHANGE)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn older_placements_do_not_make_a_migration_forgotten() {
+        let placement = r#"{"on":1,"before":0,"origin":0,"moves":1,"epoch_shift":0,"holders":{}}"#;
+        let topics = [("orders".into(), serde_json::from_str(placement).expect("a placement"))].into();
+        let state = MeshState::default();
+        state.note_placements(&Arc::new(Placements { topics, ..Placements::default() }), Now::ZERO);
+
+        state.note_placements(&Arc::default(), Now::ZERO);
+        assert!(state.has_just_migrated("orders", Now::ZERO));
+
+        state.note_placements(&Arc::default(), Now::ZERO + limits::ARRIVAL * 2);
+        assert_eq!(state.migrated_at("orders"), None);
     }
 }
