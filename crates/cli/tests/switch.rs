@@ -41,8 +41,6 @@ impl Stage {
         for cluster in &clusters {
             cluster.create_topic(TOPIC, 1, 3, &[]).expect("a topic");
         }
-        let servers =
-            |c: &Cluster| format!("{{ bootstrap_servers: [{}], health: {{ timeout: 20s }} }}", c.bootstrap());
         let named = [("primary", servers(&clusters[0])), ("secondary", servers(&clusters[1]))];
         let proxy = block_in_place(|| Proxy::start(&named, &Listen::One, more));
         let stage = Self { clusters, proxy };
@@ -89,6 +87,10 @@ impl Stage {
         let admin = Admin::new(ClientConfig::new(servers.split(',')));
         admin.read_partition(TOPIC, 0).await.expect("a log").len()
     }
+}
+
+fn servers(cluster: &Cluster) -> String {
+    format!("{{ bootstrap_servers: [{}], health: {{ timeout: 20s }} }}", cluster.bootstrap())
 }
 
 fn printed(output: &Output) -> (Option<i32>, String) {
@@ -158,7 +160,7 @@ async fn clients_are_not_moved_to_a_cluster_that_lacks_their_topics_without_a_wo
 async fn the_only_virtual_cluster_is_the_default_but_replaces_no_named_one() {
     let mut stage = Stage::start("").await;
     let ports = pointsman_testkit::kafka::free_ports(1).expect("a port");
-    let ([primary, secondary], port) = (stage.clusters.each_ref().map(support::patient), ports[0]);
+    let ([primary, secondary], port) = (stage.clusters.each_ref().map(servers), ports[0]);
     let config = |admin: u16| {
         format!(
             "admin: {{ listen: 127.0.0.1:{admin} }}\nclusters: {{ primary: {primary}, secondary: {secondary} }}\n\
