@@ -5,10 +5,6 @@
 
 use std::{cmp::Reverse, collections::BTreeSet};
 
-/// Code that runs, but has no counts: the program's entry, assembly, the standard library (only its names begin with `_R`), and a function
-/// whose instances are merged under any one's name.
-const UNCOUNTED: &str = ".text .text.main .text._R* .text.unlikely._R* .text._ZN5alloc7raw_vec*grow_one*";
-
 /// Takes profiles in LLVM's text format. Lists the functions that ran in the first, the most frequent first, then those that the next adds.
 pub(super) fn script(profiles: &[String]) -> String {
     let mut listed = BTreeSet::new();
@@ -21,7 +17,7 @@ pub(super) fn script(profiles: &[String]) -> String {
             text.extend(["    *(.text.", name, "*)\n"]);
         }
     }
-    format!("{text}    *({UNCOUNTED})\n  }}\n}} INSERT BEFORE .text;\n")
+    text + "  }\n} INSERT BEFORE .text;\n"
 }
 
 /// The mangled name in a record, and its largest counter.
@@ -53,8 +49,7 @@ mod tests {
         ]);
         let second = profile(&[("_ZN4rareE", "9\n0"), ("_ZN5laterE", "800\n0"), ("_ZN5neverE", "0\n0")]);
         let script = script(&[first, second]);
-        let listed: Vec<_> =
-            script.lines().map(str::trim).filter(|line| line.starts_with("*(.text.")).collect();
+        let listed: Vec<_> = script.lines().map(str::trim).filter(|line| line.starts_with('*')).collect();
         assert_eq!(listed, ["*(.text._ZN5oftenE*)", "*(.text._ZN4rareE*)", "*(.text._ZN5laterE*)"]);
     }
 }
