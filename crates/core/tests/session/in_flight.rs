@@ -154,6 +154,8 @@ fn a_commit_counts_although_its_member_was_told_no_position_in_its_term() {
     assert_eq!((world.position(), world.commit(211)), (150, 0));
     world.switch_home(BACK);
     assert_eq!(world.rejoin(221), 0);
+    // and a stale member, for which the secondary refuses further commits
+    world.kept[usize::from(SECONDARY.0)].members.push("stale".into());
 
     // when it commits without an OffsetFetch in this term, as if the next switch had come before that request
     assert_eq!(world.commit(241), 0);
