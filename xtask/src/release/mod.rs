@@ -65,7 +65,7 @@ pub(crate) fn run(args: &[String]) -> Result<(), String> {
     call(Command::new(&merge).arg("merge").arg("-o").arg(&merged).arg(&counts))?;
     println!("==> optimized build");
     let mut flags = format!("-Cprofile-use={}", merged.display());
-    if reads_linker_scripts() {
+    if reads_linker_scripts(env::vars_os()) {
         let script = dir.join("order.ld");
         fs::write(&script, order::script(&profiles))
             .map_err(|e| format!("release: {}: {e}", script.display()))?;
@@ -86,12 +86,12 @@ pub(crate) fn run(args: &[String]) -> Result<(), String> {
 }
 
 /// Whether the linker is the default one of Linux. Others, such as mold, do not read linker scripts.
-fn reads_linker_scripts() -> bool {
+fn reads_linker_scripts(environment: impl IntoIterator<Item = (OsString, OsString)>) -> bool {
     let names_linker = |(name, value): (OsString, OsString)| {
         name.to_string_lossy().ends_with("_LINKER")
             || name == "RUSTFLAGS" && value.to_string_lossy().contains("link")
     };
-    cfg!(target_os = "linux") && !env::vars_os().any(names_linker)
+    cfg!(target_os = "linux") && !environment.into_iter().any(names_linker)
 }
 
 /// The compiler of this workspace.
@@ -152,4 +152,19 @@ fn output(command: &mut Command) -> Result<String, String> {
 
 fn name(command: &Command) -> String {
     command.get_program().to_string_lossy().into_owned()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_the_default_linker_of_linux_gets_a_script() {
+        let reads = |name: &str, value: &str| reads_linker_scripts([(name.into(), value.into())]);
+        assert_eq!(reads("RUSTFLAGS", "-Ctarget-cpu=native"), cfg!(target_os = "linux"));
+        assert_eq!(reads("PWD", "/home/link"), cfg!(target_os = "linux"));
+        assert!(!reads("RUSTFLAGS", "-Clink-arg=-fuse-ld=mold"));
+        assert!(!reads("RUSTFLAGS", "-C linker=clang"));
+        assert!(!reads("CARGO_TARGET_X86_64_UNKNOWN_LINUX_GNU_LINKER", "clang"));
+    }
 }
