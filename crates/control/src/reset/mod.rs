@@ -29,6 +29,7 @@ use serde_json::Value;
 use std::{
     collections::BTreeSet,
     future::Future,
+    pin::Pin,
     sync::{Arc, Mutex, MutexGuard, PoisonError},
     time::Duration,
 };
@@ -38,6 +39,9 @@ use tokio::{
 };
 
 const RETRY_PAUSE: Duration = Duration::from_millis(100);
+
+/// What a reset does between its beginning and its end in the history.
+type Work<'a> = Pin<Box<dyn Future<Output = Result<(Outcome, Arc<Plan>), ResetError>> + Send + 'a>>;
 
 /// Resets offsets. It is cheap to clone.
 #[derive(Debug, Clone)]
@@ -107,11 +111,19 @@ impl Resets {
     ///
     /// `words`: the order as the operator wrote it, if the id is the operator's. Only then is the reset recorded in Kafka.
     pub(crate) async fn run(&self, order: Order, words: Option<Value>) -> Result<Report, ResetError> {
+        self.run_with(order, move |resets, entry| Box::pin(resets.plan_and_commit(entry, words))).await
+    }
+
+    async fn run_with(
+        &self,
+        order: Order,
+        work: impl for<'a> FnOnce(&'a Self, &'a mut Entry) -> Work<'a>,
+    ) -> Result<Report, ResetError> {
         let mut entry = self.history().begin(&order)?;
         if let (State::Committed, Some(plan)) = (entry.state, entry.plan.clone()) {
             return Ok(Report { id: order.id, outcome: Outcome::Repeated, plan });
         }
-        let result = catch_panic(self.plan_and_commit(&mut entry, words)).await;
+        let result = catch_panic(work(self, &mut entry)).await;
         let result = result.unwrap_or_else(|| Err(Code::Incomplete.because("internal error; see the log")));
         entry.state = if result.is_ok() { State::Committed } else { State::Failed };
         self.history().end(entry);
@@ -337,4 +349,35 @@ async fn retry<T, F: Future<Output = Result<T, ResetError>>>(
         sleep(RETRY_PAUSE).await;
     }
     Err(last)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn plan_and_panic<'a>(_: &'a Resets, entry: &'a mut Entry) -> Work<'a> {
+        Box::pin(async move {
+            entry.plan = Some(Arc::new(Plan { members: 7, ..Plan::default() }));
+            panic!("a bug")
+        })
+    }
+
+    #[tokio::test]
+    async fn a_reset_that_panics_is_incomplete_and_its_retry_has_the_same_plan() {
+        let empty = Snapshot { generation: 1, clusters: Vec::new(), virtual_clusters: Vec::new() };
+        let resets = Resets::new(watch::channel(Arc::new(empty)).1, Dialer::default(), Clock::start());
+        let order = Order {
+            id: "a".into(),
+            virtual_cluster: "main".into(),
+            group: "billing".into(),
+            topics: Vec::new(),
+            to: Target::Shift(1),
+        };
+
+        let error = resets.run_with(order.clone(), plan_and_panic).await.expect_err("it has panicked");
+
+        assert_eq!(error.code, Code::Incomplete);
+        let again = resets.history().begin(&order).expect("no reset is in progress");
+        assert_eq!((again.state, again.plan.map(|plan| plan.members)), (State::Running, Some(7)));
+    }
 }
