@@ -32,6 +32,8 @@ mod spares;
 mod status;
 mod survey;
 mod tables;
+#[cfg(test)]
+mod tests;
 mod transactions;
 mod virtual_cluster;
 

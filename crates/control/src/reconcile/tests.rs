@@ -1,0 +1,117 @@
+//! Single steps of a reconciler whose loop does not run. No broker is asked, and the clock stands still.
+
+use super::{Surroundings, events::Event, reconciler::Reconciler};
+use crate::{
+    Fence,
+    clock::Clock,
+    metadata::Refreshed,
+    state::{Forgotten, State},
+    tasks::Tasks,
+};
+use pointsman_core::{
+    cluster::api_versions::ApiVersions, config::Config, failover::Input, health::Standing, rules,
+};
+use pointsman_socket::Dialer;
+use std::{
+    future::{Future, pending},
+    path::Path,
+    pin::{Pin, pin},
+    sync::Arc,
+    task::{Context, Waker},
+    time::Duration,
+};
+use tokio::{
+    sync::mpsc::UnboundedReceiver,
+    time::{Instant, timeout},
+};
+
+const CONFIG: &str = "clusters: { a: { bootstrap_servers: [127.0.0.1:1] }, b: { bootstrap_servers: [127.0.0.1:2] } }\n\
+                      virtual_clusters: { main: { listen: 127.0.0.1:9092, chain: [a, b], positions: one_log } }\n";
+
+struct NeverPassed;
+
+impl Fence for NeverPassed {
+    fn passed<'a>(&'a self, _: &'a str, _: u64) -> Pin<Box<dyn Future<Output = ()> + Send + 'a>> {
+        Box::pin(pending())
+    }
+}
+
+fn start(state: Option<&State>) -> (Reconciler, UnboundedReceiver<Event>) {
+    let config = Config::parse(CONFIG, "pointsman.yaml", Path::new("")).expect("valid");
+    let around = Surroundings {
+        clock: Clock::start(),
+        fence: Arc::new(NeverPassed),
+        dialer: Dialer::default(),
+        metrics: vec![("main".into(), Arc::default())],
+        audit: Arc::default(),
+        tasks: Tasks::default(),
+    };
+    let (reconciler, events, _) = Reconciler::new(config, rules::ours(), around, Arc::new(Forgotten), state);
+    (reconciler, events)
+}
+
+fn report(reconciler: &mut Reconciler, cluster: &str, standing: Standing) {
+    reconciler.step(0, Input::Standing { cluster: cluster.into(), standing, trouble: None });
+}
+
+/// The state after a crash during a fence: no cluster is active, and the logs are open on `a`.
+fn crashed_during_fence() -> State {
+    let (mut reconciler, _events) = start(None);
+    report(&mut reconciler, "a", Standing::Quorum);
+    let generation = reconciler.chains[0].machine.since();
+    reconciler.step(0, Input::Fenced { generation });
+    report(&mut reconciler, "a", Standing::Lost);
+    reconciler.state()
+}
+
+/// Whether a writer has got a state to copy. None has written it yet, because the test has not let any task run.
+fn has_copy_to_write(reconciler: &Reconciler) -> bool {
+    let logs = reconciler.chains[0].one_log.as_ref().expect("one log");
+    let written = pin!(logs.copied());
+    written.poll(&mut Context::from_waker(Waker::noop())).is_pending()
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_fence_is_copied_only_if_it_leads_back_to_the_cluster_of_the_logs() {
+    let state = crashed_during_fence();
+    for (of_a, to, is_copied) in [(Standing::Quorum, "a", true), (Standing::Lost, "b", false)] {
+        let (mut reconciler, _events) = start(Some(&state));
+        report(&mut reconciler, "b", Standing::Quorum);
+        assert!(!has_copy_to_write(&reconciler), "nothing is decided yet");
+
+        report(&mut reconciler, "a", of_a);
+
+        let machine = &reconciler.chains[0].machine;
+        assert!(machine.switching() && machine.heading().is_some_and(|next| &**next == to), "{machine:?}");
+        assert_eq!(has_copy_to_write(&reconciler), is_copied, "the fence before {to}");
+    }
+}
+
+/// Waits for the next poll of the offsets of `a`, and returns when it has ended.
+async fn next_poll(events: &mut UnboundedReceiver<Event>) -> Instant {
+    let polled = async {
+        while !matches!(events.recv().await.expect("a sender"), Event::Polled(name, _) if &*name == "a") {}
+    };
+    timeout(Duration::from_secs(60), polled).await.expect("a poll");
+    Instant::now()
+}
+
+#[tokio::test(start_paused = true)]
+async fn only_the_first_metadata_of_a_cluster_starts_a_poll_of_its_end_offsets() {
+    let (mut reconciler, mut events) = start(None);
+    let mut last = next_poll(&mut events).await;
+    for is_first in [true, false] {
+        reconciler.clusters[0].on_metadata(Refreshed {
+            broker: "127.0.0.1:1".parse().expect("an address"),
+            api_versions: ApiVersions::default(),
+            cluster_id: None,
+            brokers: Vec::new(),
+            leaderless: (0, 0),
+        });
+
+        let next = next_poll(&mut events).await;
+
+        assert_eq!(next == last, is_first, "the next poll came after {:?}", next - last);
+        last = next;
+    }
+}
