@@ -62,11 +62,13 @@ impl Server {
     }
 
     /// The virtual cluster that a command is for: the named one, or else the only one, or else `main`.
+    ///
+    /// A refused login gives `main` too. The command is then sent and refused, so that the audit log has it.
     pub(crate) fn virtual_cluster(&self, named: Option<&str>) -> Result<String, String> {
         if let Some(name) = named {
             return Ok(name.to_owned());
         }
-        let (_, body) = self.get_any("/v1/config")?;
+        let (_, body) = self.send("GET", "/v1/config", "", ANSWER)?;
         Ok(only_virtual_cluster(&body).unwrap_or_else(|| "main".to_owned()))
     }
 
@@ -77,7 +79,7 @@ impl Server {
 
     /// The body of a 200 answer, from a server that may be silent for `silence` at most.
     pub(crate) fn get_within(&self, path: &str, silence: Duration) -> Result<String, String> {
-        match self.request("GET", path, "", silence)? {
+        match self.check_login(self.send("GET", path, "", silence)?)? {
             (200, body) => Ok(body),
             (code, body) => Err(format!("{} answered {code} to GET {path}: {}", self.address, body.trim())),
         }
@@ -85,21 +87,30 @@ impl Server {
 
     /// Code and body of any answer to a GET.
     pub(crate) fn get_any(&self, path: &str) -> Result<(u16, String), String> {
-        self.request("GET", path, "", ANSWER)
+        self.check_login(self.send("GET", path, "", ANSWER)?)
     }
 
     /// Code and body of the answer to a POST.
     pub(crate) fn post(&self, path: &str, body: &str) -> Result<(u16, String), String> {
-        self.request("POST", path, body, ANSWER)
+        self.check_login(self.post_any(path, body)?)
     }
 
-    fn request(
-        &self,
-        method: &str,
-        path: &str,
-        body: &str,
-        silence: Duration,
-    ) -> Result<(u16, String), String> {
+    /// As [`post`](Self::post), but a refused login is an answer too.
+    pub(crate) fn post_any(&self, path: &str, body: &str) -> Result<(u16, String), String> {
+        self.send("POST", path, body, ANSWER)
+    }
+
+    /// Turns the refusal of a login into an error.
+    pub(crate) fn check_login(&self, (code, body): (u16, String)) -> Result<(u16, String), String> {
+        let address = &self.address;
+        match code {
+            401 if self.login.is_some() => Err(format!("{address} refuses this login: no user has it")),
+            401 => Err(format!("{address} asks who you are: add --user NAME or --token-file FILE")),
+            _ => Ok((code, body)),
+        }
+    }
+
+    fn send(&self, method: &str, path: &str, body: &str, silence: Duration) -> Result<(u16, String), String> {
         let address = &self.address;
         let answer = self.ask(method, path, body, silence).map_err(|error| {
             let by_tls = matches!(error.get_ref(), Some(source) if source.is::<rustls::Error>());
@@ -113,11 +124,7 @@ impl Server {
         let not_http = || format!("{address} does not speak HTTP");
         let (head, body) = answer.split_once("\r\n\r\n").ok_or_else(not_http)?;
         let code = head.split(' ').nth(1).and_then(|code| code.parse().ok()).ok_or_else(not_http)?;
-        match code {
-            401 if self.login.is_some() => Err(format!("{address} refuses this login: no user has it")),
-            401 => Err(format!("{address} asks who you are: add --user NAME or --token-file FILE")),
-            _ => Ok((code, body.to_owned())),
-        }
+        Ok((code, body.to_owned()))
     }
 
     fn ask(&self, method: &str, path: &str, body: &str, silence: Duration) -> io::Result<String> {

@@ -38,12 +38,13 @@ fn reset(args: &ResetArgs) -> Result<ExitCode, String> {
         body["id"] = id.as_str().into();
     }
     let server = Server::new(&args.admin)?;
-    // Fails for a wrong address or login. So a later failure means that the reset may have begun.
+    // Fails for a wrong address. So a later failure to get an answer means that the reset may have begun.
     let default = server.virtual_cluster(None)?;
     let virtual_cluster = encoded(args.virtual_cluster.as_ref().unwrap_or(&default));
     let path = format!("/v1/virtual-clusters/{virtual_cluster}/{kind}/{}/reset", encoded(name));
-    let (status, answer) = match server.post(&path, &body.to_string()) {
-        Ok((status, answer)) => {
+    let (status, answer) = match server.post_any(&path, &body.to_string()) {
+        Ok(answer) => {
+            let (status, answer) = server.check_login(answer)?;
             (status, serde_json::from_str(&answer).unwrap_or_else(|_| json!({ "error": answer.trim() })))
         }
         Err(why) => (504, json!({ "error": why })),

@@ -103,6 +103,23 @@ fn operators_command_over_tls_viewers_look_and_the_audit_log_names_both() {
 }
 
 #[test]
+fn a_command_with_a_refused_login_is_audited_under_its_own_route() {
+    let reset = ["reset-offsets", "billing", "--topic", "orders", "--to", "earliest"];
+    for (command, route) in [(&["switch", "--to", "a"][..], "switch"), (&reset[..], "groups/billing/reset")] {
+        let office = Office::open();
+        let login =
+            [("POINTSMAN_CA_FILE", "ca.pem"), ("POINTSMAN_USER", "alice"), ("POINTSMAN_PASSWORD", "wrong")];
+
+        let (done, printed) = office.ask("https", command, &login);
+
+        assert!(!done && printed.contains("refuses this login") && !printed.contains("changed"), "{printed}");
+        let log = fs::read_to_string(office.files.0.join("audit.log")).expect("an audit log");
+        let entry = format!(r#""request":"POST /v1/virtual-clusters/main/{route}","status":401"#);
+        assert!(log.contains(&entry), "{log}");
+    }
+}
+
+#[test]
 fn the_audit_log_has_reloads_by_signal_too() {
     let Office { files, mut proxy } = Office::open();
     let entry = |status: u64| {

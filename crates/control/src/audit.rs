@@ -106,8 +106,8 @@ impl fmt::Display for Entry {
     }
 }
 
-/// Refusals with the same address, user and status.
-type RefusalKey = (Option<IpAddr>, Option<Arc<str>>, u16);
+/// Refusals with the same address, user and status, and whether they only read: a refused read must not hide the command that follows it.
+type RefusalKey = (Option<IpAddr>, Option<Arc<str>>, u16, bool);
 
 /// The audit log.
 #[derive(Debug, Default)]
@@ -134,8 +134,8 @@ impl Audit {
 
     /// Writes an entry for a refused request. Of similar ones only the 1st, 10th, 100th … is written, so that guessing
     /// does not fill the disk.
-    pub(crate) async fn refused(&self, entry: &Entry) {
-        let count = self.count((entry.from, entry.user.clone(), entry.status), Instant::now());
+    pub(crate) async fn refused(&self, entry: &Entry, reads: bool) {
+        let count = self.count((entry.from, entry.user.clone(), entry.status, reads), Instant::now());
         if is_power_of_ten(count) {
             self.write(&[Line { count: Some(count), ..Line::new(entry.clone()) }]).await;
         }
@@ -149,7 +149,7 @@ impl Audit {
             refused.retain(|_, (_, last)| is_recent(*last));
         }
         let full = refused.len() >= limits::AUDIT_REFUSED && !refused.contains_key(&key);
-        let key = if full { (None, None, key.2) } else { key };
+        let key = if full { (None, None, key.2, key.3) } else { key };
         let (count, last) = refused.entry(key).or_insert((0, now));
         *count = if is_recent(*last) { *count + 1 } else { 1 };
         *last = now;
@@ -208,7 +208,7 @@ mod tests {
     use std::time::Duration;
 
     fn key(address: u32) -> RefusalKey {
-        (Some(IpAddr::from(address.to_be_bytes())), None, 401)
+        (Some(IpAddr::from(address.to_be_bytes())), None, 401, false)
     }
 
     #[test]

@@ -272,7 +272,7 @@ impl Access {
         let mut entry = info.entry(caller, status);
         entry.user = user;
         entry.change.error = Some(why.clone());
-        self.audit.refused(&entry).await;
+        self.audit.refused(&entry, info.reads).await;
         if matches!(refused, Refused::Unknown(_)) {
             tokio::time::sleep(limits::FAILED_LOGIN_PAUSE).await;
         }
