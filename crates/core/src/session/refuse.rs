@@ -96,7 +96,7 @@ impl Session {
         if let Some(group) = scan.keys.first().filter(|_| cause == Cause::Switch && !scan.unassigned) {
             self.note_removed(rule.key, group);
         }
-        let soften = |code| self.softened(rule.key, heartbeats::code_for(scan.member_epoch, code));
+        let soften = |code| self.softened(rule.key, &scan, heartbeats::code_for(scan.member_epoch, code));
         match response(rule, answered, &scan, cause, cx.as_ref(), soften) {
             Some(body) => {
                 drop(scan);

@@ -1,7 +1,7 @@
 //! With one log, members validate their positions before they are asked to join again.
 
 use crate::{
-    group_offsets::World,
+    group_offsets::{UNKNOWN_MEMBER_ID, World},
     harness::MS,
     one_log::{PRIMARY, SPANS},
 };
@@ -52,7 +52,7 @@ fn after_a_failover_a_member_is_asked_at_once() {
     let mut world = World::new();
     world.switch("0:0:0:195;2000000:1:0:", |logs| logs.clusters.leave_out(PRIMARY));
     send_heartbeat(&mut world);
-    assert_eq!(world.rig.reply().i16("ErrorCode"), REBALANCE_IN_PROGRESS);
+    assert_eq!(world.rig.reply().i16("ErrorCode"), UNKNOWN_MEMBER_ID);
 }
 
 #[test]

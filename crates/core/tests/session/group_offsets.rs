@@ -245,8 +245,9 @@ impl World {
 
     /// As clients do: after this heartbeat they commit, are told that they are unknown, and join.
     pub(crate) fn rejoin(&mut self, position: i64) -> i16 {
-        assert_eq!(self.heartbeat(), REBALANCE_IN_PROGRESS);
-        let committed = self.commit(position);
+        let (heartbeat, committed) = (self.heartbeat(), self.commit(position));
+        let is_lost = (heartbeat, committed) == (UNKNOWN_MEMBER_ID, UNKNOWN_MEMBER_ID);
+        assert!(heartbeat == REBALANCE_IN_PROGRESS || is_lost, "heartbeat {heartbeat}, commit {committed}");
         let again = Struct::new().with("GroupId", "g").with("MemberId", &*self.member);
         let again = again.with("ProtocolType", "consumer");
         assert_eq!(self.ask(JOIN_GROUP, 5, &again).i16("ErrorCode"), UNKNOWN_MEMBER_ID);

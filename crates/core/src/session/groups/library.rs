@@ -16,7 +16,10 @@
 //! | sarama | it validates no position, and its Fetch requests wait behind a held heartbeat | `deferral.rs` |
 //! | sarama | it sleeps for a whole throttle time, even if the limit ends meanwhile | `traffic/mod.rs` |
 
-use crate::{rules::error, session::Session};
+use crate::{
+    rules::{error, request::Scan},
+    session::Session,
+};
 use pointsman_wire::{ApiKey, value};
 
 /// The first version of Produce whose response can name a leader (KIP-951).
@@ -95,11 +98,18 @@ impl Session {
     }
 
     /// The error for a member that a switch has left behind: one that its library handles internally.
-    pub(crate) fn softened(&self, key: ApiKey, code: i16) -> i16 {
-        let franz_go = self.client.library == Library::FranzGo;
-        // Where logs go on over a switch, members commit what they have read or keep it, and then join again.
-        let softens =
-            (franz_go || self.has_one_log()) && matches!(key, ApiKey::HEARTBEAT | ApiKey::SYNC_GROUP);
-        if code == error::UNKNOWN_MEMBER_ID && softens { error::REBALANCE_IN_PROGRESS } else { code }
+    pub(crate) fn softened(&self, key: ApiKey, scan: &Scan, code: i16) -> i16 {
+        let softens = code == error::UNKNOWN_MEMBER_ID
+            && matches!(key, ApiKey::HEARTBEAT | ApiKey::SYNC_GROUP)
+            && (self.client.library == Library::FranzGo || self.may_save_positions(scan));
+        if softens { error::REBALANCE_IN_PROGRESS } else { code }
+    }
+
+    /// Whether a member may commit or keep its positions before it joins again. It can do neither if its cluster is left out, and the attempt
+    /// would cost kafka-python a heartbeat (`stale_positions.rs`). In a mesh it may still commit on other chains.
+    fn may_save_positions(&self, scan: &Scan) -> bool {
+        let member = scan.keys.first().zip(scan.member.as_deref());
+        let is_live = member.and_then(|(group, member)| self.joined_on_live(group, member));
+        self.has_one_log() && (self.client.is_branch || is_live != Some(false))
     }
 }

@@ -36,15 +36,16 @@ impl Session {
 
     /// Whether a member that has to join again can still commit on the cluster that it comes from.
     pub(crate) fn may_commit(&self, group: &str, member: &str) -> bool {
+        self.joined_on_live(group, member) == Some(true)
+    }
+
+    /// Whether the cluster that a member joined on is live. `None`: the member is unknown, or no log has spans.
+    pub(super) fn joined_on_live(&self, group: &str, member: &str) -> Option<bool> {
         let home = self.virtual_cluster.home();
-        let joined = self
-            .serving(Side::Consume)
-            .and_then(|serving| home.members.joined_on(&serving.cluster.name, group, member));
-        joined.zip(home.one_log.as_ref().filter(|_| self.has_one_log())).is_some_and(
-            |((cluster, _), one_log)| {
-                one_log.named(&cluster).is_some_and(|cluster| one_log.clusters.is_live(cluster))
-            },
-        )
+        let one_log = home.one_log.as_ref().filter(|_| self.has_one_log())?;
+        let serving = self.serving(Side::Consume)?;
+        let (cluster, _) = home.members.joined_on(&serving.cluster.name, group, member)?;
+        Some(one_log.named(&cluster).is_some_and(|cluster| one_log.clusters.is_live(cluster)))
     }
 
     /// A coordinator has accepted the heartbeat of a classic member. `joined`: the generation of those that join now.

@@ -184,7 +184,8 @@ impl Session {
             let api = (rule.key, exchange.version);
             return refuse::partitions(api, shape, &exchange.scan, None, code, None).into();
         }
-        let code = self.softened(rule.key, code);
+        let code =
+            self.exchange_of(id).map_or(code, |exchange| self.softened(rule.key, &exchange.scan, code));
         Intercepted::Answer(refuse::no_member(Struct::new().with("ErrorCode", code)))
     }
 

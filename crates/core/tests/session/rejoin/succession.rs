@@ -162,6 +162,33 @@ fn librdkafka_is_told_that_it_is_unknown_if_it_cannot_keep_its_claims() {
     assert_eq!(reported(&mut rig, JOIN_GROUP, &join("old", true)), UNKNOWN_MEMBER_ID);
 }
 
+/// After REBALANCE_IN_PROGRESS it would keep its positions, and need an empty assignment and another heartbeat.
+#[test]
+fn after_a_failover_kafka_python_gets_partitions_at_its_first_join() {
+    let mut rig = instance("kafka-python");
+    joined(&mut rig, "old");
+
+    switch(&mut rig, |logs| logs.clusters.leave_out(PRIMARY));
+
+    assert_eq!(reported(&mut rig, HEARTBEAT, &member("old")), UNKNOWN_MEMBER_ID);
+    let sent = exchange(&mut rig, JOIN_GROUP, &join("", false), &given("new", 0));
+    assert_eq!(subscribed(&sent), subscription(false));
+}
+
+#[test]
+fn a_failover_ends_a_heartbeat_in_flight_as_without_one_log() {
+    for (library, code) in [(JAVA, UNKNOWN_MEMBER_ID), ("kgo", REBALANCE_IN_PROGRESS)] {
+        let mut rig = instance(library);
+        joined(&mut rig, "old");
+        rig.ask(HEARTBEAT.0, HEARTBEAT.1, &member("old"));
+        rig.sent();
+
+        switch(&mut rig, |logs| logs.clusters.leave_out(PRIMARY));
+
+        assert_eq!(rig.reply().i16("ErrorCode"), code, "{library}");
+    }
+}
+
 #[test]
 fn claims_outlive_no_failover_no_return_of_a_cluster_and_no_reset() {
     for case in ["failover", "return", "reset"] {
