@@ -2,7 +2,7 @@
 
 use crate::{
     bodies::{code, each, errors, of},
-    group_offsets::{NOT_COORDINATOR, OFFSET_COMMIT, OFFSET_FETCH, World, commit_code},
+    group_offsets::{NOT_COORDINATOR, OFFSET_COMMIT, OFFSET_FETCH, World, UNKNOWN_MEMBER_ID, commit_code},
     one_log::{FETCH, ONE, PRIMARY, SECONDARY, SPANS, cluster_of, fetch_at},
     standby::moved,
 };
@@ -12,7 +12,10 @@ use std::sync::Arc;
 /// The spans after a switch back to the primary.
 const BACK: &str = "0:0:0:200;201:1:70:130;262:0:200:";
 
+const SYNC_GROUP: i16 = 14;
+
 const NOT_LEADER_OR_FOLLOWER: i16 = 6;
+const REBALANCE_IN_PROGRESS: i16 = 27;
 const FENCED_LEADER_EPOCH: i16 = 74;
 
 /// The clusters never answer what they have been asked.
@@ -85,6 +88,28 @@ fn a_request_for_committed_offsets_is_replayed() {
     let topics = reply.structs("Groups").flat_map(|group| group.structs("Topics"));
     let offsets = topics.flat_map(|topic| topic.structs("Partitions")).map(|p| p.int("CommittedOffset"));
     assert_eq!(offsets.collect::<Vec<_>>(), [150]);
+}
+
+#[test]
+fn a_switch_between_join_and_sync_lets_sarama_join_again_without_a_pause() {
+    for (library, expected) in [("sarama", UNKNOWN_MEMBER_ID), ("apache-kafka-java", REBALANCE_IN_PROGRESS)] {
+        for is_in_flight in [false, true] {
+            let mut world = World::new();
+            world.rig.introduce(library);
+            let sync = Struct::new().with("GroupId", "g").with("MemberId", &*world.member);
+            if is_in_flight {
+                world.rig.ask(SYNC_GROUP, 3, &sync);
+                lose_requests(&mut world);
+            }
+
+            world.switch(SPANS, |_| {});
+            if !is_in_flight {
+                world.rig.ask(SYNC_GROUP, 3, &sync);
+            }
+
+            assert_eq!(world.rig.reply().i16("ErrorCode"), expected, "{library}, in flight: {is_in_flight}");
+        }
+    }
 }
 
 fn consumer(library: &str) -> World {
