@@ -101,6 +101,37 @@ async fn a_failover_leaves_room_and_a_cluster_that_is_back_is_taken_in_without_m
 }
 
 #[tokio::test]
+async fn the_late_records_of_a_partition_whose_leader_returns_last_do_not_count_as_new() {
+    for failback in [Failback::Automatic, Failback::Manual] {
+        let (primary, _secondary, _, mut control) =
+            started(|config| config.virtual_clusters[0].failover.failback = failback).await;
+        until_polled(&control, 0, 200).await;
+        until_polled(&control, 1, 70).await;
+        (0..3).for_each(|node| primary.kill(node));
+        control.until_active("secondary").await;
+        for node in 0..2 {
+            primary.revive(node).await;
+        }
+        control.until_status("quorum", |s| s.clusters[0].quorum).await;
+        // Two polls take longer than `hold`.
+        let ends = control.snapshots.borrow().clusters[0].ends.clone();
+        for end in [205, 206] {
+            primary.set_end(end);
+            control.until_status("a poll", |_| ends.end("orders", 0) == Some(end)).await;
+        }
+
+        primary.revive(2).await;
+
+        let is_back = |s: &Snapshot| spans(s).is_some_and(|spans| spans.contains(":0:200:"));
+        let snapshot = control.until("the primary taken in", is_back).await;
+        let spans = spans(&snapshot).expect("spans");
+        // A span with a generation would void the commits in it.
+        assert!(spans.contains(":0:200:206;"), "{failback:?}: {spans}");
+        control.stop().await;
+    }
+}
+
+#[tokio::test]
 async fn what_groups_go_on_reading_is_stranded_only_when_its_cluster_is_down() {
     let (primary, _secondary, _, mut control) = started(|_| {}).await;
     until_polled(&control, 0, 200).await;

@@ -181,6 +181,9 @@ pub const REDIRECTS: usize = 1_000;
 /// How long a switch waits for the final end offsets of the old cluster: two polls of 20,000 partitions of each broker take about 200 ms.
 /// A partition without one leaves more room in its log.
 pub const ENDS_WAIT: Duration = Duration::from_secs(1);
+/// How long after `hold` a cluster that is back stays left out while a partition has no leader to report its end offset. Groups can read
+/// the last records of such a partition again.
+pub const RETURN_WAIT: Duration = Duration::from_secs(10);
 /// How long a switch waits until the logs that come of it are stored. With 60,000 partitions they are some megabytes. After a crash
 /// without them an older state would give numbers a second meaning.
 pub const LOGS_WAIT: Duration = Duration::from_secs(1);

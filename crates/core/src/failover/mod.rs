@@ -169,6 +169,8 @@ pub struct Machine {
     since: u64,
     /// When the active cluster became so.
     activated: Now,
+    /// See [`Machine::delay_failback`].
+    failback_from: Now,
     /// An operator chose the active cluster: no automatic failback.
     pinned: bool,
     /// An operator chose the active cluster without quorum, and it has had none since: that is no reason to leave it.
@@ -244,6 +246,7 @@ impl Machine {
             last: None,
             since: 0,
             activated: Now::ZERO,
+            failback_from: Now::ZERO,
             pinned: false,
             forced: false,
         }

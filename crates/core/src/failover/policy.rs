@@ -31,6 +31,11 @@ impl Machine {
         (now >= at).then_some((Some(to), Reason::Failback))
     }
 
+    /// No automatic failback begins before this time. It replaces the one of the last call.
+    pub fn delay_failback(&mut self, until: Now) {
+        self.failback_from = until;
+    }
+
     /// When to fail back, and to which cluster, if everything stays as it is.
     pub(super) fn failback_at(&self, active: &str) -> Option<(Now, Arc<str>)> {
         let unwanted = self.rules.failback == Failback::Manual || self.pinned;
@@ -40,7 +45,8 @@ impl Machine {
         let preferred = self.chain.iter().take_while(|c| &***c != active);
         let ripe = preferred.filter_map(|c| {
             let seen = self.seen.get(c).filter(|s| s.standing == Standing::Quorum)?;
-            Some((seen.since.max(self.activated) + self.rules.hold, c.clone()))
+            let held = seen.since.max(self.activated) + self.rules.hold;
+            Some((held.max(self.failback_from), c.clone()))
         });
         ripe.min_by_key(|(at, _)| *at)
     }

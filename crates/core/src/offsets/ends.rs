@@ -11,6 +11,9 @@ pub struct LogEndOffsets(Mutex<Known>);
 #[derive(Debug, Default)]
 struct Known {
     ends: LogOffsets,
+    /// How often ends were taken in, and that count at the time of each end.
+    reads: i64,
+    read_in: LogOffsets,
     starts: LogOffsets,
     polled: Option<Now>,
 }
@@ -23,7 +26,12 @@ impl LogEndOffsets {
     /// Takes end offsets in. An offset below 0 is none.
     pub fn take_ends<'a>(&self, polled: impl Iterator<Item = (&'a Arc<str>, i32, i64)>) {
         let mut known = self.known();
-        polled.filter(|p| p.2 >= 0).for_each(|(topic, partition, end)| known.ends.set(topic, partition, end));
+        known.reads += 1;
+        let read = known.reads;
+        for (topic, partition, end) in polled.filter(|p| p.2 >= 0) {
+            known.ends.set(topic, partition, end);
+            known.read_in.set(topic, partition, read);
+        }
     }
 
     /// Every broker has answered a poll that began at `begun`.
@@ -41,6 +49,7 @@ impl LogEndOffsets {
     pub fn retain(&self, keep: impl Fn(&str) -> bool) {
         let mut known = self.known();
         known.ends.retain(&keep);
+        known.read_in.retain(&keep);
         known.starts.retain(&keep);
     }
 
@@ -52,6 +61,17 @@ impl LogEndOffsets {
     /// The end offset of a partition's log: of the next record that is written.
     pub fn end(&self, topic: &str, partition: i32) -> Option<i64> {
         self.known().ends.get(topic, partition)
+    }
+
+    /// Grows each time that ends are taken in.
+    pub fn reads(&self) -> i64 {
+        self.known().reads
+    }
+
+    /// Like [`end`](Self::end), if it was read after [`reads`](Self::reads) had this value. A partition without a leader keeps its last end.
+    pub fn end_after(&self, topic: &str, partition: i32, reads: i64) -> Option<i64> {
+        let known = self.known();
+        known.ends.get(topic, partition).filter(|_| known.read_in.get(topic, partition) > Some(reads))
     }
 
     /// Whether a topic holds records, as far as is known: a partition that was not polled yet may.

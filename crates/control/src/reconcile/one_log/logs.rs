@@ -2,14 +2,13 @@
 
 mod fleet;
 
-use super::{copies::Copies, late::LateRecords, mirroring::Mirroring, switched::SwitchedLogs};
+use super::{copies::Copies, kept::Kept, late::LateRecords, mirroring::Mirroring, switched::SwitchedLogs};
 use pointsman_core::{
     Now,
     chain::members::Members,
     cluster::{Cluster, topology::Topology},
     limits::{JOIN_WAIT, STANDBY_TIMEOUT},
     migration::Placements,
-    offsets::{LogEndOffsets, LogOffsets},
     one_log::{Back, ClusterId, Clusters, Log, Logs, MigratedTopics, Passed, SavedLogs, Tails, Topics},
     snapshot::{OneLog, Term},
     status::Uncopied,
@@ -86,15 +85,6 @@ pub(crate) struct ChainLogs {
     next: Option<SwitchedLogs>,
     /// Only in a fleet.
     shared: Option<fleet::Shared>,
-}
-
-/// Where the logs of a cluster ended when it came back. What stands behind that was written since, perhaps in the place of lost records.
-#[derive(Debug)]
-struct Kept {
-    /// When it came back.
-    back: Now,
-    /// `None`: they were not polled since.
-    ends: Option<LogOffsets>,
 }
 
 impl ChainLogs {
@@ -218,22 +208,19 @@ impl ChainLogs {
         self.copies.written()
     }
 
-    /// Takes note of where the logs of a cluster end that came back at `back`. Returns whether that is known.
-    pub(super) fn note_return(&mut self, cluster: ClusterId, back: Now, ends: &LogEndOffsets) -> bool {
-        let kept = self.kept.entry(cluster).or_insert(Kept { back, ends: None });
+    /// Where the logs of a cluster ended that came back at `back`.
+    pub(super) fn note_return(&mut self, id: ClusterId, back: Now, cluster: &Cluster) -> &mut Kept {
+        let kept = self.kept.entry(id).or_insert_with(|| Kept::new(back, cluster));
         if kept.back != back {
-            *kept = Kept { back, ends: None };
+            *kept = Kept::new(back, cluster);
         }
-        if kept.ends.is_none() && ends.polled().is_some_and(|at| at >= back) {
-            kept.ends = Some(ends.all());
-        }
-        kept.ends.is_some()
+        kept
     }
 
-    /// What is known of a cluster that is taken in again. `ends`: where its logs end now.
-    pub(super) fn back(&self, cluster: ClusterId, ends: &LogOffsets) -> Back {
-        let kept = self.kept.get(&cluster).and_then(|kept| kept.ends.clone());
-        Back { passed: self.passed.of(cluster), kept: kept.unwrap_or_else(|| ends.clone()) }
+    /// What is known of a cluster that is taken in again.
+    pub(super) fn back(&self, cluster: ClusterId) -> Back {
+        let kept = self.kept.get(&cluster).map(|kept| kept.ends.clone());
+        Back { passed: self.passed.of(cluster), kept: kept.unwrap_or_default() }
     }
 
     /// Whether the logs are open on this cluster, so that producers may go there.
@@ -322,6 +309,7 @@ impl ChainLogs {
         if self.logs.iter().any(|(_, logs)| logs.iter().any(holds)) {
             return false;
         }
+        self.kept.remove(&cluster);
         if let Some(clusters) = &mut self.clusters {
             // No group has read anything there that others could get again.
             let joining = clusters.joining;

@@ -10,7 +10,7 @@ use crate::state::State;
 use pointsman_core::{
     Now,
     health::Standing,
-    limits::{GROUPS_BLOCKED, LEAVE_OUT_AFTER},
+    limits::{GROUPS_BLOCKED, LEAVE_OUT_AFTER, RETURN_WAIT},
 };
 use std::time::Duration;
 
@@ -122,6 +122,9 @@ impl Reconciler {
             // A failback takes it in.
             let fails_back = !logs.is_live(name) && machine.failback().is_some_and(|(_, to)| to == *name);
             let is_outvoted = self.fleet.is_some() && is_outvoted(logs, cluster, machine.standing(name));
+            if fails_back {
+                machine.delay_failback(await_ends(logs, cluster, rules.hold, now));
+            }
             if *name == active || fails_back || is_outvoted {
                 continue;
             }
@@ -175,6 +178,21 @@ fn has_changed(logs: &mut ChainLogs, standby: &ClusterMonitor) -> bool {
     logs.late.found(&spans, id, &standby.shared) || !deleted(logs, id, standby).is_empty()
 }
 
+/// Collects the end offsets of a cluster that is back. Returns until when it is left out for those that are missing.
+fn await_ends(logs: &mut ChainLogs, cluster: &ClusterMonitor, hold: Duration, now: Now) -> Now {
+    let verdict = cluster.health.verdict();
+    let id = logs.id(&cluster.config.name).filter(|_| verdict.standing == Standing::Quorum);
+    let Some(id) = id else { return Now::ZERO };
+    let limit = verdict.since + hold + RETURN_WAIT;
+    let kept = logs.note_return(id, verdict.since, &cluster.shared);
+    let missing = if cluster.has_topics { kept.collect(&cluster.shared, now) } else { Vec::new() };
+    if !missing.is_empty() && now < limit {
+        // Leaders change while further brokers return, and no client asks for them.
+        cluster.refresher.look_up(&missing);
+    }
+    if kept.is_complete() { Now::ZERO } else { limit }
+}
+
 /// Checks a cluster that is not active. `generation`: the next one.
 fn check(
     logs: &mut ChainLogs,
@@ -202,9 +220,9 @@ fn check(
         );
         return if logs.leave_out(id) { Change::Published } else { Change::Nothing };
     }
-    let is_back = verdict.standing == Standing::Quorum
-        && (logs.note_return(id, verdict.since, &cluster.shared.ends) || is_empty(cluster));
-    if !is_back || now < logs.retry_at.max(verdict.since + hold) {
+    let is_polled = cluster.shared.ends.polled().is_some_and(|at| at >= verdict.since) || is_empty(cluster);
+    let earliest = await_ends(logs, cluster, hold, now).max(logs.retry_at).max(verdict.since + hold);
+    if verdict.standing != Standing::Quorum || !is_polled || now < earliest {
         return Change::Nothing;
     }
     if logs.take_in_empty(id, generation) { Change::Published } else { Change::Returned }

@@ -2,6 +2,7 @@
 
 mod copies;
 mod fleet;
+mod kept;
 mod late;
 mod logs;
 mod members;

@@ -81,7 +81,7 @@ impl Plan {
             returned.extend(is_back.then_some(id));
             let deleted = if id == before.home { BTreeSet::new() } else { deleted(logs, id, cluster) };
             deleted.iter().for_each(|topic| known.forget_id(id, topic));
-            let back = is_back.then(|| logs.back(id, &ends));
+            let back = is_back.then(|| logs.back(id));
             switch.live.insert(id, Holding { starts: offsets.starts(), ends, deleted, returned: back });
         }
         let members: Vec<_> = clusters.iter().filter(|c| chain.contains(&c.config.name)).collect();
