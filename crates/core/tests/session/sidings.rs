@@ -1,9 +1,9 @@
 //! Which clients get a position on a siding. It lies behind the end of the log, and some clients check that.
 
 use crate::{
-    group_offsets::{OFFSET_FETCH, SIDING, after_an_outage},
+    group_offsets::{OFFSET_FETCH, SIDING, World, after_an_outage},
     harness::Rig,
-    one_log::cluster_of,
+    one_log::{PRIMARY, cluster_of},
 };
 use pointsman_wire::value::{self, Struct, Value};
 
@@ -77,5 +77,23 @@ fn without_a_siding_a_member_commits_its_way_through_all_spans() {
 
     for offset in [160, 2_000_010, 2_000_045] {
         assert_eq!((world.commit(offset), world.heartbeat(), world.position()), (0, 0, offset));
+    }
+}
+
+#[test]
+fn without_a_siding_what_a_group_has_not_committed_on_a_lost_cluster_is_offered_again() {
+    for (library, committed, expected) in
+        [("sarama", 120, Some(120)), ("sarama", 200, None), ("kgo", 120, None)]
+    {
+        let mut world = World::new();
+        assert_eq!(world.commit(committed), 0);
+        world.switch("0:0:0:200;2000000:1:0:", |logs| logs.clusters.leave_out(PRIMARY));
+        world.rejoin(200);
+        world.rig.introduce(library);
+
+        world.position();
+
+        let passed = world.rig.one_log.as_ref().expect("there is one").passed.of(PRIMARY);
+        assert_eq!(passed.get("orders", 0), expected, "{library} at {committed}");
     }
 }

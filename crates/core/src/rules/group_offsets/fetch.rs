@@ -336,6 +336,21 @@ impl Fetch {
         one_log.passed.add(&topic.into(), index, &log.read(Position::main(number), &one_log.clusters, start));
     }
 
+    /// Notes what a group has not committed on clusters that are down, so that it moves to the end of the log when they are back. Without a
+    /// siding the group would go back for it, and from there read again all that it has committed since.
+    fn leave_uncommitted(&self, group: &str, (topic, index): (&str, i32), log: &Log, cx: &Context<'_>) {
+        let one_log = &*self.one_log;
+        for span in log.spans().iter().filter(|span| !one_log.clusters.is_live(span.cluster)) {
+            let Some(term) = one_log.term(span.cluster) else { continue };
+            let place = cx.chain.groups.place(group, topic, index, &term.cluster.name, u64::MAX);
+            if let Place::Here(offset) = place
+                && offset < span.end
+            {
+                one_log.passed.lower(&topic.into(), index, span.cluster, offset.max(span.real));
+            }
+        }
+    }
+
     /// Between two spans lie numbers without records. Who has finished the first one is shown at the start of the next: that is no lag.
     fn shown(&self, log: &Log, (topic, index): (&str, i32), number: i64) -> i64 {
         let start = |cluster| self.one_log.start(cluster, topic, index);
@@ -356,6 +371,9 @@ impl Fetch {
         let (one_log, cx) = (&*self.one_log, taking.cx);
         let clusters = &one_log.clusters;
         self.note(group, (topic, index), found, cx);
+        if !self.gives_sidings {
+            self.leave_uncommitted(group, (topic, index), log, cx);
+        }
         let (entries, metadata) = entries_of(found, cx);
         let began = || Some(log.standing_since(clusters, uncommitted::of_member(group, (topic, index), cx)?));
         let standing = self.standing(group, (topic, index), log, &entries, cx);
