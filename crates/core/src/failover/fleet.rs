@@ -46,8 +46,7 @@ impl Machine {
         }
         let activated = if saved.since == self.since { self.activated } else { now };
         let restored = Self::restore(saved, self.chain.clone(), self.rules.clone(), activated);
-        let (settles, failback_from) = (self.settles, self.failback_from);
-        *self = Self { seen: std::mem::take(&mut self.seen), settles, failback_from, ..restored };
+        *self = Self { seen: std::mem::take(&mut self.seen), settles: self.settles, ..restored };
         self.forced &= saved.active.as_ref().is_none_or(|active| self.standing(active) != Standing::Quorum);
         let Some(phases) = saved.phases.clone() else { return };
         let Phases { last, epoch_base, parting, settling, pending, fence, drain } = *phases;

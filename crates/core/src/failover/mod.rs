@@ -169,8 +169,6 @@ pub struct Machine {
     since: u64,
     /// When the active cluster became so.
     activated: Now,
-    /// See [`Machine::delay_failback`].
-    failback_from: Now,
     /// An operator chose the active cluster: no automatic failback.
     pinned: bool,
     /// An operator chose the active cluster without quorum, and it has had none since: that is no reason to leave it.
@@ -181,6 +179,8 @@ pub struct Machine {
 struct Seen {
     standing: Standing,
     since: Now,
+    /// See [`Machine::delay_failback`].
+    failback_from: Now,
 }
 
 #[derive(Debug, Clone)]
@@ -246,7 +246,6 @@ impl Machine {
             last: None,
             since: 0,
             activated: Now::ZERO,
-            failback_from: Now::ZERO,
             pinned: false,
             forced: false,
         }
@@ -403,7 +402,7 @@ impl Machine {
             self.forced = false;
         }
         if self.chain.contains(&cluster) && !same {
-            self.seen.insert(cluster, Seen { standing, since: now });
+            self.seen.insert(cluster, Seen { standing, since: now, failback_from: Now::ZERO });
         }
     }
 

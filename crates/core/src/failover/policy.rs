@@ -31,9 +31,11 @@ impl Machine {
         (now >= at).then_some((Some(to), Reason::Failback))
     }
 
-    /// No automatic failback begins before this time. It replaces the one of the last call.
-    pub fn delay_failback(&mut self, until: Now) {
-        self.failback_from = until;
+    /// No automatic failback to this cluster begins before `until`. That holds until the next call, or until its standing changes.
+    pub fn delay_failback(&mut self, cluster: &str, until: Now) {
+        if let Some(seen) = self.seen.get_mut(cluster) {
+            seen.failback_from = until;
+        }
     }
 
     /// When to fail back, and to which cluster, if everything stays as it is.
@@ -46,7 +48,7 @@ impl Machine {
         let ripe = preferred.filter_map(|c| {
             let seen = self.seen.get(c).filter(|s| s.standing == Standing::Quorum)?;
             let held = seen.since.max(self.activated) + self.rules.hold;
-            Some((held.max(self.failback_from), c.clone()))
+            Some((held.max(seen.failback_from), c.clone()))
         });
         ripe.min_by_key(|(at, _)| *at)
     }

@@ -163,6 +163,29 @@ fn failback_waits_for_an_unbroken_hold() {
 }
 
 #[test]
+fn a_delay_of_the_failback_holds_for_one_cluster_and_one_return() {
+    let machine = Machine::new(vec!["a".into(), "b".into(), "c".into()], rules());
+    let mut world = World { machine, ..World::new(rules()) };
+    world.standing("a", Standing::Lost);
+    world.standing("b", Standing::Lost);
+    world.standing("c", Standing::Quorum);
+    world.fenced();
+    world.standing("b", Standing::Quorum);
+    world.machine.delay_failback("b", 40 * S);
+    assert_eq!(world.machine.failback(), Some((40 * S, "b".into())));
+
+    world.now = S;
+    world.standing("a", Standing::Quorum);
+    assert_eq!(world.machine.failback(), Some((31 * S, "a".into())));
+    world.machine.delay_failback("a", 41 * S);
+    assert_eq!(world.machine.failback(), Some((40 * S, "b".into())));
+
+    world.standing("a", Standing::Lost);
+    world.standing("a", Standing::Quorum);
+    assert_eq!(world.machine.failback(), Some((31 * S, "a".into())));
+}
+
+#[test]
 fn moving_away_from_a_dead_cluster_is_never_delayed() {
     let mut world = World::serving();
     world.standing("a", Standing::Lost);

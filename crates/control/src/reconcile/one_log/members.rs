@@ -119,16 +119,16 @@ impl Reconciler {
                 changes.extend(logs.id(name).filter(|id| logs.leave_out(*id)).map(|_| Change::Published));
                 continue;
             }
+            let until =
+                if logs.is_live(name) { Now::ZERO } else { await_ends(logs, cluster, rules.hold, now) };
+            machine.delay_failback(name, until);
             // A failback takes it in.
             let fails_back = !logs.is_live(name) && machine.failback().is_some_and(|(_, to)| to == *name);
             let is_outvoted = self.fleet.is_some() && is_outvoted(logs, cluster, machine.standing(name));
-            if fails_back {
-                machine.delay_failback(await_ends(logs, cluster, rules.hold, now));
-            }
             if *name == active || fails_back || is_outvoted {
                 continue;
             }
-            changes.push(check(logs, cluster, rules.hold, next, now));
+            changes.push(check(logs, cluster, (rules.hold, until), next, now));
             if checks_ends && has_changed(logs, cluster) {
                 changes.push(Change::Returned);
             }
@@ -193,11 +193,11 @@ fn await_ends(logs: &mut ChainLogs, cluster: &ClusterMonitor, hold: Duration, no
     if kept.is_complete() { Now::ZERO } else { limit }
 }
 
-/// Checks a cluster that is not active. `generation`: the next one.
+/// Checks a cluster that is not active. `until`: from [`await_ends`]. `generation`: the next one.
 fn check(
     logs: &mut ChainLogs,
     cluster: &ClusterMonitor,
-    hold: Duration,
+    (hold, until): (Duration, Now),
     generation: u64,
     now: Now,
 ) -> Change {
@@ -221,7 +221,7 @@ fn check(
         return if logs.leave_out(id) { Change::Published } else { Change::Nothing };
     }
     let is_polled = cluster.shared.ends.polled().is_some_and(|at| at >= verdict.since) || is_empty(cluster);
-    let earliest = await_ends(logs, cluster, hold, now).max(logs.retry_at).max(verdict.since + hold);
+    let earliest = until.max(logs.retry_at).max(verdict.since + hold);
     if verdict.standing != Standing::Quorum || !is_polled || now < earliest {
         return Change::Nothing;
     }
