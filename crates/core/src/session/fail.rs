@@ -196,7 +196,7 @@ impl Session {
 
     /// Whether a request's cluster no longer serves its side, and the request can be refused now. During the fence it cannot, because the
     /// error must name the new leaders.
-    fn is_orphan(&self, id: ExchangeId) -> bool {
+    pub(super) fn is_orphan(&self, id: ExchangeId) -> bool {
         let Some(exchange) = self.exchange_of(id) else { return false };
         let serving = self.serving(exchange.side).map(|a| a.since);
         !self.virtual_cluster.home().waits(exchange.side) && (serving.is_none() || exchange.since != serving)

@@ -2,7 +2,7 @@
 
 use crate::{
     bodies::{code, each, errors, of},
-    group_offsets::{NOT_COORDINATOR, OFFSET_COMMIT, OFFSET_FETCH, World, UNKNOWN_MEMBER_ID, commit_code},
+    group_offsets::{NOT_COORDINATOR, OFFSET_COMMIT, OFFSET_FETCH, UNKNOWN_MEMBER_ID, World, commit_code},
     one_log::{FETCH, ONE, PRIMARY, SECONDARY, SPANS, cluster_of, fetch_at},
     standby::moved,
 };
@@ -12,6 +12,7 @@ use std::sync::Arc;
 /// The spans after a switch back to the primary.
 const BACK: &str = "0:0:0:200;201:1:70:130;262:0:200:";
 
+const JOIN_GROUP: i16 = 11;
 const SYNC_GROUP: i16 = 14;
 
 const NOT_LEADER_OR_FOLLOWER: i16 = 6;
@@ -91,23 +92,29 @@ fn a_request_for_committed_offsets_is_replayed() {
 }
 
 #[test]
-fn a_switch_between_join_and_sync_lets_sarama_join_again_without_a_pause() {
-    for (library, expected) in [("sarama", UNKNOWN_MEMBER_ID), ("apache-kafka-java", REBALANCE_IN_PROGRESS)] {
-        for is_in_flight in [false, true] {
+fn a_switch_lets_a_joining_member_of_sarama_join_again_without_a_pause() {
+    // The request, whether it is in flight, and what Java gets.
+    let cases = [
+        (JOIN_GROUP, true, NOT_COORDINATOR),
+        (SYNC_GROUP, true, NOT_COORDINATOR),
+        (SYNC_GROUP, false, REBALANCE_IN_PROGRESS),
+    ];
+    for (key, is_in_flight, java) in cases {
+        for (library, expected) in [("sarama", UNKNOWN_MEMBER_ID), ("apache-kafka-java", java)] {
             let mut world = World::new();
             world.rig.introduce(library);
-            let sync = Struct::new().with("GroupId", "g").with("MemberId", &*world.member);
+            let request = Struct::new().with("GroupId", "g").with("MemberId", &*world.member);
             if is_in_flight {
-                world.rig.ask(SYNC_GROUP, 3, &sync);
+                world.rig.ask(key, 3, &request);
                 lose_requests(&mut world);
             }
 
             world.switch(SPANS, |_| {});
             if !is_in_flight {
-                world.rig.ask(SYNC_GROUP, 3, &sync);
+                world.rig.ask(key, 3, &request);
             }
 
-            assert_eq!(world.rig.reply().i16("ErrorCode"), expected, "{library}, in flight: {is_in_flight}");
+            assert_eq!(world.rig.reply().i16("ErrorCode"), expected, "{library}, {key}, {is_in_flight}");
         }
     }
 }

@@ -13,7 +13,7 @@
 //! | sarama, kafka-go, and all that are not known | they may refuse a position behind the end of the log, so they get no siding | [`takes_sidings`](Session::takes_sidings) |
 //! | sarama, kafkajs | they fail a batch after a few retries, so limits make them wait instead | `traffic/produce.rs` |
 //! | sarama | it pauses for 2 s at any error of a Fetch | [`spares_fetch_errors`](Session::spares_fetch_errors) |
-//! | sarama | it pauses for 2 s if its SyncGroup gets REBALANCE_IN_PROGRESS | [`softened`](Session::softened) |
+//! | sarama | it pauses for 2 s if JoinGroup or SyncGroup get NOT_COORDINATOR or REBALANCE_IN_PROGRESS | [`pauses_joining`](Session::pauses_joining) |
 //! | sarama | it validates no position, and its Fetch requests wait behind a held heartbeat | `deferral.rs` |
 //! | sarama | it sleeps for a whole throttle time, even if the limit ends meanwhile | `traffic/mod.rs` |
 
@@ -100,12 +100,16 @@ impl Session {
 
     /// The error for a member that a switch has left behind: one that its library handles internally.
     pub(crate) fn softened(&self, key: ApiKey, scan: &Scan, code: i16) -> i16 {
-        let would_pause = key == ApiKey::SYNC_GROUP && self.client.library == Library::Sarama;
         let softens = code == error::UNKNOWN_MEMBER_ID
             && matches!(key, ApiKey::HEARTBEAT | ApiKey::SYNC_GROUP)
-            && !would_pause
+            && !self.pauses_joining(key)
             && (self.client.library == Library::FranzGo || self.may_save_positions(scan));
         if softens { error::REBALANCE_IN_PROGRESS } else { code }
+    }
+
+    /// Whether the client retries this request at once only after UNKNOWN_MEMBER_ID, and pauses after the other errors of a switch.
+    pub(crate) fn pauses_joining(&self, key: ApiKey) -> bool {
+        self.client.library == Library::Sarama && matches!(key, ApiKey::JOIN_GROUP | ApiKey::SYNC_GROUP)
     }
 
     /// Whether a member may commit or keep its positions before it joins again. It can do neither if its cluster is left out, and the attempt
