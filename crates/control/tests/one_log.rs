@@ -14,7 +14,7 @@ use pointsman_core::{
     snapshot::Snapshot,
     status::Status,
 };
-use std::sync::Arc;
+use std::{sync::Arc, time::Duration};
 use support::{Brokers, Control, TestFence, config, state_file, stored};
 
 /// Two clusters with 200 and 70 records in each partition, with the first one active.
@@ -102,9 +102,12 @@ async fn a_failover_leaves_room_and_a_cluster_that_is_back_is_taken_in_without_m
 
 #[tokio::test]
 async fn the_late_records_of_a_partition_whose_leader_returns_last_do_not_count_as_new() {
-    for failback in [Failback::Automatic, Failback::Manual] {
-        let (primary, _secondary, _, mut control) =
-            started(|config| config.virtual_clusters[0].failover.failback = failback).await;
+    for (failback, hold) in [(Failback::Automatic, 500), (Failback::Automatic, 0), (Failback::Manual, 500)] {
+        let (primary, _secondary, _, mut control) = started(|config| {
+            let failover = &mut config.virtual_clusters[0].failover;
+            (failover.failback, failover.hold) = (failback, Duration::from_millis(hold));
+        })
+        .await;
         until_polled(&control, 0, 200).await;
         until_polled(&control, 1, 70).await;
         (0..3).for_each(|node| primary.kill(node));
@@ -126,7 +129,7 @@ async fn the_late_records_of_a_partition_whose_leader_returns_last_do_not_count_
         let snapshot = control.until("the primary taken in", is_back).await;
         let spans = spans(&snapshot).expect("spans");
         // A span with a generation would void the commits in it.
-        assert!(spans.contains(":0:200:206;"), "{failback:?}: {spans}");
+        assert!(spans.contains(":0:200:206;"), "{failback:?} after {hold} ms: {spans}");
         control.stop().await;
     }
 }

@@ -48,6 +48,7 @@ impl Reconciler {
             self.chains[at].machine.settling().is_some_and(|since| !self.has_settled(at, since));
         let chain = &mut self.chains[at];
         chain.machine.set_settles(chain.settles(self.fleet.is_some()));
+        chain.note_unready(&self.clusters);
         let was_parting = chain.machine.parting().is_some();
         let members = self.clusters.iter().filter(|c| chain.clusters.contains(&c.config.name));
         let max_epoch = members.map(ClusterMonitor::max_epoch).max().unwrap_or(-1);

@@ -154,6 +154,8 @@ pub struct Machine {
     chain: Vec<Arc<str>>,
     rules: FailoverConfig,
     seen: HashMap<Arc<str>, Seen>,
+    /// See [`Machine::set_unready`].
+    unready: Vec<Arc<str>>,
     phase: Phase,
     /// A planned move that waits for transactions or produces.
     parting: Option<Parting>,
@@ -179,8 +181,6 @@ pub struct Machine {
 struct Seen {
     standing: Standing,
     since: Now,
-    /// See [`Machine::delay_failback`].
-    failback_from: Now,
 }
 
 #[derive(Debug, Clone)]
@@ -237,6 +237,7 @@ impl Machine {
             chain,
             rules,
             seen: HashMap::new(),
+            unready: Vec::new(),
             phase: Phase::Closed(None),
             parting: None,
             settles: false,
@@ -402,7 +403,7 @@ impl Machine {
             self.forced = false;
         }
         if self.chain.contains(&cluster) && !same {
-            self.seen.insert(cluster, Seen { standing, since: now, failback_from: Now::ZERO });
+            self.seen.insert(cluster, Seen { standing, since: now });
         }
     }
 

@@ -1,7 +1,7 @@
 //! What should be active: the rules of the machine, without its phases.
 
 use super::{Failback, Machine, Reason, Refusal, Standing};
-use crate::Now;
+use crate::{Now, limits::RETURN_WAIT};
 use std::sync::Arc;
 
 impl Machine {
@@ -31,11 +31,9 @@ impl Machine {
         (now >= at).then_some((Some(to), Reason::Failback))
     }
 
-    /// No automatic failback to this cluster begins before `until`. That holds until the next call, or until its standing changes.
-    pub fn delay_failback(&mut self, cluster: &str, until: Now) {
-        if let Some(seen) = self.seen.get_mut(cluster) {
-            seen.failback_from = until;
-        }
+    /// Sets the clusters whose automatic failback waits for `hold` plus [`RETURN_WAIT`]. They may still be lost.
+    pub fn set_unready(&mut self, clusters: Vec<Arc<str>>) {
+        self.unready = clusters;
     }
 
     /// When to fail back, and to which cluster, if everything stays as it is.
@@ -47,8 +45,8 @@ impl Machine {
         let preferred = self.chain.iter().take_while(|c| &***c != active);
         let ripe = preferred.filter_map(|c| {
             let seen = self.seen.get(c).filter(|s| s.standing == Standing::Quorum)?;
-            let held = seen.since.max(self.activated) + self.rules.hold;
-            Some((held.max(seen.failback_from), c.clone()))
+            let ready = if self.unready.contains(c) { seen.since + RETURN_WAIT } else { seen.since };
+            Some((ready.max(self.activated) + self.rules.hold, c.clone()))
         });
         ripe.min_by_key(|(at, _)| *at)
     }

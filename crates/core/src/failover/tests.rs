@@ -163,7 +163,7 @@ fn failback_waits_for_an_unbroken_hold() {
 }
 
 #[test]
-fn a_delay_of_the_failback_holds_for_one_cluster_and_one_return() {
+fn a_failback_waits_longer_for_each_cluster_that_is_not_ready() {
     let machine = Machine::new(vec!["a".into(), "b".into(), "c".into()], rules());
     let mut world = World { machine, ..World::new(rules()) };
     world.standing("a", Standing::Lost);
@@ -171,17 +171,20 @@ fn a_delay_of_the_failback_holds_for_one_cluster_and_one_return() {
     world.standing("c", Standing::Quorum);
     world.fenced();
     world.standing("b", Standing::Quorum);
-    world.machine.delay_failback("b", 40 * S);
+    world.machine.set_unready(vec!["b".into()]);
     assert_eq!(world.machine.failback(), Some((40 * S, "b".into())));
 
     world.now = S;
     world.standing("a", Standing::Quorum);
     assert_eq!(world.machine.failback(), Some((31 * S, "a".into())));
-    world.machine.delay_failback("a", 41 * S);
+    world.machine.set_unready(vec!["a".into(), "b".into()]);
     assert_eq!(world.machine.failback(), Some((40 * S, "b".into())));
 
     world.standing("a", Standing::Lost);
     world.standing("a", Standing::Quorum);
+    assert_eq!(world.machine.failback(), Some((40 * S, "b".into())), "a return changes nothing");
+
+    world.machine.set_unready(vec!["b".into()]);
     assert_eq!(world.machine.failback(), Some((31 * S, "a".into())));
 }
 

@@ -49,6 +49,8 @@ impl Reconciler {
             );
         }
         self.stop_copying();
+        // Only the leader keeps this up to date.
+        self.chains.iter_mut().for_each(|chain| chain.machine.set_unready(Vec::new()));
         let Some(fleet) = &mut self.fleet else { return };
         fleet.leading = None;
         let unstored = fleet.commands.answers.values_mut().filter(|(at, _)| *at > fleet.state.generation);

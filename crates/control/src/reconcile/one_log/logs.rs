@@ -217,6 +217,12 @@ impl ChainLogs {
         kept
     }
 
+    /// Whether all partitions of a cluster have reported their end offsets since it came back at `back`.
+    pub(super) fn knows_ends(&self, cluster: &str, back: Now) -> bool {
+        let kept = self.id(cluster).and_then(|id| self.kept.get(&id));
+        kept.is_some_and(|kept| kept.back == back && kept.is_complete())
+    }
+
     /// What is known of a cluster that is taken in again.
     pub(super) fn back(&self, cluster: ClusterId) -> Back {
         let kept = self.kept.get(&cluster).map(|kept| kept.ends.clone());

@@ -27,6 +27,24 @@ enum Change {
     Returned,
 }
 
+impl Chain {
+    /// Tells the machine which clusters are left out and have not reported their end offsets yet. It must know that before each step,
+    /// because the step that reports a return can already fail back.
+    pub(in super::super) fn note_unready(&mut self, clusters: &[ClusterMonitor]) {
+        let logs = self.one_log.as_ref().filter(|_| !self.is_replicated());
+        let is_unready = |cluster: &&ClusterMonitor| {
+            let name = &cluster.config.name;
+            logs.is_some_and(|logs| {
+                self.clusters.contains(name)
+                    && !logs.is_live(name)
+                    && !logs.knows_ends(name, cluster.health.verdict().since)
+            })
+        };
+        let unready = clusters.iter().filter(is_unready).map(|cluster| cluster.config.name.clone()).collect();
+        self.machine.set_unready(unready);
+    }
+}
+
 impl Reconciler {
     /// Copies each chain's part of a state to the clusters that are live in it. While clients wait for a switch, its steps are not copied
     /// unless they have news: that would delay the switch, and the copy of its logs.
@@ -81,6 +99,7 @@ impl Reconciler {
         self.check_shared_logs(at, now);
         if !self.follows() && self.chains[at].one_log.is_some() {
             self.decide_logs(at, self.have_others_rejoined(at), now);
+            self.chains[at].note_unready(&self.clusters);
         }
     }
 
@@ -119,16 +138,16 @@ impl Reconciler {
                 changes.extend(logs.id(name).filter(|id| logs.leave_out(*id)).map(|_| Change::Published));
                 continue;
             }
-            let until =
-                if logs.is_live(name) { Now::ZERO } else { await_ends(logs, cluster, rules.hold, now) };
-            machine.delay_failback(name, until);
+            if !logs.is_live(name) {
+                collect_ends(logs, cluster, rules.hold, now);
+            }
             // A failback takes it in.
             let fails_back = !logs.is_live(name) && machine.failback().is_some_and(|(_, to)| to == *name);
             let is_outvoted = self.fleet.is_some() && is_outvoted(logs, cluster, machine.standing(name));
             if *name == active || fails_back || is_outvoted {
                 continue;
             }
-            changes.push(check(logs, cluster, (rules.hold, until), next, now));
+            changes.push(check(logs, cluster, rules.hold, next, now));
             if checks_ends && has_changed(logs, cluster) {
                 changes.push(Change::Returned);
             }
@@ -178,26 +197,24 @@ fn has_changed(logs: &mut ChainLogs, standby: &ClusterMonitor) -> bool {
     logs.late.found(&spans, id, &standby.shared) || !deleted(logs, id, standby).is_empty()
 }
 
-/// Collects the end offsets of a cluster that is back. Returns until when it is left out for those that are missing.
-fn await_ends(logs: &mut ChainLogs, cluster: &ClusterMonitor, hold: Duration, now: Now) -> Now {
+/// Collects the end offsets of a cluster that is back.
+fn collect_ends(logs: &mut ChainLogs, cluster: &ClusterMonitor, hold: Duration, now: Now) {
     let verdict = cluster.health.verdict();
     let id = logs.id(&cluster.config.name).filter(|_| verdict.standing == Standing::Quorum);
-    let Some(id) = id else { return Now::ZERO };
-    let limit = verdict.since + hold + RETURN_WAIT;
+    let Some(id) = id else { return };
     let kept = logs.note_return(id, verdict.since, &cluster.shared);
     let missing = if cluster.has_topics { kept.collect(&cluster.shared, now) } else { Vec::new() };
-    if !missing.is_empty() && now < limit {
+    if !missing.is_empty() && now < verdict.since + hold + RETURN_WAIT {
         // Leaders change while further brokers return, and no client asks for them.
         cluster.refresher.look_up(&missing);
     }
-    if kept.is_complete() { Now::ZERO } else { limit }
 }
 
-/// Checks a cluster that is not active. `until`: from [`await_ends`]. `generation`: the next one.
+/// Checks a cluster that is not active. `generation`: the next one.
 fn check(
     logs: &mut ChainLogs,
     cluster: &ClusterMonitor,
-    (hold, until): (Duration, Now),
+    hold: Duration,
     generation: u64,
     now: Now,
 ) -> Change {
@@ -221,7 +238,8 @@ fn check(
         return if logs.leave_out(id) { Change::Published } else { Change::Nothing };
     }
     let is_polled = cluster.shared.ends.polled().is_some_and(|at| at >= verdict.since) || is_empty(cluster);
-    let earliest = until.max(logs.retry_at).max(verdict.since + hold);
+    let wait = if logs.knows_ends(&cluster.config.name, verdict.since) { hold } else { hold + RETURN_WAIT };
+    let earliest = logs.retry_at.max(verdict.since + wait);
     if verdict.standing != Standing::Quorum || !is_polled || now < earliest {
         return Change::Nothing;
     }
