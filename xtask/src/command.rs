@@ -1,4 +1,4 @@
-//! Commands with a CPU priority, which start in the root of the checkout.
+//! Commands that xtask starts, with a CPU priority.
 
 use crate::tidy;
 use std::{ffi::OsStr, process::Command};
@@ -13,6 +13,7 @@ pub(crate) enum Priority {
     Idle,
 }
 
+/// A command that starts in the root of the checkout.
 pub(crate) fn command(program: impl AsRef<OsStr>, priority: Priority) -> Command {
     let nice = |level| {
         let mut nice = Command::new("nice");
@@ -39,4 +40,12 @@ pub(crate) fn cargo(args: &str, priority: Priority) -> Command {
     }
     cargo.args(args.split_whitespace());
     cargo
+}
+
+/// Runs cargo in the caller's directory, so that relative paths in `passed_on` keep their meaning.
+pub(crate) fn pass_on(task: &str, args: &str, passed_on: &[String]) -> Result<(), String> {
+    let mut cargo = cargo(args, Priority::Normal);
+    let status = cargo.current_dir(".").arg("--").args(passed_on).status();
+    let status = status.map_err(|e| format!("{task}: cannot start cargo: {e}"))?;
+    if status.success() { Ok(()) } else { Err(format!("{task}: {status}")) }
 }

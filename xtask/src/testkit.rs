@@ -2,7 +2,7 @@
 //!
 //! Started as programs of their own, so that the gate and the generators never need the testkit to compile.
 
-use std::process::Command;
+use crate::command::pass_on;
 
 /// Passes everything on to the drill.
 pub(crate) fn drill(args: &[String]) -> Result<(), String> {
@@ -15,24 +15,15 @@ pub(crate) fn matrix(args: &[String]) -> Result<(), String> {
 }
 
 fn run(program: &str, args: &[String]) -> Result<(), String> {
-    let mut cargo = Command::new("cargo");
-    cargo.args([
-        "run",
-        "--quiet",
-        "--package",
-        "pointsman-testkit",
-        "--no-default-features",
-        "--features",
-        "drills",
-        "--bin",
-        program,
-    ]);
-    if args.first().is_some_and(|drill| drill == "fleet") {
-        cargo.args(["--features", "mirror,sim"]);
+    let features = if args.first().is_some_and(|drill| drill == "fleet") {
+        "drills,mirror,sim"
     } else if args.iter().any(|arg| arg == "--mirror") {
-        cargo.args(["--features", "mirror"]);
-    }
-    let status =
-        cargo.arg("--").args(args).status().map_err(|e| format!("{program}: cannot start cargo: {e}"))?;
-    if status.success() { Ok(()) } else { Err(format!("{program}: {status}")) }
+        "drills,mirror"
+    } else {
+        "drills"
+    };
+    let run = format!(
+        "run --quiet --package pointsman-testkit --no-default-features --features {features} --bin {program}"
+    );
+    pass_on(program, &run, args)
 }

@@ -2,6 +2,7 @@
 
 use std::path::PathBuf;
 use std::process::Command;
+use std::sync::OnceLock;
 
 use crate::process::run;
 
@@ -13,9 +14,10 @@ pub(crate) fn given(path: &str) -> PathBuf {
         .unwrap_or_else(|| path.into())
 }
 
-/// Builds Pointsman as it is shipped, without a profile of its use, and says where it is.
+/// Builds Pointsman as it is shipped, without a profile of its use, and says where it is. All callers get the result of one build.
 pub fn pointsman() -> Result<PathBuf, String> {
-    build(&["--profile", "dist"])
+    static BUILT: OnceLock<Result<PathBuf, String>> = OnceLock::new();
+    BUILT.get_or_init(|| build(&["--profile", "dist"])).clone()
 }
 
 /// Builds Pointsman for tests, with its assertions, and says where it is.
@@ -32,6 +34,11 @@ pub(crate) fn broken() -> Result<PathBuf, String> {
 
 fn build(profile: &[&str]) -> Result<PathBuf, String> {
     let mut cargo = Command::new("cargo");
+    // `cargo run` has set these for the testkit. The build script of ring watches them, so they would cause a rebuild of nearly everything.
+    let is_own = |name: &str| name.starts_with("CARGO_MANIFEST_") || name.starts_with("CARGO_PKG_");
+    for (name, _) in std::env::vars_os().filter(|(name, _)| name.to_str().is_some_and(is_own)) {
+        cargo.env_remove(name);
+    }
     cargo.args(["build", "--bin", "pointsman", "--message-format", "json-render-diagnostics"]).args(profile);
     let messages = run("cargo build --bin pointsman", &mut cargo)?;
     let mut executables = messages.lines().filter_map(|line| {

@@ -10,6 +10,10 @@
 
 mod order;
 
+use crate::{
+    bench,
+    command::{Priority, cargo},
+};
 use std::{
     env,
     ffi::OsString,
@@ -19,7 +23,6 @@ use std::{
 };
 
 const BINARY: &str = "pointsman";
-const BENCH: &str = "run --profile dist --locked --package pointsman-testkit --no-default-features --features bench --bin bench --";
 /// What every installation runs.
 const PLAIN: &str = "--rounds 1 --seconds 2 --sides sink --subjects pointsman,switched,passthrough \
                      --workloads produce,produce-large,fetch,fetch-small,small,latency,many,busy";
@@ -50,9 +53,7 @@ pub(crate) fn run(args: &[String]) -> Result<(), String> {
         compiler.build(&dir.join("counting"), &format!("-Cprofile-generate={}", counts.display()))?;
     println!("==> training");
     let bench = |options: &str| {
-        let mut cargo = Command::new("cargo");
-        cargo.args(BENCH.split(' ')).args(options.split(' ')).arg("--binary").arg(&counting);
-        call(cargo.current_dir(workspace()))
+        call(cargo(&format!("{} -- {options} --binary", bench::RUN), Priority::Normal).arg(&counting))
     };
     let so_far = || output(Command::new(&merge).args(["merge", "--text", "-o", "-"]).arg(&counts));
     bench(PLAIN)?;
@@ -121,10 +122,9 @@ impl Compiler {
     /// Builds the binary with more flags. Programs that only the build runs do not get them: a target is named.
     fn build(&self, target_dir: &Path, more: &str) -> Result<PathBuf, String> {
         let flags = env::var("RUSTFLAGS").unwrap_or_default();
-        let mut cargo = Command::new("cargo");
-        cargo.args(["build", "--profile", "dist", "--locked", "--bin", BINARY, "--target", &self.host]);
+        let mut cargo = cargo("build --profile dist --locked", Priority::Normal);
         cargo
-            .current_dir(workspace())
+            .args(["--bin", BINARY, "--target", &self.host])
             .arg("--target-dir")
             .arg(target_dir)
             .env("RUSTFLAGS", format!("{flags} {more}"));
