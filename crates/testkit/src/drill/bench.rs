@@ -53,7 +53,7 @@ impl Bench {
             programs.insert(*kind, install(*kind).map_err(|e| format!("{}: {e}", kind.name()))?);
         }
         let (dir, lock) = claim(&results_dir()?.join(options.fleet.map_or("", |fleet| fleet.part)))?;
-        let [ports, admin] = [free_ports(5)?, free_ports(1)?];
+        let [ports, admin] = [free_ports(options.ports)?, free_ports(1)?];
         let place = Place { ports, admin_port: admin[0], dir: dir.clone(), binary };
         let access =
             options.security.map(|security| Access::new(security, &place.binary, &dir)).transpose()?;

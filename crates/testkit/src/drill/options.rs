@@ -111,6 +111,8 @@ pub struct Options {
     pub reset: Reset,
     /// Whether Pointsman has `positions: one_log`.
     pub one_log: bool,
+    /// Ports of the proxy. Only the ping-pong drill changes it.
+    pub ports: u16,
     /// Whether there are consumers without a group too.
     pub assign: bool,
     /// Whether the goals of one log are judged.
@@ -149,6 +151,7 @@ impl Default for Options {
             consumer_drain: None,
             reset: Reset::default(),
             one_log: false,
+            ports: 5,
             assign: false,
             goals: false,
             partitions: None,

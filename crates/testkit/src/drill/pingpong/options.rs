@@ -24,6 +24,7 @@ cargo xtask drill pingpong [options]
                         once Pointsman listens again. These crashes are at least 12 s apart, so that each is measured by itself
   --kip-848             java and librdkafka use group.protocol=consumer
   --brokers N           of each cluster, default 3
+  --ports N             of Pointsman, default 5
   --observe SECONDS     longest wait for every producer after the last switch, default 30
   --binary FILE         the pointsman to test, default: cargo build --profile dist
   --mirror              a mirror copies from the cluster that serves to the other one: identical offsets
@@ -64,6 +65,8 @@ pub struct Options {
     pub kip_848: bool,
     /// Brokers of each cluster.
     pub brokers: usize,
+    /// Ports of Pointsman.
+    pub ports: u16,
     /// Longest wait for every producer after the last switch.
     pub observe: Duration,
     /// The binary under test.
@@ -121,6 +124,7 @@ impl Default for Options {
             crash: None,
             kip_848: false,
             brokers: 3,
+            ports: options::Options::default().ports,
             observe: Duration::from_secs(30),
             binary: None,
             fleet: None,
@@ -146,6 +150,7 @@ impl Options {
             fleet: self.fleet,
             consumer_drain: self.consumer_drain,
             one_log: self.one_log,
+            ports: self.ports,
             mirrormaker: self.mirrormaker.is_some(),
             mirrored: self.mirror,
             without: self.without.clone(),
@@ -180,6 +185,12 @@ impl Options {
                 "--crash" => options.crash = Some(state_file(name, value()?)?),
                 "--kip-848" => options.kip_848 = true,
                 "--brokers" => options.brokers = number(name, value()?)?,
+                "--ports" => {
+                    let text = value()?;
+                    let ports = text.parse().ok().filter(|ports| (1..=100).contains(ports));
+                    options.ports =
+                        ports.ok_or_else(|| format!("{name}: expected 1 to 100, got {text:?}"))?;
+                }
                 "--observe" => options.observe = seconds(name, value()?)?,
                 "--binary" => options.binary = Some(crate::build::given(value()?)),
                 "--mirror" => options.mirror = true,
@@ -237,7 +248,7 @@ mod tests {
     fn options_are_read_and_nonsense_is_refused() {
         let parse = |text: &str| Options::parse(&text.split(' ').map(str::to_owned).collect::<Vec<_>>());
         let options = parse(
-            "--switches 4 --seed 7 --pause 10-20 --rate 5 --consumer-drain 700ms --reset latest --clients franz --mirror --without gate,generation --json",
+            "--switches 4 --seed 7 --pause 10-20 --rate 5 --ports 3 --consumer-drain 700ms --reset latest --clients franz --mirror --without gate,generation --json",
         );
         let expected = Options {
             switches: 4,
@@ -245,6 +256,7 @@ mod tests {
             pause: (10, 20),
             clients: vec![ClientKind::Franz],
             rate: 5,
+            ports: 3,
             consumer_drain: Some(Duration::from_millis(700)),
             reset: Reset::Latest,
             mirror: true,
@@ -255,6 +267,7 @@ mod tests {
         assert_eq!(options, Ok(expected));
         for wrong in [
             "--switches 0",
+            "--ports 101",
             "--pause 3",
             "--crash kept",
             "--one-log --crash x",
