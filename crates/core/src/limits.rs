@@ -561,7 +561,7 @@ pub const MUTE: Duration = Duration::from_secs(1);
 pub const PRODUCE_MUTE: Duration = Duration::from_secs(60);
 /// How long a Produce request waits for a circuit breaker: half of the 30 s after which clients resend it.
 pub const HOLD_WAIT: Duration = Duration::from_secs(15);
-/// How long a Produce request of sarama waits unread during a pause. With a [`HOLD_WAIT`] after it, 5 s of its time-out are left.
+/// How long a Produce request of sarama or kafkajs waits unread during a pause. With a [`HOLD_WAIT`] after it, 5 s of its time-out are left.
 pub const UNREAD_WAIT: Duration = Duration::from_secs(10);
 /// How often a waiting request looks at its breaker.
 pub const HOLD_POLL: Duration = Duration::from_millis(100);

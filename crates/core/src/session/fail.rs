@@ -142,13 +142,11 @@ impl Session {
         self.flush(now, out);
     }
 
-    /// Answers Fetch requests to the old cluster as if there were no new records, where an error would make the client pause.
+    /// Answers Fetch requests to the old cluster as if there were no new records, where an error would make the client pause or repeat records.
     fn end_fetches(&mut self, out: &mut Output) {
-        if !self.spares_fetch_errors() {
-            return;
-        }
         for id in self.pipeline.ids() {
-            if let Some(exchange) = self.exchange_of(id).filter(|_| self.is_orphan(id))
+            if let Some(exchange) =
+                self.exchange_of(id).filter(|_| self.is_orphan(id) && self.spares_fetch_errors(id))
                 && let (ApiKey::FETCH, Route::Leaders(shape)) = (exchange.rule.key, exchange.rule.route)
                 && matches!(exchange.state, State::Whole | State::Merging(_))
                 && let Some(empty) = refuse::partitions(

@@ -63,3 +63,12 @@ fn sarama_is_asked_at_once_because_it_validates_nothing() {
     send_heartbeat(&mut world);
     assert_eq!(world.rig.reply().i16("ErrorCode"), REBALANCE_IN_PROGRESS);
 }
+
+#[test]
+fn kafkajs_is_asked_at_once_on_a_connection_without_api_versions() {
+    let mut world = World::new();
+    world.rig.reconnect();
+    world.switch(SPANS, |_| {});
+    send_heartbeat(&mut world);
+    assert_eq!(world.rig.reply().i16("ErrorCode"), REBALANCE_IN_PROGRESS);
+}

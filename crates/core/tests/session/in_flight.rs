@@ -149,6 +149,25 @@ fn sarama_gets_an_empty_answer_to_a_fetch_and_java_gets_the_new_leader() {
 }
 
 #[test]
+fn kafkajs_gets_an_empty_answer_to_a_fetch_on_a_connection_without_api_versions() {
+    // The name in ApiVersions, if it is sent, and the version of the Fetch.
+    let cases = [(None, 11, 0), (None, 12, NOT_LEADER_OR_FOLLOWER), (Some(""), 11, NOT_LEADER_OR_FOLLOWER)];
+    for (name, version, expected) in cases {
+        let mut world = World::empty();
+        match name {
+            Some(name) => world.rig.introduce(name),
+            None => world.rig.reconnect(),
+        }
+        world.rig.ask(FETCH, version, &fetch_at(ONE, 200));
+        lose_requests(&mut world);
+
+        world.switch(SPANS, |_| {});
+
+        assert_eq!(errors(FETCH, &world.rig.reply()), [code("orders", 0, expected)], "{name:?}, {version}");
+    }
+}
+
+#[test]
 fn sarama_reads_on_with_its_former_leader_epoch() {
     let mut world = consumer("sarama");
     world.switch(SPANS, |_| {});

@@ -34,6 +34,8 @@ pub(crate) struct Governed {
     pub(crate) rig: Rig,
     metrics: Arc<VirtualClusterMetrics>,
     streams: bool,
+    /// Of Produce.
+    version: i16,
 }
 
 fn each_way(keys: &str, test: impl Fn(Governed)) {
@@ -83,7 +85,7 @@ impl Governed {
     }
 
     fn on(rig: Rig, keys: &str) -> Self {
-        let mut governed = Self { rig, metrics: Arc::default(), streams: false };
+        let mut governed = Self { rig, metrics: Arc::default(), streams: false, version: 9 };
         governed.configure(keys);
         governed.connect("alice");
         governed
@@ -138,9 +140,9 @@ impl Governed {
 
     fn send(&mut self, body: &Struct) {
         if self.streams {
-            feed(&mut self.rig, &frame(9, body), [30, 70]);
+            feed(&mut self.rig, &frame(self.version, body), [30, 70]);
         } else {
-            self.rig.ask(0, 9, body);
+            self.rig.ask(0, self.version, body);
         }
     }
 

@@ -7,7 +7,6 @@
 //! The time is fixed, because nothing links a member to the connections on which it fetches, and these may lead to other instances. The
 //! answer is held and not replaced: a member that missed a heartbeat would join after the others.
 
-use super::library::Library;
 use crate::{
     Now,
     limits::REJOIN_DELAY,
@@ -18,8 +17,7 @@ use pointsman_wire::ApiKey;
 impl Session {
     /// Holds Pointsman's own answer to a heartbeat until [`REJOIN_DELAY`] after the switch, if the member can still commit.
     pub(crate) fn defer_rejoin(&mut self, id: ExchangeId, now: Now) {
-        let may_validate = self.client.library != Library::Sarama;
-        let Some(exchange) = self.exchange_of(id).filter(|_| may_validate) else { return };
+        let Some(exchange) = self.exchange_of(id).filter(|_| !self.validates_nothing(id)) else { return };
         let is_heartbeat = exchange.rule.key == ApiKey::HEARTBEAT;
         let member = exchange.scan.keys.first().zip(exchange.scan.member.as_deref());
         if !is_heartbeat || !member.is_some_and(|(group, member)| self.may_commit(group, member)) {

@@ -12,14 +12,14 @@
 //! | kafka-python | it keeps its positions if it learns while it joins that it is unknown | `stale_positions.rs`, `succession.rs`, `inherited.rs` |
 //! | sarama, kafka-go, and all that are not known | they may refuse a position behind the end of the log, so they get no siding | [`takes_sidings`](Session::takes_sidings) |
 //! | sarama, kafkajs | they fail a batch after a few retries, so limits make them wait instead | `traffic/produce.rs` |
-//! | sarama | it pauses for 2 s at any error of a Fetch | [`spares_fetch_errors`](Session::spares_fetch_errors) |
+//! | sarama, kafkajs | at an error of a Fetch sarama pauses for 2 s, and kafkajs rejoins while its other fetchers go on | [`spares_fetch_errors`](Session::spares_fetch_errors) |
 //! | sarama | it pauses for 2 s if JoinGroup or SyncGroup get NOT_COORDINATOR or REBALANCE_IN_PROGRESS | [`pauses_joining`](Session::pauses_joining) |
-//! | sarama | it validates no position, and its Fetch requests wait behind a held heartbeat | `deferral.rs` |
+//! | sarama, kafkajs | they validate no position, and read nothing while a heartbeat is held | `deferral.rs` |
 //! | sarama | it sleeps for a whole throttle time, even if the limit ends meanwhile | `traffic/mod.rs` |
 
 use crate::{
     rules::{error, request::Scan},
-    session::Session,
+    session::{ExchangeId, Session, pipeline::exchange::Exchange},
 };
 use pointsman_wire::{ApiKey, value};
 
@@ -29,17 +29,26 @@ pub(crate) const LEADER_HINTS: i16 = 10;
 /// A client library that needs responses of its own.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub(crate) enum Library {
-    #[default]
     Other,
     FranzGo,
     KafkaPython,
     Librdkafka,
     Sarama,
-    /// It gives no name, like kafkajs.
+    /// It gives no name, like aiokafka and kafkajs.
     Unnamed,
+    /// It has sent no ApiVersions on this connection. kafkajs sends it only on its first one, and never where it fetches.
+    #[default]
+    Silent,
 }
 
 impl Library {
+    /// The library that a request is from. kafkajs produces and fetches in versions without tagged fields, so a silent client that uses
+    /// newer ones is another library.
+    pub(crate) fn of_request(self, key: ApiKey, version: i16) -> Self {
+        let is_new = || key.request(version).is_ok_and(|message| message.is_flexible(version));
+        if self == Self::Silent && is_new() { Self::Other } else { self }
+    }
+
     /// By what it calls itself in ApiVersions (`ClientSoftwareName`).
     fn named(name: &str) -> Self {
         match name {
@@ -79,7 +88,7 @@ impl Session {
                 || matches!(name, "kgo" | "kafka-python" | "aiokafka" | "pointsman-sandbox");
         }
         self.client.library =
-            request.map(|(.., body)| Library::named(body.str("ClientSoftwareName"))).unwrap_or_default();
+            request.map_or(Library::Other, |(.., body)| Library::named(body.str("ClientSoftwareName")));
     }
 
     /// Whether the client is known to fetch at a committed offset without comparing it with the end of the log. sarama compares, and follows
@@ -90,10 +99,17 @@ impl Session {
             || ["aiokafka", "kafkajs", "kgo"].iter().any(|name| client_id.starts_with(name))
     }
 
-    /// Whether a planned switch gives the client's Fetch requests no error. With one log positions stay valid, and any slot serves any
+    /// Whether this request seems to be from sarama or kafkajs. They validate no position, so they need not learn a new leader epoch.
+    pub(super) fn validates_nothing(&self, id: ExchangeId) -> bool {
+        let library =
+            |exchange: &Exchange| self.client.library.of_request(exchange.rule.key, exchange.version);
+        matches!(self.exchange_of(id).map(library), Some(Library::Sarama | Library::Silent))
+    }
+
+    /// Whether a planned switch gives this request no error if it is a Fetch. With one log positions stay valid, and any slot serves any
     /// partition. Other libraries retry at once, and should learn the new leader epoch before they commit (`deferral.rs`).
-    pub(crate) fn spares_fetch_errors(&self) -> bool {
-        self.client.library == Library::Sarama
+    pub(crate) fn spares_fetch_errors(&self, id: ExchangeId) -> bool {
+        self.validates_nothing(id)
             && self.has_one_log()
             && self.virtual_cluster.home().one_log.as_ref().is_some_and(|one_log| one_log.is_whole())
     }

@@ -38,7 +38,7 @@ enum Way {
 impl Session {
     /// Takes the body of a translated request.
     pub(crate) fn attend_logs(&mut self, id: ExchangeId, body: &mut [u8], cx: &Context<'_>) {
-        let spares_errors = self.spares_fetch_errors();
+        let spares_errors = self.spares_fetch_errors(id);
         let Some(exchange) = self.pipeline.get_mut(id) else { return };
         let api = (exchange.rule.key, exchange.version);
         // The others name no offset.

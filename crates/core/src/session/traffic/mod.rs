@@ -132,6 +132,7 @@ impl Session {
             }
             _ => {}
         }
+        let library = library.of_request(done.rule.key, done.version);
         let time = throttle_time(library, done.rule.key, state.mute.throttled_until.saturating_sub(now));
         if !time.is_zero() {
             report_throttle(done, time);
@@ -183,6 +184,8 @@ fn throttle_time(library: Library, key: ApiKey, pause: Duration) -> Duration {
     match library {
         // kafkajs lets a new request overtake those that it has delayed for a throttle time.
         Library::Unnamed => Duration::ZERO,
+        // Mostly kafkajs too. But any other library would time out in a long pause that it is not told of, and write records twice.
+        Library::Silent => pause.saturating_sub(limits::UNREAD_WAIT),
         // sarama would sleep on after the limit has ended. Its next request can wait in the socket for this long without a time-out.
         Library::Sarama if key == ApiKey::PRODUCE => pause.saturating_sub(limits::UNREAD_WAIT),
         _ => pause,

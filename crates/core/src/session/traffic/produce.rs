@@ -114,9 +114,10 @@ impl Session {
         now: Now,
         out: &mut Output,
     ) -> Option<Now> {
-        let gives_up = matches!(self.client.library, Library::Sarama | Library::Unnamed);
+        let library = self.client.library.of_request(ApiKey::PRODUCE, self.exchange_of(id)?.version);
+        let gives_up = matches!(library, Library::Sarama | Library::Unnamed | Library::Silent);
         // sarama gives brokers 10 s, but waits for 30 s itself.
-        let timeout = if self.client.library == Library::Sarama { Duration::MAX } else { timeout };
+        let timeout = if library == Library::Sarama { Duration::MAX } else { timeout };
         let needs_hint = self.client.needs_leader_hint;
         let (scope, state, exchange) = self.metered(id)?;
         let last = Some((id, exchange.scan.partitions.len().checked_sub(1)?));

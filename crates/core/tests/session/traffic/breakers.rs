@@ -189,6 +189,26 @@ fn a_library_without_a_name_is_paused_without_a_throttle_time() {
 }
 
 #[test]
+fn kafkajs_waits_and_is_told_only_of_long_pauses_on_a_connection_without_api_versions() {
+    each_way("", |mut client| {
+        client.version = 7;
+        client.open("{ topic: orders }");
+        client.send(&batches(ORDERS, 100, Some(0)).with("TimeoutMs", 4_000));
+        assert!(client.rig.replies().is_empty());
+        client.wait(2 * SECOND);
+        assert_eq!(codes(0, &client.rig.reply()), [19]);
+    });
+    for (bytes, throttle) in [(1_500, 0), (20_000, 9_000)] {
+        each_way("", |mut client| {
+            client.version = 7;
+            client.open("{ topic: orders, limit: 1kB/s }");
+            assert_eq!(client.produce(ORDERS, bytes, None).i32("ThrottleTimeMs"), throttle);
+            assert!(!client.rig.session.reads());
+        });
+    }
+}
+
+#[test]
 fn franz_go_gets_a_leader_hint_if_its_version_backs_off_at_it() {
     for (name, release, version, code) in [
         ("kgo", "v1.21.7", 12, 6),
