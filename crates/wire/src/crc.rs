@@ -11,8 +11,8 @@ const ONE: u32 = 1 << 31;
 
 /// What a byte that leaves the register adds to it.
 static BYTES: [u32; 256] = bytes();
-/// x^(8·2ᵏ): what 2ᵏ zero bytes multiply by. 32 of them reach over 4 GiB.
-static ZEROS: [u32; 32] = zeros();
+/// `ZEROS[k][n]` is what n · 256ᵏ zero bytes multiply by.
+static ZEROS: [[u32; 256]; 4] = zeros();
 
 /// The CRC-32C of `bytes`. One byte at a time: for headers and tests, not for the bytes of traffic.
 #[must_use]
@@ -24,13 +24,8 @@ pub fn crc32c(bytes: &[u8]) -> u32 {
 /// (likewise), `after` bytes before their end.
 #[must_use]
 pub fn change_of_crc(change: &[u8], after: u32) -> u32 {
-    let mut register = raw(0, change);
-    for (power, factor) in ZEROS.iter().enumerate() {
-        if after >> power & 1 == 1 {
-            register = multiply(register, *factor);
-        }
-    }
-    register
+    let digits = after.to_le_bytes().into_iter().zip(&ZEROS).filter(|(digit, _)| *digit != 0);
+    digits.fold(raw(0, change), |register, (digit, factors)| multiply(register, factors[usize::from(digit)]))
 }
 
 fn raw(register: u32, bytes: &[u8]) -> u32 {
@@ -71,13 +66,18 @@ const fn bytes() -> [u32; 256] {
     table
 }
 
-const fn zeros() -> [u32; 32] {
+const fn zeros() -> [[u32; 256]; 4] {
+    let mut table = [[ONE; 256]; 4];
     // x⁸: x⁰ is the highest bit, and each bit below it one power more.
-    let mut table = [ONE >> 8; 32];
-    let mut at = 1;
-    while at < 32 {
-        table[at] = multiply(table[at - 1], table[at - 1]);
-        at += 1;
+    let (mut step, mut place) = (ONE >> 8, 0);
+    while place < 4 {
+        let mut digit = 1;
+        while digit < 256 {
+            table[place][digit] = multiply(table[place][digit - 1], step);
+            digit += 1;
+        }
+        step = multiply(table[place][255], step);
+        place += 1;
     }
     table
 }
@@ -107,7 +107,7 @@ mod tests {
 
     #[test]
     fn megabytes_after_the_change_are_gone_over_in_steps() {
-        for after in [1 << 20, (3 << 20) - 1, 0x12_3457] {
+        for after in [1 << 20, (3 << 20) - 1, 0x12_3457, 0x0100_0001] {
             let walked = raw(raw(0, b"producer"), &vec![0; after]);
             assert_eq!(change_of_crc(b"producer", u32::try_from(after).unwrap()), walked, "{after} bytes");
         }
