@@ -11,7 +11,12 @@ pub struct Logs(HashTrieMapSync<Arc<str>, Arc<[Log]>>);
 impl Logs {
     /// The log of a partition; `None`: it has always been on one cluster, and nothing is translated.
     pub fn get(&self, topic: &str, partition: i32) -> Option<&Log> {
-        self.0.get(topic)?.get(usize::try_from(partition).ok()?)
+        self.of(topic)?.get(usize::try_from(partition).ok()?)
+    }
+
+    /// The logs of a topic, in the order of its partitions.
+    pub(crate) fn of(&self, topic: &str) -> Option<&[Log]> {
+        self.0.get(topic).map(|logs| &**logs)
     }
 
     /// Whether no switch has changed any log.

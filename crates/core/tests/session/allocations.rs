@@ -5,6 +5,7 @@ use crate::{
     counting::calls,
     harness::{Rig, SLOTS, Sent, cluster, primary_topics, secondary_topics},
     mesh::routes,
+    one_log::{SPANS, after_switch},
 };
 use bytes::BytesMut;
 use pointsman_core::{limits::LOOKUP_WAIT, session::Output};
@@ -112,6 +113,12 @@ fn produce_takes_no_memory() {
     assert_eq!(allocations(0, 9, &body, good), [0; 7]);
     let body = by_id(body, "TopicData", "Name");
     assert_eq!(allocations(0, 13, &body, good), [0; 7]);
+}
+
+#[test]
+fn produce_to_a_log_over_several_clusters_takes_no_memory() {
+    let body = produce(&[("orders", &[0, 2])], -1, Some((7, 0, 3)));
+    assert_eq!(allocations_of(after_switch(SPANS), 0, 9, &body, good), [0; 7]);
 }
 
 #[test]

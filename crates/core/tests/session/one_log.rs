@@ -429,6 +429,45 @@ fn producers_are_told_numbers() {
     }
 }
 
+/// From version 9 on, a response without an error is read without the schema tables.
+#[test]
+fn both_offsets_of_each_acknowledgement_are_translated_once() {
+    for (version, error) in (8..=13).flat_map(|version| [(version, 0), (version, 7)]) {
+        // given partitions of one broker whose logs differ, and one that no switch has changed
+        let mut rig = after_switch(SPANS);
+        change(&mut rig, |one_log| {
+            let spans = ["0:0:0:500;501:1:70:", "0:0:0:900;901:1:60:"];
+            one_log.logs.set("lines".into(), spans.iter().map(|s| s.parse().expect("spans")).collect());
+        });
+        let mut request = produce(&[("orders", &[1]), ("lines", &[2, 1, 0])], -1, None);
+        for topic in request.structs_mut("TopicData").filter(|_| version >= 13) {
+            let id = *rig.virtual_id(topic.str("Name")).as_bytes();
+            topic.remove("Name");
+            topic.set("TopicId", id);
+        }
+        rig.ask(PRODUCE, version, &request);
+        // when
+        let sent = rig.sent_one();
+        let mut answer = good(&sent);
+        let partitions = answer.structs_mut("Responses").flat_map(|t| t.structs_mut("PartitionResponses"));
+        for (partition, (base, start, code)) in
+            partitions.zip([(75, 71, 0), (76, 72, 0), (77, -1, 0), (78, 74, error)])
+        {
+            partition.set("BaseOffset", base);
+            partition.set("LogStartOffset", start);
+            partition.set("LogAppendTimeMs", 80);
+            partition.set("ErrorCode", code);
+        }
+        rig.answer(&sent, &answer);
+        // then
+        let reply = rig.reply();
+        let all = |field| each(PRODUCE, &reply, field).into_iter().map(|(.., n)| n).collect::<Vec<_>>();
+        let expected = [[206, 76, 918, 509], [202, 72, -1, 505], [80; 4]];
+        let fields = ["BaseOffset", "LogStartOffset", "LogAppendTimeMs"];
+        assert_eq!(fields.map(all), expected, "version {version}, error {error}");
+    }
+}
+
 /// Asks for a time, or for a place that a number below 0 stands for.
 fn at_time(time: i64) -> Struct {
     let mut body = list_offsets(ONE);

@@ -10,6 +10,7 @@ use crate::{
     one_log::Section,
     rules::{
         Context,
+        acknowledgement::{OFFSETS, PARTITION, TOPIC_IDS, Topic, Topics},
         request::{Scan, TopicRef},
     },
 };
@@ -34,6 +35,9 @@ pub(crate) fn translate(
     if logs(key, cx).is_none() || (key == ApiKey::FETCH && scan.asked.is_empty()) {
         return Ok(());
     }
+    if key == ApiKey::PRODUCE && acknowledgement(version, body, scan, cx).is_some() {
+        return Ok(());
+    }
     let mut numbers = Numbers::default();
     walk_mut(key.response(version)?, version, body, |event, bytes| {
         if !matches!(event.kind, Kind::Chunk { .. }) {
@@ -44,6 +48,39 @@ pub(crate) fn translate(
             batches(&section, bytes);
         }
     })
+}
+
+/// Replaces the offsets of a response that acknowledges every batch. `None`: it is another one, and is unchanged.
+fn acknowledgement(version: i16, body: &mut [u8], scan: &Scan, cx: &Context<'_>) -> Option<()> {
+    let one_log = cx.chain.one_log.as_deref()?;
+    let cluster = one_log.cluster(cx.active.since)?;
+    let mut topics = Topics::new(version, body)?;
+    let mut ahead = topics;
+    while ahead.next(body).is_some() {}
+    ahead.is_complete(body).then_some(())?;
+    let mut place = Place::default();
+    while let Some(Topic { key, partitions }) = topics.next(body) {
+        if version >= TOPIC_IDS {
+            place.begin_id(&body[key], scan);
+        } else {
+            place.begin_name(&body[key], scan);
+        }
+        let name = place.topic.and_then(|topic| scan.topics[topic].name.as_deref());
+        let Some(logs) = name.and_then(|name| one_log.logs.of(name)) else { continue };
+        for partition in body[partitions].chunks_exact_mut(PARTITION) {
+            let index = partition.first_chunk().map_or(-1, |index| i32::from_be_bytes(*index));
+            place.turn_to(index, scan);
+            let Some(log) = place.partition.and_then(|_| logs.get(usize::try_from(index).ok()?)) else {
+                continue;
+            };
+            for at in OFFSETS {
+                if let offset @ 0.. = read_i64(&partition[at.clone()]) {
+                    partition[at].copy_from_slice(&log.written(cluster, offset).to_be_bytes());
+                }
+            }
+        }
+    }
+    Some(())
 }
 
 /// The partition of the request that the current part of the response is about.
@@ -61,13 +98,9 @@ impl Place {
     pub(super) fn follow(&mut self, event: &Event, bytes: &[u8], scan: &Scan) {
         match (event.kind, event.field.entity) {
             (Kind::Text { prefix, null: false }, Entity::TopicName) => {
-                let name = bytes.get(usize::from(prefix)..);
-                self.begin_topic(scan, |topic| topic.name.as_ref().map(|known| known.as_bytes()) == name);
+                self.begin_name(bytes.get(usize::from(prefix)..).unwrap_or_default(), scan);
             }
-            (Kind::Scalar, Entity::TopicId) => {
-                let id = Uuid::from_slice(bytes).unwrap_or_default();
-                self.begin_topic(scan, |topic| topic.virtual_id == id);
-            }
+            (Kind::Scalar, Entity::TopicId) => self.begin_id(bytes, scan),
             (Kind::Scalar, Entity::None)
                 if matches!(event.field.name, "PartitionIndex" | "Partition" | "Index") =>
             {
@@ -75,6 +108,15 @@ impl Place {
             }
             _ => {}
         }
+    }
+
+    fn begin_name(&mut self, name: &[u8], scan: &Scan) {
+        self.begin_topic(scan, |topic| topic.name.as_ref().is_some_and(|known| known.as_bytes() == name));
+    }
+
+    fn begin_id(&mut self, id: &[u8], scan: &Scan) {
+        let id = Uuid::from_slice(id).unwrap_or_default();
+        self.begin_topic(scan, |topic| topic.virtual_id == id);
     }
 
     fn begin_topic(&mut self, scan: &Scan, is_it: impl Fn(&TopicRef) -> bool) {
