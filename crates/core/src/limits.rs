@@ -2,7 +2,7 @@
 //!
 //! A client connection may hold at most: one request being collected ([`COLLECT_REQUEST`] of Produce,
 //! [`MAX_CONTROL_REQUEST`] of others), the requests in flight ([`IN_FLIGHT`], a few hundred bytes each, and one with
-//! [`STREAMED_PARTITIONS`]), what waits for the client ([`DOWNSTREAM_QUEUE`]) and for brokers ([`UPSTREAM_QUEUE`] in all), and
+//! [`STREAMED_PARTITIONS`]), what waits for the client ([`DOWNSTREAM_QUEUE`] and one read) and for brokers ([`UPSTREAM_QUEUE`] in all), and
 //! per upstream one response being collected ([`COLLECT_RESPONSE`] of a Fetch that one broker answers, [`SPLIT_FETCH`] for all
 //! parts of one that several answer, [`MAX_CONTROL_RESPONSE`] of others). Where the kernel moves records, it has a pipe for each
 //! direction and upstream that is amid them ([`SPLICE_PIPES`] in all, of [`SPLICE_CHUNK`] or [`SPLICE_SMALL_CHUNK`] of the kernel's memory).
@@ -67,6 +67,10 @@ pub const DOWNSTREAM_QUEUE: usize = 256 << 10;
 pub const UPSTREAM_QUEUE: usize = 2 << 20;
 /// Bytes read at once from a socket.
 pub const READ_CHUNK: usize = 64 << 10;
+/// Bytes read at once of streamed batches whose headers are patched, while the client keeps up. Fewer writes wake it less often.
+pub const STREAM_CHUNK: usize = 256 << 10;
+/// Smaller frames are copied while their socket is full. Otherwise each could keep a whole read buffer.
+pub const QUEUED_COPY: usize = READ_CHUNK / 2;
 /// From this size on, the entry of a partition is not copied into a merged Fetch response, but written from the broker's response. Below
 /// it a copy costs less than one more piece in `writev`. A shared entry keeps the buffer of its whole part until it is sent; [`HELD`] counts
 /// only the entry.

@@ -350,7 +350,9 @@ impl Connection {
             return moved || written;
         }
         let Some(upstream) = self.upstreams.get_mut(peer).filter(|u| !u.paused) else { return written };
-        match upstream.poll_read(cx) {
+        // TLS splits a large write into small ones.
+        let keeps_up = self.output.is_empty() && self.client.plain().is_some();
+        match upstream.poll_read(keeps_up, cx) {
             Poll::Pending => self.report_login(peer) || written,
             Poll::Ready(Ok(n)) => {
                 self.report_login(peer);

@@ -32,6 +32,8 @@ pub(crate) enum Room {
     Frame(usize),
     /// As much as possible of a collected response. It gets its memory at once, so that it is not copied while it grows.
     Response(usize),
+    /// [`limits::STREAM_CHUNK`], for batches that are too small to splice.
+    Stream,
     /// Little, because the next bytes are probably records, which the kernel can splice.
     Head,
 }
@@ -80,6 +82,10 @@ fn poll_read(
             (missing.min(input.len().max(limits::SPLIT_FETCH.unsigned_abs() as usize)), usize::MAX)
         }
         Room::Response(_) => (limits::READ_CHUNK, usize::MAX),
+        // With room for more than this, the buffer would double whenever a read ends within a batch header.
+        Room::Stream => {
+            (limits::STREAM_CHUNK.saturating_sub(input.len()).max(limits::READ_CHUNK), limits::STREAM_CHUNK)
+        }
         Room::Head => (limits::HEAD_CHUNK, limits::HEAD_CHUNK),
     };
     if input.capacity() == 0 {
@@ -148,5 +154,19 @@ mod tests {
             reader.poll_read(&mut near, cx, &mut input, Room::Frame(0))
         });
         assert_eq!(next.await.expect("reads"), 1);
+    }
+
+    #[tokio::test]
+    async fn the_begin_of_a_batch_header_does_not_double_the_buffer_of_a_stream() {
+        let listener = TcpListener::bind("127.0.0.1:0").await.expect("a port");
+        let address = listener.local_addr().expect("bound");
+        let (near, far) = tokio::join!(TcpStream::connect(address), listener.accept());
+        let (mut near, mut far) = (Transport::from(near.expect("connects")), far.expect("accepts").0);
+        let mut input = BytesMut::new();
+        for _ in 0..2 {
+            far.write_all(b"x").await.expect("writes");
+            poll_fn(|cx| poll_read(&mut near, cx, &mut input, Room::Stream)).await.expect("reads");
+            assert_eq!(input.capacity(), limits::STREAM_CHUNK);
+        }
     }
 }

@@ -1,6 +1,7 @@
 //! A queue of frames for a socket.
 
 use bytes::Bytes;
+use pointsman_core::limits;
 use pointsman_socket::Transport;
 use std::{
     collections::VecDeque,
@@ -20,6 +21,8 @@ pub(crate) struct WriteQueue {
     pub(crate) len: usize,
     /// Number of bytes that have been sent in total.
     pub(crate) sent: u64,
+    /// The last write did not succeed because the socket was full.
+    is_blocked: bool,
 }
 
 /// Largest number of frames in one system call.
@@ -28,7 +31,8 @@ const BATCH: usize = 32;
 impl WriteQueue {
     pub(crate) fn push(&mut self, frame: Bytes) {
         self.len += frame.len();
-        self.frames.push_back(frame);
+        let copies = self.is_blocked && frame.len() < limits::QUEUED_COPY;
+        self.frames.push_back(if copies { Bytes::copy_from_slice(&frame) } else { frame });
     }
 
     pub(crate) fn is_empty(&self) -> bool {
@@ -55,7 +59,9 @@ impl WriteQueue {
     ) -> io::Result<usize> {
         let mut sent = 0;
         while sent < count && !self.is_empty() {
-            match self.poll_write_once(count - sent, Pin::new(&mut *stream), cx) {
+            let written = self.poll_write_once(count - sent, Pin::new(&mut *stream), cx);
+            self.is_blocked = written.is_pending();
+            match written {
                 Poll::Pending => break,
                 Poll::Ready(Ok(0)) => return Err(io::ErrorKind::WriteZero.into()),
                 Poll::Ready(Ok(n)) => sent += self.advance(n),
@@ -95,5 +101,34 @@ impl WriteQueue {
             sent += 1;
         }
         sent
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use std::future::poll_fn;
+    use tokio::net::{TcpListener, TcpStream};
+
+    #[tokio::test]
+    async fn a_small_frame_keeps_no_read_buffer_while_the_socket_is_full() {
+        let listener = TcpListener::bind("127.0.0.1:0").await.expect("a port");
+        let address = listener.local_addr().expect("bound");
+        let (near, _far) = tokio::join!(TcpStream::connect(address), listener.accept());
+        let (mut near, mut queue) = (Transport::from(near.expect("connects")), WriteQueue::default());
+        let keeps_buffer = |queue: &mut WriteQueue, len: usize| {
+            let buffer = Bytes::from(vec![7; limits::STREAM_CHUNK]);
+            queue.push(buffer.slice(..len));
+            assert_eq!(queue.frames.back(), Some(&buffer.slice(..len)));
+            !buffer.is_unique()
+        };
+        assert!(keeps_buffer(&mut queue, 100));
+        // when nobody reads
+        let filler = Bytes::from(vec![0; 1 << 20]);
+        (0..256).for_each(|_| queue.push(filler.clone()));
+        poll_fn(|cx| Poll::Ready(queue.poll_write(&mut near, cx))).await.expect("writes");
+        // then
+        assert!(!keeps_buffer(&mut queue, limits::QUEUED_COPY - 1));
+        assert!(keeps_buffer(&mut queue, limits::QUEUED_COPY));
     }
 }

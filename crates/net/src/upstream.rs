@@ -226,14 +226,17 @@ impl Upstream {
         self.output.poll_write(stream, cx)
     }
 
-    /// Reads once. The end of the stream is an error.
-    pub(crate) fn poll_read(&mut self, cx: &mut Context<'_>) -> Poll<io::Result<usize>> {
+    /// Reads once. The end of the stream is an error. `keeps_up`: the client probably takes a large write at once.
+    pub(crate) fn poll_read(&mut self, keeps_up: bool, cx: &mut Context<'_>) -> Poll<io::Result<usize>> {
         let stream = ready!(Self::poll_open(&mut self.state, &mut self.login, &mut self.output, cx))?;
         let room = match &self.stream {
             None if self.spliced && self.input.is_empty() => Room::Head,
             None if self.collects => Room::Response(input::missing(&self.input)),
             None => Room::Frame(input::missing(&self.input)),
             Some(_) if self.spliced => Room::Head,
+            Some(response) if keeps_up && response.reads_batches() && stream.plain().is_some() => {
+                Room::Stream
+            }
             Some(_) => Room::Frame(0),
         };
         self.reader.poll_read(stream, cx, &mut self.input, room)

@@ -114,10 +114,10 @@ async fn a_login_that_began_with_older_credentials_does_not_prove_new_ones() {
     upstream.outdate_login();
     upstream.await_login();
     // when the first login succeeds
-    assert!(upstream.poll_read(&mut cx).is_pending());
+    assert!(upstream.poll_read(true, &mut cx).is_pending());
     // then
     assert_eq!(upstream.take_login(), None);
     assert!(round(&mut upstream, 0));
-    assert!(upstream.poll_read(&mut cx).is_pending());
+    assert!(upstream.poll_read(true, &mut cx).is_pending());
     assert!(upstream.take_login().is_some());
 }

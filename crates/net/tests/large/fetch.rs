@@ -3,6 +3,8 @@
 use crate::harness::{MIB, Peer, World};
 use pointsman_wire::{
     Value, Writer,
+    batch::{BATCH_LENGTH_AT, LOG_OVERHEAD},
+    sample::record_batch,
     value::{self, Struct},
 };
 
@@ -95,6 +97,45 @@ async fn a_slow_reader_slows_the_broker_down() {
         broker.write(&tail).await;
     };
     tokio::join!(rest, takes(&mut client, &head, &tail));
+    assert!(world.measure.peak() < FLAT, "{} bytes at the peak", world.measure.peak());
+}
+
+/// After a switch each batch gets another epoch, so small ones are copied, not spliced.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn copied_batches_pass_whole_and_in_flat_memory_at_any_pace_of_the_reader() {
+    const BATCH: usize = 16_001;
+    const BATCHES: usize = LARGE / BATCH;
+    let batch = |number: usize, epoch| {
+        let mut batch = record_batch(i64::try_from(number).expect("fits"), epoch).to_vec();
+        batch.resize(BATCH, number.to_le_bytes()[0]);
+        let length = u32::try_from(BATCH - LOG_OVERHEAD).expect("fits");
+        batch[BATCH_LENGTH_AT..][..4].copy_from_slice(&length.to_be_bytes());
+        batch
+    };
+    let mut world = World::new().await;
+    world.switch();
+    let mut client = world.client().await;
+    world.measure.start();
+    client.write(&request(12)).await;
+    let mut broker = world.broker(3).await;
+    let (head, tail) = around(12, broker.request().await.0, BATCHES * BATCH);
+    let answer = async {
+        broker.write(&head).await;
+        for number in 0..BATCHES {
+            broker.write(&batch(number, 1)).await;
+        }
+        broker.write(&tail).await;
+    };
+    let reader = async {
+        // when the client reads nothing until all buffers are full, and then as fast as it can
+        world.is_stuck(std::future::pending()).await;
+        client.read(head.len()).await;
+        for number in 0..BATCHES {
+            assert!(client.read(BATCH).await == batch(number, 1001), "batch {number}");
+        }
+        assert_eq!(client.read(tail.len()).await, tail);
+    };
+    tokio::join!(answer, reader);
     assert!(world.measure.peak() < FLAT, "{} bytes at the peak", world.measure.peak());
 }
 

@@ -197,6 +197,11 @@ impl Stream {
         self.done
     }
 
+    /// Whether records are passing of which each batch header must be read.
+    pub fn reads_batches(&self) -> bool {
+        self.batches.is_some()
+    }
+
     /// Patches `bytes`, the body from where the last call stopped, and returns how many of them can go to the client.
     pub fn advance(&mut self, bytes: &mut [u8]) -> Result<usize, DecodeError> {
         let start = self.cursor.position();
