@@ -138,12 +138,16 @@ mod tests {
         net::{TcpListener, TcpStream},
     };
 
-    #[tokio::test]
-    async fn a_silent_socket_takes_no_buffer_and_is_read_again_in_the_next_poll() {
+    async fn pair() -> (Transport, TcpStream) {
         let listener = TcpListener::bind("127.0.0.1:0").await.expect("a port");
         let address = listener.local_addr().expect("bound");
         let (near, far) = tokio::join!(TcpStream::connect(address), listener.accept());
-        let (mut near, mut far) = (Transport::from(near.expect("connects")), far.expect("accepts").0);
+        (Transport::from(near.expect("connects")), far.expect("accepts").0)
+    }
+
+    #[tokio::test]
+    async fn a_silent_socket_takes_no_buffer_and_is_read_again_in_the_next_poll() {
+        let (mut near, mut far) = pair().await;
         let (mut reader, mut input) = (Reader::default(), BytesMut::new());
         let first = poll_fn(|cx| Poll::Ready(reader.poll_read(&mut near, cx, &mut input, Room::Frame(0))));
         assert!(first.await.is_pending());
@@ -158,10 +162,7 @@ mod tests {
 
     #[tokio::test]
     async fn the_begin_of_a_batch_header_does_not_double_the_buffer_of_a_stream() {
-        let listener = TcpListener::bind("127.0.0.1:0").await.expect("a port");
-        let address = listener.local_addr().expect("bound");
-        let (near, far) = tokio::join!(TcpStream::connect(address), listener.accept());
-        let (mut near, mut far) = (Transport::from(near.expect("connects")), far.expect("accepts").0);
+        let (mut near, mut far) = pair().await;
         let mut input = BytesMut::new();
         for _ in 0..2 {
             far.write_all(b"x").await.expect("writes");
