@@ -44,7 +44,7 @@ pub(super) fn run(options: &Options, results: &Results) -> Result<String, String
     let files = allow_files().map_or(usize::MAX, |files| usize::try_from(files).unwrap_or(usize::MAX));
     let stage = Stage::new(options)?;
     let connections = options.connections.min(room_for_connections(files));
-    let clients = connections.min(STORM_CLIENTS);
+    let clients = options.connections.min(STORM_CLIENTS);
     let (mut readings, mut storms) = (Vec::new(), Vec::new());
     for round in 0..options.rounds {
         for axis in Axis::ALL {
@@ -57,13 +57,13 @@ pub(super) fn run(options: &Options, results: &Results) -> Result<String, String
             }
         }
         eprintln!("round {} of {}: storm", round + 1, options.rounds);
-        let storm = stage.storm(clients).map_err(|e| format!("storm: {e}"))?;
+        let storm = stage.storm(clients, connections).map_err(|e| format!("storm: {e}"))?;
         results.write(&serde_json::json!({ "round": round, "storm": storm }))?;
         storms.push(storm);
     }
     let image = results.path.with_extension("svg");
     cache::write(&image, &chart::draw(&report::curves(&readings)))?;
-    let mut text = format!("{}\n{}\n\n", report::table(&readings), report::storm_table(clients, &storms)?);
+    let mut text = format!("{}\n{}\n\n", report::table(&readings), report::storm_table(&storms)?);
     if connections < options.connections {
         let wanted = options.connections;
         text +=
@@ -133,7 +133,7 @@ impl<'a> Stage<'a> {
     }
 
     /// Fails the first of two clusters. The clients come when the second one serves.
-    fn storm(&self, clients: usize) -> Result<Storm, String> {
+    fn storm(&self, clients: usize, places: usize) -> Result<Storm, String> {
         let (_proxy, target) = self.start(Axis::Clusters, 2)?;
         let serves = |sink: &Sink| {
             let before = sink.produced();
@@ -143,7 +143,7 @@ impl<'a> Stage<'a> {
         wait_for(START_LIMIT, || serves(&self.clusters[0]))?;
         self.clusters[0].set_down(true);
         let storm = wait_for(START_LIMIT, || serves(&self.clusters[1]))
-            .and_then(|()| storm::run(&Target { connections: clients, ..target.clone() }));
+            .and_then(|()| storm::run(&Target { connections: clients, ..target.clone() }, places));
         self.clusters[0].set_down(false);
         storm
     }

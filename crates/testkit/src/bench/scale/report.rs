@@ -86,10 +86,12 @@ pub(super) fn curves(readings: &[Reading]) -> Vec<Row> {
         .into()
 }
 
-/// The goals of a storm of so many clients.
-pub(super) fn storm_table(clients: usize, storms: &[Storm]) -> Result<String, String> {
-    let mib = (MEMORY.0 + MEMORY.1 * clients as u64).div_ceil(1 << 20);
-    let time = format!("seconds until {clients} clients that reconnect at once are served");
+/// The goals of a storm, from its rounds.
+pub(super) fn storm_table(storms: &[Storm]) -> Result<String, String> {
+    let &Storm { clients, connected, .. } = storms.first().ok_or("no storm was measured")?;
+    let mib = (MEMORY.0 + MEMORY.1 * connected as u64).div_ceil(1 << 20);
+    let together = if connected < clients { format!("{connected} at a time") } else { "at once".to_owned() };
+    let time = format!("seconds until {clients} clients that reconnect {together} are served");
     let figures: Vec<Vec<f64>> =
         vec![storms.iter().map(|s| s.seconds).collect(), storms.iter().map(|s| s.peak_mib).collect()];
     let table = goal_table(&[(time.as_str(), STORM_SECONDS), ("peak MiB meanwhile", mib as f64)], figures)?;
@@ -123,11 +125,13 @@ mod tests {
 
     #[test]
     fn a_storm_is_judged_by_its_time_and_its_memory() {
-        let storm = Storm { clients: 10_000, seconds: 5.5, retries: 3, peak_mib: 150.0 };
+        let storm = Storm { clients: 10_000, connected: 10_000, seconds: 5.5, retries: 3, peak_mib: 150.0 };
 
-        let text = storm_table(storm.clients, &[storm]).unwrap();
+        let text = storm_table(&[storm]).unwrap();
 
         assert!(text.contains("| 5 | missed |") && text.contains("| 189 | reached |"), "{text}");
+        let text = storm_table(&[Storm { connected: 9_600, ..storm }]).unwrap();
+        assert!(text.contains("9600 at a time") && text.contains("| 182 | reached |"), "{text}");
     }
 
     #[cfg(feature = "sim")]
