@@ -58,10 +58,18 @@ final class GroupCases {
         private volatile boolean stop;
 
         Member(String topic, String group, Map<String, String> more) {
+            this(topic, group, more, true);
+        }
+
+        Member(String topic, String group, Map<String, String> more, boolean listens) {
             // With KIP-848, Java 3.7 stops for good if a poll ends before its OffsetFetch is sent.
             pollTime = Duration.ofMillis("consumer".equals(more.get("group.protocol")) ? 2000 : 50);
             consumer = c.consumer(settings(group, more));
-            consumer.subscribe(List.of(topic), this);
+            if (listens) {
+                consumer.subscribe(List.of(topic), this);
+            } else {
+                consumer.subscribe(List.of(topic));
+            }
             thread.start();
         }
 
@@ -130,8 +138,9 @@ final class GroupCases {
 
     private void ofTwo(ObjectNode facts, String name, Map<String, String> protocol) throws Exception {
         String topic = c.topic(name, 4, Map.of());
-        Member one = new Member(topic, c.name(name), protocol);
-        try (Member two = new Member(topic, c.name(name), protocol)) {
+        // No listeners: with KIP-848, Java 3.7 drops an assignment that comes while a callback waits (KAFKA-15832).
+        Member one = new Member(topic, c.name(name), protocol, false);
+        try (Member two = new Member(topic, c.name(name), protocol, false)) {
             await("two members share", () -> one.partitions() == 2 && two.partitions() == 2);
             facts.putArray("both").add(one.partitions()).add(two.partitions());
             one.close();
