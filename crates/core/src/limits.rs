@@ -69,7 +69,8 @@ pub const UPSTREAM_QUEUE: usize = 2 << 20;
 pub const READ_CHUNK: usize = 64 << 10;
 /// Bytes read at once of streamed batches whose headers are patched, while the client keeps up. Fewer writes wake it less often.
 pub const STREAM_CHUNK: usize = 256 << 10;
-/// Smaller frames are copied while their socket is full. Otherwise each could keep a whole read buffer.
+/// Smaller frames are copied while their socket is full. A larger one keeps its whole read buffer, so the memory of a full queue can be
+/// several times [`DOWNSTREAM_QUEUE`] or [`UPSTREAM_QUEUE`].
 pub const QUEUED_COPY: usize = READ_CHUNK / 2;
 /// From this size on, the entry of a partition is not copied into a merged Fetch response, but written from the broker's response. Below
 /// it a copy costs less than one more piece in `writev`. A shared entry keeps the buffer of its whole part until it is sent; [`HELD`] counts

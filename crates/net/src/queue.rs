@@ -108,13 +108,16 @@ impl WriteQueue {
 mod tests {
     use super::*;
     use std::future::poll_fn;
-    use tokio::net::{TcpListener, TcpStream};
+    use tokio::{
+        io::{copy, sink},
+        net::{TcpListener, TcpStream},
+    };
 
     #[tokio::test]
     async fn a_small_frame_keeps_no_read_buffer_while_the_socket_is_full() {
         let listener = TcpListener::bind("127.0.0.1:0").await.expect("a port");
         let address = listener.local_addr().expect("bound");
-        let (near, _far) = tokio::join!(TcpStream::connect(address), listener.accept());
+        let (near, far) = tokio::join!(TcpStream::connect(address), listener.accept());
         let (mut near, mut queue) = (Transport::from(near.expect("connects")), WriteQueue::default());
         let keeps_buffer = |queue: &mut WriteQueue, len: usize| {
             let buffer = Bytes::from(vec![7; limits::STREAM_CHUNK]);
@@ -130,5 +133,15 @@ mod tests {
         // then
         assert!(!keeps_buffer(&mut queue, limits::QUEUED_COPY - 1));
         assert!(keeps_buffer(&mut queue, limits::QUEUED_COPY));
+        // when everything has been read
+        let (mut far, _) = far.expect("accepts");
+        tokio::spawn(async move { copy(&mut far, &mut sink()).await });
+        poll_fn(|cx| {
+            queue.poll_write(&mut near, cx).expect("writes");
+            if queue.is_empty() { Poll::Ready(()) } else { Poll::Pending }
+        })
+        .await;
+        // then
+        assert!(keeps_buffer(&mut queue, 100));
     }
 }

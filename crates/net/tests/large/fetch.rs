@@ -1,6 +1,7 @@
 //! 64 MiB of records in one Fetch response.
 
 use crate::harness::{MIB, Peer, World};
+use pointsman_core::limits::STREAM_CHUNK;
 use pointsman_wire::{
     Value, Writer,
     batch::{BATCH_LENGTH_AT, LOG_OVERHEAD},
@@ -10,6 +11,8 @@ use pointsman_wire::{
 
 const LARGE: usize = 64 * MIB;
 const FLAT: usize = 2 * MIB;
+const BATCH: usize = 16_001;
+const BATCHES: usize = LARGE / BATCH;
 
 fn request(version: i16) -> Vec<u8> {
     let partition = Struct::new().with("Partition", 1).with("CurrentLeaderEpoch", -1);
@@ -100,25 +103,40 @@ async fn a_slow_reader_slows_the_broker_down() {
     assert!(world.measure.peak() < FLAT, "{} bytes at the peak", world.measure.peak());
 }
 
-/// After a switch each batch gets another epoch, so small ones are copied, not spliced.
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn copied_batches_pass_whole_and_in_flat_memory_at_any_pace_of_the_reader() {
-    const BATCH: usize = 16_001;
-    const BATCHES: usize = LARGE / BATCH;
-    let batch = |number: usize, epoch| {
-        let mut batch = record_batch(i64::try_from(number).expect("fits"), epoch).to_vec();
-        batch.resize(BATCH, number.to_le_bytes()[0]);
-        let length = u32::try_from(BATCH - LOG_OVERHEAD).expect("fits");
-        batch[BATCH_LENGTH_AT..][..4].copy_from_slice(&length.to_be_bytes());
-        batch
-    };
-    let mut world = World::new().await;
+fn batch(number: usize, epoch: i32) -> Vec<u8> {
+    let mut batch = record_batch(i64::try_from(number).expect("fits"), epoch).to_vec();
+    batch.resize(BATCH, number.to_le_bytes()[0]);
+    let length = u32::try_from(BATCH - LOG_OVERHEAD).expect("fits");
+    batch[BATCH_LENGTH_AT..][..4].copy_from_slice(&length.to_be_bytes());
+    batch
+}
+
+/// After a switch each batch gets another epoch, so small ones are copied, not spliced. Returns client, broker, and the bytes around the batches.
+async fn asked_after_switch(world: &mut World) -> (Peer, Peer, (Vec<u8>, Vec<u8>)) {
     world.switch();
     let mut client = world.client().await;
     world.measure.start();
     client.write(&request(12)).await;
     let mut broker = world.broker(3).await;
-    let (head, tail) = around(12, broker.request().await.0, BATCHES * BATCH);
+    let around = around(12, broker.request().await.0, BATCHES * BATCH);
+    (client, broker, around)
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn copied_batches_get_a_large_buffer_while_the_reader_keeps_up() {
+    let mut world = World::new().await;
+    let (mut client, mut broker, (head, _)) = asked_after_switch(&mut world).await;
+    broker.write(&[head.clone(), batch(0, 1)].concat()).await;
+    client.read(head.len() + BATCH).await;
+    broker.write(&batch(1, 1)).await;
+    assert!(client.read(BATCH).await == batch(1, 1001));
+    assert!(world.measure.peak() >= STREAM_CHUNK, "{} bytes at the peak", world.measure.peak());
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn copied_batches_pass_whole_and_in_flat_memory_at_any_pace_of_the_reader() {
+    let mut world = World::new().await;
+    let (mut client, mut broker, (head, tail)) = asked_after_switch(&mut world).await;
     let answer = async {
         broker.write(&head).await;
         for number in 0..BATCHES {
