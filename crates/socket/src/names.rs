@@ -38,7 +38,7 @@ pub(crate) struct Names {
 struct Host {
     /// The last known addresses.
     known: Vec<IpAddr>,
-    /// The latest look-up. Its sender is dropped when it has ended.
+    /// The latest look-up. It has ended when it has an answer or no sender.
     lookup: watch::Receiver<Option<Answer>>,
     asked: Instant,
 }
@@ -64,7 +64,7 @@ impl Names {
         let mut hosts = self.hosts();
         if let Some(entry) = hosts.get_mut(host) {
             entry.asked = now;
-            if entry.lookup.has_changed().is_err() {
+            if entry.lookup.has_changed().is_err() || entry.lookup.borrow().is_some() {
                 entry.lookup = self.start(host);
             }
             return Lookup::new(entry.known.clone(), entry.lookup.clone(), now);
@@ -159,5 +159,19 @@ impl Lookup {
             Err(_) if !self.known.is_empty() => Ok(std::mem::take(&mut self.known)),
             answer => answer,
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test]
+    async fn an_answer_is_not_reused_while_its_thread_is_still_alive() {
+        let (old, new) = (IpAddr::from([127, 0, 0, 2]), IpAddr::from([127, 0, 0, 3]));
+        let (names, host) = (Arc::new(Names::new(move |_| Ok(vec![new]))), Arc::<str>::from("broker"));
+        let (_thread, lookup) = watch::channel(Some(Ok(vec![old])));
+        names.hosts().insert(host.clone(), Host { known: Vec::new(), lookup, asked: Instant::now() });
+        assert_eq!(names.look_up(&host).next().await.expect("an address"), [new]);
     }
 }
