@@ -125,12 +125,16 @@ async fn asked_after_switch(world: &mut World) -> (Peer, Peer, (Vec<u8>, Vec<u8>
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn copied_batches_get_a_large_buffer_while_the_reader_keeps_up() {
     let mut world = World::new().await;
+    let earlier = vec![0_u8; MIB];
     let (mut client, mut broker, (head, _)) = asked_after_switch(&mut world).await;
+    // Memory that is freed meanwhile must not hide the buffer.
+    drop(earlier);
     broker.write(&[head.clone(), batch(0, 1)].concat()).await;
     client.read(head.len() + BATCH).await;
     broker.write(&batch(1, 1)).await;
     assert!(client.read(BATCH).await == batch(1, 1001));
-    assert!(world.measure.peak() >= STREAM_CHUNK, "{} bytes at the peak", world.measure.peak());
+    let largest = world.measure.largest();
+    assert!(largest >= STREAM_CHUNK, "the largest allocation has {largest} bytes");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

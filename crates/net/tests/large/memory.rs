@@ -8,6 +8,7 @@ use tokio::sync::{Mutex, MutexGuard};
 
 static USED: AtomicUsize = AtomicUsize::new(0);
 static PEAK: AtomicUsize = AtomicUsize::new(0);
+static LARGEST: AtomicUsize = AtomicUsize::new(0);
 /// One test measures at a time.
 static MEASURING: Mutex<()> = Mutex::const_new(());
 
@@ -18,6 +19,7 @@ unsafe impl GlobalAlloc for Counting {
     unsafe fn alloc(&self, layout: Layout) -> *mut u8 {
         let used = USED.fetch_add(layout.size(), Relaxed) + layout.size();
         PEAK.fetch_max(used, Relaxed);
+        LARGEST.fetch_max(layout.size(), Relaxed);
         // SAFETY: the caller's promises are those that `System` asks for.
         unsafe { System.alloc(layout) }
     }
@@ -30,6 +32,9 @@ unsafe impl GlobalAlloc for Counting {
 }
 
 /// A measurement from here on.
+///
+/// Threads of the previous test may still free memory, which lowers [`used`](Self::used) and [`peak`](Self::peak). So compare these two with
+/// upper bounds only.
 pub(crate) struct Measure {
     before: usize,
     _alone: MutexGuard<'static, ()>,
@@ -45,6 +50,7 @@ impl Measure {
     pub(crate) fn start(&mut self) {
         self.before = USED.load(Relaxed);
         PEAK.store(self.before, Relaxed);
+        LARGEST.store(0, Relaxed);
     }
 
     /// Bytes in use now, beyond those at the start.
@@ -55,5 +61,11 @@ impl Measure {
     /// Bytes in use at the peak, beyond those at the start.
     pub(crate) fn peak(&self) -> usize {
         PEAK.load(Relaxed).saturating_sub(self.before)
+    }
+
+    /// Size of the largest allocation since the start. Freed memory does not lower it.
+    #[expect(clippy::unused_self, reason = "only the test that measures may ask")]
+    pub(crate) fn largest(&self) -> usize {
+        LARGEST.load(Relaxed)
     }
 }
