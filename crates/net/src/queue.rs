@@ -107,11 +107,14 @@ impl WriteQueue {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use std::future::poll_fn;
+    use std::{future::poll_fn, time::Duration};
     use tokio::{
         io::{copy, sink},
         net::{TcpListener, TcpStream},
+        time::timeout,
     };
+
+    const DEADLINE: Duration = Duration::from_secs(120);
 
     #[tokio::test]
     async fn a_small_frame_keeps_no_read_buffer_while_the_socket_is_full() {
@@ -136,11 +139,11 @@ mod tests {
         // when everything has been read
         let (mut far, _) = far.expect("accepts");
         tokio::spawn(async move { copy(&mut far, &mut sink()).await });
-        poll_fn(|cx| {
+        let emptied = poll_fn(|cx| {
             queue.poll_write(&mut near, cx).expect("writes");
             if queue.is_empty() { Poll::Ready(()) } else { Poll::Pending }
-        })
-        .await;
+        });
+        timeout(DEADLINE, emptied).await.expect("the socket takes everything");
         // then
         assert!(keeps_buffer(&mut queue, 100));
     }

@@ -81,6 +81,8 @@ async fn fetches_that_no_broker_answers_leave_no_memory_behind() {
         let answer = client.size().await;
         client.skip(answer).await;
     }
+    // The proxy may hold the last answer until it has served another request.
+    assert!(client.is_served().await);
     // then
     let used = world.measure.used();
     assert!(used < 2 * size, "{used} bytes are held after 9 Fetches of {size} bytes");

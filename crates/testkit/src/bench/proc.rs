@@ -181,9 +181,10 @@ mod tests {
 
     #[test]
     fn this_process_has_used_something() {
-        let before = usage(std::process::id()).unwrap();
+        // Without its children: they belong to other tests, and may end at any time.
+        let before = of_one(std::process::id()).unwrap();
         assert!(before.rss_kib > 0 && before.peak_kib >= before.rss_kib, "{before:?}");
         assert!(!machine().contains('?') || cfg!(not(target_arch = "x86_64")));
-        assert_eq!(usage(std::process::id()).unwrap().since(&before).user.min(0.0), 0.0);
+        assert_eq!(of_one(std::process::id()).unwrap().since(&before).user.min(0.0), 0.0);
     }
 }
