@@ -81,3 +81,33 @@ impl Topics {
 fn length(rest: &mut &[u8]) -> Option<usize> {
     usize::from(*rest.split_off_first().filter(|byte| **byte < 0x80)?).checked_sub(1)
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use pointsman_wire::value::{self, Struct, Value};
+
+    /// Whether the walk gets through a response as the schema tables encode it.
+    fn is_read(version: i16, error: i16, message: Value) -> bool {
+        let partition = Struct::new().with("ErrorCode", error).with("ErrorMessage", message);
+        let topic = Struct::new().with("PartitionResponses", vec![partition; 2]);
+        let topic =
+            if version >= TOPIC_IDS { topic.with("TopicId", [7; 16]) } else { topic.with("Name", "t") };
+        let response = Struct::new().with("Responses", vec![topic; 2]);
+        let frame = value::encode_response(0, version, 1, &response).expect("encodes");
+        // The size, the correlation id and no tags.
+        let body = &frame[9..];
+        let mut topics = Topics::new(version, body).expect("a known version");
+        while topics.next(body).is_some() {}
+        topics.is_complete(body)
+    }
+
+    #[test]
+    fn acknowledgements_are_read_and_errors_are_left_to_the_general_translation() {
+        for version in VERSIONS {
+            assert!(is_read(version, 0, Value::Null), "version {version}");
+            assert!(!is_read(version, 7, Value::Null), "version {version}");
+            assert!(!is_read(version, 0, "text".into()), "version {version}");
+        }
+    }
+}

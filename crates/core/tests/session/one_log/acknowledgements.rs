@@ -71,18 +71,14 @@ fn acknowledgements_with_odd_partitions_and_offsets_are_translated_as_by_the_gen
     for ((odd, index), offset) in places.flat_map(|place| offsets.map(|offset| (place, offset))) {
         for version in [12, 13] {
             // A response with an error message takes the general walk.
-            let [short, walked] = [false, true].map(|has_message| {
+            let [short, walked] = [Value::Null, "text".into()].map(|message| {
                 acknowledged(version, |at, partition| {
                     partition.set("BaseOffset", if at == odd { offset } else { 75 });
                     partition.set("LogStartOffset", offset);
                     if at == odd {
                         partition.set("Index", index);
                     }
-                    if has_message {
-                        partition.set("ErrorMessage", "text");
-                    } else {
-                        partition.set("ErrorMessage", Value::Null);
-                    }
+                    partition.set("ErrorMessage", message.clone());
                 })
             });
             assert_eq!(short, walked, "version {version}, partition {index} at {odd}, offset {offset}");
