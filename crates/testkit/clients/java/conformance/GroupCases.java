@@ -1,5 +1,7 @@
 import com.fasterxml.jackson.databind.node.ArrayNode;
 import com.fasterxml.jackson.databind.node.ObjectNode;
+import java.io.IOException;
+import java.io.InputStream;
 import java.time.Duration;
 import java.util.Collection;
 import java.util.HashMap;
@@ -7,6 +9,7 @@ import java.util.HashSet;
 import java.util.List;
 import java.util.Locale;
 import java.util.Map;
+import java.util.Properties;
 import java.util.Set;
 import java.util.concurrent.atomic.AtomicInteger;
 import java.util.function.BooleanSupplier;
@@ -116,6 +119,14 @@ final class GroupCases {
         return all;
     }
 
+    private static String clientVersion() throws IOException {
+        Properties about = new Properties();
+        try (InputStream file = KafkaConsumer.class.getResourceAsStream("/kafka/kafka-version.properties")) {
+            about.load(file);
+        }
+        return about.getProperty("version");
+    }
+
     private void resume(ObjectNode facts, String name, Map<String, String> protocol) throws Exception {
         String topic = c.topic(name, 1, Map.of());
         LogCases.fill(c, topic, 10);
@@ -138,9 +149,10 @@ final class GroupCases {
 
     private void ofTwo(ObjectNode facts, String name, Map<String, String> protocol) throws Exception {
         String topic = c.topic(name, 4, Map.of());
-        // No listeners: with KIP-848, Java 3.7 drops an assignment that comes while a callback waits (KAFKA-15832).
-        Member one = new Member(topic, c.name(name), protocol, false);
-        try (Member two = new Member(topic, c.name(name), protocol, false)) {
+        // With KIP-848, Java 3.7 drops an assignment that comes while a callback waits (KAFKA-15832).
+        boolean listens = !(protocol.equals(CONSUMER) && clientVersion().startsWith("3.7."));
+        Member one = new Member(topic, c.name(name), protocol, listens);
+        try (Member two = new Member(topic, c.name(name), protocol, listens)) {
             await("two members share", () -> one.partitions() == 2 && two.partitions() == 2);
             facts.putArray("both").add(one.partitions()).add(two.partitions());
             one.close();
