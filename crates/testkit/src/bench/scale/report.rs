@@ -94,7 +94,12 @@ pub(super) fn storm_table(storms: &[Storm]) -> Result<String, String> {
     let time = format!("seconds until {clients} clients that reconnect {together} are served");
     let figures: Vec<Vec<f64>> =
         vec![storms.iter().map(|s| s.seconds).collect(), storms.iter().map(|s| s.peak_mib).collect()];
-    let table = goal_table(&[(time.as_str(), STORM_SECONDS), ("peak MiB meanwhile", mib as f64)], figures)?;
+    let mut table =
+        goal_table(&[(time.as_str(), STORM_SECONDS), ("peak MiB meanwhile", mib as f64)], figures)?;
+    if connected < clients {
+        // A smaller storm can miss the goal, but cannot show that it is reached.
+        table = table.replace("| reached |", &format!("| reached for {connected} only |"));
+    }
     let retries: u64 = storms.iter().map(|storm| storm.retries).sum();
     Ok(format!("{table}\n\nretries of these clients in all rounds: {retries}"))
 }
@@ -131,7 +136,8 @@ mod tests {
 
         assert!(text.contains("| 5 | missed |") && text.contains("| 189 | reached |"), "{text}");
         let text = storm_table(&[Storm { connected: 9_600, ..storm }]).unwrap();
-        assert!(text.contains("9600 at a time") && text.contains("| 182 | reached |"), "{text}");
+        assert!(text.contains("9600 at a time") && text.contains("| 5 | missed |"), "{text}");
+        assert!(text.contains("| 182 | reached for 9600 only |"), "{text}");
     }
 
     #[cfg(feature = "sim")]
