@@ -39,8 +39,8 @@ fn reset(args: &ResetArgs) -> Result<ExitCode, String> {
     }
     let server = Server::new(&args.admin)?;
     // Fails for a wrong address. So a later failure to get an answer means that the reset may have begun.
-    let default = server.virtual_cluster(None)?;
-    let virtual_cluster = encoded(args.virtual_cluster.as_ref().unwrap_or(&default));
+    server.get_any("/healthz")?;
+    let virtual_cluster = encoded(&server.virtual_cluster(args.virtual_cluster.as_deref())?);
     let path = format!("/v1/virtual-clusters/{virtual_cluster}/{kind}/{}/reset", encoded(name));
     let (status, answer) = match server.post_any(&path, &body.to_string()) {
         Ok(answer) => {

@@ -120,6 +120,21 @@ fn a_command_with_a_refused_login_is_audited_under_its_own_route() {
 }
 
 #[test]
+fn a_reset_that_names_its_virtual_cluster_tries_a_wrong_password_once() {
+    let office = Office::open();
+    let reset = ["reset-offsets", "g", "--topic", "orders", "--to", "earliest", "--virtual-cluster", "eu"];
+    let login =
+        [("POINTSMAN_CA_FILE", "ca.pem"), ("POINTSMAN_USER", "alice"), ("POINTSMAN_PASSWORD", "wrong")];
+
+    let (done, printed) = office.ask("https", &reset, &login);
+
+    assert!(!done && printed.contains("refuses this login"), "{printed}");
+    let log = fs::read_to_string(office.files.0.join("audit.log")).expect("an audit log");
+    assert_eq!(log.matches(r#""status":401"#).count(), 1, "{log}");
+    assert!(log.contains("POST /v1/virtual-clusters/eu/groups/g/reset"), "{log}");
+}
+
+#[test]
 fn the_audit_log_has_reloads_by_signal_too() {
     let Office { files, mut proxy } = Office::open();
     let entry = |status: u64| {
