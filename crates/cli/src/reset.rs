@@ -38,8 +38,10 @@ fn reset(args: &ResetArgs) -> Result<ExitCode, String> {
         body["id"] = id.as_str().into();
     }
     let server = Server::new(&args.admin)?;
-    // Fails for a wrong address. So a later failure to get an answer means that the reset may have begun.
-    server.get_any("/healthz")?;
+    // This or the look-up of the name fails for a wrong address. So a later failure to get an answer means that the reset may have begun.
+    if args.virtual_cluster.is_some() {
+        server.get_any("/healthz")?;
+    }
     let virtual_cluster = encoded(&server.virtual_cluster(args.virtual_cluster.as_deref())?);
     let path = format!("/v1/virtual-clusters/{virtual_cluster}/{kind}/{}/reset", encoded(name));
     let (status, answer) = match server.post_any(&path, &body.to_string()) {

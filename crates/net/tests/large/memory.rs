@@ -64,7 +64,6 @@ impl Measure {
     }
 
     /// Size of the largest allocation since the start. Freed memory does not lower it.
-    #[expect(clippy::unused_self, reason = "only the test that measures may ask")]
     pub(crate) fn largest(&self) -> usize {
         LARGEST.load(Relaxed)
     }
