@@ -489,6 +489,7 @@ impl Session {
             self.end_reconciliation(&done);
             self.note_beginnings(&done);
             self.repeat_group_error(&mut done);
+            self.keep_joining(&mut done);
             self.pipeline.spares.give(done.scan);
             match done.state {
                 State::Ready(frame) => out.replies.push(frame),

@@ -1,5 +1,6 @@
 //! Members of groups over a switch: each library joins again at once, and says nothing of it to its application.
 
+mod abandoned;
 mod fleet;
 mod pending_ids;
 mod succession;

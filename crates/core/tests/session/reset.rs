@@ -57,6 +57,7 @@ fn a_member_that_has_left_commits_as_any_client() {
 fn nobody_joins_during_a_reset_and_the_hold_ends_by_itself() {
     for key in [ApiKey::JOIN_GROUP, ApiKey::CONSUMER_GROUP_HEARTBEAT] {
         let mut rig = member();
+        rig.introduce("apache-kafka-java");
         rig.seen(None, false).home().members.resets.hold("g", rig.now + limits::RESET_STEP);
         rig.ask(key.0, 1, &Struct::new().with("GroupId", "g"));
         assert_eq!((rig.sent().len(), rig.reply().i16("ErrorCode")), (0, 14));

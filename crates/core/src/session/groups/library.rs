@@ -9,6 +9,7 @@
 //! | Java, librdkafka, franz-go | they follow a leader hint, so they can be redirected after a switch | `producers/redirect.rs` |
 //! | librdkafka | it pauses for 2 s if its JoinGroup gets UNKNOWN_MEMBER_ID | `rejoin.rs` |
 //! | aiokafka | it takes a refused OffsetFetch for "no commit" | `unread_error.rs` |
+//! | kafkajs | it gives up a join if the coordinator is loading or not available | `abandoned_join.rs` |
 //! | kafka-python | it keeps its positions if it learns while it joins that it is unknown | `stale_positions.rs`, `succession.rs`, `inherited.rs` |
 //! | sarama, kafka-go, and all that are not known | they may refuse a position behind the end of the log, so they get no siding | [`takes_sidings`](Session::takes_sidings) |
 //! | sarama, kafkajs | they fail a batch after a few retries, so limits make them wait instead | `traffic/produce.rs` |

@@ -1,5 +1,6 @@
 //! Members of groups: after a switch they join the group of the other cluster, and begin at a position there.
 
+mod abandoned_join;
 mod beginnings;
 mod deferral;
 mod generation;

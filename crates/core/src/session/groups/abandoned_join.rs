@@ -1,0 +1,44 @@
+//! kafkajs gives up a JoinGroup or SyncGroup if the coordinator is loading or not available. A consumer that was running then stays outside
+//! its group and fetches at its old positions, which a switch or a reset has made wrong. So it gets NOT_COORDINATOR, which it retries.
+//!
+//! The error may come from a broker or from Pointsman. Other libraries without a name retry NOT_COORDINATOR too.
+
+use super::library::Library;
+use crate::{
+    rules::error,
+    session::{
+        Session,
+        pipeline::exchange::{Exchange, State},
+    },
+};
+use pointsman_wire::{ApiKey, value};
+
+impl Session {
+    /// Takes an exchange whose answer leaves now.
+    #[inline]
+    pub(crate) fn keep_joining(&self, done: &mut Exchange) {
+        if matches!(done.rule.key, ApiKey::JOIN_GROUP | ApiKey::SYNC_GROUP)
+            && matches!(self.client.library, Library::Unnamed | Library::Silent)
+            && !self.client.is_branch
+        {
+            replace_error(done);
+        }
+    }
+}
+
+fn replace_error(done: &mut Exchange) {
+    let (State::Ready(frame), key) = (&done.state, done.rule.key.0) else { return };
+    let Ok((correlation, mut body)) = value::decode_response(key, done.version, &frame.slice(4..)) else {
+        return;
+    };
+    if !matches!(
+        body.i16("ErrorCode"),
+        error::COORDINATOR_LOAD_IN_PROGRESS | error::COORDINATOR_NOT_AVAILABLE
+    ) {
+        return;
+    }
+    body.set("ErrorCode", error::NOT_COORDINATOR);
+    if let Ok(frame) = value::encode_response(key, done.version, correlation, &body) {
+        done.state = State::Ready(frame.into());
+    }
+}
