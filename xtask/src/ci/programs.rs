@@ -14,9 +14,10 @@ const PURE: [&str; 2] = ["core", "wire"];
 const SIMULATORS: &str = "sim::";
 /// These run last, when their tools are installed and the background has little left to do. Most start real Kafka. `pipelines` leaves
 /// no CPU time to the background. `package` runs cargo, which waits for any other cargo.
-const LAST: [&str; 15] = [
+const LAST: [&str; 16] = [
     "idempotent_drivers",
     "kafkajs_sequences",
+    "kafkajs_rejoin",
     "console",
     "authorization",
     "credentials",

@@ -82,6 +82,24 @@ async function produce() {
   await Promise.race([Promise.all(sending), sleep(spec.flush_ms)])
 }
 
+/**
+ * Returns a function that says whether the consumer fetches outside its group. kafkajs does so after it has given up a join, and then sends no
+ * heartbeats. A consumer that is frozen or cut off sends none either, so fetches are counted too.
+ * @param {import('kafkajs').Consumer} consumer
+ * @returns {() => boolean}
+ */
+function watchMembership(consumer) {
+  let [fetches, first, last] = [0, 0, 0]
+  consumer.on(consumer.events.FETCH, () => {
+    last = performance.now()
+    if (fetches++ === 0) first = last
+  })
+  for (const event of [consumer.events.HEARTBEAT, consumer.events.GROUP_JOIN, consumer.events.STOP]) {
+    consumer.on(event, () => { fetches = 0 })
+  }
+  return () => fetches >= 20 && last - first > 3000
+}
+
 async function consume() {
   // kafkajs sends heartbeats between its fetches.
   const interval = Number(spec.settings['heartbeat.interval.ms'])
@@ -91,12 +109,22 @@ async function consume() {
   await consumer.connect()
   const fromBeginning = spec.settings['auto.offset.reset'] !== 'latest'
   await consumer.subscribe({ topics: [spec.topic], fromBeginning })
-  await consumer.run({
+  const isOutside = watchMembership(consumer)
+  const run = () => consumer.run({
     eachMessage: async ({ partition, message }) => {
       emit('rec', { p: partition, o: Number(message.offset), v: message.value.toString() })
     },
   })
-  while (!stopped) await sleep(50)
+  await run()
+  while (!stopped) {
+    await sleep(50)
+    // Only the drill of resets sets an interval. Other drills judge kafkajs without this help.
+    if (interval && isOutside()) {
+      error(new Error('the consumer fetches outside its group, and is restarted'), false)
+      await consumer.stop()
+      await run()
+    }
+  }
   await Promise.race([consumer.disconnect(), sleep(spec.flush_ms)])
 }
 
