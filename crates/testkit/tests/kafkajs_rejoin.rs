@@ -1,4 +1,4 @@
-//! kafkajs gives up a rejoin that fails, and goes on fetching outside its group. No proxy is involved.
+//! kafkajs gives up a rejoin that fails. It then fetches outside its group, or stops. No proxy is involved.
 
 use std::sync::{Arc, mpsc};
 use std::time::Duration;
@@ -12,6 +12,7 @@ use tokio::task::block_in_place;
 
 const LIMIT: Duration = Duration::from_secs(180);
 const TOPIC: &str = "orders";
+const FIND_COORDINATOR: i16 = 10;
 const JOIN_GROUP: i16 = 11;
 const HEARTBEAT: i16 = 12;
 
@@ -31,14 +32,17 @@ fn watch(cluster: &Cluster, api: i16) -> mpsc::Receiver<()> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn kafkajs_needs_a_restart_after_a_cut_join_or_a_loading_coordinator() {
+async fn kafkajs_needs_a_restart_after_a_cut_rejoin_or_a_loading_coordinator() {
     let program = match block_in_place(|| install(ClientKind::Kafkajs)) {
         Ok(program) => program,
         Err(reason) => return skipped("kafkajs", &reason),
     };
-    for (case, fault, restarts) in
-        [("cut", Action::Close, true), ("loading", error(14), true), ("not coordinator", error(16), false)]
-    {
+    for (case, api, fault, restart) in [
+        ("cut join", JOIN_GROUP, Action::Close, Some("outside its group")),
+        ("cut look-up", FIND_COORDINATOR, Action::Close, Some("Failed to find group coordinator")),
+        ("loading", JOIN_GROUP, error(14), Some("outside its group")),
+        ("not coordinator", JOIN_GROUP, error(16), None),
+    ] {
         let cluster = Cluster::start(ClusterSpec::new("rejoin", 1)).await.expect("a cluster");
         cluster.create_topic(TOPIC, 1, 1, &[]).expect("a topic");
         let spec = DriverSpec {
@@ -50,15 +54,25 @@ async fn kafkajs_needs_a_restart_after_a_cut_join_or_a_loading_coordinator() {
             let heartbeat = watch(&cluster, HEARTBEAT);
             let driver = Driver::start(&program, &spec).expect("a driver");
             heartbeat.recv_timeout(LIMIT).expect("a member");
-            // when it is told that it is unknown, and its first join fails
-            once(&cluster, JOIN_GROUP, fault);
-            let second_join = watch(&cluster, JOIN_GROUP);
+            // when it is told that it is unknown, and its first attempt to rejoin fails
+            once(&cluster, api, fault);
+            let next_join = watch(&cluster, JOIN_GROUP);
             once(&cluster, HEARTBEAT, error(25));
             // then
-            second_join.recv_timeout(LIMIT).expect(case);
-            let is_restart =
-                |e: &Event| matches!(e, Event::Err { msg, .. } if msg.contains("outside its group"));
-            driver.wait(LIMIT, |events| events.iter().any(is_restart) == restarts).expect(case);
+            next_join.recv_timeout(LIMIT).expect(case);
+            let first_error = |events: &[Event]| {
+                events
+                    .iter()
+                    .find_map(|e| if let Event::Err { msg, .. } = e { Some(msg.clone()) } else { None })
+            };
+            match restart {
+                Some(why) => {
+                    driver.wait(LIMIT, |events| first_error(events).is_some()).expect(case);
+                    let found = driver.look(first_error).unwrap_or_default();
+                    assert!(found.contains(why), "{case}: {found}");
+                }
+                None => assert_eq!(driver.look(first_error), None, "{case}"),
+            }
         });
     }
 }

@@ -83,12 +83,13 @@ async function produce() {
 }
 
 /**
- * Returns a function that says whether the consumer fetches outside its group. kafkajs does so after it has given up a join, and then sends no
- * heartbeats. A consumer that is frozen or cut off sends none either, so fetches are counted too.
+ * Returns a function that says whether the consumer fetches outside its group. kafkajs does so after it has given up a join as a new member, and
+ * then sends no heartbeats. A consumer that is frozen or cut off sends none either, so fetches are counted too.
  * @param {import('kafkajs').Consumer} consumer
+ * @param {number} silence in ms, well above `heartbeatInterval` plus `maxWaitTimeInMs`
  * @returns {() => boolean}
  */
-function watchMembership(consumer) {
+function watchMembership(consumer, silence) {
   let [fetches, first, last] = [0, 0, 0]
   consumer.on(consumer.events.FETCH, () => {
     last = performance.now()
@@ -97,7 +98,7 @@ function watchMembership(consumer) {
   for (const event of [consumer.events.HEARTBEAT, consumer.events.GROUP_JOIN, consumer.events.STOP]) {
     consumer.on(event, () => { fetches = 0 })
   }
-  return () => fetches >= 20 && last - first > 3000
+  return () => fetches >= 20 && last - first > silence
 }
 
 async function consume() {
@@ -105,11 +106,15 @@ async function consume() {
   const interval = Number(spec.settings['heartbeat.interval.ms'])
   const heartbeats = interval ? { heartbeatInterval: interval, maxWaitTimeInMs: interval } : {}
   const consumer = kafka.consumer({ groupId: spec.group, allowAutoTopicCreation: false, ...heartbeats })
-  consumer.on(consumer.events.CRASH, ({ payload }) => error(payload.error, !payload.restart))
+  let hasGivenUp = false
+  consumer.on(consumer.events.CRASH, ({ payload }) => {
+    hasGivenUp = !payload.restart
+    error(payload.error, hasGivenUp)
+  })
   await consumer.connect()
   const fromBeginning = spec.settings['auto.offset.reset'] !== 'latest'
   await consumer.subscribe({ topics: [spec.topic], fromBeginning })
-  const isOutside = watchMembership(consumer)
+  const isOutside = watchMembership(consumer, 2 * interval + 2500)
   const run = () => consumer.run({
     eachMessage: async ({ partition, message }) => {
       emit('rec', { p: partition, o: Number(message.offset), v: message.value.toString() })
@@ -119,8 +124,9 @@ async function consume() {
   while (!stopped) {
     await sleep(50)
     // Only the drill of resets sets an interval. Other drills judge kafkajs without this help.
-    if (interval && isOutside()) {
-      error(new Error('the consumer fetches outside its group, and is restarted'), false)
+    if (interval && (hasGivenUp || isOutside())) {
+      if (!hasGivenUp) error(new Error('the consumer fetches outside its group, and is restarted'), true)
+      hasGivenUp = false
       await consumer.stop()
       await run()
     }

@@ -1,5 +1,5 @@
-//! kafkajs gives up a JoinGroup or SyncGroup if the coordinator is loading or not available. A consumer that was running then stays outside
-//! its group and fetches at its old positions, which a switch or a reset has made wrong. So it gets NOT_COORDINATOR, which it retries.
+//! kafkajs gives up a JoinGroup or SyncGroup if the coordinator is loading or not available. A consumer that has lost its member id, as at a
+//! switch or a reset, then stays outside its group and fetches at its old positions. So it gets NOT_COORDINATOR, which it retries.
 //!
 //! The error may come from a broker or from Pointsman. Other libraries without a name retry NOT_COORDINATOR too.
 

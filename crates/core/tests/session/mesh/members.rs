@@ -296,6 +296,10 @@ fn members_of_another_protocol_wait_until_the_group_has_stopped() {
     world.rig.wait(limits::LIVE_MEMBERS.unused);
     assert_eq!(world.step(&mut client), EVERYTHING);
     world.rig.ask(11, 5, &classic);
+    // It gives no name, so it may be kafkajs, which retries only NOT_COORDINATOR.
+    assert_eq!(world.rig.reply().i16("ErrorCode"), 16);
+    world.rig.introduce("apache-kafka-java");
+    world.rig.ask(11, 5, &classic);
     assert_eq!(world.rig.reply().i16("ErrorCode"), 14);
 }
 

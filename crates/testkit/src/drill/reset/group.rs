@@ -153,7 +153,13 @@ impl Group {
             self.has_committed(topic, &ends)?;
             check()
         });
+        let is_fatal = |event: &Event| matches!(event, Event::Err { fatal: true, .. });
+        let has_given_up = self.member.look(|events| events[self.seen..].iter().any(is_fatal));
         match verdict {
+            // The driver of kafkajs restarts its consumer, but only a kill may make that necessary.
+            Ok(()) if has_given_up && !reset.kills => {
+                self.fault = Some(self.describe(reset, "the consumer had to be restarted"));
+            }
             Ok(()) => self.exact[reset.direction as usize] += 1,
             Err(why) => self.fault = Some(self.describe(reset, &why)),
         }
