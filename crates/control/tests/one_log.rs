@@ -10,15 +10,11 @@ use pointsman_core::{
     config::{Config, Failback, Positions},
     failover::Command,
     journal::Fact,
-    limits::RETURN_WAIT,
     signal::Signal,
     snapshot::Snapshot,
     status::Status,
 };
-use std::{
-    sync::Arc,
-    time::{Duration, Instant},
-};
+use std::{sync::Arc, time::Duration};
 use support::{Brokers, Control, TestFence, config, state_file, stored};
 
 /// Two clusters with 200 and 70 records in each partition, with the first one active.
@@ -116,7 +112,6 @@ async fn the_late_records_of_a_partition_whose_leader_returns_last_do_not_count_
         until_polled(&control, 1, 70).await;
         (0..3).for_each(|node| primary.kill(node));
         control.until_active("secondary").await;
-        let begun = Instant::now();
         for node in 0..2 {
             primary.revive(node).await;
         }
@@ -133,10 +128,8 @@ async fn the_late_records_of_a_partition_whose_leader_returns_last_do_not_count_
         let is_back = |s: &Snapshot| spans(s).is_some_and(|spans| spans.contains(":0:200:"));
         let snapshot = control.until("the primary taken in", is_back).await;
         let spans = spans(&snapshot).expect("spans");
-        // On a machine that stalls for this long, the cluster is rightly taken in without these ends.
-        let has_stalled = begun.elapsed() >= RETURN_WAIT;
         // A span with a generation would void the commits in it.
-        assert!(has_stalled || spans.contains(":0:200:206;"), "{failback:?} after {hold} ms: {spans}");
+        assert!(spans.contains(":0:200:206;"), "{failback:?} after {hold} ms: {spans}");
         control.stop().await;
     }
 }
