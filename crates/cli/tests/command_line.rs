@@ -147,6 +147,19 @@ fn status_without_a_process_says_so_and_exits_with_1() {
     assert!(text(&output.stderr).contains(&format!("no admin API at {nobody}")), "{output:?}");
 }
 
+/// Exit code 3 would say that offsets may have changed.
+#[test]
+fn a_reset_without_a_process_says_so_and_exits_with_1() {
+    let nobody = format!("127.0.0.1:{}", free_ports(1).expect("a port")[0]);
+    let reset = ["reset-offsets", "g", "--topic", "orders", "--to", "earliest", "--admin", &nobody];
+    for named in [&[][..], &["--virtual-cluster", "eu"]] {
+        let output = pointsman(&[&reset[..], named].concat());
+
+        assert_eq!(output.status.code(), Some(1), "{output:?}");
+        assert!(text(&output.stderr).contains(&format!("no admin API at {nobody}")), "{output:?}");
+    }
+}
+
 #[test]
 fn wrong_usage_exits_with_2_and_help_with_0() {
     assert_eq!(pointsman(&[]).status.code(), Some(2));
