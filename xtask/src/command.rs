@@ -32,7 +32,7 @@ pub(crate) fn command(program: impl AsRef<OsStr>, priority: Priority) -> Command
 /// Cargo with these arguments, which are separated by spaces.
 pub(crate) fn cargo(args: &str, priority: Priority) -> Command {
     let mut cargo = command(std::env::var_os("CARGO").unwrap_or_else(|| "cargo".into()), priority);
-    // These describe xtask itself. The build script of ring watches them, so they would cause a rebuild after plain cargo.
+    // These describe xtask itself. The build script of AWS-LC watches them, so they would cause a rebuild after plain cargo.
     for (name, _) in std::env::vars_os() {
         if ["CARGO_MANIFEST_", "CARGO_PKG_"].iter().any(|prefix| name.to_string_lossy().starts_with(prefix)) {
             cargo.env_remove(name);

@@ -4,8 +4,8 @@ use crate::{
     args::{AdminsAction, AdminsArgs, NewSecret},
     users::{change, password, read},
 };
+use aws_lc_rs::rand::{SecureRandom, SystemRandom};
 use pointsman_core::auth::admins::{Admin, Admins, Password, edited, token_hash};
-use ring::rand::{SecureRandom, SystemRandom};
 use std::process::ExitCode;
 
 /// Before every token, so that whoever searches for lost secrets knows what it found.

@@ -3,6 +3,7 @@
 //! A password is never an argument: everybody on the machine can read those.
 
 use crate::args::{NewPassword, UsersAction, UsersArgs};
+use aws_lc_rs::rand::{SecureRandom, SystemRandom};
 use pointsman_control::text_file;
 use pointsman_core::{
     auth::{
@@ -16,7 +17,6 @@ use ratatui::crossterm::{
     event::{self, Event, KeyCode, KeyModifiers},
     terminal::{disable_raw_mode, enable_raw_mode},
 };
-use ring::rand::{SecureRandom, SystemRandom};
 use std::{
     fs,
     io::{self, IsTerminal, Read},

@@ -14,7 +14,7 @@ use pointsman_testkit::{
 use pointsman_wire::value::{Struct, Value, decode_response, encode_request};
 use rustls::{
     AlertDescription, ClientConfig, ClientConnection, RootCertStore, StreamOwned,
-    crypto::ring::default_provider,
+    crypto::aws_lc_rs::default_provider,
     pki_types::{CertificateDer, PrivateKeyDer, ServerName, pem::PemObject},
 };
 use std::{

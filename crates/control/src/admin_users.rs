@@ -1,6 +1,7 @@
 //! The users of the admin API in their file, and the credentials of requests.
 
 use crate::text_file;
+use aws_lc_rs::{hmac, rand::SystemRandom};
 use axum::http::{HeaderMap, header};
 use base64::{Engine, engine::general_purpose::STANDARD};
 use pointsman_core::{
@@ -8,7 +9,6 @@ use pointsman_core::{
     secret::Secret,
 };
 use pointsman_socket::tls::{FileFault, Reads};
-use ring::{hmac, rand::SystemRandom};
 use std::{
     collections::HashMap,
     path::{Path, PathBuf},

@@ -5,6 +5,7 @@ mod issuer;
 mod users;
 
 use crate::{audit::Audit, clock::Clock, tasks::Tasks, text_file};
+use aws_lc_rs::rand::{SecureRandom, SystemRandom};
 use pointsman_core::{
     auth::{
         jwt::{Keys, TokenRules},
@@ -15,7 +16,6 @@ use pointsman_core::{
     config::{JwksSource, ListenerSasl},
 };
 use pointsman_socket::{Dialer, HttpClient, tls::Stamp};
-use ring::rand::{SecureRandom, SystemRandom};
 use std::{path::PathBuf, sync::Arc, time::Duration};
 use users::UsersFile;
 

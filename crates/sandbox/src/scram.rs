@@ -2,8 +2,8 @@
 //!
 //! Deliberately not Pointsman's own: a fault that both ends of a conversation share would not be seen.
 
+use aws_lc_rs::{digest, hmac, pbkdf2};
 use base64::{Engine, engine::general_purpose::STANDARD};
-use ring::{digest, hmac, pbkdf2};
 use std::num::NonZeroU32;
 use uuid::Uuid;
 

@@ -34,7 +34,7 @@ pub(crate) fn broken() -> Result<PathBuf, String> {
 
 fn build(profile: &[&str]) -> Result<PathBuf, String> {
     let mut cargo = Command::new("cargo");
-    // `cargo run` has set these for the testkit. The build script of ring watches them, so they would cause a rebuild of nearly everything.
+    // `cargo run` has set these for the testkit. The build script of AWS-LC watches them, so they would cause a rebuild of nearly everything.
     let is_own = |name: &str| name.starts_with("CARGO_MANIFEST_") || name.starts_with("CARGO_PKG_");
     for (name, _) in std::env::vars_os().filter(|(name, _)| name.to_str().is_some_and(is_own)) {
         cargo.env_remove(name);

@@ -4,6 +4,7 @@
 
 use super::{ground::CLUSTERS, scene::now_ns};
 use crate::{certs::Authority, users};
+use aws_lc_rs::rand::{SecureRandom, SystemRandom};
 use pointsman_core::{auth::users::Users, limits::SCRAM_MIN_ITERATIONS};
 use pointsman_sandbox::{
     self as sandbox,
@@ -13,7 +14,6 @@ use pointsman_testkit::{
     kafka::{ClusterSpec, Guard},
     security::{Mechanism, Method},
 };
-use ring::rand::{SecureRandom, SystemRandom};
 use std::{
     fs::{self, DirBuilder},
     os::unix::fs::DirBuilderExt,

@@ -1,9 +1,9 @@
 //! Bootstrap servers from a DNS SRV record (RFC 2782).
 
 use super::dns::{self, Answer};
+use aws_lc_rs::rand::{SecureRandom, SystemRandom};
 use pointsman_core::config::Address;
 use resolv_conf::ScopedIp;
-use ring::rand::{SecureRandom, SystemRandom};
 use simple_dns::{Name, rdata::SRV};
 use std::{
     cmp::Reverse,

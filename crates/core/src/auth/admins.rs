@@ -9,8 +9,8 @@
 
 use super::users::{LineFault, decoded, encoded, read_lines, with_line};
 use crate::{limits::ADMIN_ITERATIONS, secret::equal};
+use aws_lc_rs::{digest, pbkdf2};
 use base64::{Engine, engine::general_purpose::STANDARD};
-use ring::{digest, pbkdf2};
 use std::{collections::BTreeMap, fmt, num::NonZeroU32};
 
 const PASSWORD: &str = "PBKDF2-SHA-512";

@@ -2,8 +2,8 @@
 //! brokers of MSK take it with OAUTHBEARER.
 
 use crate::secret::Secret;
+use aws_lc_rs::{digest, hmac};
 use base64::{Engine, engine::general_purpose::URL_SAFE_NO_PAD};
-use ring::{digest, hmac};
 use std::{fmt::Write, time::Duration};
 use time::OffsetDateTime;
 

@@ -15,8 +15,8 @@ use crate::{
     Now, limits,
     secret::{Secret, equal},
 };
+use aws_lc_rs::hmac;
 use base64::{Engine, engine::general_purpose::STANDARD_NO_PAD};
-use ring::hmac;
 use std::{
     collections::{BTreeSet, HashMap},
     fmt::Debug,

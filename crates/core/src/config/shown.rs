@@ -3,7 +3,7 @@
 //! Variables of the environment stay names, so their values are in none of it.
 
 use super::yaml::{self, Node, Value};
-use ring::digest::{SHA256, digest};
+use aws_lc_rs::digest::{SHA256, digest};
 use serde::Serialize;
 use serde_json::{Map, Number, Value as Json};
 

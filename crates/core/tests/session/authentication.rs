@@ -1,6 +1,10 @@
 //! Clients that have to log in: what they may do before, during and after it.
 
 use crate::harness::{MS, Reply, Rig, cluster};
+use aws_lc_rs::{
+    rand::SystemRandom,
+    signature::{ECDSA_P256_SHA256_FIXED_SIGNING, EcdsaKeyPair, KeyPair},
+};
 use base64::{Engine, engine::general_purpose::URL_SAFE_NO_PAD};
 use bytes::Bytes;
 use pointsman_core::{
@@ -23,10 +27,6 @@ use pointsman_core::{
     session::{Close, Peer, Session},
 };
 use pointsman_wire::value::{self, Struct};
-use ring::{
-    rand::SystemRandom,
-    signature::{ECDSA_P256_SHA256_FIXED_SIGNING, EcdsaKeyPair, KeyPair},
-};
 use std::{
     sync::{Arc, Mutex},
     time::Duration,

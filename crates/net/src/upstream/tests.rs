@@ -3,7 +3,7 @@
 use super::*;
 use pointsman_socket::tls::{self, TlsStream};
 use pointsman_wire::ApiKey;
-use rustls::{ClientConfig, RootCertStore, ServerConfig, crypto::ring::default_provider};
+use rustls::{ClientConfig, RootCertStore, ServerConfig, crypto::aws_lc_rs::default_provider};
 use std::{sync::Arc, task::Waker};
 use tokio::{io::AsyncReadExt, net::TcpListener, time::advance};
 

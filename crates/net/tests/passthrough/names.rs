@@ -36,14 +36,15 @@ impl Keys {
         let made = rcgen::generate_simple_self_signed(names.to_vec()).expect("a certificate");
         let certificate = CertificateDer::from(made.cert.der().to_vec());
         let key = PrivateKeyDer::try_from(made.signing_key.serialize_der()).expect("a key");
-        let ring = Arc::new(rustls::crypto::ring::default_provider());
-        let server = ServerConfig::builder_with_provider(ring.clone()).with_safe_default_protocol_versions();
+        let provider = Arc::new(rustls::crypto::aws_lc_rs::default_provider());
+        let server =
+            ServerConfig::builder_with_provider(provider.clone()).with_safe_default_protocol_versions();
         let server = server.expect("versions").with_no_client_auth();
         let mut server = server.with_single_cert(vec![certificate.clone()], key).expect("they match");
         server.alpn_protocols = vec![b"kafka".to_vec()];
         let mut roots = RootCertStore::empty();
         roots.add(certificate).expect("a root");
-        let client = ClientConfig::builder_with_provider(ring).with_safe_default_protocol_versions();
+        let client = ClientConfig::builder_with_provider(provider).with_safe_default_protocol_versions();
         let mut client = client.expect("versions").with_root_certificates(roots).with_no_client_auth();
         client.alpn_protocols = vec![b"kafka".to_vec()];
         Self { server: server.into(), client: client.into() }

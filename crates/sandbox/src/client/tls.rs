@@ -4,7 +4,7 @@ use std::{net::IpAddr, sync::Arc};
 
 use rustls::{
     RootCertStore,
-    crypto::ring::default_provider,
+    crypto::aws_lc_rs::default_provider,
     pki_types::{CertificateDer, ServerName, pem::PemObject},
 };
 use tokio::net::TcpStream;

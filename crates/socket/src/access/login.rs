@@ -2,6 +2,7 @@
 
 use super::{secrets, tokens::Tokens};
 use crate::{connect::Connector, error::AccessError, transport::Transport};
+use aws_lc_rs::rand::{SecureRandom, SystemRandom};
 use base64::{Engine, engine::general_purpose::STANDARD_NO_PAD};
 use bytes::Bytes;
 use pointsman_core::{
@@ -15,7 +16,6 @@ use pointsman_core::{
     limits::MAX_LOGIN_FRAME,
 };
 use pointsman_wire::value::{Struct, Value, decode_response, encode_request};
-use ring::rand::{SecureRandom, SystemRandom};
 use std::{
     sync::atomic::{AtomicI16, Ordering},
     time::Duration,

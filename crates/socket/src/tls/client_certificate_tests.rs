@@ -14,7 +14,7 @@ use rcgen::{
 use rustls::{
     ClientConfig, ConfigBuilder, RootCertStore, SupportedProtocolVersion,
     client::WantsClientCert,
-    crypto::ring::default_provider,
+    crypto::aws_lc_rs::default_provider,
     pki_types::{CertificateDer, PrivateKeyDer},
     version::{TLS12, TLS13},
 };

@@ -6,7 +6,7 @@ use pointsman_core::{
 };
 use rustls::{
     ClientConfig, RootCertStore, ServerConfig,
-    crypto::{CryptoProvider, ring},
+    crypto::{CryptoProvider, aws_lc_rs},
     pki_types::{CertificateDer, CertificateRevocationListDer, PrivateKeyDer, pem::PemObject},
     server::{VerifierBuilderError, WebPkiClientVerifier},
 };
@@ -136,7 +136,7 @@ impl<R: Reads> Watched<R> {
 }
 
 pub(super) fn provider() -> Arc<CryptoProvider> {
-    Arc::new(ring::default_provider())
+    Arc::new(aws_lc_rs::default_provider())
 }
 
 impl Reads for ClientTls {
@@ -213,7 +213,7 @@ impl Reads for ListenerTls {
         let config = builder.with_single_cert(chain, private);
         let mut config = config.map_err(|e| misfit(&self.key_file, &self.cert_file, &e))?;
         // Clients can resume a session without a full handshake, also after a restart of their application.
-        config.ticketer = ring::Ticketer::new().map_err(internal)?;
+        config.ticketer = aws_lc_rs::Ticketer::new().map_err(internal)?;
         Ok(config)
     }
 }

@@ -3,7 +3,7 @@
 use super::x509::{Certificate, elements, octets};
 use rustls::{
     AlertDescription, CertificateError, Error, PeerIncompatible,
-    crypto::ring::sign::any_supported_type,
+    crypto::aws_lc_rs::sign::any_supported_type,
     pki_types::{PrivateKeyDer, alg_id},
 };
 use yasna::Tag;
@@ -20,8 +20,8 @@ pub(super) enum KeyFault {
     Mismatch,
 }
 
-/// The key in a form that ring reads. Java writes EC keys without their public part, which is optional (RFC 5915). It
-/// is taken from the certificate then, and ring checks that both parts belong together.
+/// The key in a form that AWS-LC reads. Java writes EC keys without their public part, which is optional (RFC 5915). It
+/// is taken from the certificate then, and AWS-LC checks that both parts belong together.
 pub(super) fn usable(
     key: PrivateKeyDer<'static>,
     certificate: &[u8],

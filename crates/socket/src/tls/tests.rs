@@ -20,7 +20,7 @@ fn configs(versions: &[&'static rustls::SupportedProtocolVersion]) -> (Arc<Serve
     let made = rcgen::generate_simple_self_signed(vec!["localhost".into()]).expect("a certificate");
     let certificate = CertificateDer::from(made.cert.der().to_vec());
     let key = PrivateKeyDer::try_from(made.signing_key.serialize_der()).expect("a key");
-    let provider = Arc::new(rustls::crypto::ring::default_provider());
+    let provider = Arc::new(rustls::crypto::aws_lc_rs::default_provider());
     let server = ServerConfig::builder_with_provider(provider.clone()).with_protocol_versions(versions);
     let server = server.expect("versions").with_no_client_auth();
     let server = server.with_single_cert(vec![certificate.clone()], key).expect("a pair");

@@ -1,12 +1,12 @@
 //! Tokens and the keys of who issues them: a token is accepted only if the issuer signed it for this audience, and while it is valid.
 
 use crate::rng::Rng;
+use aws_lc_rs::signature::{ED25519, Ed25519KeyPair, KeyPair, UnparsedPublicKey};
 use base64::{Engine, engine::general_purpose::URL_SAFE_NO_PAD};
 use pointsman_core::{
     auth::jwt::{Keys, TokenRules, verify},
     secret::Secret,
 };
-use ring::signature::{ED25519, Ed25519KeyPair, KeyPair, UnparsedPublicKey};
 use serde_json::{Value, json};
 use std::{sync::OnceLock, time::Duration};
 

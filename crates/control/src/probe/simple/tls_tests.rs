@@ -7,7 +7,7 @@ use pointsman_testkit::process::run_dir;
 use rcgen::{CertificateParams, Issuer, KeyPair};
 use rustls::{
     RootCertStore, ServerConfig,
-    crypto::ring::default_provider,
+    crypto::aws_lc_rs::default_provider,
     pki_types::{CertificateDer, PrivateKeyDer, pem::PemObject},
     server::WebPkiClientVerifier,
 };

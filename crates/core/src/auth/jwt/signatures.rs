@@ -1,13 +1,13 @@
 //! Signature checks for `jsonwebtoken`, made with the crypto provider that TLS uses.
 
+use aws_lc_rs::signature::{
+    self as schemes, RsaParameters, RsaPublicKeyComponents, UnparsedPublicKey, VerificationAlgorithm,
+};
 use jsonwebtoken::{
     Algorithm, DecodingKey, DecodingKeyKind,
     crypto::{CryptoProvider, JwtVerifier, KeyUtils},
     errors::ErrorKind,
     signature::{Error, Verifier},
-};
-use ring::signature::{
-    self as schemes, RsaParameters, RsaPublicKeyComponents, UnparsedPublicKey, VerificationAlgorithm,
 };
 
 /// Pointsman checks tokens and signs none, so it needs nothing that reads private keys.
@@ -22,7 +22,7 @@ pub(super) fn install() {
     PROVIDER.install_default().ok();
 }
 
-/// Whether ring checks signatures with a key of this size.
+/// Whether AWS-LC checks signatures with a key of this size.
 pub(super) fn has_supported_size(key: &DecodingKey) -> bool {
     match key.kind() {
         DecodingKeyKind::RsaModulusExponent { n, .. } => (2048..=8192).contains(&(unpadded(n).len() * 8)),
@@ -57,7 +57,7 @@ impl Verifier<Vec<u8>> for PublicKey {
     }
 }
 
-/// Some issuers put a zero before the modulus (RFC 7518, section 6.3.1.1), which ring refuses.
+/// Some issuers put a zero before the modulus (RFC 7518, section 6.3.1.1), which AWS-LC refuses.
 fn unpadded(number: &[u8]) -> &[u8] {
     &number[number.iter().take_while(|&&byte| byte == 0).count()..]
 }

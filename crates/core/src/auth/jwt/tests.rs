@@ -1,7 +1,7 @@
 //! Tokens of an issuer that the tests make.
 
 use super::*;
-use ring::{
+use aws_lc_rs::{
     rand::SystemRandom,
     signature::{ECDSA_P256_SHA256_FIXED_SIGNING, EcdsaKeyPair, KeyPair},
 };

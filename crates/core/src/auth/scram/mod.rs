@@ -12,7 +12,7 @@ pub use credential::{Credential, allowed};
 pub use server::{Challenge, challenge};
 
 use super::Mechanism;
-use ring::{
+use aws_lc_rs::{
     digest,
     hmac::{self, HMAC_SHA256, HMAC_SHA512},
     pbkdf2,

@@ -162,7 +162,7 @@ async fn an_api_that_the_broker_does_not_have_is_not_asked_for() {
 fn broker_named(name: &str) -> (String, tokio_rustls::TlsAcceptor) {
     let made = rcgen::generate_simple_self_signed([name.to_owned()]).unwrap();
     let key = rustls::pki_types::PrivateKeyDer::try_from(made.signing_key.serialize_der()).unwrap();
-    let provider = Arc::new(rustls::crypto::ring::default_provider());
+    let provider = Arc::new(rustls::crypto::aws_lc_rs::default_provider());
     let builder = rustls::ServerConfig::builder_with_provider(provider).with_safe_default_protocol_versions();
     let config = builder.unwrap().with_no_client_auth().with_single_cert(vec![made.cert.der().clone()], key);
     (made.cert.pem(), Arc::new(config.unwrap()).into())
