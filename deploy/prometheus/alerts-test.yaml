@@ -14,7 +14,7 @@ tests:
             exp_annotations:
               summary: "no Pointsman is scraped"
               description: "Clients are cut off if no process runs. See whether it runs, and whether Prometheus reaches `metrics.listen`."
-              runbook: "docs/runbook.md#pointsmandown"
+              runbook: "docs/reference/runbook.md#pointsmandown"
   - name: "PointsmanDown stays silent"
     interval: 1m
     input_series:
@@ -36,7 +36,7 @@ tests:
             exp_annotations:
               summary: "clients of main are refused: no cluster of its chain has quorum"
               description: "`pointsman status` says which brokers are unhealthy, and why."
-              runbook: "docs/runbook.md#noclusteravailable"
+              runbook: "docs/reference/runbook.md#noclusteravailable"
   - name: "NoClusterAvailable stays silent"
     interval: 1m
     input_series:
@@ -68,7 +68,7 @@ tests:
             exp_annotations:
               summary: "main is not on its preferred cluster"
               description: "`pointsman status` says since when and why. With `failback: automatic` it returns by itself, unless a command holds it."
-              runbook: "docs/runbook.md#switchedawayfrompreferredcluster"
+              runbook: "docs/reference/runbook.md#switchedawayfrompreferredcluster"
   - name: "SwitchedAwayFromPreferredCluster stays silent"
     interval: 1m
     input_series:
@@ -93,7 +93,7 @@ tests:
             exp_annotations:
               summary: "s cannot take over from the active cluster of main: it has no quorum"
               description: "`pointsman status` says which brokers of the standby are unhealthy, and why."
-              runbook: "docs/runbook.md#standbywithoutquorum"
+              runbook: "docs/reference/runbook.md#standbywithoutquorum"
   - name: "StandbyWithoutQuorum stays silent"
     interval: 1m
     input_series:
@@ -118,7 +118,7 @@ tests:
             exp_annotations:
               summary: "2 topics differ on s, a standby of main"
               description: "Clients of these topics fail after a switch. `pointsman status` names them: create them on the standby, with as many partitions."
-              runbook: "docs/runbook.md#standbylackstopics"
+              runbook: "docs/reference/runbook.md#standbylackstopics"
   - name: "StandbyLacksTopics stays silent"
     interval: 1m
     input_series:
@@ -139,7 +139,7 @@ tests:
             exp_annotations:
               summary: "about 12 records on p are not read by groups of main"
               description: "`pointsman status` names topics and groups. They are read when traffic returns to that cluster."
-              runbook: "docs/runbook.md#strandedrecords"
+              runbook: "docs/reference/runbook.md#strandedrecords"
   - name: "StrandedRecords stays silent"
     interval: 1m
     input_series:
@@ -160,7 +160,7 @@ tests:
             exp_annotations:
               summary: "3 consumer groups of main have not come back since the last switch"
               description: "`pointsman status` names them. See whether their consumers still run."
-              runbook: "docs/runbook.md#groupsnotbackafterswitch"
+              runbook: "docs/reference/runbook.md#groupsnotbackafterswitch"
   - name: "GroupsNotBackAfterSwitch stays silent"
     interval: 1m
     input_series:
@@ -181,7 +181,7 @@ tests:
             exp_annotations:
               summary: "the state file cannot be written"
               description: "Traffic continues, but a restart would begin with older state. The log says why: often the disk is full or read-only."
-              runbook: "docs/runbook.md#statenotstored"
+              runbook: "docs/reference/runbook.md#statenotstored"
   - name: "StateNotStored stays silent"
     interval: 1m
     input_series:
@@ -202,7 +202,7 @@ tests:
             exp_annotations:
               summary: "this instance knows no leader of its fleet"
               description: "No failover is possible for it. `pointsman status` says why: most often it cannot reach etcd."
-              runbook: "docs/runbook.md#fleetwithoutleader"
+              runbook: "docs/reference/runbook.md#fleetwithoutleader"
   - name: "FleetWithoutLeader stays silent"
     interval: 1m
     input_series:
@@ -223,7 +223,7 @@ tests:
             exp_annotations:
               summary: "an instance of the fleet does not confirm new generations"
               description: "Each switch waits 2 s for it. `pointsman status` names it."
-              runbook: "docs/runbook.md#fleetinstancebehind"
+              runbook: "docs/reference/runbook.md#fleetinstancebehind"
   - name: "FleetInstanceBehind stays silent"
     interval: 1m
     input_series:
@@ -244,7 +244,7 @@ tests:
             exp_annotations:
               summary: "b differs from the leader in routes of main"
               description: "Consumers can skip records. Give all instances the same configuration."
-              runbook: "docs/runbook.md#fleetconfigurationdiffers"
+              runbook: "docs/reference/runbook.md#fleetconfigurationdiffers"
   - name: "FleetConfigurationDiffers stays silent"
     interval: 1m
     input_series:
@@ -265,7 +265,7 @@ tests:
             exp_annotations:
               summary: "the audit log of the admin API lacks entries"
               description: "`admin.audit_file` cannot be written. The entries are in the log of the process."
-              runbook: "docs/runbook.md#auditlogincomplete"
+              runbook: "docs/reference/runbook.md#auditlogincomplete"
   - name: "AuditLogIncomplete stays silent"
     interval: 1m
     input_series:
@@ -286,7 +286,7 @@ tests:
             exp_annotations:
               summary: "the last reload of the configuration was refused"
               description: "The former configuration stays in force. The log names the fault; `pointsman check` does too."
-              runbook: "docs/runbook.md#configurationnotapplied"
+              runbook: "docs/reference/runbook.md#configurationnotapplied"
   - name: "ConfigurationNotApplied stays silent"
     interval: 1m
     input_series:
@@ -306,8 +306,8 @@ tests:
           - exp_labels: { severity: warning, job: pointsman, instance: a, virtual_cluster: main, table: topic_ids }
             exp_annotations:
               summary: "the table topic_ids is full and forgets entries"
-              description: "Pointsman forgets entries that may still be needed. For each table docs/metrics.md says what clients notice."
-              runbook: "docs/runbook.md#tablefull"
+              description: "Pointsman forgets entries that may still be needed. For each table docs/reference/metrics.md says what clients notice."
+              runbook: "docs/reference/runbook.md#tablefull"
   - name: "TableFull stays silent"
     interval: 1m
     input_series:
@@ -331,12 +331,12 @@ tests:
             exp_annotations:
               summary: "the certificate in tls.cert_file of main expires in 1d 0h 0m 0s"
               description: "`pointsman status` names the file. Renew it: Pointsman reads it again by itself."
-              runbook: "docs/runbook.md#certificateexpires"
+              runbook: "docs/reference/runbook.md#certificateexpires"
           - exp_labels: { severity: warning, job: pointsman, instance: a, key: admin.tls.cert_file }
             exp_annotations:
               summary: "the certificate in admin.tls.cert_file expires in 1h 0m 0s"
               description: "`pointsman status` names the file. Renew it: Pointsman reads it again by itself."
-              runbook: "docs/runbook.md#certificateexpires"
+              runbook: "docs/reference/runbook.md#certificateexpires"
   - name: "CertificateExpires stays silent"
     interval: 1m
     input_series:
@@ -360,7 +360,7 @@ tests:
             exp_annotations:
               summary: "the revocation list of main is out of date"
               description: "Clients whose certificate was revoked since are still accepted. Fetch the newest list from the CA."
-              runbook: "docs/runbook.md#revocationlistoutofdate"
+              runbook: "docs/reference/runbook.md#revocationlistoutofdate"
   - name: "RevocationListOutOfDate stays silent"
     interval: 1m
     input_series:
@@ -381,7 +381,7 @@ tests:
             exp_annotations:
               summary: "the keys for clients' tokens of main cannot be fetched"
               description: "Tokens that are signed with a new key are refused, and after a restart all tokens. `pointsman status` says why."
-              runbook: "docs/runbook.md#tokenkeysnotfetched"
+              runbook: "docs/reference/runbook.md#tokenkeysnotfetched"
   - name: "TokenKeysNotFetched stays silent"
     interval: 1m
     input_series:
@@ -404,7 +404,7 @@ tests:
             exp_annotations:
               summary: "90% of the open files that Pointsman may have are in use"
               description: "New clients are refused when no open file is left. Raise `LimitNOFILE` or `ulimit -n`."
-              runbook: "docs/runbook.md#openfilesrunout"
+              runbook: "docs/reference/runbook.md#openfilesrunout"
   - name: "OpenFilesRunOut stays silent"
     interval: 1m
     input_series:

@@ -1,4 +1,4 @@
-# Alert rules for Prometheus. docs/metrics.md lists them; alerts-test.yaml shows when each fires and when it stays silent:
+# Alert rules for Prometheus. docs/reference/metrics.md lists them; alerts-test.yaml shows when each fires and when it stays silent:
 #   promtool test rules alerts-test.yaml
 groups:
   - name: pointsman
@@ -10,7 +10,7 @@ groups:
         annotations:
           summary: "no Pointsman is scraped"
           description: "Clients are cut off if no process runs. See whether it runs, and whether Prometheus reaches `metrics.listen`."
-          runbook: "docs/runbook.md#pointsmandown"
+          runbook: "docs/reference/runbook.md#pointsmandown"
       - alert: NoClusterAvailable
         expr: (max without (cluster) (pointsman_active_cluster) == 0) unless on (job, instance, virtual_cluster) (sum without (cluster) (pointsman_slots) > 0)
         for: 10s
@@ -18,14 +18,14 @@ groups:
         annotations:
           summary: "clients of {{ $labels.virtual_cluster }} are refused: no cluster of its chain has quorum"
           description: "`pointsman status` says which brokers are unhealthy, and why."
-          runbook: "docs/runbook.md#noclusteravailable"
+          runbook: "docs/reference/runbook.md#noclusteravailable"
       - alert: SwitchedAwayFromPreferredCluster
         expr: pointsman_active_cluster_position > 0
         labels: { severity: warning }
         annotations:
           summary: "{{ $labels.virtual_cluster }} is not on its preferred cluster"
           description: "`pointsman status` says since when and why. With `failback: automatic` it returns by itself, unless a command holds it."
-          runbook: "docs/runbook.md#switchedawayfrompreferredcluster"
+          runbook: "docs/reference/runbook.md#switchedawayfrompreferredcluster"
       - alert: StandbyWithoutQuorum
         expr: ((pointsman_active_cluster == 0) and on (job, instance, virtual_cluster) (pointsman_active_cluster == 1)) and on (job, instance, cluster) (pointsman_cluster_quorum == 0)
         for: 1m
@@ -33,7 +33,7 @@ groups:
         annotations:
           summary: "{{ $labels.cluster }} cannot take over from the active cluster of {{ $labels.virtual_cluster }}: it has no quorum"
           description: "`pointsman status` says which brokers of the standby are unhealthy, and why."
-          runbook: "docs/runbook.md#standbywithoutquorum"
+          runbook: "docs/reference/runbook.md#standbywithoutquorum"
       - alert: StandbyLacksTopics
         expr: pointsman_topic_differences > 0
         for: 10m
@@ -41,7 +41,7 @@ groups:
         annotations:
           summary: "{{ $value }} topics differ on {{ $labels.cluster }}, a standby of {{ $labels.virtual_cluster }}"
           description: "Clients of these topics fail after a switch. `pointsman status` names them: create them on the standby, with as many partitions."
-          runbook: "docs/runbook.md#standbylackstopics"
+          runbook: "docs/reference/runbook.md#standbylackstopics"
       - alert: StrandedRecords
         expr: pointsman_stranded_records > 0
         for: 1m
@@ -49,7 +49,7 @@ groups:
         annotations:
           summary: "about {{ $value }} records on {{ $labels.cluster }} are not read by groups of {{ $labels.virtual_cluster }}"
           description: "`pointsman status` names topics and groups. They are read when traffic returns to that cluster."
-          runbook: "docs/runbook.md#strandedrecords"
+          runbook: "docs/reference/runbook.md#strandedrecords"
       - alert: GroupsNotBackAfterSwitch
         expr: pointsman_groups_absent > 0
         for: 5m
@@ -57,14 +57,14 @@ groups:
         annotations:
           summary: "{{ $value }} consumer groups of {{ $labels.virtual_cluster }} have not come back since the last switch"
           description: "`pointsman status` names them. See whether their consumers still run."
-          runbook: "docs/runbook.md#groupsnotbackafterswitch"
+          runbook: "docs/reference/runbook.md#groupsnotbackafterswitch"
       - alert: StateNotStored
         expr: increase(pointsman_state_write_failures_total[5m]) > 0
         labels: { severity: warning }
         annotations:
           summary: "the state file cannot be written"
           description: "Traffic continues, but a restart would begin with older state. The log says why: often the disk is full or read-only."
-          runbook: "docs/runbook.md#statenotstored"
+          runbook: "docs/reference/runbook.md#statenotstored"
       - alert: FleetWithoutLeader
         expr: pointsman_fleet_has_leader == 0
         for: 1m
@@ -72,7 +72,7 @@ groups:
         annotations:
           summary: "this instance knows no leader of its fleet"
           description: "No failover is possible for it. `pointsman status` says why: most often it cannot reach etcd."
-          runbook: "docs/runbook.md#fleetwithoutleader"
+          runbook: "docs/reference/runbook.md#fleetwithoutleader"
       - alert: FleetInstanceBehind
         expr: pointsman_fleet_instances_behind > 0
         for: 1m
@@ -80,7 +80,7 @@ groups:
         annotations:
           summary: "an instance of the fleet does not confirm new generations"
           description: "Each switch waits 2 s for it. `pointsman status` names it."
-          runbook: "docs/runbook.md#fleetinstancebehind"
+          runbook: "docs/reference/runbook.md#fleetinstancebehind"
       - alert: FleetConfigurationDiffers
         expr: pointsman_fleet_configuration_differs > 0
         for: 10m
@@ -88,14 +88,14 @@ groups:
         annotations:
           summary: "{{ $labels.fleet_instance }} differs from the leader in {{ $labels.part }} of {{ $labels.virtual_cluster }}"
           description: "Consumers can skip records. Give all instances the same configuration."
-          runbook: "docs/runbook.md#fleetconfigurationdiffers"
+          runbook: "docs/reference/runbook.md#fleetconfigurationdiffers"
       - alert: AuditLogIncomplete
         expr: increase(pointsman_audit_failures_total[5m]) > 0
         labels: { severity: warning }
         annotations:
           summary: "the audit log of the admin API lacks entries"
           description: "`admin.audit_file` cannot be written. The entries are in the log of the process."
-          runbook: "docs/runbook.md#auditlogincomplete"
+          runbook: "docs/reference/runbook.md#auditlogincomplete"
       - alert: ConfigurationNotApplied
         expr: pointsman_config_last_reload_success == 0
         for: 1m
@@ -103,28 +103,28 @@ groups:
         annotations:
           summary: "the last reload of the configuration was refused"
           description: "The former configuration stays in force. The log names the fault; `pointsman check` does too."
-          runbook: "docs/runbook.md#configurationnotapplied"
+          runbook: "docs/reference/runbook.md#configurationnotapplied"
       - alert: TableFull
         expr: increase(pointsman_table_evictions_total[10m]) > 0
         labels: { severity: warning }
         annotations:
           summary: "the table {{ $labels.table }} is full and forgets entries"
-          description: "Pointsman forgets entries that may still be needed. For each table docs/metrics.md says what clients notice."
-          runbook: "docs/runbook.md#tablefull"
+          description: "Pointsman forgets entries that may still be needed. For each table docs/reference/metrics.md says what clients notice."
+          runbook: "docs/reference/runbook.md#tablefull"
       - alert: CertificateExpires
         expr: (pointsman_certificate_expiry_timestamp_seconds{key!~".*crl_file"} - time()) and pointsman_certificate_renewal_timestamp_seconds < time()
         labels: { severity: warning }
         annotations:
           summary: "the certificate in {{ $labels.key }}{{ with $labels.virtual_cluster }} of {{ . }}{{ end }}{{ with $labels.cluster }} of {{ . }}{{ end }} expires in {{ $value | humanizeDuration }}"
           description: "`pointsman status` names the file. Renew it: Pointsman reads it again by itself."
-          runbook: "docs/runbook.md#certificateexpires"
+          runbook: "docs/reference/runbook.md#certificateexpires"
       - alert: RevocationListOutOfDate
         expr: pointsman_certificate_expiry_timestamp_seconds{key=~".*crl_file"} - time() < 0
         labels: { severity: warning }
         annotations:
           summary: "the revocation list of {{ $labels.virtual_cluster }} is out of date"
           description: "Clients whose certificate was revoked since are still accepted. Fetch the newest list from the CA."
-          runbook: "docs/runbook.md#revocationlistoutofdate"
+          runbook: "docs/reference/runbook.md#revocationlistoutofdate"
       - alert: TokenKeysNotFetched
         expr: pointsman_token_keys_last_fetch_success == 0
         for: 5m
@@ -132,7 +132,7 @@ groups:
         annotations:
           summary: "the keys for clients' tokens of {{ $labels.virtual_cluster }} cannot be fetched"
           description: "Tokens that are signed with a new key are refused, and after a restart all tokens. `pointsman status` says why."
-          runbook: "docs/runbook.md#tokenkeysnotfetched"
+          runbook: "docs/reference/runbook.md#tokenkeysnotfetched"
       - alert: OpenFilesRunOut
         expr: (process_open_fds / process_max_fds > 0.8) and on (job, instance) pointsman_build_info
         for: 1m
@@ -140,4 +140,4 @@ groups:
         annotations:
           summary: "{{ $value | humanizePercentage }} of the open files that Pointsman may have are in use"
           description: "New clients are refused when no open file is left. Raise `LimitNOFILE` or `ulimit -n`."
-          runbook: "docs/runbook.md#openfilesrunout"
+          runbook: "docs/reference/runbook.md#openfilesrunout"

@@ -1,4 +1,4 @@
-//! `cargo xtask coverage`: writes `docs/coverage.md`.
+//! `cargo xtask coverage`: writes `docs/reference/coverage.md`.
 //!
 //! The page is made by a test of the core, which also says in the gate whether it is stale: so xtask need not be built with the core.
 

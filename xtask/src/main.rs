@@ -22,7 +22,7 @@ cargo xtask <TASK> [OPTIONS]
 Tasks:
   bench            The benchmark against other proxies; --help lists its options
   ci               The gate: format, tidy, generated pages, tests, clippy, documentation, installation
-  coverage         Write docs/coverage.md
+  coverage         Write docs/reference/coverage.md
   deb [BINARY] [--version VERSION]  The Debian package of the release, or of another binary
   drill            Failovers of real Kafka under load; --help lists drills and options
   fuzz             Hostile bytes by seed; --help lists targets and options

@@ -337,7 +337,7 @@ Check a configuration file, and print every fault with line, column, key and rem
 Usage: pointsman check [-c FILE] [--live]
 
 Options:
-  -c, --config FILE  The configuration file (docs/configuration.md)
+  -c, --config FILE  The configuration file (docs/reference/configuration.md)
       --live         Also connect to every cluster. Finds servers and advertised addresses that do
                      not answer, and topics that a standby lacks or has with other settings
   -h, --help         Print this help

@@ -45,12 +45,13 @@ fn every_expression_asks_for_metrics_that_exist() {
 
 #[test]
 fn docs_metrics_md_lists_the_alerts_of_the_file() {
-    let page = read("docs/metrics.md");
+    let page = read("docs/reference/metrics.md");
     let rows: Vec<&str> = page.lines().filter(|line| line.contains("](runbook.md#")).collect();
     let row = |alert: &Node| {
         let severity = text(get(get(alert, "labels"), "severity"));
         let annotation = |key| text(get(get(alert, "annotations"), key));
-        let (description, runbook) = (annotation("description"), annotation("runbook").replace("docs/", ""));
+        let (description, runbook) =
+            (annotation("description"), annotation("runbook").replace("docs/reference/", ""));
         format!("| [`{}`]({runbook}) | *{severity}* | {description} |", text(get(alert, "alert")))
     };
     let expected: Vec<String> = alerts().iter().map(row).collect();
@@ -59,13 +60,13 @@ fn docs_metrics_md_lists_the_alerts_of_the_file() {
 
 #[test]
 fn every_alert_has_a_section_in_the_runbook() {
-    let runbook = read("docs/runbook.md");
+    let runbook = read("docs/reference/runbook.md");
     let sections: Vec<&str> = runbook.lines().filter_map(|line| line.strip_prefix("## ")).collect();
     let alerts = alerts();
     let names: Vec<&str> = alerts.iter().map(|alert| text(get(alert, "alert"))).collect();
     assert_eq!(sections, names);
     for alert in &alerts {
-        let anchor = format!("docs/runbook.md#{}", text(get(alert, "alert")).to_lowercase());
+        let anchor = format!("docs/reference/runbook.md#{}", text(get(alert, "alert")).to_lowercase());
         assert_eq!(text(get(get(alert, "annotations"), "runbook")), anchor);
     }
 }

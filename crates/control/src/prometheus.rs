@@ -1,6 +1,6 @@
 //! `/metrics`: the status and the counters of the data plane, in the Prometheus text format 0.0.4.
 //!
-//! [`FAMILIES`] lists all metrics. `docs/metrics.md` describes them, and a test compares the two. All labels have a
+//! [`FAMILIES`] lists all metrics. `docs/reference/metrics.md` describes them, and a test compares the two. All labels have a
 //! bounded number of values: names in the configuration, addresses of brokers, API names and close reasons.
 
 mod apis;

@@ -1,4 +1,4 @@
-# The configuration of Pointsman, as docs/configuration.md describes it. The chart adds `metrics` and `state`.
+# The configuration of Pointsman, as docs/reference/configuration.md describes it. The chart adds `metrics` and `state`.
 # The services get their ports from `listen`.
 config: {}
 #  clusters:
@@ -14,7 +14,7 @@ env: []
 
 # More than one needs `fleet`.
 replicas: 1
-# A Deployment whose pods decide as one, with their state in your etcd: docs/fleet.md.
+# A Deployment whose pods decide as one, with their state in your etcd: docs/guide/fleet.md.
 fleet:
   enabled: false
   etcd: {}                    # as `state.etcd`, e.g. { endpoints: [etcd-0.etcd:2379] }
@@ -22,7 +22,7 @@ fleet:
   onStateLoss: serve          # or fence
   maxUnavailable: 1           # of the PodDisruptionBudget
   spreadOver: [topology.kubernetes.io/zone, kubernetes.io/hostname]
-# Replace the pod when `config` changes. With false, reload it: docs/kubernetes.md.
+# Replace the pod when `config` changes. With false, reload it: docs/guide/kubernetes.md.
 restartOnChange: true
 
 image:

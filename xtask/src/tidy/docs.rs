@@ -119,9 +119,9 @@ mod tests {
     #[test]
     fn links_lead_to_files_and_headings() {
         let text = "# What `it` does, and why\n```sh\n# no heading\n```\n[a](#what-it-does-and-why) [b](#no-heading) \
-                    [c](../LICENSE#a) [d](https://example.com#x) [e](gone.md)\n[f](glossary.md#slot) [g](glossary.md#gone)\n";
+                    [c](../../LICENSE#a) [d](https://example.com#x) [e](gone.md)\n[f](glossary.md#slot) [g](glossary.md#gone)\n";
         let expected = ["5: `#no-heading`", "5: `gone.md`", "6: `glossary.md#gone`"];
-        let found = dead_links(&super::super::root(), &file("docs/a.md", text));
-        assert_eq!(found, expected.map(|link| format!("docs/a.md:{link} leads nowhere")));
+        let found = dead_links(&super::super::root(), &file("docs/reference/a.md", text));
+        assert_eq!(found, expected.map(|link| format!("docs/reference/a.md:{link} leads nowhere")));
     }
 }

@@ -22,9 +22,9 @@ Run the proxy in the foreground. SIGTERM and SIGINT end it, and give requests in
 Usage: pointsman run [-c FILE] [--takeover]
 
 Options:
-  -c, --config FILE  The configuration file (docs/configuration.md)
+  -c, --config FILE  The configuration file (docs/reference/configuration.md)
       --takeover     Replace the process that runs with the same `admin.listen`. Its ports stay
-                     open, so no connection is refused (docs/takeover.md)
+                     open, so no connection is refused (docs/guide/takeover.md)
   -h, --help         Print this help
 
 SIGHUP reloads the configuration file: all changes or, if one needs a restart, none.

@@ -157,8 +157,8 @@ const RUNNERS: [&str; 6] = ["source", "docker", "compose", "exec", "kubectl", "p
 /// Each command has its section, and each of its options stands there.
 #[test]
 fn the_page_of_the_command_line_names_every_command_and_option() {
-    let file = std::path::Path::new(env!("CARGO_MANIFEST_DIR")).join("../../docs/cli.md");
-    let page = std::fs::read_to_string(file).expect("docs/cli.md");
+    let file = std::path::Path::new(env!("CARGO_MANIFEST_DIR")).join("../../docs/reference/cli.md");
+    let page = std::fs::read_to_string(file).expect("docs/reference/cli.md");
     for name in COMMANDS.replace(" or", ",").split(", ") {
         let Ok(Command::Help(help)) = of(&format!("{name} --help")) else { panic!("no help of {name}") };
         let section = page.split_once(&format!("\n## pointsman {name}\n")).expect(name).1;

@@ -114,7 +114,7 @@ fn read_target(
             target.read_all();
             v.read_all();
             report.missed.push(format!(
-                "{name} (line {}): routers are not converted: write `routes` by hand (docs/mesh.md)",
+                "{name} (line {}): routers are not converted: write `routes` by hand (docs/guide/mesh.md)",
                 v.line
             ));
             return Ok(None);

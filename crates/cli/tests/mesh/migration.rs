@@ -375,7 +375,7 @@ async fn after_kill_9_all_topics_are_old_or_all_are_new() {
     let mut numbers = read_numbers(&mut member(&ground, "late"), Vec::new(), count).await;
     let in_logs = written(&ground.primary, TOPIC).await + written(&ground.secondary, TOPIC).await;
     assert_eq!(i64::try_from(numbers.len()), Ok(in_logs), "each record of both clusters is read once");
-    // A batch whose acknowledgement was lost in a kill is written again if its retry comes after the next migration (docs/migration.md).
+    // A batch whose acknowledgement was lost in a kill is written again if its retry comes after the next migration (docs/guide/migration.md).
     let mut seen = HashSet::new();
     numbers.retain(|number| seen.insert(*number));
     assert_in_order(numbers, count);

@@ -119,7 +119,7 @@ fn promtool_finds_nothing_to_complain_about() {
 
 #[test]
 fn docs_metrics_md_describes_exactly_the_families_that_are_shown() {
-    let doc = include_str!("../../../../docs/metrics.md");
+    let doc = include_str!("../../../../docs/reference/metrics.md");
     let of_a_family = |name: &&str| name.starts_with("pointsman_") || name.starts_with("process_");
     let documented: Vec<&str> = doc
         .lines()

@@ -397,7 +397,7 @@ fn yaml_blocks(page: &str) -> Vec<&str> {
 
 #[test]
 fn docs_configuration_md_shows_a_valid_file_and_the_true_defaults() {
-    let page = include_str!("../../../../docs/configuration.md");
+    let page = include_str!("../../../../docs/reference/configuration.md");
     let blocks = yaml_blocks(page);
     let [small, every_key, tls, passthrough] = blocks[..] else { panic!("expected four files") };
     assert_eq!(small, SMALL);
@@ -438,7 +438,7 @@ virtual_clusters: { main: { listen: 127.0.0.1:9092, chain: [primary] } }
 
 #[test]
 fn docs_passthrough_md_shows_a_valid_file() {
-    let page = include_str!("../../../../docs/passthrough.md");
+    let page = include_str!("../../../../docs/guide/passthrough.md");
     let blocks = yaml_blocks(page);
     let [ports, names] = blocks[..] else { panic!("expected a file and a part of it") };
     assert_eq!(parse(ports).expect("a valid file").virtual_clusters[0].slots, 5);
@@ -459,7 +459,7 @@ fn going_without_a_state_is_said_in_the_file_and_warned_of() {
 
 #[test]
 fn docs_quick_start_md_shows_whole_files_with_no_warning_but_the_one_that_it_tells_of() {
-    let blocks = yaml_blocks(include_str!("../../../../docs/quick-start.md"));
+    let blocks = yaml_blocks(include_str!("../../../../docs/guide/quick-start.md"));
     assert!(blocks.len() >= 4, "{blocks:?}");
     for file in blocks {
         let set = |name: &str| Some(format!("value of {name}"));
@@ -473,7 +473,7 @@ fn docs_quick_start_md_shows_whole_files_with_no_warning_but_the_one_that_it_tel
 
 #[test]
 fn docs_fleet_md_shows_every_key_of_the_state_in_etcd() {
-    let blocks = yaml_blocks(include_str!("../../../../docs/fleet.md"));
+    let blocks = yaml_blocks(include_str!("../../../../docs/guide/fleet.md"));
     let [shown] = blocks[..] else { panic!("expected one part of a file") };
     let config = parse(&format!("{shown}{SMALL}")).expect("a valid part");
     let StateConfig::Etcd(etcd) = &config.state else { panic!("expected etcd") };

@@ -1,4 +1,4 @@
-//! The page `docs/coverage.md`: written from the rules, the tables, and from what the translation really changes.
+//! The page `docs/reference/coverage.md`: written from the rules, the tables, and from what the translation really changes.
 
 use crate::{
     identifiers::{Face, differ},
@@ -200,7 +200,7 @@ fn page() -> String {
 
 #[test]
 fn the_page_is_what_would_be_written_now() {
-    let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../docs/coverage.md");
+    let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../docs/reference/coverage.md");
     let page = page();
     if std::env::var_os("UPDATE_PAGES").is_some() {
         fs::write(&path, &page).expect("the page can be written");
@@ -208,6 +208,6 @@ fn the_page_is_what_would_be_written_now() {
     let written = fs::read_to_string(&path).unwrap_or_default();
     assert!(
         written == page,
-        "docs/coverage.md is not what the rules say; write it with: cargo xtask coverage"
+        "docs/reference/coverage.md is not what the rules say; write it with: cargo xtask coverage"
     );
 }

@@ -1,4 +1,4 @@
-# Three pods that decide as one, on an etcd that you run: docs/fleet.md.
+# Three pods that decide as one, on an etcd that you run: docs/guide/fleet.md.
 # helm install kafka deploy/helm/pointsman -f fleet.yaml
 replicas: 3
 preStopSeconds: 5

@@ -1,4 +1,4 @@
-//! How each API is served where a virtual cluster has several chains. `docs/mesh-apis.md` has the same table.
+//! How each API is served where a virtual cluster has several chains. `docs/reference/mesh-apis.md` has the same table.
 
 use super::{
     Answers, Asked, Next, Then, acls, coordinators, groups, lists, members, metadata, offsets, parts,
@@ -143,8 +143,8 @@ mod tests {
 
     #[test]
     fn the_documentation_has_the_same_table() {
-        let path = concat!(env!("CARGO_MANIFEST_DIR"), "/../../docs/mesh-apis.md");
-        let page = std::fs::read_to_string(path).expect("docs/mesh-apis.md");
+        let path = concat!(env!("CARGO_MANIFEST_DIR"), "/../../docs/reference/mesh-apis.md");
+        let page = std::fs::read_to_string(path).expect("docs/reference/mesh-apis.md");
         for (key, way) in WAYS {
             let Some(name) = tables::api(*key).map(|api| api.name) else { continue };
             let way = match way {
@@ -155,7 +155,7 @@ mod tests {
                 Refused => "refused",
             };
             let row = format!("| {name} | {way} |");
-            assert!(page.contains(&row), "docs/mesh-apis.md lacks the row {row:?}");
+            assert!(page.contains(&row), "docs/reference/mesh-apis.md lacks the row {row:?}");
         }
     }
 }

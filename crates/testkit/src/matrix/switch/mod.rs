@@ -3,7 +3,7 @@
 //!
 //! Two independent clusters, perhaps of different releases. Of each client a producer and a group consumer, with a topic of
 //! their own and the library's defaults. First they do the same directly on the primary: who cannot is not held against
-//! Pointsman. What must hold over a switch is what docs/failover.md promises, see [`judge()`].
+//! Pointsman. What must hold over a switch is what docs/guide/failover.md promises, see [`judge()`].
 
 mod connect;
 mod judge;
