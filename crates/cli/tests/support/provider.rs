@@ -42,7 +42,7 @@ struct State {
 fn new_key() -> EcdsaKeyPair {
     let (curve, random) = (&ECDSA_P256_SHA256_FIXED_SIGNING, SystemRandom::new());
     let pkcs8 = EcdsaKeyPair::generate_pkcs8(curve, &random).expect("a key");
-    EcdsaKeyPair::from_pkcs8(curve, pkcs8.as_ref(), &random).expect("a key")
+    EcdsaKeyPair::from_pkcs8(curve, pkcs8.as_ref()).expect("a key")
 }
 
 impl Provider {

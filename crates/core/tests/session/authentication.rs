@@ -214,7 +214,7 @@ fn a_new_login_that_is_read_late_comes_in_time() {
 fn token() -> (Secret, Keys) {
     let (curve, random) = (&ECDSA_P256_SHA256_FIXED_SIGNING, SystemRandom::new());
     let pkcs8 = EcdsaKeyPair::generate_pkcs8(curve, &random).expect("a key");
-    let key = EcdsaKeyPair::from_pkcs8(curve, pkcs8.as_ref(), &random).expect("a key");
+    let key = EcdsaKeyPair::from_pkcs8(curve, pkcs8.as_ref()).expect("a key");
     let parts = [r#"{"alg":"ES256","kid":"new"}"#, r#"{"sub":"billing","exp":1060}"#];
     let signed = parts.map(|part| URL_SAFE_NO_PAD.encode(part)).join(".");
     let signature = key.sign(&SystemRandom::new(), signed.as_bytes()).expect("signs");

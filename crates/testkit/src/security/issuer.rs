@@ -22,7 +22,7 @@ impl Issuer {
         let (curve, random) = (&ECDSA_P256_SHA256_FIXED_SIGNING, SystemRandom::new());
         let pkcs8 =
             EcdsaKeyPair::generate_pkcs8(curve, &random).map_err(|e| format!("no key for tokens: {e}"))?;
-        let key = EcdsaKeyPair::from_pkcs8(curve, pkcs8.as_ref(), &random);
+        let key = EcdsaKeyPair::from_pkcs8(curve, pkcs8.as_ref());
         key.map(Self).map_err(|e| format!("no key for tokens: {e}"))
     }
 

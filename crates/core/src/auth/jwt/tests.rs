@@ -14,7 +14,7 @@ impl Issuer {
     fn new(id: &'static str) -> Self {
         let (curve, random) = (&ECDSA_P256_SHA256_FIXED_SIGNING, SystemRandom::new());
         let pkcs8 = EcdsaKeyPair::generate_pkcs8(curve, &random).expect("a key");
-        Self(EcdsaKeyPair::from_pkcs8(curve, pkcs8.as_ref(), &random).expect("a key"), id)
+        Self(EcdsaKeyPair::from_pkcs8(curve, pkcs8.as_ref()).expect("a key"), id)
     }
 
     fn keys(&self) -> Keys {
