@@ -6,7 +6,7 @@ WORKDIR /src
 COPY . .
 # For `pointsman --version`: --build-arg POINTSMAN_COMMIT=$(git rev-parse HEAD)
 ARG POINTSMAN_COMMIT
-# A profile-guided build (README.md, "Build a release"). `cargo build --profile dist --locked` is quicker.
+# A profile-guided build (docs/internals/benchmark.md). `cargo build --profile dist --locked` is quicker.
 RUN cargo xtask release
 
 FROM debian:bookworm-slim

@@ -17,7 +17,7 @@ pub struct Documented {
 /// Every command in a block of shell commands: of the README, of `docs/` and of the examples.
 pub fn commands() -> Result<Vec<Documented>, String> {
     let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("../..");
-    let mut pages = vec![root.join("README.md"), root.join("ARCHITECTURE.md")];
+    let mut pages = vec![root.join("README.md"), root.join("ARCHITECTURE.md"), root.join("CONTRIBUTING.md")];
     find(&root.join("docs"), &mut pages)?;
     find(&root.join("examples"), &mut pages)?;
     let mut found = Vec::new();

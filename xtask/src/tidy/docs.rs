@@ -1,4 +1,4 @@
-//! Rules for what users read: commands exist, links lead somewhere.
+//! Rules for what users read: commands exist, links and paths lead somewhere, the book has every page.
 
 use super::{Faults, File};
 use std::{fs, path::Path};
@@ -10,7 +10,16 @@ pub(super) fn check(root: &Path, files: &[File]) -> Faults {
         xtask: matched(text("xtask/src/main.rs")),
     };
     let pages = files.iter().filter(|f| f.path.ends_with(".md"));
-    pages.flat_map(|page| [unknown_commands(page, &commands), dead_links(root, page)].concat()).collect()
+    let summary = text("docs/SUMMARY.md");
+    let faults = |page| {
+        [
+            unknown_commands(page, &commands),
+            dead_links(root, page),
+            dead_paths(root, page),
+            unlisted(page, summary),
+        ]
+    };
+    pages.flat_map(faults).flatten().collect()
 }
 
 /// The words that may follow `pointsman` and `cargo xtask`.
@@ -77,6 +86,33 @@ fn dead_links(root: &Path, page: &File) -> Faults {
     faults
 }
 
+/// Paths from the root of the repository that are not there. The book cannot link to such files, so pages name them in code.
+fn dead_paths(root: &Path, page: &File) -> Faults {
+    let is_path = |code: &&str| {
+        ["crates/", "deploy/", "docs/", "examples/", "xtask/"].iter().any(|top| code.starts_with(top))
+            && !code.contains([' ', '*', '{'])
+    };
+    let mut faults = Faults::new();
+    for (number, line) in page.text.lines().enumerate() {
+        for path in
+            line.split('`').skip(1).step_by(2).filter(is_path).filter(|path| !root.join(path).exists())
+        {
+            faults.push(format!("{}:{}: `{path}` does not exist", page.path, number + 1));
+        }
+    }
+    faults
+}
+
+/// mdBook leaves out a page that its summary does not list.
+fn unlisted(page: &File, summary: &str) -> Faults {
+    match page.path.strip_prefix("docs/") {
+        Some(path) if path != "SUMMARY.md" && !summary.contains(&format!("]({path})")) => {
+            vec![format!("{}: expected a line for it in docs/SUMMARY.md", page.path)]
+        }
+        _ => Faults::new(),
+    }
+}
+
 /// Whether a link of a page in this directory leads to a file that exists, and to one of its headings.
 fn leads_somewhere(directory: &Path, page: &File, link: &str) -> bool {
     let (path, anchor) = link.split_once('#').unwrap_or((link, ""));
@@ -114,6 +150,19 @@ mod tests {
         let expected =
             ["a.md:1: `pointsman` has no command `top`", "a.md:3: `cargo xtask` has no command `cover`"];
         assert_eq!(faults, expected);
+    }
+
+    #[test]
+    fn paths_in_code_exist() {
+        let page = file("a.md", "`docs/book.toml`, docs/prose, `docs/*.md`\n`deploy/gone.yaml`\n");
+        assert_eq!(dead_paths(&super::super::root(), &page), ["a.md:2: `deploy/gone.yaml` does not exist"]);
+    }
+
+    #[test]
+    fn the_summary_lists_every_page_of_the_manual() {
+        let pages = ["README.md", "docs/SUMMARY.md", "docs/guide/a.md", "docs/reference/a.md"];
+        let faults = pages.map(|path| unlisted(&file(path, ""), "- [A](guide/a.md)\n")).concat();
+        assert_eq!(faults, ["docs/reference/a.md: expected a line for it in docs/SUMMARY.md"]);
     }
 
     #[test]

@@ -5,6 +5,7 @@ use std::path::Path;
 
 mod env;
 mod faults;
+mod manual;
 mod probe;
 mod routes;
 mod zones;
@@ -458,7 +459,7 @@ fn going_without_a_state_is_said_in_the_file_and_warned_of() {
 }
 
 #[test]
-fn docs_quick_start_md_shows_whole_files_with_no_warning_but_the_one_that_it_tells_of() {
+fn docs_quick_start_md_shows_the_recommended_set_up_with_no_warning_but_those_that_it_names() {
     let blocks = yaml_blocks(include_str!("../../../../docs/guide/quick-start.md"));
     assert!(blocks.len() >= 4, "{blocks:?}");
     for file in blocks {
@@ -467,7 +468,11 @@ fn docs_quick_start_md_shows_whole_files_with_no_warning_but_the_one_that_it_tel
         let config = config.unwrap_or_else(|e| panic!("{e}\n{file}"));
         let mut warnings = config.warnings();
         warnings.retain(|warning| !warning.contains("clients need no login"));
-        assert_eq!(warnings, Vec::<String>::new(), "{file}");
+        assert!(
+            matches!(&warnings[..], [only] if only.contains("positions: one_log")),
+            "{warnings:?}\n{file}"
+        );
+        assert!(matches!(&config.state, StateConfig::Etcd(etcd) if etcd.fleet.is_some()), "{file}");
     }
 }
 

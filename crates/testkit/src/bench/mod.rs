@@ -3,7 +3,7 @@
 //!
 //! All subjects are measured in one run, round by round, because only figures of the same machine at the same time can
 //! be compared. A subject is started for one measurement and ended after it, so that no other one takes part. What it
-//! used is read from /proc. The method, and how to read the table, are in `docs/reference/benchmarks.md`.
+//! used is read from /proc. The method, and how to read the table, are in `docs/internals/benchmark.md`.
 
 mod cell;
 mod client;

@@ -34,7 +34,7 @@ pub(super) fn listed(row: &Row) -> bool {
 }
 
 /// Whether a case in a mesh takes all nodes for the three brokers of one cluster. Some of these pass by the luck of the node that they pick.
-/// docs/guide/mesh.md explains them.
+/// docs/reference/clients.md explains them.
 pub(super) fn expects_one_cluster(row: &Row) -> bool {
     let cases = ["describe_cluster", "api_versions", "log_dirs", "quorum", "broker_config", "reassign"];
     Shape::MESHES.contains(&row.shape) && cases.contains(&row.case.trim_start_matches("tool_"))
