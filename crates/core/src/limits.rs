@@ -306,8 +306,11 @@ pub const GROUP_MEMBERS: Bound = Bound { bytes: 64 << 20, unused: Duration::from
 pub const MEMBERS_OF_GROUP: usize = 1_000;
 /// Stale members that survive a restart: about 100 bytes each in the state file, so 1 MB.
 pub const SAVED_MEMBERS: usize = 10_000;
-/// Time after a restart in which an unknown member may be one of the former process: Kafka's default `max.poll.interval.ms`.
+/// Time after a restart in which an unknown member may be one of the former process, and after a switch in which stale members are stored:
+/// Kafka's default `max.poll.interval.ms`.
 pub const INHERITED_MEMBERS: Duration = Duration::from_secs(300);
+/// How long a cluster may list a silent KIP-848 member: Kafka's default `group.consumer.max.session.timeout.ms`.
+pub const LONGEST_SESSION: Duration = Duration::from_secs(60);
 /// Members of KIP-848 groups and share groups, per mesh: about 400 bytes for a member, 350 for each of its chains and 150 for a partition, so
 /// 20,000 members with ten partitions on three chains. Sessions time out long before an entry does.
 pub const MESH_MEMBERS: Bound = Bound { bytes: 64 << 20, unused: Duration::from_secs(600) };

@@ -259,6 +259,7 @@ impl Members {
         };
         if before.is_none_or(|old| old.since != since || old.standing.has_claims() != standing.has_claims()) {
             table.share_join(&key, id, since, standing);
+            table.inheritance.note_change(group);
         }
         if members.len() >= limits::MEMBERS_OF_GROUP {
             // Who was silent for longest has most likely been gone for long.
@@ -441,6 +442,7 @@ impl Members {
         let mut group = table.take(&key);
         group.members.retain(|m| m.id != id);
         table.share_leave(&key, id);
+        table.inheritance.note_change(&key.1);
         table.keep(key, group);
     }
 
@@ -495,6 +497,7 @@ impl StaleMember {
     /// Its cluster has no such member any more.
     pub(crate) fn forget(mut self) {
         self.members.table().share_leave(&self.key, self.id());
+        self.members.table().inheritance.note_change(&self.key.1);
         self.member = None;
     }
 }

@@ -4,18 +4,21 @@
 //! cluster that they come from, and are removed before their group returns. Valid members are not stored: the list would be out of date
 //! at each rebalance. Sessions find those that the list lacks (`session/groups/inherited.rs`).
 //!
+//! A member leaves the stored list when it is removed or joins again, and at the latest when its session must have timed out.
+//!
 //! Nothing of this happens in a fleet. Its instances share their members, and an unknown member may belong to another instance.
 
 use super::{Holding, Join, Key, Member, Members, Standing, Table};
 use crate::{
     Now,
-    limits::{INHERITED_MEMBERS, MEMBERS_OF_GROUP, SAVED_MEMBERS},
+    limits::{INHERITED_MEMBERS, LONGEST_SESSION, MEMBERS_OF_GROUP, SAVED_MEMBERS},
 };
 use pointsman_wire::ApiKey;
 use serde::{Deserialize, Serialize};
 use std::{
     collections::{BTreeMap, HashSet},
     sync::Arc,
+    time::Duration,
 };
 
 /// Stale members by cluster and group, for the state store. Bounded by [`SAVED_MEMBERS`].
@@ -44,10 +47,23 @@ pub(crate) struct SavedMember {
 pub(super) struct Inheritance {
     /// When that time ends; zero: there was no former process.
     until: Now,
-    /// Stale members were found since the state was stored.
+    /// Until when the active cluster may list members of an earlier term that no state has.
+    doubted_until: Now,
+    /// The stale members may have changed since the state was stored.
     has_news: bool,
+    /// The groups that have members in the stored state, and the `home` of that state.
+    stored: (HashSet<Box<str>>, Option<(Arc<str>, u64)>),
+    /// When all clusters have forgotten the stale members.
+    expiry: Now,
     /// The groups whose coordinators have listed their members.
     described: HashSet<Key>,
+}
+
+impl Inheritance {
+    /// A member of this group has joined or left.
+    pub(super) fn note_change(&mut self, group: &str) {
+        self.has_news |= self.stored.0.contains(group);
+    }
 }
 
 impl SavedMembers {
@@ -66,6 +82,7 @@ impl Members {
         table.groups.at(now);
         table.inheritance.until = now + INHERITED_MEMBERS;
         for (cluster, groups) in &saved.0 {
+            table.inheritance.stored.0.extend(groups.keys().cloned());
             for (group, stale) in groups {
                 stale.iter().for_each(|member| table.inherit(cluster, group, member));
             }
@@ -79,8 +96,16 @@ impl Members {
     pub fn saved(&self, home: Option<(&Arc<str>, u64)>) -> SavedMembers {
         let mut table = self.table();
         table.inheritance.has_news = false;
+        table.inheritance.stored.0.clear();
         let mut saved = SavedMembers::default();
         let Some((home, taken_in)) = home.filter(|_| table.journal.is_none()) else { return saved };
+        let state = Some((home.clone(), taken_in));
+        if table.inheritance.stored.1 != state {
+            table.inheritance.stored.1 = state;
+            table.keep_stale();
+        } else if table.now >= table.inheritance.expiry {
+            return saved;
+        }
         let left = table.left(home).max(taken_in);
         let mut room = SAVED_MEMBERS;
         for ((cluster, name), group) in table.groups.iter() {
@@ -102,12 +127,32 @@ impl Members {
                 break;
             }
         }
+        table.inheritance.stored.0.extend(saved.0.values().flat_map(BTreeMap::keys).cloned());
         saved
     }
 
-    /// Whether stale members were found since the last call of [`saved`](Self::saved).
+    /// Whether [`saved`](Self::saved) may differ from its last result.
     pub fn has_news(&self) -> bool {
-        self.table().inheritance.has_news
+        let Table { inheritance, now, .. } = &*self.table();
+        inheritance.has_news || (*now >= inheritance.expiry && !inheritance.stored.0.is_empty())
+    }
+
+    /// A cluster is left out. The sessions of its stale members begin anew when it returns, so they stay stored.
+    pub fn note_outage(&self) {
+        let mut table = self.table();
+        if table.now < table.inheritance.expiry {
+            table.keep_stale();
+        }
+    }
+
+    /// Without one log: a former process made a cluster active again, `age` ago.
+    pub fn note_failback(&self, age: Duration, now: Now) {
+        self.table().inheritance.doubted_until = now + LONGEST_SESSION.saturating_sub(age);
+    }
+
+    /// Whether a member that the active cluster lists may have positions of another cluster, without this table knowing it.
+    pub(crate) fn may_list_stale(&self, now: Now) -> bool {
+        now < self.table().inheritance.doubted_until
     }
 
     /// Whether an unknown member may have joined through a former process.
@@ -143,8 +188,13 @@ impl Members {
 }
 
 impl Table {
+    fn keep_stale(&mut self) {
+        self.inheritance.expiry = self.now + INHERITED_MEMBERS;
+    }
+
     /// It is recalled, because the positions that it received are not known: it may be on a siding.
     fn inherit(&mut self, cluster: &Arc<str>, group: &str, saved: &SavedMember) {
+        self.keep_stale();
         // Members are looked for on the clusters that were left.
         self.left.entry(cluster.clone()).or_default();
         let key: Key = (cluster.clone(), group.into());
@@ -192,6 +242,43 @@ mod tests {
         assert_eq!(text, r#"{"a":{"classic":[{"id":"one","since":1,"owns":true}]}}"#);
         let restored = Members::restore(&serde_json::from_str(&text).expect("as written"), Now::ZERO);
         assert_eq!(restored.saved(Some((&a, 0))), saved, "it stays stale when its cluster is active again");
+    }
+
+    #[test]
+    fn the_state_is_stored_again_without_a_member_that_has_left_rejoined_or_timed_out() {
+        let (a, b) = (Arc::<str>::from("a"), Arc::<str>::from("b"));
+        let beats = Join::Heartbeat { api: ApiKey::CONSUMER_GROUP_HEARTBEAT, owns: Some(false) };
+        for end in ["left", "removed", "rejoined", "timed out"] {
+            let members = Arc::new(Members::default());
+            members.activated(&a, 1);
+            members.joined(&a, "g", "one", 1, beats);
+            members.activated(&b, 2);
+            assert!(!members.saved(Some((&b, 0))).is_empty() && !members.has_news());
+
+            match end {
+                "left" => members.left(&a, "g", "one"),
+                "removed" => members.take_stale(&a, "g").remove(0).forget(),
+                "rejoined" => members.joined(&b, "g", "one", 2, beats),
+                _ => members.set_time(INHERITED_MEMBERS),
+            }
+
+            assert!(members.has_news(), "{end}");
+            assert!(members.saved(Some((&b, 0))).is_empty() && !members.has_news(), "{end}");
+        }
+    }
+
+    #[test]
+    fn members_stay_stored_while_a_cluster_is_left_out() {
+        let (members, home) = (Members::default(), Arc::<str>::from("b"));
+        members.joined(&"a".into(), "g", "one", 1, Join::WithId);
+        let stored = members.saved(Some((&home, 0)));
+
+        for half in 1..5 {
+            members.set_time(INHERITED_MEMBERS * half / 2);
+            members.note_outage();
+        }
+
+        assert_eq!((members.has_news(), members.saved(Some((&home, 0)))), (false, stored));
     }
 
     #[test]
