@@ -16,6 +16,11 @@ pub enum DecodeError {
         /// The largest size allowed.
         max: usize,
     },
+    /// A response is not the one to the oldest request in flight.
+    Correlation {
+        /// The correlation id that came.
+        id: i32,
+    },
     /// No table has this api key.
     UnknownApi {
         /// The key that came.
@@ -111,6 +116,7 @@ impl DecodeError {
     pub const fn label(&self) -> &'static str {
         match self {
             Self::FrameSize { .. } => "frame_size",
+            Self::Correlation { .. } => "correlation",
             Self::UnknownApi { .. } => "unknown_api",
             Self::UnsupportedVersion { .. } => "unsupported_version",
             Self::Truncated { .. } => "truncated",
@@ -136,6 +142,9 @@ impl fmt::Display for DecodeError {
                 Some(other) => write!(f, "expected plain Kafka, got what looks like {}", other.name()),
                 None => write!(f, "expected a frame of 1 to {max} bytes, got a size of {size}"),
             },
+            Self::Correlation { id } => {
+                write!(f, "expected the response to the oldest request, got correlation id {id}")
+            }
             Self::UnknownApi { key } => write!(f, "expected an api key of the tables, got {key}"),
             Self::UnsupportedVersion { key, version } => {
                 write!(f, "expected a version of api {key} that the tables have, got {version}")

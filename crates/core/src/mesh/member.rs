@@ -81,6 +81,18 @@ pub(crate) enum Committer {
 }
 
 impl Member {
+    /// Completes a member whose memberships were [accepted](Self::accepted) from descriptions. Its client has `epoch`.
+    ///
+    /// The virtual epoch is at least the sum of the real ones. A client with a lower one has missed a response.
+    pub(crate) fn resume(&mut self, epoch: i32, now: Now) {
+        (self.confirmed_epoch, self.epoch) = (epoch, self.epoch.max(epoch));
+        for membership in self.chains.values_mut() {
+            membership.epochs.iter_mut().flatten().for_each(|known| known.since = self.epoch);
+            membership.lost_at = now;
+            self.announced.extend(&membership.held);
+        }
+    }
+
     pub(crate) fn accepts(&self, epoch: i32) -> bool {
         (self.confirmed_epoch..=self.epoch).contains(&epoch)
     }

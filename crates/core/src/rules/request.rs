@@ -25,6 +25,7 @@ use crate::{
         order_guard::Producer,
     },
     cluster::topology::{CoordinatorKind, Topic},
+    one_log::ClusterId,
     snapshot::Migrated,
     traffic::produced::Produced,
 };
@@ -148,6 +149,8 @@ pub struct Scan {
     pub leader: Leader,
     /// The follower that serves each partition of a Fetch with `near_reads`.
     pub followers: Vec<Option<Peer>>,
+    /// The cluster of one log whose coordinator is asked; `None`: the active one.
+    pub on_cluster: Option<ClusterId>,
     /// The markers of a WriteTxnMarkers.
     pub markers: Vec<Marker>,
     /// The offset of each partition in an OffsetCommit or TxnOffsetCommit.

@@ -3,7 +3,7 @@
 use super::{
     ExchangeId, Output, Peer, Session,
     groups::{members, positions},
-    links::{Link, Pending, Purpose},
+    links::{Purpose, correlation_id},
     output::close,
     pipeline::exchange::{Asked, Exchange, State},
     split::merge::Answer,
@@ -33,13 +33,10 @@ impl Session {
             self.on_branch(peer, out, |branch, peer, out| branch.response(peer, frame, now, out));
             return self.deliver(now, out);
         }
-        let correlation = frame.get(4..8).and_then(|b| <[u8; 4]>::try_from(b).ok()).map(i32::from_be_bytes);
-        let pending = self.links.get_mut(&peer).and_then(Link::answered);
-        let Some(Pending { purpose, .. }) = pending.filter(|p| Some(p.correlation) == correlation) else {
-            let detail = format!(
-                "broker {peer} answered correlation id {correlation:?}, which is not the next one asked"
-            );
-            return close(CloseReason::BadResponse, detail, out);
+        let link = self.links.entry(peer).or_default();
+        let purpose = match correlation_id(&frame).and_then(|id| link.answered(id)) {
+            Ok(purpose) => purpose,
+            Err(error) => return close(CloseReason::BadResponse, format!("broker {peer}: {error}"), out),
         };
         if self.reads.followers.is_some() {
             self.note_redirects(peer, &purpose, &mut frame);

@@ -1,11 +1,17 @@
 //! Connections to brokers: what each was asked, and which answers are still due.
+//!
+//! A link gives the purpose of an answer only for the correlation id of its request, and only [`Purpose::Exchange`] leads to the client.
 
 use super::{Outgoing, Output, Peer, Session, pipeline::exchange::ExchangeId, split::merge::Answer};
 use crate::{
     chain::{holders::Identity, members::StaleMember},
     cluster::topology::{CoordinatorKind, NodeId},
 };
-use pointsman_wire::{ApiKey, error::EncodeError};
+use bytes::Bytes;
+use pointsman_wire::{
+    ApiKey,
+    error::{DecodeError, EncodeError},
+};
 use std::{
     collections::VecDeque,
     hash::{DefaultHasher, Hasher},
@@ -25,9 +31,9 @@ pub(crate) struct Link {
 
 /// One request on a link.
 #[derive(Debug)]
-pub(crate) struct Pending {
-    pub(crate) correlation: i32,
-    pub(crate) purpose: Purpose,
+struct Pending {
+    correlation: i32,
+    purpose: Purpose,
 }
 
 /// What a broker was asked in a part of a split Fetch: its length and a hash. Bodies have up to 8 MiB, and a silent broker
@@ -100,11 +106,28 @@ impl Link {
     /// Notes a request, and returns the correlation id to send it with. `purpose`: of its answer, if one will come.
     pub(crate) fn note(&mut self, purpose: Option<Purpose>) -> i32 {
         let correlation = self.next();
+        self.note_as(correlation, purpose);
+        correlation
+    }
+
+    /// Notes a request that keeps its correlation id.
+    pub(crate) fn note_as(&mut self, correlation: i32, purpose: Option<Purpose>) {
         self.unanswered |= purpose.is_none();
         if let Some(purpose) = purpose {
             self.pending.push_back(Pending { correlation, purpose });
         }
-        correlation
+    }
+
+    /// Makes a request of Pointsman's own, and notes it. `None`: it cannot be encoded, and no answer is due.
+    pub(crate) fn own_request(
+        &mut self,
+        purpose: Purpose,
+        frame: impl FnOnce(i32) -> Result<Vec<u8>, EncodeError>,
+    ) -> Option<Bytes> {
+        let correlation = self.next();
+        let frame = frame(correlation).ok()?;
+        self.note_as(correlation, Some(purpose));
+        Some(frame.into())
     }
 
     fn next(&mut self) -> i32 {
@@ -112,9 +135,21 @@ impl Link {
         self.last_correlation
     }
 
-    /// Takes out the request that the next answer is for.
-    pub(crate) fn answered(&mut self) -> Option<Pending> {
-        self.pending.pop_front()
+    /// What the answer with this correlation id is for. It must be the next one that is due.
+    pub(crate) fn purpose_of(&self, id: i32) -> Result<&Purpose, DecodeError> {
+        let next = self.pending.front().filter(|next| next.correlation == id);
+        next.map(|next| &next.purpose).ok_or(DecodeError::Correlation { id })
+    }
+
+    /// As [`purpose_of`](Self::purpose_of), and takes the request out.
+    pub(crate) fn answered(&mut self, id: i32) -> Result<Purpose, DecodeError> {
+        let next = self.pending.pop_front_if(|next| next.correlation == id);
+        next.map(|next| next.purpose).ok_or(DecodeError::Correlation { id })
+    }
+
+    /// Takes out the next request without a frame: its answer has passed as a stream, or there is none.
+    pub(crate) fn skip(&mut self) -> Option<Purpose> {
+        self.pending.pop_front().map(|next| next.purpose)
     }
 
     /// What the answers that are due are for, in their order.
@@ -189,18 +224,26 @@ impl Link {
 }
 
 impl Session {
-    /// Sends a request of Pointsman's own, for which `frame` makes the frame with its correlation id.
+    /// Sends a request of Pointsman's own, for which `frame` makes the frame with its correlation id. Returns false if it cannot be
+    /// encoded, or if the broker has half a frame of the client: it would take the request for records.
     pub(crate) fn ask(
         &mut self,
         to: Peer,
         purpose: Purpose,
         frame: impl FnOnce(i32) -> Result<Vec<u8>, EncodeError>,
         out: &mut Output,
-    ) {
-        let link = self.links.entry(to).or_default();
-        if let Ok(frame) = frame(link.next()) {
-            link.pending.push_back(Pending { correlation: link.last_correlation, purpose });
-            out.sends.push(Outgoing { to, frame: frame.into(), answered: true });
+    ) -> bool {
+        if self.incoming.as_ref().is_some_and(|incoming| incoming.goes_to(to)) {
+            return false;
         }
+        let Some(frame) = self.links.entry(to).or_default().own_request(purpose, frame) else { return false };
+        out.sends.push(Outgoing { to, frame, answered: true });
+        true
     }
+}
+
+/// The correlation id of a response frame, size included.
+pub(crate) fn correlation_id(frame: &[u8]) -> Result<i32, DecodeError> {
+    let id = frame.get(4..).and_then(<[u8]>::first_chunk).copied().map(i32::from_be_bytes);
+    id.ok_or(DecodeError::Truncated { needed: 8, left: frame.len() })
 }

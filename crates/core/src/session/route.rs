@@ -86,6 +86,9 @@ impl Session {
             {
                 Target::Everywhere(if last_chance { Vec::new() } else { unknown_coordinators(exchange, cx) })
             }
+            Route::Coordinators(..) if exchange.scan.on_cluster.is_some() => {
+                former_coordinator(&exchange.scan, cx, last_chance).unwrap_or(Target::Nowhere)
+            }
             Route::Coordinator(kind) | Route::Coordinators(kind, _) => {
                 let again = self.joins_again(id, exchange, frame, last_chance);
                 again.unwrap_or_else(|| coordinators(exchange, kind, any, cx, last_chance))
@@ -228,6 +231,13 @@ fn unknown_coordinators(exchange: &Exchange, cx: &Context<'_>) -> Vec<(ClusterId
         (cluster, unknown)
     };
     live.map(unknown).filter(|(_, groups)| !groups.is_empty()).collect()
+}
+
+/// The coordinator of a request's one group on [`Scan::on_cluster`].
+fn former_coordinator(scan: &Scan, cx: &Context<'_>, last_chance: bool) -> Option<Target> {
+    let (cluster, group) = scan.on_cluster.zip(scan.keys.first())?;
+    let lookup = || (!last_chance).then(|| Target::Everywhere(vec![(cluster, Texts::from_iter([group]))]));
+    cx.on_cluster(cluster)?.coordinator_of(group).map(Target::Whole).or_else(lookup)
 }
 
 fn coordinators(

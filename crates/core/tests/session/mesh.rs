@@ -10,6 +10,7 @@ mod acls;
 mod admin;
 mod coordinator;
 mod groups;
+mod links;
 mod lists;
 mod members;
 mod metadata;

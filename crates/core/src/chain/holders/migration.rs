@@ -70,6 +70,14 @@ impl Table {
         !self.leaving.is_empty() || self.moved > 0
     }
 
+    /// The producer of a transactional id, if its next request can wait instead of being refused.
+    fn may_wait(&self, name: &str, now: Now) -> Option<(i64, &Holder)> {
+        let id = *self.names.get(name)?;
+        let holder = self.producers.get(&id).filter(|holder| !self.is_shared && holder.open.is_none())?;
+        // A batch behind a refused one would become the first of the renewed producer.
+        holder.refused_at.is_none_or(|at| now >= at + IN_FLIGHT).then_some((id, holder))
+    }
+
     pub(super) fn is_leaving(&self, producer: i64) -> bool {
         !self.leaving.is_empty() && self.producers.get(&producer).is_some_and(|h| h.uses_any(&self.leaving))
     }
@@ -148,12 +156,7 @@ impl Holders {
         if !table.is_migrating() {
             self.is_migrating.store(false, Ordering::Release);
         }
-        let id = *table.names.get(name)?;
-        let holder = table.producers.get(&id).filter(|h| h.open.is_none() && (begins || h.deferred))?;
-        // A batch behind a refused one would become the first of the renewed producer.
-        if table.is_shared || holder.refused_at.is_some_and(|at| now < at + IN_FLIGHT) {
-            return None;
-        }
+        let (id, holder) = table.may_wait(name, now).filter(|(_, holder)| begins || holder.deferred)?;
         if cut.is_some_and(|topics| holder.uses_any(topics)) {
             return Some(Wait::Cut);
         }
@@ -162,6 +165,13 @@ impl Holders {
         }
         let term = holder.moved_to.filter(|_| !matches!(holder.renewal, Renewal::Done(..)))?;
         Some(Wait::Renewal { producer: Identity { id, epoch: holder.epoch }, term })
+    }
+
+    /// The producer of a transactional id, if it may begin a transaction and can wait for a renewal before.
+    pub(crate) fn about_to_begin(&self, name: &str, now: Now) -> Option<Identity> {
+        let table = self.table();
+        let (id, holder) = table.may_wait(name, now)?;
+        (!table.held && !table.is_leaving(id)).then_some(Identity { id, epoch: holder.epoch })
     }
 
     /// The transactional id of a waiting producer, if the caller is to ask the cluster of this term for its renewal now.

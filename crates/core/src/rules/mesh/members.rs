@@ -74,7 +74,7 @@ pub(super) fn heartbeat(asked: &Asked, mut request: Struct) -> Next {
     if let Some(refusal) = refusal_if_full(asked, &request) {
         return Next::Answer(refusal);
     }
-    let known = asked.state().members.get(request.str("GroupId"), request.str("MemberId"));
+    let known = asked.member(&request);
     let member = match known {
         _ if epoch < JOIN => return leave(asked, request, known.as_deref()),
         Some(fenced) if epoch == JOIN && fenced.has_lost_all() => {
@@ -380,7 +380,7 @@ impl Heartbeat {
         let (group, id) = (self.request.str("GroupId"), self.request.str("MemberId"));
         let members = &self.asked.state().members;
         // It may have left meanwhile.
-        if joins || members.get(group, id).is_some() {
+        if joins || self.asked.recovered.is_some() || members.get(group, id).is_some() {
             members.set(group, id, Some(self.member), self.asked.now);
         }
         Next::Answer(answer)

@@ -27,7 +27,7 @@ const NOT_RETIRED: &str =
 const ONE_GROUP: i16 = 7;
 
 /// Serves a request by its rule.
-pub(crate) fn serve(begin: Begin, asked: &Asked, request: Struct) -> Next {
+pub(super) fn serve(begin: Begin, asked: &Asked, request: Struct) -> Next {
     let Some(migrated) = asked.virtual_cluster.migrated().cloned() else { return begin(asked, request) };
     let has_former = |topic: Arc<str>| migrated.get(&topic).is_some_and(|of| of.former().next().is_some());
     let of = asked.clone();

@@ -13,13 +13,14 @@ mod migrated;
 mod migrated_settings;
 mod offsets;
 mod parts;
+mod recovery;
 mod renewal;
 mod share;
 mod table;
 mod transactions;
 mod uncommitted;
 
-pub(crate) use migrated::serve;
+pub(crate) use recovery::serve;
 pub(crate) use share::ShareCell;
 pub(crate) use table::{Way, has_deadline, way};
 
@@ -27,7 +28,10 @@ use crate::{
     Now,
     acl::{Operation, Resource, Rights},
     cluster::topology::{Slots, Topology},
-    mesh::{MeshState, member::Partitions},
+    mesh::{
+        MeshState,
+        member::{Member, Partitions},
+    },
     one_log::ClusterId,
     rules::{Side, error},
     signal::Signal,
@@ -52,6 +56,10 @@ pub(crate) struct Asked {
     pub(crate) connection: u64,
     /// What it may do; `None`: everything.
     pub(crate) rights: Option<Arc<Rights>>,
+    /// The error after which its library sends a heartbeat with all fields.
+    pub(crate) full_heartbeat_error: i16,
+    /// The request's member as its coordinators have described it, if this process did not know it.
+    pub(crate) recovered: Option<Arc<Member>>,
     /// When the request came.
     pub(crate) now: Now,
 }
@@ -65,6 +73,8 @@ pub(crate) struct Call {
     pub(crate) body: Struct,
     /// The generation in which consumers moved to the cluster that an OffsetCommit's offsets belong to.
     pub(crate) offsets_since: Option<u64>,
+    /// With one log: the cluster that is to describe a group; `None`: the active one.
+    pub(crate) on_cluster: Option<ClusterId>,
 }
 
 /// By call; `None`: no cluster of its chain could answer.
@@ -135,7 +145,7 @@ impl Asked {
     fn call_api(&self, chain: ChainIndex, key: ApiKey, version: i16, body: Struct) -> Call {
         let version = self.virtual_cluster.api_versions.newest(key).map_or(-1, |newest| newest.min(version));
         let offsets_since = (key == ApiKey::OFFSET_COMMIT).then(|| self.consumers_since(chain));
-        Call { chain, key, version, body, offsets_since }
+        Call { chain, key, version, body, offsets_since, on_cluster: None }
     }
 
     /// The generation in which consumers of a chain came to the cluster that serves them; 0: none does.
@@ -169,6 +179,13 @@ impl Asked {
 
     fn state(&self) -> &MeshState {
         &self.virtual_cluster.branches.state
+    }
+
+    /// The member of a KIP-848 group or share group that a request is from.
+    fn member(&self, request: &Struct) -> Option<Arc<Member>> {
+        self.recovered
+            .clone()
+            .or_else(|| self.state().members.get(request.str("GroupId"), request.str("MemberId")))
     }
 
     fn chain_of_id(&self, topic: [u8; 16]) -> Option<ChainIndex> {
@@ -205,7 +222,7 @@ impl Asked {
         let all = self.virtual_cluster.migrated().filter(|_| self.key == ApiKey::OFFSET_COMMIT)?;
         let name = self.name_of(topic, "Name")?;
         let placement = all.get(&name)?;
-        let member = self.state().members.get(commit.str("GroupId"), commit.str("MemberId"))?;
+        let member = self.member(commit)?;
         let id =
             self.virtual_cluster.topic_ids.to_virtual(&all.placements.name(placement.on), &name, Uuid::nil());
         let mut former = placement.former().filter_map(|cluster| Some((cluster, all.chain_of(cluster)?)));

@@ -183,7 +183,7 @@ pub(super) fn has_moved(asked: &Asked, request: &Struct) -> bool {
 
 pub(super) fn commit(asked: &Asked, request: Struct) -> Next {
     let shares = Shares::of(asked, &request);
-    if let Some(member) = asked.state().members.get(request.str("GroupId"), request.str("MemberId")) {
+    if let Some(member) = asked.member(&request) {
         return commit_with_epochs(asked, &request, &shares, &member);
     }
     if request.str("MemberId").is_empty() {

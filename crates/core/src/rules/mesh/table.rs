@@ -115,7 +115,12 @@ pub(crate) fn has_deadline(key: i16) -> bool {
 }
 
 /// Applies a rule so that the chain gets this request and not the client's frame, and the answer can be edited.
-pub(super) fn answered(begin: Begin, asked: &Asked, request: Struct, fallback: Struct) -> Next {
+pub(super) fn answered(
+    begin: impl FnOnce(&Asked, Struct) -> Next,
+    asked: &Asked,
+    request: Struct,
+    fallback: Struct,
+) -> Next {
     match begin(asked, request.clone()) {
         Next::Pass(chain) => {
             let then =

@@ -156,6 +156,8 @@ fn one_chain(
     let chains: Vec<Option<ChainIndex>> = topics.iter().map(chain).collect();
     let distinct: BTreeSet<usize> = chains.iter().flatten().chain(&open).map(|chain| chain.0).collect();
     let has_unknown = chains.contains(&None);
+    let is_version_2 =
+        asked.key == ApiKey::TXN_OFFSET_COMMIT && transactions::begins(asked.key, asked.version);
     match distinct.first() {
         Some(only) if distinct.len() == 1 && !has_unknown => Ok(ChainIndex(*only)),
         None if !has_unknown => Ok(ChainIndex::HOME),
@@ -163,6 +165,7 @@ fn one_chain(
             let code = |chain: &Option<ChainIndex>| match chain {
                 None => error::UNKNOWN_TOPIC_OR_PARTITION,
                 Some(_) if has_unknown => OPERATION_NOT_ATTEMPTED,
+                Some(_) if is_version_2 => transactions::lost(asked.key, asked.version),
                 Some(_) => INVALID_TXN_STATE,
             };
             let codes = chains.iter().map(code).collect();
@@ -289,7 +292,7 @@ fn as_error_of_offsets(code: i16, version: i16) -> i16 {
 /// Writes the offsets of a transaction. The home chain of a classic group says whether the member may.
 fn write_offsets(asked: &Asked, chain: ChainIndex, request: Struct) -> Next {
     let group = request.str("GroupId");
-    if let Some(member) = asked.state().members.get(group, request.str("MemberId")) {
+    if let Some(member) = asked.member(&request) {
         let committer = member.committer(chain, request.i32("GenerationId"));
         // Producers do not know the errors of KIP-848.
         return match as_committer(&request, committer) {

@@ -6,6 +6,7 @@
 //! | franz-go | without a leader hint it retries a batch only after a metadata refresh, every 5 s | `traffic/produce.rs`, `producers/transactions.rs` |
 //! | franz-go | it joins and commits on different connections, so in a fleet through different instances | `generation.rs` |
 //! | franz-go | it reports a position that a validation moves backwards as lost records | `validation.rs` |
+//! | franz-go | it repeats a heartbeat unchanged after an error of the coordinator | [`full_heartbeat_error`](Library::full_heartbeat_error) |
 //! | Java, librdkafka, franz-go | they follow a leader hint, so they can be redirected after a switch | `producers/redirect.rs` |
 //! | librdkafka | it pauses for 2 s if its JoinGroup gets UNKNOWN_MEMBER_ID | `rejoin.rs` |
 //! | aiokafka | it takes a refused OffsetFetch for "no commit" | `unread_error.rs` |
@@ -48,6 +49,11 @@ impl Library {
     pub(crate) fn of_request(self, key: ApiKey, version: i16) -> Self {
         let is_new = || key.request(version).is_ok_and(|message| message.is_flexible(version));
         if self == Self::Silent && is_new() { Self::Other } else { self }
+    }
+
+    /// The error after which a KIP-848 consumer keeps its partitions, and sends a heartbeat with all fields.
+    pub(crate) fn full_heartbeat_error(self) -> i16 {
+        if self == Self::FranzGo { error::REBALANCE_IN_PROGRESS } else { error::NOT_COORDINATOR }
     }
 
     /// By what it calls itself in ApiVersions (`ClientSoftwareName`).

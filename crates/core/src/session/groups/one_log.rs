@@ -136,7 +136,7 @@ impl Session {
         }
     }
 
-    /// Sends a call. Returns false if its cluster or the coordinator there is not known.
+    /// Sends a call. Returns false if its cluster or the coordinator there is not known, or cannot take it now.
     fn call(
         &mut self,
         id: ExchangeId,
@@ -165,8 +165,7 @@ impl Session {
         }
         let purpose = Purpose::Call { id, number, api: (call.key, version), group: call.group.clone() };
         let frame = |correlation| value::request_frame(call.key.0, version, correlation, client, &body);
-        self.ask(to, purpose, frame, out);
-        true
+        self.ask(to, purpose, frame, out)
     }
 
     #[allow(clippy::too_many_arguments, reason = "all that is known of a call, and its answer")]

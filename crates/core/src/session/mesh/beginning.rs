@@ -1,10 +1,14 @@
-//! The first request of a transaction waits while topics of its producer migrate, and until the new cluster has renewed that producer.
+//! The first request of a transaction waits while topics of its producer migrate, and until the new cluster has renewed that producer. A first
+//! batch also waits for the renewal of a producer that has its id from another chain or term.
 //!
 //! Clients would back off after an error: Java for 100 ms to 1 s, and franz-go for 250 ms or until its next metadata refresh. The
 //! request waits in front of the branches, because its chain is not known yet. No later request of the connection is read meanwhile.
 //! [`Holders::wait`](crate::chain::holders::Holders::wait) says why that does not hold up the migration.
 
-use super::peer_of;
+use super::{
+    partitions::{text, topic_id},
+    peer_of,
+};
 use crate::{
     Now,
     acl::{Operation, Resource},
@@ -18,6 +22,8 @@ use bytes::BytesMut;
 use pointsman_wire::{
     ApiKey,
     cursor::{Cursor, Kind},
+    edit::walk,
+    tables::produce_request,
 };
 
 /// A request that waits.
@@ -74,6 +80,33 @@ impl Session {
         }
     }
 
+    /// The renewal that a Produce of this transactional id needs on the chain of its first topic.
+    fn renewal_of_batch(&self, id: ExchangeId, name: &str, body: &[u8], now: Now) -> Option<Wait> {
+        let exchange = self.exchange_of(id).filter(|exchange| exchange.rule.key == ApiKey::PRODUCE)?;
+        let of = &self.virtual_cluster;
+        let holders = &of.home().commits.holders;
+        let producer = holders.about_to_begin(name, now)?;
+        // Only a large request has been scanned, and its `body` ends before the topics.
+        let mut topic = exchange.scan.topics.first().and_then(|topic| topic.name.clone());
+        if topic.is_none() {
+            let walked = walk(
+                ApiKey::PRODUCE.request(exchange.version).ok()?,
+                exchange.version,
+                body,
+                |event, bytes| {
+                    let by_name = || text(event, bytes, produce_request::TOPIC_DATA_NAME).map(Into::into);
+                    let by_id =
+                        || of.topic_ids.name(topic_id(event, bytes, produce_request::TOPIC_DATA_TOPIC_ID)?);
+                    topic = topic.take().or_else(by_name).or_else(by_id);
+                },
+            );
+            walked.ok()?;
+        }
+        let ids = of.branch(of.chain_of(&topic?)?).home().active.as_ref()?.producer_ids;
+        let is_due = ids.is_of_another_term(producer.id) && holders.here(producer.id, ids.term()).is_none();
+        is_due.then(|| Wait::Renewal { producer, term: ids.term() })
+    }
+
     /// Whether a request has to wait, by the start of its body. Asks for the renewal that it waits for.
     pub(super) fn waits_to_begin(&mut self, id: ExchangeId, body: &[u8], now: Now, out: &mut Output) -> bool {
         let exchange = self.exchange_of(id).filter(|of| now < of.received + limits::BEGINNING_WAIT);
@@ -84,7 +117,8 @@ impl Session {
             _ => None,
         };
         let holders = &self.virtual_cluster.home().commits.holders;
-        let Some(wait) = holders.wait(name, transactions::begins(key, version), cut, now) else {
+        let wait = holders.wait(name, transactions::begins(key, version), cut, now);
+        let Some(wait) = wait.or_else(|| self.renewal_of_batch(id, name, body, now)) else {
             return false;
         };
         // Nothing is asked of a cluster for a transaction that is not the client's.

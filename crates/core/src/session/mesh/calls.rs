@@ -53,6 +53,8 @@ impl Session {
             slot: self.client.slot,
             connection: self.client.number,
             rights,
+            full_heartbeat_error: self.client.library.full_heartbeat_error(),
+            recovered: None,
             now,
         };
         let next = match way {
@@ -85,7 +87,7 @@ impl Session {
                 }
                 Next::Encoded(answer) => return self.answer_with(id, &answer, out),
                 Next::Pass(chain) => match frame.take() {
-                    Some(frame) => return self.send_to_chain(id, chain, frame.into()),
+                    Some(frame) => return self.send_to_chain(id, chain, frame.into(), out),
                     None => return self.answer(id, &Struct::new().with("ErrorCode", REFUSED), out),
                 },
                 Next::Ask(calls, then) => (calls, then),
@@ -93,8 +95,9 @@ impl Session {
             frame = None;
             let answers = vec![None; calls.len()];
             let calls = (first..).zip(&calls);
-            let due =
-                calls.filter(|(number, call)| self.call_chain(id, *number, call, client.as_deref())).count();
+            let due = calls
+                .filter(|(number, call)| self.call_chain(id, *number, call, client.as_deref(), out))
+                .count();
             if due > 0 {
                 if let Some(exchange) = self.exchange(id) {
                     let until = has_deadline(exchange.rule.key.0).then_some(now + limits::MESH_CALL);
@@ -108,18 +111,24 @@ impl Session {
     }
 
     /// Returns false if the API is not offered.
-    fn call_chain(&mut self, id: ExchangeId, number: usize, call: &Call, client: Option<&str>) -> bool {
+    fn call_chain(
+        &mut self,
+        id: ExchangeId,
+        number: usize,
+        call: &Call,
+        client: Option<&str>,
+        out: &mut Output,
+    ) -> bool {
         let version = call.version;
         let Ok(message) = call.key.request(version) else { return false };
         let Ok(body) = Pieces::new(message, version).whole(&call.body) else { return false };
         let peer = peer_of(call.chain);
         let purpose = Purpose::Call { id, number, api: (call.key, version), group: "".into() };
-        let correlation = self.links.entry(peer).or_default().note(Some(purpose));
-        let frame = value::request_frame(call.key.0, version, correlation, client, &body);
-        if let (Ok(frame), Some(branch)) = (frame, self.branch(call.chain)) {
-            let frame = BytesMut::from(Bytes::from(frame));
-            branch.waiting.push_back(Request { frame, is_part: false, offsets_since: call.offsets_since });
-        }
+        let link = self.links.entry(peer).or_default();
+        let frame = |correlation| value::request_frame(call.key.0, version, correlation, client, &body);
+        let Some(frame) = link.own_request(purpose, frame) else { return false };
+        let Call { chain, offsets_since, on_cluster, .. } = *call;
+        self.enqueue(chain, Request { frame: frame.into(), is_part: false, offsets_since, on_cluster }, out);
         true
     }
 

@@ -5,7 +5,7 @@ use crate::{
     Now, limits,
     session::{
         Output, Peer, Session,
-        links::{Link, Purpose},
+        links::{Link, Purpose, correlation_id},
         pipeline::exchange::State,
         stream::{Intake, Stream},
     },
@@ -46,17 +46,16 @@ impl Session {
             self.on_branch(peer, &mut Output::default(), |branch, peer, _| branch.begin_stream(peer, frame));
         let stream = begun.ok_or(gone)??;
         let link = self.links.get(&peer_of(ChainIndex(peer.chain as usize)));
-        if let Some(&Purpose::Exchange { id, .. }) = link.and_then(|link| link.due().next())
-            && let Some(exchange) = self.exchange(id)
-        {
-            exchange.state = State::Streaming;
-        }
+        let &Purpose::Exchange { id, .. } = link.ok_or(gone)?.purpose_of(correlation_id(frame)?)? else {
+            return Err(gone);
+        };
+        self.exchange(id).ok_or(gone)?.state = State::Streaming;
         Ok(stream)
     }
 
     pub(crate) fn end_stream_of_branch(&mut self, peer: Peer, now: Now, out: &mut Output) {
-        let pending = self.links.get_mut(&peer_of(ChainIndex(peer.chain as usize))).and_then(Link::answered);
-        if let Some(Purpose::Exchange { id, .. }) = pending.map(|pending| pending.purpose)
+        let pending = self.links.get_mut(&peer_of(ChainIndex(peer.chain as usize))).and_then(Link::skip);
+        if let Some(Purpose::Exchange { id, .. }) = pending
             && let Some(exchange) = self.exchange(id)
         {
             exchange.state = State::Silent;

@@ -9,7 +9,7 @@
 //!
 //! A branch knows of no other chain. So each chain fails over, is drained and keeps its groups and transactions as it does without a mesh, and
 //! a client without a mesh has no branches. To the session that the client sees, a branch is like a broker: it has a [`Peer`] and a
-//! [`Link`], and answers in the order of the requests. What passes between the two is in virtual identifiers.
+//! [`Link`](super::links::Link), and answers in the order of the requests. What passes between the two is in virtual identifiers.
 
 mod beginning;
 mod calls;
@@ -20,7 +20,7 @@ mod produce;
 
 use super::{
     Outgoing, Output, Peer, Session, Switched,
-    links::{Link, Pending, Poll, Purpose},
+    links::{Poll, Purpose, correlation_id},
     output::close,
     pipeline::exchange::{ExchangeId, State},
     split::{answers, merge::Answer},
@@ -28,6 +28,7 @@ use super::{
 use crate::{
     Now,
     metrics::CloseReason,
+    one_log::ClusterId,
     rules::{
         Route, Side,
         mesh::{self, ShareCell, Way},
@@ -39,8 +40,9 @@ use bytes::{Bytes, BytesMut};
 use pointsman_wire::{error::DecodeError, header};
 use std::{collections::VecDeque, sync::Arc};
 
-/// Stands for the generation of a branch.
-const BRANCH: u64 = u64::MAX;
+/// The [`Peer::chain`] of every branch. That of a broker is an index into [`Mesh::branches`], which only this module sets. So whatever its
+/// term and node id are, a frame for a broker is never taken for one to a branch.
+const BRANCH: u32 = u32::MAX;
 
 /// The branches of a client connection.
 #[derive(Debug, Default)]
@@ -53,7 +55,7 @@ pub(crate) struct Mesh {
     replies: VecDeque<(ChainIndex, Bytes)>,
     share: ShareCell,
     moves: migrated::Moves,
-    /// The first request of a transaction, if it waits for a migration.
+    /// The first request of a transaction, if it waits for a migration or a renewal.
     beginning: Option<beginning::Beginning>,
     /// Memory that is used again.
     effects: Output,
@@ -71,24 +73,25 @@ struct Branch {
     missing: usize,
 }
 
-#[derive(Debug)]
+#[derive(Debug, Default)]
 struct Request {
     frame: BytesMut,
     /// Other chains have the rest of it, which does not wait for a switch of this one.
     is_part: bool,
     /// The generation in which consumers moved to the cluster that an OffsetCommit's offsets belong to.
     offsets_since: Option<u64>,
+    /// See [`Call::on_cluster`](mesh::Call::on_cluster).
+    on_cluster: Option<ClusterId>,
 }
 
 /// A branch, as something that requests are sent to.
 fn peer_of(chain: ChainIndex) -> Peer {
-    let number = u32::try_from(chain.0).unwrap_or(u32::MAX);
-    Peer { since: BRANCH, node: number.cast_signed(), chain: number }
+    Peer { since: u64::MAX, node: i32::try_from(chain.0).unwrap_or(i32::MAX), chain: BRANCH }
 }
 
 /// The chain of a branch; `None`: it is a broker.
 fn branch_of(peer: Peer) -> Option<ChainIndex> {
-    (peer.since == BRANCH).then_some(ChainIndex(peer.chain as usize))
+    (peer.chain == BRANCH).then_some(ChainIndex(peer.node.cast_unsigned() as usize))
 }
 
 impl Branch {
@@ -96,6 +99,10 @@ impl Branch {
     fn run(&mut self, is_reconciling: bool, now: Now, out: &mut Output) {
         if self.session.is_receiving() {
             self.session.receive(&mut self.input, now, out);
+        }
+        if self.missing > 0 {
+            // The request that is still arriving was sent first.
+            return;
         }
         let takes = if is_reconciling { Session::has_room } else { Session::takes };
         while let Some(next) = self.waiting.pop_front_if(|next| takes(&self.session, next.is_part)) {
@@ -171,12 +178,20 @@ impl Session {
     }
 
     /// Takes a request that the client's session has looked at.
-    fn serve(&mut self, Request { frame, offsets_since, .. }: Request, now: Now, out: &mut Output) {
+    fn serve(
+        &mut self,
+        Request { frame, offsets_since, on_cluster, .. }: Request,
+        now: Now,
+        out: &mut Output,
+    ) {
         let Ok(header) = header::request_header(&frame[4..]) else { return };
         let (key, version, correlation, len) =
             (header.key, header.version, header.correlation_id, header.len);
         let side = side::of_request(key, &frame);
         if let Some((id, _)) = self.admit(key, version, side, correlation, now, out) {
+            if let Some(exchange) = on_cluster.and_then(|_| self.exchange(id)) {
+                exchange.scan.on_cluster = on_cluster;
+            }
             if offsets_since.is_some_and(|since| since != self.consumers_since()) {
                 // It has waited for a switch, and its offsets mean nothing on the cluster that follows.
                 self.dispatch_nowhere(id, frame, 4 + len, now, out);
@@ -203,7 +218,7 @@ impl Session {
         match (mesh::way(rule.key.0), rule.route) {
             (Way::Partitions, Route::Leaders(shape)) => self.send_partitions(id, shape, frame, at, now, out),
             (Way::AsIs | Way::Partitions, _) => {
-                self.send_to_chain(id, self.virtual_cluster.live_or_other(ChainIndex::HOME), frame);
+                self.send_to_chain(id, self.virtual_cluster.live_or_other(ChainIndex::HOME), frame, out);
             }
             (way, _) => self.ask_chains(id, way, frame, at, now, out),
         }
@@ -242,14 +257,14 @@ impl Session {
         place.as_deref_mut()
     }
 
-    /// Does something with the branch that a broker belongs to, which knows the broker without its chain.
+    /// Does something with a branch, or with the one that a broker belongs to. That one knows the broker without its chain.
     pub(crate) fn on_branch<T>(
         &mut self,
         peer: Peer,
         out: &mut Output,
         act: impl FnOnce(&mut Session, Peer, &mut Output) -> T,
     ) -> Option<T> {
-        let chain = ChainIndex(peer.chain as usize);
+        let chain = branch_of(peer).unwrap_or(ChainIndex(peer.chain as usize));
         let mesh = self.mesh.as_deref_mut()?;
         let branch = mesh.branches.get_mut(chain.0)?.as_deref_mut()?;
         let done = act(&mut branch.session, Peer { chain: 0, ..peer }, &mut mesh.effects);
@@ -322,16 +337,23 @@ impl Session {
     }
 
     /// Sends a request to one chain as it is. The answer comes with the client's correlation id.
-    fn send_to_chain(&mut self, id: ExchangeId, chain: ChainIndex, frame: BytesMut) {
+    fn send_to_chain(&mut self, id: ExchangeId, chain: ChainIndex, frame: BytesMut, out: &mut Output) {
         let peer = peer_of(chain);
         let Some(exchange) = self.exchange(id) else { return };
         let silent = exchange.scan.no_response;
         exchange.state = if silent { State::Silent } else { State::Whole };
         exchange.tried.push(peer);
         let purpose = (!silent).then_some(Purpose::Exchange { id, poll: None });
-        self.links.entry(peer).or_default().note(purpose);
+        let correlation = exchange.correlation;
+        self.links.entry(peer).or_default().note_as(correlation, purpose);
+        self.enqueue(chain, Request { frame, ..Request::default() }, out);
+    }
+
+    /// Gives a branch a request, behind all that its link has noted before.
+    fn enqueue(&mut self, chain: ChainIndex, request: Request, out: &mut Output) {
+        self.hand_on(out);
         if let Some(branch) = self.branch(chain) {
-            branch.waiting.push_back(Request { frame, is_part: false, offsets_since: None });
+            branch.waiting.push_back(request);
         }
     }
 
@@ -344,8 +366,11 @@ impl Session {
         out: &mut Output,
     ) -> Result<(), DecodeError> {
         let peer = peer_of(chain);
-        let pending = self.links.get_mut(&peer).and_then(Link::answered);
-        match pending.map(|Pending { purpose, .. }| purpose) {
+        let link = self.links.entry(peer).or_default();
+        // An empty frame says that no cluster can answer. Nothing of it reaches the client.
+        let purpose =
+            if frame.is_empty() { link.skip() } else { Some(link.answered(correlation_id(&frame)?)?) };
+        match purpose {
             Some(Purpose::Call { id, number, api, .. }) => {
                 self.chain_answered(id, number, api, &frame, now, out);
             }

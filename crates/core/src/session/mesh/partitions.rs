@@ -69,7 +69,7 @@ impl Session {
             let chain = self.chain_of_fetch_session(session);
             return match chain.filter(|chain| matches!(owner, Owner::Nobody) || owner == Owner::Chain(*chain))
             {
-                Some(chain) => self.send_to_chain(id, chain, frame),
+                Some(chain) => self.send_to_chain(id, chain, frame, out),
                 // The client begins a new one, and names everything that it reads.
                 None => {
                     self.answer(id, &Struct::new().with("ErrorCode", error::FETCH_SESSION_ID_NOT_FOUND), out);
@@ -77,8 +77,8 @@ impl Session {
             };
         }
         match owner {
-            Owner::Nobody => self.send_to_chain(id, ChainIndex::HOME, frame),
-            Owner::Chain(chain) => self.send_to_chain(id, chain, frame),
+            Owner::Nobody => self.send_to_chain(id, ChainIndex::HOME, frame, out),
+            Owner::Chain(chain) => self.send_to_chain(id, chain, frame, out),
             Owner::Several => self.split_by_chain(id, shape, frame, at, now, out),
         }
     }
@@ -175,7 +175,7 @@ impl VirtualCluster {
     }
 }
 
-fn text<'a>(event: &Event, bytes: &'a [u8], field: u16) -> Option<&'a str> {
+pub(super) fn text<'a>(event: &Event, bytes: &'a [u8], field: u16) -> Option<&'a str> {
     match event.kind {
         Kind::Text { prefix, null: false } if event.field.id == field => {
             std::str::from_utf8(&bytes[usize::from(prefix)..]).ok()
@@ -184,7 +184,7 @@ fn text<'a>(event: &Event, bytes: &'a [u8], field: u16) -> Option<&'a str> {
     }
 }
 
-fn topic_id(event: &Event, bytes: &[u8], field: u16) -> Option<Uuid> {
+pub(super) fn topic_id(event: &Event, bytes: &[u8], field: u16) -> Option<Uuid> {
     let is_id = event.field.id == field && matches!(event.kind, Kind::Scalar);
     Uuid::from_slice(bytes).ok().filter(|id| is_id && !id.is_nil())
 }

@@ -33,7 +33,7 @@ impl Branch {
                 return self.waiting.push_back(Request {
                     frame: bytes.into(),
                     is_part: true,
-                    offsets_since: None,
+                    ..Request::default()
                 });
             }
             self.missing = size + 4;
@@ -45,7 +45,8 @@ impl Branch {
         self.input.extend_from_slice(&bytes);
         if self.missing == 0 && !self.session.is_receiving() {
             let frame = std::mem::take(&mut self.input);
-            self.waiting.push_back(Request { frame, is_part: true, offsets_since: None });
+            // Nothing waited when it began.
+            self.waiting.push_front(Request { frame, is_part: true, ..Request::default() });
         }
     }
 
@@ -146,7 +147,7 @@ impl Session {
         let chain = branch_of(to)?;
         let branch = self.mesh.as_deref()?.branches.get(chain.0)?.as_deref()?;
         let (peer, movable) = branch.session.movable().filter(|_| branch.input.is_empty())?;
-        Some((Peer { chain: to.chain, ..peer }, movable.min(left)))
+        Some((Peer { chain: u32::try_from(chain.0).ok()?, ..peer }, movable.min(left)))
     }
 
     /// So many of them have been moved.

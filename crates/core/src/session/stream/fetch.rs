@@ -13,7 +13,7 @@ use crate::{
     },
     session::{
         Output, Peer, Session,
-        links::{Link, Purpose},
+        links::{Link, Purpose, correlation_id},
         pipeline::exchange::{Exchange, State},
         traffic::{followers::Redirects, tally::Tally},
     },
@@ -97,8 +97,8 @@ impl Session {
     fn begin_own_stream(&mut self, peer: Peer, frame: &mut [u8]) -> Result<Stream, DecodeError> {
         let gone = DecodeError::Truncated { needed: STREAM_HEAD, left: frame.len() };
         let view = View::of(&self.views, peer).ok_or(gone)?;
-        let due = self.links.get(&peer).and_then(|link| link.due().next());
-        let Some(&Purpose::Exchange { id, .. }) = due else { return Err(gone) };
+        let due = self.links.get(&peer).ok_or(gone)?.purpose_of(correlation_id(frame)?)?;
+        let &Purpose::Exchange { id, .. } = due else { return Err(gone) };
         let exchange = self.exchange(id).ok_or(gone)?;
         exchange.state = State::Streaming;
         let (key, version, foreign) =
@@ -146,8 +146,8 @@ impl Session {
         if self.mesh.is_some() {
             return self.end_stream_of_branch(peer, now, out);
         }
-        let pending = self.links.get_mut(&peer).and_then(Link::answered);
-        if let Some(Purpose::Exchange { id, .. }) = pending.map(|p| p.purpose)
+        let pending = self.links.get_mut(&peer).and_then(Link::skip);
+        if let Some(Purpose::Exchange { id, .. }) = pending
             && let Some(exchange) = self.exchange(id)
         {
             exchange.state = State::Silent;

@@ -40,6 +40,15 @@ impl Rig {
         self.adopt_mesh(chains, self.view.routes.clone());
     }
 
+    /// A new process, which has only the stored state: the terms and the topic ids.
+    pub(crate) fn restart_mesh(&mut self) {
+        let restored = |chain: &Chain| Chain { members: Arc::default(), ..chain.clone() };
+        let view = self.mesh_view(self.view.chains.iter().map(restored).collect(), self.view.routes.clone());
+        let branches = Branches::default().with_migrated(view.migrated().cloned());
+        self.view = Arc::new(VirtualCluster { branches, ..view });
+        self.reconnect();
+    }
+
     pub(crate) fn change_routes(&mut self, routes: Option<Arc<Routes>>) {
         self.adopt_mesh(self.view.chains.clone(), routes);
     }

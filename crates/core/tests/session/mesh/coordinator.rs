@@ -77,6 +77,25 @@ impl Coordinator {
         answer
     }
 
+    /// The answer to ConsumerGroupDescribe.
+    pub(super) fn describe(&self) -> Struct {
+        let member = |(id, member): (&String, &Member)| {
+            let mut topics = encode(&member.assigned);
+            for topic in &mut topics {
+                let known = self.topics.iter().find(|known| known.id.into_bytes() == topic.uuid("TopicId"));
+                topic.set("TopicName", &*known.expect("a topic").name);
+            }
+            Struct::new()
+                .with("MemberId", &**id)
+                .with("MemberEpoch", member.epoch)
+                .with("SubscribedTopicNames", member.topics.clone())
+                .with("Assignment", Struct::new().with("TopicPartitions", topics))
+        };
+        let members: Vec<Struct> = self.members.iter().filter(|_| self.error == 0).map(member).collect();
+        let group = Struct::new().with("GroupId", "g").with("ErrorCode", self.error).with("Members", members);
+        Struct::new().with("Groups", vec![group])
+    }
+
     /// Round robin. The member itself is not in the map.
     fn target(&self, id: &str, member: &Member) -> Partitions {
         let place = self.members.keys().filter(|other| other.as_str() < id).count();

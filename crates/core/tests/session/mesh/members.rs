@@ -1,5 +1,7 @@
 //! KIP-848 groups: a member joins on every chain whose topics it reads, and its client sees one assignment.
 
+mod recovery;
+
 use super::{
     c1, c2, c3,
     coordinator::{Coordinator, Partitions, decode, encode},
@@ -81,7 +83,8 @@ impl World {
         self.rig.ask(68, version, request);
         for _round in 0..3 {
             for sent in self.rig.sent() {
-                let answer = self.chains[sent.to.chain as usize].heartbeat(&sent.body);
+                let chain = &mut self.chains[sent.to.chain as usize];
+                let answer = if sent.key == 69 { chain.describe() } else { chain.heartbeat(&sent.body) };
                 self.rig.answer(&sent, &answer);
             }
         }
@@ -115,7 +118,11 @@ impl World {
     /// The chain and epoch of each commit that leaves, and the error codes for the client.
     fn commit(&mut self, epoch: i32, topics: &[&str]) -> (Vec<(u32, i32)>, Vec<i16>) {
         self.rig.ask(8, 9, &commit(topics).with("GenerationIdOrMemberEpoch", epoch));
-        let sent = self.rig.sent();
+        let (described, mut sent): (Vec<_>, _) = self.rig.sent().into_iter().partition(|sent| sent.key == 69);
+        for asked in described {
+            self.rig.answer(&asked, &self.chains[asked.to.chain as usize].describe());
+        }
+        sent.extend(self.rig.sent());
         sent.iter().for_each(|sent| self.rig.answer(sent, &committed(sent, 0)));
         let sent = sent.iter().map(|sent| (sent.to.chain, sent.body.i32("GenerationIdOrMemberEpoch")));
         (sent.collect(), errors(8, &self.rig.reply()).into_iter().map(|(.., code)| code).collect())
@@ -301,14 +308,6 @@ fn members_of_another_protocol_wait_until_the_group_has_stopped() {
     world.rig.introduce("apache-kafka-java");
     world.rig.ask(11, 5, &classic);
     assert_eq!(world.rig.reply().i16("ErrorCode"), 14);
-}
-
-#[test]
-fn after_a_restart_a_member_is_fenced_and_joins_again() {
-    let (mut world, mut client) = World::with_member();
-    world.rig = group();
-    assert_eq!(world.heartbeat(&mut client), 110);
-    assert_eq!(world.step(&mut Client::new("m", &ALL)), EVERYTHING);
 }
 
 #[test]

@@ -17,6 +17,8 @@ use pointsman_wire::value::{Struct, Value};
 
 const INVALID_TXN_STATE: i16 = 48;
 const CONCURRENT_TRANSACTIONS: i16 = 51;
+/// A member id as the coordinator of a classic group makes it.
+const CLASSIC: &str = "client-6f1c2a9e-3b7d-4c58-9a10-2e4f6b8d0c13";
 
 /// Broker 2 coordinates the transactional id on every cluster.
 fn rig() -> Rig {
@@ -276,14 +278,14 @@ fn a_topic_without_a_route_is_in_no_transaction() {
 fn offsets_in_a_transaction_are_written_on_its_chain_if_the_home_chain_knows_the_member() {
     let mut rig = rig();
     let producer = begin_elsewhere(&mut rig);
-    let body = |topic| offsets(producer, topic).with("GenerationId", 4).with("MemberId", "m");
+    let body = |topic| offsets(producer, topic).with("GenerationId", 4).with("MemberId", CLASSIC);
     rig.ask(28, 3, &body("apricots"));
     let sent = rig.sent_one();
     assert_eq!((sent.key, sent.to.chain), (25, 1));
     rig.answer(&sent, &Struct::new());
     for number in 0..3 {
         let sent = rig.sent_one();
-        let expected = if number == 1 { (28, 1, "") } else { (12, 0, "m") };
+        let expected = if number == 1 { (28, 1, "") } else { (12, 0, CLASSIC) };
         assert_eq!((sent.key, sent.to.chain, sent.body.str("MemberId")), expected);
         rig.answer(&sent, &if number == 1 { written("apricots") } else { Struct::new() });
     }
@@ -301,7 +303,7 @@ fn offsets_in_a_transaction_are_written_on_its_chain_if_the_home_chain_knows_the
 fn offsets_with_a_marked_generation_are_not_written_on_another_chain() {
     let mut rig = rig();
     let producer = begin_elsewhere(&mut rig);
-    rig.ask(28, 3, &offsets(producer, "apricots").with("GenerationId", !4_i32).with("MemberId", "m"));
+    rig.ask(28, 3, &offsets(producer, "apricots").with("GenerationId", !4_i32).with("MemberId", CLASSIC));
     let add = rig.sent_one();
 
     rig.answer(&add, &Struct::new());
@@ -356,4 +358,15 @@ fn a_producer_whose_successor_has_another_id_is_fenced_and_cannot_take_its_place
     rig.ask(28, 3, &offsets(zombie, "apples"));
     assert_eq!(errors(8, &rig.reply()), [code("apples", 0, 47)]);
     assert!(rig.sent().is_empty());
+}
+
+#[test]
+fn with_transaction_version_2_offsets_of_another_chain_are_abortable() {
+    let mut rig = rig();
+    let producer = begin_elsewhere(&mut rig);
+
+    rig.ask(28, 5, &offsets(producer, "apples"));
+
+    assert!(rig.sent().is_empty());
+    assert_eq!(errors(8, &rig.reply()), [code("apples", 0, 120)]);
 }

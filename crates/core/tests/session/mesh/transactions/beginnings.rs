@@ -5,7 +5,7 @@ use crate::{
     bodies::{code, errors, good},
     harness::{Rig, Sent},
     mesh::rights::logged_in,
-    produce_stream::{feed, frame},
+    produce_stream::{by_id, feed, frame},
     producer_ids::{id_of, produce_records, records, sound},
     transactions::TRANSACTIONAL,
 };
@@ -234,4 +234,27 @@ fn a_client_that_may_not_use_the_transactional_id_causes_no_renewal() {
 
     assert!(rig.sent().is_empty());
     assert_eq!(errors(0, &rig.reply()), [code(TOPIC, 0, TRANSACTIONAL_ID_AUTHORIZATION_FAILED)]);
+}
+
+#[test]
+fn the_first_batch_on_another_chain_waits_for_the_renewal_and_gets_no_error() {
+    for (version, is_large) in [(12, false), (13, false), (12, true)] {
+        let mut rig = rig();
+        init(&mut rig, PRODUCER);
+        let body = produce_records(&[("apricots", &[0])], &sound(PRODUCER, 0, TRANSACTIONAL, 50));
+        let body = if version == 13 { by_id(&rig, body) } else { body }.with("TransactionalId", "tx");
+
+        if is_large {
+            assert!(!feed(&mut rig, &frame(version, &body), []));
+        } else {
+            rig.ask(0, version, &body);
+        }
+
+        let (renewal, mut rest) = (rig.sent_one(), rig.take_rest());
+        assert_eq!((renewal.key, renewal.to.chain, rig.replies().len()), (22, 1, 0));
+        rig.answer(&renewal, &Struct::new().with("ProducerId", RENEWED).with("ProducerEpoch", 0));
+        rig.wait(BEGINNING_POLL);
+        assert!(!is_large || rig.receive(&mut rest));
+        assert_eq!(id_of(&records(&rig.sent_pieces().0[0])[0]), RENEWED);
+    }
 }

@@ -1,0 +1,185 @@
+//! A member that joined through another process keeps its partitions.
+
+use super::{ALL, Client, EVERYTHING, WITHOUT_C2, World, encode, migrate};
+use crate::{
+    mesh::groups::{commit, committed},
+    one_log::{PRIMARY, SECONDARY, SPANS},
+};
+use pointsman_core::{
+    Now,
+    chain::members::Members,
+    limits,
+    one_log::{Clusters, Logs},
+    snapshot::OneLog,
+};
+use std::sync::Arc;
+
+/// The next heartbeat has all fields, as after an error.
+fn resend(client: &mut Client) {
+    client.changed = Client::new(client.id, &ALL).changed.with("TopicPartitions", encode(&client.owned));
+}
+
+fn restart(world: &mut World, client: &mut Client) {
+    world.rig.restart_mesh();
+    resend(client);
+}
+
+#[test]
+fn a_restart_changes_neither_partitions_nor_epochs() {
+    let (mut world, mut client) = World::with_member();
+    let epoch = client.epoch;
+
+    restart(&mut world, &mut client);
+
+    assert_eq!([world.step(&mut client), world.step(&mut client)], [EVERYTHING; 2]);
+    assert_eq!(client.epoch, epoch);
+    assert_eq!(world.commit(epoch, &ALL[..3]), (vec![(0, 11), (1, 21), (2, 31)], vec![0; 3]));
+}
+
+#[test]
+fn a_commit_before_the_first_heartbeat_is_written_unless_its_epoch_is_stale() {
+    let (mut world, client) = World::with_member();
+
+    world.rig.restart_mesh();
+
+    assert_eq!(world.commit(client.epoch, &["apricots"]), (vec![(1, 21)], vec![0]));
+    assert_eq!(world.commit(client.epoch - 1, &ALL[..3]), (vec![], vec![113; 3]));
+}
+
+#[test]
+fn a_commit_of_a_partition_that_another_member_has_is_refused() {
+    let ((mut world, mut client), mut other) = (World::with_member(), Client::new("a", &ALL));
+    let before = client.epoch;
+    (0..3).for_each(|_| _ = [world.step(&mut other), world.step(&mut client)]);
+
+    world.rig.restart_mesh();
+
+    assert_eq!(world.commit(before, &["apricots"]), (vec![], vec![113]));
+}
+
+#[test]
+fn a_heartbeat_without_the_subscription_gets_the_error_after_which_its_library_sends_it() {
+    for (library, code) in [("apache-kafka-java", 16), ("librdkafka", 16), ("kgo", 27)] {
+        let (mut world, mut client) = World::with_member();
+        world.rig.restart_mesh();
+        world.rig.introduce(library);
+        assert_eq!(world.heartbeat(&mut client), code, "{library}");
+
+        world.chains.iter_mut().for_each(|chain| chain.members.clear());
+
+        assert_eq!(world.heartbeat(&mut client), 110, "its sessions have timed out");
+    }
+}
+
+#[test]
+fn a_member_waits_for_a_coordinator_that_is_loading() {
+    let (mut world, mut client) = World::with_member();
+    world.chains[1].error = 14;
+
+    restart(&mut world, &mut client);
+
+    assert_eq!(world.heartbeat(&mut client), 14);
+    assert_eq!(world.commit(client.epoch, &["apricots"]), (vec![], vec![14]));
+    world.chains[1].error = 0;
+    assert_eq!(world.step(&mut client), EVERYTHING);
+}
+
+#[test]
+fn partitions_of_a_chain_that_has_failed_over_are_released_first() {
+    let (mut world, mut client) = World::with_member();
+    world.fail_over_c2();
+
+    restart(&mut world, &mut client);
+
+    assert_eq!(world.commit(client.epoch, &["apples", "apricots"]), (vec![(0, 11)], vec![0, 25]));
+    assert_eq!([world.step(&mut client), world.step(&mut client)], [WITHOUT_C2, EVERYTHING]);
+    restart(&mut world, &mut client);
+    assert_eq!(world.step(&mut client), EVERYTHING, "its epoch is above the sum of the real ones");
+}
+
+#[test]
+fn a_partition_that_is_being_revoked_gets_no_second_owner() {
+    let ((mut world, mut client), mut other) = (World::with_member(), Client::new("a", &ALL));
+    world.step(&mut other);
+    world.heartbeat(&mut client);
+
+    restart(&mut world, &mut client);
+
+    resend(&mut other);
+    assert_eq!((world.heartbeat(&mut client), world.step(&mut other)), (0, String::new()));
+    client.reconcile();
+    assert_eq!(world.step(&mut client), "apples-1 apricots-1");
+    assert_eq!(world.step(&mut other), "apples-0 apricots-0 bananas-0");
+}
+
+#[test]
+fn a_migrated_topic_is_committed_on_the_chain_that_is_revoking_it() {
+    let (mut world, mut client) = World::with_member();
+    migrate(&mut world.rig, ["c2", "c3"], 2);
+    world.step(&mut client);
+    world.rig.wait(limits::REJOIN_DELAY);
+    world.heartbeat(&mut client);
+
+    world.rig.restart_mesh();
+
+    assert_eq!(world.commit(client.epoch, &["apricots"]), (vec![(1, 21)], vec![0]));
+}
+
+#[test]
+fn in_a_fleet_a_member_returns_from_another_instance_with_a_newer_epoch() {
+    let (mut world, mut client) = World::with_member();
+    let first = world.rig.view.clone();
+    first.home().members.share(Arc::default());
+    restart(&mut world, &mut client);
+    world.chains[1].epoch += 1;
+    world.step(&mut client);
+
+    world.rig.view = first;
+    world.rig.reconnect();
+
+    assert_eq!(world.commit(client.epoch, &["apricots"]), (vec![(1, 22)], vec![0]));
+    resend(&mut client);
+    assert_eq!(world.step(&mut client), EVERYTHING);
+}
+
+#[test]
+fn a_member_that_a_planned_switch_has_left_behind_commits_on_its_former_cluster() {
+    let ((mut world, client), mut logs) = (World::with_member(), Logs::default());
+    let (former, listed) = (world.rig.view.chains[1].clone(), world.chains[1].describe());
+    let stored = former.members.saved(Some((&"c2s".into(), 0)));
+    logs.set("apricots".into(), [SPANS.parse().expect("spans")].into());
+    world.fail_over_c2();
+    let rig = &mut world.rig;
+    rig.restart_mesh();
+    rig.change_chain(1, |chain| {
+        let terms =
+            [PRIMARY, SECONDARY].into_iter().zip(former.active.into_iter().chain(chain.active.clone()));
+        let clusters = Clusters::new(SECONDARY, [PRIMARY, SECONDARY]);
+        chain.one_log =
+            Some(Arc::new(OneLog { clusters, logs, terms: terms.collect(), ..OneLog::default() }));
+        chain.members = Arc::new(Members::restore(&stored, Now::ZERO));
+    });
+
+    rig.ask(8, 9, &commit(&["apricots"]).with("GenerationIdOrMemberEpoch", client.epoch));
+
+    let sent = rig.sent_one();
+    assert_eq!((sent.key, sent.to.since), (69, 1));
+    rig.answer(&sent, &listed);
+    for expected in [(1, 21), (2, -1)] {
+        let sent = rig.sent_one();
+        assert_eq!((sent.to.since, sent.body.i32("GenerationIdOrMemberEpoch")), expected);
+        rig.answer(&sent, &committed(&sent, 0));
+    }
+}
+
+#[test]
+fn a_cluster_that_has_just_become_active_again_is_not_believed() {
+    for (age, owned) in [(Now::ZERO, WITHOUT_C2), (limits::LONGEST_SESSION, EVERYTHING)] {
+        let (mut world, mut client) = World::with_member();
+        restart(&mut world, &mut client);
+
+        world.rig.view.chains[1].members.note_failback(age, world.rig.now);
+
+        assert_eq!(world.step(&mut client), owned);
+    }
+}
