@@ -5,6 +5,7 @@
 //! Nothing here may know how a proxy works: drill and benchmark judge any proxy by the same rules. The one exception
 //! is the simulator, which runs Pointsman's own pure failover machine and is behind the feature `sim`.
 
+pub mod bad_response;
 #[cfg(feature = "bench")]
 pub mod bench;
 #[cfg(feature = "shipped")]
@@ -30,6 +31,8 @@ pub mod fleet;
 pub mod fuzz;
 pub mod help;
 pub mod history;
+#[cfg(feature = "drills")]
+pub mod judge;
 pub mod kafka;
 pub mod log;
 #[cfg(feature = "drills")]

@@ -6,6 +6,7 @@ use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 use std::time::Duration;
 
+use crate::bad_response::Watch;
 use crate::cache;
 use crate::kafka::{free_ports, node_ids};
 use crate::process::{Process, last_lines, run_dir, wait_for};
@@ -145,6 +146,7 @@ impl<'a> Spec<'a> {
 pub struct Pointsman {
     process: Process,
     log: PathBuf,
+    _bad_responses: Watch,
 }
 
 impl Pointsman {
@@ -198,7 +200,11 @@ impl Pointsman {
             command.env("POINTSMAN_BROKEN", without.join(","));
         }
         command.stdin(Stdio::null()).stdout(output).stderr(errors);
-        Ok(Self { process: Process::spawn("pointsman", &mut command)?, log })
+        Ok(Self {
+            process: Process::spawn("pointsman", &mut command)?,
+            _bad_responses: Watch::whole(&log),
+            log,
+        })
     }
 
     /// Waits for its own word: a client would have to log in.

@@ -7,6 +7,7 @@ fn every_help_is_printed_and_exits_with_0() {
     let drill = env!("CARGO_BIN_EXE_drill");
     let programs: &[(&str, &[&str])] = &[
         (drill, &[]),
+        (drill, &["day"]),
         (drill, &["failover"]),
         (drill, &["pingpong"]),
         (drill, &["migrate"]),

@@ -27,6 +27,7 @@ type spec struct {
 	Partitions  int64             `json:"partitions"`
 	Rate        int64             `json:"rate"`
 	KeyBytes    int               `json:"key_bytes"`
+	Keys        int64             `json:"keys"`
 	OtherTopic  string            `json:"other_topic"`
 	Group       string            `json:"group"`
 	Settings    map[string]string `json:"settings"`
@@ -103,6 +104,10 @@ func options(s spec) ([]kgo.Opt, error) {
 			opts = append(opts, kgo.FetchMaxBytes(256), kgo.FetchMaxPartitionBytes(256))
 		case "client.per.record":
 			// run reads it.
+		case "group.protocol":
+			if value == "consumer" {
+				opts = append(opts, kgo.ServerSideBalancer())
+			}
 		case "isolation.level":
 			if value == "read_committed" {
 				opts = append(opts, kgo.FetchIsolationLevel(kgo.ReadCommitted()))
@@ -131,6 +136,8 @@ func produce(stop context.Context, s spec, opts []kgo.Opt) error {
 		record := &kgo.Record{Topic: s.Topic, Partition: int32(seq % s.Partitions), Value: fmt.Appendf(nil, "%s-%d", s.Client, seq)}
 		if s.OtherTopic != "" && seq%2 == 1 {
 			record.Topic = s.OtherTopic
+		} else if s.Keys > 0 {
+			record.Key = fmt.Appendf(nil, "%s-%d", s.Client, seq%s.Keys)
 		} else if s.KeyBytes > 0 {
 			record.Key = make([]byte, s.KeyBytes)
 			rand.Read(record.Key)

@@ -71,7 +71,8 @@ async function produce() {
   for (let seq = 0; !stopped; seq++) {
     const partition = seq % spec.partitions
     const topic = (seq % 2 === 1 && spec.other_topic) || spec.topic
-    const key = topic === spec.topic && spec.key_bytes ? randomBytes(spec.key_bytes) : null
+    const named = spec.keys ? `${spec.client}-${seq % spec.keys}` : null
+    const key = topic === spec.topic && spec.key_bytes ? randomBytes(spec.key_bytes) : named
     const one = send(topic, { partition, key, value: `${spec.client}-${seq}` })
       .then(([{ baseOffset }]) => emit('ack', { p: partition, o: Number(baseOffset ?? -1), seq }))
       .catch((e) => error(e, false))

@@ -42,7 +42,7 @@ async def send(producer, spec, seq, turn):
     try:
         # Sends that wait for room wake up in any order: those to one partition are queued one after the other.
         async with turn:
-            queued = await producer.send(spec.topic, spec.value(seq), partition=seq % spec.partitions)
+            queued = await producer.send(*spec.record(seq), partition=seq % spec.partitions)
         meta = await queued
         emit("ack", p=meta.partition, o=meta.offset, seq=seq)
     except KafkaError as e:

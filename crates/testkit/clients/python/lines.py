@@ -48,6 +48,7 @@ class Spec:
         self.topic = spec["topic"]
         self.partitions = spec["partitions"]
         self.key_bytes: int = spec.get("key_bytes", 0)
+        self.keys: int = spec.get("keys", 0)
         self.other_topic: str = spec.get("other_topic", "")
         self.interval = 1.0 / max(1, spec["rate"])
         self.group = spec["group"]
@@ -73,6 +74,8 @@ class Spec:
         """Topic, value and key."""
         if self.other_topic and seq % 2 == 1:
             return self.other_topic, self.value(seq), None
+        if self.keys:
+            return self.topic, self.value(seq), self.value(seq % self.keys)
         return self.topic, self.value(seq), os.urandom(self.key_bytes) or None
 
 

@@ -24,6 +24,7 @@ type spec struct {
 	Partitions  int64             `json:"partitions"`
 	Rate        int64             `json:"rate"`
 	KeyBytes    int               `json:"key_bytes"`
+	Keys        int64             `json:"keys"`
 	OtherTopic  string            `json:"other_topic"`
 	Group       string            `json:"group"`
 	Settings    map[string]string `json:"settings"`
@@ -130,6 +131,8 @@ func produce(stop context.Context, s spec, c *sarama.Config) error {
 		}
 		if s.OtherTopic != "" && seq%2 == 1 {
 			message.Topic = s.OtherTopic
+		} else if s.Keys > 0 {
+			message.Key = sarama.StringEncoder(fmt.Sprintf("%s-%d", s.Client, seq%s.Keys))
 		} else if s.KeyBytes > 0 {
 			key := make(sarama.ByteEncoder, s.KeyBytes)
 			rand.Read(key)

@@ -46,7 +46,9 @@ pub struct DriverSpec {
     pub rate: u32,
     /// Random bytes in the key of each record for `topic`; 0: no key.
     pub key_bytes: u32,
-    /// Where records with odd numbers go; empty: to `topic` too. The driver of aiokafka has neither this nor keys.
+    /// Unless 0, records have the key `<client>-<seq % keys>`. Use a multiple of `partitions`. In Java only the drill `day` has it.
+    pub keys: u32,
+    /// Where records with odd numbers go; empty: to `topic` too.
     pub other_topic: String,
     /// Consumer group. Empty: the drivers of Java, librdkafka, franz-go and kafka-python assign all partitions, from offset 0.
     pub group: String,
@@ -69,6 +71,7 @@ impl DriverSpec {
             partitions: 6,
             rate: 50,
             key_bytes: 0,
+            keys: 0,
             other_topic: String::new(),
             group: format!("{topic}-{client}"),
             settings: BTreeMap::new(),

@@ -144,7 +144,7 @@ fn session_timeout(options: &Options) -> Vec<(String, String)> {
 }
 
 /// `target/drill` of the workspace, wherever in it the process was started.
-fn results_dir() -> Result<PathBuf, String> {
+pub(super) fn results_dir() -> Result<PathBuf, String> {
     let here = std::env::current_dir().map_err(|e| format!("no current directory: {e}"))?;
     let workspace = here.ancestors().find(|d| d.join("crates/testkit/Cargo.toml").is_file()).unwrap_or(&here);
     let target = std::env::var_os("CARGO_TARGET_DIR").map_or_else(|| workspace.join("target"), PathBuf::from);

@@ -1,8 +1,8 @@
 //! The list of all drills. The command and the test of the documentation both read it.
 
 use super::{
-    calm, evacuate, fleet, guesses, logins, mesh, migrate_one_log, mirrormaker, one_log, pingpong, reset,
-    traffic, transactions,
+    calm, day, evacuate, fleet, guesses, logins, mesh, migrate_one_log, mirrormaker, one_log, pingpong,
+    reset, traffic, transactions,
 };
 
 /// A drill whose options have been read.
@@ -14,7 +14,8 @@ struct Drill {
     prepare: fn(&[String]) -> Result<Prepared, String>,
 }
 
-const DRILLS: [Drill; 14] = [
+const DRILLS: [Drill; 15] = [
+    Drill { name: "day", usage: day::USAGE, prepare: |args| with(day::Options::parse(args)?, day::run) },
     Drill {
         name: "failover",
         usage: super::USAGE,

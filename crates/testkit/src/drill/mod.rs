@@ -8,6 +8,7 @@
 mod bench;
 pub mod calm;
 mod clients;
+pub mod day;
 mod envoy;
 pub mod evacuate;
 mod filler;

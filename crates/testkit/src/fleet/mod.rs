@@ -7,6 +7,7 @@ mod balancer;
 pub use balancer::Balancer;
 
 use crate::{
+    bad_response::Watch,
     cache,
     etcd::Etcd,
     process::{Process, last_lines, wait_for},
@@ -33,6 +34,8 @@ pub struct Instance {
     pub admin: SocketAddr,
     /// Its configuration file.
     pub config: PathBuf,
+    /// Fails the test or the drill at its end.
+    pub bad_responses: Watch,
     binary: PathBuf,
     environment: Environment,
 }
@@ -67,8 +70,9 @@ impl Instance {
     ) -> Result<Self, String> {
         let config = dir.join(format!("instance-{}-{}.yaml", admin.ip(), admin.port()));
         cache::write(&config, text)?;
+        let bad_responses = Watch::appended(&config.with_extension("log"))?;
         let process = spawn(binary, &config, &environment, &[])?;
-        Ok(Self { process, admin, binary: binary.to_owned(), config, environment })
+        Ok(Self { process, admin, binary: binary.to_owned(), config, bad_responses, environment })
     }
 
     /// Waits for the end of the process, and starts another one.

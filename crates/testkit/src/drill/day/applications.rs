@@ -1,0 +1,218 @@
+//! The clients of a day, by topic.
+
+use std::ops::Range;
+use std::time::Duration;
+
+use super::journal::{Journal, poll};
+use super::jvm::Jvm;
+use super::options::Options;
+use super::records::{self, Content};
+use crate::clients::{ClientKind, Driver, DriverSpec, Event, Mode, install};
+use crate::judge::{self, Day, Kind};
+
+/// How long a busy machine may take to pass a response to its application.
+const DELAY: Duration = Duration::from_secs(2);
+
+pub(super) struct Applications<'a> {
+    options: &'a Options,
+    journal: &'a Journal,
+    pub(super) jvm: Jvm,
+    pub(super) outages: Vec<Range<Duration>>,
+    /// A topic that is created again gets another entry.
+    topics: Vec<(String, Content)>,
+    clients: Vec<Client>,
+}
+
+struct Client {
+    library: ClientKind,
+    spec: DriverSpec,
+    /// An index of `topics`.
+    topic: usize,
+    /// `None`: it runs in the JVM.
+    driver: Option<Driver>,
+    started: Duration,
+    rewound: Option<Duration>,
+    /// When its last check began.
+    closed: Option<Duration>,
+}
+
+impl<'a> Applications<'a> {
+    pub(super) fn new(options: &'a Options, journal: &'a Journal) -> Result<Self, String> {
+        let jvm = Jvm::start(&journal.dir)?;
+        Ok(Self { options, journal, jvm, outages: Vec::new(), topics: Vec::new(), clients: Vec::new() })
+    }
+
+    pub(super) fn add_topic(&mut self, name: &str, content: Content) {
+        self.topics.push((name.to_owned(), content));
+    }
+
+    pub(super) fn start(&mut self, library: ClientKind, mut spec: DriverSpec) -> Result<(), String> {
+        let topic = self.topics.iter().rposition(|(name, _)| *name == spec.topic).ok_or("unknown topic")?;
+        let op = match (spec.mode, self.topics[topic].1) {
+            (Mode::Consume, Content::Transactions) => {
+                spec.settings.insert("isolation.level".to_owned(), "read_committed".to_owned());
+                "consume"
+            }
+            (Mode::Consume, _) => "consume",
+            (_, Content::Keyed) => "produce",
+            (_, Content::Transactions) => "transact",
+            (_, Content::Table) => "update",
+        };
+        let started = self.journal.clock.now();
+        let driver = match library {
+            ClientKind::Java => self.jvm.send(op, &spec).map(|()| None)?,
+            _ => Some(Driver::start(&install(library)?, &spec)?),
+        };
+        self.clients.push(Client { library, spec, topic, driver, started, rewound: None, closed: None });
+        Ok(())
+    }
+
+    /// Waits until every client has written or read a record.
+    pub(super) fn wait_started(&self) -> Result<(), String> {
+        self.wait(|_| true, |events| records::last_progress(events, self.journal.clock).is_some())
+    }
+
+    pub(super) fn pause_readers(&mut self) -> Result<(), String> {
+        self.signal(Client::is_reader, "pause", Driver::pause)
+    }
+
+    pub(super) fn resume_readers(&mut self) -> Result<(), String> {
+        self.signal(Client::is_reader, "resume", Driver::resume)
+    }
+
+    pub(super) fn mark_rewound(&mut self, group: &str, at: Duration) {
+        self.clients
+            .iter_mut()
+            .filter(|client| client.spec.group == group)
+            .for_each(|c| c.rewound = Some(at));
+    }
+
+    /// Stops the writers of some topics after one more acknowledgement, and their readers when they have everything. The judge reports clients that
+    /// do not get there in time.
+    pub(super) fn close(&mut self, has_topic: impl Fn(&str) -> bool) -> Result<(), String> {
+        let (clock, now) = (self.journal.clock, Some(self.journal.clock.now()));
+        for client in self.clients.iter_mut().filter(|client| has_topic(&client.spec.topic)) {
+            client.closed = client.closed.or(now);
+        }
+        let is_closing = |client: &Client| client.closed == now;
+        let is_writer = |client: &Client| is_closing(client) && !client.is_reader();
+        self.note(
+            self.wait(is_writer, |events| is_done(events) || records::last_progress(events, clock) >= now),
+        );
+        self.signal(is_writer, "stop", Driver::stop)?;
+        self.note(self.wait(is_writer, is_done));
+        let mut pending: Vec<&Client> = self.clients.iter().filter(|client| is_closing(client)).collect();
+        self.note(poll(self.options.patience, || {
+            pending.retain(|client| client.is_reader() && self.is_behind(client));
+            pending.first().map_or(Ok(()), |client| Err(format!("{} is behind", client.spec.client)))
+        }));
+        self.signal(is_closing, "stop", Driver::stop)?;
+        self.note(self.wait(|client| is_closing(client) && client.driver.is_none(), is_done));
+        Ok(())
+    }
+
+    /// What all clients have seen so far.
+    pub(super) fn history(&self) -> Day {
+        self.history_of(|_| true)
+    }
+
+    pub(super) fn save_logs(&self) {
+        for client in &self.clients {
+            let lines: Vec<String> = self.events(client).iter().flat_map(serde_json::to_string).collect();
+            self.journal.save(&format!("{}.jsonl", client.spec.client), &lines.join("\n"));
+            if let Some(driver) = &client.driver {
+                self.journal.save(&format!("{}.log", client.spec.client), &driver.log_tail(usize::MAX));
+            }
+        }
+    }
+
+    fn is_behind(&self, reader: &Client) -> bool {
+        let is_needed = |c: &Client| c.topic == reader.topic && (!c.is_reader() || std::ptr::eq(c, reader));
+        let mut found = self.history_of(is_needed).judge().into_iter().flat_map(|v| v.findings.into_keys());
+        !is_done(&self.events(reader))
+            && found
+                .any(|kind| matches!(kind, Kind::Unconsumed | Kind::WrongValue | Kind::PartialTransaction))
+    }
+
+    fn history_of(&self, chosen: impl Fn(&Client) -> bool) -> Day {
+        let empty = |content| judge::Topic { is_table: content == Content::Table, ..judge::Topic::default() };
+        let mut topics: Vec<judge::Topic> = self.topics.iter().map(|(_, content)| empty(*content)).collect();
+        for client in self.clients.iter().filter(|client| chosen(client)) {
+            let (events, clock) = (self.events(client), self.journal.clock);
+            let (name, errors) = (client.spec.client.clone(), records::errors(&events, clock));
+            if client.is_reader() {
+                topics[client.topic].readers.push(judge::Reader {
+                    name,
+                    started: client.started,
+                    partitions: client.spec.partitions,
+                    rewound: client.rewound,
+                    reads: records::reads(&events, clock),
+                    errors,
+                });
+            } else {
+                topics[client.topic].writers.push(judge::Writer {
+                    name,
+                    is_idempotent: matches!(
+                        client.library,
+                        ClientKind::Java | ClientKind::Franz | ClientKind::KafkaPython
+                    ),
+                    writes: records::writes(&client.spec, self.topics[client.topic].1, &events, clock),
+                    alive_at: client.closed.unwrap_or_default(),
+                    errors,
+                });
+            }
+        }
+        Day { topics, outages: self.outages.clone(), delay: DELAY }
+    }
+
+    fn events(&self, client: &Client) -> Vec<Event> {
+        match &client.driver {
+            Some(driver) => driver.look(<[Event]>::to_vec),
+            None => self.jvm.events(&client.spec.client),
+        }
+    }
+
+    fn signal(
+        &mut self,
+        chosen: impl Fn(&Client) -> bool,
+        op: &str,
+        act: fn(&mut Driver),
+    ) -> Result<(), String> {
+        for client in self.clients.iter_mut().filter(|client| chosen(client)) {
+            match &mut client.driver {
+                Some(driver) => act(driver),
+                None => self.jvm.send(op, &client.spec)?,
+            }
+        }
+        Ok(())
+    }
+
+    fn wait(
+        &self,
+        chosen: impl Fn(&Client) -> bool,
+        is_enough: impl Fn(&[Event]) -> bool,
+    ) -> Result<(), String> {
+        poll(self.options.patience, || {
+            let late = self.clients.iter().find(|client| chosen(client) && !is_enough(&self.events(client)));
+            late.map_or(Ok(()), |c| {
+                Err(format!("{} is stuck after {:?}", c.spec.client, self.events(c).last()))
+            })
+        })
+    }
+
+    fn note(&self, waited: Result<(), String>) {
+        if let Err(why) = waited {
+            self.journal.note(&why);
+        }
+    }
+}
+
+impl Client {
+    fn is_reader(&self) -> bool {
+        self.spec.mode == Mode::Consume
+    }
+}
+
+fn is_done(events: &[Event]) -> bool {
+    matches!(events.last(), Some(Event::Done { .. }))
+}

@@ -1,0 +1,77 @@
+//! One JVM for all Java clients of a day, because the start of a JVM costs seconds of CPU time.
+
+use std::collections::HashMap;
+use std::fs::File;
+use std::io::{BufRead, BufReader, Write};
+use std::path::Path;
+use std::process::{ChildStdin, Stdio};
+use std::sync::{Arc, Mutex, PoisonError};
+use std::time::Duration;
+
+use serde::Deserialize;
+use serde_json::json;
+
+use crate::clients::{DriverSpec, Event, java};
+use crate::kafka::{VERSION, install::LINES};
+use crate::process::{Process, wait_for};
+
+const SOURCE: (&str, &str) = ("Day.java", include_str!("../../../clients/java/day/Day.java"));
+/// Longer than the admin client's own time-out of 60 s.
+const ADMIN_LIMIT: Duration = Duration::from_secs(180);
+
+pub(super) struct Jvm {
+    _process: Process,
+    input: ChildStdin,
+    events: Arc<Mutex<HashMap<String, Vec<Event>>>>,
+    admins: usize,
+}
+
+#[derive(Deserialize)]
+struct Line {
+    client: String,
+    #[serde(flatten)]
+    event: Event,
+}
+
+impl Jvm {
+    pub(super) fn start(dir: &Path) -> Result<Self, String> {
+        let mut command = java::program(java::CLIENTS, VERSION, "Day", &[SOURCE, LINES])?.command();
+        let log = File::create(dir.join("java.log")).map_err(|e| format!("java.log: {e}"))?;
+        command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(log);
+        let mut process = Process::spawn("Java clients", &mut command)?;
+        let (input, output) = process.take_stdin().zip(process.take_stdout()).ok_or("a JVM without pipes")?;
+        let jvm = Self { _process: process, input, events: Arc::default(), admins: 0 };
+        let events = jvm.events.clone();
+        std::thread::spawn(move || {
+            let lines = BufReader::new(output).lines().map_while(Result::ok);
+            for Line { client, event } in lines.filter_map(|line| serde_json::from_str(&line).ok()) {
+                events.lock().unwrap_or_else(PoisonError::into_inner).entry(client).or_default().push(event);
+            }
+        });
+        Ok(jvm)
+    }
+
+    /// Starts, pauses or stops a client. `Day.java` lists the operations.
+    pub(super) fn send(&self, op: &str, spec: &DriverSpec) -> Result<(), String> {
+        let line = format!("{}\n", json!({ "op": op, "spec": spec }));
+        (&self.input).write_all(line.as_bytes()).map_err(|e| format!("the JVM of the clients: {e}"))
+    }
+
+    /// Changes topics, and waits for the result.
+    pub(super) fn administer(&mut self, op: &str, mut spec: DriverSpec) -> Result<(), String> {
+        self.admins += 1;
+        spec.client = format!("admin-{}", self.admins);
+        self.send(op, &spec)?;
+        let what = format!("{op} {} at {}", spec.topic, spec.bootstrap);
+        match wait_for(ADMIN_LIMIT, || {
+            self.events(&spec.client).into_iter().next().ok_or_else(|| what.clone())
+        })? {
+            Event::Err { msg, .. } => Err(format!("{what}: {msg}")),
+            _ => Ok(()),
+        }
+    }
+
+    pub(super) fn events(&self, client: &str) -> Vec<Event> {
+        self.events.lock().unwrap_or_else(PoisonError::into_inner).get(client).cloned().unwrap_or_default()
+    }
+}

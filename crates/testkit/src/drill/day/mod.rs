@@ -1,0 +1,70 @@
+//! The drill `day`: applications of every kind run at their default settings, while everything happens that production brings.
+//!
+//! The drill acts as the operator, and reads Pointsman's status for that. The [judge](crate::judge) gets only what the applications saw.
+
+mod applications;
+mod journal;
+mod jvm;
+mod options;
+mod plan;
+mod play;
+mod records;
+mod report;
+mod setup;
+mod stage;
+
+pub use options::{Options, USAGE};
+
+use super::traffic::print;
+use crate::judge::Class;
+use crate::process::load_average;
+use journal::Journal;
+use play::Play;
+use report::Report;
+use setup::Setup;
+
+/// Runs a day for each set-up and seed, and prints their reports. An error lists the days that have failed.
+pub fn run(options: &Options) -> Result<(), String> {
+    let (mut passed, mut failed) = (Vec::new(), Vec::new());
+    for setup in &options.setups {
+        for &seed in &options.seeds {
+            match day(options, setup, seed) {
+                Ok(summary) => passed.push(format!("{}, seed {seed}: {summary}", setup.name)),
+                Err(why) => failed.push(format!("{}, seed {seed}: failed; {why}", setup.name)),
+            }
+        }
+    }
+    print(&passed.join("\n"))?;
+    if failed.is_empty() { Ok(()) } else { Err(failed.join("\n")) }
+}
+
+fn day(options: &Options, setup: &Setup, seed: u64) -> Result<String, String> {
+    let events = options.plan(setup, seed);
+    let names: Vec<&str> = events.iter().map(|event| event.name()).collect();
+    let title = format!("day --setup {} --seeds {seed} --events {}", setup.name, names.join(","));
+    let journal = Journal::create(&setup.name, seed)?;
+    journal.note(&title);
+    let mut play = Play::new(options, setup, &journal)?;
+    let played = play.run(&events, seed);
+    let verdicts = play.applications.history().judge();
+    let report = Report { verdicts, problems: played.err().into_iter().chain(play.stage.stop()).collect() };
+    journal.note(&format!("end; load average {:.1}", load_average()));
+    journal.save("report.txt", &report.to_string());
+    play.applications.save_logs();
+    play.stage.save_logs();
+    drop(play);
+    print(&format!("\n{title}\n\n{report}"))?;
+
+    let (failures, logs) = (report.failures(options.exact), format!("logs in {}", journal.dir.display()));
+    if !failures.is_empty() {
+        return Err(format!("{}; {logs}", failures.join("; ")));
+    }
+    let mut summary = vec!["passed".to_owned()];
+    summary.extend(report.counts(|class| class == Class::NeedsCopy));
+    if options.keep {
+        summary.push(logs);
+    } else {
+        std::fs::remove_dir_all(&journal.dir).map_err(|e| format!("{logs}: {e}"))?;
+    }
+    Ok(summary.join("; "))
+}

@@ -1,0 +1,144 @@
+//! The options of the drill.
+
+use std::path::PathBuf;
+use std::time::Duration;
+
+use super::plan::{self, Event};
+use super::setup::Setup;
+use crate::build;
+use crate::clients::ClientKind::{self, Aiokafka, Franz, Java, KafkaPython, Kafkajs, Librdkafka, Sarama};
+use crate::drill::options::{clients, number, seconds};
+
+/// How to call it.
+pub const USAGE: &str = "\
+cargo xtask drill day [options]
+  --setup A,B           a day for each, default plain. Join features with +, as in secure+mesh
+                          plain    one log over two clusters
+                          secure   plain with TLS, logins and ACLs
+                          mesh     plain with a second chain, and migrations
+                          fleet    plain with three instances on etcd, behind a load balancer
+                          control  one cluster without Pointsman
+  --set 'KEY: VALUE'    adds or replaces a key of the virtual cluster; may be repeated
+  --seeds N,M           a day for each, default 1. The seed chooses the order of the events
+  --length SECONDS      the time over which the events are spread, default 90. Each full 90 s have every kind of event
+  --events A,B          these events, in this order: switch, lose, return, restart, crash, takeover, reset, delete, create, grow;
+                        in a mesh: switch-b, lose-b, migrate; in a fleet: kill-leader, pause-instance, lose-etcd
+  --clients A,B         default java,librdkafka,franz,sarama,kafka-python,aiokafka,kafkajs. Java always runs
+  --rate N              records per second of each producer, default 5
+  --brokers N           in each cluster, default 1
+  --patience SECONDS    how long a command or a client may take to succeed, default 90
+  --exact               every finding fails the day, also a record that is read again; for planned events
+  --keep                keep the logs of a day that passes too
+  --binary PATH         the Pointsman to test, default: build it";
+
+const LIBRARIES: [ClientKind; 7] = [Java, Librdkafka, Franz, Sarama, KafkaPython, Aiokafka, Kafkajs];
+/// The time for one event of every kind.
+const ROUND: Duration = Duration::from_secs(90);
+
+/// The options of the drill. [`USAGE`] explains them.
+#[derive(Debug)]
+pub struct Options {
+    pub(super) setups: Vec<Setup>,
+    pub(super) keys: Vec<(String, String)>,
+    pub(super) seeds: Vec<u64>,
+    pub(super) length: Duration,
+    events: Option<Vec<Event>>,
+    pub(super) libraries: Vec<ClientKind>,
+    pub(super) rate: u32,
+    pub(super) brokers: usize,
+    pub(super) patience: Duration,
+    pub(super) exact: bool,
+    pub(super) keep: bool,
+    pub(super) binary: Option<PathBuf>,
+}
+
+impl Options {
+    /// Reads the arguments after `drill day`.
+    pub fn parse(args: &[String]) -> Result<Self, String> {
+        let mut options = Self {
+            setups: vec!["plain".parse()?],
+            keys: Vec::new(),
+            seeds: vec![1],
+            length: ROUND,
+            events: None,
+            libraries: LIBRARIES.to_vec(),
+            rate: 5,
+            brokers: 1,
+            patience: Duration::from_secs(90),
+            exact: false,
+            keep: false,
+            binary: None,
+        };
+        let mut args = args.iter();
+        while let Some(name) = args.next() {
+            let mut value = || args.next().ok_or_else(|| format!("{name} needs a value\n{USAGE}"));
+            match name.as_str() {
+                "--setup" => options.setups = list(name, value()?)?,
+                "--set" => options.keys.push(key(value()?)?),
+                "--seeds" | "--seed" => options.seeds = list(name, value()?)?,
+                "--length" => options.length = seconds(name, value()?)?,
+                "--events" => options.events = Some(list(name, value()?)?),
+                "--clients" => options.libraries = libraries(value()?)?,
+                "--rate" => {
+                    options.rate = number(name, value()?)?.try_into().map_err(|e| format!("{name}: {e}"))?
+                }
+                "--brokers" => options.brokers = number(name, value()?)?,
+                "--patience" => options.patience = seconds(name, value()?)?,
+                "--exact" => options.exact = true,
+                "--keep" => options.keep = true,
+                "--binary" => options.binary = Some(build::given(value()?)),
+                _ => return Err(format!("unknown option {name}\n{USAGE}")),
+            }
+        }
+        if let Some(events) = &options.events {
+            options.setups.iter().try_for_each(|setup| plan::check(setup, events))?;
+        }
+        Ok(options)
+    }
+
+    pub(super) fn plan(&self, setup: &Setup, seed: u64) -> Vec<Event> {
+        let rounds = (self.length.as_secs() / ROUND.as_secs()).max(1);
+        self.events.clone().unwrap_or_else(|| plan::seeded(setup, seed, rounds))
+    }
+}
+
+fn list<T: std::str::FromStr<Err: std::fmt::Display>>(name: &str, text: &str) -> Result<Vec<T>, String> {
+    text.split(',').map(|item| item.parse().map_err(|e| format!("{name}: {item:?}: {e}"))).collect()
+}
+
+fn key(text: &str) -> Result<(String, String), String> {
+    let (key, value) =
+        text.split_once(':').ok_or_else(|| format!("--set: expected KEY: VALUE, got {text:?}"))?;
+    Ok((key.trim().to_owned(), value.trim().to_owned()))
+}
+
+fn libraries(text: &str) -> Result<Vec<ClientKind>, String> {
+    let named = clients(text)?;
+    match named.iter().find(|kind| !LIBRARIES.contains(kind)) {
+        Some(older) => Err(format!("--clients: {} is not supported: use java", older.name())),
+        None => Ok(LIBRARIES.into_iter().filter(|kind| *kind == Java || named.contains(kind)).collect()),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn wrong_options_are_refused_with_their_cause() {
+        for (args, cause) in [
+            ("--setup control+mesh", "expected control"),
+            ("--seeds 1,x", "--seeds: \"x\""),
+            ("--events nap", "expected one of switch"),
+            ("--events migrate", "plain has no event migrate"),
+            ("--events lose,switch,return", "event 2, switch,"),
+            ("--events lose", "add return"),
+            ("--clients java-2.8", "use java"),
+            ("--set slots", "KEY: VALUE"),
+            ("--rate", "needs a value"),
+        ] {
+            let error = Options::parse(&args.split(' ').map(str::to_owned).collect::<Vec<_>>()).unwrap_err();
+            assert!(error.contains(cause), "{args}: {error}");
+        }
+    }
+}

@@ -1,0 +1,165 @@
+//! The events of a day, and their seeded order.
+
+use std::str::FromStr;
+
+use super::setup::Setup;
+use crate::rng::Rng;
+
+/// Something that happens while the clients run. A number is the index of a chain.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Event {
+    Switch(usize),
+    /// The active cluster is killed.
+    Lose(usize),
+    Return,
+    /// SIGTERM and a start.
+    Restart,
+    /// SIGKILL and a start.
+    Crash,
+    Takeover,
+    Migrate,
+    Reset,
+    Delete,
+    Create,
+    Grow,
+    KillLeader,
+    PauseInstance,
+    LoseEtcd,
+}
+
+/// Each event with its name, and how often a round has it. Each loss brings its own return.
+const EVENTS: [(Event, &str, usize); 16] = [
+    (Event::Switch(0), "switch", 2),
+    (Event::Switch(1), "switch-b", 1),
+    (Event::Lose(0), "lose", 1),
+    (Event::Lose(1), "lose-b", 1),
+    (Event::Return, "return", 0),
+    (Event::Restart, "restart", 1),
+    (Event::Crash, "crash", 1),
+    (Event::Takeover, "takeover", 1),
+    (Event::Migrate, "migrate", 2),
+    (Event::Reset, "reset", 1),
+    (Event::Delete, "delete", 1),
+    (Event::Create, "create", 1),
+    (Event::Grow, "grow", 1),
+    (Event::KillLeader, "kill-leader", 1),
+    (Event::PauseInstance, "pause-instance", 1),
+    (Event::LoseEtcd, "lose-etcd", 1),
+];
+
+#[derive(Clone, Copy, Default)]
+struct State {
+    is_lost: bool,
+    is_deleted: bool,
+}
+
+/// Each round has every event that the set-up allows.
+pub(super) fn seeded(setup: &Setup, seed: u64, rounds: u64) -> Vec<Event> {
+    let (mut rng, mut state, mut plan) = (Rng::new(seed), State::default(), Vec::new());
+    for _ in 0..rounds {
+        let applicable = EVENTS.iter().filter(|(event, ..)| event.applies_to(setup));
+        let mut left: Vec<Event> = applicable.flat_map(|&(event, _, times)| vec![event; times]).collect();
+        while !left.is_empty() {
+            let possible: Vec<(usize, State)> =
+                left.iter().enumerate().filter_map(|(at, event)| Some((at, state.after(*event)?))).collect();
+            let (at, next) = possible[rng.below(possible.len())];
+            if matches!(left[at], Event::Lose(_)) {
+                left.push(Event::Return);
+            }
+            plan.push(left.remove(at));
+            state = next;
+        }
+    }
+    plan
+}
+
+/// Checks a list that was given with `--events`.
+pub(super) fn check(setup: &Setup, events: &[Event]) -> Result<(), String> {
+    let mut state = State::default();
+    for (event, number) in events.iter().zip(1..) {
+        let name = event.name();
+        if !event.applies_to(setup) {
+            return Err(format!("--events: the set-up {} has no event {name}", setup.name));
+        }
+        state = state.after(*event).ok_or_else(|| {
+            format!(
+                "--events: event {number}, {name}, is not possible there. Between lose and return only Pointsman and etcd \
+                 can fail or restart, and delete and create take turns"
+            )
+        })?;
+    }
+    if state.is_lost { Err("--events: a cluster stays lost: add return".to_owned()) } else { Ok(()) }
+}
+
+impl State {
+    /// `None`: the event is not possible in this state.
+    fn after(self, event: Event) -> Option<Self> {
+        match event {
+            Event::Restart | Event::Crash | Event::Takeover => Some(self),
+            Event::KillLeader | Event::PauseInstance | Event::LoseEtcd => Some(self),
+            Event::Return => self.is_lost.then_some(Self { is_lost: false, ..self }),
+            _ if self.is_lost => None,
+            Event::Lose(_) => Some(Self { is_lost: true, ..self }),
+            Event::Delete => (!self.is_deleted).then_some(Self { is_deleted: true, ..self }),
+            Event::Create => self.is_deleted.then_some(Self { is_deleted: false, ..self }),
+            Event::Grow => (!self.is_deleted).then_some(self),
+            Event::Switch(_) | Event::Migrate | Event::Reset => Some(self),
+        }
+    }
+}
+
+impl Event {
+    pub(super) fn name(self) -> &'static str {
+        EVENTS.iter().find(|(event, ..)| *event == self).map_or("", |(_, name, _)| name)
+    }
+
+    /// Its share of the day's length. An outage has to last until clients work on the standby.
+    pub(super) fn weight(self) -> u32 {
+        match self {
+            Self::Lose(_) | Self::Return => 4,
+            Self::Delete | Self::Create | Self::Grow => 1,
+            _ => 2,
+        }
+    }
+
+    fn applies_to(self, setup: &Setup) -> bool {
+        match self {
+            Self::Lose(0) | Self::Return | Self::Delete | Self::Create | Self::Grow => true,
+            Self::Switch(0) | Self::Restart | Self::Crash | Self::Takeover | Self::Reset => !setup.is_control,
+            Self::Switch(_) | Self::Lose(_) => setup.is_mesh,
+            // A fleet refuses migrations between chains with standbys.
+            Self::Migrate => setup.is_mesh && !setup.is_fleet,
+            Self::KillLeader | Self::PauseInstance | Self::LoseEtcd => setup.is_fleet,
+        }
+    }
+}
+
+impl FromStr for Event {
+    type Err = String;
+
+    fn from_str(text: &str) -> Result<Self, String> {
+        let found = EVENTS.iter().find(|(_, name, _)| *name == text).map(|(event, ..)| *event);
+        found.ok_or_else(|| format!("expected one of {}", EVENTS.map(|(_, name, _)| name).join(", ")))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use std::collections::HashSet;
+
+    #[test]
+    fn every_seed_gives_a_possible_order_of_every_kind_of_event() {
+        for (name, kinds) in [("control", 5), ("secure", 10), ("mesh", 13), ("fleet", 13), ("fleet+mesh", 15)]
+        {
+            let setup = name.parse().unwrap();
+            for seed in 0..200 {
+                let plan = seeded(&setup, seed, 1 + seed % 3);
+                assert_eq!(check(&setup, &plan), Ok(()), "{name} {seed}");
+                assert_eq!(plan.iter().map(|event| event.name()).collect::<HashSet<_>>().len(), kinds);
+            }
+            assert_eq!(seeded(&setup, 1, 3), seeded(&setup, 1, 3));
+            assert_ne!(seeded(&setup, 1, 3), seeded(&setup, 2, 3));
+        }
+    }
+}

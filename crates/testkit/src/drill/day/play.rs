@@ -1,0 +1,316 @@
+//! The course of a day: which clients run, and what each event does.
+
+use std::thread::sleep;
+use std::time::Duration;
+
+use super::applications::Applications;
+use super::journal::{Journal, poll};
+use super::options::Options;
+use super::plan::Event;
+use super::records::Content;
+use super::setup::Setup;
+use super::stage::{SEASONAL, Stage};
+use crate::clients::ClientKind::{self, Franz, Java, Librdkafka};
+use crate::clients::{DriverSpec, Mode, install};
+use crate::etcd::Etcd;
+use crate::fleet::Instance;
+use crate::process::Process;
+use crate::rng::Rng;
+
+/// Java's topic of [`orders`]. It also has the readers that start late.
+const ORDERS: &str = "orders-java";
+const PAYMENTS: &str = "payments";
+const PRICES: &str = "prices";
+const PARTITIONS: u32 = 2;
+const KEYS_PER_PARTITION: u32 = 4;
+/// How long readers pause before a cluster is killed, so that it has unread records.
+const BACKLOG: Duration = Duration::from_millis(1500);
+/// How long a fault of a fleet lasts: longer than a lease.
+const FLEET_FAULT: Duration = Duration::from_secs(3);
+
+pub(super) struct Play<'a> {
+    options: &'a Options,
+    setup: &'a Setup,
+    journal: &'a Journal,
+    pub(super) applications: Applications<'a>,
+    pub(super) stage: Stage<'a>,
+    /// The number of the current event. Clients that it starts have it in their names.
+    step: usize,
+    /// The chain and the index of the cluster that is down, and since when.
+    lost: Option<(usize, usize, Duration)>,
+    orders_chain: usize,
+    seasonal_partitions: u32,
+}
+
+#[derive(Clone, Copy)]
+enum Role {
+    Producer,
+    Group,
+    Kip848,
+    /// The group that is reset.
+    Rewound,
+    Assign,
+}
+
+impl<'a> Play<'a> {
+    pub(super) fn new(options: &'a Options, setup: &'a Setup, journal: &'a Journal) -> Result<Self, String> {
+        options.libraries.iter().try_for_each(|library| install(*library).map(drop))?;
+        let (applications, stage) =
+            (Applications::new(options, journal)?, Stage::spawn(options, setup, journal)?);
+        Ok(Self {
+            options,
+            setup,
+            journal,
+            applications,
+            stage,
+            step: 0,
+            lost: None,
+            orders_chain: 0,
+            seasonal_partitions: PARTITIONS,
+        })
+    }
+
+    /// Plays the day to its end, also after an event that fails, so that the judge counts no record that is only in flight.
+    pub(super) fn run(&mut self, events: &[Event], seed: u64) -> Result<(), String> {
+        self.start_servers()?;
+        self.start_clients()?;
+        let played = self.play(events, &mut Rng::new(seed)).inspect_err(|why| self.journal.note(why));
+        played.and(self.finish())
+    }
+
+    fn start_servers(&mut self) -> Result<(), String> {
+        for cluster in self.stage.chains.iter_mut().flatten() {
+            cluster.wait_ready()?;
+            cluster.add_user()?;
+        }
+        let (logs, last) =
+            (format!("{PAYMENTS},{}", self.all_orders().join(",")), self.stage.chains.len() - 1);
+        for (chain, op, topics) in
+            [(0, "create", &*logs), (0, "create-table", PRICES), (last, "create", SEASONAL)]
+        {
+            (0..self.stage.chains[chain].len())
+                .try_for_each(|at| self.change_directly((chain, at), op, topics))?;
+        }
+        self.stage.start_pointsman()
+    }
+
+    fn start_clients(&mut self) -> Result<(), String> {
+        self.journal.note("clients start");
+        for &library in &self.options.libraries {
+            let topic = orders(library);
+            self.applications.add_topic(&topic, Content::Keyed);
+            self.start(library, &topic, &[Role::Producer, Role::Group])?;
+            if matches!(library, Java | Librdkafka | Franz) {
+                self.start(library, &topic, &[Role::Kip848])?;
+            }
+        }
+        self.start(Java, ORDERS, &[Role::Assign, Role::Rewound])?;
+        for (topic, content, reader) in [
+            (PAYMENTS, Content::Transactions, Role::Group),
+            (PRICES, Content::Table, Role::Assign),
+            (SEASONAL, Content::Keyed, Role::Group),
+        ] {
+            self.applications.add_topic(topic, content);
+            self.start(Java, topic, &[Role::Producer, reader])?;
+        }
+        self.applications.wait_started()
+    }
+
+    fn play(&mut self, events: &[Event], rng: &mut Rng) -> Result<(), String> {
+        let unit = self.options.length / (1 + events.iter().map(|event| event.weight()).sum::<u32>());
+        sleep(unit);
+        for &event in events {
+            self.step += 1;
+            self.stage.chosen = rng.below(self.stage.instances.len());
+            self.journal.note(&format!("{} {}", self.step, event.name()));
+            let end = self.journal.clock.now() + unit * event.weight();
+            let done = self.apply(event).and_then(|()| self.stage.wait_serving());
+            done.map_err(|why| format!("event {}, {}: {why}", self.step, event.name()))?;
+            sleep(end.saturating_sub(self.journal.clock.now()));
+        }
+        Ok(())
+    }
+
+    fn finish(&mut self) -> Result<(), String> {
+        self.step += 1;
+        self.bring_back()?;
+        self.journal.note(&format!("{} last readers", self.step));
+        self.start(Java, ORDERS, &[Role::Assign])?;
+        self.start(Java, PAYMENTS, &[Role::Assign])?;
+        self.start(Java, PRICES, &[Role::Assign])?;
+        self.applications.close(|_| true)?;
+        self.stage.wait_serving()
+    }
+
+    fn apply(&mut self, event: Event) -> Result<(), String> {
+        match event {
+            Event::Switch(chain) => {
+                let standby = self.stage.chains[chain][1 - self.stage.active(chain)?].name();
+                self.stage.command(&format!("switch --to {standby}"))
+            }
+            Event::Lose(chain) => self.lose(chain),
+            Event::Return => {
+                self.bring_back()?;
+                self.start(Java, PRICES, &[Role::Assign])?;
+                self.start(Java, ORDERS, &[Role::Group])?;
+                self.stage.wait_complete()
+            }
+            Event::Restart => self.restart(Process::terminate, Duration::ZERO),
+            Event::Crash => self.restart(Process::kill, Duration::ZERO),
+            Event::Takeover => self.instance().take_over(),
+            Event::Migrate => {
+                self.orders_chain = 1 - self.orders_chain;
+                let to = self.stage.chains[self.orders_chain][0].name();
+                self.stage.command(&format!("migrate {} --to {to} --create", self.all_orders().join(" ")))
+            }
+            Event::Reset => {
+                let (group, now) = (Role::Rewound.name(ORDERS, 0), self.journal.clock.now());
+                self.stage.command(&format!("reset-offsets {group} --topic {ORDERS} --to earliest"))?;
+                self.applications.mark_rewound(&group, now);
+                Ok(())
+            }
+            Event::Delete => {
+                self.applications.close(|topic| topic == SEASONAL)?;
+                self.change_seasonal("delete")
+            }
+            Event::Create => {
+                self.applications.add_topic(SEASONAL, Content::Keyed);
+                self.open_seasonal("create", PARTITIONS)
+            }
+            Event::Grow => self.open_seasonal("grow", self.seasonal_partitions + 1),
+            Event::KillLeader => {
+                let leader = || {
+                    self.stage.instances.iter().position(Instance::leads).ok_or_else(|| "no leader".into())
+                };
+                self.stage.chosen = poll(self.options.patience, leader)?;
+                self.restart(Process::kill, FLEET_FAULT)
+            }
+            Event::PauseInstance => {
+                self.instance().process.pause();
+                sleep(FLEET_FAULT);
+                self.instance().process.resume();
+                Ok(())
+            }
+            Event::LoseEtcd => {
+                self.stage.etcd.iter_mut().for_each(Etcd::kill);
+                sleep(FLEET_FAULT);
+                Etcd::restart_all(&mut self.stage.etcd)
+            }
+        }
+    }
+
+    fn instance(&mut self) -> &mut Instance {
+        &mut self.stage.instances[self.stage.chosen]
+    }
+
+    fn restart(&mut self, end: fn(&mut Process), down: Duration) -> Result<(), String> {
+        end(&mut self.instance().process);
+        sleep(down);
+        self.instance().restart()
+    }
+
+    fn lose(&mut self, chain: usize) -> Result<(), String> {
+        let active = self.stage.active(chain)?;
+        self.applications.pause_readers()?;
+        sleep(BACKLOG);
+        self.lost = Some((chain, active, self.journal.clock.now()));
+        self.stage.chains[chain][active].kill(&Vec::from_iter(0..self.options.brokers));
+        self.applications.resume_readers()?;
+        let name = self.stage.chains[chain][active].name();
+        self.journal.note(&format!("{name} is down"));
+        self.stage.wait_failover(name)?;
+        self.start(Java, PRICES, &[Role::Assign])?;
+        self.start(Java, ORDERS, &[Role::Assign, Role::Group])
+    }
+
+    /// Starts the lost cluster, if there is one.
+    fn bring_back(&mut self) -> Result<(), String> {
+        let Some((chain, index, since)) = self.lost.take() else { return Ok(()) };
+        let cluster = &mut self.stage.chains[chain][index];
+        cluster.restart(&Vec::from_iter(0..self.options.brokers))?;
+        cluster.wait_ready()?;
+        self.journal.note(&format!("{} is up", cluster.name()));
+        // One cluster has no standby, so its outage excuses nothing.
+        if !self.setup.is_control {
+            self.applications.outages.push(since..self.journal.clock.now());
+        }
+        Ok(())
+    }
+
+    /// Running clients take minutes to notice new partitions, so further ones start.
+    fn open_seasonal(&mut self, op: &str, partitions: u32) -> Result<(), String> {
+        self.seasonal_partitions = partitions;
+        self.change_seasonal(op)?;
+        self.start(Java, SEASONAL, &[Role::Producer, Role::Group])
+    }
+
+    /// An application changes the topic at its usual address, and the operator repeats that on the standby.
+    fn change_seasonal(&mut self, op: &str) -> Result<(), String> {
+        let chain = self.stage.chains.len() - 1;
+        let (active, spec) = (self.stage.active(chain)?, self.spec(Java, Mode::Administer, SEASONAL));
+        self.applications.jvm.administer(op, spec)?;
+        let mut standbys = (0..self.stage.chains[chain].len()).filter(|at| *at != active);
+        standbys.try_for_each(|at| self.change_directly((chain, at), op, SEASONAL))
+    }
+
+    fn change_directly(
+        &mut self,
+        (chain, index): (usize, usize),
+        op: &str,
+        topics: &str,
+    ) -> Result<(), String> {
+        let bootstrap = self.stage.chains[chain][index].bootstrap();
+        let spec = DriverSpec { bootstrap, credentials: None, ..self.spec(Java, Mode::Administer, topics) };
+        self.applications.jvm.administer(op, spec)
+    }
+
+    fn start(&mut self, library: ClientKind, topic: &str, roles: &[Role]) -> Result<(), String> {
+        for role in roles {
+            let name = role.name(topic, self.step);
+            let mut spec =
+                DriverSpec { client: name.clone(), group: name, ..self.spec(library, Mode::Consume, topic) };
+            match role {
+                Role::Producer => spec.mode = Mode::Produce,
+                Role::Kip848 => spec.settings.extend([("group.protocol".to_owned(), "consumer".to_owned())]),
+                Role::Assign => spec.group.clear(),
+                Role::Group | Role::Rewound => {}
+            }
+            self.applications.start(library, spec)?;
+        }
+        Ok(())
+    }
+
+    fn spec(&self, library: ClientKind, mode: Mode, topic: &str) -> DriverSpec {
+        let partitions = if topic == SEASONAL { self.seasonal_partitions } else { PARTITIONS };
+        DriverSpec {
+            partitions,
+            keys: partitions * KEYS_PER_PARTITION,
+            rate: self.options.rate,
+            credentials: self.stage.credentials(library),
+            ..DriverSpec::new(mode, "", &self.stage.bootstrap(), topic)
+        }
+    }
+
+    fn all_orders(&self) -> Vec<String> {
+        self.options.libraries.iter().copied().map(orders).collect()
+    }
+}
+
+impl Role {
+    /// The client id, which is also the id of its group or its transactions.
+    fn name(self, topic: &str, step: usize) -> String {
+        let role = match self {
+            Self::Producer => "producer",
+            Self::Group => "group",
+            Self::Kip848 => "kip-848",
+            Self::Rewound => "rewound",
+            Self::Assign => "assign",
+        };
+        if step == 0 { format!("{topic}.{role}") } else { format!("{topic}.{role}.{step}") }
+    }
+}
+
+/// Each library has a topic of its own, so that a record wakes few consumers.
+fn orders(library: ClientKind) -> String {
+    format!("orders-{}", library.name())
+}

@@ -1,0 +1,94 @@
+//! The drivers' lines in the judge's terms. A record's number determines its key and its transaction, here as in the drivers.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use super::journal::Clock;
+use crate::clients::{DriverSpec, Event, TxnEnd};
+use crate::judge::{Error, Outcome, Read, Write};
+
+/// A key of the table is written three times, seconds apart, and then never again. So later updates hide no wrong value.
+const KEY_LEADS: [u64; 3] = [0, 7, 40];
+const TOMBSTONE_EVERY: u64 = 5;
+const TRANSACTION_RECORDS: u64 = 4;
+/// How far a producer may be ahead of its last acknowledgement.
+const UNACKNOWLEDGED: Duration = Duration::from_secs(30);
+
+/// What the producers of a topic write.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Content {
+    Keyed,
+    Transactions,
+    Table,
+}
+
+pub(super) fn writes(spec: &DriverSpec, content: Content, events: &[Event], clock: Clock) -> Vec<Write> {
+    let known = outcomes(events, clock);
+    let end = known.keys().next_back().unwrap_or(&0) + u64::from(spec.rate) * UNACKNOWLEDGED.as_secs();
+    let is_table = content == Content::Table;
+    let write = |(seq, lead): (u64, &u64)| {
+        let key = if is_table { seq / KEY_LEADS.len() as u64 + lead } else { seq % u64::from(spec.keys) };
+        let (partition, outcome) = known.get(&seq).copied().unwrap_or_default();
+        Write {
+            id: format!("{}-{seq}", spec.client),
+            key: format!("{}-{key}", spec.client),
+            is_tombstone: is_table && seq.is_multiple_of(TOMBSTONE_EVERY),
+            partition,
+            transaction: (content == Content::Transactions).then_some(seq / TRANSACTION_RECORDS),
+            outcome,
+        }
+    };
+    (0..end).zip(KEY_LEADS.iter().cycle()).map(write).collect()
+}
+
+/// The partition and the outcome of records, by their numbers. Transactions count for partition 0, which every reader has.
+fn outcomes(events: &[Event], clock: Clock) -> BTreeMap<u64, (u32, Outcome)> {
+    let mut known = BTreeMap::new();
+    for event in events {
+        match *event {
+            Event::Ack { t, p, seq, .. } => {
+                known.insert(seq, (p, Outcome::Acknowledged(clock.at(t))));
+            }
+            Event::Txn { t, n, end, .. } => {
+                let outcome = match end {
+                    TxnEnd::Committed => Outcome::Acknowledged(clock.at(t)),
+                    TxnEnd::Aborted => Outcome::Aborted,
+                    TxnEnd::Unknown => Outcome::Unknown,
+                };
+                known.extend((0..TRANSACTION_RECORDS).map(|i| (n * TRANSACTION_RECORDS + i, (0, outcome))));
+            }
+            _ => {}
+        }
+    }
+    known
+}
+
+pub(super) fn reads(events: &[Event], clock: Clock) -> Vec<Read> {
+    let read = |event: &Event| match event {
+        Event::Rec { t, p, o, v } => {
+            Some(Read { at: clock.at(*t), id: v.clone(), partition: *p, offset: *o })
+        }
+        _ => None,
+    };
+    events.iter().filter_map(read).collect()
+}
+
+pub(super) fn errors(events: &[Event], clock: Clock) -> Vec<Error> {
+    let error = |event: &Event| match event {
+        Event::Err { t, fatal, msg } => {
+            Some(Error { at: clock.at(*t), is_fatal: *fatal, message: msg.clone() })
+        }
+        _ => None,
+    };
+    events.iter().filter_map(error).collect()
+}
+
+/// When a client last wrote or read a record.
+pub(super) fn last_progress(events: &[Event], clock: Clock) -> Option<Duration> {
+    events.iter().rev().find_map(|event| match event {
+        Event::Ack { t, .. } | Event::Rec { t, .. } | Event::Txn { t, end: TxnEnd::Committed, .. } => {
+            Some(clock.at(*t))
+        }
+        _ => None,
+    })
+}

@@ -1,0 +1,44 @@
+//! The named set-ups.
+
+use std::str::FromStr;
+
+/// What stands between the clients and the clusters.
+#[derive(Clone, Debug, Default)]
+pub(super) struct Setup {
+    pub(super) name: String,
+    /// One cluster without Pointsman. It excludes the other features.
+    pub(super) is_control: bool,
+    pub(super) is_secure: bool,
+    pub(super) is_mesh: bool,
+    pub(super) is_fleet: bool,
+}
+
+impl Setup {
+    /// The clusters of each chain. A chain has the name of its first cluster.
+    pub(super) fn chains(&self) -> &'static [&'static [&'static str]] {
+        match (self.is_control, self.is_mesh) {
+            (true, _) => &[&["a1"]],
+            (false, false) => &[&["a1", "a2"]],
+            (false, true) => &[&["a1", "a2"], &["b1", "b2"]],
+        }
+    }
+}
+
+impl FromStr for Setup {
+    type Err = &'static str;
+
+    fn from_str(name: &str) -> Result<Self, Self::Err> {
+        let mut setup = Self { name: name.to_owned(), ..Self::default() };
+        for feature in name.split('+') {
+            match feature {
+                "control" if feature == name => setup.is_control = true,
+                "plain" => {}
+                "secure" => setup.is_secure = true,
+                "mesh" => setup.is_mesh = true,
+                "fleet" => setup.is_fleet = true,
+                _ => return Err("expected control, or any of plain, secure, mesh and fleet joined with +"),
+            }
+        }
+        Ok(setup)
+    }
+}

@@ -1,0 +1,283 @@
+//! The servers of a day: clusters, instances of Pointsman and etcd.
+
+use std::collections::BTreeMap;
+use std::net::{Ipv4Addr, SocketAddr};
+use std::path::PathBuf;
+use std::process::Command;
+
+use serde_json::Value;
+
+use super::journal::{Journal, poll};
+use super::options::Options;
+use super::setup::Setup;
+use crate::clients::ClientKind;
+use crate::etcd::Etcd;
+use crate::fleet::{self, Balancer, Instance};
+use crate::kafka::{Cluster, ClusterSpec, Kafka, free_ports};
+use crate::security::{Credentials, Files, Mechanism, Method};
+use crate::{build, cache, process, tools};
+
+/// The topic that is grown, deleted and created. In a mesh it is on the second chain.
+pub(super) const SEASONAL: &str = "seasonal";
+const SLOTS: u16 = 2;
+const INSTANCES: u8 = 3;
+const SCRAM: Method = Method::sasl_ssl(Mechanism::Scram512);
+const PLAIN: Method = Method::sasl_ssl(Mechanism::Plain);
+/// A killed broker may register again sooner, and the cleaner runs more often.
+const PROPERTIES: [(&str, &str); 3] = [
+    ("broker.session.timeout.ms", "3000"),
+    ("broker.heartbeat.interval.ms", "500"),
+    ("log.cleaner.backoff.ms", "5000"),
+];
+const ACLS: &str = "\
+- { allow: User:billing, operations: [READ, WRITE], topic: orders-, pattern: prefixed }
+- { allow: User:billing, operations: [READ, WRITE], topic: [payments, prices] }
+- { allow: User:billing, operations: [READ, WRITE, CREATE, ALTER, DELETE], topic: seasonal }
+- { allow: User:billing, operations: READ, group: [orders-, payments., seasonal.], pattern: prefixed }
+- { allow: User:billing, operations: WRITE, transactional_id: payments., pattern: prefixed }
+";
+
+pub(super) struct Stage<'a> {
+    options: &'a Options,
+    setup: &'a Setup,
+    journal: &'a Journal,
+    binary: PathBuf,
+    ports: Vec<u16>,
+    files: Option<Files>,
+    balancer: Option<Balancer>,
+    /// Empty in the control.
+    pub(super) instances: Vec<Instance>,
+    /// The index of the instance that gets commands and faults.
+    pub(super) chosen: usize,
+    pub(super) etcd: Vec<Etcd>,
+    pub(super) chains: Vec<Vec<Cluster>>,
+}
+
+impl<'a> Stage<'a> {
+    /// Starts the clusters, without waiting for them.
+    pub(super) fn spawn(
+        options: &'a Options,
+        setup: &'a Setup,
+        journal: &'a Journal,
+    ) -> Result<Self, String> {
+        let binary = match &options.binary {
+            None if !setup.is_control => build::pointsman()?,
+            given => given.clone().unwrap_or_default(),
+        };
+        let kafka = Kafka::install()?;
+        let files = setup.is_secure.then(|| Files::make(&binary, &journal.dir.join("files"))).transpose()?;
+        let spawn = |name: &&str| {
+            let spec = ClusterSpec {
+                properties: PROPERTIES.map(|(key, value)| (key.to_owned(), value.to_owned())).to_vec(),
+                methods: files.iter().map(|_| method(name)).collect(),
+                guard: files.as_ref().map(Files::guard),
+                ..ClusterSpec::new(name, options.brokers)
+            };
+            Cluster::spawn(&kafka, spec)
+        };
+        let chains =
+            setup.chains().iter().map(|names| names.iter().map(spawn).collect()).collect::<Result<_, _>>()?;
+        let (ports, instances, etcd) = (free_ports(SLOTS)?, Vec::new(), Vec::new());
+        Ok(Self {
+            options,
+            setup,
+            journal,
+            binary,
+            ports,
+            files,
+            balancer: None,
+            instances,
+            chosen: 0,
+            etcd,
+            chains,
+        })
+    }
+
+    pub(super) fn start_pointsman(&mut self) -> Result<(), String> {
+        if self.setup.is_control {
+            return Ok(());
+        }
+        let mut hosts = vec![Ipv4Addr::LOCALHOST];
+        if self.setup.is_fleet {
+            self.etcd = Etcd::cluster(&tools::etcd()?, 1)?;
+            self.balancer = Some(Balancer::start(&self.ports, INSTANCES)?);
+            hosts = (0..INSTANCES).map(fleet::host).collect();
+        }
+        if let Some(files) = &self.files {
+            cache::write(&files.path("acls.yaml"), ACLS)?;
+        }
+        let port = free_ports(1)?[0];
+        for host in hosts {
+            let (admin, config) = (SocketAddr::from((host, port)), self.config(host, port));
+            self.instances.push(Instance::start(&self.binary, &self.journal.dir, admin, &config)?);
+        }
+        self.wait_serving().and_then(|()| self.wait_complete())
+    }
+
+    /// The addresses for clients.
+    pub(super) fn bootstrap(&self) -> String {
+        if self.setup.is_control {
+            return self.chains[0][0].bootstrap();
+        }
+        self.ports.iter().map(|port| format!("127.0.0.1:{port}")).collect::<Vec<_>>().join(",")
+    }
+
+    pub(super) fn credentials(&self, library: ClientKind) -> Option<Credentials> {
+        self.files.as_ref()?.credentials(if library == ClientKind::Sarama { PLAIN } else { SCRAM })
+    }
+
+    /// Runs a command of Pointsman, and repeats it as an operator does. The time line gets each different refusal.
+    pub(super) fn command(&self, line: &str) -> Result<(), String> {
+        let admin = self.instances[self.chosen].admin.to_string();
+        let mut last = String::new();
+        poll(self.options.patience, || {
+            match process::run(
+                line,
+                Command::new(&self.binary).args(line.split(' ')).args(["--admin", &admin]),
+            ) {
+                Err(why) if !why.contains("is active already") => {
+                    if why != last {
+                        self.journal.note(&why.replace('\n', " "));
+                        last.clone_from(&why);
+                    }
+                    Err(why)
+                }
+                _ => Ok(()),
+            }
+        })
+    }
+
+    /// The index of a chain's active cluster.
+    pub(super) fn active(&self, chain: usize) -> Result<usize, String> {
+        if self.setup.is_control {
+            return Ok(0);
+        }
+        poll(self.options.patience, || {
+            let status = self.instances[self.chosen].get("/v1/status")?;
+            let is_active = |cluster: &Cluster| chain_status(&status, chain)["active"] == cluster.name();
+            self.chains[chain].iter().position(is_active).ok_or_else(|| "no cluster is active".to_owned())
+        })
+    }
+
+    /// Waits until every instance has an active cluster in each chain. It fails at once if an instance has ended.
+    pub(super) fn wait_serving(&mut self) -> Result<(), String> {
+        for instance in &mut self.instances {
+            poll(self.options.patience, || match instance.process.try_exit() {
+                Some(exit) => Ok(Err(format!(
+                    "Pointsman has ended, {exit}: {}",
+                    process::last_lines(&instance.log(), 5)
+                ))),
+                None => instance.get("/v1/status").map(Ok),
+            })??;
+        }
+        self.wait_chains("no cluster is active", |chain| chain["active"].is_string())
+    }
+
+    pub(super) fn wait_failover(&self, lost: &str) -> Result<(), String> {
+        self.wait_chains("no failover", |chain| chain["active"].is_string() && chain["active"] != lost)
+    }
+
+    /// Waits until every cluster has quorum, and none is left out.
+    pub(super) fn wait_complete(&self) -> Result<(), String> {
+        let count = self.chains.iter().flatten().count();
+        self.wait("a cluster has no quorum", |status| {
+            (0..count).all(|at| status["clusters"][at]["quorum"] == true)
+        })?;
+        self.wait_chains("a cluster is left out", |chain| {
+            chain["active"].is_string() && chain["one_log"]["left_out"].as_array().is_none_or(Vec::is_empty)
+        })
+    }
+
+    /// Ends the instances, and returns the lines of their logs that fail a day.
+    pub(super) fn stop(&mut self) -> Vec<String> {
+        let mut lines = Vec::new();
+        for instance in &mut self.instances {
+            let status = instance.get("/v1/status").unwrap_or_else(Value::from);
+            self.journal.save(&format!("status-{}.json", instance.admin.ip()), &format!("{status:#}"));
+            instance.process.kill();
+            lines.extend(instance.bad_responses.take());
+            lines.extend(instance.log().lines().filter(|line| line.contains("panicked")).map(str::to_owned));
+        }
+        lines
+    }
+
+    pub(super) fn save_logs(&self) {
+        for cluster in self.chains.iter().flatten() {
+            for broker in 0..cluster.size() {
+                let name = format!("broker-{}-{broker}.log", cluster.name());
+                self.journal.save(&name, &cluster.log_tail(broker, usize::MAX));
+            }
+        }
+    }
+
+    fn wait_chains(&self, problem: &str, is_good: impl Fn(&Value) -> bool) -> Result<(), String> {
+        self.wait(problem, |status| (0..self.chains.len()).all(|chain| is_good(chain_status(status, chain))))
+    }
+
+    fn wait(&self, problem: &str, is_good: impl Fn(&Value) -> bool) -> Result<(), String> {
+        self.instances.iter().try_for_each(|instance| {
+            poll(self.options.patience, || {
+                is_good(&instance.get("/v1/status")?)
+                    .then_some(())
+                    .ok_or_else(|| format!("{}: {problem}", instance.admin))
+            })
+        })
+    }
+
+    fn config(&self, host: Ipv4Addr, admin: u16) -> String {
+        let state = match self.setup.is_fleet {
+            true => fleet::state(&self.etcd, host, "on_state_loss: fence"),
+            false => format!("{{ file: '{}' }}", self.journal.dir.join("state.json").display()),
+        };
+        let clusters: String =
+            self.chains.iter().flatten().map(|cluster| self.cluster_line(cluster)).collect();
+        let main = self.virtual_cluster(host);
+        format!(
+            "admin: {{ listen: {host}:{admin} }}\nstate: {state}\nclusters:\n{clusters}virtual_clusters:\n  main:\n{main}"
+        )
+    }
+
+    fn cluster_line(&self, cluster: &Cluster) -> String {
+        let name = cluster.name();
+        let (servers, access) = match &self.files {
+            Some(files) => (cluster.guarded(method(name)), files.of_cluster(method(name))),
+            None => (cluster.addresses(), String::new()),
+        };
+        // A busy machine must not count as an outage. Killed brokers refuse connections at once.
+        format!("  {name}: {{ bootstrap_servers: {servers:?}, health: {{ timeout: 20s }}{access} }}\n")
+    }
+
+    fn virtual_cluster(&self, host: Ipv4Addr) -> String {
+        let access =
+            self.files.as_ref().map(|files| files.of_clients(&[SCRAM, PLAIN], "")).unwrap_or_default();
+        let chains = self.setup.chains();
+        let mut keys = BTreeMap::from([
+            ("listen", format!("{host}:{}-{}", self.ports[0], self.ports[0] + SLOTS - 1)),
+            ("advertise", "127.0.0.1".to_owned()),
+            ("chain", format!("{:?}", chains[0])),
+            ("positions", "one_log".to_owned()),
+            ("failover", "{ failback: manual, hold: 1s }".to_owned()),
+        ]);
+        keys.extend(
+            chains.get(1).map(|second| ("routes", format!("[{{ topics: {SEASONAL}, chain: {second:?} }}]"))),
+        );
+        keys.extend(
+            access.lines().filter_map(|line| line.trim().split_once(": ")).map(|(k, v)| (k, v.to_owned())),
+        );
+        if let Some(files) = &self.files {
+            keys.insert("authorization", format!("{{ acls_file: '{}' }}", files.path("acls.yaml").display()));
+        }
+        keys.extend(self.options.keys.iter().map(|(key, value)| (key.as_str(), value.clone())));
+        keys.iter().map(|(key, value)| format!("    {key}: {value}\n")).collect()
+    }
+}
+
+/// The clusters of a chain want different logins.
+fn method(cluster: &str) -> Method {
+    if cluster.ends_with('1') { SCRAM } else { PLAIN }
+}
+
+fn chain_status(status: &Value, chain: usize) -> &Value {
+    let main = &status["virtual_clusters"][0];
+    chain.checked_sub(1).map_or(main, |further| &main["further_chains"][further])
+}

@@ -1,0 +1,88 @@
+//! The kinds of findings, and which of them fail a day.
+
+/// All cases of one kind that one client had.
+#[derive(Clone, Debug)]
+pub struct Finding {
+    /// Their number.
+    pub count: usize,
+    /// A description of the first.
+    pub first: String,
+}
+
+/// What a finding means for the day.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Class {
+    /// A wrong result.
+    Fault,
+    /// A result of an outage that only a copy of the records on the standby can prevent.
+    NeedsCopy,
+    /// Applications also see this on one Kafka cluster.
+    Tolerated,
+}
+
+/// What was found.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Kind {
+    /// A reader lacks an acknowledged record of a topic without compaction.
+    Unconsumed,
+    /// A client had a fatal error, or a writer gets no acknowledgements any more.
+    Dead,
+    /// A reader ends with a wrong value of a key of a table.
+    WrongValue,
+    /// A reader got a record for the first time after a newer one of its key.
+    OutOfOrder,
+    /// A reader got a record of an aborted transaction.
+    AbortedRead,
+    /// A reader got only a part of a transaction with an unknown outcome.
+    PartialTransaction,
+    /// A reader got a record that nobody wrote to this topic.
+    NeverWritten,
+    /// Two different records were read at one offset.
+    OffsetReused,
+    /// A record from before an outage came after a newer one. On a table this is [`Self::OutOfOrder`].
+    Late,
+    /// A reader of a table ran when a cluster was lost, and never got the last value of a key from before that.
+    PassedOver,
+    /// A reader started during an outage, and got nothing until its end.
+    Waited,
+    /// A transactional producer had to be replaced during an outage: only the lost cluster knows the outcome of its commit.
+    CommitInDoubt,
+    /// A reader got a record once more, at any offset.
+    Repeated,
+    /// Records of a producer without idempotence changed places.
+    RetryOutOfOrder,
+    /// An application got an error that is not fatal.
+    ApplicationError,
+}
+
+impl Kind {
+    /// What it means for the day.
+    pub fn class(self) -> Class {
+        self.row().0
+    }
+
+    /// What is counted.
+    pub fn title(self) -> &'static str {
+        self.row().1
+    }
+
+    fn row(self) -> (Class, &'static str) {
+        match self {
+            Self::Unconsumed => (Class::Fault, "acknowledged records not consumed"),
+            Self::Dead => (Class::Fault, "dead clients"),
+            Self::WrongValue => (Class::Fault, "wrong values in a table"),
+            Self::OutOfOrder => (Class::Fault, "records out of order"),
+            Self::AbortedRead => (Class::Fault, "aborted records consumed"),
+            Self::PartialTransaction => (Class::Fault, "records missing from a transaction"),
+            Self::NeverWritten => (Class::Fault, "records that nobody wrote"),
+            Self::OffsetReused => (Class::Fault, "offsets with two records"),
+            Self::Late => (Class::NeedsCopy, "late records out of order"),
+            Self::PassedOver => (Class::NeedsCopy, "values that a running follower passed over"),
+            Self::Waited => (Class::NeedsCopy, "readers that waited during an outage"),
+            Self::CommitInDoubt => (Class::NeedsCopy, "commits in doubt"),
+            Self::Repeated => (Class::Tolerated, "records read again"),
+            Self::RetryOutOfOrder => (Class::Tolerated, "records out of order without idempotence"),
+            Self::ApplicationError => (Class::Tolerated, "application errors"),
+        }
+    }
+}

@@ -1,0 +1,142 @@
+//! The rules for one reader.
+
+use std::collections::{HashMap, HashSet};
+
+use super::{Day, Kind, Outcome, Read, Reader, Topic, Verdict, Write, Writer};
+
+/// A reader's state while its records are replayed.
+struct Replay<'a> {
+    day: &'a Day,
+    topic: &'a Topic,
+    reader: &'a Reader,
+    /// The last delivery of each id.
+    seen: HashMap<&'a str, &'a Read>,
+    /// For each key the highest index in its writer's records.
+    newest: HashMap<&'a str, usize>,
+    /// For each key the index that came last: the reader's table.
+    last: HashMap<&'a str, usize>,
+    verdict: Verdict,
+}
+
+/// `offsets` has the id that any reader of the topic got at each partition and offset.
+pub(super) fn judge<'a>(
+    day: &'a Day,
+    topic: &'a Topic,
+    reader: &'a Reader,
+    offsets: &mut HashMap<(u32, u64), &'a str>,
+) -> Verdict {
+    let mut written = HashMap::new();
+    for writer in &topic.writers {
+        written.extend(writer.writes.iter().enumerate().map(|(index, write)| (&write.id, (writer, index))));
+    }
+    let verdict = Verdict::new(&reader.name, reader.reads.iter().map(|read| read.at).collect());
+    let (seen, newest, last) = Default::default();
+    let mut replay = Replay { day, topic, reader, seen, newest, last, verdict };
+    for read in &reader.reads {
+        let other = *offsets.entry((read.partition, read.offset)).or_insert(&read.id);
+        if other != read.id {
+            replay.verdict.add(Kind::OffsetReused, || format!("{}, and {other}", describe(read)));
+        }
+        match written.get(&read.id) {
+            Some(&(writer, index)) => replay.deliver(read, writer, index),
+            None => replay.verdict.add(Kind::NeverWritten, || describe(read)),
+        }
+    }
+    replay.finish()
+}
+
+impl<'a> Replay<'a> {
+    fn deliver(&mut self, read: &'a Read, writer: &'a Writer, index: usize) {
+        let write = &writer.writes[index];
+        if write.outcome == Outcome::Aborted {
+            return self.verdict.add(Kind::AbortedRead, || describe(read));
+        }
+        self.last.insert(&write.key, index);
+        let newest = *self.newest.entry(&write.key).and_modify(|n| *n = index.max(*n)).or_insert(index);
+        match self.seen.insert(&read.id, read) {
+            Some(earlier) if self.counts(earlier) => self.verdict.add(Kind::Repeated, || describe(read)),
+            None if index < newest => {
+                let example = || format!("{}, after {}", describe(read), writer.writes[newest].id);
+                self.verdict.add(self.disorder(read, writer, write), example);
+            }
+            _ => {}
+        }
+    }
+
+    /// Whether no reset has undone a delivery.
+    fn counts(&self, read: &Read) -> bool {
+        self.reader.rewound.is_none_or(|rewound| read.at >= rewound)
+    }
+
+    fn has(&self, write: &Write) -> bool {
+        self.seen.get(&*write.id).is_some_and(|read| self.counts(read))
+    }
+
+    fn disorder(&self, read: &Read, writer: &Writer, write: &Write) -> Kind {
+        if !self.topic.is_table && self.day.outages_after(write).any(|outage| read.at >= outage.start) {
+            Kind::Late
+        } else if writer.is_idempotent {
+            Kind::OutOfOrder
+        } else {
+            Kind::RetryOutOfOrder
+        }
+    }
+
+    fn finish(mut self) -> Verdict {
+        for writer in &self.topic.writers {
+            if self.topic.is_table {
+                self.check_table(writer);
+            } else {
+                self.check_log(writer);
+            }
+        }
+        for error in &self.reader.errors {
+            self.verdict.add(error.kind(), || error.text());
+        }
+        if let Some(outage) = self.day.outage_at(self.reader.started)
+            && let Some(first) = self.reader.reads.first().filter(|first| first.at >= outage.end)
+        {
+            self.verdict.add(Kind::Waited, || format!("for {:.1?}", first.at - self.reader.started));
+        }
+        self.verdict
+    }
+
+    fn check_log(&mut self, writer: &Writer) {
+        let (read, unread): (Vec<&Write>, Vec<&Write>) = writer.writes.iter().partition(|w| self.has(w));
+        let begun: HashSet<u64> = read.iter().filter_map(|write| write.transaction).collect();
+        for write in unread.into_iter().filter(|write| write.partition < self.reader.partitions) {
+            if let Some(at) = write.acknowledged() {
+                self.verdict.add(Kind::Unconsumed, || format!("{}, acknowledged at {at:.1?}", write.id));
+            } else if write.transaction.is_some_and(|number| begun.contains(&number)) {
+                self.verdict.add(Kind::PartialTransaction, || write.id.clone());
+            }
+        }
+    }
+
+    fn check_table(&mut self, writer: &Writer) {
+        let mut keys = HashSet::new();
+        for (index, write) in writer.writes.iter().enumerate().rev() {
+            let Some(at) = write.acknowledged() else { continue };
+            if write.partition >= self.reader.partitions || !keys.insert(&write.key) {
+                continue;
+            }
+            let last = self.last.get(&*write.key).copied();
+            let value = last.map(|last| &writer.writes[last]).filter(|held| !held.is_tombstone);
+            // A later record with an unknown outcome is right too.
+            if last >= Some(index) || (write.is_tombstone && value.is_none()) {
+                continue;
+            }
+            let was_running = self.day.outages_after(write).any(|outage| self.reader.started < outage.start);
+            let kind = if was_running && !self.has(write) { Kind::PassedOver } else { Kind::WrongValue };
+            let held = value.map_or("no value", |held| &held.id);
+            let wanted = if write.is_tombstone { "the tombstone " } else { "" };
+            let example =
+                || format!("key {} has {held}, expected {wanted}{} of {at:.1?}", write.key, write.id);
+            self.verdict.add(kind, example);
+        }
+    }
+}
+
+fn describe(read: &Read) -> String {
+    format!("{} at {:.1?} (partition {}, offset {})", read.id, read.at, read.partition, read.offset)
+}

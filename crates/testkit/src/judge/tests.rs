@@ -1,0 +1,173 @@
+//! Each kind of finding, and the limits of each excuse.
+
+use super::Kind::*;
+use super::*;
+
+fn s(seconds: u64) -> Duration {
+    Duration::from_secs(seconds)
+}
+
+/// Record `n` has the `n`th letter as its key, and is acknowledged at `10 n` s. A capital letter is a tombstone. The reader starts at 0 s, and gets
+/// a record each second from 100 s on.
+fn log(keys: &str, reads: &[u64]) -> Day {
+    let write = |(key, n): (char, u64)| Write {
+        id: n.to_string(),
+        key: key.to_lowercase().to_string(),
+        is_tombstone: key.is_uppercase(),
+        outcome: Outcome::Acknowledged(s(10 * n)),
+        ..Write::default()
+    };
+    let read = |(n, at): (&u64, u64)| Read { at: s(at), id: n.to_string(), partition: 0, offset: *n };
+    let writes = keys.chars().zip(0..).map(write).collect();
+    let reads = reads.iter().zip(100..).map(read).collect();
+    let writers = vec![Writer { is_idempotent: true, writes, ..Writer::default() }];
+    let readers = vec![Reader { partitions: 1, reads, ..Reader::default() }];
+    Day { topics: vec![Topic { is_table: false, writers, readers }], outages: Vec::new(), delay: s(1) }
+}
+
+fn table(keys: &str, reads: &[u64]) -> Day {
+    let mut day = log(keys, reads);
+    day.topics[0].is_table = true;
+    day
+}
+
+fn error(at: u64, is_fatal: bool) -> Vec<Error> {
+    vec![Error { at: s(at), is_fatal, message: String::new() }]
+}
+
+impl Day {
+    fn outage(mut self, start: u64, end: u64) -> Self {
+        self.outages.push(s(start)..s(end));
+        self
+    }
+
+    fn writer(mut self, edit: impl FnOnce(&mut Writer)) -> Self {
+        edit(&mut self.topics[0].writers[0]);
+        self
+    }
+
+    fn reader(mut self, edit: impl FnOnce(&mut Reader)) -> Self {
+        edit(&mut self.topics[0].readers[0]);
+        self
+    }
+
+    /// All records but the first are one transaction.
+    fn transaction(mut self, outcome: Outcome) -> Self {
+        for write in &mut self.topics[0].writers[0].writes[1..] {
+            (write.transaction, write.outcome) = (Some(0), outcome);
+        }
+        self
+    }
+
+    fn found(&self) -> Vec<Kind> {
+        let findings = self.judge().into_iter().flat_map(|verdict| verdict.findings);
+        findings.flat_map(|(kind, finding)| vec![kind; finding.count]).collect()
+    }
+}
+
+#[test]
+fn every_acknowledged_record_must_be_consumed_even_after_an_outage() {
+    assert_eq!(log("aaa", &[0, 1, 2]).found(), []);
+    assert_eq!(log("aaa", &[1]).outage(25, 30).found(), [Unconsumed; 2]);
+    assert_eq!(log("aa", &[0]).writer(|w| w.writes[1].outcome = Outcome::Unknown).found(), []);
+    assert_eq!(log("ab", &[0]).writer(|w| w.writes[1].partition = 1).found(), []);
+}
+
+#[test]
+fn order_counts_for_each_key_and_for_first_deliveries() {
+    assert_eq!(log("ab", &[1, 0]).found(), []);
+    assert_eq!(log("aaa", &[2, 0, 1]).found(), [OutOfOrder; 2]);
+    assert_eq!(log("aa", &[0, 1, 0, 1]).found(), [Repeated; 2]);
+    assert_eq!(log("aa", &[1, 0]).writer(|w| w.is_idempotent = false).found(), [RetryOutOfOrder]);
+}
+
+#[test]
+fn a_record_is_late_only_if_an_outage_began_between_its_write_and_its_read() {
+    let swapped = || log("aaa", &[0, 2, 1]);
+    assert_eq!(swapped().outage(15, 50).found(), [Late]);
+    assert_eq!(swapped().outage(9, 50).found(), [Late], "the acknowledgement was in flight");
+    assert_eq!(swapped().outage(5, 50).found(), [OutOfOrder]);
+    assert_eq!(swapped().outage(200, 210).found(), [OutOfOrder]);
+}
+
+#[test]
+fn a_table_needs_only_the_last_value_of_each_key() {
+    assert_eq!(table("abaB", &[2]).found(), []);
+    assert_eq!(table("abaB", &[0, 1, 2, 3]).found(), []);
+    assert_eq!(table("abaB", &[0, 1]).found(), [WrongValue; 2]);
+    assert_eq!(table("ab", &[1]).found(), [WrongValue]);
+    for reads in [&[0][..], &[0, 1]] {
+        assert_eq!(table("aa", reads).writer(|w| w.writes[1].outcome = Outcome::Unknown).found(), []);
+    }
+}
+
+#[test]
+fn no_outage_excuses_an_old_value_after_a_new_one() {
+    let found = table("abaB", &[2, 3, 0, 1]).outage(15, 50).found();
+    assert_eq!(found, [WrongValue, WrongValue, OutOfOrder, OutOfOrder]);
+    assert_eq!(table("aa", &[0, 1, 0]).outage(15, 50).found(), [WrongValue, Repeated]);
+}
+
+#[test]
+fn only_a_running_follower_may_pass_over_a_value() {
+    let started = |at| table("aab", &[0, 2]).outage(15, 50).reader(|r| r.started = s(at)).found();
+    assert_eq!(started(0), [PassedOver]);
+    assert_eq!(started(20), [WrongValue, Waited]);
+    assert_eq!(started(60), [WrongValue]);
+    assert_eq!(table("aab", &[0, 1]).outage(15, 50).found(), [WrongValue]);
+}
+
+#[test]
+fn a_reader_has_waited_if_it_got_nothing_during_its_outage() {
+    let until = |end| log("a", &[0]).outage(15, end).reader(|r| r.started = s(20)).found();
+    assert_eq!((until(50), until(150)), (vec![Waited], vec![]));
+}
+
+#[test]
+fn a_transaction_is_read_whole_or_not_at_all() {
+    assert_eq!(log("abc", &[0]).transaction(Outcome::Aborted).found(), []);
+    assert_eq!(log("abc", &[0, 1]).transaction(Outcome::Aborted).found(), [AbortedRead]);
+    assert_eq!(log("abc", &[0]).transaction(Outcome::Unknown).found(), []);
+    assert_eq!(log("abc", &[0, 1, 2]).transaction(Outcome::Unknown).found(), []);
+    assert_eq!(log("abc", &[0, 2]).transaction(Outcome::Unknown).found(), [PartialTransaction]);
+}
+
+#[test]
+fn a_foreign_record_is_found() {
+    assert_eq!(log("a", &[0, 7]).found(), [NeverWritten]);
+}
+
+#[test]
+fn readers_must_agree_on_the_record_at_an_offset() {
+    let mut day = log("ab", &[0, 1]);
+    let shifted = day.clone().reader(|r| r.reads.iter_mut().for_each(|read| read.offset += 1));
+    day.topics[0].readers.push(shifted.topics[0].readers[0].clone());
+    assert_eq!(day.found(), [OffsetReused]);
+}
+
+#[test]
+fn a_reset_must_bring_every_record_again() {
+    let rewound = |reads| log("aa", reads).reader(|r| r.rewound = Some(s(102))).found();
+    assert_eq!(rewound(&[0, 1, 0, 1]), []);
+    assert_eq!(rewound(&[0, 1, 1]), [Unconsumed]);
+}
+
+#[test]
+fn a_client_is_dead_after_a_fatal_error_or_without_acknowledgements() {
+    let day = || log("aa", &[0, 1]).outage(15, 50);
+    assert_eq!(day().reader(|r| r.errors = error(20, false)).found(), [ApplicationError]);
+    assert_eq!(day().reader(|r| r.errors = error(20, true)).found(), [Dead]);
+    assert_eq!(day().writer(|w| w.errors = error(20, true)).found(), [Dead]);
+    assert_eq!(day().writer(|w| w.alive_at = s(11)).found(), [Dead]);
+    assert_eq!(log("", &[]).found(), [Dead]);
+    let fenced = |at| day().transaction(Outcome::Unknown).writer(|w| w.errors = error(at, true)).found();
+    assert_eq!((fenced(20), fenced(60)), (vec![CommitInDoubt], vec![Dead]));
+}
+
+#[test]
+fn the_longest_silence_is_measured() {
+    let day = log("aaaa", &[0, 1, 3]).writer(|w| w.writes[2].outcome = Outcome::Unknown);
+    let verdicts = day.reader(|r| r.reads[0].at = s(94)).judge();
+    let silences: Vec<_> = verdicts.into_iter().map(|verdict| verdict.silence).collect();
+    assert_eq!(silences, [s(10)..s(30), s(94)..s(101)]);
+}
