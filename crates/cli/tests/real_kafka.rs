@@ -2,6 +2,8 @@
 
 #[path = "real_kafka/copy.rs"]
 mod copy;
+#[path = "real_kafka/day.rs"]
+mod day;
 mod support;
 
 use pointsman_testkit::{

@@ -1,4 +1,4 @@
-//! Migrations between chains of independent clusters with `positions: one_log`. `cargo xtask drill migrate --one-log` has real clients.
+//! Migrations between chains of independent clusters with `positions: one_log`. `cargo xtask drill day --setup mesh` has real clients.
 
 #[path = "migration_one_log/chains.rs"]
 mod chains;

@@ -1,8 +1,8 @@
 //! The list of all drills. The command and the test of the documentation both read it.
 
 use super::{
-    calm, day, evacuate, fleet, guesses, logins, mesh, migrate_one_log, mirrormaker, one_log, pingpong,
-    reset, traffic, transactions,
+    calm, day, evacuate, fleet, guesses, logins, mesh, mirrormaker, one_log, pingpong, reset, traffic,
+    transactions,
 };
 
 /// A drill whose options have been read.
@@ -62,9 +62,6 @@ const DRILLS: [Drill; 15] = [
         name: "migrate",
         usage: pingpong::migrate::USAGE,
         prepare: |args| match args.iter().any(|arg| arg == transactions::migrate::FLAG) {
-            _ if args.iter().any(|arg| arg == migrate_one_log::FLAG) => {
-                with(migrate_one_log::options(args)?, migrate_one_log::run)
-            }
             true => with(transactions::migrate::options(args)?, transactions::migrate::run),
             false => with(pingpong::migrate::options(args)?, pingpong::run),
         },

@@ -17,7 +17,6 @@ pub mod guesses;
 pub mod list;
 pub mod logins;
 pub mod mesh;
-pub mod migrate_one_log;
 pub mod mirrormaker;
 pub mod one_log;
 mod options;

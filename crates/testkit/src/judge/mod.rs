@@ -32,7 +32,7 @@ pub struct Topic {
     pub is_table: bool,
     /// Its producers. No two of them use the same key.
     pub writers: Vec<Writer>,
-    /// Its consumers. Each starts at the beginning. A group counts as one.
+    /// Its consumers. A group counts as one.
     pub readers: Vec<Reader>,
 }
 
@@ -87,7 +87,9 @@ pub struct Reader {
     pub name: String,
     /// When it started.
     pub started: Duration,
-    /// The number of partitions at that time. Libraries take minutes to notice further ones.
+    /// Whether it needs only the records that were written after its first read. Not for tables.
+    pub starts_at_end: bool,
+    /// The number of partitions when it started. Libraries take minutes to notice further ones.
     pub partitions: u32,
     /// When it was last reset to the beginning. It has to read everything after that.
     pub rewound: Option<Duration>,

@@ -104,7 +104,15 @@ impl<'a> Replay<'a> {
     fn check_log(&mut self, writer: &Writer) {
         let (read, unread): (Vec<&Write>, Vec<&Write>) = writer.writes.iter().partition(|w| self.has(w));
         let begun: HashSet<u64> = read.iter().filter_map(|write| write.transaction).collect();
-        for write in unread.into_iter().filter(|write| write.partition < self.reader.partitions) {
+        let since = self
+            .reader
+            .reads
+            .first()
+            .filter(|_| self.reader.starts_at_end)
+            .map(|first| first.at + self.day.delay);
+        let is_needed =
+            |write: &&Write| write.partition < self.reader.partitions && write.acknowledged() >= since;
+        for write in unread.into_iter().filter(is_needed) {
             if let Some(at) = write.acknowledged() {
                 self.verdict.add(Kind::Unconsumed, || format!("{}, acknowledged at {at:.1?}", write.id));
             } else if write.transaction.is_some_and(|number| begun.contains(&number)) {

@@ -74,6 +74,13 @@ fn every_acknowledged_record_must_be_consumed_even_after_an_outage() {
 }
 
 #[test]
+fn a_reader_that_starts_at_the_end_may_skip_nothing_after_its_first_record() {
+    let latest = |reads| log("aaaa", reads).reader(|r| r.starts_at_end = true);
+    assert_eq!(latest(&[1, 3]).reader(|r| r.reads[0].at = s(10)).found(), [Unconsumed]);
+    assert_eq!(latest(&[]).found(), [Unconsumed; 4]);
+}
+
+#[test]
 fn order_counts_for_each_key_and_for_first_deliveries() {
     assert_eq!(log("ab", &[1, 0]).found(), []);
     assert_eq!(log("aaa", &[2, 0, 1]).found(), [OutOfOrder; 2]);

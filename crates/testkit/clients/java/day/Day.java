@@ -185,7 +185,7 @@ public final class Day {
         if (!group.isEmpty()) {
             settings.put("group.id", group);
         }
-        settings.put("auto.offset.reset", "earliest");
+        settings.putIfAbsent("auto.offset.reset", "earliest");
         try (var consumer = new KafkaConsumer<>(settings, new StringDeserializer(), new StringDeserializer())) {
             if (group.isEmpty()) {
                 consumer.assign(IntStream.range(0, partitions).mapToObj(p -> new TopicPartition(topic, p)).toList());

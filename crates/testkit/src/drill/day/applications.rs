@@ -144,6 +144,7 @@ impl<'a> Applications<'a> {
                 topics[client.topic].readers.push(judge::Reader {
                     name,
                     started: client.started,
+                    starts_at_end: client.spec.settings.values().any(|value| value == "latest"),
                     partitions: client.spec.partitions,
                     rewound: client.rewound,
                     reads: records::reads(&events, clock),
@@ -152,10 +153,11 @@ impl<'a> Applications<'a> {
             } else {
                 topics[client.topic].writers.push(judge::Writer {
                     name,
-                    is_idempotent: matches!(
-                        client.library,
-                        ClientKind::Java | ClientKind::Franz | ClientKind::KafkaPython
-                    ),
+                    is_idempotent: self.options.idempotent
+                        || matches!(
+                            client.library,
+                            ClientKind::Java | ClientKind::Franz | ClientKind::KafkaPython
+                        ),
                     writes: records::writes(&client.spec, self.topics[client.topic].1, &events, clock),
                     alive_at: client.closed.unwrap_or_default(),
                     errors,

@@ -27,6 +27,8 @@ cargo xtask drill day [options]
   --rate N              records per second of each producer, default 5
   --brokers N           in each cluster, default 1
   --patience SECONDS    how long a command or a client may take to succeed, default 90
+  --idempotent          all producers are idempotent, whatever their default is
+  --latest              the groups of all libraries have auto.offset.reset=latest instead of earliest
   --exact               every finding fails the day, also a record that is read again; for planned events
   --keep                keep the logs of a day that passes too
   --binary PATH         the Pointsman to test, default: build it";
@@ -47,6 +49,8 @@ pub struct Options {
     pub(super) rate: u32,
     pub(super) brokers: usize,
     pub(super) patience: Duration,
+    pub(super) idempotent: bool,
+    pub(super) latest: bool,
     pub(super) exact: bool,
     pub(super) keep: bool,
     pub(super) binary: Option<PathBuf>,
@@ -65,6 +69,8 @@ impl Options {
             rate: 5,
             brokers: 1,
             patience: Duration::from_secs(90),
+            idempotent: false,
+            latest: false,
             exact: false,
             keep: false,
             binary: None,
@@ -84,6 +90,8 @@ impl Options {
                 }
                 "--brokers" => options.brokers = number(name, value()?)?,
                 "--patience" => options.patience = seconds(name, value()?)?,
+                "--idempotent" => options.idempotent = true,
+                "--latest" => options.latest = true,
                 "--exact" => options.exact = true,
                 "--keep" => options.keep = true,
                 "--binary" => options.binary = Some(build::given(value()?)),

@@ -1,5 +1,6 @@
 //! The course of a day: which clients run, and what each event does.
 
+use std::collections::BTreeMap;
 use std::thread::sleep;
 use std::time::Duration;
 
@@ -11,7 +12,8 @@ use super::records::Content;
 use super::setup::Setup;
 use super::stage::{SEASONAL, Stage};
 use crate::clients::ClientKind::{self, Franz, Java, Librdkafka};
-use crate::clients::{DriverSpec, Mode, install};
+use crate::clients::{DriverSpec, Mode, Reset, install};
+use crate::drill::pingpong::idempotent;
 use crate::etcd::Etcd;
 use crate::fleet::Instance;
 use crate::process::Process;
@@ -275,6 +277,13 @@ impl<'a> Play<'a> {
                 Role::Assign => spec.group.clear(),
                 Role::Group | Role::Rewound => {}
             }
+            spec.settings.extend(match role {
+                Role::Producer if self.options.idempotent => idempotent(library),
+                Role::Group | Role::Kip848 if self.options.latest && self.step == 0 => {
+                    Reset::Latest.settings(library)
+                }
+                _ => BTreeMap::new(),
+            });
             self.applications.start(library, spec)?;
         }
         Ok(())

@@ -16,9 +16,6 @@ cargo xtask drill migrate [options]
                         read_committed group. A further group stays in the first span. Also checks lag and lookups by time. With --kip-848
                         the groups are eager (java-3.9), cooperative (franz) and KIP-848. --rate is in transactions, default 21;
                         idempotent producers write 20 times as many records. --goals also wants 2,000 records per second in all; no --reset
-  --one-log             four clusters in two chains with positions: one_log, and planned switches between the migrations; no --crash,
-                        --goals, --observe or --json. --failovers N, default 2: at the end the active cluster is killed and restarted so
-                        often, of the current and of the former chain in turn
   --seed, --pause, --clients, --rate, --reset, --goals, --kip-848, --brokers, --observe, --binary, --json: as for pingpong";
 
 /// The topic that moves.
@@ -30,6 +27,9 @@ pub fn options(args: &[String]) -> Result<Options, String> {
 }
 
 pub(in crate::drill) fn options_over(defaults: Options, args: &[String]) -> Result<Options, String> {
+    if args.iter().any(|arg| arg == "--one-log") {
+        return Err("for migrations between chains with one log, run `drill day --setup mesh`".to_owned());
+    }
     let options = Options { migrate: true, one_log: true, switches: 40, ..defaults }.read(args, USAGE)?;
     let is_supported =
         options.crash.is_none_or(|state| state == StateFile::Kept) && options.without.is_empty();
