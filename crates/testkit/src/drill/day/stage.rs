@@ -123,7 +123,9 @@ impl<'a> Stage<'a> {
     }
 
     pub(super) fn credentials(&self, library: ClientKind) -> Option<Credentials> {
-        self.files.as_ref()?.credentials(if library == ClientKind::Sarama { PLAIN } else { SCRAM })
+        // sarama's driver has no SCRAM, and the many Java clients would hash the password for each connection.
+        let is_plain = matches!(library, ClientKind::Sarama | ClientKind::Java);
+        self.files.as_ref()?.credentials(if is_plain { PLAIN } else { SCRAM })
     }
 
     /// Runs a command of Pointsman, and repeats it as an operator does. The time line gets each different refusal.
