@@ -10,6 +10,8 @@ mod guards;
 mod random;
 #[path = "migration_one_log/readers.rs"]
 mod readers;
+#[path = "migration_one_log/restart.rs"]
+mod restart;
 #[path = "migration_one_log/returns.rs"]
 mod returns;
 #[path = "migration_one_log/uncommitted.rs"]

@@ -11,6 +11,7 @@ use axum::{
     http::StatusCode,
     response::{IntoResponse, Response},
 };
+use pointsman_core::snapshot::{ChainIndex, OneLog, VirtualCluster};
 use serde_json::json;
 
 #[derive(Default, serde::Deserialize)]
@@ -23,11 +24,15 @@ pub(super) struct Names {
 pub(super) async fn offsets(State(api): State<Api>, path: Result<Path<Names>, PathRejection>) -> Response {
     // What is no text is no name either.
     let Names { name, topic, group } = path.map(|Path(names)| names).unwrap_or_default();
-    let migrated = api.migrations.virtual_cluster(&name).and_then(|of| of.migrated()?.logs_of(&topic));
-    let logs = match (migrated, api.handle.logs(name.as_str().into()).await) {
-        (Some(logs), _) | (_, Ok(Ok(logs))) => logs,
-        (_, Ok(Err(why))) => return refusal(&name, &why),
-        (_, Err(error)) => return shutting_down(error),
+    let mesh = api.migrations.virtual_cluster(&name).filter(|of| of.routes.is_some());
+    let logs = match mesh {
+        Some(mesh) => Ok(routed_logs(&mesh.for_group(group.as_deref().unwrap_or_default()), &topic)),
+        None => api.handle.logs(name.as_str().into()).await,
+    };
+    let logs = match logs {
+        Ok(Ok(logs)) => logs,
+        Ok(Err(why)) => return refusal(&name, &why),
+        Err(error) => return shutting_down(error),
     };
     match (TopicOffsets::of(&topic, &logs), group) {
         (Some(offsets), None) => Json(offsets).into_response(),
@@ -43,6 +48,16 @@ pub(super) async fn offsets(State(api): State<Api>, path: Result<Path<Names>, Pa
             failure(StatusCode::NOT_FOUND, &error, json!({ "code": "no_topic", "remedy": remedy }))
         }
     }
+}
+
+/// The logs that have a topic of a mesh. Without a route they are empty.
+fn routed_logs(mesh: &VirtualCluster, topic: &str) -> Result<OneLog, NoLogs> {
+    let in_a_zone = || (0..mesh.chains.len()).map(ChainIndex).find(|chain| mesh.serves(*chain, topic));
+    let Some(chain) = mesh.chain_of(topic).or_else(in_a_zone).map(|chain| mesh.chain(chain)) else {
+        return Ok(OneLog::default());
+    };
+    let migrated = mesh.migrated().and_then(|all| all.logs_of(topic));
+    migrated.or_else(|| chain.one_log.as_deref().cloned()).ok_or(NoLogs::Positions(chain.positions))
 }
 
 fn refusal(name: &str, why: &NoLogs) -> Response {

@@ -19,6 +19,7 @@ use pointsman_core::{
 use std::{
     collections::{BTreeMap, HashMap, VecDeque},
     sync::Arc,
+    time::Duration,
 };
 
 pub(crate) struct Chain {
@@ -78,6 +79,9 @@ impl Chain {
         let mut handover = Handover::new(state);
         if let Some(state) = state.filter(|_| one_log.is_some()) {
             handover.members = Arc::new(Members::restore(&state.stale_members, now));
+        } else if let Some(age) = state.and_then(failback_age).filter(|_| !config.replication.keeps_offsets())
+        {
+            handover.members.note_failback(age, now);
         }
         Self {
             id,
@@ -303,6 +307,15 @@ impl Chain {
         }
     }
 
+    /// Tells the tables of groups and members the time, by which their entries expire.
+    pub(crate) fn set_time(&self, now: Now) {
+        if self.one_log.as_ref().is_some_and(|logs| !self.clusters.iter().all(|name| logs.is_live(name))) {
+            self.handover.members.note_outage();
+        }
+        self.handover.groups.set_time(now);
+        self.handover.members.set_time(now);
+    }
+
     fn stores_groups(&self) -> bool {
         self.clusters.len() > 1 && !self.replication.keeps_offsets()
     }
@@ -328,6 +341,13 @@ impl Chain {
             stale_members: Arc::new(stale_members),
         }
     }
+}
+
+/// The time since the last switch, if its cluster had been left for another one before.
+fn failback_age(state: &ChainState) -> Option<Duration> {
+    let last = state.switches.last()?;
+    let was_left = state.switches.iter().any(|switch| switch.from == last.to && switch.to != last.to);
+    was_left.then(|| Duration::from_millis(Clock::unix_ms().saturating_sub(last.at_ms)))
 }
 
 /// `2 of 3 brokers are healthy, 2 needed`, and what else keeps brokers from counting.

@@ -75,8 +75,7 @@ impl Reconciler {
         }
         self.begin_fleet_tick();
         for at in 0..self.chains.len() {
-            self.chains[at].handover.groups.set_time(now);
-            self.chains[at].handover.members.set_time(now);
+            self.chains[at].set_time(now);
             self.step_standings(at);
             self.check_drain(at, now);
             if self.chains[at].machine.deadline().is_some_and(|due| due <= now) {

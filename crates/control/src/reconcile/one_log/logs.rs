@@ -432,7 +432,7 @@ impl ChainLogs {
         }
     }
 
-    /// Whether readers have left something behind or stale members were found that the stored state lacks, and it is time to store it.
+    /// Whether readers have left something behind that the stored state lacks or stale members have changed, and it is time to store it.
     pub(crate) fn has_news(&self, members: &Members, now: Now) -> bool {
         let (at, changes) = self.saved_at;
         now >= at + PASSED_INTERVAL && (self.passed.changes() != changes || members.has_news())
