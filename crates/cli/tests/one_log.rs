@@ -10,6 +10,8 @@ mod exactly_once;
 #[path = "one_log/replicated.rs"]
 mod replicated;
 mod support;
+#[path = "one_log/tables.rs"]
+mod tables;
 #[path = "one_log/uncommitted.rs"]
 mod uncommitted;
 
@@ -89,6 +91,13 @@ impl Reader {
         while self.count() < count {
             assert!(begun.elapsed() < LIMIT, "{} of {count} records, at {:?}", self.count(), self.positions);
             self.poll();
+        }
+    }
+
+    /// Reads until it has a record of each partition.
+    fn begin(&mut self) {
+        while self.positions.contains(&0) {
+            self.read_to(self.count() + 1);
         }
     }
 
@@ -238,7 +247,7 @@ async fn read_over_an_outage(meanwhile: fn(&mut Reader)) {
     ground.until_polled(&[0, 1]);
     let mut reader = Reader::new(&ground);
     block_in_place(|| {
-        reader.read_to(10);
+        reader.begin();
         reader.commit();
     });
     // When the primary is down, and comes back later.

@@ -7,10 +7,11 @@ use pointsman_core::{
     one_log::{ClusterId, Clusters, Logs},
     snapshot::{OneLog, Term},
     status::{
-        AbsentGroups, AclStatus, BrokerStatus, CertificateStatus, ChainStatus, ClusterStatus, DrainStatus,
-        DrainingStatus, FailbackStatus, FurtherChainStatus, OneLogStatus, PrincipalStatus, RouteStatus,
-        ShadowedTopic, ShadowedTopics, SlotStatus, StandbyDifferences, Status, Stranded, StrandedTopic,
-        SwitchPointStatus, SwitchStatus, TableStatus, TokenKeysStatus, VirtualClusterStatus, WaitStatus,
+        AbsentGroups, AclStatus, BrokerStatus, CertificateStatus, ChainStatus, ClusterStatus,
+        CompactedTopics, DrainStatus, DrainingStatus, FailbackStatus, FurtherChainStatus, OneLogStatus,
+        PrincipalStatus, RouteStatus, ShadowedTopic, ShadowedTopics, SlotStatus, StandbyDifferences, Status,
+        Stranded, StrandedTopic, SwitchPointStatus, SwitchStatus, TableStatus, TokenKeysStatus,
+        VirtualClusterStatus, WaitStatus,
     },
 };
 use std::sync::Arc;
@@ -112,6 +113,7 @@ fn chain(cluster: &str) -> ChainStatus {
         switch_point: None,
         stranded: Vec::new(),
         topic_differences: Vec::new(),
+        compacted_topics: CompactedTopics::default(),
     }
 }
 
@@ -164,6 +166,7 @@ fn one_log_status(stranded: &Stranded) -> OneLogStatus {
             error: "timed out".into(),
         }],
         left_out: vec!["primary".into()],
+        awaited: std::iter::once("prices".into()).collect(),
         unread: vec![Stranded { cluster: "tertiary".into(), records: 5, ..stranded.clone() }],
     }
 }
@@ -194,6 +197,12 @@ fn home_chain() -> ChainStatus {
         absent_groups: AbsentGroups { total: 1, groups: vec!["shipping".into()] },
         switch_point: Some(point),
         stranded: vec![stranded],
+        compacted_topics: CompactedTopics {
+            without_copy: ["prices".into(), "users".into()].into_iter().collect(),
+            reordered: std::iter::once("users".into()).collect(),
+            passed_over: std::iter::once("prices".into()).collect(),
+            passed_over_records: 17,
+        },
         topic_differences: vec![StandbyDifferences {
             cluster: "secondary".into(),
             topics: differences,

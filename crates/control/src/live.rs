@@ -127,7 +127,7 @@ pub async fn ask(cluster: &ClusterConfig, config: &Config) -> Report {
         report.advertised(&dialer).await;
         report.list_coordinated(&dialer).await;
     }
-    if role.is_read && role.has_standby {
+    if role.has_standby {
         report.topic_settings(&dialer).await;
     }
     if let Some((server, _)) = report.servers.iter().find(|(_, answer)| answer.is_ok() && role.has_standby) {

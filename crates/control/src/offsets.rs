@@ -5,6 +5,7 @@
 //! most. If a broker leads many partitions, each poll covers the next [`OFFSETS_POLL`] of them.
 
 mod final_ends;
+mod policies;
 
 use crate::{
     clock::Clock,
@@ -79,6 +80,7 @@ impl Poller {
             brokers: BTreeMap::new(),
             kept: HashMap::new(),
             full_round: None,
+            policies: policies::Policies::default(),
         };
         tasks.spawn(task.run(asked, answered, asked_finals, report));
         Self { asker: Asker { wanted, done, finals }, tasks }
@@ -127,6 +129,7 @@ struct Task {
     kept: HashMap<NodeId, (Address, Connection)>,
     /// When the last round began and ended, if it has read the ends of all logs.
     full_round: Option<(Now, Instant)>,
+    policies: policies::Policies,
 }
 
 /// Whether brokers lead the partitions that the topology assigns to them.
@@ -167,20 +170,37 @@ impl Task {
             let (number, begun) = (*asked.borrow_and_update(), Instant::now());
             self.refresh();
             tokio::select! {
-                led = self.round() => report(led),
+                () = async {
+                    report(self.round().await);
+                    answered.send_replace(number);
+                    self.poll_policies().await;
+                } => {}
                 // A switch does not wait for a broker that is silent in this round.
                 Some((quiet_since, reply)) = finals.recv() => {
                     drop(reply.send(self.final_ends(quiet_since).await));
                     continue;
                 }
             }
-            answered.send_replace(number);
             tokio::select! {
                 biased;
                 Some((quiet_since, reply)) = finals.recv() => drop(reply.send(self.final_ends(quiet_since).await)),
                 wanted = asked.changed() => if wanted.is_err() { return },
                 () = sleep_until(begun + OFFSETS_INTERVAL) => {}
             }
+        }
+    }
+
+    /// Asks a broker that has just answered which topics are compacted.
+    async fn poll_policies(&mut self) {
+        let (topology, now) = (self.topology.load(), self.clock.now());
+        let Some(node) = self.kept.keys().next().copied() else { return };
+        let wanted = self.policies.wanted(&topology, now);
+        let Some((address, mut connection)) = self.kept.remove(&node) else { return };
+        let poll = self.policies.poll(&mut connection, &wanted, (&topology, &self.ends), now);
+        match timeout(OFFSETS_INTERVAL, poll).await {
+            Ok(Ok(())) => drop(self.kept.insert(node, (address, connection))),
+            Ok(Err(error)) => tracing::debug!(broker = %address, "no cleanup policies: {error}"),
+            Err(_) => tracing::debug!(broker = %address, "no cleanup policies within {OFFSETS_INTERVAL:?}"),
         }
     }
 

@@ -303,6 +303,30 @@ pub const FAMILIES: &[Family] = &[
         unread,
     ),
     family(
+        "pointsman_compacted_topics_without_copy",
+        "gauge",
+        "Compacted topics of which a standby has no copy.",
+        chains::without_copy,
+    ),
+    family(
+        "pointsman_compacted_topics_reordered",
+        "gauge",
+        "Compacted topics with older records behind newer ones.",
+        chains::reordered,
+    ),
+    family(
+        "pointsman_passed_over_records",
+        "gauge",
+        "Records of compacted topics that running consumers may have passed over in the last 7 days.",
+        chains::passed_over,
+    ),
+    family(
+        "pointsman_awaited_topics",
+        "gauge",
+        "Topics in which a reader has had to wait for a cluster that is left out.",
+        chains::awaited,
+    ),
+    family(
         "pointsman_groups_absent",
         "gauge",
         "Groups that were there at the last switch and have not come back.",

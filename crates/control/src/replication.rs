@@ -20,7 +20,7 @@ const MAX_TIMESTAMP: i64 = -3;
 /// The first version of ListOffsets with [`MAX_TIMESTAMP`] (KIP-734).
 const MAX_TIMESTAMP_SINCE: i16 = 7;
 /// MirrorMaker 2 writes this topic on each cluster, and renames its copies under every policy.
-const HEARTBEATS: &str = "heartbeats";
+pub(crate) const HEARTBEATS: &str = "heartbeats";
 
 /// Records that the target lacks.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]

@@ -19,9 +19,11 @@
 //! [`MEMORY_PERCENT`] of the cgroup's limit) new clients are refused. Open connections can still grow beyond it.
 
 mod migration;
+mod tables;
 
 pub use migration::*;
 use std::{num::NonZeroU32, time::Duration};
+pub use tables::*;
 
 /// How much a table may hold, and for how long.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

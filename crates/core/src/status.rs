@@ -1,8 +1,10 @@
 //! The status of the process as `GET /v1/status` shows it and `pointsman status` reads it.
 
+mod compacted;
 mod fleet;
 mod mirror;
 
+pub use compacted::{CompactedTopics, TopicNames};
 pub use fleet::{FleetStatus, InstanceStatus};
 pub use mirror::{AfterSwitch, CheckpointsStatus, ReadAgain, ResumedAt};
 
@@ -273,6 +275,8 @@ pub struct ChainStatus {
     pub stranded: Vec<Stranded>,
     /// What each standby lacks.
     pub topic_differences: Vec<StandbyDifferences>,
+    /// Compacted topics that need attention.
+    pub compacted_topics: CompactedTopics,
 }
 
 /// The logs of a virtual cluster with `positions: one_log`.
@@ -280,8 +284,10 @@ pub struct ChainStatus {
 pub struct OneLogStatus {
     /// Topics whose logs lie on more than one cluster, or did.
     pub topics: usize,
-    /// Clusters that consumers are not sent to: they pass over what is there, and get it when the cluster is taken in again.
+    /// Clusters that consumers are not sent to: running ones pass over what is there, and those that start there wait.
     pub left_out: Vec<Arc<str>>,
+    /// Topics in which a reader on this instance has had to wait for one of these clusters.
+    pub awaited: TopicNames,
     /// What groups still have to read on each live cluster that producers have left. They read it there.
     pub unread: Vec<Stranded>,
     /// Live clusters to which the state cannot be copied.

@@ -7,7 +7,8 @@ use pointsman_core::{
         api_versions::{FeatureDifferences, compare_offers},
         topology::{TopicDifference, compare_topics},
     },
-    config::VirtualClusterConfig,
+    config::{Replication, VirtualClusterConfig},
+    offsets::CleanupPolicies,
     rules,
 };
 use std::{fmt::Write, sync::Arc};
@@ -70,6 +71,21 @@ fn standby_lines(
     if !settings.is_empty() {
         let title = format!("{name} has {} with other settings than {first}", count(settings.len(), "topic"));
         listed(v, &title, &settings, out);
+    }
+    let tables = preferred.settings.iter().filter(|(topic, settings)| {
+        let is_missing = topics
+            .iter()
+            .any(|other| matches!(other, TopicDifference::Missing { topic: name } if name == *topic));
+        settings.get("cleanup.policy").is_some_and(|policy| CleanupPolicies::compacts(policy))
+            && (v.replication == Replication::None || is_missing)
+    });
+    let tables: Vec<String> = tables.map(|(topic, _)| topic.to_string()).collect();
+    if !tables.is_empty() {
+        let number = count(tables.len(), "compacted topic");
+        let title = format!(
+            "{name} has no copy of {number}; while {first} is down, no new reader gets the whole table"
+        );
+        listed(v, &title, &tables, out);
     }
     if let Some((expected, found)) = preferred.schemas.as_ref().zip(standby.schemas.as_ref()) {
         let apart = schemas_apart(expected, found);

@@ -68,6 +68,7 @@ pub(super) fn render_events(chain: &Value, now_ms: u64, table: &mut Table) {
         table.push(Line::new(format!("  {to} lacked about {records} records of {from} {age} s ago"), colour));
     }
     render_mirror(&chain["one_log"], table);
+    render_topics(chain, table);
     for fault in list(&chain["one_log"]["copy_faults"]) {
         let words =
             format!("  no copy of the state on {}: {}", text(&fault["cluster"]), text(&fault["error"]));
@@ -90,6 +91,27 @@ pub(super) fn render_events(chain: &Value, now_ms: u64, table: &mut Table) {
         if number(&standby["total"]) > 0 {
             table.push(Line::new(difference_words(standby, &chain["chain"]), Colour::Warn));
         }
+    }
+}
+
+/// Topics whose readers wait, and compacted topics that need attention.
+fn render_topics(chain: &Value, table: &mut Table) {
+    let compacted = &chain["compacted_topics"];
+    let records = number(&compacted["passed_over_records"]);
+    let passed = format!("running consumers may lack up to {records} records of compacted topics");
+    for (found, what) in [
+        (&chain["one_log"]["awaited"], "new readers wait until that cluster is back or leaves the chain"),
+        (&compacted["without_copy"], "compacted topics without a copy on the standby"),
+        (&compacted["reordered"], "compacted topics with older records behind newer ones"),
+        (&compacted["passed_over"], &*passed),
+    ] {
+        let names: Vec<&str> = list(&found["topics"]).iter().take(3).map(text).collect();
+        let more = match number(&found["total"]) {
+            0 => continue,
+            1..=3 => String::new(),
+            total => format!(" and {} more", total - 3),
+        };
+        table.push(Line::new(format!("  {what}: {}{more}", names.join(", ")), Colour::Warn));
     }
 }
 

@@ -29,7 +29,7 @@ use tokio::{
     time::{interval, timeout},
 };
 
-const SETTINGS: &str = "    positions: one_log\n    failover: { failback: manual, hold: 1s }\n";
+pub(super) const SETTINGS: &str = "    positions: one_log\n    failover: { failback: manual, hold: 1s }\n";
 
 fn state_file(ground: &Ground) -> PathBuf {
     let files = fs::read_dir(&ground.proxy.scratch.0).expect("a directory").flatten().map(|file| file.path());
@@ -37,7 +37,7 @@ fn state_file(ground: &Ground) -> PathBuf {
 }
 
 /// Starts the process that was killed, and returns the active cluster.
-fn start_again(ground: &mut Ground) -> String {
+pub(super) fn start_again(ground: &mut Ground) -> String {
     let directory = &ground.proxy.scratch.0;
     ground.proxy.process = spawn(&directory.join("pointsman.yaml"), directory);
     let status =

@@ -43,6 +43,26 @@ pub(super) fn differences(input: &Input<'_>, page: &mut Page) {
     });
 }
 
+pub(super) fn without_copy(input: &Input<'_>, page: &mut Page) {
+    chains(input, page, |chain| Some(count(chain.compacted_topics.without_copy.total)));
+}
+
+pub(super) fn reordered(input: &Input<'_>, page: &mut Page) {
+    chains(input, page, |chain| {
+        chain.one_log.as_ref().map(|_| count(chain.compacted_topics.reordered.total))
+    });
+}
+
+pub(super) fn passed_over(input: &Input<'_>, page: &mut Page) {
+    chains(input, page, |chain| {
+        chain.one_log.as_ref().map(|_| number(chain.compacted_topics.passed_over_records))
+    });
+}
+
+pub(super) fn awaited(input: &Input<'_>, page: &mut Page) {
+    chains(input, page, |chain| chain.one_log.as_ref().map(|logs| count(logs.awaited.total)));
+}
+
 pub(super) fn shadowed(input: &Input<'_>, page: &mut Page) {
     for mesh in input.status.virtual_clusters.iter().filter(|v| !v.routes.is_empty()) {
         page.sample(&[("virtual_cluster", &mesh.name)], count(mesh.shadowed_topics.total));

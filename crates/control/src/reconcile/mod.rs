@@ -8,6 +8,7 @@ mod catch_up;
 mod chain;
 mod cluster;
 mod command;
+mod compacted;
 mod comparison;
 mod configure;
 mod events;

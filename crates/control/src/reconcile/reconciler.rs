@@ -158,7 +158,8 @@ impl Reconciler {
         debug_assert_eq!(generation, self.generation, "actions are carried out before the next step");
         migrated_logs::prepare(&self.virtual_clusters, &mut self.chains);
         if !self.note_change() {
-            self.send_snapshot(self.snapshot());
+            let snapshot = self.snapshot();
+            self.send_snapshot(snapshot);
         }
     }
 
@@ -168,7 +169,12 @@ impl Reconciler {
         self.snapshots.send_replace(Arc::new(snapshot));
     }
 
-    pub(super) fn snapshot(&self) -> Snapshot {
+    pub(super) fn snapshot(&mut self) -> Snapshot {
+        for chain in &mut self.chains {
+            if let Some(logs) = &mut chain.one_log {
+                logs.note_outages(&self.clusters, &chain.handover.groups, self.around.clock.now());
+            }
+        }
         let Self { generation, clusters, virtual_clusters, chains, ours, .. } = self;
         publish::snapshot(*generation, clusters, virtual_clusters, chains, ours)
     }

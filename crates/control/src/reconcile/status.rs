@@ -3,6 +3,7 @@
 use super::{
     chain::Chain,
     cluster::ClusterMonitor,
+    compacted::{self, Compacted},
     comparison::{Differences, Topologies},
     passthrough::broker_of,
     reconciler::Reconciler,
@@ -23,7 +24,7 @@ use pointsman_core::{
     health::BrokerView,
     passthrough::{Slot, View},
     status::{
-        AclStatus, BrokerStatus, ChainStatus, ClusterStatus, DrainingStatus, FailbackStatus,
+        AclStatus, BrokerStatus, ChainStatus, ClusterStatus, CompactedTopics, DrainingStatus, FailbackStatus,
         FurtherChainStatus, OneLogStatus, PrincipalStatus, RouteStatus, ShadowedTopics, SlotStatus, Status,
         Stranded, TokenKeysStatus, VirtualClusterStatus,
     },
@@ -55,6 +56,7 @@ struct ChainRest {
     stranded: Box<dyn FnOnce() -> Vec<Stranded> + Send>,
     topologies: Topologies,
     differences: Differences,
+    compacted: Compacted,
 }
 
 impl Draft {
@@ -116,6 +118,7 @@ impl ChainRest {
             stranded: Box::new(chain.handover.stranded()),
             topologies: members.map(|c| (c.config.name.clone(), c.shared.topology.load())).collect(),
             differences: chain.differences.clone(),
+            compacted: Compacted::of(chain, reconciler),
         }
     }
 
@@ -127,13 +130,15 @@ impl ChainRest {
             one_log.unread = chain.stranded.extract_if(.., is_live).collect();
             one_log.unread.retain(|left| Some(&*left.cluster) != active);
         }
+        chain.compacted_topics = self.compacted.find();
         chain.topic_differences = self.differences.of(&self.topologies);
     }
 }
 
 fn cluster(cluster: &ClusterMonitor, reconciler: &Reconciler, now: Now) -> ClusterStatus {
     let verdict = cluster.health.verdict();
-    let notes = cluster.notes().into_iter().chain(duplicate_note(cluster, reconciler)).collect();
+    let notes = cluster.notes().into_iter().chain(duplicate_note(cluster, reconciler));
+    let notes = notes.chain(compacted::note(cluster, &reconciler.chains)).collect();
     let topology = cluster.shared.topology.load();
     let clock = reconciler.around.clock;
     let mut brokers: Vec<BrokerStatus> =
@@ -262,6 +267,7 @@ fn chain(chain: &Chain, reconciler: &Reconciler) -> ChainStatus {
                 .filter(|name| !logs.is_live(name) && !chain.is_replicated())
                 .cloned()
                 .collect(),
+            awaited: logs.awaited(),
             unread: Vec::new(),
             uncopied: logs.uncopied.borrow().clone(),
             checkpoints: logs.mirroring.checkpoints(),
@@ -273,6 +279,7 @@ fn chain(chain: &Chain, reconciler: &Reconciler) -> ChainStatus {
         switch_point: chain.handover.point_status(),
         stranded: Vec::new(),
         topic_differences: Vec::new(),
+        compacted_topics: CompactedTopics::default(),
     }
 }
 

@@ -1,6 +1,6 @@
 //! Where the logs of one cluster begin and end, as last polled.
 
-use super::LogOffsets;
+use super::{CleanupPolicies, LogOffsets};
 use crate::{Now, limits};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
@@ -16,6 +16,7 @@ struct Known {
     read_in: LogOffsets,
     starts: LogOffsets,
     polled: Option<Now>,
+    policies: Arc<CleanupPolicies>,
 }
 
 impl LogEndOffsets {
@@ -43,6 +44,16 @@ impl LogEndOffsets {
     pub fn take_starts<'a>(&self, polled: impl Iterator<Item = (&'a Arc<str>, i32, i64)>) {
         let mut known = self.known();
         polled.filter(|p| p.2 >= 0).for_each(|(topic, partition, at)| known.starts.set(topic, partition, at));
+    }
+
+    /// Which of the logs are compacted.
+    pub fn policies(&self) -> Arc<CleanupPolicies> {
+        self.known().policies.clone()
+    }
+
+    /// Replaces [`policies`](Self::policies).
+    pub fn set_policies(&self, policies: CleanupPolicies) {
+        self.known().policies = Arc::new(policies);
     }
 
     /// Forgets topics that are gone.

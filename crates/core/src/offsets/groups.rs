@@ -91,6 +91,8 @@ impl Default for Table {
 #[derive(Debug, Default)]
 struct Group {
     seen: Now,
+    /// When a member was last heard of, or a position changed. A tool that asks for the offsets counts only for `seen`.
+    ran: Option<Now>,
     topics: HashMap<Arc<str>, Vec<OnCluster>>,
 }
 
@@ -191,7 +193,7 @@ impl Groups {
         let mut table = self.table();
         let now = table.now;
         if let Some(known) = table.groups.get(group) {
-            known.seen = now;
+            (known.seen, known.ran) = (now, Some(now));
         }
         if let Some(member) = member {
             table.members.get(&(group.into(), member.into()));
@@ -422,6 +424,9 @@ impl Table {
             spots.resize(index + 1, NOWHERE);
         }
         let before = std::mem::replace(&mut spots[index], spot);
+        if before.offset != spot.offset {
+            entry.ran = Some(now);
+        }
         let heap = grows.then(|| heap(group, entry));
         self.sightings += u64::from(before.since != spot.since || before.offset < 0);
         if let Some(heap) = heap {

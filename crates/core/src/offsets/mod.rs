@@ -9,6 +9,7 @@ mod ends;
 mod groups;
 mod logs;
 mod point;
+mod policies;
 mod readers;
 
 pub use beginning::{Presence, Stay, beginning};
@@ -16,4 +17,5 @@ pub use ends::LogEndOffsets;
 pub use groups::{Backlog, FormerCommit, GroupPosition, Groups, Place, SavedGroups, Unread};
 pub use logs::LogOffsets;
 pub use point::SwitchPoint;
+pub use policies::CleanupPolicies;
 pub use readers::{Readers, Reading};

@@ -1,7 +1,10 @@
 //! A switch of a whole chain: what is known of its clusters becomes the [`Switch`] of each partition.
 
 use super::{ClusterId, Generation, Log, Logs, Rest, Returned, Switch};
-use crate::{limits::LOG_SPANS, offsets::LogOffsets};
+use crate::{
+    limits::{LOG_SPANS, TABLE_ROOM},
+    offsets::LogOffsets,
+};
 use std::{
     collections::{BTreeMap, BTreeSet},
     sync::Arc,
@@ -32,6 +35,8 @@ pub struct ChainSwitch {
     pub is_replicated: bool,
     /// See [`MigratedTopics::sealed`](super::MigratedTopics::sealed).
     pub sealed: BTreeSet<Arc<str>>,
+    /// The compacted topics. Their records keep their order.
+    pub tables: BTreeSet<Arc<str>>,
     /// For [`Log::in_doubt`].
     pub seconds: u32,
 }
@@ -94,6 +99,26 @@ impl ChainSwitch {
         }
     }
 
+    /// How many records of a compacted topic become readable behind the positions of readers, at most.
+    pub fn passed_over(&self, logs: &Logs, topic: &str) -> u64 {
+        let logs = logs.of(topic).filter(|_| !self.sealed.contains(topic)).unwrap_or_default();
+        let each = (0..).zip(logs).flat_map(|(partition, log)| {
+            self.standbys(topic, partition).filter_map(move |(cluster, holding, end)| {
+                let passed = holding.returned.as_ref().and_then(|back| back.passed.get(topic, partition));
+                u64::try_from(end - log.end_on(cluster)?.min(passed.unwrap_or(end))).ok()
+            })
+        });
+        each.sum()
+    }
+
+    /// The live clusters beside `from` that still have a partition, each with its end.
+    fn standbys(&self, topic: &str, partition: i32) -> impl Iterator<Item = (ClusterId, &Holding, i64)> {
+        self.live.iter().filter_map(move |(cluster, holding)| {
+            let end = holding.ends.get(topic, partition)?;
+            (*cluster != self.from && !holding.deleted.contains(topic)).then_some((*cluster, holding, end))
+        })
+    }
+
     /// Whether a log may stay as it is, if other clusters add nothing to it.
     fn is_in_place(&self) -> bool {
         self.to == self.from && self.in_doubt.is_empty()
@@ -119,6 +144,9 @@ impl ChainSwitch {
             let holding = self.live.get(&cluster);
             holding.and_then(|holding| holding.starts.get(topic, partition)).unwrap_or(0)
         };
+        let is_table = self.tables.contains(topic);
+        let resizing = self.standbys(topic, partition).filter(|_| is_table);
+        let log = &resizing.fold(log.clone(), |log, (cluster, _, end)| log.resized(cluster, end));
         let switch = self.switch(log, topic, partition);
         if self.is_replicated {
             let is_new = self.live.get(&self.to).is_some_and(|holding| holding.deleted.contains(topic));
@@ -130,7 +158,13 @@ impl ChainSwitch {
         if self.is_in_place() && !switch.rest.iter().any(adds) {
             return log.clone();
         }
-        log.switched(&switch).without_deleted(start, LOG_SPANS)
+        if !is_table {
+            return log.switched(&switch).without_deleted(start, LOG_SPANS);
+        }
+        let first = switch.first.max(log.behind(switch.end).saturating_add(TABLE_ROOM));
+        // The oldest span can have the only record of a key.
+        let log = log.switched(&Switch { first, ..switch }).without_deleted(start, usize::MAX);
+        if self.in_doubt.is_empty() { log } else { log.with_room_before_open() }
     }
 
     fn switch(&self, log: &Log, topic: &str, partition: i32) -> Switch {
@@ -178,7 +212,13 @@ impl ChainSwitch {
         partition: i32,
     ) -> Vec<Rest> {
         let known = log.end_on(cluster);
+        let is_resized = self.tables.contains(topic) && cluster != self.from && known.is_some();
         match &holding.returned {
+            _ if is_resized && known == Some(end) => vec![log.rest(cluster, end)],
+            // The free numbers were too few. Records out of order are reported, hidden ones would be lost.
+            _ if is_resized => {
+                log.late(cluster, &Returned { end, passed: None, kept: Some(end) }, self.generation)
+            }
             Some(back) if known.is_some() => {
                 let passed = back.passed.get(topic, partition);
                 let kept = back.kept.get(topic, partition).unwrap_or(end);

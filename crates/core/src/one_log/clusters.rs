@@ -46,7 +46,7 @@ impl Clusters {
     }
 
     /// Whether readers of other spans have to wait before they go on to this cluster.
-    pub(super) fn waits_for_groups(&self, cluster: ClusterId) -> bool {
+    pub(crate) fn waits_for_groups(&self, cluster: ClusterId) -> bool {
         self.joining.is_some_and(|joining| self.since(cluster) >= Some(joining))
     }
 

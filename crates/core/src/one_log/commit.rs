@@ -21,7 +21,7 @@ pub struct Member {
     pub entered: Option<i64>,
 }
 
-/// The writes of one commit. If its position cannot be read now, the group leaves records behind as a reader does ([`Log::read`]).
+/// The writes of one commit. It leaves no record behind: if its position cannot be read now, the stamp keeps that position.
 ///
 /// `home` goes first, in the member's own request, so that its coordinator checks the member; in a transaction it is all that
 /// TxnOffsetCommit writes. `others` follow as commits without a member, after the transaction if there is one; the client is answered when
@@ -61,8 +61,9 @@ impl Log {
             return Err(JoinAgain);
         }
         let span = &self.spans()[place.span];
-        let at = Position { number: span.number(place.offset), ..at };
-        let all = !at.siding && member.entered != Some(span.first);
+        let is_blocked = span.first > at.number && !self.read(at, clusters, |_| 0).passed.is_empty();
+        let at = if is_blocked { at } else { Position { number: span.number(place.offset), ..at } };
+        let all = !at.siding && (is_blocked || member.entered != Some(span.first));
         let ahead = |c| self.ahead(place, c).unwrap_or(0);
         let entry = |offset, home| Entry { offset, stamp: Some(member.stamp(home, at)) };
         let at_home =

@@ -13,7 +13,7 @@
 //! | API | to the cluster | to the client |
 //! | --- | --- | --- |
 //! | Produce | the open span's cluster | `BaseOffset`: [`Log::written`] |
-//! | Fetch | [`Log::read`] chooses cluster and `FetchOffset`. `CurrentLeaderEpoch` and `LastFetchedEpoch` are −1 unless the section is in the open span. What it passed goes to [`Passed`] | batches: [`Section::has`], [`Section::base`], [`Section::epoch`]; aborted transactions: [`Section::base`]; high watermark and last stable offset: [`Section::watermark`] |
+//! | Fetch | [`Log::read`] chooses cluster and `FetchOffset`. `CurrentLeaderEpoch` and `LastFetchedEpoch` are −1 unless the section is in the open span. What it passed goes to [`Passed`], unless the [`Outage`] makes it wait | batches: [`Section::has`], [`Section::base`], [`Section::epoch`]; aborted transactions: [`Section::base`]; high watermark and last stable offset: [`Section::watermark`] |
 //! | ListOffsets | latest: the open span's cluster; by time: every live cluster | [`Log::latest`], [`Log::earliest`], [`Log::at_time`] |
 //! | OffsetForLeaderEpoch | [`Log::end_of_epoch`] says whether the leader is asked | [`Span::number`] of [`Log::open`] |
 //! | OffsetCommit | [`Log::commit`]: `home` in the client's own request, then `others` without a member | an error of any of them |
@@ -36,6 +36,7 @@ mod list;
 mod log;
 mod logs;
 mod migrate;
+mod outage;
 mod passed;
 mod position;
 mod read;
@@ -43,6 +44,7 @@ mod saved;
 mod span;
 mod standing;
 mod switch;
+mod table;
 mod tails;
 mod topics;
 
@@ -54,6 +56,7 @@ pub use entry::{Entry, Stamp};
 pub use layers::MigratedTopics;
 pub use log::Log;
 pub use logs::Logs;
+pub use outage::{Blocked, Depth, Outage};
 pub use passed::Passed;
 pub use position::Position;
 pub use read::{Reading, Section};
@@ -64,5 +67,7 @@ pub use switch::{Rest, Returned, Switch};
 pub use tails::Tails;
 pub use topics::Topics;
 
+#[cfg(test)]
+mod laws;
 #[cfg(test)]
 mod tests;

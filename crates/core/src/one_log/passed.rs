@@ -105,6 +105,12 @@ impl Passed {
         }
     }
 
+    /// Whether a reader has left this record behind.
+    pub fn has(&self, topic: &str, partition: i32, (cluster, offset): (ClusterId, i64)) -> bool {
+        let first = self.known().offsets.get(&cluster).and_then(|offsets| offsets.get(topic, partition));
+        first.is_some_and(|first| first <= offset)
+    }
+
     /// The offsets of a cluster.
     pub fn of(&self, cluster: ClusterId) -> LogOffsets {
         self.known().offsets.get(&cluster).cloned().unwrap_or_default()

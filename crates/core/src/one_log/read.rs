@@ -46,8 +46,9 @@ impl Log {
                 }
             } else if span.end == OPEN {
                 break;
-            } else if offset < span.end && !passed.iter().any(|(cluster, _)| *cluster == span.cluster) {
-                passed.push((span.cluster, offset));
+            } else if !passed.iter().any(|(cluster, _)| *cluster == span.cluster) {
+                let from = offset.max(start(span.cluster));
+                passed.extend((from < span.end).then_some((span.cluster, from)));
             }
             offset = 0;
         }

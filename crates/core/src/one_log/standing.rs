@@ -115,8 +115,13 @@ impl Log {
     /// The position of a reader that has not joined the group: what was committed last, whatever has come back since. It cannot be asked
     /// to join again, so it gets no siding.
     pub fn last_commit(&self, entries: &[(ClusterId, Entry)]) -> Option<i64> {
+        self.last_stamp(entries).map(|stamp| stamp.at.number)
+    }
+
+    /// The stamp of [`Log::last_commit`]. Unless it is the coordinator's, the group may have read on in its span.
+    pub fn last_stamp(&self, entries: &[(ClusterId, Entry)]) -> Option<Stamp> {
         let stamps = entries.iter().filter_map(|(cluster, entry)| self.stamp(*cluster, entry));
-        stamps.max_by_key(|stamp| (stamp.generation, stamp.home)).map(|stamp| stamp.at.number)
+        stamps.max_by_key(|stamp| (stamp.generation, stamp.home))
     }
 }
 

@@ -3,7 +3,7 @@
 use super::{ClusterId, Generation, Log, Span, span::OPEN};
 
 /// Numbers left free by a failover: more than a partition takes between two polls of its end.
-const ROOM: i64 = 1_000_000;
+pub(super) const ROOM: i64 = 1_000_000;
 
 /// A switch of one partition.
 #[derive(Debug, Clone, PartialEq, Eq)]

@@ -1,7 +1,7 @@
 //! Topics that are deleted and created again, which gives their offsets a second meaning.
 
 use super::{ClusterId, Entry, Generation, Logs};
-use crate::cluster::topology::Topology;
+use crate::{cluster::topology::Topology, limits::PASSED_OVER_REPORTED};
 use serde::{Deserialize, Serialize};
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -9,7 +9,11 @@ use std::{
 };
 use uuid::Uuid;
 
-/// Which topic of each cluster the spans refer to.
+/// Compacted topics are stored as the topics of this cluster, which no chain has, so that every release reads the state. In the place of
+/// its id, a topic has nothing or `records@seconds`: see [`Topics::passed_over`].
+const COMPACTED: ClusterId = ClusterId::RETIRED;
+
+/// Which topic of each cluster the spans refer to, and which topics are compacted.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Topics {
@@ -23,6 +27,41 @@ impl Topics {
     /// Whether nothing is known.
     pub fn is_empty(&self) -> bool {
         self.ids.is_empty() && self.restarted.is_empty()
+    }
+
+    /// Whether a topic is compacted.
+    pub fn is_table(&self, topic: &str) -> bool {
+        self.ids.get(&COMPACTED).is_some_and(|tables| tables.contains_key(topic))
+    }
+
+    /// The compacted topics.
+    pub fn tables(&self) -> impl Iterator<Item = &Arc<str>> {
+        self.ids.get(&COMPACTED).into_iter().flat_map(BTreeMap::keys)
+    }
+
+    /// Sets whether a topic is compacted.
+    pub fn set_table(&mut self, topic: &Arc<str>, is_table: bool) {
+        if is_table {
+            self.ids.entry(COMPACTED).or_default().entry(topic.clone()).or_default();
+        } else {
+            self.forget_id(COMPACTED, topic);
+        }
+    }
+
+    /// How many records of a compacted topic its readers may have passed over lately. `now`: seconds of Unix time.
+    pub fn passed_over(&self, topic: &str, now: u64) -> u64 {
+        let read = || {
+            let (records, at) = self.ids.get(&COMPACTED)?.get(topic)?.split_once('@')?;
+            let is_recent = now.saturating_sub(at.parse().ok()?) < PASSED_OVER_REPORTED.as_secs();
+            records.parse().ok().filter(|_| is_recent)
+        };
+        read().unwrap_or(0)
+    }
+
+    /// Adds to [`Topics::passed_over`].
+    pub fn add_passed_over(&mut self, topic: &Arc<str>, records: u64, now: u64) {
+        let records = self.passed_over(topic, now).saturating_add(records);
+        self.ids.entry(COMPACTED).or_default().insert(topic.clone(), format!("{records}@{now}"));
     }
 
     /// Adds the ids that are not known yet. Returns whether there were any.

@@ -52,7 +52,7 @@ impl Session {
         self.attend_member(id, frame, now)?;
         self.guard_reset(id, now)?;
         self.attend_drain(id, frame, cx)?;
-        self.attend_logs(id, &mut frame[at..], cx);
+        self.attend_logs(id, &mut frame[at..], cx, now);
         Ok(())
     }
 

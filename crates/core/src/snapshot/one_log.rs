@@ -2,12 +2,16 @@
 
 use super::Term;
 use crate::{
+    Now,
     limits::MAX_GENERATION,
     mirror::Mirror,
     offsets::Groups,
-    one_log::{ClusterId, Clusters, Generation, Log, Logs, MigratedTopics, Passed, Position, Tails, Topics},
+    one_log::{
+        Blocked, ClusterId, Clusters, Generation, Log, Logs, MigratedTopics, Outage, Passed, Position,
+        Reading, Tails, Topics,
+    },
 };
-use std::sync::Arc;
+use std::{collections::BTreeMap, sync::Arc};
 
 /// One log per partition over the clusters of a chain, at one moment. The rules are in [`one_log`](crate::one_log).
 #[derive(Debug, Clone, Default)]
@@ -20,6 +24,8 @@ pub struct OneLog {
     pub topics: Arc<Topics>,
     /// What readers leave behind on clusters that cannot be read. Shared between snapshots.
     pub passed: Arc<Passed>,
+    /// The clusters that are left out and can come back. Nobody waits for one that was removed from the chain.
+    pub outages: BTreeMap<ClusterId, Arc<Outage>>,
     /// Ends of spans without a record for clients. Shared between snapshots with the same logs.
     pub tails: Arc<Tails>,
     /// Only used with `replication: mirrormaker2`. Shared between snapshots.
@@ -58,6 +64,38 @@ impl OneLog {
     /// Whether no cluster of the chain is left out.
     pub fn is_whole(&self) -> bool {
         self.terms.iter().all(|(cluster, _)| self.clusters.is_live(*cluster))
+    }
+
+    /// The outage that a Fetch has to wait for. `since`: when its connection fetched for the first time.
+    pub fn awaited(
+        &self,
+        (topic, partition): (&str, i32),
+        (log, at): (&Log, Position),
+        reading: &Reading,
+        since: Now,
+    ) -> Option<&Outage> {
+        let holds = |record: &(ClusterId, i64)| {
+            let outage = &**self.outages.get(&record.0)?;
+            let depth = log.depth(*record, |cluster| self.start(cluster, topic, partition));
+            let (is_table, is_passed) =
+                (self.topics.is_table(topic), self.passed.has(topic, partition, *record));
+            (!outage.lets_pass(Blocked { depth, since, is_table, is_passed })).then_some(outage)
+        };
+        reading
+            .passed
+            .iter()
+            .find_map(holds)
+            .or_else(|| self.unmeasured(topic, log).filter(|_| at.number == 0))
+    }
+
+    /// The outage that hides an unknown number of records at the start of a compacted log.
+    pub fn unmeasured(&self, topic: &str, log: &Log) -> Option<&Outage> {
+        self.outages.get(&log.unmeasured()?).filter(|_| self.topics.is_table(topic)).map(|outage| &**outage)
+    }
+
+    /// Whether a group goes on behind the records of a cluster that is left out.
+    pub fn lets_group_pass(&self, group: &str, cluster: ClusterId) -> bool {
+        self.outages.get(&cluster).is_none_or(|outage| outage.has_interrupted(group))
     }
 
     /// Notes the offset that a group has committed on a cluster.

@@ -3,6 +3,7 @@
 //! The clusters have logs of batches, and answer from them. A consumer reads on where it is, and knows of no cluster.
 
 mod acknowledgements;
+mod outage;
 
 use crate::{
     bodies::{TopicPartitions, code, each, errors, fetch, good, list_offsets, of, offset_for_leader_epoch},

@@ -62,7 +62,8 @@ impl Reconciler {
         }
         self.generation = fleet.state.generation;
         self.adopt_placements();
-        self.install(self.snapshot());
+        let snapshot = self.snapshot();
+        self.install(snapshot);
     }
 
     /// Without etcd: ends the drains that instances with etcd have ended by now.

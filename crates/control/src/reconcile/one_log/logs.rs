@@ -1,6 +1,7 @@
 //! The logs of a chain with `positions: one_log`: which cluster holds which part of them, and which clusters clients are sent to.
 
 mod fleet;
+mod readers;
 
 use super::{copies::Copies, kept::Kept, late::LateRecords, mirroring::Mirroring, switched::SwitchedLogs};
 use pointsman_core::{
@@ -9,7 +10,9 @@ use pointsman_core::{
     cluster::{Cluster, topology::Topology},
     limits::{JOIN_WAIT, STANDBY_TIMEOUT},
     migration::Placements,
-    one_log::{Back, ClusterId, Clusters, Log, Logs, MigratedTopics, Passed, SavedLogs, Tails, Topics},
+    one_log::{
+        Back, ClusterId, Clusters, Log, Logs, MigratedTopics, Outage, Passed, SavedLogs, Tails, Topics,
+    },
     snapshot::{OneLog, Term},
     status::Uncopied,
 };
@@ -41,6 +44,9 @@ pub(crate) struct ChainLogs {
     /// A switch has taken effect since a migration last began to hold produces.
     pub(crate) has_switched: bool,
     passed: Arc<Passed>,
+    outages: BTreeMap<ClusterId, Arc<Outage>>,
+    /// The sum of the revisions of the cleanup policies that `topics` was compared with.
+    policies_compared: Option<u64>,
     /// The tails of the current logs.
     tails: Arc<Tails>,
     /// When `passed` was stored, and [`Passed::changes`] at that time.
@@ -107,6 +113,8 @@ impl ChainLogs {
             migrated: Arc::default(),
             has_switched: false,
             passed: Arc::new(Passed::restore(saved.passed)),
+            outages: BTreeMap::new(),
+            policies_compared: None,
             tails: Arc::default(),
             saved_at: (now, 0),
             terms: BTreeMap::new(),
@@ -133,6 +141,7 @@ impl ChainLogs {
             shared: None,
         };
         logs.set_chain(chain);
+        logs.outages = logs.left_out().map(|(_, id)| (id, Arc::default())).collect();
         if let Some(active) = active {
             logs.begin(active);
         }
@@ -302,6 +311,7 @@ impl ChainLogs {
         self.has_switched = true;
         self.late.check_soon(now);
         self.compared.clear();
+        self.policies_compared = None;
         self.in_doubt.clear();
         self.set_version(generation);
         self.leave_out_removed();
@@ -424,6 +434,7 @@ impl ChainLogs {
             logs: self.logs.clone(),
             topics: self.topics.clone(),
             passed: self.passed.clone(),
+            outages: self.outages.clone(),
             tails: self.tails.clone(),
             mirror: self.mirroring.shared.clone(),
             terms: members.iter().filter_map(term).collect(),

@@ -128,6 +128,9 @@ impl Reconciler {
         let (next, is_parting) = (self.generation + 1, machine.parting().is_some());
         let mut changes =
             Vec::from_iter(logs.end_joining(&handover.members, elsewhere, now).then_some(Change::Published));
+        if !is_replicated && logs.compare_policies(&self.clusters) {
+            changes.push(Change::Published);
+        }
         let checks_ends = !is_parting && now >= logs.retry_at && logs.late.is_due(now);
         for cluster in self.clusters.iter().filter(|cluster| clusters.contains(&cluster.config.name)) {
             let name = &cluster.config.name;

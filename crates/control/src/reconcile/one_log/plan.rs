@@ -86,10 +86,30 @@ impl Plan {
         }
         let members: Vec<_> = clusters.iter().filter(|c| chain.contains(&c.config.name)).collect();
         let exists = exists(&members);
+        if !is_replicated {
+            add_tables(logs, clusters, &mut switch, &mut known);
+        }
         known.retain(&exists);
         let gone =
             logs.logs().iter().map(|(topic, _)| topic).filter(|topic| !exists(topic)).cloned().collect();
         Some(Self { switch, clusters: after, returned, gone, topics: known })
+    }
+}
+
+/// Tells a switch which topics are compacted, and reports the records that their running readers will not get.
+fn add_tables(logs: &ChainLogs, clusters: &[ClusterMonitor], switch: &mut ChainSwitch, known: &mut Topics) {
+    for policies in logs.policies(clusters) {
+        policies.topics(Some(true)).for_each(|topic| known.set_table(topic, true));
+    }
+    switch.tables = known.tables().cloned().collect();
+    for topic in &switch.tables {
+        if let records @ 1.. = switch.passed_over(logs.logs(), topic) {
+            known.add_passed_over(topic, records, Clock::unix_ms() / 1000);
+            tracing::warn!(
+                "running consumers of the compacted topic {topic} may have passed over up to {records} records; let them read it \
+                 again from the beginning"
+            );
+        }
     }
 }
 

@@ -2,7 +2,11 @@
 
 use super::{CHUNK, Groups, OnCluster};
 use crate::{Now, offsets::LogOffsets};
-use std::{collections::HashSet, sync::Arc, time::Duration};
+use std::{
+    collections::{BTreeSet, HashSet},
+    sync::Arc,
+    time::Duration,
+};
 
 /// A group that has shown no sign of life for so long before a switch is not expected after it: members send a heartbeat every 3 to 5 s
 /// by default, and a failover may take some seconds to be decided.
@@ -53,6 +57,13 @@ impl Groups {
         // Those from before a restart were not seen yet.
         let alive = table.groups.iter().filter(|(_, g)| g.seen > Now::ZERO && g.seen + EXPECTED >= table.now);
         alive.map(|(name, _)| name.clone()).collect()
+    }
+
+    /// Groups that were consuming at this time, or have been since.
+    pub fn running_at(&self, time: Now) -> BTreeSet<Box<str>> {
+        let table = self.table();
+        let running = table.groups.iter().filter(|(_, g)| g.ran.is_some_and(|ran| ran + EXPECTED >= time));
+        running.map(|(name, _)| name.clone()).collect()
     }
 
     /// Those of these groups that are known and have shown no sign of life since.

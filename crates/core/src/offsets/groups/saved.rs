@@ -75,7 +75,7 @@ impl Groups {
     pub fn merge(&self, saved: &SavedGroups) {
         for (group, topics) in &saved.0 {
             let mut table = self.table();
-            let seen = table.groups.peek(group).map(|known| known.seen);
+            let seen = table.groups.peek(group).map(|known| (known.seen, known.ran));
             let all = topics.iter().flat_map(|(topic, clusters)| clusters.iter().map(move |on| (topic, on)));
             for (topic, (cluster, spots)) in all {
                 for (partition, spot) in (0..).zip(&spots.0).filter(|(_, spot)| spot.offset >= 0) {
@@ -88,7 +88,7 @@ impl Groups {
             }
             // A stored position is no sign of life.
             if let Some(known) = table.groups.peek_mut(group) {
-                known.seen = seen.unwrap_or_default();
+                (known.seen, known.ran) = seen.unwrap_or_default();
             }
         }
     }

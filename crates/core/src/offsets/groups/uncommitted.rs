@@ -21,6 +21,12 @@ impl Groups {
         self.has_spot(pair, |_, spot| spot.is_commit())
     }
 
+    /// The last commit of a pair that was seen on a cluster.
+    pub(crate) fn committed_on(&self, (group, topic, partition): Pair<'_>, cluster: &str) -> Option<i64> {
+        let spot = self.table().spot(group, topic, partition, cluster);
+        spot.is_commit().then_some(spot.offset)
+    }
+
     /// Whether a pair has a commit or a switch point on another cluster.
     pub(crate) fn is_known_elsewhere(&self, pair: Pair<'_>, cluster: &str) -> bool {
         self.has_spot(pair, |on, spot| on != cluster && spot.offset >= 0)

@@ -326,9 +326,6 @@ impl Committer {
             part.code = error::UNKNOWN_MEMBER_ID;
             return part;
         };
-        // Like a Fetch, it leaves behind what cannot be read now.
-        let reading = log.read(at, &one_log.clusters, |cluster| one_log.start(cluster, &part.name, index));
-        one_log.passed.add(&part.name, index, &reading);
         part.home = entries::partition(index, &commit.home, &part.metadata);
         part.plan = Some(Plan { commit, reported, is_whole: true });
         part

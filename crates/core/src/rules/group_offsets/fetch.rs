@@ -4,7 +4,8 @@
 //! names partitions and its group has members. Others receive what was committed last: tools, and consumers that never join.
 
 use super::{
-    Call, Next, answered, changed, entries, generation, is_unavailable, name_of, replicated, uncommitted,
+    Call, Next, answered, changed, entries, generation, is_unavailable, last_commit::LastCommit, name_of,
+    replicated, uncommitted,
 };
 use crate::{
     Now,
@@ -227,7 +228,7 @@ impl Fetch {
                     self.failed(place, on).unwrap_or_else(|| self.resume(group, place, log, on, taking))
                 }
                 Some(log) => {
-                    self.leave_behind(group, place, log, on, taking.cx);
+                    self.leave_behind((group, name, index), log, &entries_of(on, taking.cx).0, taking.cx);
                     self.position(group, place, on, taking.cx)
                 }
                 None => self.position(group, place, on, taking.cx),
@@ -300,9 +301,10 @@ impl Fetch {
             return reported(index, entry.offset, &metadata).with("CommittedLeaderEpoch", epoch);
         };
         let (entries, metadata) = entries_of(found, cx);
-        // A sealed log offers nothing again, so the group's first unread record counts.
-        let last = log.last_commit(&entries).filter(|_| !self.one_log.is_sealed(topic));
-        let last = last.map(|number| self.shown(log, (topic, index), number));
+        // A sealed log offers nothing again, so the group's first unread record counts. In a compacted one no group goes back.
+        let counts = !self.one_log.is_sealed(topic) || self.one_log.topics.is_table(topic);
+        let last = self.last_commit((group, topic, index), log, cx).position(&entries, began());
+        let last = last.filter(|_| counts).map(|(number, _)| number);
         let last = last.or_else(|| {
             let standing = self.standing(group, (topic, index), log, &entries, cx)?;
             Some(self.next_of(log, (topic, index), &standing).number)
@@ -310,30 +312,30 @@ impl Fetch {
         reported(index, last.or_else(began).unwrap_or(-1), &metadata)
     }
 
-    /// A consumer that is no member is told a position behind what cannot be read now, so no Fetch of it passes over these records. They
-    /// are noted here instead, and offered again when their cluster is back.
+    fn last_commit<'a>(
+        &'a self,
+        pair: (&'a str, &'a str, i32),
+        log: &'a Log,
+        cx: &'a Context<'_>,
+    ) -> LastCommit<'a> {
+        LastCommit { one_log: &self.one_log, groups: &cx.chain.groups, pair, log }
+    }
+
+    /// The position of a consumer by its last commit. It may lie behind what cannot be read now. No Fetch passes over these records then, so
+    /// they are noted here.
     fn leave_behind(
         &self,
-        group: &str,
-        (topic, index): (&str, i32),
+        (group, topic, index): (&str, &str, i32),
         log: &Log,
-        found: &[(ClusterId, &Struct)],
+        entries: &[(ClusterId, Entry)],
         cx: &Context<'_>,
-    ) {
-        let one_log = &*self.one_log;
-        // A commit of before the first switch is on one cluster only, and that may be down.
-        let remembered = || {
-            let first = log.spans().first()?;
-            let cluster = &one_log.term(first.cluster)?.cluster.name;
-            match cx.chain.groups.place(group, topic, index, cluster, u64::MAX) {
-                Place::Here(offset) => Some(first.number(offset)),
-                Place::Elsewhere => Some(0),
-                Place::New | Place::Gone => None,
-            }
-        };
-        let Some(number) = log.last_commit(&entries_of(found, cx).0).or_else(remembered) else { return };
-        let start = |cluster| one_log.start(cluster, topic, index);
-        one_log.passed.add(&topic.into(), index, &log.read(Position::main(number), &one_log.clusters, start));
+    ) -> Option<i64> {
+        let began = uncommitted::of_running(group, (topic, index), cx);
+        let (number, reading) = self.last_commit((group, topic, index), log, cx).position(entries, began)?;
+        if let Some(reading) = reading {
+            self.one_log.passed.add(&topic.into(), index, &reading);
+        }
+        Some(number)
     }
 
     /// Notes what a group has not committed on clusters that are down, so that it moves to the end of the log when they are back. Without a
@@ -345,18 +347,11 @@ impl Fetch {
             let place = cx.chain.groups.place(group, topic, index, &term.cluster.name, u64::MAX);
             if let Place::Here(offset) = place
                 && offset < span.end
+                && one_log.lets_group_pass(group, span.cluster)
             {
                 one_log.passed.lower(&topic.into(), index, span.cluster, offset.max(span.real));
             }
         }
-    }
-
-    /// Between two spans lie numbers without records. Who has finished the first one is shown at the start of the next: that is no lag.
-    fn shown(&self, log: &Log, (topic, index): (&str, i32), number: i64) -> i64 {
-        let start = |cluster| self.one_log.start(cluster, topic, index);
-        let reading = log.read(Position::main(number), &self.one_log.clusters, start);
-        let next = reading.section.map_or(number, |section| section.number(section.offset));
-        next.min(self.one_log.latest(log, topic, index)).max(number)
     }
 
     /// Where a member goes on.
@@ -371,7 +366,8 @@ impl Fetch {
         let (one_log, cx) = (&*self.one_log, taking.cx);
         let clusters = &one_log.clusters;
         self.note(group, (topic, index), found, cx);
-        if !self.gives_sidings {
+        let is_table = one_log.topics.is_table(topic);
+        if !self.gives_sidings && !is_table {
             self.leave_uncommitted(group, (topic, index), log, cx);
         }
         let (entries, metadata) = entries_of(found, cx);
@@ -379,7 +375,9 @@ impl Fetch {
         let standing = self.standing(group, (topic, index), log, &entries, cx);
         // An entry would look like a commit, and the group would never follow its own policy again.
         let needs_entries = standing.is_some();
-        let standing = standing.or_else(began);
+        // What a group has passed over in a compacted topic is older than what it has read since, so it does not go back.
+        let last = is_table.then(|| self.leave_behind((group, topic, index), log, &entries, cx)).flatten();
+        let standing = last.map(|number| log.standing_since(clusters, number)).or(standing).or_else(began);
         let member = Member {
             generation: generation(one_log, log),
             home: clusters.home,
@@ -387,7 +385,8 @@ impl Fetch {
             began: standing.as_ref().map_or_else(|| one_log.latest(log, topic, index), |s| s.began),
             entered: None,
         };
-        let at = standing.as_ref().map(|standing| self.next_of(log, (topic, index), standing));
+        let at =
+            last.map(Position::main).or_else(|| Some(self.next_of(log, (topic, index), standing.as_ref()?)));
         let now = Reported { member, is_new: standing.is_none(), written: taking.now, at };
         let (cluster, members) = (&cx.active.cluster.name, &cx.chain.members);
         // A member that asks again has begun where it did.

@@ -22,6 +22,7 @@ mod commit;
 mod delete;
 mod entries;
 mod fetch;
+mod last_commit;
 mod recover;
 mod replicated;
 mod settings;

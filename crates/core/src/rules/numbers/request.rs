@@ -5,8 +5,9 @@ use super::{
     asked::{EARLIEST, SEGMENT, is_anywhere},
 };
 use crate::{
+    Now,
     offsets::LogOffsets,
-    one_log::{ClusterId, Log, Position},
+    one_log::{ClusterId, Log, Position, Section},
     rules::{Context, error, request::Scan},
     snapshot::OneLog,
 };
@@ -18,6 +19,14 @@ use pointsman_wire::{
     tables::{delete_records_request as delete, fetch_request as fetch, list_offsets_request as list},
 };
 use std::{num::NonZero, sync::Arc};
+
+/// What a connection remembers of its client as a reader of logs.
+#[derive(Debug, Default)]
+pub(crate) struct Reader {
+    /// When it fetched for the first time.
+    pub(crate) since: Option<Now>,
+    pub(crate) finished: Finished,
+}
 
 /// Positions of a client that nothing can be read from, because no record is left before the end of their span. A response cannot advance the
 /// client without a record, so its connection remembers where they lead to.
@@ -49,12 +58,11 @@ pub(crate) fn ask(
     (key, version): (ApiKey, i16),
     body: &mut [u8],
     scan: &mut Scan,
-    finished: &Finished,
+    reader: &Reader,
     cx: &Context<'_>,
 ) -> Result<(), DecodeError> {
     let message = key.request(version)?;
-    let mut asker =
-        Asker { key, version, scan, finished, cx, count: 0, epoch_at: None, elsewhere: Vec::new() };
+    let mut asker = Asker { key, version, scan, reader, cx, count: 0, epoch_at: None, elsewhere: Vec::new() };
     walk_mut(message, version, body, |event, bytes| asker.event(event, bytes))?;
     for at in asker.elsewhere {
         body[at..at + 4].fill(0xff);
@@ -69,7 +77,7 @@ struct Asker<'a> {
     key: ApiKey,
     version: i16,
     scan: &'a mut Scan,
-    finished: &'a Finished,
+    reader: &'a Reader,
     cx: &'a Context<'a>,
     /// Partitions so far, with the one at hand.
     count: usize,
@@ -140,11 +148,22 @@ impl Asker<'_> {
     fn fetch(&mut self, bytes: &mut [u8]) {
         let offset = read_i64(bytes);
         let Some((one_log, log, topic, partition)) = self.log().filter(|_| offset >= 0) else { return };
-        let at = Position::from_client(self.finished.next(topic, partition, offset));
+        let at = Position::from_client(self.reader.finished.next(topic, partition, offset));
         let reading =
             log.read(at, &one_log.clusters, |on| one_log.start_for((log, at), on, topic, partition));
         if !reading.passed.is_empty() && one_log.is_sealed(topic) {
             // These records would not be offered again, so the reader waits for their cluster.
+            return self.note(Asked::Nothing);
+        }
+        let since = self.reader.since.unwrap_or_default();
+        if let Some(outage) = one_log.awaited((topic, partition), (log, at), &reading, since) {
+            outage.note_waiting(topic);
+            return self.note(Asked::Nothing);
+        }
+        let is_early =
+            |section: Section| !section.is_open() && one_log.clusters.waits_for_groups(section.cluster());
+        if reading.section.is_some_and(is_early) && one_log.topics.is_table(topic) {
+            // A member that has waited here could not commit before it rejoins, and would get older records again.
             return self.note(Asked::Nothing);
         }
         one_log.passed.add(topic, partition, &reading);
@@ -161,6 +180,7 @@ impl Asker<'_> {
     fn time(&mut self, time: i64) {
         let Some((one_log, log, topic, partition)) = self.log() else { return };
         let asked = match time {
+            EARLIEST if one_log.unmeasured(topic, log).is_some() => Asked::Known(0),
             EARLIEST => {
                 let first = log.earliest(start(one_log, topic, partition));
                 // Where the open span begins its cluster knows best.

@@ -215,7 +215,9 @@ impl Numbers {
             },
             (ApiKey::LIST_OFFSETS, Some(Asked::Time(LATEST))) => log.latest(offset),
             (ApiKey::LIST_OFFSETS, Some(Asked::Time(time))) if is_anywhere(*time) => {
-                log.at_time(|asked| (asked == cluster).then_some(offset)).unwrap_or(-1)
+                let found = log.at_time(|asked| (asked == cluster).then_some(offset)).unwrap_or(-1);
+                let builds_table = *time >= 0 && one_log.topics.is_table(topic);
+                if builds_table { log.including_lost(found, &one_log.clusters) } else { found }
             }
             (ApiKey::LIST_OFFSETS, Some(Asked::Time(_))) => log.open().number(offset),
             (ApiKey::DELETE_RECORDS, Some(Asked::Before(before))) => {

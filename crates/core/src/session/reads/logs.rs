@@ -37,15 +37,17 @@ enum Way {
 
 impl Session {
     /// Takes the body of a translated request.
-    pub(crate) fn attend_logs(&mut self, id: ExchangeId, body: &mut [u8], cx: &Context<'_>) {
+    pub(crate) fn attend_logs(&mut self, id: ExchangeId, body: &mut [u8], cx: &Context<'_>, now: Now) {
         let spares_errors = self.spares_fetch_errors(id);
         let Some(exchange) = self.pipeline.get_mut(id) else { return };
         let api = (exchange.rule.key, exchange.version);
+        if api.0 == ApiKey::FETCH {
+            self.reads.reader.since.get_or_insert(now);
+        }
         // The others name no offset.
         let names_offsets = matches!(api.0, ApiKey::FETCH | ApiKey::LIST_OFFSETS | ApiKey::DELETE_RECORDS);
         if names_offsets && numbers::logs(api.0, cx).is_some() {
-            let finished = &self.reads.finished;
-            let asked = numbers::request::ask(api, body, &mut exchange.scan, finished, cx);
+            let asked = numbers::request::ask(api, body, &mut exchange.scan, &self.reads.reader, cx);
             debug_assert!(asked.is_ok(), "it was walked before");
             if spares_errors {
                 let scan = &mut *exchange.scan;
@@ -119,7 +121,7 @@ impl Session {
                 // Records were deleted. Where the log begins now will be known with the next poll.
                 scan.asked[number] = Asked::Nothing;
             } else {
-                self.reads.finished.lead(name, partition.index, section.from(), section.end());
+                self.reads.reader.finished.lead(name, partition.index, section.from(), section.end());
             }
         }
     }

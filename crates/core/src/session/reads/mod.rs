@@ -7,7 +7,7 @@ mod share;
 mod topic_ids;
 
 use super::{Peer, traffic::followers::Followers};
-use crate::{offsets::Reading, rules::numbers::request::Finished};
+use crate::{offsets::Reading, rules::numbers::request::Reader};
 use share::ShareSession;
 use std::collections::VecDeque;
 
@@ -21,8 +21,8 @@ pub(crate) struct Reads {
     pub(super) followers: Option<Followers>,
     /// Its part in the drain in progress.
     drain: Option<Reading>,
-    /// Positions behind which no record of their span is left.
-    pub(super) finished: Finished,
+    /// What the rules of one log need.
+    pub(super) reader: Reader,
 }
 
 impl Reads {

@@ -119,6 +119,14 @@ impl World {
         let next = own.last.map_or(0, |last| last + 1);
         own.last = own.last.max(Some(serial));
         let own = &self.readers[reader];
+        if self.proxy.is_table && serial < next {
+            // A group may repeat what it has read, in order.
+            let is_repeated = own.seen.contains(&serial);
+            let newer = own.done.iter().find(|done| **done > serial).filter(|_| !is_repeated);
+            if !own.grouped || newer.is_some() {
+                return Err(format!("{} got record {serial} of a table after a newer one", own.name));
+            }
+        }
         if !self.calm || !self.acked[own.partition].contains(&serial) {
             return Ok(());
         }
@@ -174,10 +182,6 @@ impl World {
         let Ok(commit) = self.proxy.logs[partition].commit(at, &member, &self.proxy.clusters) else {
             return false;
         };
-        // Like a Fetch, a commit leaves behind what cannot be read.
-        let start = |cluster| self.clusters[index(cluster)].partitions[partition].start;
-        let reading = self.proxy.logs[partition].read(at, &self.proxy.clusters, start);
-        self.proxy.passed.add(&topic(), number(partition), &reading);
         let mut entry = commit.home;
         if transaction && self.proxy.without == Without::Stamps {
             entry.stamp = None;

@@ -6,7 +6,8 @@
 //!
 //! Judged by the records themselves: a number stands for one record for ever; every consumer gets each acknowledged record that a cluster
 //! still has or has again; a group that has committed a record never gets it again; in histories without failovers records come in the
-//! order in which they were acknowledged.
+//! order in which they were acknowledged. In one history of five the topic is compacted: then no reader gets an older record after a newer
+//! one, and running readers are not owed those of a lost cluster.
 //! `ONE_LOG_SEED=n` replays one seed and prints its events; `ONE_LOG_SEEDS=n` runs more of them.
 
 mod clients;
@@ -18,6 +19,7 @@ mod rule;
 #[cfg(test)]
 mod tests;
 mod verdict;
+mod visitor;
 mod world;
 
 pub use rule::Without;

@@ -4,6 +4,7 @@ use super::{
     Without,
     cluster::{Cluster, Partition},
 };
+use pointsman_core::limits::TABLE_ROOM;
 use pointsman_core::one_log::{
     ClusterId, Clusters, Entry, Generation, Log, Member, Passed, Position, Returned, Switch,
 };
@@ -19,6 +20,8 @@ pub(super) struct Saved {
 
 pub(super) struct Proxy {
     pub(super) without: Without,
+    /// Whether the topic is compacted.
+    pub(super) is_table: bool,
     pub(super) generation: Generation,
     pub(super) clusters: Clusters,
     pub(super) logs: Vec<Log>,
@@ -64,6 +67,7 @@ impl Proxy {
         let ids = || (0..).take(clusters).map(ClusterId);
         Self {
             without,
+            is_table: false,
             generation: 1,
             clusters: Clusters::new(ClusterId(0), ids()),
             logs: vec![Log::new(ClusterId(0)); partitions],
@@ -123,7 +127,9 @@ impl Proxy {
         clusters: &[Cluster],
     ) -> Option<(Position, Member, Vec<(ClusterId, Entry)>)> {
         let log = &self.logs[partition];
-        let standing = log.standing(&self.clusters, entries);
+        let last = log.last_commit(entries).filter(|_| self.is_table && self.without != Without::Forward);
+        let standing = last.map(|number| log.standing_since(&self.clusters, number));
+        let standing = standing.or_else(|| log.standing(&self.clusters, entries));
         let standing = standing.or_else(|| Some(log.standing_since(&self.clusters, born?)))?;
         let start = |cluster| clusters[index(cluster)].partitions[partition].start;
         let mut at = log.resume(&standing, self.latest(partition, clusters), start);
@@ -149,8 +155,10 @@ impl Proxy {
         let passed: BTreeMap<_, _> =
             returned.iter().map(|cluster| (*cluster, self.passed.take(*cluster))).collect();
         for partition in 0..self.logs.len() {
-            let log = &self.logs[partition];
             let end_of = |cluster| clusters[index(cluster)].partitions[partition].end();
+            let keeps_places = self.is_table && self.without != Without::InPlace;
+            let resizing = up.iter().filter(|_| keeps_places);
+            let log = &resizing.fold(self.logs[partition].clone(), |log, on| log.resized(*on, end_of(*on)));
             let anew =
                 |cluster| self.kept.get(&cluster).map(|kept| kept[partition]).filter(|kept| *kept < i64::MAX);
             // The old end of a topic that was made anew cannot be asked for any more.
@@ -164,9 +172,10 @@ impl Proxy {
                 }
                 _ => log.with_room(end),
             };
+            let first = if keeps_places { first.max(log.behind(end) + TABLE_ROOM) } else { first };
             let mut rest = Vec::new();
             for cluster in &up {
-                if passed.contains_key(cluster) || anew(*cluster).is_some() {
+                if !keeps_places && (passed.contains_key(cluster) || anew(*cluster).is_some()) {
                     let passed = passed.get(cluster).and_then(|passed| passed.get("t", number(partition)));
                     let passed = passed.filter(|_| self.without != Without::Passed);
                     let kept = anew(*cluster).filter(|_| self.without != Without::Anew);

@@ -41,11 +41,17 @@ pub enum Without {
     Waiting,
     /// A member commits nothing after its group was told positions in a newer generation.
     Fence,
+    /// A reader that starts in lost history waits.
+    Starters,
+    /// The records of a compacted topic keep their place.
+    InPlace,
+    /// In a compacted topic no group goes back for what it has passed over.
+    Forward,
 }
 
 impl Without {
     /// All rules.
-    pub const RULES: [Self; 18] = [
+    pub const RULES: [Self; 21] = [
         Self::Hold,
         Self::Room,
         Self::Rest,
@@ -64,5 +70,8 @@ impl Without {
         Self::Memory,
         Self::Waiting,
         Self::Fence,
+        Self::Starters,
+        Self::InPlace,
+        Self::Forward,
     ];
 }

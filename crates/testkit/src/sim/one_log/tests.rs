@@ -60,4 +60,7 @@ noticed! {
     groups_are_remembered: Memory,
     readers_wait_for_groups_to_join: Waiting,
     old_members_are_fenced: Fence,
+    readers_that_start_in_lost_history_wait: Starters,
+    records_of_tables_keep_their_place: InPlace,
+    groups_of_tables_never_go_back: Forward,
 }

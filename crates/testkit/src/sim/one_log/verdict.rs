@@ -25,6 +25,7 @@ impl World {
             (0..self.readers.len()).filter(|reader| self.readers[*reader].grouped).collect();
         groups.into_iter().try_for_each(|group| self.join(group, true))?;
         self.proxy.clusters.joining = None;
+        (0..self.acked.len()).try_for_each(|partition| self.visit(partition))?;
         (0..self.readers.len()).try_for_each(|reader| self.read_all(reader))
     }
 
@@ -82,7 +83,7 @@ impl World {
         let missing =
             self.acked[own.partition].iter().filter(|serial| !has(serial) && !own.excused.contains(serial));
         let missing: Vec<_> = missing
-            .filter(|s| self.is_there(**s, own.partition))
+            .filter(|s| self.is_there(**s, own.partition) && !self.passable.contains(*s))
             .map(|s| (*s, self.places[*s as usize]))
             .collect();
         if missing.is_empty() {

@@ -32,6 +32,8 @@ pub(super) struct World {
     pub(super) places: Vec<(usize, i64)>,
     /// What each number has stood for, by partition.
     pub(super) meanings: Vec<BTreeMap<i64, u32>>,
+    /// Records of a compacted topic that were on a lost cluster. Running readers may pass over them.
+    pub(super) passable: BTreeSet<u32>,
     transactions: u32,
     pub(super) joins: u32,
     /// Found where no error could be returned.
@@ -56,7 +58,7 @@ impl World {
             calm,
             now: 0,
             flaky: false,
-            proxy: Proxy::new(without, clusters, partitions),
+            proxy: Proxy { is_table: seed % 5 == 4, ..Proxy::new(without, clusters, partitions) },
             clusters: (0..clusters).map(cluster).collect(),
             readers: Vec::new(),
             checkpoints: Vec::new(),
@@ -64,6 +66,7 @@ impl World {
             acked: vec![BTreeSet::new(); partitions],
             places: Vec::new(),
             meanings: vec![BTreeMap::new(); partitions],
+            passable: BTreeSet::new(),
             transactions: 0,
             joins: 0,
             fault: None,
@@ -89,6 +92,9 @@ impl World {
         for now in 1..=STEPS {
             self.now = now;
             self.step()?;
+            if now.is_multiple_of(10) {
+                self.visit(now % self.acked.len())?;
+            }
             self.fault.take().map_or(Ok(()), Err)?;
         }
         self.finish()?;
@@ -224,6 +230,8 @@ impl World {
             _ if self.calm => {}
             920..950 => self.die(&mut rng),
             950..985 => self.come_back(&mut rng),
+            // Such records have no place in the order of writes.
+            _ if self.proxy.is_table => {}
             985..992 => self.late_writer(&mut rng),
             _ => self.make_topic_anew(&mut rng),
         }
@@ -292,6 +300,10 @@ impl World {
             self.write(home, partition, rng.below(3), false);
         }
         self.clusters[cluster].up = false;
+        if self.proxy.is_table {
+            let there = (0_u32..).zip(&self.places).filter(|(_, place)| place.0 == cluster);
+            self.passable.extend(there.map(|(serial, _)| serial));
+        }
         let id = ClusterId(u16::try_from(cluster).unwrap_or(0));
         self.say(|_| format!("{cluster} dies"));
         self.readers.iter_mut().for_each(Reader::forget_pending);
@@ -434,7 +446,7 @@ impl World {
         }
         self.zombies.clear();
         self.say(|_| "Pointsman starts again".into());
-        if self.calm || rng.chance(50) {
+        if self.calm || self.proxy.is_table || rng.chance(50) {
             return;
         }
         self.restart_with_old_state(rng);

@@ -95,6 +95,7 @@ impl ChainLogs {
         self.interrupt();
         self.leave_out_removed();
         self.compared.clear();
+        self.policies_compared = None;
         self.kept.clear();
         self.late = LateRecords::new(now);
         self.joined_by =

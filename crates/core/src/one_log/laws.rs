@@ -1,0 +1,196 @@
+//! Laws of the log over random histories of one partition on three clusters.
+
+use super::*;
+use crate::offsets::LogOffsets;
+use proptest::prelude::*;
+use std::collections::BTreeMap;
+
+const TOPIC: &str = "t";
+
+/// Producers write, and a switch follows. It takes in all clusters that were lost before.
+#[derive(Debug, Clone)]
+struct Step {
+    written: usize,
+    /// The last of these records, which the switch does not know of.
+    late: usize,
+    to: u16,
+    is_failover: bool,
+    /// How many known records the slowest running reader passes over.
+    lag: i64,
+}
+
+struct History {
+    logs: Logs,
+    /// For each cluster and offset: how many records were written before.
+    records: [Vec<usize>; 3],
+    /// The lost cluster, and the first offset that a reader has passed over there.
+    lost: Option<(ClusterId, i64)>,
+    generation: u64,
+    is_table: bool,
+}
+
+fn steps() -> impl Strategy<Value = Vec<Step>> {
+    let step = (0..6_usize, 0..3_usize, 0..3_u16, any::<bool>(), 0..4_i64);
+    let step =
+        step.prop_map(|(written, late, to, is_failover, lag)| Step { written, late, to, is_failover, lag });
+    prop::collection::vec(step, 1..10)
+}
+
+fn offsets(offset: i64) -> LogOffsets {
+    let mut offsets = LogOffsets::default();
+    offsets.set(&TOPIC.into(), 0, offset);
+    offsets
+}
+
+impl History {
+    /// Plays the steps, and takes the last lost cluster in. `check` sees each state.
+    fn play(steps: &[Step], is_table: bool, mut check: impl FnMut(&Self)) -> Self {
+        let records = [Vec::new(), Vec::new(), Vec::new()];
+        let mut history = Self { logs: Logs::default(), records, lost: None, generation: 1, is_table };
+        for step in steps {
+            history.step(step);
+            check(&history);
+        }
+        history.step(&Step {
+            written: 0,
+            late: 0,
+            to: history.log().open().cluster.0,
+            is_failover: false,
+            lag: 0,
+        });
+        check(&history);
+        history
+    }
+
+    fn log(&self) -> Log {
+        self.logs.get(TOPIC, 0).cloned().unwrap_or_else(|| Log::new(ClusterId(0)))
+    }
+
+    fn end(&self, cluster: ClusterId) -> i64 {
+        self.records[usize::from(cluster.0)].len().try_into().unwrap()
+    }
+
+    fn written(&self) -> Vec<usize> {
+        (0..self.records.iter().map(Vec::len).sum()).collect()
+    }
+
+    fn write(&mut self, cluster: ClusterId, count: usize) {
+        let next = self.written().len();
+        self.records[usize::from(cluster.0)].extend(next..next + count);
+    }
+
+    fn step(&mut self, step: &Step) {
+        let (from, to) = (self.log().open().cluster, ClusterId(step.to));
+        let is_failover = step.is_failover && from != to;
+        self.write(from, step.written);
+        self.generation += 1;
+        let holding = |cluster| {
+            let (ends, lost) = (offsets(self.end(cluster)), self.lost.filter(|(lost, _)| *lost == cluster));
+            let returned = lost.map(|(_, passed)| Back { passed: offsets(passed), kept: ends.clone() });
+            (cluster, Holding { ends, returned, ..Holding::default() })
+        };
+        self.logs = self.logs.switched(&ChainSwitch {
+            generation: self.generation,
+            from,
+            to,
+            topics: Some([(TOPIC.into(), 1)].into()),
+            exact: if is_failover { LogOffsets::default() } else { offsets(self.end(from)) },
+            polled: offsets(self.end(from)),
+            live: (0..3).map(ClusterId).filter(|on| !is_failover || *on != from).map(holding).collect(),
+            tables: self.is_table.then(|| TOPIC.into()).into_iter().collect(),
+            ..ChainSwitch::default()
+        });
+        self.lost = is_failover.then(|| (from, (self.end(from) - step.lag).max(0)));
+        self.write(from, step.late);
+    }
+
+    /// What a reader from the beginning gets if all clusters answer, by number.
+    fn read(&self) -> BTreeMap<i64, usize> {
+        let (log, mut read, mut next) = (self.log(), BTreeMap::new(), 0);
+        let clusters = Clusters::new(log.open().cluster, (0..3).map(ClusterId));
+        while let Some(section) = log.read(Position::main(next), &clusters, |_| 0).section
+            && let Some(record) =
+                self.records[usize::from(section.cluster().0)].get(usize::try_from(section.offset).unwrap())
+        {
+            let number = section.number(section.offset);
+            assert!(number >= next, "{number} follows {next} in {log}");
+            read.insert(number, *record);
+            next = number + 1;
+        }
+        read
+    }
+}
+
+proptest! {
+    #![proptest_config(ProptestConfig {
+        rng_seed: prop::test_runner::RngSeed::Fixed(15),
+        failure_persistence: None,
+        ..ProptestConfig::default()
+    })]
+
+    #[test]
+    fn a_log_has_each_record_once(steps in steps(), is_table: bool) {
+        let history = History::play(&steps, is_table, |_| {});
+        let mut read: Vec<usize> = history.read().into_values().collect();
+        read.sort_unstable();
+        prop_assert_eq!(read, history.written());
+    }
+
+    #[test]
+    fn no_number_stands_for_two_records(steps in steps(), is_table: bool) {
+        let mut meanings = BTreeMap::new();
+        History::play(&steps, is_table, |history| {
+            for (number, record) in history.read() {
+                assert_eq!(*meanings.entry(number).or_insert(record), record, "{}", history.log());
+            }
+        });
+    }
+
+    #[test]
+    fn a_log_is_read_back_from_its_text(steps in steps(), is_table: bool) {
+        let log = History::play(&steps, is_table, |_| {}).log();
+        prop_assert_eq!(log.to_string().parse::<Log>(), Ok(log));
+    }
+
+    #[test]
+    fn a_table_has_its_records_in_the_order_of_their_writes(steps in steps()) {
+        let history = History::play(&steps, true, |history| assert!(!history.log().is_reordered()));
+        prop_assert_eq!(history.read().into_values().collect::<Vec<_>>(), history.written());
+    }
+
+    #[test]
+    fn a_record_of_a_table_keeps_its_number(steps in steps()) {
+        let mut before = BTreeMap::new();
+        History::play(&steps, true, |history| {
+            let after = history.read();
+            assert!(before.iter().all(|(number, record)| after.get(number) == Some(record)), "{}", history.log());
+            before = after;
+        });
+    }
+
+    #[test]
+    fn a_log_that_a_return_has_reordered_is_recognised(
+        (late, lag, during) in (0..3_usize, 0..4_i64, 0..3_usize),
+        moves in prop::collection::vec(0..2_u16, 0..4),
+    ) {
+        let planned = |to, written| Step { written, late: 0, to, is_failover: false, lag: 0 };
+        let outage = [Step { written: 3, late, to: 1, is_failover: true, lag }, planned(1, during)];
+        let steps: Vec<Step> = outage.into_iter().chain(moves.into_iter().map(|to| planned(to, 2))).collect();
+        let history = History::play(&steps, false, |_| {});
+        prop_assert_eq!(history.log().is_reordered(), !history.read().values().is_sorted(), "{}", history.log());
+    }
+}
+
+#[test]
+fn a_table_keeps_its_oldest_span_over_any_number_of_switches() {
+    let steps: Vec<Step> =
+        (1..60).map(|to| Step { written: 1, late: 0, to: to % 2, is_failover: false, lag: 0 }).collect();
+    assert_eq!(History::play(&steps, true, |_| {}).read().len(), 59);
+}
+
+#[test]
+fn late_records_beyond_the_room_of_a_table_are_kept_and_reported() {
+    let step = |late| Step { written: 1, late, to: 1, is_failover: false, lag: 0 };
+    let history = History::play(&[step(10_005), step(0)], true, |_| {});
+    assert_eq!((history.read().len(), history.log().is_reordered()), (10_007, true));
+}

@@ -1,0 +1,67 @@
+//! The position of a group as one number: for tools, for consumers that never join, and for all readers of compacted topics.
+//!
+//! If the next record is on a lost cluster, a group that was running at the loss gets a position behind it. Any other group gets its commit,
+//! and its Fetch waits.
+
+use crate::{
+    offsets::Groups,
+    one_log::{ClusterId, Entry, Log, Position, Reading},
+    snapshot::OneLog,
+};
+
+/// A group at a partition.
+pub(super) struct LastCommit<'a> {
+    pub(super) one_log: &'a OneLog,
+    pub(super) groups: &'a Groups,
+    pub(super) pair: (&'a str, &'a str, i32),
+    pub(super) log: &'a Log,
+}
+
+impl LastCommit<'_> {
+    /// Where the group continues, and what it passes over on the way there. `began`: where it began, if it has no commit.
+    /// `None`: no stamp says it, and no lost cluster is in the way.
+    pub(super) fn position(
+        &self,
+        entries: &[(ClusterId, Entry)],
+        began: Option<i64>,
+    ) -> Option<(i64, Option<Reading>)> {
+        let ((group, topic, index), one_log) = (self.pair, self.one_log);
+        let stamp = self.log.last_stamp(entries);
+        // The coordinator's stamp is exact. It may be that of a reset into lost history.
+        let is_exact = stamp.is_some_and(|stamp| stamp.home);
+        let number = match stamp {
+            Some(stamp) if is_exact => stamp.at.number,
+            Some(stamp) => self.remembered(stamp.at.number).unwrap_or(stamp.at.number),
+            None if !entries.is_empty() => return None,
+            // A commit of before the first switch is on one cluster only, and that may be down.
+            None => {
+                let first = self.groups.has_committed(self.pair).then_some(0).or(began);
+                let blocked = first.filter(|number| !self.read(*number).passed.is_empty())?;
+                self.remembered(blocked).unwrap_or(blocked)
+            }
+        };
+        let reading = self.read(number);
+        let is_unmeasured = number == 0 && one_log.unmeasured(topic, self.log).is_some();
+        if is_unmeasured
+            || reading.passed.iter().any(|(on, _)| is_exact || !one_log.lets_group_pass(group, *on))
+        {
+            return Some((number, None));
+        }
+        // Between two spans lie numbers without records. Who has finished the first one is shown at the start of the next: that is no lag.
+        let next = reading.section.map_or(number, |section| section.number(section.offset));
+        Some((next.min(one_log.latest(self.log, topic, index)).max(number), Some(reading)))
+    }
+
+    /// How far the group had committed the lost span that follows this number.
+    fn remembered(&self, number: i64) -> Option<i64> {
+        let (cluster, next) = *self.read(number).passed.first()?;
+        let offset = self.groups.committed_on(self.pair, &self.one_log.term(cluster)?.cluster.name)?;
+        let span = self.log.spans().iter().find(|span| span.cluster == cluster && next < span.end)?;
+        Some(span.number(offset).max(number))
+    }
+
+    fn read(&self, number: i64) -> Reading {
+        let ((_, topic, index), one_log) = (self.pair, self.one_log);
+        self.log.read(Position::main(number), &one_log.clusters, |on| one_log.start(on, topic, index))
+    }
+}
