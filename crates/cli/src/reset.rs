@@ -90,7 +90,7 @@ fn follow_client(server: &Server, path: &str, report: &Value) -> ExitCode {
     let planned = list(&report["partitions"]);
     let mut rows = vec![["partition", "target", "lag after"].map(str::to_owned)];
     for moved in planned {
-        let lag = moved["end"].as_i64().zip(moved["target"].as_i64()).map(|(end, target)| end - target);
+        let lag = records(moved, "lag_after", ["target", "end"]);
         rows.push([partition(moved), cell(moved["target"].as_i64()), cell(lag)]);
     }
     println!("{}", table(&rows));
@@ -206,14 +206,22 @@ fn progress(server: &Server, path: &str) -> Option<Value> {
     serde_json::from_str(&server.get(path).ok()?).ok()
 }
 
+/// A figure of a partition. A process of an older release reports only the two offsets that it lies between.
+fn records(moved: &Value, figure: &str, [from, to]: [&str; 2]) -> Option<i64> {
+    moved[figure].as_i64().or_else(|| Some((moved[to].as_i64()? - moved[from].as_i64()?).max(0)))
+}
+
 fn page(report: &Value) -> String {
     let mut rows =
         vec![["partition", "committed", "target", "read again", "skipped", "lag after"].map(str::to_owned)];
     for moved in list(&report["partitions"]) {
-        let [committed, target, end] = ["committed", "target", "end"].map(|field| moved[field].as_i64());
-        let between = |from: Option<i64>, to: Option<i64>| Some((to? - from?).max(0));
-        let numbers =
-            [committed, target, between(target, committed), between(committed, target), between(target, end)];
+        let numbers = [
+            moved["committed"].as_i64(),
+            moved["target"].as_i64(),
+            records(moved, "read_again", ["target", "committed"]),
+            records(moved, "skipped", ["committed", "target"]),
+            records(moved, "lag_after", ["target", "end"]),
+        ];
         let [a, b, c, d, e] = numbers.map(cell);
         rows.push([partition(moved), a, b, c, d, e]);
     }

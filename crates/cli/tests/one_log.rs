@@ -7,6 +7,8 @@ mod cooperative;
 mod crashes;
 #[path = "one_log/exactly_once.rs"]
 mod exactly_once;
+#[path = "one_log/figures.rs"]
+mod figures;
 #[path = "one_log/replicated.rs"]
 mod replicated;
 mod support;
@@ -152,7 +154,7 @@ impl Reader {
             let topics = answer.iter().flat_map(|answer| answer.structs("Topics"));
             let all = topics.flat_map(|topic| topic.structs("Partitions"));
             let good: Vec<Struct> = all.filter(|p| p.i16("ErrorCode") == 0).cloned().collect();
-            if good.len() == PARTITIONS {
+            if good.len() == self.positions.len() {
                 return good;
             }
             assert!(begun.elapsed() < LIMIT, "{answer:?}");

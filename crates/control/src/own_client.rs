@@ -43,6 +43,11 @@ impl OwnClient {
         Self { virtual_cluster, session, brokers: BTreeMap::new(), dialer, clock }
     }
 
+    /// The snapshot that it was made with.
+    pub(crate) fn virtual_cluster(&self) -> &VirtualCluster {
+        &self.virtual_cluster
+    }
+
     /// The newest of these versions that the virtual cluster offers.
     pub(crate) fn version(&self, key: ApiKey, versions: RangeInclusive<i16>) -> Option<i16> {
         versions.rev().find(|version| self.virtual_cluster.api_versions.allows(key.0, *version))

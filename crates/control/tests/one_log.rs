@@ -139,7 +139,9 @@ async fn what_groups_go_on_reading_is_stranded_only_when_its_cluster_is_down() {
     let (primary, _secondary, _, mut control) = started(|_| {}).await;
     until_polled(&control, 0, 200).await;
     let since = control.main().home().active.as_ref().map_or(0, |term| term.since);
-    control.main().home().groups.saw("billing", "orders", 5, &"primary".into(), since, 175);
+    for (partition, offset) in (0..).zip([200, 200, 200, 200, 200, 175]) {
+        control.main().home().groups.saw("billing", "orders", partition, &"primary".into(), since, offset);
+    }
     switch(&mut control, "secondary").await;
     let status = control.until_status("two switches", |s| s.virtual_clusters[0].switches_total == 2).await;
     let main = &status.virtual_clusters[0];

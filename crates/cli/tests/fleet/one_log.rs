@@ -340,3 +340,35 @@ async fn offsets_jump_if_a_fleet_starts_on_an_empty_etcd_while_a_cluster_is_down
     following.until_read(&after).await;
     following.until_read(&restored).await;
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_group_that_starts_in_the_lost_history_of_a_table_waits_on_a_follower() {
+    let Some(mut world) = World::new("a_group_that_starts_in_the_lost_history").await else { return };
+    let spec = pointsman_sandbox::ClusterSpec::new("primary", 1);
+    world.primary = Cluster::start(spec).await.expect("a sandbox");
+    world.primary.create_topic(TOPIC, PARTITIONS, 1, &[("cleanup.policy", "compact")]).expect("a topic");
+    produce(ClientConfig::new([world.primary.bootstrap()]), "1-first", 3).await;
+    for number in 0..2 {
+        world.spawn_with_one_log();
+        world.until_active(number, "primary");
+        world.until(number, |s| {
+            s["clusters"][1]["quorum"] == true && s["clusters"][0]["offsets_age_s"].is_number()
+        });
+        world.until(number, |s| s["virtual_clusters"][0]["compacted_topics"]["without_copy"]["total"] == 1);
+    }
+    produce(world.client(0), "2-last", 1).await;
+    world.primary.kill(0);
+    world.until_left_out(1, &json!(["primary"]));
+    let new = produce(world.client(0), "3-new", 1).await;
+    let mut following = Following::start(world.client(1));
+    world.until(1, |s| s["virtual_clusters"][0]["one_log"]["awaited"]["total"] == 1);
+
+    world.primary.restart(0).await.expect("restarts");
+
+    following.until_read(&new).await;
+    let mut got = following.got.borrow().clone();
+    let mut seen = BTreeSet::new();
+    // A rebalance can repeat records.
+    got.retain(|value| value.ends_with("-0") && seen.insert(value.clone()));
+    assert_eq!(got, ["1-first-0", "2-last-0", "3-new-0"]);
+}

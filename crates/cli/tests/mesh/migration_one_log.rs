@@ -197,22 +197,24 @@ async fn a_failover_during_a_migration_skips_nothing() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn readers_pass_over_a_lost_cluster_of_the_current_chain_and_get_its_records_when_it_is_back() {
+async fn running_readers_pass_over_a_lost_cluster_of_the_current_chain_and_new_ones_wait_for_it() {
     let mut chains = Chains::start().await;
     let former = chains.write("a").await;
     chains.migrate("new");
     let (mut early, mut late) = (Reader::new(&chains.ground), Reader::new(&chains.ground));
-    early.read(&chains.ground, &former);
+    let read = [former.clone(), chains.write("read").await].concat();
+    early.read(&chains.ground, &read);
     let unread = chains.write("b").await;
     chains.until_polled();
 
     chains.kill("new");
 
-    let readable = [former, chains.write("c").await].concat();
-    for reader in [&mut early, &mut late] {
-        reader.read(&chains.ground, &readable);
-        reader.got.assert_entries(&readable);
-    }
+    let readable = [read, chains.write("c").await].concat();
+    early.read(&chains.ground, &readable);
+    early.got.assert_entries(&readable);
+    late.read(&chains.ground, &former);
+    late.read_on(&chains.ground);
+    late.got.assert_entries(&former);
     chains.bring_back("new").await;
     let all = [readable, unread].concat();
     for reader in [&mut early, &mut late] {
@@ -230,20 +232,20 @@ async fn groups_in_the_former_chain_skip_nothing_when_the_current_one_fails_over
     chains.migrate("new");
     chains.commit("committed-after", &starts(&rest));
     let unread = chains.write("b").await;
+    chains.until_polled();
 
     chains.kill("new");
 
-    let readable = [rest, chains.write("c").await].concat();
+    let during = chains.write("c").await;
     let mut members = Vec::from(
         ["committed-before", "committed-after"].map(|group| Member::join(chains.client(group), group)),
     );
     for member in &mut members {
-        member.read(&chains.ground, &readable).await;
-        member.got.assert_sequence(&readable);
+        member.read(&chains.ground, &rest).await;
     }
     chains.bring_back("new").await;
     members.push(Member::join(chains.client("absent"), "absent"));
-    let all = [readable, unread].concat();
+    let all = [rest, unread, during].concat();
     for member in &mut members {
         member.read(&chains.ground, &all).await;
         assert_eq!(values(&member.got.0), values(&all));

@@ -59,8 +59,8 @@ const consequences = ({ partitions, members }) => [
     ["Partition", (p) => p.partition],
     ["Committed", (p) => number(p.committed), "figure"],
     ["Target", (p) => number(p.target), "figure"],
-    ["Read again", (p) => number(p.committed === null ? null : Math.max(0, p.committed - p.target)), "figure"],
-    ["Skipped", (p) => number(p.committed === null ? null : Math.max(0, p.target - p.committed)), "figure"],
+    ["Read again", (p) => number(p.read_again), "figure"],
+    ["Skipped", (p) => number(p.skipped), "figure"],
   ]),
   notice("warn", `${count(members, "member")} will have to rejoin. The targets are computed again when you confirm.`),
 ];

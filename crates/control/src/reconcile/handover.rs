@@ -10,8 +10,8 @@ use pointsman_core::{
     cluster::Cluster,
     failover::Term,
     journal::{Fact, Journal},
-    offsets::{Backlog, Groups, LogOffsets, Readers, SavedGroups, SwitchPoint},
-    snapshot::{self, Draining},
+    offsets::{Backlog, FirstUnread, Groups, LogOffsets, Readers, SavedGroups, SwitchPoint},
+    snapshot::{self, Draining, OneLog},
     status::{AbsentGroups, Stranded, StrandedTopic, SwitchPointStatus},
 };
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
@@ -196,7 +196,7 @@ impl Handover {
         // After a drain the end offsets are exact.
         let exact = self.drained.as_ref().filter(|d| d.cluster.name == cluster.name);
         let ends = exact.and_then(|d| d.ends.clone()).unwrap_or_else(|| cluster.ends.freeze().into());
-        let stranded = count(&self.groups, &cluster.name, &ends);
+        let stranded = count(&self.groups, &cluster.name, &ends, None);
         self.left.insert(cluster.name.clone(), ends);
         stranded
     }
@@ -272,9 +272,12 @@ impl Handover {
 
     /// Counts the stranded records on each cluster. The count reads all groups, so it must not run on the reconcile
     /// loop.
-    pub(crate) fn stranded(&self) -> impl FnOnce() -> Vec<Stranded> + Send + use<> {
+    pub(crate) fn stranded(&self, one_log: Option<OneLog>) -> impl FnOnce() -> Vec<Stranded> + Send + use<> {
         let (groups, left) = (self.groups.clone(), self.left.clone());
-        move || left.iter().map(|(cluster, ends)| count(&groups, cluster, ends)).collect()
+        move || match one_log {
+            Some(one_log) => count_in_logs(&groups, &one_log),
+            None => left.iter().map(|(cluster, ends)| count(&groups, cluster, ends, None)).collect(),
+        }
     }
 
     /// Consumers have moved: groups with members have to come back.
@@ -342,8 +345,22 @@ impl Handover {
     }
 }
 
-fn count(groups: &Groups, cluster: &Arc<str>, ends: &LogOffsets) -> Stranded {
-    let mut backlog = groups.backlog(cluster, ends);
+/// The spans say what each standby holds, also after a restart.
+fn count_in_logs(groups: &Groups, one_log: &OneLog) -> Vec<Stranded> {
+    let standbys = one_log.terms.iter().filter(|(id, _)| *id != one_log.clusters.home);
+    let each = standbys.filter_map(|(id, term)| {
+        let mut ends = LogOffsets::default();
+        for (topic, logs) in one_log.logs.iter() {
+            let held = (0..).zip(logs.iter()).filter_map(|(index, log)| Some((index, log.end_on(*id)?)));
+            held.for_each(|(index, end)| ends.set(topic, index, end));
+        }
+        (!ends.is_empty()).then(|| count(groups, &term.cluster.name, &ends, Some(&one_log.first_unread(*id))))
+    });
+    each.collect()
+}
+
+fn count(groups: &Groups, cluster: &Arc<str>, ends: &LogOffsets, log: Option<FirstUnread<'_>>) -> Stranded {
+    let mut backlog = groups.backlog(cluster, ends, log);
     backlog.retain(|b| b.records > 0);
     backlog.sort_by(|a, b| b.records.cmp(&a.records).then_with(|| a.topic.cmp(&b.topic)));
     let topic = |b: &Backlog| StrandedTopic {

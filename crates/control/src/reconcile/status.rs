@@ -6,6 +6,7 @@ use super::{
     compacted::{self, Compacted},
     comparison::{Differences, Topologies},
     passthrough::broker_of,
+    publish,
     reconciler::Reconciler,
     shadowed::Shadows,
     tables,
@@ -115,7 +116,11 @@ impl ChainRest {
     fn of(chain: &Chain, reconciler: &Reconciler) -> Self {
         let members = chain.clusters.iter().filter_map(|name| find(reconciler, name));
         Self {
-            stranded: Box::new(chain.handover.stranded()),
+            stranded: Box::new(
+                chain.handover.stranded(
+                    publish::one_log(chain, &reconciler.clusters).filter(|_| !chain.is_replicated()),
+                ),
+            ),
             topologies: members.map(|c| (c.config.name.clone(), c.shared.topology.load())).collect(),
             differences: chain.differences.clone(),
             compacted: Compacted::of(chain, reconciler),

@@ -43,10 +43,16 @@ impl Reconciler {
         let open_transactions = chain.open_transactions(self.around.clock.now());
         let resets =
             chain.passthrough.is_none() && chain.one_log.is_none() && !chain.replication.keeps_offsets();
+        let one_log = super::publish::one_log(chain, &self.clusters);
         let look = move || {
             let mut differences =
                 compared.map(|clusters| differences(&clusters, &groups)).unwrap_or_default();
-            let unread = active.map(|c| groups.unread(&c.name, &c.ends.all()));
+            let unread = active.map(|c| match &one_log {
+                Some(logs) => {
+                    groups.unread(&c.name, &c.ends.all(), Some(&logs.first_unread(logs.clusters.home)))
+                }
+                None => groups.unread(&c.name, &c.ends.all(), None),
+            });
             let mut unread = unread.unwrap_or_default();
             let (differences_total, unread_total) = (differences.len(), unread.len());
             let differences_in_use = differences.iter().filter(|d| d.in_use).count();

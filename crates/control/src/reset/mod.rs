@@ -4,6 +4,7 @@
 //! See `docs/decisions/0024-offset-reset.md`.
 
 mod client;
+mod distances;
 mod error;
 mod history;
 mod record;

@@ -5,6 +5,7 @@
 
 use super::{
     Order, Plan,
+    distances::Distances,
     error::{Code, ResetError},
     requests::{Notes, Offsets, Requests},
     steps::Move,
@@ -110,11 +111,13 @@ impl Record {
 
     fn judge(&self, notes: Notes) -> Result<Earlier, ResetError> {
         let (mut plan, mut found) = (Plan::default(), Vec::new());
+        let mut distances = Distances::new(&self.view);
         for ((topic, partition), text) in notes {
             let Ok(note) = serde_json::from_str::<Note>(&text) else { continue };
             let Note { members, committed, target, end, .. } = note;
             plan.members = members;
-            plan.partitions.push(Move { topic, partition, committed, target, end });
+            let figures = distances.figures((&topic, partition), committed, target, end);
+            plan.partitions.push(Move { topic, partition, committed, target, end, figures });
             found.push(note);
         }
         if found.iter().any(|note| note.order != self.order) {

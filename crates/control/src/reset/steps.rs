@@ -1,6 +1,7 @@
 //! The two steps of a reset: the plan, which changes nothing, and the commit.
 
 use super::{
+    distances::{Distances, Figures},
     error::{Code, ResetError},
     requests::{Notes, Offsets, Partition, Requests},
 };
@@ -33,6 +34,8 @@ pub(crate) struct Move {
     pub(crate) committed: Option<i64>,
     pub(crate) target: i64,
     pub(super) end: i64,
+    #[serde(flatten)]
+    pub(super) figures: Figures,
 }
 
 impl Plan {
@@ -89,6 +92,7 @@ async fn moves(
     };
     let starts = requests.offsets_at(LOG_START, &partitions).await?;
     let ends = requests.offsets_at(LOG_END, &partitions).await?;
+    let mut distances = Distances::new(requests.client.virtual_cluster());
     let plan = |key: Partition| {
         let [start, end, committed, looked_up] =
             [&starts, &ends, committed, &looked_up].map(|of| of.get(&key).copied());
@@ -96,9 +100,19 @@ async fn moves(
         let (start, end) = start
             .zip(end)
             .ok_or_else(|| Code::Unavailable.because(format!("{topic}:{partition} has no offsets")))?;
-        let target = to.resolve(Known { start, end, committed, looked_up });
+        let shifted = match (to, committed) {
+            (Target::Shift(by), Some(committed)) => distances.shifted((&topic, partition), committed, *by),
+            _ => None,
+        };
+        let target = shifted.map(Target::Offset).as_ref().unwrap_or(to).resolve(Known {
+            start,
+            end,
+            committed,
+            looked_up,
+        });
         let target = target.map_err(|why| Code::OutOfRange.because(format!("{topic}:{partition}: {why}")))?;
-        Ok(Move { topic, partition, committed, target, end })
+        let figures = distances.figures((&topic, partition), committed, target, end);
+        Ok(Move { topic, partition, committed, target, end, figures })
     };
     partitions.into_iter().map(plan).collect()
 }

@@ -29,7 +29,7 @@ use std::{
 
 pub use former::FormerCommit;
 pub use positions::GroupPosition;
-pub use report::Unread;
+pub use report::{FirstUnread, Unread};
 pub use saved::SavedGroups;
 
 /// A group that has been inactive for so long is not waited for when its cluster is drained.
@@ -290,15 +290,14 @@ impl Groups {
 
     /// What groups have left unread on a cluster before `ends`: by topic, of the group that has most. A group counts from its last commit
     /// there, one that never came from the switch point that is kept for it. A topic that no group was seen with is not there.
-    pub fn backlog(&self, cluster: &str, ends: &LogOffsets) -> Vec<Backlog> {
+    pub fn backlog(&self, cluster: &str, ends: &LogOffsets, log: Option<FirstUnread<'_>>) -> Vec<Backlog> {
         let mut worst: BTreeMap<Arc<str>, Backlog> = BTreeMap::new();
         for chunk in self.names().chunks(CHUNK) {
             let table = self.table();
             for name in chunk {
                 let Some(group) = table.groups.peek(name) else { continue };
-                for (topic, clusters) in &group.topics {
-                    let Some(here) = clusters.iter().find(|c| *c.cluster == *cluster) else { continue };
-                    let Some(records) = here.left(clusters, topic, ends) else { continue };
+                for topic in group.topics.keys() {
+                    let Some(records) = table.unread((group, topic), cluster, ends, log) else { continue };
                     if worst.get(topic).is_none_or(|w| w.records < records) {
                         let found = Backlog { topic: topic.clone(), group: name.clone(), records };
                         worst.insert(topic.clone(), found);

@@ -33,6 +33,11 @@ impl LogOffsets {
         known[index] = offset;
     }
 
+    /// Partition and offset of all that are known of a topic.
+    pub fn of(&self, topic: &str) -> impl Iterator<Item = (i32, i64)> {
+        (0..).zip(self.topics.get(topic).into_iter().flatten().copied()).filter(|(_, offset)| *offset >= 0)
+    }
+
     /// Topic, partition and offset of all that are known.
     pub fn known(&self) -> impl Iterator<Item = (&Arc<str>, i32, i64)> {
         let all = self.topics.iter().flat_map(|(topic, offsets)| {

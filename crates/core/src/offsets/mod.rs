@@ -14,7 +14,7 @@ mod readers;
 
 pub use beginning::{Presence, Stay, beginning};
 pub use ends::LogEndOffsets;
-pub use groups::{Backlog, FormerCommit, GroupPosition, Groups, Place, SavedGroups, Unread};
+pub use groups::{Backlog, FirstUnread, FormerCommit, GroupPosition, Groups, Place, SavedGroups, Unread};
 pub use logs::LogOffsets;
 pub use point::SwitchPoint;
 pub use policies::CleanupPolicies;

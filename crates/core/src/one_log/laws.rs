@@ -147,6 +147,18 @@ proptest! {
     }
 
     #[test]
+    fn distances_count_what_a_reader_gets(steps in steps(), is_table: bool, back in 0..9_i64) {
+        let history = History::play(&steps, is_table, |_| {});
+        let (log, read) = (history.log(), history.read());
+        let end = log.latest(history.end(log.open().cluster));
+        let count = |from: i64| i64::try_from(read.range(from..).count()).unwrap();
+        let back = back.min(count(0));
+        let target = log.shifted(end, -back, |_| 0);
+        prop_assert_eq!((count(target), log.records(target..end, |_| 0)), (back, back));
+        prop_assert_eq!(log.shifted(target, back, |_| 0), end);
+    }
+
+    #[test]
     fn a_log_is_read_back_from_its_text(steps in steps(), is_table: bool) {
         let log = History::play(&steps, is_table, |_| {}).log();
         prop_assert_eq!(log.to_string().parse::<Log>(), Ok(log));

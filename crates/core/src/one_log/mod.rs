@@ -29,6 +29,7 @@ mod clusters;
 mod commit;
 mod copied;
 mod copies;
+mod count;
 mod dropped;
 mod entry;
 mod layers;

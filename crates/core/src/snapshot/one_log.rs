@@ -124,6 +124,16 @@ impl OneLog {
         self.term(cluster).and_then(|term| term.cluster.ends.start(topic, partition)).unwrap_or(0)
     }
 
+    /// The [`FirstUnread`](crate::offsets::FirstUnread) of a cluster.
+    pub fn first_unread(&self, cluster: ClusterId) -> impl Fn(&str, i32, i64) -> i64 {
+        move |topic: &str, partition, number| {
+            // Where a group began in a migrated topic is no number of this chain.
+            let number = if self.migrated.all.contains(topic) { 0 } else { number };
+            let unread = self.logs.get(topic, partition).and_then(|log| log.unread_on(cluster, number));
+            unread.unwrap_or(number).max(self.start(cluster, topic, partition))
+        }
+    }
+
     /// [`OneLog::start`] for a reader of a log. It lies behind the spans in which an inner log has no record left for that reader.
     pub fn start_for(
         &self,

@@ -1,6 +1,6 @@
 //! The report on groups for operators: what each has not read, and which have not come back after a switch.
 
-use super::{CHUNK, Groups, OnCluster};
+use super::{CHUNK, Group, Groups, OnCluster, Table};
 use crate::{Now, offsets::LogOffsets};
 use std::{
     collections::{BTreeSet, HashSet},
@@ -21,18 +21,55 @@ pub struct Unread {
     pub records: u64,
 }
 
+/// With one log: for a topic, a partition and a number, the first offset of a cluster that a reader there has not read.
+pub type FirstUnread<'a> = &'a dyn Fn(&str, i32, i64) -> i64;
+
+impl Table {
+    /// What a group has not read of a topic before `ends`; `None`: it is not known to read the topic on this cluster.
+    ///
+    /// A partition without a commit counts from where the group began. Without any commit in the topic, a group counts only with one log,
+    /// and only while it may be running: it would not continue there later.
+    pub(super) fn unread(
+        &self,
+        (group, topic): (&Group, &str),
+        cluster: &str,
+        ends: &LogOffsets,
+        log: Option<FirstUnread<'_>>,
+    ) -> Option<u64> {
+        let clusters = group.topics.get(topic)?;
+        // In a fleet its heartbeats may go to another instance.
+        let may_run = self.journal.is_some() || group.ran.is_some_and(|ran| ran + EXPECTED >= self.now);
+        let spots = || clusters.iter().flat_map(|on| &on.spots);
+        let has_begun = log.is_some() && may_run && spots().any(|spot| spot.offset >= 0);
+        if !has_begun && !spots().any(|spot| spot.is_commit()) {
+            return None;
+        }
+        let here = clusters.iter().find(|on| *on.cluster == *cluster);
+        let left = |(partition, end): (i32, i64)| {
+            let index = usize::try_from(partition).ok()?;
+            let offset = |on: &OnCluster| on.spots.get(index).map(|spot| spot.offset).filter(|at| *at >= 0);
+            let began = || clusters.iter().filter(|on| !on.is_cluster()).filter_map(offset).min();
+            let next = match (here.and_then(offset), log) {
+                (known, None) => known?,
+                (Some(known), Some(first)) => known.max(first(topic, partition, 0)),
+                (None, Some(first)) => first(topic, partition, began().unwrap_or(0)),
+            };
+            Some(u64::try_from(end - next).unwrap_or(0))
+        };
+        ends.of(topic).filter_map(left).reduce(u64::saturating_add)
+    }
+}
+
 impl Groups {
     /// What each group has not read before `ends`, most first; groups that have read everything are not there.
-    pub fn unread(&self, cluster: &str, ends: &LogOffsets) -> Vec<Unread> {
+    pub fn unread(&self, cluster: &str, ends: &LogOffsets, log: Option<FirstUnread<'_>>) -> Vec<Unread> {
         let mut unread = Vec::new();
         for chunk in self.names().chunks(CHUNK) {
             let table = self.table();
             for name in chunk {
                 let Some(group) = table.groups.peek(name) else { continue };
-                let here = |(topic, clusters): (&Arc<str>, &Vec<OnCluster>)| {
-                    clusters.iter().find(|c| *c.cluster == *cluster)?.left(clusters, topic, ends)
-                };
-                let records = group.topics.iter().filter_map(here).sum();
+                let here = |topic: &Arc<str>| table.unread((group, topic), cluster, ends, log);
+                let records = group.topics.keys().filter_map(here).sum();
                 if records > 0 {
                     unread.push(Unread { group: name.clone(), records });
                 }
@@ -91,10 +128,34 @@ mod tests {
         groups.saw("slow", "t", 1, &a, 1, 95);
         groups.saw("done", "t", 0, &a, 1, 100);
         groups.saw("quick", "t", 0, &a, 1, 99);
-        let reported: Vec<_> = groups.unread("a", &ends).into_iter().map(|u| (u.group, u.records)).collect();
+        let reported: Vec<_> =
+            groups.unread("a", &ends, None).into_iter().map(|u| (u.group, u.records)).collect();
         assert_eq!(reported, [("slow".into(), 95), ("quick".into(), 1)]);
-        assert_eq!(groups.unread("b", &ends), []);
+        assert_eq!(groups.unread("b", &ends, None), []);
         assert_eq!(groups.topics(), ["t".into()].into());
+    }
+
+    #[test]
+    fn with_one_log_a_group_without_a_commit_counts_from_its_beginning_while_it_runs() {
+        let (groups, mut ends) = (Groups::default(), LogOffsets::default());
+        ends.set(&"t".into(), 0, 190);
+        groups.found_no_commit("app", ("g", "t", 0));
+        groups.listed("app", ("t", 0), (0, None), 40);
+        let unread = || groups.unread("a", &ends, Some(&|_, _, number| number)).pop().map(|of| of.records);
+        assert_eq!(unread(), Some(150));
+        groups.set_time(2 * EXPECTED);
+        assert_eq!(unread(), None);
+    }
+
+    #[test]
+    fn a_group_that_a_tool_asks_for_is_not_running() {
+        let groups = Groups::default();
+        for (time, offset) in [(Now::ZERO, 7), (2 * EXPECTED, 9)] {
+            groups.set_time(time);
+            groups.saw("idle", "t", 0, &"a".into(), 1, 7);
+            groups.saw("busy", "t", 0, &"a".into(), 1, offset);
+        }
+        assert_eq!(groups.running_at(2 * EXPECTED), ["busy".into()].into());
     }
 
     #[test]

@@ -126,12 +126,12 @@ fn the_backlog_is_that_of_the_known_group_with_most_left() {
     let mut ends = LogOffsets::default();
     ends.set(&"t".into(), 0, 100);
     ends.set(&"u".into(), 0, 1_000);
-    let backlog = groups.backlog("a", &ends);
+    let backlog = groups.backlog("a", &ends, None);
     assert_eq!(backlog, [Backlog { topic: "t".into(), group: "slow".into(), records: 90 }]);
     groups.saw("slow", "t", 0, &a, 9, 120);
-    assert_eq!(groups.backlog("a", &ends)[0].records, 10, "the fast one's");
+    assert_eq!(groups.backlog("a", &ends, None)[0].records, 10, "the fast one's");
     groups.saw("fast", "t", 0, &a, 9, 120);
-    assert_eq!(groups.backlog("a", &ends)[0].records, 0);
+    assert_eq!(groups.backlog("a", &ends, None)[0].records, 0);
 }
 
 #[test]
@@ -140,9 +140,9 @@ fn a_group_that_was_away_counts_from_its_last_commit_or_from_the_switch_point() 
     groups.saw("away", "t", 0, &a, 1, 60);
     groups.keep(&point("b", 3, 40));
     let ends = point("b", 3, 3_537).ends;
-    assert_eq!(groups.backlog("b", &ends)[0].records, 3_497, "it never came");
+    assert_eq!(groups.backlog("b", &ends, None)[0].records, 3_497, "it never came");
     groups.saw("away", "t", 0, &b, 3, 537);
-    assert_eq!(groups.backlog("b", &ends)[0].records, 3_000, "it came in an earlier stay");
+    assert_eq!(groups.backlog("b", &ends, None)[0].records, 3_000, "it came in an earlier stay");
     assert_eq!(groups.uncommitted("b", 7, &ends), 0, "a drain does not wait for it");
 }
 

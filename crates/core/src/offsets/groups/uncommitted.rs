@@ -1,7 +1,7 @@
 //! Partitions that a group reads before its first commit.
 //!
-//! Such a pair has only switch points. They decide where it begins after a switch. They do not say how far it has read, so drains and
-//! reports ignore the pair.
+//! Such a pair has only switch points. They decide where it begins after a switch. They do not say how far it has read, so drains
+//! ignore the pair.
 
 use super::{Groups, NOWHERE, OnCluster, Spot, Table, is_log};
 use crate::journal::Fact;
@@ -115,15 +115,15 @@ mod tests {
     }
 
     #[test]
-    fn a_partition_without_a_commit_holds_no_drain_and_is_not_reported() {
+    fn a_partition_without_a_commit_holds_no_drain_and_is_unread_for_a_group_that_commits() {
         let (groups, mut ends) = (Groups::default(), LogOffsets::default());
         (0..2).for_each(|partition| ends.set(&"t".into(), partition, 100));
         groups.began(PAIR, "a", 0);
-        assert!(groups.backlog("a", &ends).is_empty() && groups.topics().is_empty());
+        assert!(groups.backlog("a", &ends, None).is_empty() && groups.topics().is_empty());
         groups.saw("g", "t", 1, &"a".into(), 1, 97);
         groups.began(("g", "t", 1), "a", 0);
         assert_eq!(groups.uncommitted("a", 1, &ends), 3);
-        assert_eq!(groups.unread("a", &ends)[0].records, 3);
+        assert_eq!(groups.unread("a", &ends, None)[0].records, 103);
     }
 
     #[test]
