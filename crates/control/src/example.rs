@@ -9,9 +9,9 @@ use pointsman_core::{
     status::{
         AbsentGroups, AclStatus, BrokerStatus, CertificateStatus, ChainStatus, ClusterStatus,
         CompactedTopics, DrainStatus, DrainingStatus, FailbackStatus, FurtherChainStatus, OneLogStatus,
-        PrincipalStatus, RouteStatus, ShadowedTopic, ShadowedTopics, SlotStatus, StandbyDifferences, Status,
-        Stranded, StrandedTopic, SwitchPointStatus, SwitchStatus, TableStatus, TokenKeysStatus,
-        VirtualClusterStatus, WaitStatus,
+        OpenBreakerStatus, PrincipalStatus, RouteStatus, ShadowedTopic, ShadowedTopics, SlotStatus,
+        StandbyDifferences, Status, Stranded, StrandedTopic, SwitchPointStatus, SwitchStatus, TableStatus,
+        TokenKeysStatus, VirtualClusterStatus, WaitStatus,
     },
 };
 use std::sync::Arc;
@@ -251,6 +251,12 @@ fn virtual_cluster() -> VirtualClusterStatus {
             connections: 1,
         }],
         principals_total: 1,
+        open_breakers: vec![OpenBreakerStatus {
+            name: "orders".into(),
+            side: "produce",
+            state: "hold",
+            reason: "maintenance".into(),
+        }],
         slots: vec![slot(0, Some("4@b0:9092")), slot(1, None)],
         replication: Replication::None,
         positions: Positions::SwitchPoint,

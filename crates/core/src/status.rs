@@ -152,6 +152,8 @@ pub struct VirtualClusterStatus {
     pub principals: Vec<PrincipalStatus>,
     /// How many principals there are in all.
     pub principals_total: usize,
+    /// The circuit breakers that are not closed.
+    pub open_breakers: Vec<OpenBreakerStatus>,
     /// Slot → broker of the home chain's active cluster.
     pub slots: Vec<SlotStatus>,
     /// Whether the clusters of a chain hold the same logs.
@@ -349,6 +351,19 @@ pub struct PrincipalStatus {
     pub mechanism: &'static str,
     /// Its connections.
     pub connections: u64,
+}
+
+/// A circuit breaker that is not closed.
+#[derive(Debug, Clone, Serialize)]
+pub struct OpenBreakerStatus {
+    /// Its name.
+    pub name: Arc<str>,
+    /// `produce` or `consume`.
+    pub side: &'static str,
+    /// `slow`, `hold`, `refuse` or `half_open`.
+    pub state: &'static str,
+    /// Why it has opened.
+    pub reason: String,
 }
 
 /// Where a slot leads.

@@ -1,7 +1,12 @@
 //! The routes of traffic governance: usage, limits, circuit breakers and advice.
 
 use super::{Api, answer::failure};
-use crate::{audit::Change, clock::Clock, prometheus::AllMetrics, traffic::query::Query};
+use crate::{
+    audit::Change,
+    clock::Clock,
+    prometheus::AllMetrics,
+    traffic::{query::Query, unknown_topic},
+};
 use axum::{
     Json, Router,
     body::Bytes,
@@ -14,8 +19,9 @@ use axum::{
     routing::{get, post},
 };
 use pointsman_core::{
-    config::traffic::{BreakerRule, Flow, Limit, Selector},
+    config::traffic::{BreakerRule, Flow, Limit, Selector, shadowed},
     limits,
+    routes::TopicPattern,
     traffic::{Traffic, advice::Advice},
 };
 use serde_json::{Value, json};
@@ -24,7 +30,8 @@ use tokio::{sync::Semaphore, task::spawn_blocking};
 /// One usage query runs at a time, which bounds their memory and threads.
 static QUERIES: Semaphore = Semaphore::const_new(1);
 
-type Done = Result<(), (StatusCode, String)>;
+/// The topic of the rule that a command has put in force, if there is one.
+type Done = Result<Option<TopicPattern>, (StatusCode, String)>;
 type List = fn(&AllMetrics) -> Value;
 
 pub(super) fn routes() -> Router<Api> {
@@ -107,10 +114,15 @@ async fn command(
         Some((_, metrics)) => asked.clone().and_then(|asked| apply(&metrics.traffic, &asked)),
     };
     let (mut response, change) = match done {
-        Ok(()) => (
-            Json(list(&api.metrics)).into_response(),
-            Change { asked: asked.unwrap_or_default(), ..Change::default() },
-        ),
+        Ok(topic) => {
+            let (mut answer, view) = (list(&api.metrics), api.migrations.virtual_cluster(&name));
+            if let (Some(warnings), Some(view), Some(topic)) =
+                (answer["warnings"].as_array_mut(), view, topic)
+            {
+                warnings.extend(unknown_topic(&view, &topic).map(Value::from));
+            }
+            (Json(answer).into_response(), Change { asked: asked.unwrap_or_default(), ..Change::default() })
+        }
         Err((status, why)) => {
             (failure(status, &why, Value::Null), Change { error: Some(why), ..Change::default() })
         }
@@ -131,7 +143,7 @@ fn set_limit(traffic: &Traffic, asked: &Value) -> Done {
         limit.burst = asked.get("burst").map_or(limit.burst, |_| new.burst);
         limit.shared = asked.get("shared").map_or(limit.shared, |_| new.shared);
     });
-    edited.map_err(|why| (StatusCode::CONFLICT, why))
+    edited.map(|()| new.selector.topic).map_err(|why| (StatusCode::CONFLICT, why))
 }
 
 fn remove_limit(traffic: &Traffic, asked: &Value) -> Done {
@@ -141,12 +153,13 @@ fn remove_limit(traffic: &Traffic, asked: &Value) -> Done {
             format!("no command has set a limit {selector}; remove a limit of the configuration in its file");
         return Err((StatusCode::NOT_FOUND, why));
     }
-    traffic.edit_limit(&selector, |limit| limit.values.fill(None)).map_err(bad)
+    traffic.edit_limit(&selector, |limit| limit.values.fill(None)).map(|()| None).map_err(bad)
 }
 
 fn open_breaker(traffic: &Traffic, asked: &Value) -> Done {
     let rule = BreakerRule::parse(&asked.to_string(), &traffic.rules().cluster_names()).map_err(bad)?;
-    traffic.open_breaker(rule).map_err(|why| (StatusCode::CONFLICT, why))
+    let topic = rule.selector.topic.clone();
+    traffic.open_breaker(rule).map(|()| topic).map_err(|why| (StatusCode::CONFLICT, why))
 }
 
 fn close_breaker(traffic: &Traffic, asked: &Value) -> Done {
@@ -161,7 +174,7 @@ fn close_breaker(traffic: &Traffic, asked: &Value) -> Done {
             format!("there is no such breaker {name:?}; `pointsman breaker` lists them"),
         ));
     }
-    Ok(())
+    Ok(None)
 }
 
 fn source(by_command: bool) -> &'static str {
@@ -175,9 +188,12 @@ fn joined(first: Value, second: Value) -> Value {
 }
 
 fn list_limits(all: &AllMetrics) -> Value {
-    let mut limits = Vec::new();
+    let (mut limits, mut warnings) = (Vec::new(), Vec::new());
     for (name, metrics) in all {
-        for active in &metrics.traffic.rules().limits {
+        let rules = metrics.traffic.rules();
+        let lines = shadowed(rules.limits.iter().map(|active| &active.limit));
+        warnings.extend(lines.iter().map(|line| format!("{name}: {line}")));
+        for active in &rules.limits {
             let limit = &active.limit;
             let mut about = json!({
                 "virtual_cluster": name,
@@ -191,7 +207,7 @@ fn list_limits(all: &AllMetrics) -> Value {
             limits.push(joined(about, limit.selector.json()));
         }
     }
-    json!({ "limits": limits })
+    json!({ "limits": limits, "warnings": warnings })
 }
 
 fn list_breakers(all: &AllMetrics) -> Value {
@@ -211,7 +227,7 @@ fn list_breakers(all: &AllMetrics) -> Value {
             breakers.push(joined(breaker.rule.json(), about));
         }
     }
-    json!({ "breakers": breakers })
+    json!({ "breakers": breakers, "warnings": [] })
 }
 
 fn list_advice(all: &AllMetrics) -> Value {

@@ -19,6 +19,7 @@ impl Run {
         };
         let all =
             self.retry(|| async { self.requests(&*self.virtual_cluster()?, from)?.topics().await }).await?;
+        self.edit(|job| job.topics_total = all.len());
         let (mut moved, mut tried) = (Topics::new(), Topics::new());
         let pause = Duration::from_secs(self.order.pause_s.unwrap_or(1).into());
         for topic in Topics::from_iter(all) {

@@ -62,6 +62,15 @@ pub(crate) struct Job {
     pub(crate) held_ms: u64,
     /// What it has written of compacted topics, up to their checkpoints.
     pub(crate) copied_bytes: u64,
+    /// The number of its topics. An evacuation has 0 until it has listed them.
+    #[serde(default)]
+    pub(crate) topics_total: usize,
+    /// How many of them have an outcome.
+    #[serde(default)]
+    pub(crate) topics_done: usize,
+    /// The offsets by which the current copy is behind.
+    #[serde(default)]
+    pub(crate) offsets_left: u64,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Deserialize, Serialize)]
@@ -91,12 +100,15 @@ impl Job {
         Self {
             id,
             virtual_cluster,
+            topics_total: order.topics.len(),
             order,
             state: State::Running,
             reason: None,
             topics,
             held_ms: 0,
             copied_bytes: 0,
+            topics_done: 0,
+            offsets_left: 0,
         }
     }
 }

@@ -278,7 +278,7 @@ impl Run {
         tracing::info!(virtual_cluster = &*self.name, "topic {topic} {outcome}");
         self.edit(|job| {
             job.topics.insert(topic.clone(), outcome.into());
-            job.reason = None;
+            (job.reason, job.topics_done, job.offsets_left) = (None, job.topics.len(), 0);
         });
     }
 

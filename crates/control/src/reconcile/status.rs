@@ -204,6 +204,7 @@ fn virtual_cluster(of: &VirtualCluster, home: &Chain, reconciler: &Reconciler) -
             .map(|(name, of)| further_chain(name, of, reconciler))
             .collect(),
         connections: metrics.map_or(0, |(_, m)| m.connections.value()),
+        open_breakers: metrics.map(|(_, m)| crate::traffic::open_breakers(&m.traffic)).unwrap_or_default(),
         principals_total: clients.len(),
         principals: clients.into_iter().take(LISTED).map(principal).collect(),
         slots: slots(of, home, reconciler),

@@ -18,8 +18,9 @@ use pointsman_core::{
     metrics::VirtualClusterMetrics,
     routes::TopicPattern,
     rules::Side,
-    snapshot::{Snapshot, VirtualCluster},
-    traffic::breaker::State,
+    snapshot::{ChainIndex, Snapshot, VirtualCluster},
+    status::OpenBreakerStatus,
+    traffic::{Traffic, breaker::State},
 };
 use std::{
     hash::{DefaultHasher, Hash, Hasher},
@@ -80,6 +81,29 @@ pub(crate) async fn start(
             tasks.tracker.spawn(recorder.run(tasks.stop.clone()));
         }
     }
+}
+
+pub(crate) fn open_breakers(traffic: &Traffic) -> Vec<OpenBreakerStatus> {
+    let rules = traffic.rules();
+    let open = rules.breakers.iter().filter_map(|breaker| {
+        let state = Some(breaker.state()).filter(|state| *state != State::Closed)?.word();
+        let (name, side) = (breaker.rule.name.clone(), breaker.rule.flow.word());
+        Some(OpenBreakerStatus { name, side, state, reason: breaker.status().reason })
+    });
+    open.collect()
+}
+
+/// A warning if the topic of a command matches none that clients see. It is no error: the topic may be created later.
+pub(crate) fn unknown_topic(view: &VirtualCluster, pattern: &TopicPattern) -> Option<String> {
+    let is_known = view.chains.iter().enumerate().any(|(at, chain)| {
+        let matches = |name: &Arc<str>| pattern.matches(name) && view.serves(ChainIndex(at), name);
+        chain.last.as_ref().is_some_and(|term| term.cluster.topology.load().topics.keys().any(matches))
+    });
+    (!is_known).then(|| {
+        format!(
+            "no known topic matches `{pattern}`, so this has no effect until one does; check its spelling"
+        )
+    })
 }
 
 async fn advance(

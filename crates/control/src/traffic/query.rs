@@ -3,7 +3,7 @@
 use super::journal::{Journal, MINUTE_MS};
 use crate::prometheus::AllMetrics;
 use pointsman_core::{
-    config::parse_duration,
+    config::{parse_duration, user_principal},
     date, limits,
     traffic::usage::{Counts, DIMENSIONS, MEASURES, add},
 };
@@ -64,9 +64,7 @@ impl Query {
                 ("format", _) => return Err("`format` must be json or csv".into()),
                 ("scope", "fleet" | "instance") => query.is_local = value == "instance",
                 ("scope", _) => return Err("`scope` must be fleet or instance".into()),
-                ("principal", name) if !name.starts_with("User:") => {
-                    query.filters.push((column(key)?, format!("User:{name}")));
-                }
+                ("principal", name) => query.filters.push((column(key)?, user_principal(name))),
                 _ => query.filters.push((column(key)?, value)),
             }
         }
@@ -211,7 +209,8 @@ fn columns(names: &str) -> Result<Vec<usize>, String> {
 }
 
 fn minute(text: &str, now_ms: u64) -> Result<u64, String> {
-    let ago = || Some(now_ms.saturating_sub(u64::try_from(parse_duration(text)?.as_millis()).ok()?));
+    let duration = parse_duration(text.strip_prefix('-').unwrap_or(text));
+    let ago = || Some(now_ms.saturating_sub(u64::try_from(duration?.as_millis()).ok()?));
     let ms = text.parse().ok().or_else(|| date::parse_utc(text)).or_else(ago);
     let forms = "2026-12-01, 2026-12-01T08:00Z, a duration before now such as 24h, or Unix milliseconds";
     ms.map(|ms| ms / MINUTE_MS).ok_or_else(|| format!("`{text}` is not a time; write {forms}"))

@@ -1,21 +1,8 @@
 //! `limits.memory`: the resident memory above which the process refuses new clients.
 
-use super::{
-    error::Problems,
-    read::{Field, times},
-};
+use super::{error::Problems, read::Field, values::parse_size};
 use crate::limits::{MEMORY_PERCENT, MIN_MEMORY};
 use std::fmt;
-
-/// Units of size. `Mi` and `Gi` are the spelling of Kubernetes.
-const UNITS: [(&str, u64); 6] = [
-    ("MiB", 1 << 20),
-    ("GiB", 1 << 30),
-    ("Mi", 1 << 20),
-    ("Gi", 1 << 30),
-    ("MB", 1_000_000),
-    ("GB", 1_000_000_000),
-];
 
 /// The resident memory above which new clients are refused.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
@@ -53,7 +40,7 @@ impl MemoryLimit {
         match text {
             "auto" => Some(Self::Auto),
             "none" => Some(Self::Unlimited),
-            _ => size(text).filter(|bytes| *bytes >= MIN_MEMORY).map(Self::Bytes),
+            _ => parse_size(text).filter(|bytes| *bytes >= MIN_MEMORY).map(Self::Bytes),
         }
     }
 }
@@ -66,12 +53,6 @@ impl fmt::Display for MemoryLimit {
             Self::Bytes(bytes) => write!(f, "{}MiB", bytes >> 20),
         }
     }
-}
-
-/// The bytes of a number with up to three decimals and a unit.
-fn size(text: &str) -> Option<u64> {
-    let (number, unit) = UNITS.iter().find_map(|(word, unit)| Some((text.strip_suffix(word)?, unit)))?;
-    Some(times(number.trim_end(), unit * 1000)? / 1000)
 }
 
 #[cfg(test)]

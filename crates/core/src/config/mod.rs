@@ -26,6 +26,7 @@ mod state;
 mod tests;
 pub mod traffic;
 mod url;
+mod values;
 mod virtual_clusters;
 mod warnings;
 mod words;
@@ -50,6 +51,7 @@ pub use security::{
 };
 pub use state::EtcdConfig;
 pub use url::HttpUrl;
+pub use values::{parse_byte_rate, user_principal};
 
 pub use shown::{Shown, shown};
 

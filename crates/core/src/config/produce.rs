@@ -3,6 +3,7 @@
 use super::{
     error::Problems,
     read::{Field, Keys},
+    values::parse_size,
 };
 use pointsman_wire::batch::HEADER_LEN;
 use std::fmt;
@@ -21,8 +22,6 @@ pub struct ProduceConfig {
 const KEYS: Keys = Keys { known: &["min_acks", "max_batch_bytes", "compression"], later: &[] };
 const ACKS: [(&str, bool); 3] = [("1", false), ("all", true), ("-1", true)];
 const CODECS: [(&str, u8); 5] = [("none", 0), ("gzip", 1), ("snappy", 2), ("lz4", 3), ("zstd", 4)];
-const UNITS: [(&str, usize); 6] =
-    [("", 1), ("B", 1), ("kB", 1_000), ("KiB", 1 << 10), ("MB", 1_000_000), ("MiB", 1 << 20)];
 
 impl ProduceConfig {
     /// Whether batches may have the codec with this number, which is below 8.
@@ -64,10 +63,7 @@ fn read_codecs(field: &Field<'_>, problems: &mut Problems) -> u8 {
 fn read_size(field: &Field<'_>, problems: &mut Problems) -> Option<usize> {
     let (expected, remedy) = ("a size above the 61 bytes of an empty batch", "write e.g. 500kB or 1MiB");
     let text = field.text(expected, remedy, problems)?;
-    let with_unit = |(unit, factor): &(&str, usize)| {
-        text.strip_suffix(unit)?.trim_end().parse::<usize>().ok()?.checked_mul(*factor)
-    };
-    let size = UNITS.iter().find_map(with_unit).filter(|size| *size > HEADER_LEN);
+    let size = parse_size(text).and_then(|size| usize::try_from(size).ok()).filter(|size| *size > HEADER_LEN);
     if size.is_none() {
         field.expected(expected, remedy, problems);
     }

@@ -277,7 +277,7 @@ pub fn parse_duration(text: &str) -> Option<Duration> {
 }
 
 /// A number with or without decimals, times a unit, if the product is whole.
-pub(super) fn times(number: &str, unit: u64) -> Option<u64> {
+fn times(number: &str, unit: u64) -> Option<u64> {
     let (whole, decimals) = number.split_once('.').unwrap_or((number, "0"));
     let scale = 10_u64.checked_pow(u32::try_from(decimals.len()).ok()?)?;
     let part = decimals.parse::<u64>().ok()?.checked_mul(unit)?;

@@ -32,9 +32,15 @@ impl Config {
             .chain(credentials::warnings(self))
             .chain(clusters)
             .chain(super::renaming::shared_prefixes(&self.virtual_clusters))
+            .chain(self.virtual_clusters.iter().flat_map(shadowed_limits))
             .chain(routes::warnings(self));
         own.chain(self.virtual_clusters.iter().flat_map(of)).collect()
     }
+}
+
+fn shadowed_limits(v: &VirtualClusterConfig) -> impl Iterator<Item = String> {
+    let lines = super::traffic::shadowed(&v.traffic.limits).into_iter();
+    lines.map(|line| format!("virtual_clusters.{}.limits: {line}", v.name))
 }
 
 fn replicas_without_etcd(config: &Config) -> Option<String> {

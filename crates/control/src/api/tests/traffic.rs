@@ -40,7 +40,7 @@ async fn answers_about_traffic_are_what_the_description_says() {
         ("breakers/open", "{}", 400, "expected `topic`"),
         ("breakers/close", r#"{"name":"orders","side":"both"}"#, 400, "produce or consume"),
         ("breakers/close", r#"{"name":"orders","side":"consume"}"#, 404, "orders"),
-        ("breakers/close", r#"{"name":"orders"}"#, 200, "[]"),
+        ("breakers/close", r#"{"name":"orders"}"#, 200, r#""breakers":[]"#),
         ("usage", "", 200, "recorded"),
         ("advice", "", 200, "observed"),
     ] {

@@ -104,6 +104,7 @@ impl Copier {
             let written = self.round(run, target, rate).await?;
             let time = Duration::from_micros(written.saturating_mul(1_000_000) / rate).max(begun.elapsed());
             let left: i64 = self.partitions.iter().map(|of| (of.stable - of.at.next).max(0)).sum();
+            run.edit(|job| job.offsets_left = left.unsigned_abs());
             // Once rounds do not get shorter, the rest does not get smaller.
             if left == 0 && (time < SHORT_ROUND || time >= previous) {
                 return Ok(());

@@ -6,7 +6,7 @@ use crate::config::{
     read::{Field, Keys, duration_text},
 };
 use serde_json::Value;
-use std::time::Duration;
+use std::{cmp::Reverse, time::Duration};
 
 const LIMIT: Keys = Keys {
     known: &[
@@ -105,6 +105,37 @@ impl Limit {
         command["shared"] = self.shared.into();
         command
     }
+}
+
+/// A warning for each value that never applies, because a limit with precedence has that quantity for all of its clients and topics.
+pub fn shadowed<'a>(limits: impl IntoIterator<Item = &'a Limit>) -> Vec<String> {
+    // The limit of the whole virtual cluster always applies, and so does one with a topic beside one without.
+    let mut limits: Vec<&Limit> =
+        limits.into_iter().filter(|limit| limit.selector != Selector::default()).collect();
+    limits.sort_by_key(|limit| Reverse(limit.selector.rank()));
+    let mut warnings = Vec::new();
+    for (at, limit) in limits.iter().enumerate() {
+        let own = &limit.selector;
+        let rivals =
+            limits[..at].iter().filter(|other| other.selector.topic.is_some() == own.topic.is_some());
+        // A command with the same selector is meant to replace the value.
+        let wider: Vec<_> =
+            rivals.filter(|other| other.selector.covers(own) && other.selector != *own).collect();
+        for (quantity, _) in limit.quantities() {
+            let Some(first) = wider.iter().find(|other| other.values[quantity as usize].is_some()) else {
+                continue;
+            };
+            let (key, first) = (quantity.word(), &first.selector);
+            let remedy = match (&first.principal, &own.principal, &own.client_id) {
+                (Some(_), None, Some(_)) => "give it the principal \"*\" too",
+                _ => "remove it from one of them",
+            };
+            warnings.push(format!(
+                "`{key}` of the limit {own} has no effect, because {first} takes precedence; {remedy}"
+            ));
+        }
+    }
+    warnings
 }
 
 pub(super) fn read(field: &Field<'_>, problems: &mut Problems) -> Option<Limit> {

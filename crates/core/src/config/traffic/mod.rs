@@ -11,7 +11,7 @@ mod tests;
 mod units;
 
 pub use breakers::{BreakerMode, BreakerRule, Flow, Triggers};
-pub use limits::{Limit, Quantity};
+pub use limits::{Limit, Quantity, shadowed};
 pub use policies::{Policy, Setting};
 pub use selector::{NamePattern, Selector};
 pub use units::bytes_text;

@@ -4,6 +4,7 @@ use crate::{
     config::{
         error::Problems,
         read::{Field, Keys, Table},
+        user_principal,
     },
     limits::TRAFFIC_NAME,
     routes::TopicPattern,
@@ -82,6 +83,19 @@ impl Selector {
         [topic, rank(&self.principal), rank(&self.client_id)]
     }
 
+    /// Whether it matches everything that the other one matches.
+    pub(super) fn covers(&self, other: &Self) -> bool {
+        let covers = |wide: &Option<NamePattern>, narrow: &Option<NamePattern>, all: &str| {
+            wide.as_ref().is_none_or(|wide| wide.matches(narrow.as_ref().map_or(all, |narrow| &narrow.0)))
+        };
+        covers(&self.principal, &other.principal, "User:*")
+            && covers(&self.client_id, &other.client_id, "*")
+            && self
+                .topic
+                .as_ref()
+                .is_none_or(|wide| other.topic.as_ref().is_some_and(|narrow| wide.covers(narrow)))
+    }
+
     /// A JSON object with the parts that are set.
     pub fn json(&self) -> Value {
         self.parts().collect()
@@ -95,9 +109,7 @@ impl Selector {
     }
 
     pub(super) fn read(table: &Table<'_>, problems: &mut Problems) -> Self {
-        let typed = |name: NamePattern| {
-            NamePattern(format!("User:{}", name.0.strip_prefix("User:").unwrap_or(&name.0)).into())
-        };
+        let typed = |name: NamePattern| NamePattern(user_principal(&name.0).into());
         Self {
             principal: table.get("principal").and_then(|f| NamePattern::read(f, problems)).map(typed),
             client_id: table.get("client_id").and_then(|f| NamePattern::read(f, problems)),

@@ -35,6 +35,25 @@ fn rates_have_decimal_and_binary_units() {
 }
 
 #[test]
+fn a_limit_is_shadowed_only_if_another_one_always_takes_precedence() {
+    for (own, other, is_shadowed) in [
+        ("client_id: 'b*',", "principal: '*', produce", true),
+        ("principal: a,", "principal: a, client_id: '*', produce", true),
+        ("topic: 't*', client_id: b,", "topic: 't*', principal: '*', produce", true),
+        ("client_id: b,", "principal: '*', fetch", false),
+        ("client_id: b,", "principal: 'a*', produce", false),
+        ("client_id: b, principal: '*',", "principal: '*', produce", false),
+        ("client_id: b,", "topic: '*', produce", false),
+        ("topic: t,", "principal: '*', produce", false),
+        ("topic: t,", "topic: '*', principal: '*', produce", false),
+        ("", "principal: '*', produce", false),
+    ] {
+        let keys = format!("limits: [{{ {own} produce: 1B/s }}, {{ {other}: 2B/s }}]");
+        assert_eq!(shadowed(&parse(&keys).expect(&keys).limits).len(), usize::from(is_shadowed), "{keys}");
+    }
+}
+
+#[test]
 fn each_fault_is_named() {
     for (keys, words) in [
         ("limits: [{ produce: 5Mb/s }]", "limits[0].produce: expected bytes per second"),
