@@ -1,10 +1,16 @@
 //! `pointsman acls`: the file that says what clients of a virtual cluster may do.
 
-use crate::args::{About, AclsArgs};
+use crate::{
+    args::{About, AclsAction, AclsArgs},
+    error::Error,
+};
 use pointsman_control::{acls, text_file};
 use pointsman_core::{
     acl::{Acls, Entry, Filter, Patterns, read_listing},
-    config::acls::{fault, written},
+    config::{
+        acls::{fault, written},
+        user_principal,
+    },
     limits::{ACLS, MAX_ACLS_FILE},
     text,
 };
@@ -17,27 +23,26 @@ use std::{
 };
 
 /// Carries it out, and says what became of it.
-pub(crate) fn run(args: &AclsArgs) -> ExitCode {
-    let done = match args {
-        AclsArgs::Import { listing, file } => import(listing.as_deref(), file.as_deref()),
-        AclsArgs::List(file, about) => load(file).map(|entries| list(&entries, about)),
-        AclsArgs::Check(file, about) => match load(file).map(|entries| check(file, entries, about)) {
-            Ok((words, true)) => Ok(words),
-            Ok((words, false)) => {
-                print!("{words}");
-                return ExitCode::FAILURE;
-            }
-            Err(why) => Err(why),
-        },
-    };
-    match done {
-        Ok(words) => crate::say(&words),
-        Err(why) => crate::fail(&why),
+pub(crate) fn run(AclsArgs { action, file, about }: &AclsArgs) -> Result<ExitCode, Error> {
+    if let AclsAction::Import { listing } = action {
+        return crate::say(&import(listing.as_deref(), file.as_deref())?);
     }
+    let file = file.as_deref().ok_or_else(|| Error::Usage("missing option '-f FILE'".into()))?;
+    let (_, entries) = acls::read(file).map_err(|fault| fault.to_string())?;
+    if matches!(action, AclsAction::List) {
+        return crate::say(&list(&entries, about));
+    }
+    let (words, is_good) = check(file, entries, about);
+    crate::say(&words).map(|success| if is_good { success } else { ExitCode::FAILURE })
 }
 
-fn load(file: &Path) -> Result<BTreeSet<Entry>, String> {
-    acls::read(file).map(|(_, entries)| entries).map_err(|fault| fault.to_string())
+/// The principal with its type. A user's name may have a colon too, so another type counts only if an ACL has it.
+fn principal(entries: &BTreeSet<Entry>, about: &About) -> Option<String> {
+    let name = about.principal.as_deref()?;
+    let has_type = name
+        .find(':')
+        .is_some_and(|at| entries.iter().any(|entry| entry.principal.starts_with(&name[..=at])));
+    Some(if has_type { name.into() } else { user_principal(name) })
 }
 
 fn import(listing: Option<&Path>, file: Option<&Path>) -> Result<String, String> {
@@ -86,12 +91,12 @@ fn read_input() -> Result<String, String> {
 }
 
 fn list(entries: &BTreeSet<Entry>, about: &About) -> String {
-    let (resource, name) = about.resource.clone().unzip();
+    let (resource, name) = about.resources().next().unzip();
     let filter = Filter {
         resource,
         patterns: Patterns::Matching,
-        name,
-        principal: about.principal.clone(),
+        name: name.map(Into::into),
+        principal: principal(entries, about),
         operation: about.operation,
         ..Filter::default()
     };
@@ -101,19 +106,15 @@ fn list(entries: &BTreeSet<Entry>, about: &About) -> String {
 
 /// The answer, and whether it is a good one.
 fn check(file: &Path, entries: BTreeSet<Entry>, about: &About) -> (String, bool) {
-    let About {
-        principal: Some(principal),
-        host,
-        operation: Some(operation),
-        resource: Some((resource, name)),
-    } = about
+    let (Some(principal), Some(operation), Some((resource, name))) =
+        (&principal(&entries, about), about.operation, about.resources().next())
     else {
         return (format!("ok: {}: {} ACLs\n", file.display(), entries.len()), true);
     };
-    let host = host.unwrap_or(Ipv4Addr::LOCALHOST.into());
+    let host = about.host.unwrap_or(Ipv4Addr::LOCALHOST.into());
     let acls = Acls { entries, ..Acls::default() };
-    let reasons = acls.reasons(principal, host, *operation, *resource, name);
-    let allowed = acls.rights(principal, host).allows(*operation, *resource, name);
+    let reasons = acls.reasons(principal, host, operation, resource, name);
+    let allowed = acls.rights(principal, host).allows(operation, resource, name);
     let word = if allowed { "allowed" } else { "denied" };
     let by = if reasons.is_empty() { "no ACL allows it\n".into() } else { written(reasons, "") };
     (format!("{word}: {principal} from {host}, {operation} on {resource} {name}\n{by}"), allowed)

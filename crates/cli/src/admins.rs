@@ -1,26 +1,18 @@
 //! `pointsman admins`: the file with the users of the admin API.
 
 use crate::{
-    args::{AdminsAction, AdminsArgs, NewSecret},
+    args::{AdminsArgs, UsersAction},
     users::{change, password, read},
 };
 use aws_lc_rs::rand::{SecureRandom, SystemRandom};
 use pointsman_core::auth::admins::{Admin, Admins, Password, edited, token_hash};
-use std::process::ExitCode;
 
 /// Before every token, so that whoever searches for lost secrets knows what it found.
 const MARK: &str = "pointsman_";
 
 /// Carries it out, and says what became of it.
-pub(crate) fn run(args: &AdminsArgs) -> ExitCode {
-    match carry_out(args) {
-        Ok(words) => crate::say(&words),
-        Err(why) => crate::fail(&why),
-    }
-}
-
-fn carry_out(AdminsArgs { file, action }: &AdminsArgs) -> Result<String, String> {
-    let before = read(file, matches!(action, AdminsAction::Add(..)))?;
+pub(crate) fn run(args @ AdminsArgs { file, action, .. }: &AdminsArgs) -> Result<String, String> {
+    let before = read(file, matches!(action, UsersAction::Add { .. }))?;
     let admins = Admins::parse(&before).map_err(|faults| {
         let lines: Vec<String> = faults.iter().map(|fault| format!("{}: {fault}", file.display())).collect();
         lines.join("\n")
@@ -30,22 +22,20 @@ fn carry_out(AdminsArgs { file, action }: &AdminsArgs) -> Result<String, String>
         admins.0.get(name).ok_or_else(missing)
     };
     match action {
-        AdminsAction::List => Ok(list(&admins)),
-        AdminsAction::Add(name, ..) if admins.0.contains_key(name) => {
+        UsersAction::List => Ok(list(&admins)),
+        UsersAction::Add { name } if admins.0.contains_key(name) => {
             Err(format!("user `{name}` exists already; `passwd` gives another password or token"))
         }
-        AdminsAction::Add(name, role, secret) => {
-            let user = Admin { role: *role, password: None, token: None };
-            let (user, words) = with(user, name, secret)?;
+        UsersAction::Add { name } | UsersAction::Passwd { name } => {
+            let user = match args.role {
+                Some(role) => Admin { role, password: None, token: None },
+                None => known(name)?.clone(),
+            };
+            let (user, words) = with(user, name, args)?;
             change(file, |text| edited(text, name, Some(&user)))?;
             Ok(words)
         }
-        AdminsAction::Change(name, secret) => {
-            let (user, words) = with(known(name)?.clone(), name, secret)?;
-            change(file, |text| edited(text, name, Some(&user)))?;
-            Ok(words)
-        }
-        AdminsAction::Remove(name) => {
+        UsersAction::Remove { name } => {
             known(name)?;
             change(file, |text| edited(text, name, None))?;
             Ok(format!("user `{name}` cannot log in any more\n"))
@@ -54,23 +44,20 @@ fn carry_out(AdminsArgs { file, action }: &AdminsArgs) -> Result<String, String>
 }
 
 /// Returns the user with a new password or token, and the message to print.
-fn with(mut user: Admin, name: &str, secret: &NewSecret) -> Result<(Admin, String), String> {
+fn with(mut user: Admin, name: &str, args: &AdminsArgs) -> Result<(Admin, String), String> {
     let mut random = [0; 32];
     SystemRandom::new().fill(&mut random).map_err(|_| "the system has no random numbers")?;
-    let words = match secret {
-        NewSecret::Password(file) => {
-            let password = password(name, file.as_deref())?;
-            user.password = Some(Password::derive(password.expose(), random[..16].to_vec()));
-            format!("user `{name}` can log in with this password within a second\n")
-        }
-        NewSecret::Token => {
-            let token: String = random.iter().map(|byte| format!("{byte:02x}")).collect();
-            let token = format!("{MARK}{token}");
-            user.token = Some(token_hash(&token));
-            // Alone on standard output, for a script.
-            eprintln!("pointsman: the token of `{name}`, which is shown this once:");
-            format!("{token}\n")
-        }
+    let words = if !args.token {
+        let password = password(name, args.password_file.as_deref())?;
+        user.password = Some(Password::derive(password.expose(), random[..16].to_vec()));
+        format!("user `{name}` can log in with this password within a second\n")
+    } else {
+        let token: String = random.iter().map(|byte| format!("{byte:02x}")).collect();
+        let token = format!("{MARK}{token}");
+        user.token = Some(token_hash(&token));
+        // Alone on standard output, for a script.
+        eprintln!("pointsman: the token of `{name}`, which is shown this once:");
+        format!("{token}\n")
     };
     Ok((user, words))
 }

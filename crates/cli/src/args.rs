@@ -1,403 +1,159 @@
-//! The command line and the environment behind it: words in, a [`Command`] or a usage error out. It must not do anything.
+//! The command line. Doc comments here are the help, the manual page and `docs/reference/cli.md`.
+//!
+//! `after_help` has only examples, one in a line. Tests run them.
 
 mod acls;
 mod admin;
-mod admins;
 mod demo;
 mod migrate;
-mod offsets;
+mod proxy;
 mod reset;
-mod run;
-mod state;
 mod tools;
 mod traffic;
 mod users;
 
-pub(crate) use acls::{About, AclsArgs};
+pub(crate) use acls::{About, AclsAction, AclsArgs};
 pub(crate) use admin::{AdminArgs, LoginArgs, Scheme};
-pub(crate) use admins::{AdminsAction, AdminsArgs, NewSecret};
+use clap::{Arg, ArgAction, CommandFactory, FromArgMatches, Parser, error::ErrorKind};
 pub(crate) use demo::DemoArgs;
-use lexopt::prelude::*;
-pub(crate) use migrate::MigrateArgs;
-pub(crate) use offsets::OffsetsArgs;
-pub(crate) use reset::ResetArgs;
-pub(crate) use state::{StateAction, StateArgs};
-use std::{ffi::OsString, fmt, path::PathBuf};
-pub(crate) use tools::{CertsArgs, ConvertArgs, ConvertFrom, Shell};
-pub(crate) use traffic::{Subject, TrafficArgs};
-pub(crate) use users::{NewPassword, UsersAction, UsersArgs};
+pub(crate) use migrate::JobArgs;
+pub(crate) use proxy::{StateAction, StateArgs, StatusArgs, SwitchArgs};
+pub(crate) use reset::{OffsetsArgs, ResetArgs};
+use serde_json::Value;
+use std::{env, ffi::OsString};
+pub(crate) use tools::{CertsArgs, ConvertArgs, ConvertFrom};
+pub(crate) use traffic::{BreakerAction, LimitAction, TrafficCommand};
+pub(crate) use users::{AdminsArgs, UsersAction, UsersArgs};
 
-/// The configuration, unless `-c` or `POINTSMAN_CONFIG` names another one.
-const CONFIG: &str = "/etc/pointsman/pointsman.yaml";
-
-/// Every command, in the order of the help.
-const COMMANDS: &str = "run, check, status, switch, reset-offsets, migrate, evacuate, offsets, reload, top, usage, limit, breaker, advise, users, admins, acls, state, certs, convert, demo, completions or man";
-
-/// What the user wants.
-#[derive(Debug, PartialEq, Eq)]
+/// Pointsman is a Kafka proxy that moves clients between Kafka clusters. Clients keep one address.
+///
+/// Results go to standard output, errors and the log to standard error. Colours are used on a terminal only, and not if `NO_COLOR` is set.
+///
+/// Exit codes: 0 success, 1 failure, 2 wrong usage. `switch` and `reset-offsets` have one more.
+#[derive(Debug, Parser)]
+#[command(name = "pointsman", version = env!("POINTSMAN_VERSION"), max_term_width = 100)]
 pub(crate) enum Command {
-    /// Run the proxy.
-    Run {
-        /// The configuration file.
-        config: PathBuf,
-        /// Whether to replace a running process.
-        takeover: bool,
-    },
-    /// Check a configuration file.
-    Check {
-        /// The configuration file.
-        config: PathBuf,
-        /// Whether to ask the clusters too.
-        live: bool,
-    },
-    /// Show the status of a running process.
+    Run(proxy::RunArgs),
+    Check(proxy::CheckArgs),
     Status(StatusArgs),
-    /// Make another cluster active in a running process.
     Switch(SwitchArgs),
-    /// Reset the offsets of a running group.
-    Reset(ResetArgs),
-    /// Move topics to another chain.
-    Migrate(MigrateArgs),
-    /// Show which cluster holds which offsets of a topic.
+    ResetOffsets(ResetArgs),
+    Migrate(migrate::MigrateArgs),
+    Evacuate(migrate::EvacuateArgs),
     Offsets(OffsetsArgs),
-    /// Have a running process read its configuration again.
+    /// Have a running process read its configuration file again
+    ///
+    /// It applies all changes or none. The command prints each change, or the faults and the changes that need a restart. SIGHUP does the
+    /// same, with the result in the log.
+    ///
+    /// Exit codes: 0 the file is in force, 1 nothing was applied, 2 wrong usage.
+    #[command(after_help = "Examples:\n  pointsman reload")]
     Reload(AdminArgs),
-    /// Watch a running process in the terminal.
+    /// Watch a running process live: clusters, slots, rates and events
+    ///
+    /// It reads status, closed connections and metrics every second, and changes nothing. Events are switches, clients that were refused or
+    /// lost their connection, and changes of brokers and of the process. `/` filters, `p` pauses, `q` quits, and `?` lists all keys.
+    ///
+    /// It needs a terminal of at least 40 x 10 characters, and exits with 1 without a terminal. Use `pointsman status --watch` there.
+    #[command(after_help = "Examples:\n  pointsman top --admin 127.0.0.1:9901")]
     Top(AdminArgs),
-    /// Show or change usage, limits, breakers or advice.
-    Traffic(TrafficArgs),
-    /// Make certificates for trials.
-    Certs(CertsArgs),
-    /// Change who may log in.
+    #[command(flatten)]
+    Traffic(Box<TrafficCommand>),
     Users(UsersArgs),
-    /// Change who may use the admin API.
     Admins(AdminsArgs),
-    /// Make, show and check a file with ACLs.
     Acls(AclsArgs),
-    /// Move the state between a file and etcd.
     State(StateArgs),
-    /// Make a configuration from that of another proxy.
-    Convert(ConvertArgs),
-    /// Show it working.
+    Certs(CertsArgs),
+    Convert(tools::ConvertOptions),
     Demo(DemoArgs),
-    /// Print the script by which a shell completes words.
-    Completions(Shell),
-    /// Print the manual page.
+    /// Print a script that completes commands and options in a shell
+    #[command(after_help = "Examples:
+  source <(pointsman completions bash)      # in ~/.bashrc
+  source <(pointsman completions zsh)       # in ~/.zshrc, after compinit
+  pointsman completions fish > ~/.config/fish/completions/pointsman.fish")]
+    Completions {
+        /// The shell
+        shell: clap_complete::Shell,
+    },
+    /// Print the manual page, with the help of every command
+    #[command(after_help = "Examples:\n  pointsman man > /usr/local/share/man/man1/pointsman.1")]
     Man,
-    /// Print a help text.
-    Help(&'static str),
-    /// Print the version.
-    Version,
 }
 
-/// What `status` shows, and how.
-#[derive(Debug, PartialEq, Eq)]
-pub(crate) struct StatusArgs {
-    /// The admin API.
-    pub(crate) admin: AdminArgs,
-    /// Whether to ask again every second.
-    pub(crate) watch: bool,
-    /// Whether to print the API's response as it is.
-    pub(crate) json: bool,
-    /// Whether to say only if clients can be served.
-    pub(crate) ready: bool,
-}
-
-/// Which cluster `switch` makes active, and where.
-#[derive(Debug, Default, PartialEq, Eq)]
-pub(crate) struct SwitchArgs {
-    /// The cluster; `None`: the decision is given back to automatic failback.
-    pub(crate) to: Option<String>,
-    /// The virtual cluster; `None`: the only one, or `main`.
-    pub(crate) virtual_cluster: Option<String>,
-    /// The chain, if the command could mean several.
-    pub(crate) chain: Option<String>,
-    /// Also without quorum.
-    pub(crate) force: bool,
-    /// Also to a cluster whose topics differ.
-    pub(crate) accept_differences: bool,
-    /// Only says what the switch would meet.
-    pub(crate) dry_run: bool,
-    /// Why, for the history and the log.
-    pub(crate) reason: Option<String>,
-    /// The admin API.
-    pub(crate) admin: AdminArgs,
-}
-
-/// Words that are no command; exit code 2.
-#[derive(Debug, PartialEq, Eq)]
-pub(crate) struct UsageError {
-    problem: String,
-    /// The command whose help says more; empty: the general help.
-    command: &'static str,
-}
-
-impl fmt::Display for UsageError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let space = if self.command.is_empty() { "" } else { " " };
-        write!(f, "{}\nTry `pointsman{space}{} --help`.", self.problem, self.command)
-    }
-}
-
-/// Reads the words after the name of the program.
-pub(crate) fn parse(args: impl IntoIterator<Item = OsString>) -> Result<Command, UsageError> {
-    let mut parser = lexopt::Parser::from_args(args);
-    let first = parser.next().map_err(|e| usage("", &e))?;
-    match first {
-        None => Err(UsageError { problem: "expected a command".into(), command: "" }),
-        Some(Short('h') | Long("help")) => Ok(Command::Help(HELP)),
-        Some(Short('V') | Long("version")) => Ok(Command::Version),
-        Some(Value(name)) => match name.to_str() {
-            Some("run") => run::parse(&mut parser).map_err(|e| usage("run", &e)),
-            Some("check") => parse_check(&mut parser).map_err(|e| usage("check", &e)),
-            Some("status") => parse_status(&mut parser).map_err(|e| usage("status", &e)),
-            Some("switch") => parse_switch(&mut parser).map_err(|e| usage("switch", &e)),
-            Some("reset-offsets") => reset::parse(&mut parser).map_err(|e| usage("reset-offsets", &e)),
-            Some("migrate") => migrate::parse(&mut parser, "migrate").map_err(|e| usage("migrate", &e)),
-            Some("evacuate") => migrate::parse(&mut parser, "evacuate").map_err(|e| usage("evacuate", &e)),
-            Some("offsets") => offsets::parse(&mut parser).map_err(|e| usage("offsets", &e)),
-            Some("reload") => tools::reload(&mut parser).map_err(|e| usage("reload", &e)),
-            Some("top") => tools::top(&mut parser).map_err(|e| usage("top", &e)),
-            Some("usage") => traffic::parse(Subject::Usage, &mut parser).map_err(|e| usage("usage", &e)),
-            Some("limit") => traffic::parse(Subject::Limits, &mut parser).map_err(|e| usage("limit", &e)),
-            Some("breaker") => {
-                traffic::parse(Subject::Breakers, &mut parser).map_err(|e| usage("breaker", &e))
-            }
-            Some("advise") => traffic::parse(Subject::Advice, &mut parser).map_err(|e| usage("advise", &e)),
-            Some("users") => users::parse(&mut parser).map_err(|e| usage("users", &e)),
-            Some("admins") => admins::parse(&mut parser).map_err(|e| usage("admins", &e)),
-            Some("acls") => acls::parse(&mut parser).map_err(|e| usage("acls", &e)),
-            Some("state") => state::parse(&mut parser).map_err(|e| usage("state", &e)),
-            Some("certs") => tools::certs(&mut parser).map_err(|e| usage("certs", &e)),
-            Some("convert") => tools::convert(&mut parser).map_err(|e| usage("convert", &e)),
-            Some("demo") => demo::parse(&mut parser).map_err(|e| usage("demo", &e)),
-            Some("completions") => tools::completions(&mut parser).map_err(|e| usage("completions", &e)),
-            Some("man") => tools::man(&mut parser).map_err(|e| usage("man", &e)),
-            Some("help") => parse_help(&mut parser),
-            _ => Err(UsageError {
-                problem: format!("expected a command ({COMMANDS}), found `{}`", name.to_string_lossy()),
-                command: "",
-            }),
-        },
-        Some(other) => Err(usage("", &other.unexpected())),
-    }
-}
-
-/// The help text of a command.
-pub(crate) fn help_of(command: &str) -> &'static str {
-    match parse([command.into(), "--help".into()]) {
-        Ok(Command::Help(text)) => text,
-        _ => "",
-    }
-}
-
-/// `help`, alone or with the name of a command.
-fn parse_help(parser: &mut lexopt::Parser) -> Result<Command, UsageError> {
-    match parser.next().map_err(|e| usage("", &e))? {
-        None | Some(Short('h') | Long("help")) => Ok(Command::Help(HELP)),
-        Some(Value(name)) => parse([name, "--help".into()]),
-        Some(other) => Err(usage("", &other.unexpected())),
-    }
-}
-
-fn usage(command: &'static str, error: &lexopt::Error) -> UsageError {
-    UsageError { problem: error.to_string(), command }
-}
-
-fn parse_check(parser: &mut lexopt::Parser) -> Result<Command, lexopt::Error> {
-    let (mut config, mut live) = (None, false);
-    while let Some(arg) = parser.next()? {
-        match arg {
-            Short('c') | Long("config") => config = Some(parser.value()?.into()),
-            Long("live") => live = true,
-            Short('h') | Long("help") => return Ok(Command::Help(HELP_CHECK)),
-            other => return Err(other.unexpected()),
-        }
-    }
-    Ok(Command::Check { config: config.map_or_else(default_config, Ok)?, live })
-}
-
-fn parse_status(parser: &mut lexopt::Parser) -> Result<Command, lexopt::Error> {
-    let mut args = StatusArgs { admin: AdminArgs::default(), watch: false, json: false, ready: false };
-    while let Some(arg) = parser.next()? {
-        match arg {
-            Long(option) if AdminArgs::has(option) => {
-                let option = option.to_owned();
-                args.admin.set(&option, parser.value()?)?;
-            }
-            Short('w') | Long("watch") => args.watch = true,
-            Long("json") => args.json = true,
-            Long("ready") => args.ready = true,
-            Short('h') | Long("help") => return Ok(Command::Help(HELP_STATUS)),
-            other => return Err(other.unexpected()),
-        }
-    }
-    if args.ready && (args.watch || args.json) {
-        return Err("'--ready' goes with neither '--watch' nor '--json'".into());
-    }
-    args.admin = args.admin.complete()?;
-    Ok(Command::Status(args))
-}
-
-fn parse_switch(parser: &mut lexopt::Parser) -> Result<Command, lexopt::Error> {
-    let mut automatic = false;
-    let mut args = SwitchArgs::default();
-    while let Some(arg) = parser.next()? {
-        match arg {
-            Long("to") => args.to = Some(parser.value()?.string()?),
-            Long("automatic") => automatic = true,
-            Long("virtual-cluster") => args.virtual_cluster = Some(parser.value()?.string()?),
-            Long("chain") => args.chain = Some(parser.value()?.string()?),
-            Long("force") => args.force = true,
-            Long("accept-differences") => args.accept_differences = true,
-            Long("dry-run") => args.dry_run = true,
-            Long("reason") => args.reason = Some(parser.value()?.string()?),
-            Long(option) if AdminArgs::has(option) => {
-                let option = option.to_owned();
-                args.admin.set(&option, parser.value()?)?;
-            }
-            Short('h') | Long("help") => return Ok(Command::Help(HELP_SWITCH)),
-            other => return Err(other.unexpected()),
-        }
-    }
-    if args.to.is_some() == automatic {
-        return Err("expected either '--to CLUSTER' or '--automatic'".into());
-    }
-    let of_to = [
-        (args.force, "'--force' needs '--to CLUSTER'"),
-        (args.accept_differences, "'--accept-differences' needs '--to CLUSTER'"),
-        (args.dry_run, "'--dry-run' needs '--to CLUSTER'"),
-        (args.reason.is_some(), "'--reason' needs '--to CLUSTER'"),
-    ];
-    if let Some((_, problem)) = of_to.into_iter().find(|(given, _)| automatic && *given) {
-        return Err(problem.into());
-    }
-    args.admin = args.admin.complete()?;
-    Ok(Command::Switch(args))
-}
-
-/// The configuration that no option names.
-fn default_config() -> Result<PathBuf, lexopt::Error> {
-    let named = std::env::var_os("POINTSMAN_CONFIG").filter(|name| !name.is_empty()).map(PathBuf::from);
-    let there = || Some(PathBuf::from(CONFIG)).filter(|file| file.exists());
-    named.or_else(there).ok_or_else(|| {
-        format!("missing option '-c FILE': POINTSMAN_CONFIG is not set, and there is no {CONFIG}").into()
+/// Reads the arguments after the name of the program. A request for help or the version is an error too.
+pub(crate) fn parse(args: impl IntoIterator<Item = OsString>) -> Result<Command, clap::Error> {
+    let mut root = with_conventions(Command::command());
+    let matches = root.try_get_matches_from_mut(delimited(args))?;
+    let parsed = Command::from_arg_matches(&matches).and_then(|command| {
+        command.check().map_err(|why| clap::Error::raw(ErrorKind::ArgumentConflict, why))?;
+        Ok(command)
+    });
+    parsed.map_err(|error| match matches.subcommand_name().and_then(|name| root.find_subcommand_mut(name)) {
+        Some(command) => error.format(command),
+        None => error,
     })
 }
 
-pub(crate) const HELP: &str = "\
-Pointsman is a Kafka proxy that moves clients between Kafka clusters. Clients keep one address.
+impl Command {
+    /// Checks the options that depend on an action. They may stand before it, where clap cannot relate them to it.
+    fn check(&self) -> Result<(), &'static str> {
+        match self {
+            Self::Migrate(args) => args.check(),
+            Self::Admins(args) => args.check(),
+            Self::Acls(args) => args.check(),
+            Self::Convert(options) => options.args().map(drop),
+            Self::State(StateArgs { action: StateAction::Export, replace: true, .. }) => {
+                Err("'--replace' goes with `import` only")
+            }
+            _ => Ok(()),
+        }
+    }
+}
 
-Usage: pointsman <COMMAND> [OPTIONS]
+/// The fields of a request that arguments have set. A process that is older than this program may not know the others.
+pub(crate) fn given(request: &Value) -> impl Iterator<Item = (String, Value)> + use<> {
+    let fields = request.as_object().cloned().unwrap_or_default();
+    fields.into_iter().filter(|(_, value)| !value.is_null() && *value != false)
+}
 
-Commands:
-  run     Run the proxy
-  check   Check a configuration file and, with --live, its clusters
-  status  Show the state of a running process
-  switch  Move clients to another cluster
-  reset-offsets  Reset the offsets of a consumer group while it runs
-  migrate Move topics to another chain while clients use them
-  evacuate  Migrate all topics of a cluster
-  offsets Show which cluster holds which offsets of a topic
-  reload  Have a running process read its configuration file again
-  top     Watch a running process live: clusters, slots, rates and events
-  usage   Show who has produced and consumed how much
-  limit   List, set and remove limits of clients and topics
-  breaker List, open and close circuit breakers
-  advise  Show which settings clients should change
-  users   Add and remove the users who may log in to a virtual cluster
-  admins  Add and remove the users of the admin API
-  acls    Import, list and check the ACLs of clients
-  state   Move the stored state between a file and etcd
-  certs   Create a CA and certificates for trials
-  convert Convert a configuration of Envoy, Kroxylicious, Conduktor Gateway or kafka-proxy
-  demo    Watch a failover, and stop brokers yourself
-  completions  Print shell completions for bash, zsh or fish
-  man     Print the manual page
+/// The conventions of getopt and of shells: a value may begin with `-`, the last of a repeated option counts, and an empty environment
+/// variable is not set.
+fn with_conventions(command: clap::Command) -> clap::Command {
+    // Whoever names two topics there means both.
+    let selects = matches!(command.get_name(), "usage" | "set" | "remove" | "open" | "close");
+    let adapt = |arg: Arg| {
+        let is_once = selects && !arg.is_global_set() || arg.get_help_heading() == Some(acls::RESOURCE);
+        let replaces = !is_once && !matches!(arg.get_action(), ArgAction::Append);
+        let (itself, has_value) = (replaces.then(|| arg.get_id().clone()), arg.get_action().takes_values());
+        let is_empty = arg.get_env().and_then(env::var_os).is_some_and(|value| value.is_empty());
+        let arg = if is_empty { arg.env(None) } else { arg };
+        arg.overrides_with_all(itself).allow_hyphen_values(has_value).hide_env_values(has_value)
+    };
+    command
+        .mut_args(|arg| if arg.is_positional() { arg } else { adapt(arg) })
+        .mut_subcommands(with_conventions)
+}
 
-Options:
-  -h, --help     Print this help; `pointsman <COMMAND> --help` prints that of a command
-  -V, --version  Print the version
+/// Marks the two values whose end depends on their first word: `--to offset 42`, and the command line of kafka-proxy.
+fn delimited(args: impl IntoIterator<Item = OsString>) -> Vec<OsString> {
+    let mut words = vec![OsString::from("pointsman")];
+    for arg in args {
+        let (last, word) =
+            (words.len() - 1, |at: usize| words.get(at).and_then(|word| word.to_str()).unwrap_or_default());
+        match [1, last.saturating_sub(1), last].map(word) {
+            ["reset-offsets", "--to", "offset" | "time" | "as-group"]
+            | ["reset-offsets", .., "--to=offset" | "--to=time" | "--to=as-group"] => {
+                words[last].extend([" ".into(), arg]);
+            }
+            ["convert", .., "grepplabs"] if tools::is_kafka_proxy(&arg) => words.extend(["--".into(), arg]),
+            ["help", ..] if arg == "-h" || arg == "--help" => {}
+            _ => words.push(arg),
+        }
+    }
+    words
+}
 
-Environment:
-  POINTSMAN_CONFIG  The configuration file, if there is no -c
-                    [default: /etc/pointsman/pointsman.yaml]
-  POINTSMAN_ADMIN   The admin API, if there is no --admin [default: 127.0.0.1:9901]
-  POINTSMAN_CA_FILE, POINTSMAN_USER, POINTSMAN_PASSWORD, POINTSMAN_TOKEN
-                    CA and login of the admin API, if there is no --ca-file, --user or --token-file
-  RUST_LOG          The log level of `run`, e.g. debug [default: info]
-  NO_COLOR          Print no colours, if it is set
-
-Exit codes: 0 success, 1 failure, 2 wrong usage. `switch` has one more.
-";
-
-const HELP_CHECK: &str = "\
-Check a configuration file, and print every fault with line, column, key and remedy.
-
-Usage: pointsman check [-c FILE] [--live]
-
-Options:
-  -c, --config FILE  The configuration file (docs/reference/configuration.md)
-      --live         Also connect to every cluster. Finds servers and advertised addresses that do
-                     not answer, and topics that a standby lacks or has with other settings
-  -h, --help         Print this help
-
-Exit codes: 0 no problems found, 1 faults (with --live also a server or broker that does not
-answer, or topics that differ), 2 wrong usage.
-";
-
-const HELP_STATUS: &str = "\
-Show clusters, brokers, virtual clusters, slots and the last switches of a running process.
-
-Usage: pointsman status [--watch] [--json] [--admin ADDRESS]
-       pointsman status --ready [--admin ADDRESS]
-
-Options:
-      --admin ADDRESS    The admin API, as host:port or https://host:port [default: 127.0.0.1:9901]
-      --ca-file FILE     CA of its certificate [default: the CAs that this system trusts]
-      --user NAME        Log in as this user, with the password in POINTSMAN_PASSWORD or typed in
-      --token-file FILE  Log in with the token in this file [default: POINTSMAN_TOKEN]
-  -w, --watch            Repeat every second
-      --json             Print the JSON of GET /v1/status; with --watch, one document per line
-      --ready            Only check whether clients can be served: exit with 0 if every virtual
-                         cluster has an active cluster, otherwise print the reasons and exit with 1
-  -h, --help             Print this help
-
-Colours are used on a terminal only, and not if NO_COLOR is set.
-";
-
-const HELP_SWITCH: &str = "\
-Move clients to another cluster of the chain, and wait until the switch is over. No automatic
-failback leaves that cluster until it loses quorum, or until you run `pointsman switch --automatic`.
-
-Usage: pointsman switch --to CLUSTER [--dry-run] [--accept-differences] [--force] [--reason TEXT]
-                        [--virtual-cluster NAME] [--chain NAME] [--admin ADDRESS]
-       pointsman switch --automatic [--virtual-cluster NAME] [--chain NAME] [--admin ADDRESS]
-
-Options:
-      --to CLUSTER            The cluster, by its name in the configuration
-      --dry-run               Change nothing; show topics that differ, unread records of each group,
-                              connections and open transactions
-      --accept-differences    Switch even if the cluster lacks topics that clients use, or has them
-                              with another number of partitions
-      --force                 Switch even if the cluster has no quorum, without waiting for anything
-                              and without comparing topics
-      --reason TEXT           The reason, for the history and the log
-      --automatic             Allow automatic failback again. A preferred cluster takes over when it
-                              has had quorum for `hold`, which may be at once
-      --virtual-cluster NAME  The virtual cluster [default: the only one, or main]
-      --chain NAME            The chain, if the virtual cluster has several with this cluster
-      --admin ADDRESS         The admin API, as host:port or https://host:port
-                              [default: 127.0.0.1:9901]
-      --ca-file FILE          CA of its certificate [default: the CAs that this system trusts]
-      --user NAME             Log in as this user, with the password in POINTSMAN_PASSWORD or
-                              typed in
-      --token-file FILE       Log in with the token in this file [default: POINTSMAN_TOKEN]
-  -h, --help                  Print this help
-
-Exit codes: 0 done; 1 refused, or no answer: nothing changed; 2 wrong usage; 3 the switch was
-decided, but ended on another cluster, or its end is not known: see `pointsman status`.
-";
-
+#[cfg(test)]
+mod released;
 #[cfg(test)]
 mod tests;

@@ -2,6 +2,7 @@
 
 use crate::{
     args::{AdminArgs, LoginArgs, Scheme},
+    error::Error,
     users::ask_hidden,
 };
 use base64::{Engine, engine::general_purpose::STANDARD};
@@ -38,7 +39,8 @@ pub(crate) struct Server {
 
 impl Server {
     /// Reads the CA and the token, or asks for the password.
-    pub(crate) fn new(args: &AdminArgs) -> Result<Self, String> {
+    pub(crate) fn new(args: &AdminArgs) -> Result<Self, Error> {
+        let (scheme, address) = args.endpoint()?;
         let tls = || {
             let tls = ClientTls {
                 ca_file: args.ca_file.clone(),
@@ -49,12 +51,8 @@ impl Server {
                 .map(Arc::new)
                 .map_err(|fault| format!("--ca-file: {}; {}", fault.problem, fault.remedy))
         };
-        let login = authorization(&args.login)?;
-        Ok(Self {
-            address: args.address.clone(),
-            tls: (args.scheme == Scheme::Https).then(tls).transpose()?,
-            login,
-        })
+        let login = authorization(&args.login())?;
+        Ok(Self { address: address.into(), tls: (scheme == Scheme::Https).then(tls).transpose()?, login })
     }
 
     pub(crate) fn address(&self) -> &str {
@@ -63,54 +61,45 @@ impl Server {
 
     /// The virtual cluster that a command is for: the named one, or else the only one, or else `main`.
     ///
-    /// A refused login gives `main` too. The command is then sent and refused, so that the audit log has it.
-    pub(crate) fn virtual_cluster(&self, named: Option<&str>) -> Result<String, String> {
+    /// A refused login gives `-`. The command is then sent and refused, so that the audit log has it without a guessed name.
+    pub(crate) fn virtual_cluster(&self, named: Option<&str>) -> Result<String, Error> {
         if let Some(name) = named {
             return Ok(name.to_owned());
         }
-        let (_, body) = self.send("GET", "/v1/config", "", ANSWER)?;
-        Ok(only_virtual_cluster(&body).unwrap_or_else(|| "main".to_owned()))
+        match self.get_any("/v1/config") {
+            // An older process has no such route.
+            Ok((200 | 404, body)) => Ok(only_virtual_cluster(&body).unwrap_or_else(|| "main".into())),
+            Ok(_) | Err(Error::LoginRefused { .. } | Error::LoginMissing { .. }) => Ok("-".into()),
+            Err(error) => Err(error),
+        }
     }
 
     /// The body of a 200 answer; anything else in words.
-    pub(crate) fn get(&self, path: &str) -> Result<String, String> {
+    pub(crate) fn get(&self, path: &str) -> Result<String, Error> {
         self.get_within(path, ANSWER)
     }
 
     /// The body of a 200 answer, from a server that may be silent for `silence` at most.
-    pub(crate) fn get_within(&self, path: &str, silence: Duration) -> Result<String, String> {
-        match self.check_login(self.send("GET", path, "", silence)?)? {
+    pub(crate) fn get_within(&self, path: &str, silence: Duration) -> Result<String, Error> {
+        match self.send("GET", path, "", silence)? {
             (200, body) => Ok(body),
-            (code, body) => Err(format!("{} answered {code} to GET {path}: {}", self.address, body.trim())),
+            (code, body) => {
+                Err(format!("{} answered {code} to GET {path}: {}", self.address, body.trim()).into())
+            }
         }
     }
 
     /// Code and body of any answer to a GET.
-    pub(crate) fn get_any(&self, path: &str) -> Result<(u16, String), String> {
-        self.check_login(self.send("GET", path, "", ANSWER)?)
+    pub(crate) fn get_any(&self, path: &str) -> Result<(u16, String), Error> {
+        self.send("GET", path, "", ANSWER)
     }
 
     /// Code and body of the answer to a POST.
-    pub(crate) fn post(&self, path: &str, body: &str) -> Result<(u16, String), String> {
-        self.check_login(self.post_any(path, body)?)
-    }
-
-    /// As [`post`](Self::post), but a refused login is an answer too.
-    pub(crate) fn post_any(&self, path: &str, body: &str) -> Result<(u16, String), String> {
+    pub(crate) fn post(&self, path: &str, body: &str) -> Result<(u16, String), Error> {
         self.send("POST", path, body, ANSWER)
     }
 
-    /// Turns the refusal of a login into an error.
-    pub(crate) fn check_login(&self, (code, body): (u16, String)) -> Result<(u16, String), String> {
-        let address = &self.address;
-        match code {
-            401 if self.login.is_some() => Err(format!("{address} refuses this login: no user has it")),
-            401 => Err(format!("{address} asks who you are: add --user NAME or --token-file FILE")),
-            _ => Ok((code, body)),
-        }
-    }
-
-    fn send(&self, method: &str, path: &str, body: &str, silence: Duration) -> Result<(u16, String), String> {
+    fn send(&self, method: &str, path: &str, body: &str, silence: Duration) -> Result<(u16, String), Error> {
         let address = &self.address;
         let answer = self.ask(method, path, body, silence).map_err(|error| {
             let by_tls = matches!(error.get_ref(), Some(source) if source.is::<rustls::Error>());
@@ -120,11 +109,16 @@ impl Server {
             } else {
                 unreachable(address, &error.to_string())
             }
-        })?;
-        let not_http = || format!("{address} does not speak HTTP");
+        });
+        let answer = answer.map_err(Error::NoAnswer)?;
+        let not_http = || Error::NoAnswer(format!("{address} does not speak HTTP"));
         let (head, body) = answer.split_once("\r\n\r\n").ok_or_else(not_http)?;
         let code = head.split(' ').nth(1).and_then(|code| code.parse().ok()).ok_or_else(not_http)?;
-        Ok((code, body.to_owned()))
+        match code {
+            401 if self.login.is_some() => Err(Error::LoginRefused { address: address.clone() }),
+            401 => Err(Error::LoginMissing { address: address.clone() }),
+            _ => Ok((code, body.to_owned())),
+        }
     }
 
     fn ask(&self, method: &str, path: &str, body: &str, silence: Duration) -> io::Result<String> {
@@ -260,7 +254,7 @@ mod tests {
 
     #[test]
     fn an_answer_gives_its_body_and_anything_else_is_said_in_words() {
-        let get = |server: &Server| server.get("/v1/status");
+        let get = |server: &Server| server.get("/v1/status").map_err(|error| error.to_string());
         assert_eq!(get(&serve("HTTP/1.1 200 OK\r\nContent-Length: 2\r\n\r\n{}")), Ok("{}".into()));
 
         let server = serve("HTTP/1.1 503 Service Unavailable\r\n\r\n{\"error\":\"stopping\"}\n");
@@ -279,7 +273,7 @@ mod tests {
     #[test]
     fn nobody_who_listens_is_said_with_what_to_do() {
         let nobody = format!("127.0.0.1:{}", free_ports(1).expect("a port")[0]);
-        let error = server(&nobody).get("/v1/status").expect_err("nobody listens");
+        let error = server(&nobody).get("/v1/status").expect_err("nobody listens").to_string();
         assert!(error.starts_with(&format!("no admin API at {nobody}: Connection refused")), "{error}");
     }
 }

@@ -4,12 +4,12 @@
 mod acls;
 mod admins;
 mod args;
-#[cfg(feature = "demo")]
 mod certs;
 mod check;
 mod convert;
 #[cfg(feature = "demo")]
 mod demo;
+mod error;
 mod http;
 mod level;
 mod log;
@@ -31,52 +31,61 @@ mod traffic;
 mod users;
 
 use args::Command;
+use error::Error;
 use pointsman_control::reload::{LoadError, load_shown};
 use pointsman_core::config::LogFormat;
-use std::{path::Path, process::ExitCode};
+use std::{
+    io::{self, Write},
+    path::Path,
+    process::ExitCode,
+};
 
 fn main() -> ExitCode {
-    match args::parse(std::env::args_os().skip(1)) {
-        Ok(Command::Help(text)) => say(text),
-        Ok(Command::Version) => say(concat!("pointsman ", env!("POINTSMAN_VERSION"), "\n")),
-        Ok(Command::Check { config, live }) => check_file(&config, live),
-        Ok(Command::Status(args)) => status::run(&args),
-        Ok(Command::Switch(args)) => switch::run(&args),
-        Ok(Command::Reset(args)) => reset::run(&args),
-        Ok(Command::Migrate(args)) => migrate::run(&args),
-        Ok(Command::Offsets(args)) => offsets::run(&args),
-        Ok(Command::Reload(admin)) => reload::run(&admin),
-        Ok(Command::Top(admin)) => top::run(&admin),
-        Ok(Command::Traffic(args)) => traffic::run(&args),
-        #[cfg(feature = "demo")]
-        Ok(Command::Certs(args)) => certs::run(&args),
-        #[cfg(not(feature = "demo"))]
-        Ok(Command::Certs(_) | Command::Demo(_)) => {
-            fail("this build has no `demo` and no `certs`: build it with the default feature `demo`")
+    let command = args::parse(std::env::args_os().skip(1)).unwrap_or_else(|error| error.exit());
+    execute(command).unwrap_or_else(|error| {
+        for line in error.to_string().lines() {
+            // An indented line continues the one before it.
+            eprintln!("{}{line}", if line.starts_with(' ') { "" } else { "pointsman: " });
         }
-        Ok(Command::Users(args)) => users::run(&args),
-        Ok(Command::Admins(args)) => admins::run(&args),
-        Ok(Command::Acls(args)) => acls::run(&args),
-        Ok(Command::State(args)) => state::run(&args),
-        Ok(Command::Convert(args)) => convert::run(&args),
-        Ok(Command::Completions(shell)) => say(&manual::script(shell)),
-        Ok(Command::Man) => say(&manual::page()),
-        Ok(Command::Run { config, takeover }) => run_proxy(&config, takeover),
+        error.exit_code().into()
+    })
+}
+
+fn execute(command: Command) -> Result<ExitCode, Error> {
+    match command {
+        Command::Run(args) => Ok(run_proxy(args.config.path()?, args.takeover)),
+        Command::Check(args) => check_file(args.config.path()?, args.live),
+        Command::Status(args) => say(&status::run(&args)?),
+        Command::Switch(args) => say(&(switch::run(&args)? + "\n")),
+        Command::ResetOffsets(args) => reset::run(&args),
+        Command::Migrate(args) => say(&migrate::run(&args.job, &args.order())?),
+        Command::Evacuate(args) => say(&migrate::run(&args.job, &args.order())?),
+        Command::Offsets(args) => say(&offsets::run(&args)?),
+        Command::Reload(admin) => say(&reload::run(&admin)?),
+        Command::Top(admin) => top::run(&admin).map(|()| ExitCode::SUCCESS),
+        Command::Traffic(command) => say(&traffic::run(&command)?),
+        Command::Users(args) => say(&users::run(&args)?),
+        Command::Admins(args) => say(&admins::run(&args)?),
+        Command::Acls(args) => acls::run(&args),
+        Command::State(args) => state::run(&args).map(|()| ExitCode::SUCCESS),
+        Command::Certs(args) => say(&certs::run(&args)?),
+        Command::Convert(options) => {
+            Ok(convert::run(&options.args().map_err(|why| Error::Usage(why.into()))?))
+        }
         #[cfg(feature = "demo")]
-        Ok(Command::Demo(args)) if args.traffic => demo::traffic::run(args.json),
+        Command::Demo(args) if args.traffic => Ok(demo::traffic::run(args.json)),
         #[cfg(feature = "demo")]
-        Ok(Command::Demo(args)) => {
-            let args::DemoArgs { kafka, passthrough, secure, mesh, fleet, migrate, headless, json, .. } =
-                args;
-            let options = demo::Options { kafka, passthrough, secure, mesh, fleet, migrate, headless, json };
+        Command::Demo(args) => {
             // The view has the terminal for itself, and what it shows says what the log would.
-            let _log = (!options.live()).then(|| log::start("off", LogFormat::Text));
-            demo::run(options)
+            let _log = (!args.live()).then(|| log::start("off", LogFormat::Text));
+            Ok(demo::run(args))
         }
-        Err(error) => {
-            eprintln!("pointsman: {error}");
-            ExitCode::from(2)
+        #[cfg(not(feature = "demo"))]
+        Command::Demo(_) => {
+            Err(Error::Failed("this build has no `demo`: build it with the default feature `demo`".into()))
         }
+        Command::Completions { shell } => say(&manual::script(shell)),
+        Command::Man => say(&manual::page().map_err(|error| error.to_string())?),
     }
 }
 
@@ -97,24 +106,18 @@ fn run_proxy(file: &Path, takeover: bool) -> ExitCode {
     code
 }
 
-fn check_file(file: &Path, live: bool) -> ExitCode {
-    match check::check(file) {
-        Ok((_, summary)) if !live => say(&summary),
-        Ok((config, summary)) => {
-            say(&summary);
-            check::ask_clusters(&config)
+fn check_file(file: &Path, live: bool) -> Result<ExitCode, Error> {
+    let (config, summary) = check::check(file)?;
+    say(&summary)?;
+    Ok(if live { check::ask_clusters(&config) } else { ExitCode::SUCCESS })
+}
+
+/// Prints a result. A reader such as `head` may have left.
+fn say(text: &str) -> Result<ExitCode, Error> {
+    match io::stdout().write_all(text.as_bytes()) {
+        Err(error) if error.kind() != io::ErrorKind::BrokenPipe => {
+            Err(format!("standard output: {error}").into())
         }
-        Err(faults) => fail(&faults),
+        _ => Ok(ExitCode::SUCCESS),
     }
-}
-
-fn say(text: &str) -> ExitCode {
-    print!("{text}");
-    ExitCode::SUCCESS
-}
-
-/// Each line says whose it is, as with every other command.
-fn fail(text: &str) -> ExitCode {
-    text.lines().for_each(|line| eprintln!("pointsman: {line}"));
-    ExitCode::FAILURE
 }

@@ -1,194 +1,81 @@
-//! The help texts as tables, and as a manual page: whoever writes a help text has written the rest.
-
-mod shell;
-
-use crate::args;
-pub(crate) use shell::script;
-use std::fmt::Write;
-
-/// What the help says of a command.
-#[derive(Debug)]
-pub(crate) struct Manual {
-    pub(crate) name: &'static str,
-    /// In one line, from the general help.
-    pub(crate) summary: String,
-    /// Lines between what it does and its options.
-    usage: Vec<&'static str>,
-    /// What it does.
-    about: &'static str,
-    pub(crate) options: Vec<Opt>,
-    /// Words that may follow the command, such as `envoy` of `convert`.
-    pub(crate) words: Vec<&'static str>,
-    /// Whether a file may follow it without an option.
-    pub(crate) takes_files: bool,
-    /// What stands behind the options.
-    more: &'static str,
-}
-
-/// An option of a command.
-#[derive(Debug)]
-pub(crate) struct Opt {
-    pub(crate) short: Option<char>,
-    /// Without its dashes.
-    pub(crate) long: &'static str,
-    /// What follows it, e.g. `FILE`.
-    pub(crate) value: Option<&'static str>,
-    pub(crate) help: String,
-}
-
-impl Opt {
-    /// Both forms, with their dashes.
-    pub(crate) fn flags(&self) -> Vec<String> {
-        self.short.iter().map(|short| format!("-{short}")).chain([format!("--{}", self.long)]).collect()
-    }
-}
-
-impl Manual {
-    /// Every command, in the order of the general help.
-    pub(crate) fn all() -> Vec<Self> {
-        rows(section(args::HELP, "\nCommands:\n"))
-            .into_iter()
-            .map(|(name, summary)| Self::of(name, summary))
-            .collect()
-    }
-
-    fn of(name: &'static str, summary: String) -> Self {
-        let help = args::help_of(name);
-        let (about, rest) = help.split_once("\n\nUsage: ").unwrap_or((help, ""));
-        let (usage, _) = rest.split_once("\n\n").unwrap_or((rest, ""));
-        let usage: Vec<&str> = usage.lines().map(str::trim).collect();
-        let listed = section(help, "\nOptions:\n");
-        let more = rest.split_once(listed).map_or("", |(_, more)| more.trim_matches('\n'));
-        let start = format!("pointsman {name} ");
-        let after = usage.iter().filter_map(|line| line.strip_prefix(&*start)?.split(' ').next());
-        let words = after
-            .filter(|word| word.starts_with(|c: char| c.is_ascii_lowercase()))
-            .flat_map(|word| word.split('|'));
-        let mut words: Vec<&str> = words.collect();
-        words.dedup();
-        let takes_files = usage.iter().any(|line| names_file(line));
-        Self { name, summary, usage, about, options: options(listed), words, takes_files, more }
-    }
-}
-
-/// Whether a line of the usage has a file that is not the value of an option.
-fn names_file(usage: &str) -> bool {
-    let words: Vec<&str> = usage.split(' ').collect();
-    let is_file = |word: &str| matches!(word, "FILE" | "[LISTING]");
-    words.windows(2).any(|pair| is_file(pair[1]) && !pair[0].trim_start_matches('[').starts_with('-'))
-}
-
-/// The lines behind a heading, up to the next empty one.
-fn section(help: &'static str, heading: &str) -> &'static str {
-    help.split_once(heading).map_or("", |(_, rest)| rest).split("\n\n").next().unwrap_or_default()
-}
-
-/// `  name  What it is`, and lines that go on.
-fn rows(listed: &'static str) -> Vec<(&'static str, String)> {
-    let mut rows: Vec<(&str, String)> = Vec::new();
-    for line in listed.lines() {
-        match (line.strip_prefix("   "), rows.last_mut()) {
-            (Some(more), Some((_, words))) => *words = format!("{words} {}", more.trim()),
-            _ => {
-                let (name, words) = line.trim().split_once(' ').unwrap_or((line.trim(), ""));
-                rows.push((name, words.trim().to_owned()));
-            }
-        }
-    }
-    rows
-}
-
-/// `  -c, --config FILE  The file`, and lines that go on.
-fn options(listed: &'static str) -> Vec<Opt> {
-    let mut options: Vec<Opt> = Vec::new();
-    for line in listed.lines() {
-        let text = line.trim();
-        if !text.starts_with('-') {
-            if let Some(last) = options.last_mut() {
-                last.help = format!("{} {text}", last.help);
-            }
-            continue;
-        }
-        let (flags, help) = text.split_once("  ").unwrap_or((text, ""));
-        let (short, flags) = match flags.split_once(", ") {
-            Some((short, flags)) => (short.chars().nth(1), flags),
-            None => (None, flags),
-        };
-        let (long, value) = flags.split_once(' ').map_or((flags, None), |(long, value)| (long, Some(value)));
-        options.push(Opt { short, long: long.trim_start_matches("--"), value, help: help.trim().to_owned() });
-    }
-    options
-}
-
-// Writing to a string cannot fail: the results of `writeln!` are dropped below.
-
-/// The manual page, in the language of `man`.
-pub(crate) fn page() -> String {
-    let mut out = String::from(
-        ".TH POINTSMAN 1\n.SH NAME\npointsman \\- Kafka proxy that moves clients between clusters\n",
-    );
-    let (about, _) = args::HELP.split_once("\n\n").unwrap_or_default();
-    let _ = write!(
-        out,
-        ".SH SYNOPSIS\n.B pointsman\n.I COMMAND\n[\\fIOPTIONS\\fR]\n.SH DESCRIPTION\n{}\n.SH COMMANDS\n",
-        roff(about)
-    );
-    for Manual { name, usage, about, options, more, .. } in Manual::all() {
-        let _ = writeln!(out, ".SS {name}\n{}\n.PP\n.nf\n{}\n.fi", roff(about), roff(&usage.join("\n")));
-        for option in options.iter().filter(|option| option.long != "help") {
-            let value = option.value.map_or(String::new(), |value| format!(" \\fI{}\\fR", roff(value)));
-            let flags: Vec<String> =
-                option.flags().iter().map(|flag| format!("\\fB{}\\fR", roff(flag))).collect();
-            let _ = writeln!(out, ".TP\n{}{value}\n{}", flags.join(", "), roff(&option.help));
-        }
-        for paragraph in more.split("\n\n").filter(|paragraph| !paragraph.is_empty()) {
-            // An example, or a list, keeps its lines.
-            let kept = paragraph.lines().any(|line| line.starts_with(' '));
-            let (start, end) = if kept { (".nf\n", "\n.fi") } else { ("", "") };
-            let _ = writeln!(out, ".PP\n{start}{}{end}", roff(paragraph));
-        }
-    }
-    let _ = writeln!(out, ".SH ENVIRONMENT");
-    for (name, words) in rows(section(args::HELP, "\nEnvironment:\n")) {
-        let _ = writeln!(out, ".TP\n.B {name}\n{}", roff(&words));
-    }
-    out
-}
-
-/// Text that roff prints as it is.
-fn roff(text: &str) -> String {
-    let text = text.replace('\\', "\\e").replace('-', "\\-");
-    let safe =
-        |line: &str| if line.starts_with(['.', '\'']) { format!("\\&{line}") } else { line.to_owned() };
-    text.lines().map(safe).collect::<Vec<_>>().join("\n")
-}
+//! Shell completions and the manual page, from the definition of the command line.
 
 #[cfg(test)]
-mod tests {
-    use super::*;
+mod reference;
 
-    #[test]
-    fn every_help_text_is_a_table() {
-        let all = Manual::all();
-        assert!(all.len() >= 8, "{all:?}");
-        for Manual { name, summary, usage, about, options, .. } in &all {
-            assert!(!summary.is_empty() && !about.is_empty(), "{name}");
-            assert!(
-                usage.iter().any(|line| line.starts_with(&format!("pointsman {name}"))),
-                "{name}: {usage:?}"
-            );
-            for Opt { long, help, .. } in options {
-                let word = long.chars().all(|c| c.is_ascii_lowercase() || c == '-') && !long.is_empty();
-                assert!(word && !help.is_empty(), "{name}: --{long} {help:?}");
-            }
-            assert!(
-                options.iter().any(|option| option.long == "help" && option.short == Some('h')),
-                "{name}"
-            );
+use crate::args;
+use clap::{Arg, Command, CommandFactory};
+use clap_complete::Shell;
+use clap_mangen::{
+    Man,
+    roff::{Roff, roman},
+};
+use std::io;
+
+/// The script that completes commands and options in a shell.
+pub(crate) fn script(shell: Shell) -> String {
+    // The parser takes any topic there.
+    let actions = |words: Arg| words.value_parser(["back", "retire", "status", "cancel"]);
+    let mut root = args::Command::command().mut_subcommand("migrate", |it| it.mut_arg("words", actions));
+    let mut script = Vec::new();
+    clap_complete::generate(shell, &mut root, "pointsman", &mut script);
+    let mut script = String::from_utf8_lossy(&script).into_owned();
+    // For fish, clap_complete leaves out the values of positional arguments.
+    for command in root.get_subcommands().filter(|_| shell == Shell::Fish) {
+        for value in command.get_positionals().flat_map(Arg::get_possible_values) {
+            let (name, value) = (command.get_name(), value.get_name());
+            script +=
+                &format!("complete -c pointsman -f -n 'test (commandline -opc)[-1] = {name}' -a {value}\n");
         }
-        let convert = all.iter().find(|command| command.name == "convert").expect("it");
-        assert_eq!(convert.words, ["envoy", "kroxylicious", "conduktor", "grepplabs"]);
-        let output = convert.options.iter().find(|option| option.long == "output").expect("it");
-        assert_eq!((output.short, output.value), (Some('o'), Some("FILE")));
     }
+    script
+}
+
+/// One manual page for all commands, in roff.
+pub(crate) fn page() -> io::Result<String> {
+    let (root, mut out) = (definition(), Vec::new());
+    let man = Man::new(root.clone());
+    man.render_title(&mut out)?;
+    man.render_name_section(&mut out)?;
+    sections(&man, &mut out)?;
+    let mut page = String::from_utf8_lossy(&out).into_owned() + ".SH COMMANDS\n";
+    for command in root.get_subcommands() {
+        page += &subsection(command)?;
+        for action in command.get_subcommands() {
+            let own = |arg: Arg| if is_inherited(&arg) { arg.hide(true) } else { arg };
+            page += &subsection(&action.clone().mut_args(own))?;
+        }
+    }
+    Ok(page)
+}
+
+fn definition() -> Command {
+    let mut root = args::Command::command().disable_help_subcommand(true);
+    root.build();
+    root
+}
+
+/// Whether the command above an action has this argument too.
+fn is_inherited(arg: &Arg) -> bool {
+    arg.is_global_set() || arg.get_id() == "help"
+}
+
+fn sections(man: &Man, out: &mut Vec<u8>) -> io::Result<()> {
+    man.render_synopsis_section(out)?;
+    man.render_description_section(out)?;
+    man.render_options_section(out)
+}
+
+/// The page of a command, with paragraphs in place of its headings.
+fn subsection(command: &Command) -> io::Result<String> {
+    let mut out = Vec::new();
+    let name = command.get_bin_name().unwrap_or_default().trim_start_matches("pointsman ");
+    Roff::new().control("SS", [name]).to_writer(&mut out)?;
+    sections(&Man::new(command.clone()), &mut out)?;
+    if let Some(examples) = command.get_after_help() {
+        let lines = [roman(examples.to_string())];
+        Roff::new().control("PP", []).control("nf", []).text(lines).control("fi", []).to_writer(&mut out)?;
+    }
+    let text = String::from_utf8_lossy(&out);
+    Ok(text.lines().flat_map(|line| [if line.starts_with(".SH") { ".PP" } else { line }, "\n"]).collect())
 }

@@ -1,40 +1,43 @@
 //! `pointsman migrate` and `pointsman evacuate`: start a job, and follow it to its end.
 
+mod bar;
+
 use crate::{
-    args::MigrateArgs,
+    args::JobArgs,
+    error::Error,
     http::Server,
     status::{list, text},
     switch::encoded,
 };
+use bar::Bar;
 use serde_json::Value;
-use std::{collections::BTreeSet, process::ExitCode, thread::sleep, time::Duration};
+use std::{collections::BTreeSet, thread::sleep, time::Duration};
 
 const POLL: Duration = Duration::from_millis(100);
 
-pub(crate) fn run(args: &MigrateArgs) -> ExitCode {
-    command(args).unwrap_or_else(|why| crate::fail(&why))
-}
-
-fn command(args: &MigrateArgs) -> Result<ExitCode, String> {
+/// Prints the progress, and returns the result.
+pub(crate) fn run(args: &JobArgs, order: &Value) -> Result<String, Error> {
     let server = Server::new(&args.admin)?;
     let name = server.virtual_cluster(args.virtual_cluster.as_deref())?;
-    if args.order["action"] == "status" {
+    if order["action"] == "status" {
         let status = parsed(server.get_any(&path(&name))?)?;
-        return Ok(crate::say(&if args.json { format!("{status}\n") } else { page(&status) }));
+        return Ok(if args.json { format!("{status}\n") } else { page(&status) });
     }
-    let mut shown = BTreeSet::new();
-    let job = complete(&server, &name, &args.order, |job| {
-        for line in progress(job).into_iter().filter(|line| !args.json && shown.insert(line.clone())) {
-            crate::say(&line);
+    let (mut shown, mut bar) = (BTreeSet::new(), (!args.json).then(Bar::new));
+    let job = complete(&server, &name, order, |job| {
+        let Some(bar) = &mut bar else { return };
+        bar.update(job);
+        for line in progress(job, bar.is_hidden()).into_iter().filter(|line| shown.insert(line.clone())) {
+            bar.print_above(&line);
         }
     })?;
     if args.json {
-        crate::say(&format!("{job}\n"));
+        crate::say(&format!("{job}\n"))?;
     }
-    match job["state"] == if args.order["action"] == "cancel" { "cancelled" } else { "done" } {
-        true if args.json => Ok(ExitCode::SUCCESS),
-        true => Ok(crate::say(&format!("{}\n", outcome(&job)))),
-        false => Err(outcome(&job)),
+    match job["state"] == if order["action"] == "cancel" { "cancelled" } else { "done" } {
+        true if args.json => Ok(String::new()),
+        true => Ok(outcome(&job) + "\n"),
+        false => Err(Error::Failed(outcome(&job))),
     }
 }
 
@@ -44,18 +47,18 @@ pub(crate) fn complete(
     virtual_cluster: &str,
     order: &Value,
     mut watch: impl FnMut(&Value),
-) -> Result<Value, String> {
+) -> Result<Value, Error> {
     let path = path(virtual_cluster);
     let mut job = parsed(match order["action"] == "cancel" {
         true => server.post(&format!("{path}/cancel"), "")?,
         false => server.post(&path, &order.to_string())?,
     })?;
-    let unknown = |why: String| format!("{why}; topics may have moved: see `pointsman migrate status`");
+    let unknown = |why: Error| format!("{why}; topics may have moved: see `pointsman migrate status`");
     while job["state"] == "running" {
         sleep(POLL);
         let status = server.get_any(&path).and_then(parsed).map_err(unknown)?;
         let found = list(&status["jobs"]).iter().find(|known| known["id"] == job["id"]).cloned();
-        job = found.ok_or_else(|| unknown("Pointsman has restarted".into()))?;
+        job = found.ok_or_else(|| unknown(Error::Failed("Pointsman has restarted".into())))?;
         watch(&job);
     }
     Ok(job)
@@ -65,19 +68,19 @@ fn path(virtual_cluster: &str) -> String {
     format!("/v1/virtual-clusters/{}/migrations", encoded(virtual_cluster))
 }
 
-fn parsed((code, body): (u16, String)) -> Result<Value, String> {
+fn parsed((code, body): (u16, String)) -> Result<Value, Error> {
     let answer: Value = serde_json::from_str(&body).map_err(|_| format!("status {code}: {}", body.trim()))?;
     let why: Vec<&str> = ["error", "remedy"].iter().filter_map(|field| answer[field].as_str()).collect();
-    if code < 300 { Ok(answer) } else { Err(why.join(": ")) }
+    if code < 300 { Ok(answer) } else { Err(why.join(": ").into()) }
 }
 
-fn progress(job: &Value) -> Vec<String> {
+fn progress(job: &Value, with_reason: bool) -> Vec<String> {
     let topics = job["topics"]
         .as_object()
         .into_iter()
         .flatten()
         .map(|(topic, outcome)| format!("{topic} {}\n", text(outcome)));
-    let waiting = job["reason"].as_str().filter(|_| job["state"] == "running");
+    let waiting = job["reason"].as_str().filter(|_| with_reason && job["state"] == "running");
     topics.chain(waiting.map(|why| format!("waiting: {why}\n"))).collect()
 }
 

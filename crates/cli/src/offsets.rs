@@ -2,27 +2,22 @@
 
 use crate::{
     args::OffsetsArgs,
+    error::Error,
     http::Server,
     status::{list, text},
     switch::encoded,
 };
 use serde_json::Value;
-use std::{fmt::Write, process::ExitCode};
+use std::fmt::Write;
 
-/// Asks the admin API, and prints a table.
-pub(crate) fn run(args: &OffsetsArgs) -> ExitCode {
-    match ask(args).and_then(|(code, body)| page(code, &body, args.json)) {
-        Ok(page) => crate::say(&page),
-        Err(why) => crate::fail(&why),
-    }
-}
-
-fn ask(args: &OffsetsArgs) -> Result<(u16, String), String> {
+/// Asks the admin API, and returns a table.
+pub(crate) fn run(args: &OffsetsArgs) -> Result<String, Error> {
     let server = Server::new(&args.admin)?;
     let name = server.virtual_cluster(args.virtual_cluster.as_deref())?;
     let mut path = format!("/v1/virtual-clusters/{}/offsets/{}", encoded(&name), encoded(&args.topic));
     path.extend(args.group.as_deref().map(|group| format!("/groups/{}", encoded(group))));
-    server.get_any(&path)
+    let (code, body) = server.get_any(&path)?;
+    Ok(page(code, &body, args.json)?)
 }
 
 fn page(code: u16, body: &str, json: bool) -> Result<String, String> {

@@ -2,19 +2,16 @@
 
 use crate::{
     args::AdminArgs,
+    error::Error,
     http::Server,
     status::{list, text},
 };
 use serde_json::Value;
-use std::process::ExitCode;
 
 /// Reloads, and says what has changed or why nothing has.
-pub(crate) fn run(args: &AdminArgs) -> ExitCode {
-    let answer = Server::new(args).and_then(|server| server.post("/v1/config/reload", ""));
-    match answer.and_then(|(code, body)| outcome(code, &body)) {
-        Ok(words) => crate::say(&words),
-        Err(why) => crate::fail(&why),
-    }
+pub(crate) fn run(args: &AdminArgs) -> Result<String, Error> {
+    let (code, body) = Server::new(args)?.post("/v1/config/reload", "")?;
+    Ok(outcome(code, &body)?)
 }
 
 fn outcome(code: u16, body: &str) -> Result<String, String> {

@@ -3,6 +3,7 @@
 
 use crate::{
     args::ResetArgs,
+    error::Error,
     http::Server,
     status::{list, text},
     switch::encoded,
@@ -23,16 +24,11 @@ const NEXT_COMMIT: Duration = Duration::from_secs(6);
 /// A consumer that got the error at the end of the window still has to ask for its position.
 const LAST_ANSWER: Duration = Duration::from_secs(5);
 const POLL: Duration = Duration::from_millis(250);
-/// The exit code if offsets may have changed.
-const UNCERTAIN: u8 = 3;
 
-pub(crate) fn run(args: &ResetArgs) -> ExitCode {
-    reset(args).unwrap_or_else(|why| crate::fail(&why))
-}
-
-/// An error means that nothing has changed.
-fn reset(args: &ResetArgs) -> Result<ExitCode, String> {
-    let (kind, name) = args.client_id.as_ref().map_or(("groups", &args.group), |id| ("clients", id));
+/// Offsets may have changed after [`Error::Uncertain`].
+pub(crate) fn run(args: &ResetArgs) -> Result<ExitCode, Error> {
+    let group = args.group.as_deref().unwrap_or_default();
+    let (kind, name) = args.client_id.as_deref().map_or(("groups", group), |id| ("clients", id));
     let mut body = json!({ "topics": args.topics, "to": args.to, "dry_run": args.dry_run });
     if let Some(id) = &args.id {
         body["id"] = id.as_str().into();
@@ -44,26 +40,27 @@ fn reset(args: &ResetArgs) -> Result<ExitCode, String> {
     }
     let virtual_cluster = encoded(&server.virtual_cluster(args.virtual_cluster.as_deref())?);
     let path = format!("/v1/virtual-clusters/{virtual_cluster}/{kind}/{}/reset", encoded(name));
-    let (status, answer) = match server.post_any(&path, &body.to_string()) {
-        Ok(answer) => {
-            let (status, answer) = server.check_login(answer)?;
+    let (status, answer) = match server.post(&path, &body.to_string()) {
+        Ok((status, answer)) => {
             (status, serde_json::from_str(&answer).unwrap_or_else(|_| json!({ "error": answer.trim() })))
         }
-        Err(why) => (504, json!({ "error": why })),
+        Err(Error::NoAnswer(why)) => (504, json!({ "error": why })),
+        Err(error) => return Err(error),
     };
     if status != 200 {
         let lost =
             (status == 504 && !args.dry_run).then_some("offsets may have changed: check them with --dry-run");
         let why: Vec<&str> =
             [answer["error"].as_str(), answer["remedy"].as_str(), lost].into_iter().flatten().collect();
-        let failure = crate::fail(&why.join("; "));
-        return Ok(if lost.is_some() || answer["code"] == "incomplete" { UNCERTAIN.into() } else { failure });
+        let kind =
+            if lost.is_some() || answer["code"] == "incomplete" { Error::Uncertain } else { Error::Failed };
+        return Err(kind(why.join("; ")));
     }
     if args.json {
-        return Ok(crate::say(&format!("{answer}\n")));
+        return crate::say(&format!("{answer}\n"));
     }
     if args.client_id.is_some() {
-        return Ok(follow_client(&server, &path, &answer));
+        return follow_client(&server, &path, &answer);
     }
     print!("{}", page(&answer));
     let has_members = answer["members"] != 0;
@@ -75,10 +72,7 @@ fn reset(args: &ResetArgs) -> Result<ExitCode, String> {
     match answer["outcome"].as_str() {
         Some("committed") if has_members => follow(&server, &path),
         Some("committed") => {
-            if let Err(why) = check_targets(polls(&server, &path, NEXT_COMMIT)) {
-                crate::fail(why);
-                return Ok(UNCERTAIN.into());
-            }
+            check_targets(polls(&server, &path, NEXT_COMMIT)).map_err(|why| Error::Uncertain(why.into()))?;
         }
         _ => {}
     }
@@ -86,7 +80,7 @@ fn reset(args: &ResetArgs) -> Result<ExitCode, String> {
 }
 
 /// Prints the targets of a consumer without a group, and then where it was seen.
-fn follow_client(server: &Server, path: &str, report: &Value) -> ExitCode {
+fn follow_client(server: &Server, path: &str, report: &Value) -> Result<ExitCode, Error> {
     let planned = list(&report["partitions"]);
     let mut rows = vec![["partition", "target", "lag after"].map(str::to_owned)];
     for moved in planned {
@@ -97,7 +91,7 @@ fn follow_client(server: &Server, path: &str, report: &Value) -> ExitCode {
     println!("this needs a client id that no other consumer uses, and an auto.offset.reset other than none");
     if report["outcome"] == "dry_run" {
         println!("dry run: nothing has changed");
-        return ExitCode::SUCCESS;
+        return Ok(ExitCode::SUCCESS);
     }
     println!("waiting for the consumer; do not restart Pointsman until it has arrived\n");
     let seen = last_seen(planned, polls(server, path, limits::SEEK_WINDOW + LAST_ANSWER));
@@ -112,13 +106,8 @@ fn follow_client(server: &Server, path: &str, report: &Value) -> ExitCode {
             "warning: several connections used this client id; if they are several consumers, check each of them"
         );
     }
-    match check_arrival(&seen) {
-        Ok(()) => crate::say("the consumer has arrived at all targets\n"),
-        Err(why) => {
-            crate::fail(why);
-            UNCERTAIN.into()
-        }
-    }
+    check_arrival(&seen).map_err(|why| Error::Uncertain(why.into()))?;
+    crate::say("the consumer has arrived at all targets\n")
 }
 
 /// The planned partitions when all have ended, or at the last poll. If that has failed, those that had not ended are `unknown`.

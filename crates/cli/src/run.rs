@@ -21,7 +21,7 @@ use pointsman_core::{
 use pointsman_net::{BindError, DataPlane, VirtualListener, fence::Generations};
 use pointsman_socket::{Dialer, Ports, raise_limit};
 use std::{
-    fmt, io,
+    io,
     path::{Path, PathBuf},
     pin::Pin,
     sync::Arc,
@@ -136,19 +136,21 @@ fn started(config: &Config, file: &Path) -> String {
 }
 
 /// Why the process did not start.
-#[derive(Debug)]
+#[derive(Debug, thiserror::Error)]
 pub(crate) enum StartError {
     /// A client port.
+    #[error("{0}")]
     Bind(BindError),
-    /// The admin API's port.
+    #[error("the admin API cannot listen on {0}: {1}; change `admin.listen`, or end what uses the port")]
     Admin(std::net::SocketAddr, io::Error),
-    /// The audit log of the admin API.
+    #[error("{0}")]
     Audit(AuditError),
-    /// The port of metrics and probes.
+    #[error("metrics cannot be served on {0}: {1}; change `metrics.listen`, or end what uses the port")]
     Metrics(std::net::SocketAddr, io::Error),
     /// A port that reports a cluster's quorum.
+    #[error("{0}")]
     Health(ListenError),
-    /// The control plane.
+    #[error("{0}")]
     Control(control::StartError),
 }
 
@@ -161,29 +163,6 @@ impl StartError {
             Self::Audit(_) | Self::Health(_) | Self::Control(_) => return false,
         };
         source.kind() == io::ErrorKind::AddrInUse
-    }
-}
-
-impl fmt::Display for StartError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::Bind(error) => error.fmt(f),
-            Self::Admin(address, error) => {
-                write!(
-                    f,
-                    "the admin API cannot listen on {address}: {error}; change `admin.listen`, or end what uses the port"
-                )
-            }
-            Self::Metrics(address, error) => {
-                write!(
-                    f,
-                    "metrics cannot be served on {address}: {error}; change `metrics.listen`, or end what uses the port"
-                )
-            }
-            Self::Audit(error) => error.fmt(f),
-            Self::Health(error) => error.fmt(f),
-            Self::Control(error) => error.fmt(f),
-        }
     }
 }
 

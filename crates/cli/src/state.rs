@@ -1,26 +1,24 @@
 //! `pointsman state`: moves the state between a file and etcd.
 
-use crate::args::{StateAction, StateArgs};
+use crate::{
+    args::{StateAction, StateArgs},
+    error::Error,
+};
 use pointsman_control::{
     reload,
     state::{self, FileStore, StateStore},
 };
 use pointsman_core::config::{Config, StateConfig};
-use std::{io::Write, path::Path, process::ExitCode};
+use std::{io::Write, path::Path};
 use tokio::runtime::Runtime;
 
 /// Carries it out, and says what became of it.
-pub(crate) fn run(args: &StateArgs) -> ExitCode {
-    let done = reload::check(&args.config).map_err(|faults| faults.to_string()).and_then(|config| {
-        let runtime = Runtime::new().map_err(|error| error.to_string())?;
-        match &args.action {
-            StateAction::Export => export(&config, &runtime),
-            StateAction::Import { file, replace } => import(&config, &runtime, file, *replace),
-        }
-    });
-    match done {
-        Ok(()) => ExitCode::SUCCESS,
-        Err(why) => crate::fail(&why),
+pub(crate) fn run(args: &StateArgs) -> Result<(), Error> {
+    let config = reload::check(args.config.path()?).map_err(|faults| faults.to_string())?;
+    let runtime = Runtime::new().map_err(|error| error.to_string())?;
+    match &args.action {
+        StateAction::Export => Ok(export(&config, &runtime)?),
+        StateAction::Import { file } => Ok(import(&config, &runtime, file, args.replace)?),
     }
 }
 

@@ -1,17 +1,20 @@
-//! `pointsman status`: the answer of `GET /v1/status` as a table of 80 columns, or as wide as the terminal. `top` uses its words too.
+//! `pointsman status`: the answer of `GET /v1/status` as a table. `top` uses its words too.
 
 mod chains;
 mod fleet;
 mod paint;
 mod times;
 
-use crate::{args::StatusArgs, http::Server};
+use crate::{args::StatusArgs, error::Error, http::Server};
+use crossterm::{
+    cursor::MoveTo,
+    terminal::{Clear, ClearType},
+};
 pub(crate) use fleet::fleet_words;
 use paint::{Colour, Line, Table};
 use serde_json::Value;
 use std::{
     io::{self, IsTerminal, Write},
-    process::ExitCode,
     time::{Duration, SystemTime},
 };
 pub(crate) use times::{duration, duration_ms, failback_words, moment};
@@ -20,43 +23,31 @@ const PATH: &str = "/v1/status";
 const READY: &str = "/readyz";
 const AGAIN: Duration = Duration::from_secs(1);
 
-/// Shows the status once, or every second until the reader goes away.
-pub(crate) fn run(args: &StatusArgs) -> ExitCode {
-    let mut out = io::stdout();
-    let server = match Server::new(&args.admin) {
-        Ok(server) => server,
-        Err(why) => return crate::fail(&why),
-    };
+/// Returns the status, or shows it every second until the reader goes away.
+pub(crate) fn run(args: &StatusArgs) -> Result<String, Error> {
+    let (mut out, server) = (io::stdout(), Server::new(&args.admin)?);
     if args.ready {
-        return show(&mut out, server.get_any(READY).and_then(|(code, body)| ready(code, &body)));
+        let (code, body) = server.get_any(READY)?;
+        return Ok(ready(code, &body)?);
     }
     let terminal = out.is_terminal();
     let colour = terminal && std::env::var_os("NO_COLOR").is_none();
+    let clear = if terminal && !args.json {
+        format!("{}{}", MoveTo(0, 0), Clear(ClearType::All))
+    } else {
+        String::new()
+    };
     loop {
-        let columns = if terminal { paint::columns() } else { paint::COLUMNS };
-        let answer = server.get(PATH).and_then(|body| page(&body, args.json, colour, columns));
+        let columns = if terminal { paint::columns() } else { usize::MAX };
+        let answer = server.get(PATH).and_then(|body| Ok(page(&body, args.json, colour, columns)?));
         if !args.watch {
-            return show(&mut out, answer);
+            return answer;
         }
         let text = answer.unwrap_or_else(|error| format!("{error}\n"));
-        let clear = if terminal && !args.json { "\x1b[H\x1b[2J" } else { "" };
         if write!(out, "{clear}{text}").and_then(|()| out.flush()).is_err() {
-            return ExitCode::SUCCESS;
+            return Ok(String::new());
         }
         std::thread::sleep(AGAIN);
-    }
-}
-
-fn show(out: &mut impl Write, answer: Result<String, String>) -> ExitCode {
-    match answer {
-        Ok(text) => match write!(out, "{text}") {
-            Ok(()) => ExitCode::SUCCESS,
-            Err(_) => ExitCode::FAILURE,
-        },
-        Err(error) => {
-            eprintln!("pointsman: {error}");
-            ExitCode::FAILURE
-        }
     }
 }
 
@@ -196,6 +187,10 @@ fn render_virtual(virtual_cluster: &Value, now_ms: u64, table: &mut Table) {
             line.add(format!("  (connections to {ejected} fail)"), Colour::Warn);
         }
         table.push(line);
+    }
+    for breaker in list(&virtual_cluster["open_breakers"]) {
+        let [name, side, state, reason] = ["name", "side", "state", "reason"].map(|key| text(&breaker[key]));
+        table.push(Line::new(format!("  breaker {name} is open ({side}, {state}): {reason}"), Colour::Warn));
     }
     if let Some(fault) = virtual_cluster["acls"]["fault"].as_str() {
         table.push(Line::new(format!("  ACLs are not up to date: {fault}"), Colour::Bad));

@@ -3,13 +3,14 @@
 mod preview;
 
 use crate::status::{list, text};
-use crate::{args::SwitchArgs, http::Server};
+use crate::{
+    args::{SwitchArgs, given},
+    error::Error,
+    http::Server,
+};
 use pointsman_core::limits::{CONSUMER_DRAIN_MAX, TRANSACTION_WAIT_MAX};
 use serde_json::{Value, json};
-use std::{
-    process::ExitCode,
-    time::{Duration, Instant},
-};
+use std::time::{Duration, Instant};
 
 /// A switch takes milliseconds; one whose connections do not follow, a quarter of a second; one that waits for a copy, up to 20 s. Open
 /// transactions may end before, and consumers may stay for longer.
@@ -17,67 +18,31 @@ const DONE: Duration =
     TRANSACTION_WAIT_MAX.saturating_add(CONSUMER_DRAIN_MAX).saturating_add(Duration::from_secs(10));
 const AGAIN: Duration = Duration::from_millis(20);
 
-/// How it ended.
-#[derive(Debug, PartialEq, Eq)]
-enum Outcome {
-    /// As wanted.
-    Done(String),
-    /// Nothing was changed.
-    Refused(String),
-    /// It was decided, but it is not known to have ended as wanted.
-    Unsure(String),
-}
-
 /// Switches, or gives the decision back.
-pub(crate) fn run(args: &SwitchArgs) -> ExitCode {
-    match command(args) {
-        Outcome::Done(words) => {
-            println!("{words}");
-            ExitCode::SUCCESS
-        }
-        Outcome::Refused(words) => {
-            eprintln!("pointsman: {words}");
-            ExitCode::FAILURE
-        }
-        Outcome::Unsure(words) => {
-            eprintln!("pointsman: {words}");
-            ExitCode::from(3)
-        }
-    }
-}
-
-fn command(args: &SwitchArgs) -> Outcome {
+pub(crate) fn run(args: &SwitchArgs) -> Result<String, Error> {
     let (what, body) = match &args.to {
         Some(to) => ("switch", wish(to, args)),
         None => ("automatic", args.chain.as_ref().map_or(Value::Null, |chain| json!({ "chain": chain }))),
     };
-    let server = match Server::new(&args.admin) {
-        Ok(server) => server,
-        Err(words) => return Outcome::Refused(words),
-    };
-    let name = &match server.virtual_cluster(args.virtual_cluster.as_deref()) {
-        Ok(name) => name,
-        Err(words) => return Outcome::Refused(words),
-    };
+    let server = Server::new(&args.admin)?;
+    let name = &server.virtual_cluster(args.virtual_cluster.as_deref())?;
     let path = format!("/v1/virtual-clusters/{}/{what}", encoded(name));
     let begun = Instant::now();
-    let answer = server.post(&path, &body.to_string());
-    let is_unsure = answer.as_ref().is_ok_and(|(_, body)| {
-        serde_json::from_str(body).is_ok_and(|body: Value| body["code"] == "no_answer")
-    });
-    let decided = match answer.and_then(|(code, body)| accepted(server.address(), code, &body)) {
-        Ok(decided) => decided,
-        Err(words) if is_unsure => return Outcome::Unsure(words),
-        Err(words) => return Outcome::Refused(words),
-    };
+    let (code, body) = server.post(&path, &body.to_string())?;
+    let is_unsure = serde_json::from_str(&body).is_ok_and(|body: Value| body["code"] == "no_answer");
+    let decided = accepted(server.address(), code, &body).map_err(if is_unsure {
+        Error::Uncertain
+    } else {
+        Error::Failed
+    })?;
     if args.dry_run {
         let (refused, words) = preview::words(name, &decided);
-        return if refused { Outcome::Refused(words) } else { Outcome::Done(words) };
+        return if refused { Err(Error::Failed(words)) } else { Ok(words) };
     }
     list(&decided["warnings"]).iter().for_each(|warning| eprintln!("pointsman: {}", text(warning)));
     if decided["to"].is_null() {
         let active = decided["from"].as_str().unwrap_or("no cluster");
-        return Outcome::Done(format!("{name}: automatic again; {active} is active"));
+        return Ok(format!("{name}: automatic again; {active} is active"));
     }
     loop {
         let seen = server.get("/v1/status").map(|body| outcome(&body, name, &decided, begun));
@@ -85,33 +50,27 @@ fn command(args: &SwitchArgs) -> Outcome {
             Ok(Some(outcome)) => return outcome,
             Ok(None) if begun.elapsed() < DONE => std::thread::sleep(AGAIN),
             Ok(None) => {
-                return Outcome::Unsure(format!("{name}: no end of the switch within {DONE:?}; see the log"));
+                return Err(Error::Uncertain(format!(
+                    "{name}: no end of the switch within {DONE:?}; see the log"
+                )));
             }
             Err(error) => {
-                return Outcome::Unsure(format!(
+                return Err(Error::Uncertain(format!(
                     "{name}: decided, but what became of it is unknown: {error}"
-                ));
+                )));
             }
         }
     }
 }
 
-/// The body of the request. A process that is older than this program knows only what it must: the rest is there if it is wanted.
+/// The body of the request.
 fn wish(to: &str, args: &SwitchArgs) -> Value {
-    let mut wish = json!({ "to": to, "force": args.force });
-    if args.accept_differences {
-        wish["accept_differences"] = true.into();
-    }
-    if args.dry_run {
-        wish["dry_run"] = true.into();
-    }
-    if let Some(chain) = &args.chain {
-        wish["chain"] = chain.as_str().into();
-    }
-    if let Some(reason) = &args.reason {
-        wish["reason"] = reason.as_str().into();
-    }
-    wish
+    let SwitchArgs { force, accept_differences, dry_run, chain, reason, .. } = args;
+    let optional = json!({ "accept_differences": accept_differences, "dry_run": dry_run, "chain": chain, "reason": reason });
+    [("to".into(), to.into()), ("force".into(), (*force).into())]
+        .into_iter()
+        .chain(given(&optional))
+        .collect()
 }
 
 /// What was decided, or why not.
@@ -142,7 +101,7 @@ fn chain_of<'a>(virtual_cluster: &'a Value, decided: &Value) -> Option<&'a Value
 
 /// What the status says of the switch; `None`: it is still in progress. The history has a switch when its cluster is active, and
 /// that is after no connection uses anything older any more; consumers follow when nothing is drained.
-fn outcome(status: &str, name: &str, decided: &Value, begun: Instant) -> Option<Outcome> {
+fn outcome(status: &str, name: &str, decided: &Value, begun: Instant) -> Option<Result<String, Error>> {
     let status: Value = serde_json::from_str(status).unwrap_or_default();
     let virtual_cluster = status["virtual_clusters"].as_array()?.iter().find(|v| v["name"] == name)?;
     let chain = chain_of(virtual_cluster, decided)?;
@@ -159,14 +118,14 @@ fn outcome(status: &str, name: &str, decided: &Value, begun: Instant) -> Option<
         format!("{name}: {} → {}, generation {}", cluster("from"), cluster("to"), switch["generation"]);
     if switch["to"] == decided["to"] {
         let drain = drain_words(&switch["drain"]);
-        return Some(Outcome::Done(format!("{words}, in {} ms{drain}", begun.elapsed().as_millis())));
+        return Some(Ok(format!("{words}, in {} ms{drain}", begun.elapsed().as_millis())));
     }
     let wanted = decided["to"].as_str().unwrap_or("none");
     let why = match switch["cause"].as_str() {
         Some("behind") => "it lacked records; see the log",
         _ => "it lost quorum meanwhile",
     };
-    Some(Outcome::Unsure(format!("{words}, not {wanted}: {why}")))
+    Some(Err(Error::Uncertain(format!("{words}, not {wanted}: {why}"))))
 }
 
 /// How consumers followed, where they stayed for a while.
@@ -199,19 +158,21 @@ mod tests {
         assert_eq!(of(&json!([])), None);
         assert_eq!(of(&json!([entry(7, json!("a"))])), None, "an older one");
         let done = of(&json!([entry(12, json!("a")), entry(9, json!("b")), entry(2, json!("a"))]));
-        assert!(matches!(done, Some(Outcome::Done(w)) if w.starts_with("main: a → b, generation 9, in ")));
+        assert!(matches!(done, Some(Ok(w)) if w.starts_with("main: a → b, generation 9, in ")));
         let behind = json!({ "generation": 9, "from": "a", "to": "a", "cause": "behind" });
         let words = "main: a → a, generation 9, not b: it lacked records; see the log";
-        assert_eq!(of(&json!([behind])), Some(Outcome::Unsure(words.into())));
+        assert_eq!(of(&json!([behind])), Some(Err(Error::Uncertain(words.into()))));
         let drained = json!({ "took_ms": 320.0, "ended": "complete" });
         let mut followed = entry(9, json!("b"));
         followed["drain"] = drained;
         let words = "ms; consumers followed 320 ms after produces (complete)";
-        assert!(matches!(of(&json!([followed])), Some(Outcome::Done(w)) if w.ends_with(words)));
+        assert!(matches!(of(&json!([followed])), Some(Ok(w)) if w.ends_with(words)));
         let lost = of(&json!([entry(9, Value::Null)]));
         assert_eq!(
             lost,
-            Some(Outcome::Unsure("main: a → none, generation 9, not b: it lost quorum meanwhile".into()))
+            Some(Err(Error::Uncertain(
+                "main: a → none, generation 9, not b: it lost quorum meanwhile".into()
+            )))
         );
     }
 

@@ -1,7 +1,8 @@
 //! `pointsman usage`, `limit`, `breaker` and `advise`: requests to the admin API, and their answers as tables.
 
 use crate::{
-    args::{Subject, TrafficArgs},
+    args::{BreakerAction, LimitAction, TrafficCommand, given},
+    error::Error,
     http::Server,
     screen::words,
     status::{list, number, text},
@@ -12,41 +13,53 @@ use pointsman_core::{
     date,
     traffic::usage::MEASURES,
 };
-use serde_json::{Value, json};
-use std::{process::ExitCode, time::Duration};
+use serde_json::{Map, Value, json};
+use std::time::Duration;
 
-/// Asks the admin API, and prints the answer.
-pub(crate) fn run(args: &TrafficArgs) -> ExitCode {
-    match page(args) {
-        Ok(page) => crate::say(&page),
-        Err(why) => crate::fail(&why),
-    }
-}
-
-/// What the command prints.
-pub(crate) fn page(args: &TrafficArgs) -> Result<String, String> {
-    let (path, show): (_, fn(&Value) -> String) = match args.subject {
-        Subject::Usage => ("usage", usage),
-        Subject::Limits => ("limits", limits),
-        Subject::Breakers => ("breakers", breakers),
-        Subject::Advice => ("advice", advice),
+/// Asks the admin API, and returns what to print.
+pub(crate) fn run(command: &TrafficCommand) -> Result<String, Error> {
+    let (path, show, common): (_, fn(&Value) -> String, _) = match command {
+        TrafficCommand::Usage { common, .. } => ("usage", usage, common),
+        TrafficCommand::Limit { common, .. } => ("limits", limits, common),
+        TrafficCommand::Breaker { common, .. } => ("breakers", breakers, common),
+        TrafficCommand::Advise(common) => ("advice", advice, common),
     };
-    let (server, mut parameters) = (Server::new(&args.admin)?, args.parameters.clone());
-    let (code, body) = if let Some(action) = &args.action {
-        let name = encoded(&server.virtual_cluster(parameters.remove("virtual_cluster").as_deref())?);
+    let (server, (action, parameters)) = (Server::new(&common.admin)?, request(command));
+    let mut parameters: Map<String, Value> = given(&parameters).collect();
+    let (code, body) = if let Some(action) = action {
+        let named = parameters.remove("virtual_cluster").unwrap_or_default();
+        let name = encoded(&server.virtual_cluster(named.as_str())?);
         server
             .post(&format!("/v1/virtual-clusters/{name}/{path}/{action}"), &json!(parameters).to_string())?
     } else {
         let pairs: Vec<String> =
-            parameters.iter().map(|(key, value)| format!("{key}={}", encoded(value))).collect();
+            parameters.iter().map(|(key, value)| format!("{key}={}", encoded(text(value)))).collect();
         server.get_any(&format!("/v1/{path}?{}", pairs.join("&")))?
     };
     match (code, serde_json::from_str::<Value>(&body)) {
         (200, _) if parameters.contains_key("format") => Ok(body),
-        (200, Ok(_)) if args.json => Ok(body + "\n"),
-        (200, Ok(answer)) => Ok(show(&answer)),
-        (_, Ok(answer)) if answer["error"].is_string() => Err(text(&answer["error"]).into()),
-        _ => Err(format!("status {code}: {}", body.trim())),
+        (200, Ok(answer)) => {
+            list(&answer["warnings"]).iter().for_each(|line| eprintln!("pointsman: warning: {}", text(line)));
+            Ok(if common.json { body + "\n" } else { show(&answer) })
+        }
+        (_, Ok(answer)) if answer["error"].is_string() => Err(Error::Failed(text(&answer["error"]).into())),
+        _ => Err(Error::Failed(format!("status {code}: {}", body.trim()))),
+    }
+}
+
+/// The action, unless the command only reads, and the parameters.
+fn request(command: &TrafficCommand) -> (Option<&str>, Value) {
+    match command {
+        TrafficCommand::Usage { query, csv, .. } => {
+            let mut query = json!(query);
+            query["format"] = csv.then_some("csv").into();
+            (None, query)
+        }
+        TrafficCommand::Limit { action: Some(LimitAction::Set(it)), .. } => (Some("set"), json!(it)),
+        TrafficCommand::Limit { action: Some(LimitAction::Remove(it)), .. } => (Some("remove"), json!(it)),
+        TrafficCommand::Breaker { action: Some(BreakerAction::Open(it)), .. } => (Some("open"), json!(it)),
+        TrafficCommand::Breaker { action: Some(BreakerAction::Close(it)), .. } => (Some("close"), json!(it)),
+        _ => (None, Value::Null),
     }
 }
 

@@ -2,8 +2,12 @@
 //!
 //! A password is never an argument: everybody on the machine can read those.
 
-use crate::args::{NewPassword, UsersAction, UsersArgs};
+use crate::args::{UsersAction, UsersArgs};
 use aws_lc_rs::rand::{SecureRandom, SystemRandom};
+use crossterm::{
+    event::{self, Event, KeyCode, KeyModifiers},
+    terminal::{disable_raw_mode, enable_raw_mode},
+};
 use pointsman_control::text_file;
 use pointsman_core::{
     auth::{
@@ -13,48 +17,37 @@ use pointsman_core::{
     secret::Secret,
     text,
 };
-use ratatui::crossterm::{
-    event::{self, Event, KeyCode, KeyModifiers},
-    terminal::{disable_raw_mode, enable_raw_mode},
-};
 use std::{
     fs,
     io::{self, IsTerminal, Read},
     num::NonZeroU32,
     path::Path,
-    process::ExitCode,
 };
 
 /// Carries it out, and says what became of it.
-pub(crate) fn run(args: &UsersArgs) -> ExitCode {
-    match carry_out(args) {
-        Ok(words) => crate::say(&words),
-        Err(why) => crate::fail(&why),
-    }
-}
-
-fn carry_out(UsersArgs { file, action }: &UsersArgs) -> Result<String, String> {
-    let before = read(file, matches!(action, UsersAction::Add(_)))?;
+pub(crate) fn run(
+    UsersArgs { file, action, password_file, iterations }: &UsersArgs,
+) -> Result<String, String> {
+    let before = read(file, matches!(action, UsersAction::Add { .. }))?;
     let users = Users::parse(&before).map_err(|faults| {
         let lines: Vec<String> = faults.iter().map(|fault| format!("{}: {fault}", file.display())).collect();
         lines.join("\n")
     })?;
     match action {
         UsersAction::List => Ok(list(&users)),
-        UsersAction::Add(new) if users.0.contains_key(&new.name) => {
-            Err(format!("user `{}` exists already; `passwd` gives another password", new.name))
+        UsersAction::Add { name } if users.0.contains_key(name) => {
+            Err(format!("user `{name}` exists already; `passwd` gives another password"))
         }
-        UsersAction::Passwd(NewPassword { name, .. }) | UsersAction::Remove(name)
-            if !users.0.contains_key(name) =>
-        {
+        UsersAction::Passwd { name } | UsersAction::Remove { name } if !users.0.contains_key(name) => {
             Err(format!("there is no user `{name}` in {}", file.display()))
         }
-        UsersAction::Add(new) | UsersAction::Passwd(new) => {
-            let user = salted(new)?;
-            change(file, |text| edited(text, &new.name, Some(&user)))?;
-            Ok(format!("user `{}` can log in with this password within a second\n", new.name))
+        UsersAction::Add { name } | UsersAction::Passwd { name } => {
+            let iterations = allowed(*iterations)?;
+            let user = with_password(password(name, password_file.as_deref())?.expose(), iterations)?;
+            change(file, |text| edited(text, name, Some(&user)))?;
+            Ok(format!("user `{name}` can log in with this password within a second\n"))
         }
-        UsersAction::Remove(name) => {
+        UsersAction::Remove { name } => {
             change(file, |text| edited(text, name, None))?;
             Ok(format!("user `{name}` cannot log in any more; connections end when their login does\n"))
         }
@@ -77,11 +70,6 @@ fn list(users: &Users) -> String {
         format!("{name}: PLAIN, {}\n", user.credentials().map(of).collect::<Vec<_>>().join(", "))
     };
     if users.0.is_empty() { "no users\n".into() } else { users.0.iter().map(line).collect() }
-}
-
-fn salted(new: &NewPassword) -> Result<User, String> {
-    let iterations = allowed(new.iterations)?;
-    with_password(password(&new.name, new.file.as_deref())?.expose(), iterations)
 }
 
 /// A user who has this password with every mechanism.

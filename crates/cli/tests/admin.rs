@@ -87,6 +87,11 @@ fn operators_command_over_tls_viewers_look_and_the_audit_log_names_both() {
     assert!(done && printed.contains("virtual cluster main"), "{printed}");
     let (done, printed) = office.ask("https", &[&["reload"], &viewer[..]].concat(), &[]);
     assert!(!done && printed.contains("this needs the role operator"), "{printed}");
+    // A token in the environment comes before a user there, and an option before both.
+    let token = fs::read_to_string(office.files.0.join("token")).expect("a token");
+    let both = [&alice[..], &[("POINTSMAN_TOKEN", &*token)]].concat();
+    assert!(office.ask("https", &["reload"], &both).1.contains("this needs the role operator"));
+    assert!(office.ask("https", &["reload", "--user", "alice"], &both).0);
     let (done, printed) = office.ask("https", &["reload"], &alice);
     assert!(done && printed == "nothing has changed\n", "{printed}");
 
@@ -114,7 +119,7 @@ fn a_command_with_a_refused_login_is_audited_under_its_own_route() {
 
         assert!(!done && printed.contains("refuses this login") && !printed.contains("changed"), "{printed}");
         let log = fs::read_to_string(office.files.0.join("audit.log")).expect("an audit log");
-        let entry = format!(r#""request":"POST /v1/virtual-clusters/main/{route}","status":401"#);
+        let entry = format!(r#""request":"POST /v1/virtual-clusters/-/{route}","status":401"#);
         assert!(log.contains(&entry), "{log}");
     }
 }

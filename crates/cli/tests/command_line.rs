@@ -138,13 +138,71 @@ fn a_bad_rust_log_is_named() {
 }
 
 #[test]
-fn status_without_a_process_says_so_and_exits_with_1() {
+fn a_command_without_a_process_says_so_and_exits_with_1() {
     let nobody = format!("127.0.0.1:{}", free_ports(1).expect("a port")[0]);
+    for line in [
+        "status",
+        "switch --to b",
+        "reload",
+        "offsets t",
+        "usage",
+        "limit",
+        "breaker open t",
+        "advise",
+        "migrate t --to b --copy --rate 5MB/s",
+        "evacuate a --to b --pause 2m",
+        "reset-offsets g --topic t --to time 2026-12-27T15:00:00.000+01:00",
+    ] {
+        let mut command = Command::new(env!("CARGO_BIN_EXE_pointsman"));
+        // An empty variable is not set.
+        command.envs(["POINTSMAN_CA_FILE", "POINTSMAN_USER", "POINTSMAN_TOKEN"].map(|name| (name, "")));
 
-    let output = pointsman(&["status", "--admin", &nobody]);
+        let output = command.args(line.split(' ')).args(["--admin", &nobody]).output().expect("the binary");
 
-    assert_eq!(output.status.code(), Some(1));
-    assert!(text(&output.stderr).contains(&format!("no admin API at {nobody}")), "{output:?}");
+        assert_eq!(output.status.code(), Some(1), "{line}: {output:?}");
+        assert!(text(&output.stderr).contains(&format!("no admin API at {nobody}")), "{line}: {output:?}");
+    }
+}
+
+#[test]
+fn check_warns_of_a_shadowed_limit() {
+    let file = File::new(
+        "shadowed",
+        "clusters: { p: { bootstrap_servers: [k:1] } }\n\
+         virtual_clusters: { main: { listen: 127.0.0.1:9092, chain: [p], \
+         limits: [{ principal: '*', fetch: 2MB/s }, { client_id: a, fetch: 1MB/s }] } }\n",
+    );
+
+    let output = pointsman(&["check", "-c", file.path()]);
+
+    let warning = "virtual_clusters.main.limits: `fetch` of the limit client_id=a has no effect";
+    assert!(output.status.success() && text(&output.stdout).contains(warning), "{output:?}");
+}
+
+#[test]
+fn a_principal_without_a_type_is_a_user() {
+    let file = File::new(
+        "acls",
+        "- { allow: ['User:billing', 'User:arn:a', 'Team:b'], operations: READ, topic: t }",
+    );
+    for (principal, is_allowed) in
+        [("User:billing", true), ("billing", true), ("arn:a", true), ("Team:b", true), ("b", false)]
+    {
+        let [check, list] = ["check", "list"].map(|action| {
+            pointsman(&[
+                "acls",
+                action,
+                "-f",
+                file.path(),
+                "--principal",
+                principal,
+                "--operation=READ",
+                "--topic=t",
+            ])
+        });
+        assert_eq!(check.status.code(), Some(i32::from(!is_allowed)), "{check:?}");
+        assert_eq!(text(&list.stdout).contains("READ"), is_allowed, "{list:?}");
+    }
 }
 
 /// Exit code 3 would say that offsets may have changed.
@@ -164,6 +222,7 @@ fn a_reset_without_a_process_says_so_and_exits_with_1() {
 fn wrong_usage_exits_with_2_and_help_with_0() {
     assert_eq!(pointsman(&[]).status.code(), Some(2));
     assert_eq!(pointsman(&["check", "file"]).status.code(), Some(2));
+    assert_eq!(pointsman(&["acls", "list"]).status.code(), Some(2));
     assert_eq!(pointsman(&["fly"]).status.code(), Some(2));
     assert_eq!(pointsman(&["run", "--help"]).status.code(), Some(0));
     let version = pointsman(&["--version"]);

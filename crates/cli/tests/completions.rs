@@ -37,14 +37,17 @@ fn completed(shell: &str, options: &[&str], ask: &str, words: &[&str]) -> Option
 
 #[test]
 fn bash_completes_commands_options_and_files() {
-    let ask = "source /dev/stdin; COMP_WORDS=(pointsman \"$@\"); COMP_CWORD=$#; _pointsman; printf '%s\\n' \"${COMPREPLY[@]}\"";
+    let ask = "source /dev/stdin; COMP_WORDS=(pointsman \"$@\"); COMP_CWORD=$#; compopt() { :; }; \
+               _pointsman pointsman \"${COMP_WORDS[-1]}\" \"${COMP_WORDS[-2]}\"; printf '%s\\n' \"${COMPREPLY[@]}\"";
     let completed = |words: &[&str]| completed("bash", &[], ask, &[&["_"], words].concat());
     let Some(commands) = completed(&["c"]) else { return };
     assert_eq!(commands, ["check", "certs", "convert", "completions"]);
     let of = |words: &[&str]| completed(words).expect("it was there");
     assert_eq!(of(&["check", "--l"]), ["--live"]);
     assert_eq!(of(&["convert", "k"]), ["kroxylicious"]);
-    assert_eq!(of(&["completions", ""]), ["bash", "zsh", "fish", "-h", "--help"]);
+    assert_eq!(of(&["completions", ""]), ["-h", "--help", "bash", "elvish", "fish", "powershell", "zsh"]);
+    assert_eq!(of(&["migrate", "r"]), ["retire"]);
+    assert_eq!(of(&["breaker", "open", "--m"]), ["--mode"]);
     assert_eq!(of(&["run", "-c", "Cargo.t"]), ["Cargo.toml"]);
     assert_eq!(of(&["status", "--admin", "x"]), [""]);
 }
@@ -64,7 +67,7 @@ fn fish_completes_commands_options_and_files() {
     assert_eq!(of("pointsman convert k"), ["kroxylicious"]);
     assert_eq!(of("pointsman run -c Cargo.t"), ["Cargo.toml"]);
     assert_eq!(of("pointsman convert envoy Cargo.t"), ["Cargo.toml"]);
-    assert_eq!(of("pointsman completions "), ["bash", "fish", "zsh"]);
+    assert_eq!(of("pointsman completions "), ["bash", "elvish", "fish", "powershell", "zsh"]);
 }
 
 /// What the script gives to the functions of zsh's completion system, which needs a terminal itself.
@@ -74,21 +77,23 @@ fn zsh_completes_commands_options_and_files() {
     let ask = "
         module_path+=(${^${(s.:.)LD_LIBRARY_PATH}}/zsh/$ZSH_VERSION)
         compdef() { }
-        _describe() { print -l ${${(P)2}%%:*} }
-        _arguments() { print -l -- \"$@\" }
+        is-at-least() { }
+        _describe() { print -l ${${(P)4}%%:*} }
+        given=(\"$@\")
+        _arguments() { print -l -- \"$@\"; state=pointsman; line=($given) }
         source /dev/stdin
-        words=(pointsman \"$@\")
-        CURRENT=$#words
-        _pointsman";
+        _pointsman_commands
+        _pointsman
+        true";
     let completed = |words: &[&str]| completed("zsh", &["-f"], ask, &[&["_"], words].concat());
     let Some(commands) = completed(&["c"]) else { return };
     assert!(
         ["check", "certs", "convert", "completions"].iter().all(|c| commands.iter().any(|word| word == c))
     );
     let of = |words: &[&str]| completed(words).expect("it was there").join("\n");
-    assert!(of(&["check", ""]).contains("\n--live[Also connect to every cluster."));
-    assert!(of(&["convert", ""]).contains("\n1:what:(envoy kroxylicious "));
-    assert!(of(&["run", "-c", ""]).contains("]:file:_files\n"));
+    assert!(of(&["check", ""]).contains("\n--live[Also connect to every cluster,"));
+    assert!(of(&["convert", ""]).contains("The other proxy:(envoy kroxylicious "));
+    assert!(of(&["run", "-c", ""]).contains("]:FILE:_files\n"));
 }
 
 #[test]
@@ -100,7 +105,13 @@ fn the_manual_page_has_every_command_and_no_faults() {
     let output = given_to(Command::new("groff"), &["-man", "-ww", "-Tutf8", "-P-cbou"], &page);
     assert!(output.status.success() && output.stderr.is_empty(), "{output:?}");
     let text = String::from_utf8_lossy(&output.stdout).into_owned();
-    for words in ["pointsman convert envoy FILE", "--advertise NAME", "POINTSMAN_CONFIG", "   switch\n"] {
+    for words in [
+        "pointsman convert envoy envoy.yaml",
+        "--advertise <NAME>",
+        "--connection-rate",
+        "POINTSMAN_CONFIG",
+        "   switch\n",
+    ] {
         assert!(text.contains(words), "expected {words:?} in\n{text}");
     }
 }

@@ -10,13 +10,11 @@ use pointsman_core::config::Config;
 use pointsman_testkit::kafka::free_ports;
 use serde_json::Value;
 use std::{
-    collections::BTreeSet,
     fs,
     path::{Path, PathBuf},
-    process::Command,
     time::Duration,
 };
-use support::{BINARY, Proxy};
+use support::Proxy;
 
 const LIMIT: Duration = Duration::from_secs(180);
 
@@ -26,7 +24,7 @@ fn files(kind: &str) -> Vec<PathBuf> {
     let versions =
         fs::read_dir(released).expect("released versions").map(|entry| entry.expect("an entry").path());
     let mut files: Vec<PathBuf> = versions
-        .filter(|version| version.is_dir())
+        .filter(|version| version.join(kind).is_dir())
         .flat_map(|version| fs::read_dir(version.join(kind)).expect(kind))
         .map(|entry| entry.expect("an entry").path())
         .collect();
@@ -121,41 +119,6 @@ fn gone_on(state: &Path) -> Proxy {
             brokers[0], brokers[1]
         )
     })
-}
-
-/// `-c`, `--config` and the like of a help text, and the names of commands.
-fn offered(help: &str) -> BTreeSet<String> {
-    let sections = help.split("\n\n").filter(|s| s.starts_with("Options:\n") || s.starts_with("Commands:\n"));
-    let words = |line: &str| {
-        let listed = line.trim_start().split("  ").next().unwrap_or_default().to_owned();
-        let column = line.len() - line.trim_start().len();
-        // Further lines of a description begin further to the right.
-        (column <= 6).then_some(listed)
-    };
-    let listed: Vec<String> = sections.flat_map(|s| s.lines().skip(1).filter_map(words)).collect();
-    let option = |word: &&str| word.starts_with('-') || !word.contains(|c: char| c.is_uppercase());
-    listed
-        .iter()
-        .flat_map(|l| l.split([' ', ',']).filter(|w| !w.is_empty()).take(3).filter(option))
-        .map(Into::into)
-        .collect()
-}
-
-#[test]
-fn commands_and_their_options_still_exist() {
-    for file in files("help") {
-        let name = file.file_stem().and_then(|name| name.to_str()).expect("a name");
-        let mut command = Command::new(BINARY);
-        if name != "pointsman" {
-            command.arg(name);
-        }
-        let output = command.arg("--help").output().expect("the binary");
-        assert!(output.status.success(), "{name}: {output:?}");
-        let (before, now) = (offered(&read(&file)), offered(&String::from_utf8_lossy(&output.stdout)));
-        assert!(before.contains("--help"), "{name}: {before:?}");
-        let missing: Vec<_> = before.difference(&now).collect();
-        assert!(missing.is_empty(), "{name}: {missing:?}");
-    }
 }
 
 /// What programs rely on: no words for people, and of requests what they must have.

@@ -118,6 +118,54 @@ async fn a_reload_turns_governance_on_and_what_is_stored_outlasts_a_kill() {
     ground.produce("after", 1).await;
 }
 
+/// What a command that succeeds prints on standard error.
+fn warnings(ground: &Ground, words: &str) -> String {
+    let mut command = Command::new(BINARY);
+    command.args(words.split(' ')).args(["--admin", &format!("127.0.0.1:{}", ground.proxy.admin)]);
+    let output = block_in_place(|| command.output()).expect("the binary");
+    assert!(output.status.success(), "{words}: {output:?}");
+    String::from_utf8_lossy(&output.stderr).into_owned()
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn operators_learn_of_shadowed_limits() {
+    let ground = Ground::new("    limits: [{ principal: '*', produce: 10MB/s }]\n").await;
+    assert_eq!(warnings(&ground, "limit set --principal * --client-id a --produce 5MB/s"), "");
+    assert_eq!(warnings(&ground, "limit set --principal * --produce 5MB/s"), "");
+    for words in ["limit set --client-id batch-* --produce 5MB/s", "limit"] {
+        let warning = warnings(&ground, words);
+        assert!(warning.contains("client_id=batch-* has no effect, because principal=User:*"), "{warning}");
+    }
+    assert_eq!(warnings(&ground, "limit remove --client-id batch-*"), "");
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn operators_learn_of_misspelt_topics() {
+    let ground = Ground::new("").await;
+    ground.produce("record", 1).await;
+    for words in ["breaker open", "limit set --produce 1MB/s --topic"] {
+        for (topic, warns) in [("odrers", true), ("odr*", true), ("orders", false), ("ord*", false)] {
+            let warning = warnings(&ground, &format!("{words} {topic}"));
+            assert_eq!(
+                warning.contains(&format!("no known topic matches `{topic}`")),
+                warns,
+                "{words} {topic}"
+            );
+        }
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn operators_learn_of_open_breakers_in_whole_lines() {
+    let ground = Ground::new("    breakers: [{ topic: logs, when: { errors: 5% } }]\n").await;
+    let reason = "x".repeat(100);
+    run(&ground, &format!("breaker open orders --consume --reason {reason}"));
+    let status = run(&ground, "status");
+    assert!(status.contains(&format!("breaker orders is open (consume, hold): {reason}")), "{status}");
+    run(&ground, "breaker close orders --consume");
+    assert!(!run(&ground, "status").contains("breaker"));
+}
+
 #[test]
 fn the_demo_keeps_its_promises() {
     let output =

@@ -6,7 +6,7 @@ use std::{fs, path::Path};
 pub(super) fn check(root: &Path, files: &[File]) -> Faults {
     let text = |path: &str| files.iter().find(|f| f.path == path).map_or("", |f| f.text.as_str());
     let commands = Commands {
-        pointsman: listed(text("crates/cli/src/args.rs")),
+        pointsman: listed(text("docs/reference/cli.md")),
         xtask: matched(text("xtask/src/main.rs")),
     };
     let pages = files.iter().filter(|f| f.path.ends_with(".md"));
@@ -28,11 +28,9 @@ struct Commands {
     xtask: Vec<String>,
 }
 
-/// The commands in the list of the general help.
-fn listed(source: &str) -> Vec<String> {
-    let list = source.split_once("\nCommands:\n").map_or("", |(_, rest)| rest);
-    let lines = list.lines().take_while(|line| line.starts_with("  "));
-    lines.filter_map(|line| line.split_whitespace().next()).map(str::to_owned).collect()
+/// The commands of the command reference, which is generated.
+fn listed(page: &str) -> Vec<String> {
+    page.lines().filter_map(|line| line.strip_prefix("## pointsman ")).map(str::to_owned).collect()
 }
 
 /// The tasks that the dispatch knows: `"name" => …`.
@@ -140,7 +138,7 @@ mod tests {
 
     #[test]
     fn pages_name_existing_commands_only() {
-        let help = "x\nCommands:\n  run     Run it\n  check   Check it\n\nOptions:\n  -h";
+        let help = "x\n## pointsman run\n\nRun it\n\n## pointsman check\n";
         let dispatch = "match name {\n        \"ci\" => ci::run(rest),\n        _ => Err(),\n";
         let commands = Commands { pointsman: listed(help), xtask: matched(dispatch) };
         let page = "`pointsman run -c x` `pointsman top`, pointsman flies\n```\n$ cargo xtask cover\n./pointsman check\n```\n";

@@ -1,124 +1,98 @@
-//! The words by which a command finds the admin API and says who asks, and the environment behind them.
+//! The address of the admin API and the login, from options and the environment.
 
-use std::{ffi::OsString, net::IpAddr, path::PathBuf};
+use crate::error::Error;
+use clap::Args;
+use std::{env, net::IpAddr, path::PathBuf};
 
-/// Where the admin API listens, unless the configuration says otherwise.
-const ADDRESS: &str = "127.0.0.1:9901";
-
-/// An admin API, and who asks.
-#[derive(Debug, Clone, Default, PartialEq, Eq)]
+/// An admin API, and who asks. Its heading also covers later options, so it is the last field of a command.
+#[derive(Debug, Default, Args)]
+#[command(next_help_heading = "Admin API")]
 pub(crate) struct AdminArgs {
-    /// Host and port.
-    pub(crate) address: String,
-    /// What it speaks.
-    pub(crate) scheme: Scheme,
-    /// The CA that its certificate is from; `None`: one that this system trusts.
+    /// Its `admin.listen`: `host:port`, `http://host:port` or `https://host:port`. A login on another machine needs the scheme
+    #[arg(
+        long,
+        global = true,
+        value_name = "ADDRESS",
+        env = "POINTSMAN_ADMIN",
+        default_value = "127.0.0.1:9901"
+    )]
+    admin: String,
+    /// PEM file with the CA of its certificate [default: the CAs that this system trusts]
+    #[arg(long, global = true, value_name = "FILE", env = "POINTSMAN_CA_FILE")]
     pub(crate) ca_file: Option<PathBuf>,
-    /// Who asks.
-    pub(crate) login: LoginArgs,
+    /// Log in as this user, with the password in `POINTSMAN_PASSWORD` or typed in [env: POINTSMAN_USER]
+    #[arg(long, global = true, value_name = "NAME", overrides_with = "token_file")]
+    user: Option<String>,
+    /// Log in with the token in this file [default: the token in `POINTSMAN_TOKEN`]
+    #[arg(long, global = true, value_name = "FILE")]
+    token_file: Option<PathBuf>,
 }
 
-/// What stands before the address.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+/// The protocol of an admin API.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Scheme {
-    /// Nothing: HTTP, and no login for another machine.
-    #[default]
-    Unspecified,
-    /// `http://`.
     Http,
-    /// `https://`.
     Https,
 }
 
-/// Who asks. What is secret is no argument: others on the machine can read those.
-#[derive(Debug, Clone, Default, PartialEq, Eq)]
+/// Who asks. A secret is never an argument: others on the machine can read those.
+#[derive(Debug, PartialEq, Eq)]
 pub(crate) enum LoginArgs {
-    /// Nobody in particular.
-    #[default]
     Nobody,
-    /// This user. The password is in `POINTSMAN_PASSWORD`, or asked for.
+    /// The password is in `POINTSMAN_PASSWORD`, or asked for.
     User(String),
-    /// Whoever has the token in this file.
     TokenFile(PathBuf),
-    /// Whoever has the token in `POINTSMAN_TOKEN`.
+    /// The token is in `POINTSMAN_TOKEN`.
     Token,
 }
 
 impl AdminArgs {
-    /// Whether this is one of the options that every command has which asks an admin API.
-    pub(super) fn has(option: &str) -> bool {
-        ["admin", "ca-file", "user", "token-file"].contains(&option)
+    /// Either option takes precedence over both variables.
+    pub(crate) fn login(&self) -> LoginArgs {
+        let variable = |name| env::var_os(name).filter(|value| !value.is_empty());
+        match (&self.token_file, &self.user, variable("POINTSMAN_TOKEN"), variable("POINTSMAN_USER")) {
+            (Some(file), ..) => LoginArgs::TokenFile(file.clone()),
+            (_, Some(name), ..) => LoginArgs::User(name.clone()),
+            (.., Some(_), _) => LoginArgs::Token,
+            (.., Some(name)) => LoginArgs::User(name.to_string_lossy().into()),
+            _ => LoginArgs::Nobody,
+        }
     }
 
-    /// Takes the value of such an option.
-    pub(super) fn set(&mut self, option: &str, value: OsString) -> Result<(), lexopt::Error> {
-        match option {
-            "ca-file" => self.ca_file = Some(value.into()),
-            "user" => self.login = LoginArgs::User(lexopt::ValueExt::string(value)?),
-            "token-file" => self.login = LoginArgs::TokenFile(value.into()),
-            _ => (self.address, self.scheme) = address(&lexopt::ValueExt::string(value)?)?,
+    /// The protocol, and `host:port`.
+    pub(crate) fn endpoint(&self) -> Result<(Scheme, &str), Error> {
+        let text = &*self.admin;
+        let (scheme, rest) = match text.split_once("://") {
+            Some(("http", rest)) => (Some(Scheme::Http), rest),
+            Some(("https", rest)) => (Some(Scheme::Https), rest),
+            _ => (None, text),
+        };
+        let address = rest.trim_end_matches('/');
+        let parts = address.rsplit_once(':').filter(|(_, port)| port.parse::<u16>().is_ok());
+        let Some((host, _)) = parts.filter(|_| !address.contains(['/', '@'])) else {
+            let is_variable = env::var("POINTSMAN_ADMIN").is_ok_and(|value| value == text);
+            let source = if is_variable { "POINTSMAN_ADMIN" } else { "--admin" };
+            return Err(Error::Usage(format!(
+                "{source}: expected host:port, http://host:port or https://host:port, found `{text}`"
+            )));
+        };
+        let is_loopback = host == "localhost"
+            || host.trim_matches(['[', ']']).parse().is_ok_and(|ip: IpAddr| ip.is_loopback());
+        if scheme.is_none() && !is_loopback && self.login() != LoginArgs::Nobody {
+            // A port with TLS would say so only after it got the password.
+            return Err(Error::Usage(format!(
+                "a login needs --admin https://{address}, or http://{address} if everybody on the way may read the password"
+            )));
         }
-        Ok(())
-    }
-
-    /// With what no option says: from the environment, or as it usually is.
-    pub(super) fn complete(mut self) -> Result<Self, lexopt::Error> {
-        let variable = |name| std::env::var_os(name).filter(|value| !value.is_empty());
-        if self.address.is_empty() {
-            (self.address, self.scheme) = match variable("POINTSMAN_ADMIN") {
-                Some(value) => address(&lexopt::ValueExt::string(value)?)
-                    .map_err(|error| format!("POINTSMAN_ADMIN: {error}"))?,
-                None => (ADDRESS.into(), Scheme::Unspecified),
-            };
-        }
-        self.ca_file = self.ca_file.or_else(|| variable("POINTSMAN_CA_FILE").map(PathBuf::from));
-        if self.login == LoginArgs::Nobody {
-            if variable("POINTSMAN_TOKEN").is_some() {
-                self.login = LoginArgs::Token;
-            } else if let Some(user) = variable("POINTSMAN_USER") {
-                self.login = LoginArgs::User(lexopt::ValueExt::string(user)?);
-            }
-        }
-        let address = &self.address;
-        if self.login != LoginArgs::Nobody && self.scheme == Scheme::Unspecified && !is_loopback(address) {
-            // If it speaks TLS, it would say so only after it got the password.
-            return Err(format!(
-                "whoever logs in writes --admin https://{address}, or http://{address} if everybody on the way may read the password"
-            )
-            .into());
-        }
-        Ok(self)
+        Ok((scheme.unwrap_or(Scheme::Http), address))
     }
 }
 
-/// An API without users on this machine.
 #[cfg(test)]
 impl From<&str> for AdminArgs {
     fn from(address: &str) -> Self {
-        Self { address: address.into(), ..Self::default() }
+        Self { admin: address.into(), ..Self::default() }
     }
-}
-
-fn is_loopback(address: &str) -> bool {
-    let host = address.rsplit_once(':').map_or(address, |(host, _)| host).trim_matches(['[', ']']);
-    host == "localhost" || host.parse::<IpAddr>().is_ok_and(|ip| ip.is_loopback())
-}
-
-/// `https://pointsman.example.com:9901/` → `pointsman.example.com:9901` and what it speaks.
-fn address(text: &str) -> Result<(String, Scheme), lexopt::Error> {
-    let (scheme, rest) = match text.split_once("://") {
-        None => (Scheme::Unspecified, text),
-        Some(("http", rest)) => (Scheme::Http, rest),
-        Some(("https", rest)) => (Scheme::Https, rest),
-        Some(_) => (Scheme::Unspecified, ""),
-    };
-    let address = rest.trim_end_matches('/');
-    let port = address.rsplit_once(':').and_then(|(_, port)| port.parse::<u16>().ok());
-    if port.is_none() || address.contains(['/', '@']) {
-        let expected = "expected --admin as host:port, http://host:port or https://host:port";
-        return Err(format!("{expected}, found `{text}`").into());
-    }
-    Ok((address.to_owned(), scheme))
 }
 
 #[cfg(test)]
@@ -126,38 +100,22 @@ mod tests {
     use super::*;
 
     #[test]
-    fn options_say_where_and_who() {
-        let mut args = AdminArgs::default();
-        for (option, value) in [("admin", "https://[::1]:9901/"), ("ca-file", "ca.pem"), ("user", "alice")] {
-            assert!(AdminArgs::has(option));
-            args.set(option, value.into()).expect(option);
-        }
-        let login = LoginArgs::User("alice".into());
-        let (address, ca_file) = ("[::1]:9901".into(), Some("ca.pem".into()));
-        let expected = AdminArgs { address, scheme: Scheme::Https, ca_file, login };
-        assert_eq!(args, expected);
-        args.set("token-file", "t".into()).expect("a file");
-        assert_eq!(args.login, LoginArgs::TokenFile("t".into()), "the last one counts");
-        assert!(!AdminArgs::has("json"));
+    fn an_address_has_a_port_and_may_have_a_scheme() {
+        assert_eq!(AdminArgs::from("https://[::1]:9901/").endpoint(), Ok((Scheme::Https, "[::1]:9901")));
         for bad in ["", "h", "h:x", "ftp://h:1", "http://me:secret@h:1", "https://h:1/v1"] {
-            assert!(args.set("admin", bad.into()).is_err(), "{bad}");
+            assert!(matches!(AdminArgs::from(bad).endpoint(), Err(Error::Usage(_))), "{bad}");
         }
     }
 
     #[test]
     fn no_password_goes_in_clear_to_another_machine_unless_that_is_said() {
-        let complete = |address: &str, login: LoginArgs| {
-            let mut args = AdminArgs { login, ..AdminArgs::default() };
-            args.set("admin", address.into()).expect("an address");
-            args.complete().map_err(|error| error.to_string())
-        };
-        let alice = || LoginArgs::User("alice".into());
+        let alice = |address: &str| AdminArgs { user: Some("alice".into()), ..address.into() };
         for good in ["127.0.0.1:1", "localhost:1", "[::1]:1", "https://p.example.com:1", "http://10.0.0.1:1"]
         {
-            assert!(complete(good, alice()).is_ok(), "{good}");
+            assert!(alice(good).endpoint().is_ok(), "{good}");
         }
-        assert!(complete("p.example.com:1", LoginArgs::Nobody).is_ok());
-        let refused = complete("p.example.com:1", alice()).expect_err("the password would be sent");
-        assert!(refused.contains("--admin https://p.example.com:1"), "{refused}");
+        assert!(AdminArgs::from("p.example.com:1").endpoint().is_ok());
+        let refused = alice("p.example.com:1").endpoint().expect_err("the password would be sent");
+        assert!(refused.to_string().contains("--admin https://p.example.com:1"), "{refused}");
     }
 }

@@ -1,99 +1,45 @@
-//! The words behind `demo`.
+//! The arguments of `demo`.
 
-use super::Command;
-use lexopt::prelude::*;
-
-/// What `demo` starts.
-#[derive(Debug, Default, PartialEq, Eq)]
+/// Watch a failover, and stop brokers yourself
+///
+/// The demo starts a primary cluster of 5 brokers, a secondary of 3, Pointsman on 127.0.0.1:9092-9096 or the next free ports, two producers
+/// and a consumer group. It needs nothing installed: the brokers are embedded, use the real protocol, and keep records in memory.
+///
+/// In a terminal `m` kills the primary's quorum, `a` starts all brokers again, `s` plays the script, and `?` lists all keys. Without a
+/// terminal the script plays by itself: two brokers fail, then a third (failover), then all return (failback). At the end the demo compares
+/// the acknowledged records with the logs of both clusters.
+///
+/// Exit codes: 0 success, 1 something went wrong, and the output says what, 2 wrong usage.
+#[derive(Debug, Clone, Copy, Default, clap::Args)]
+#[command(after_help = "Examples:\n  pointsman demo")]
 pub(crate) struct DemoArgs {
-    /// Apache Kafka instead of the sandbox.
+    /// Use Apache Kafka instead of the embedded brokers; needs Java 17 or later and, the first time, Maven
+    #[arg(long)]
     pub(crate) kafka: bool,
-    /// Pointsman only forwards bytes, and brokers advertise it.
+    /// Pointsman only forwards bytes, and brokers advertise its ports. With `--kafka` they use TLS, and the script goes on: recovery mode
+    /// (key `v`), then no available cluster
+    #[arg(long, group = "scene")]
     pub(crate) passthrough: bool,
-    /// Over TLS, with logins.
+    /// Clients log in over TLS, and Pointsman logs in to each cluster with other credentials. Prints the configuration, to copy
+    #[arg(long, group = "scene")]
     pub(crate) secure: bool,
-    /// Several clusters behind one port.
+    /// Three clusters behind one port, with topics routed by name. One fails over to its standby and back. Keys `1` to `4` kill and restart
+    /// a cluster
+    #[arg(long, group = "scene")]
     pub(crate) mesh: bool,
-    /// Three instances on etcd.
+    /// Three instances decide as one, and the script kills their leader first; needs `etcd` on the `PATH`
+    #[arg(long, group = "scene")]
     pub(crate) fleet: bool,
-    /// Limits, a circuit breaker and usage instead of a failover.
+    /// Instead of a failover: limit a noisy client, open and close a circuit breaker, and see who used what
+    #[arg(long, group = "scene", conflicts_with = "kafka")]
     pub(crate) traffic: bool,
-    /// A topic moves to another cluster and back.
+    /// Instead of a failover: a topic moves to another cluster and back, under two producers and a slow consumer
+    #[arg(long, group = "scene")]
     pub(crate) migrate: bool,
-    /// Without questions or a moving display.
+    /// Play the script and exit, even in a terminal
+    #[arg(long)]
     pub(crate) headless: bool,
-    /// One JSON object at the end.
+    /// The same, and print one JSON object at the end
+    #[arg(long)]
     pub(crate) json: bool,
 }
-
-pub(super) fn parse(parser: &mut lexopt::Parser) -> Result<Command, lexopt::Error> {
-    let mut args = DemoArgs::default();
-    while let Some(arg) = parser.next()? {
-        match arg {
-            Long("kafka") => args.kafka = true,
-            Long("passthrough") => args.passthrough = true,
-            Long("secure") => args.secure = true,
-            Long("mesh") => args.mesh = true,
-            Long("fleet") => args.fleet = true,
-            Long("traffic") => args.traffic = true,
-            Long("migrate") => args.migrate = true,
-            Long("headless") => args.headless = true,
-            Long("json") => args.json = true,
-            Short('h') | Long("help") => return Ok(Command::Help(HELP)),
-            other => return Err(other.unexpected()),
-        }
-    }
-    if args.traffic
-        && args
-            != (DemoArgs { traffic: true, headless: args.headless, json: args.json, ..DemoArgs::default() })
-    {
-        return Err("--traffic can only be combined with --headless and --json".into());
-    }
-    if args.secure && args.passthrough {
-        return Err(
-            "--secure and --passthrough exclude each other: behind passthrough clients log in to the brokers"
-                .into(),
-        );
-    }
-    if args.mesh && (args.secure || args.passthrough) {
-        return Err("--mesh cannot be combined with --secure or --passthrough".into());
-    }
-    if args.fleet && (args.mesh || args.secure || args.passthrough) {
-        return Err("--fleet cannot be combined with --mesh, --secure or --passthrough".into());
-    }
-    if args.migrate && (args.fleet || args.mesh || args.secure || args.passthrough) {
-        return Err("--migrate can only be combined with --kafka, --headless and --json".into());
-    }
-    Ok(Command::Demo(args))
-}
-
-pub(super) const HELP: &str = "\
-Watch a failover. The demo starts a primary cluster of 5 Kafka brokers, a secondary of 3, Pointsman
-in front of them, two producers and a consumer group. In a terminal you stop brokers by key.
-Otherwise a script does: two brokers fail, then a third (failover), then all return (failback). At
-the end the demo compares the acknowledged records with the logs of both clusters.
-
-Usage: pointsman demo [--kafka] [--passthrough | --secure | --mesh | --fleet] [--headless] [--json]
-       pointsman demo --traffic [--json]
-       pointsman demo --migrate [--kafka] [--json]
-
-Options:
-      --kafka     Use Apache Kafka instead of the embedded brokers; needs Java 17 or later and, the
-                  first time, Maven
-      --passthrough  Pointsman only forwards bytes, and brokers advertise its ports. With --kafka
-                  they use TLS, and the script goes on: recovery mode, then no available cluster
-      --secure    Clients log in over TLS, and Pointsman logs in to each cluster with other
-                  credentials. Prints the configuration, to copy
-      --mesh      Three clusters behind one port, with topics routed by name. One of them fails
-                  over to its standby and back, and the others go on
-      --fleet     Three instances decide as one, and the script kills their leader first; needs etcd
-      --traffic   Instead of a failover: limit a noisy client, open and close a circuit breaker,
-                  and see who used what
-      --migrate   Instead of a failover: a topic moves to another cluster and back, under two
-                  producers and a slow consumer
-      --headless  Play the script and exit, even in a terminal
-      --json      The same, and print one JSON object at the end
-  -h, --help      Print this help
-
-Exit codes: 0 success, 1 something went wrong, and the output says what, 2 wrong usage.
-";

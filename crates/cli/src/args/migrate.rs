@@ -1,127 +1,139 @@
-//! The arguments of `migrate` and `evacuate`.
+//! The arguments of `migrate` and `evacuate`, and the orders for the admin API that they stand for.
 
-use super::{AdminArgs, Command};
-use lexopt::prelude::*;
-use serde_json::json;
+use super::AdminArgs;
+use clap::Args;
+use pointsman_core::config::{parse_byte_rate, parse_duration};
+use serde_json::{Value, json};
 use std::num::NonZeroU64;
 
-/// What `migrate` or `evacuate` asks of the admin API.
-#[derive(Debug, Default, PartialEq, Eq)]
+/// Move topics to another chain while clients use them
+///
+/// All of the topics move, or none. Producers wait for a moment. Consumers read the old cluster to its end, and continue on the new one. The
+/// command waits for the result, on a terminal with a progress bar.
+///
+/// `back` returns topics to where they came from. `retire` stops using former clusters that have no records left, or whose records were
+/// copied. `status` shows where topics are, and `cancel` ends the running job.
+#[derive(Debug, Args)]
+#[command(after_help = "Examples:\n  pointsman migrate orders payments --to new --create --dry-run")]
+#[command(override_usage = "pointsman migrate <TOPIC>... --to <CHAIN> [OPTIONS]
+       pointsman migrate back|retire <TOPIC>... [OPTIONS]
+       pointsman migrate status|cancel [OPTIONS]")]
 pub(crate) struct MigrateArgs {
-    /// The body of the request. Its `action` can also be `status` or `cancel`.
-    pub(crate) order: serde_json::Value,
+    /// The topics. With `--to` every word is a topic, also `status`
+    #[arg(value_name = "TOPIC", required = true)]
+    words: Vec<String>,
+    /// The chain that gets the topics
+    #[arg(long, value_name = "CHAIN")]
+    to: Option<String>,
+    /// With `retire`: give up the records and committed offsets on former clusters
+    #[arg(long)]
+    force: bool,
+    #[command(flatten)]
+    pub(crate) job: JobArgs,
+}
+
+/// Migrate all topics of a cluster
+///
+/// They move one after the other, in alphabetical order. Topics that cannot move stay and are named with the reason, and the exit code is 1.
+/// The first failure stops it, and so does `migrate cancel`. Topics that share transactions move together, even past `--limit`, or stay
+/// together.
+#[derive(Debug, Args)]
+#[command(after_help = "Examples:\n  pointsman evacuate old --to new --create --dry-run")]
+pub(crate) struct EvacuateArgs {
+    /// The cluster that the topics leave
+    cluster: String,
+    /// The chain that gets the topics
+    #[arg(long, value_name = "CHAIN")]
+    to: String,
+    /// Time between two topics: seconds, or a duration such as 2m [default: 1]
+    #[arg(long, value_name = "DURATION", value_parser = seconds)]
+    pause: Option<u16>,
+    /// Stop after so many topics
+    #[arg(long, value_name = "N")]
+    limit: Option<usize>,
+    #[command(flatten)]
+    pub(crate) job: JobArgs,
+}
+
+#[derive(Debug, Args)]
+pub(crate) struct JobArgs {
+    /// Only check
+    #[arg(long)]
+    dry_run: bool,
+    /// Create missing topics, with the same partitions and settings
+    #[arg(long)]
+    create: bool,
+    /// Copy the records of compacted topics, or continue such a copy
+    #[arg(long)]
+    copy: bool,
+    /// With `--copy`: a rate such as 5MB/s, or bytes per second [default: 10MiB/s]
+    #[arg(long, value_parser = rate)]
+    rate: Option<NonZeroU64>,
+    /// Print the JSON of the admin API
+    #[arg(long)]
     pub(crate) json: bool,
+    /// The virtual cluster [default: the only one, or main]
+    #[arg(long, value_name = "NAME")]
     pub(crate) virtual_cluster: Option<String>,
+    #[command(flatten)]
     pub(crate) admin: AdminArgs,
 }
 
-pub(super) fn parse(parser: &mut lexopt::Parser, command: &str) -> Result<Command, lexopt::Error> {
-    let mut args = MigrateArgs::default();
-    let (mut words, order, evacuates) = (Vec::new(), &mut args.order, command == "evacuate");
-    while let Some(arg) = parser.next()? {
-        match arg {
-            Long("to") => order["to"] = parser.value()?.string()?.into(),
-            Long("dry-run") => order["dry_run"] = true.into(),
-            Long("create") => order["create"] = true.into(),
-            Long("force") if !evacuates => order["force"] = true.into(),
-            Long("pause") if evacuates => order["pause_s"] = parser.value()?.parse::<u16>()?.into(),
-            Long("limit") if evacuates => order["limit"] = parser.value()?.parse::<usize>()?.into(),
-            Long("copy") => order["copy"] = true.into(),
-            Long("rate") => order["rate"] = parser.value()?.parse::<NonZeroU64>()?.get().into(),
-            Long("json") => args.json = true,
-            Long("virtual-cluster") => args.virtual_cluster = Some(parser.value()?.string()?),
-            Long(option) if AdminArgs::has(option) => {
-                let option = option.to_owned();
-                args.admin.set(&option, parser.value()?)?;
+impl MigrateArgs {
+    /// The body of the request. Its `action` can also be `status` or `cancel`.
+    pub(crate) fn order(&self) -> Value {
+        let (action, topics) = self.action();
+        self.job.order(&json!({ "action": action, "topics": topics, "to": self.to, "force": self.force }))
+    }
+
+    pub(super) fn check(&self) -> Result<(), &'static str> {
+        match self.action() {
+            _ if self.to.is_some() => Ok(()),
+            ("back" | "retire", [_, ..]) => Ok(()),
+            (action @ ("status" | "cancel"), _)
+                if self.order() == json!({ "action": action, "topics": [] }) =>
+            {
+                Ok(())
             }
-            Short('h') | Long("help") => {
-                return Ok(Command::Help(if evacuates { HELP_EVACUATE } else { HELP_MIGRATE }));
-            }
-            Value(word) => words.push(word.string()?),
-            other => return Err(other.unexpected()),
+            _ => Err(
+                "expected 'TOPIC... --to CHAIN', 'back TOPIC...', 'retire TOPIC...', 'status' or 'cancel'",
+            ),
         }
     }
-    let words: Vec<&str> = words.iter().map(String::as_str).collect();
-    // With --to every word is a topic, so a topic can be called `status`.
-    let (action, field, value) =
-        match (&words[..], order.get("to").is_some()) {
-            ([cluster], true) if evacuates => ("evacuate", "from", json!(cluster)),
-            _ if evacuates => return Err("expected a cluster and '--to CHAIN'".into()),
-            ([_, ..], true) => ("move", "topics", json!(words)),
-            ([action @ ("back" | "retire"), topics @ ..], _) if !topics.is_empty() => {
-                (*action, "topics", json!(topics))
-            }
-            ([action @ ("status" | "cancel")], _) if order.is_null() => (*action, "topics", json!([])),
-            _ => return Err(
-                "expected 'TOPIC... --to CHAIN', 'back TOPIC...', 'retire TOPIC...', 'status' or 'cancel'"
-                    .into(),
-            ),
-        };
-    order["action"] = action.into();
-    order[field] = value;
-    args.admin = args.admin.complete()?;
-    Ok(Command::Migrate(args))
+
+    fn action(&self) -> (&str, &[String]) {
+        match &self.words[..] {
+            [action, topics @ ..] if self.to.is_none() => (action, topics),
+            topics => ("move", topics),
+        }
+    }
 }
 
-const HELP_MIGRATE: &str = "\
-Move topics to another chain while clients use them: all of them or none. Producers wait for a
-moment. Consumers read the old cluster to its end, and continue on the new one. `back` returns
-topics to where they came from. `retire` lets go of former clusters that have no records left,
-or whose records were copied.
+impl EvacuateArgs {
+    /// The body of the request.
+    pub(crate) fn order(&self) -> Value {
+        let Self { cluster, to, pause, limit, job } = self;
+        job.order(
+            &json!({ "action": "evacuate", "from": cluster, "to": to, "pause_s": pause, "limit": limit }),
+        )
+    }
+}
 
-Usage: pointsman migrate TOPIC... --to CHAIN [--dry-run] [--create] [--copy [--rate BYTES]]
-       pointsman migrate back TOPIC... [--dry-run] [--create] [--copy [--rate BYTES]]
-       pointsman migrate retire TOPIC... [--dry-run] [--force]
-       pointsman migrate status
-       pointsman migrate cancel
+impl JobArgs {
+    fn order(&self, own: &Value) -> Value {
+        let Self { dry_run, create, copy, rate, .. } = self;
+        let common = json!({ "dry_run": dry_run, "create": create, "copy": copy, "rate": rate });
+        super::given(own).chain(super::given(&common)).collect()
+    }
+}
 
-Options:
-      --to CHAIN              The chain that gets the topics
-      --dry-run               Only check
-      --create                Create missing topics, with the same partitions and settings
-      --copy                  Copy the records of compacted topics, or continue such a copy
-      --rate BYTES            Bytes per second of the copy [default: 10485760]
-      --force                 Give up the records and committed offsets on former clusters
-      --json                  Print the JSON of the admin API
-      --virtual-cluster NAME  The virtual cluster [default: the only one, or main]
-      --admin ADDRESS         The admin API, as host:port or https://host:port
-                              [default: 127.0.0.1:9901]
-      --ca-file FILE          CA of its certificate [default: the CAs that this system trusts]
-      --user NAME             Log in as this user, with the password in POINTSMAN_PASSWORD or
-                              typed in
-      --token-file FILE       Log in with the token in this file [default: POINTSMAN_TOKEN]
-  -h, --help                  Print this help
+fn rate(text: &str) -> Result<NonZeroU64, &'static str> {
+    let rate = text.parse().ok().or_else(|| parse_byte_rate(text));
+    rate.and_then(NonZeroU64::new)
+        .ok_or("expected bytes per second, above zero; write e.g. 500kB/s, 5MB/s or 8MiB/s")
+}
 
-Example:
-  pointsman migrate orders payments --to new --create --dry-run
-";
-
-const HELP_EVACUATE: &str = "\
-Migrate all topics of a cluster, one after the other in alphabetical order. Topics that cannot move
-stay, and are named with the reason. The first failure stops it, and so does `migrate cancel`.
-Topics that share transactions move together, even past --limit, or stay together.
-
-Usage: pointsman evacuate CLUSTER --to CHAIN [--dry-run] [--create] [--pause SECONDS] [--limit N]
-                          [--copy [--rate BYTES]]
-
-Options:
-      --to CHAIN              The chain that gets the topics
-      --dry-run               Only check
-      --create                Create missing topics, with the same partitions and settings
-      --copy                  Copy the records of compacted topics, or continue such a copy
-      --rate BYTES            Bytes per second of the copy [default: 10485760]
-      --pause SECONDS         Time between two topics [default: 1]
-      --limit N               Stop after so many topics
-      --json                  Print the JSON of the admin API
-      --virtual-cluster NAME  The virtual cluster [default: the only one, or main]
-      --admin ADDRESS         The admin API, as host:port or https://host:port
-                              [default: 127.0.0.1:9901]
-      --ca-file FILE          CA of its certificate [default: the CAs that this system trusts]
-      --user NAME             Log in as this user, with the password in POINTSMAN_PASSWORD or
-                              typed in
-      --token-file FILE       Log in with the token in this file [default: POINTSMAN_TOKEN]
-  -h, --help                  Print this help
-
-Example:
-  pointsman evacuate old --to new --create --dry-run
-";
+fn seconds(text: &str) -> Result<u16, &'static str> {
+    let whole = || parse_duration(text).filter(|time| time.subsec_nanos() == 0)?.as_secs().try_into().ok();
+    text.parse().ok().or_else(whole).ok_or("expected 0 to 65535 whole seconds; write e.g. 30s or 2m")
+}

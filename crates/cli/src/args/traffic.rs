@@ -1,234 +1,224 @@
-//! The words of `usage`, `limit`, `breaker` and `advise`. Their options are the parameters of the admin API, which checks the values.
+//! The arguments of `usage`, `limit`, `breaker` and `advise`. They serialise to parameters of the admin API, which checks the values.
 
-use super::{AdminArgs, Command};
-use lexopt::prelude::*;
-use std::collections::BTreeMap;
+use super::AdminArgs;
+use clap::{Args, Subcommand};
+use serde::Serialize;
 
-/// A request about traffic.
-#[derive(Debug, PartialEq, Eq)]
-pub(crate) struct TrafficArgs {
-    /// What it is about.
-    pub(crate) subject: Subject,
-    /// `set`, `remove`, `open` or `close`; `None`: it only reads.
-    pub(crate) action: Option<String>,
-    /// By their names in the admin API.
-    pub(crate) parameters: BTreeMap<String, String>,
-    /// Whether to print the API's response as it is.
+#[derive(Debug, Subcommand)]
+pub(crate) enum TrafficCommand {
+    /// Show who has produced and consumed how much
+    ///
+    /// The most bytes come first. The virtual cluster needs `usage`.
+    #[command(
+        after_help = "Examples:\n  pointsman usage --topic orders --by principal,client_id,group --from 24h"
+    )]
+    Usage {
+        #[command(flatten)]
+        query: UsageQuery,
+        /// Print CSV
+        #[arg(long, conflicts_with = "json")]
+        csv: bool,
+        #[command(flatten)]
+        common: Common,
+    },
+    /// List, set and remove limits of clients and topics
+    ///
+    /// Without a command it lists the limits in force, and warns of those that another one shadows. A limit that is set here takes precedence
+    /// over the same one in the configuration. It ends with the process, unless there is an `overrides_file`.
+    #[command(after_help = "Examples:\n  pointsman limit set --principal billing --produce 5MB/s")]
+    Limit {
+        #[command(subcommand)]
+        action: Option<LimitAction>,
+        #[command(flatten)]
+        common: Common,
+    },
+    /// List, open and close circuit breakers
+    ///
+    /// Without a command it lists them. A breaker that is opened here ends with the process, unless there is an `overrides_file`.
+    #[command(after_help = "Examples:
+  pointsman breaker open payments --consume --for 10m --reason 'bad deployment'
+  pointsman breaker close payments")]
+    Breaker {
+        #[command(subcommand)]
+        action: Option<BreakerAction>,
+        #[command(flatten)]
+        common: Common,
+    },
+    /// Show which settings of clients cost throughput or safety
+    ///
+    /// The virtual cluster needs `advice: true`. The exit code is 0 also with findings.
+    Advise(Common),
+}
+
+#[derive(Debug, Args)]
+pub(crate) struct Common {
+    /// Print the JSON of the admin API
+    #[arg(long, global = true, display_order = 99)]
     pub(crate) json: bool,
-    /// The admin API.
+    #[command(flatten)]
     pub(crate) admin: AdminArgs,
 }
 
-/// One of the four commands.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Subject {
-    Usage,
-    Limits,
-    Breakers,
-    Advice,
+#[derive(Debug, Args, Serialize)]
+pub(crate) struct UsageQuery {
+    /// 2026-12-01, 2026-12-01T08:00+01:00, a duration before now such as 24h, or Unix milliseconds [default: an hour before the end]
+    #[arg(long, value_name = "TIME")]
+    from: Option<String>,
+    /// The end, which is not included [default: now]
+    #[arg(long, value_name = "TIME")]
+    to: Option<String>,
+    /// Some of `virtual_cluster,principal,client_id,group,topic,cluster,zone,broker_zone` [default: principal,topic]
+    #[arg(long, value_name = "DIMENSIONS")]
+    by: Option<String>,
+    /// A row for each `minute`, `hour` or `day`
+    #[arg(long, value_name = "STEP")]
+    step: Option<String>,
+    /// Only this virtual cluster
+    #[arg(long, value_name = "NAME")]
+    virtual_cluster: Option<String>,
+    /// Only this principal
+    #[arg(long, value_name = "NAME")]
+    principal: Option<String>,
+    /// Only this client id
+    #[arg(long, value_name = "NAME")]
+    client_id: Option<String>,
+    /// Only this group
+    #[arg(long, value_name = "NAME")]
+    group: Option<String>,
+    /// Only this topic
+    #[arg(long, value_name = "NAME")]
+    topic: Option<String>,
+    /// Only what this cluster has served
+    #[arg(long, value_name = "NAME")]
+    cluster: Option<String>,
+    /// Only clients in this zone
+    #[arg(long, value_name = "NAME")]
+    zone: Option<String>,
+    /// Only brokers in this zone
+    #[arg(long, value_name = "NAME")]
+    broker_zone: Option<String>,
 }
 
-impl Subject {
-    /// The options with a value that an action has; `None`: there is no such action.
-    fn options(self, action: Option<&str>) -> Option<&'static str> {
-        Some(match (self, action) {
-            (Self::Usage, None) => {
-                "from to by step virtual-cluster principal client-id group topic cluster zone broker-zone"
-            }
-            (_, None) => "",
-            (Self::Limits, Some("set")) => {
-                "virtual-cluster principal client-id topic produce fetch requests connections connection-rate burst"
-            }
-            (Self::Limits, Some("remove")) => "virtual-cluster principal client-id topic",
-            (Self::Breakers, Some("open")) => {
-                "virtual-cluster principal client-id cluster name mode limit for reason"
-            }
-            (Self::Breakers, Some("close")) => "virtual-cluster",
-            _ => return None,
-        })
-    }
+#[derive(Debug, Subcommand)]
+pub(crate) enum LimitAction {
+    /// Change the given values of a limit
+    Set(Limit),
+    /// Remove a limit that a command has set
+    Remove(Selector),
 }
 
-pub(super) fn parse(subject: Subject, parser: &mut lexopt::Parser) -> Result<Command, lexopt::Error> {
-    let mut args = TrafficArgs {
-        subject,
-        action: None,
-        parameters: BTreeMap::new(),
-        json: false,
-        admin: AdminArgs::default(),
-    };
-    while let Some(arg) = parser.next()? {
-        let action = args.action.as_deref();
-        let options = subject.options(action).unwrap_or_default();
-        match (arg, action) {
-            (Short('h') | Long("help"), _) => {
-                return Ok(Command::Help([USAGE, LIMIT, BREAKER, ADVISE][subject as usize]));
-            }
-            (Long("json"), _) => args.json = true,
-            (Long("csv"), _) if subject == Subject::Usage => args.set("format", "csv".into())?,
-            (Long("shared"), Some("set")) => args.set("shared", "true".into())?,
-            (Long(side @ ("produce" | "consume")), Some("open" | "close")) => {
-                args.set("side", side.into())?;
-            }
-            (Long(option), _) if AdminArgs::has(option) => {
-                let option = option.to_owned();
-                args.admin.set(&option, parser.value()?)?;
-            }
-            (Long(option), _) if options.split_whitespace().any(|known| known == option) => {
-                args.set(&option.replace('-', "_"), parser.value()?.string()?)?;
-            }
-            (Value(word), None) if subject.options(Some(&word.to_string_lossy())).is_some() => {
-                args.action = Some(word.string()?);
-            }
-            (Value(topic), Some("open")) => args.set("topic", topic.string()?)?,
-            (Value(name), Some("close")) => args.set("name", name.string()?)?,
-            (other, _) => return Err(other.unexpected()),
-        }
-    }
-    if args.json && args.parameters.contains_key("format") {
-        return Err("'--json' and '--csv' exclude each other".into());
-    }
-    args.admin = args.admin.complete()?;
-    Ok(Command::Traffic(args))
+#[derive(Debug, Args, Serialize)]
+pub(crate) struct Clients {
+    /// The virtual cluster [default: the only one, or main]
+    #[arg(long, value_name = "NAME")]
+    virtual_cluster: Option<String>,
+    /// For this principal, or for a prefix such as `team-*`
+    #[arg(long, value_name = "NAME")]
+    principal: Option<String>,
+    /// The same for client ids
+    #[arg(long, value_name = "NAME")]
+    client_id: Option<String>,
 }
 
-impl TrafficArgs {
-    fn set(&mut self, key: &str, value: String) -> Result<(), lexopt::Error> {
-        match self.parameters.insert(key.into(), value) {
-            Some(_) => Err(format!("expected one {key}, found two").into()),
-            None => Ok(()),
-        }
-    }
+#[derive(Debug, Args, Serialize)]
+pub(crate) struct Selector {
+    #[command(flatten)]
+    #[serde(flatten)]
+    clients: Clients,
+    /// The same for topics. Without all three the limit is for all traffic together
+    #[arg(long, value_name = "NAME")]
+    topic: Option<String>,
 }
 
-/// A help text: its own beginning, the options of all four commands, and an example.
-macro_rules! help {
-    ($head:literal, $example:literal) => {
-        concat!(
-            $head,
-            "      --json                  Print the JSON of the admin API
-      --admin ADDRESS         The admin API, as host:port or https://host:port
-                              [default: 127.0.0.1:9901]
-      --ca-file FILE          CA of its certificate [default: the CAs that this system trusts]
-      --user NAME             Log in as this user, with the password in POINTSMAN_PASSWORD or
-                              typed in
-      --token-file FILE       Log in with the token in this file [default: POINTSMAN_TOKEN]
-  -h, --help                  Print this help
-
-Example:
-  ",
-            $example,
-            "\n"
-        )
-    };
+#[derive(Debug, Args, Serialize)]
+pub(crate) struct Limit {
+    #[command(flatten)]
+    #[serde(flatten)]
+    selector: Selector,
+    /// Produced bytes, such as 5MB/s
+    #[arg(long, value_name = "RATE")]
+    produce: Option<String>,
+    /// Fetched bytes
+    #[arg(long, value_name = "RATE")]
+    fetch: Option<String>,
+    /// Requests, such as 100/s
+    #[arg(long, value_name = "RATE")]
+    requests: Option<String>,
+    /// Open connections
+    #[arg(long, value_name = "NUMBER")]
+    connections: Option<String>,
+    /// New connections
+    #[arg(long, value_name = "RATE")]
+    connection_rate: Option<String>,
+    /// For how long an unused rate is saved up [default: 1s]
+    #[arg(long, value_name = "DURATION")]
+    burst: Option<String>,
+    /// One budget for all names that match
+    #[arg(long)]
+    shared: bool,
 }
 
-const USAGE: &str = help!(
-    "\
-Show who has produced and consumed how much. The virtual cluster needs `usage`.
+#[derive(Debug, Subcommand)]
+pub(crate) enum BreakerAction {
+    /// Open a new breaker, by default for producers
+    Open(Box<Open>),
+    /// Close any breaker, by default on both sides
+    Close(Close),
+}
 
-Usage: pointsman usage [--from TIME] [--to TIME] [--by DIMENSIONS] [--csv | --json] [OPTIONS]
+#[derive(Debug, Args, Serialize)]
+pub(crate) struct Open {
+    /// A topic or a pattern
+    topic: Option<String>,
+    #[command(flatten)]
+    side: Side,
+    #[command(flatten)]
+    #[serde(flatten)]
+    clients: Clients,
+    /// For what this cluster serves
+    #[arg(long, value_name = "NAME")]
+    cluster: Option<String>,
+    /// `slow`, `hold` or `refuse` [default: slow with a limit, else hold]
+    #[arg(long, value_name = "MODE")]
+    mode: Option<String>,
+    /// The rate of `slow`, such as 1MB/s
+    #[arg(long, value_name = "RATE")]
+    limit: Option<String>,
+    /// Close it after this time [default: by command]
+    #[arg(long, value_name = "DURATION")]
+    r#for: Option<String>,
+    /// For the list, the logs and the errors of clients
+    #[arg(long, value_name = "TEXT")]
+    reason: Option<String>,
+    /// Its name [default: its topic, principal, client id or cluster]
+    #[arg(long, value_name = "NAME")]
+    name: Option<String>,
+}
 
-Options:
-      --from TIME             2026-12-01, 2026-12-01T08:00Z, or a duration before now such as 24h
-                              [default: an hour before the end]
-      --to TIME               The end, which is not included [default: now]
-      --by DIMENSIONS         Some of virtual_cluster, principal, client_id, group, topic, cluster,
-                              zone and broker_zone [default: principal,topic]
-      --step STEP             A row for each minute, hour or day
-      --virtual-cluster NAME  Only this virtual cluster
-      --principal NAME        Only this principal
-      --client-id NAME        Only this client id
-      --group NAME            Only this group
-      --topic NAME            Only this topic
-      --cluster NAME          Only what this cluster has served
-      --zone NAME             Only clients in this zone
-      --broker-zone NAME      Only brokers in this zone
-      --csv                   Print CSV
-",
-    "pointsman usage --topic orders --by principal,client_id,group --from 24h"
-);
+#[derive(Debug, Args, Serialize)]
+pub(crate) struct Close {
+    /// The name of the breaker
+    name: String,
+    #[command(flatten)]
+    side: Side,
+    /// The virtual cluster [default: the only one, or main]
+    #[arg(long, value_name = "NAME")]
+    virtual_cluster: Option<String>,
+}
 
-const LIMIT: &str = help!(
-    "\
-List the limits in force, or set or remove one. A limit that is set here takes precedence over the
-same one in the configuration. It ends with the process, unless there is an `overrides_file`.
+#[derive(Debug, Args)]
+#[group(multiple = false)]
+struct Side {
+    /// For producers
+    #[arg(long)]
+    produce: bool,
+    /// For consumers
+    #[arg(long)]
+    consume: bool,
+}
 
-Usage: pointsman limit [--json]
-       pointsman limit set|remove [--principal NAME] [--client-id NAME] [--topic NAME] [OPTIONS]
-
-Options:
-      --principal NAME        For this principal, or for each with a prefix such as team-*
-      --client-id NAME        The same for client ids
-      --topic NAME            The same for topics [default without all three: all traffic together]
-      --produce RATE          Produced bytes, such as 5MB/s
-      --fetch RATE            Fetched bytes
-      --requests RATE         Requests, such as 100/s
-      --connections NUMBER    Open connections
-      --connection-rate RATE  New connections
-      --burst DURATION        For how long an unused rate is saved up [default: 1s]
-      --shared                One budget for all names that match
-      --virtual-cluster NAME  The virtual cluster [default: the only one, or main]
-",
-    "pointsman limit set --client-id 'batch-*' --produce 5MB/s"
-);
-
-const BREAKER: &str = help!(
-    "\
-List the circuit breakers, or open or close one. A breaker that is opened here ends with the
-process, unless there is an `overrides_file`.
-
-Usage: pointsman breaker [--json]
-       pointsman breaker open [TOPIC] [--consume] [--mode MODE] [--for DURATION] [OPTIONS]
-       pointsman breaker close NAME [--produce | --consume]
-
-Options:
-      --produce               For producers [default of open]
-      --consume               For consumers
-      --principal NAME        Only for this principal, or for a prefix such as team-*
-      --client-id NAME        The same for client ids
-      --cluster NAME          Only for what this cluster serves
-      --mode MODE             slow, hold or refuse [default: slow with a limit, else hold]
-      --limit RATE            The rate of slow, such as 1MB/s
-      --for DURATION          Close it after this time [default: by command]
-      --reason TEXT           For the list, the log and the errors of clients
-      --name NAME             Its name [default: its topic, principal, client id or cluster]
-      --virtual-cluster NAME  The virtual cluster [default: the only one, or main]
-",
-    "pointsman breaker open orders --consume --for 10m --reason 'bad deployment'"
-);
-
-const ADVISE: &str = help!(
-    "\
-Show which settings of clients cost throughput or safety. The virtual cluster needs `advice: true`.
-
-Usage: pointsman advise [--json] [--admin ADDRESS]
-
-Options:
-",
-    "pointsman advise"
-);
-
-#[cfg(test)]
-mod tests {
-    use super::{super::tests::of, *};
-
-    #[test]
-    fn options_become_parameters_of_their_action_only() {
-        let Ok(Command::Traffic(args)) = of("breaker open orders --consume --client-id app") else {
-            panic!("refused")
-        };
-        let expected = [("topic", "orders"), ("side", "consume"), ("client_id", "app")];
-        assert_eq!(args.parameters, expected.map(|(key, value)| (key.to_owned(), value.to_owned())).into());
-        for wrong in [
-            "limit --produce 1MB/s",
-            "limit open",
-            "breaker open a b",
-            "breaker open a --produce --consume",
-            "usage --csv --json",
-        ] {
-            assert!(of(wrong).is_err(), "{wrong}");
-        }
-        assert!([USAGE, LIMIT, BREAKER, ADVISE].concat().lines().all(|line| line.len() <= 100));
+impl Serialize for Side {
+    fn serialize<S: serde::Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        self.produce.then_some("produce").or(self.consume.then_some("consume")).serialize(serializer)
     }
 }

@@ -1,110 +1,87 @@
-//! The words of `pointsman users`.
+//! The arguments of `users` and `admins`.
 
-use super::Command;
-use lexopt::prelude::*;
+use clap::{
+    Args, Subcommand,
+    builder::{PossibleValuesParser, TypedValueParser},
+};
+use pointsman_core::auth::admins::Role;
 use std::path::PathBuf;
 
-/// What is to become of a users file.
-#[derive(Debug, PartialEq, Eq)]
+/// Add and remove the users who may log in to a virtual cluster
+///
+/// A running Pointsman uses the changed `sasl.users_file` within a second. A removed user stays connected until the login ends
+/// (`sasl.max_reauth`). Passwords are stored as Kafka stores them for SCRAM, and work with PLAIN, SCRAM-SHA-256 and SCRAM-SHA-512.
+///
+/// Exit codes: 0 done, 1 nothing was changed, 2 wrong usage.
+#[derive(Debug, Args)]
+#[command(after_help = "Examples:\n  pointsman users add billing -f users.scram")]
+#[command(override_usage = "pointsman users <COMMAND> --file <FILE> [OPTIONS]")]
 pub(crate) struct UsersArgs {
-    /// The file.
-    pub(crate) file: PathBuf,
-    /// What to do with it.
+    #[command(subcommand)]
     pub(crate) action: UsersAction,
-}
-
-/// What `users` does.
-#[derive(Debug, PartialEq, Eq)]
-pub(crate) enum UsersAction {
-    /// A new user.
-    Add(NewPassword),
-    /// Another password for a user.
-    Passwd(NewPassword),
-    /// A user goes.
-    Remove(String),
-    /// Names and mechanisms.
-    List,
-}
-
-/// Whose password, and where it is.
-#[derive(Debug, PartialEq, Eq)]
-pub(crate) struct NewPassword {
-    /// The user.
-    pub(crate) name: String,
-    /// A file with the password; `None`: it is asked for, or read from standard input.
-    pub(crate) file: Option<PathBuf>,
-    /// How slow a guess is made.
+    /// The users file; required
+    #[arg(short, long, global = true, required = false)]
+    pub(crate) file: PathBuf,
+    /// The file with the password [default: ask, or read standard input]
+    #[arg(long, global = true, value_name = "FILE")]
+    pub(crate) password_file: Option<PathBuf>,
+    /// Iterations of the password hash, 4096 to 16384; more make guessing slower
+    #[arg(long, global = true, value_name = "N", default_value = "4096")]
     pub(crate) iterations: u32,
 }
 
-pub(super) fn parse(parser: &mut lexopt::Parser) -> Result<Command, lexopt::Error> {
-    let (mut words, mut file, mut password, mut iterations) = (Vec::new(), None, None, 4096);
-    while let Some(arg) = parser.next()? {
-        match arg {
-            Short('f') | Long("file") => file = Some(parser.value()?.into()),
-            Long("password-file") => password = Some(parser.value()?.into()),
-            Long("iterations") => iterations = parser.value()?.parse()?,
-            Short('h') | Long("help") => return Ok(Command::Help(HELP_USERS)),
-            Value(word) => words.push(word.string()?),
-            other => return Err(other.unexpected()),
-        }
-    }
-    let expected = "expected `add NAME`, `passwd NAME`, `remove NAME` or `list`";
-    let mut words = words.into_iter();
-    let (action, name) = (words.next().ok_or(expected)?, words.next());
-    if let Some(word) = words.next() {
-        return Err(format!("{expected}, found `{word}` behind it").into());
-    }
-    let new = |name| NewPassword { name, file: password, iterations };
-    let action = match (&*action, name) {
-        ("add", Some(name)) => UsersAction::Add(new(name)),
-        ("passwd", Some(name)) => UsersAction::Passwd(new(name)),
-        ("remove", Some(name)) => UsersAction::Remove(name),
-        ("list", None) => UsersAction::List,
-        _ => return Err(expected.into()),
-    };
-    Ok(Command::Users(UsersArgs { file: file.ok_or("missing option '-f FILE'")?, action }))
+/// Add and remove the users of the admin API
+///
+/// A viewer may read everything. An operator may also make changes. A running Pointsman uses the changed `admin.users_file` within a second.
+///
+/// Exit codes: 0 done, 1 nothing was changed, 2 wrong usage.
+#[derive(Debug, Args)]
+#[command(after_help = "Examples:
+  pointsman admins add alice --role operator -f admin.users
+  pointsman admins add grafana --role viewer --token -f admin.users")]
+#[command(override_usage = "pointsman admins <COMMAND> --file <FILE> [OPTIONS]")]
+pub(crate) struct AdminsArgs {
+    #[command(subcommand)]
+    pub(crate) action: UsersAction,
+    /// The users file; required
+    #[arg(short, long, global = true, required = false)]
+    pub(crate) file: PathBuf,
+    /// The role, which `add` requires
+    #[arg(long, global = true, value_parser = role())]
+    pub(crate) role: Option<Role>,
+    /// Instead of a password, create and print a random token for a program. Only its hash is stored
+    #[arg(long, global = true)]
+    pub(crate) token: bool,
+    /// The file with the password [default: ask, or read standard input]
+    #[arg(long, global = true, value_name = "FILE")]
+    pub(crate) password_file: Option<PathBuf>,
 }
 
-pub(super) const HELP_USERS: &str = "\
-Add and remove the users who may log in to a virtual cluster (`sasl.users_file`). A running
-Pointsman uses the changed file within a second. Passwords are stored as Kafka stores them for
-SCRAM, and work with PLAIN, SCRAM-SHA-256 and SCRAM-SHA-512.
+#[derive(Debug, Subcommand)]
+pub(crate) enum UsersAction {
+    /// Add a user, and create the file if it is missing
+    Add { name: String },
+    /// Replace the credentials of a user
+    Passwd { name: String },
+    /// Remove a user
+    Remove { name: String },
+    /// List all users
+    List,
+}
 
-Usage: pointsman users add NAME -f FILE [--password-file FILE] [--iterations N]
-       pointsman users passwd NAME -f FILE [--password-file FILE] [--iterations N]
-       pointsman users remove NAME -f FILE
-       pointsman users list -f FILE
-
-Options:
-  -f, --file FILE           The users file; `add` creates it if it is missing
-      --password-file FILE  The file with the password [default: ask, or read standard input]
-      --iterations N        Iterations of the password hash, 4096 to 16384 [default: 4096]; more
-                            make guessing slower
-  -h, --help                Print this help
-
-Exit codes: 0 done, 1 nothing was changed, 2 wrong usage.
-";
-
-#[cfg(test)]
-mod tests {
-    use super::{super::tests::of, *};
-
-    #[test]
-    fn each_action_has_its_words() {
-        let new = |iterations| NewPassword { name: "alice".into(), file: None, iterations };
-        for (line, action) in [
-            ("users -f u add alice", UsersAction::Add(new(4096))),
-            ("users passwd alice --iterations 8192 -f u", UsersAction::Passwd(new(8192))),
-            ("users -f u remove alice", UsersAction::Remove("alice".into())),
-            ("users -f u list", UsersAction::List),
-        ] {
-            assert_eq!(of(line), Ok(Command::Users(UsersArgs { file: "u".into(), action })));
-        }
-        for bad in
-            ["users -f u", "users -f u add", "users -f u list x", "users add alice", "users -f u add a b"]
-        {
-            assert!(of(bad).is_err(), "{bad}");
+impl AdminsArgs {
+    pub(super) fn check(&self) -> Result<(), &'static str> {
+        match (matches!(self.action, UsersAction::Add { .. }), self.role) {
+            (true, None) => Err("missing option '--role viewer' or '--role operator'"),
+            (false, Some(_)) => Err("'--role' goes with `add` only"),
+            _ if self.token && self.password_file.is_some() => {
+                Err("'--token' goes without '--password-file'")
+            }
+            _ => Ok(()),
         }
     }
+}
+
+fn role() -> impl TypedValueParser<Value = Role> {
+    PossibleValuesParser::new(["viewer", "operator"]).try_map(|word| Role::named(&word).ok_or("unknown role"))
 }

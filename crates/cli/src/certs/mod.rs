@@ -14,21 +14,12 @@ use crate::{
 };
 pub(crate) use make::Authority;
 use make::Issued;
-use std::process::ExitCode;
 
 /// Makes and writes everything, or says why not.
-pub(crate) fn run(args: &CertsArgs) -> ExitCode {
-    let written = files(args).and_then(|files| output::write(&args.out, &files, args.force).map(|()| files));
-    match written {
-        Ok(files) => {
-            print!("{}", words(args, &files));
-            ExitCode::SUCCESS
-        }
-        Err(error) => {
-            eprintln!("pointsman: {error}");
-            ExitCode::FAILURE
-        }
-    }
+pub(crate) fn run(args: &CertsArgs) -> Result<String, String> {
+    let files = files(args)?;
+    output::write(&args.out, &files, args.force)?;
+    Ok(words(args, &files))
 }
 
 /// What is to be written: the CA's certificate, then three files for each broker and client.

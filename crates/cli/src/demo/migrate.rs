@@ -123,9 +123,10 @@ fn command(words: &str, admin: u16) -> Result<Value, String> {
     let Ok(Command::Migrate(args)) = args::parse(line.split(' ').map(std::ffi::OsString::from)) else {
         return Err(format!("`{words}` is no command"));
     };
-    let server = Server::new(&args.admin)?;
-    let name = server.virtual_cluster(args.virtual_cluster.as_deref())?;
-    let job = crate::migrate::complete(&server, &name, &args.order, |_| {})?;
+    let job = Server::new(&args.job.admin).and_then(|server| {
+        crate::migrate::complete(&server, &server.virtual_cluster(None)?, &args.order(), |_| {})
+    });
+    let job = job.map_err(|error| error.to_string())?;
     if job["state"] == "done" { Ok(job) } else { Err(format!("{words}: {}", job["reason"])) }
 }
 

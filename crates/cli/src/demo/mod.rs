@@ -22,6 +22,7 @@ mod stage;
 pub(crate) mod traffic;
 mod view;
 
+use crate::args::DemoArgs as Options;
 use report::Outcome;
 use scene::Scene;
 use stage::Stage;
@@ -30,28 +31,6 @@ use tokio::signal::unix::{SignalKind, signal};
 
 /// What still blocks a thread holds the end up for so long at most.
 const ENDS_WITHIN: Duration = Duration::from_secs(5);
-
-/// What the user asked for.
-#[derive(Debug, Clone, Copy, Default)]
-pub(crate) struct Options {
-    /// Apache Kafka instead of the sandbox.
-    pub(crate) kafka: bool,
-    /// Bytes are forwarded, not understood. With Apache Kafka, which then speaks TLS with clients, the story goes on: recovery
-    /// mode, and both clusters down.
-    pub(crate) passthrough: bool,
-    /// Clients log in over TLS, and Pointsman logs in to each cluster with other credentials.
-    pub(crate) secure: bool,
-    /// Three clusters behind one port, instead of one chain.
-    pub(crate) mesh: bool,
-    /// Three instances on a real etcd.
-    pub(crate) fleet: bool,
-    /// A topic moves to another cluster and back.
-    pub(crate) migrate: bool,
-    /// Plays the story and ends, also in a terminal.
-    pub(crate) headless: bool,
-    /// Prints one JSON object on standard output; the narration goes to standard error. Plays the story, as without a terminal.
-    pub(crate) json: bool,
-}
 
 impl Options {
     /// Is there a terminal for the view, and is it wanted?

@@ -60,7 +60,10 @@ pub(crate) fn run(as_json: bool) -> ExitCode {
     let runtime = tokio::runtime::Runtime::new().map_err(|e| e.to_string());
     match runtime.and_then(|runtime| runtime.block_on(play(as_json))) {
         Ok(kept) => ExitCode::from(u8::from(!kept)),
-        Err(why) => crate::fail(&format!("the demo could not be played: {why}")),
+        Err(why) => {
+            say(&format!("pointsman: the demo could not be played: {why}"));
+            ExitCode::FAILURE
+        }
     }
 }
 
@@ -180,7 +183,9 @@ impl Show {
         let line = format!("{words} --admin 127.0.0.1:{}", self.admin);
         match args::parse(line.split(' ').map(Into::into)).map_err(|e| e.to_string())? {
             Command::Traffic(args) => {
-                spawn_blocking(move || crate::traffic::page(&args)).await.map_err(|e| e.to_string())?
+                spawn_blocking(move || crate::traffic::run(&args).map_err(|e| e.to_string()))
+                    .await
+                    .map_err(|e| e.to_string())?
             }
             _ => Err(format!("`{words}` is no command about traffic")),
         }

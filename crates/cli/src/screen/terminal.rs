@@ -1,33 +1,34 @@
 //! The terminal: taken over while the view shows, given back however it ends, and listened to.
 
-use super::keys::{Key, decode};
+use super::keys::Key;
+use crossterm::{
+    cursor::Show,
+    event::{self, KeyEvent, KeyModifiers},
+    execute,
+    terminal::{EnterAlternateScreen, LeaveAlternateScreen, disable_raw_mode, enable_raw_mode},
+};
 use ratatui::{
     Frame, Terminal,
     backend::{Backend, CrosstermBackend},
-    crossterm::{
-        cursor::Show,
-        execute,
-        terminal::{EnterAlternateScreen, LeaveAlternateScreen, disable_raw_mode, enable_raw_mode},
-    },
 };
-use rustix::event::{PollFd, PollFlags, Timespec, poll};
 use std::{
     io::{self, BufWriter, IsTerminal, stdin, stdout},
+    iter,
     mem::ManuallyDrop,
-    os::fd::AsFd,
     panic,
     sync::{
         Once,
         atomic::{AtomicBool, Ordering::SeqCst},
+        mpsc::{RecvTimeoutError, channel},
     },
+    thread,
     time::Duration,
 };
 use tokio::sync::{mpsc, watch};
 
+const INTERRUPT: KeyEvent = KeyEvent::new(Key::Char('c'), KeyModifiers::CONTROL);
 /// Time between two frames.
 const FRAME: Duration = Duration::from_millis(100);
-/// An escape byte alone may be the beginning of a sequence whose rest takes so long.
-const SEQUENCE: Duration = Duration::from_millis(30);
 
 /// What is shown, and what keys do to it.
 pub(crate) trait View {
@@ -39,7 +40,7 @@ pub(crate) trait View {
     /// Draws everything. May note what a key needs to know of the screen.
     fn draw(&mut self, model: &Self::Model, frame: &mut Frame);
 
-    /// Takes a key: changes what is chosen, or says what is to be done.
+    /// Takes a key: changes what is chosen, or says what is to be done. Ctrl-C ends every view, and does not get here.
     fn press(&mut self, key: Key, model: &Self::Model) -> Option<Self::Command>;
 
     /// Whether this ends the view.
@@ -75,14 +76,14 @@ pub(crate) fn show<V: View>(
     // Its own end would write to a terminal that may be gone, and panic; the guard does what is needed.
     let mut terminal = ManuallyDrop::new(Terminal::new(CrosstermBackend::new(BufWriter::new(stdout())))?);
     terminal.clear()?;
-    let ended = run(&mut terminal, &Keyboard(stdin()), view, &models, &commands);
+    let ended = run(&mut terminal, keyboard(), view, &models, &commands);
     drop(guard);
     ended
 }
 
 fn run<B: Backend, V: View>(
     terminal: &mut Terminal<B>,
-    keyboard: &Keyboard<impl AsFd>,
+    mut keys: impl Iterator<Item = Option<KeyEvent>>,
     mut view: V,
     models: &watch::Receiver<V::Model>,
     commands: &mpsc::Sender<V::Command>,
@@ -93,8 +94,9 @@ fn run<B: Backend, V: View>(
         terminal
             .draw(|frame| view.draw(&model, frame))
             .map_err(|e| io::Error::other(format!("drawing: {e}")))?;
-        let Some(keys) = keyboard.wait(FRAME)? else { return Ok(()) };
-        for command in keys.into_iter().filter_map(|key| view.press(key, &model)) {
+        let Some(key) = keys.next().filter(|key| *key != Some(INTERRUPT)) else { return Ok(()) };
+        let key = key.filter(|key| !key.modifiers.intersects(KeyModifiers::CONTROL | KeyModifiers::ALT));
+        if let Some(command) = key.and_then(|key| view.press(key.code, &model)) {
             // Where nobody has room for it, the user presses again.
             let _ = commands.try_send(command);
             if V::quits(command) {
@@ -110,54 +112,24 @@ fn run<B: Backend, V: View>(
     }
 }
 
-/// Where keys come from: standard input, in tests a socket.
-struct Keyboard<F>(F);
-
-impl<F: AsFd> Keyboard<F> {
-    /// The keys that come within this time, perhaps none. `None`: nothing can come any more.
-    ///
-    /// Reads by itself: crossterm's reader spins when its terminal is gone.
-    fn wait(&self, at_most: Duration) -> io::Result<Option<Vec<Key>>> {
-        let mut input = Vec::new();
-        let mut wait = at_most;
-        loop {
-            match self.ready(wait)? {
-                Ready::Nothing => break,
-                Ready::Gone => return Ok(None),
-                Ready::Input => {}
-            }
-            let mut piece = [0; 256];
-            let length = rustix::io::read(&self.0, &mut piece)?;
-            if length == 0 {
-                return Ok(None);
-            }
-            input.extend_from_slice(&piece[..length]);
-            if input.last() != Some(&0x1b) {
+/// Each key, or `None` after the time of a frame. It ends with the terminal.
+///
+/// The reader has its own thread, because crossterm never returns from a terminal that is gone.
+fn keyboard() -> impl Iterator<Item = Option<KeyEvent>> {
+    let (sender, keys) = channel();
+    thread::spawn(move || -> io::Result<()> {
+        while TAKEN.load(SeqCst) {
+            if event::poll(FRAME)? && sender.send(event::read()?.as_key_press_event()).is_err() {
                 break;
             }
-            wait = SEQUENCE;
         }
-        Ok(Some(decode(&String::from_utf8_lossy(&input))))
-    }
-
-    fn ready(&self, at_most: Duration) -> io::Result<Ready> {
-        let mut asked = [PollFd::new(&self.0, PollFlags::IN)];
-        let wait = Timespec::try_from(at_most).map_err(io::Error::other)?;
-        match poll(&mut asked, Some(&wait)) {
-            // A signal, such as that the window has another size: the next frame looks.
-            Ok(0) | Err(rustix::io::Errno::INTR) => return Ok(Ready::Nothing),
-            Ok(_) => {}
-            Err(error) => return Err(error.into()),
-        }
-        let gone = asked[0].revents().intersects(PollFlags::HUP | PollFlags::ERR | PollFlags::NVAL);
-        Ok(if gone { Ready::Gone } else { Ready::Input })
-    }
-}
-
-enum Ready {
-    Nothing,
-    Input,
-    Gone,
+        Ok(())
+    });
+    iter::from_fn(move || match keys.recv_timeout(FRAME) {
+        Ok(key) => Some(key),
+        Err(RecvTimeoutError::Timeout) => stdin().is_terminal().then_some(None),
+        Err(RecvTimeoutError::Disconnected) => PANICKED.load(SeqCst).then_some(None),
+    })
 }
 
 /// Whether the terminal is taken over: whoever takes this back gives the terminal back, once.
@@ -211,11 +183,6 @@ fn give_back() -> bool {
 mod tests {
     use super::*;
     use ratatui::backend::TestBackend;
-    use std::{io::Write, os::unix::net::UnixStream, thread};
-
-    type Ended = thread::JoinHandle<io::Result<()>>;
-
-    const LONG: Duration = Duration::from_secs(20);
 
     /// Every character is a command, and `q` the last one.
     struct Letters;
@@ -237,82 +204,30 @@ mod tests {
         }
     }
 
-    struct Shown {
-        keys: UnixStream,
-        models: watch::Sender<&'static str>,
-        commands: mpsc::Receiver<char>,
-        ended: Ended,
-    }
-
-    fn shown() -> Shown {
-        let (keys, tty) = UnixStream::pair().expect("a pair of sockets");
-        let (models, seen) = watch::channel("shown");
-        let (sender, commands) = mpsc::channel(4);
-        let ended = thread::spawn(move || {
-            let mut terminal = Terminal::new(TestBackend::new(100, 30)).expect("a screen");
-            run(&mut terminal, &Keyboard(tty), Letters, &seen, &sender)
-        });
-        Shown { keys, models, commands, ended }
+    /// The commands that these keys give, and how many keys were not read.
+    fn shown(keys: &[KeyEvent], has_models: bool, has_listener: bool) -> (String, usize) {
+        let ((models, seen), (sender, mut commands)) = (watch::channel("shown"), mpsc::channel(4));
+        let _models = has_models.then_some(models);
+        if !has_listener {
+            commands.close();
+        }
+        let mut terminal = Terminal::new(TestBackend::new(100, 30)).expect("a screen");
+        let mut keys = keys.iter().copied().map(Some);
+        run(&mut terminal, &mut keys, Letters, &seen, &sender).expect("a good end");
+        (iter::from_fn(|| commands.try_recv().ok()).collect(), keys.len())
     }
 
     #[test]
     fn keys_become_commands_until_the_user_quits() {
-        let mut shown = shown();
-        shown.keys.write_all(b"\x1b[Bmq").expect("keys");
-        assert_eq!(shown.commands.blocking_recv(), Some('m'));
-        assert_eq!(shown.commands.blocking_recv(), Some('q'));
-        assert_eq!(shown.commands.blocking_recv(), None);
-        shown.ended.join().expect("no panic").expect("a good end");
+        let [m, q, down] = [Key::Char('m'), Key::Char('q'), Key::Down].map(KeyEvent::from);
+        let alt = KeyEvent::new(Key::Char('x'), KeyModifiers::ALT);
+        assert_eq!(shown(&[down, alt, m, q, m], true, true), ("mq".into(), 1));
+        assert_eq!(shown(&[m, INTERRUPT, m], true, true), ("m".into(), 1));
     }
 
     #[test]
     fn it_ends_with_the_terminal_with_the_models_and_with_the_listener() {
-        let ways: [fn(Shown) -> Ended; 3] = [
-            |Shown { keys, ended, models, commands }| {
-                drop(keys);
-                keep(ended, (models, commands))
-            },
-            |Shown { keys, ended, models, commands }| {
-                drop(models);
-                keep(ended, (keys, commands))
-            },
-            |Shown { keys, ended, models, commands }| {
-                drop(commands);
-                keep(ended, (models, keys))
-            },
-        ];
-        for end in ways {
-            end(shown()).join().expect("no panic").expect("a good end");
-        }
-    }
-
-    /// Keeps the rest open until the view has ended.
-    fn keep<T: Send + 'static>(ended: Ended, rest: T) -> Ended {
-        thread::spawn(move || {
-            let result = ended.join().expect("no panic");
-            drop(rest);
-            result
-        })
-    }
-
-    #[test]
-    fn a_sequence_in_two_pieces_is_one_key() {
-        let (mut keys, tty) = UnixStream::pair().expect("a pair of sockets");
-        let keyboard = Keyboard(tty);
-        keys.write_all(b"\x1b").expect("the first piece");
-        let writer = thread::spawn(move || {
-            keys.write_all(b"[A").expect("the second piece");
-            keys
-        });
-        let keys = writer.join().expect("no panic");
-        assert_eq!(keyboard.wait(LONG).expect("input"), Some(vec![Key::Up]));
-        drop(keys);
-        assert_eq!(keyboard.wait(LONG).expect("input"), None);
-    }
-
-    #[test]
-    fn without_a_key_it_waits_no_longer_than_asked() {
-        let (_keys, tty) = UnixStream::pair().expect("a pair of sockets");
-        assert_eq!(Keyboard(tty).wait(Duration::from_millis(1)).expect("input"), Some(vec![]));
+        let unread = |has_models, has_listener| shown(&[Key::Down.into(); 3], has_models, has_listener).1;
+        assert_eq!([unread(true, true), unread(false, true), unread(true, false)], [0, 2, 2]);
     }
 }

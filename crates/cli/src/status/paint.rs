@@ -1,9 +1,9 @@
 //! Lines of limited width, with colours where the reader has them.
 
-use ratatui::crossterm::terminal;
+use crossterm::terminal;
 
-/// Width of the table, unless the terminal is wider.
-pub(super) const COLUMNS: usize = 80;
+/// The least width at which a line is cut.
+const COLUMNS: usize = 80;
 
 /// Columns of the terminal, [`COLUMNS`] at least.
 pub(super) fn columns() -> usize {

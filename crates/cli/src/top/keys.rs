@@ -71,12 +71,11 @@ impl View for Ui {
 
     fn press(&mut self, key: Key, model: &Model) -> Option<Quit> {
         match key {
-            Key::Interrupt => return Some(Quit),
             _ if self.typing => self.write(key),
             Key::Char('q' | 'Q') => return Some(Quit),
             _ if self.help => self.help = false,
             Key::Char(letter) => self.letter(letter, model),
-            Key::Escape => self.filter.clear(),
+            Key::Esc => self.filter.clear(),
             Key::Tab => self.focus = (self.focus + 1) % PANES,
             Key::Left => self.focus = 0,
             Key::Right => self.focus = PANES - 1,
@@ -113,7 +112,7 @@ impl Ui {
             }
             Key::Backspace => drop(self.filter.pop()),
             Key::Enter => self.typing = false,
-            Key::Escape => {
+            Key::Esc => {
                 self.typing = false;
                 self.filter.clear();
             }
@@ -145,11 +144,11 @@ impl Ui {
 #[cfg(test)]
 mod tests {
     use super::{super::sample, *};
-    use crate::screen::keys::decode;
+    use crate::screen::keys::typed;
 
     fn pressed(ui: &mut Ui, keys: &str) -> Vec<Quit> {
         let model = sample::model();
-        decode(keys).into_iter().filter_map(|key| ui.press(key, &model)).collect()
+        typed(keys).filter_map(|key| ui.press(key, &model)).collect()
     }
 
     fn scrollable() -> Ui {
@@ -160,43 +159,35 @@ mod tests {
     #[test]
     fn arrows_scroll_the_chosen_list_and_stop_at_its_ends() {
         let mut ui = scrollable();
-        for (keys, first) in [
-            ("\x1b[B\x1b[B", 2),
-            ("\x1b[A\x1b[A\x1b[A", 0),
-            ("\x1b[6~", 4),
-            ("\x1b[6~\x1b[6~", 7),
-            ("\x1b[H", 0),
-            ("\x1b[F", 7),
-            ("kkj", 6),
-        ] {
+        for (keys, first) in [("↓↓", 2), ("↑↑↑", 0), ("⇟", 4), ("⇟⇟", 7), ("⇱", 0), ("⇲", 7), ("kkj", 6)]
+        {
             assert_eq!(pressed(&mut ui, keys), []);
             assert_eq!(ui.panes[0].first, first, "{keys:?}");
         }
-        pressed(&mut ui, "\t\x1b[B");
+        pressed(&mut ui, "⇥↓");
         assert_eq!((ui.focus, ui.panes[1].first, ui.panes[0].first), (1, 0, 6), "three rows have room");
-        pressed(&mut ui, "\x1b[D");
+        pressed(&mut ui, "←");
         assert_eq!(ui.focus, 0);
     }
 
     #[test]
     fn a_filter_is_typed_kept_and_cleared() {
         let mut ui = scrollable();
-        pressed(&mut ui, "/Qp?x\x7f");
+        pressed(&mut ui, "/Qp?x⌫");
         assert!(
             (ui.typing, ui.help, ui.held.is_some()) == (true, false, false),
             "letters belong to the filter"
         );
         assert_eq!(ui.filter, "qp?");
-        pressed(&mut ui, "\r");
+        pressed(&mut ui, "⏎");
         assert!(!ui.typing && ui.wants("a QP?") && !ui.wants("kafka"));
-        pressed(&mut ui, "\x1b");
+        pressed(&mut ui, "⎋");
         assert_eq!(ui.filter, "");
         pressed(&mut ui, "/a");
-        pressed(&mut ui, "\x1b");
+        pressed(&mut ui, "⎋");
         assert!(!ui.typing && ui.filter.is_empty());
         pressed(&mut ui, &format!("/{}", "x".repeat(99)));
         assert_eq!(ui.filter.len(), FILTER);
-        assert_eq!(pressed(&mut ui, "\x03"), [Quit], "also while typing");
     }
 
     #[test]
@@ -221,7 +212,7 @@ mod tests {
 
     #[test]
     fn every_key_of_the_bottom_line_does_something() {
-        let keys = [("↑↓", "\x1b[B"), ("Tab", "\t"), ("/", "/"), ("p", "p"), ("?", "?"), ("q", "q")];
+        let keys = [("↑↓", "↓"), ("Tab", "⇥"), ("/", "/"), ("p", "p"), ("?", "?"), ("q", "q")];
         assert_eq!(keys.map(|(name, _)| name), HINTS.map(|hint| hint.key));
         for (name, key) in keys {
             let mut ui = scrollable();

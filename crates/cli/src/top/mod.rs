@@ -11,12 +11,11 @@ mod monitor;
 #[cfg(test)]
 mod sample;
 
-use crate::{args::AdminArgs, http::Server, screen::terminal};
+use crate::{args::AdminArgs, error::Error, http::Server, screen::terminal};
 use keys::Ui;
 use model::Model;
 use monitor::Monitor;
 use std::{
-    process::ExitCode,
     sync::mpsc::{Receiver, RecvTimeoutError, channel},
     thread,
     time::{Duration, Instant},
@@ -29,18 +28,14 @@ const AGAIN: Duration = Duration::from_secs(1);
 const ANSWER: Duration = Duration::from_secs(2);
 
 /// Watches the process behind this admin API until the user has seen enough.
-pub(crate) fn run(admin: &AdminArgs) -> ExitCode {
+pub(crate) fn run(admin: &AdminArgs) -> Result<(), Error> {
+    admin.endpoint()?;
     if !terminal::possible() {
-        eprintln!(
-            "pointsman: top needs a terminal (standard input and output, TERM not `dumb`); \
-             `pointsman status --watch` shows the same as text"
-        );
-        return ExitCode::FAILURE;
+        let why = "top needs a terminal (standard input and output, TERM not `dumb`); \
+                   `pointsman status --watch` shows the same as text";
+        return Err(Error::Failed(why.into()));
     }
-    let server = match Server::new(admin) {
-        Ok(server) => server,
-        Err(why) => return crate::fail(&why),
-    };
+    let server = Server::new(admin)?;
     let monitor = Monitor::new(server.address());
     let (models, seen) = watch::channel(monitor.model());
     let (stop, stopped) = channel();
@@ -49,13 +44,7 @@ pub(crate) fn run(admin: &AdminArgs) -> ExitCode {
     let (commands, _nobody) = mpsc::channel(1);
     let shown = terminal::show(Ui::new(terminal::colour()), seen, commands);
     drop(stop);
-    match shown {
-        Ok(()) => ExitCode::SUCCESS,
-        Err(error) => {
-            eprintln!("pointsman: the terminal: {error}");
-            ExitCode::FAILURE
-        }
-    }
+    shown.map_err(|error| Error::Failed(format!("the terminal: {error}")))
 }
 
 fn look(server: &Server, mut monitor: Monitor, models: &watch::Sender<Model>, stopped: &Receiver<()>) {
@@ -79,6 +68,6 @@ fn look(server: &Server, mut monitor: Monitor, models: &watch::Sender<Model>, st
 
 /// Status and metrics.
 fn ask(server: &Server) -> Result<(String, String), String> {
-    let get = |path| server.get_within(path, ANSWER);
+    let get = |path| server.get_within(path, ANSWER).map_err(|error| error.to_string());
     Ok((get("/v1/status")?, get("/metrics")?))
 }

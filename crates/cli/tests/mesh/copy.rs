@@ -101,8 +101,13 @@ fn write_and_compact(ground: &Ground) {
 /// Begins a copy at one byte per second, which pauses for more than a minute after each batch.
 fn stalled_copy(ground: &Ground) -> JoinHandle<(i32, String)> {
     let admin = ground.proxy.admin;
-    let command = thread::spawn(move || run(admin, &format!("{THERE} --rate 1")));
+    let command = thread::spawn(move || run(admin, &format!("{THERE} --rate 1B/s")));
     shows(ground, "migrate status", "offsets behind");
+    let status = run(admin, "migrate status --json").1;
+    assert!(
+        status.contains(r#""topics_total":1,"topics_done":0,"#) && !status.contains(r#""offsets_left":0"#),
+        "{status}"
+    );
     command
 }
 

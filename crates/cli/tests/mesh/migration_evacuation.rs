@@ -41,6 +41,8 @@ async fn an_evacuation_leaves_all_topics_of_a_transaction_if_one_is_refused() {
     expect(&ground, EVACUATE, 1, "orders stays with the topics that share its transactions: topic results:");
 
     expect(&ground, "migrate status", 0, "payments is on new");
+    // Two are internal.
+    expect(&ground, "migrate status --json", 0, r#""topics_total":5,"topics_done":5,"#);
     expect(&ground, EVACUATE, 1, "2 of 2 topics cannot leave old");
     process(3);
 }

@@ -45,7 +45,7 @@ impl View for Screen {
 
     fn press(&mut self, key: Key, _: &Vec<Pieces>) -> Option<Command> {
         match key {
-            Key::Char('q') | Key::Escape | Key::Interrupt => Some(Command::Quit),
+            Key::Char('q') | Key::Esc => Some(Command::Quit),
             Key::Char(digit) => "1234".find(digit).map(Command::Toggle),
             _ => None,
         }

@@ -79,12 +79,12 @@ impl View for Ui {
     }
 
     fn press(&mut self, key: Key, model: &Model) -> Option<Command> {
-        if self.help && key != Key::Interrupt && key != Key::Char('q') {
+        if self.help && key != Key::Char('q') {
             self.help = false;
             return None;
         }
         match key {
-            Key::Interrupt | Key::Escape => Some(Command::Quit),
+            Key::Esc => Some(Command::Quit),
             Key::Down | Key::Right | Key::Tab => self.select(model, 1),
             Key::Up | Key::Left => self.select(model, model.brokers().count().saturating_sub(1)),
             Key::Char(key) => self.letter(key.to_ascii_lowercase(), model),
@@ -156,7 +156,7 @@ impl Ui {
 #[cfg(test)]
 mod tests {
     use super::{super::sample, *};
-    use crate::screen::keys::decode;
+    use crate::screen::keys::typed;
 
     fn id(cluster: usize, broker: usize) -> BrokerId {
         BrokerId { cluster, broker }
@@ -167,17 +167,17 @@ mod tests {
         let model = sample::model();
         let mut ui = Ui::default();
         let mut after = |keys: &str| {
-            decode(keys).into_iter().for_each(|key| assert_eq!(ui.press(key, &model), None));
+            typed(keys).for_each(|key| assert_eq!(ui.press(key, &model), None));
             ui.selected
         };
         assert_eq!(after("5"), id(0, 4));
         assert_eq!(after("6"), id(1, 0));
         assert_eq!(after("8"), id(1, 2));
         assert_eq!(after("9"), id(1, 2), "there is no ninth broker");
-        assert_eq!(after("\x1b[B"), id(0, 0));
-        assert_eq!(after("\x1b[A"), id(1, 2));
-        assert_eq!(after("\x1bOD"), id(1, 1));
-        assert_eq!(after("\t"), id(1, 2));
+        assert_eq!(after("↓"), id(0, 0));
+        assert_eq!(after("↑"), id(1, 2));
+        assert_eq!(after("←"), id(1, 1));
+        assert_eq!(after("⇥"), id(1, 2));
     }
 
     #[test]
@@ -236,10 +236,9 @@ mod tests {
         assert!(!ui.help);
 
         ui.help = true;
-        assert_eq!(ui.press(Key::Escape, &model), None);
-        assert_eq!(ui.press(Key::Escape, &model), Some(Command::Quit));
+        assert_eq!(ui.press(Key::Esc, &model), None);
+        assert_eq!(ui.press(Key::Esc, &model), Some(Command::Quit));
         ui.help = true;
-        assert_eq!(ui.press(Key::Interrupt, &model), Some(Command::Quit));
         assert_eq!(ui.press(Key::Char('q'), &model), Some(Command::Quit));
     }
 
@@ -249,6 +248,6 @@ mod tests {
         for key in [Key::Char('k'), Key::Char('m'), Key::Char('1'), Key::Down, Key::Up] {
             assert_eq!(ui.press(key, &Model::default()), None, "{key:?}");
         }
-        assert_eq!(ui.press(Key::Interrupt, &Model::default()), Some(Command::Quit));
+        assert_eq!(ui.press(Key::Esc, &Model::default()), Some(Command::Quit));
     }
 }

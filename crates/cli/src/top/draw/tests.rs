@@ -4,7 +4,7 @@ use super::paint;
 use crate::{
     http::unreachable,
     screen::{
-        keys::{Key, decode},
+        keys::{Key, typed},
         picture,
         terminal::View,
     },
@@ -194,7 +194,7 @@ fn thirty_brokers_with_long_names_scroll_to_the_last_slot() {
 fn a_filter_leaves_what_contains_it_with_its_heading() {
     let mut ui = Ui::default();
     let model = sample::model();
-    decode("/A3").into_iter().for_each(|key| assert_eq!(ui.press(key, &model), None));
+    typed("/A3").for_each(|key| assert_eq!(ui.press(key, &model), None));
     let screen = text_of(&screen(&model, &mut ui, (80, 24)));
     assert_shows(&screen, &["with a3", "primary  ✗ NO QUORUM", "kafka-a3:9092", "/a3", "Esc clears"]);
     for gone in ["kafka-a2", "kafka-b0", "▸", "first start"] {
