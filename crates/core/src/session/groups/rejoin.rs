@@ -85,6 +85,14 @@ impl Session {
                 {
                     Place::Elsewhere
                 }
+                // It sends neither before it has its assignment, so its SyncGroup went through another instance.
+                Place::Here(Standing::NewWithoutClaims)
+                    if matches!(rule.key, ApiKey::OFFSET_COMMIT | ApiKey::HEARTBEAT)
+                        && self.client.library == Library::KafkaPython
+                        && self.members().is_shared() =>
+                {
+                    Place::Here(Standing::Unassigned)
+                }
                 place => place,
             }
         };

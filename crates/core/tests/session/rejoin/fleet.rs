@@ -1,8 +1,9 @@
-//! franz-go in a fleet: its connections reach different instances, and facts arrive late or never.
+//! Members in a fleet: their connections reach different instances, and facts arrive late or never.
 
 use super::{
-    HEARTBEAT, JOIN_GROUP, MEMBER_ID_REQUIRED, OFFSET_COMMIT, REBALANCE_IN_PROGRESS, SYNC_GROUP, commit,
-    exchange, franz_go, given, join, member, reported, subscribed, subscription,
+    HEARTBEAT, JOIN_GROUP, MEMBER_ID_REQUIRED, OFFSET_COMMIT, REBALANCE_IN_PROGRESS, SYNC_GROUP,
+    asks_for_partitions, commit, exchange, franz_go, given, join, lost_in_join, member, reported, subscribed,
+    subscription,
 };
 use crate::harness::Rig;
 use pointsman_core::{Now, journal::Journal};
@@ -82,4 +83,19 @@ fn a_member_that_has_joined_keeps_its_partitions_at_any_instance() {
     let sent = exchange(&mut second, JOIN_GROUP, &join("new", true), &given("new", 0));
 
     assert_eq!(subscribed(&sent), subscription(true));
+}
+
+#[test]
+fn kafka_python_does_not_keep_the_empty_assignment_of_another_instance() {
+    let (mut first, (mut second, _), journal) = (lost_in_join(), instance(), Arc::<Journal>::default());
+    first.view.home().members.share(journal.clone());
+    assert!(!asks_for_partitions(&mut first, ""));
+    deliver(&journal, &second);
+
+    second.introduce("kafka-python");
+
+    assert_eq!(reported(&mut second, OFFSET_COMMIT, &commit("new")), REBALANCE_IN_PROGRESS);
+    assert_eq!(reported(&mut second, HEARTBEAT, &member("new")), REBALANCE_IN_PROGRESS);
+    assert!(asks_for_partitions(&mut second, "new"));
+    exchange(&mut second, HEARTBEAT, &member("new"), &Struct::new());
 }
