@@ -10,6 +10,7 @@ use super::{
     table::{Begin, answered},
 };
 use crate::{
+    chain::members::{Place, Standing},
     mesh::member::{Member, Partitions},
     one_log::ClusterId,
     rules::{Side, error},
@@ -68,13 +69,22 @@ fn unknown_epoch(asked: &Asked, request: &Struct) -> Option<i32> {
     let of = &asked.virtual_cluster;
     of.api_versions.newest(ApiKey::CONSUMER_GROUP_DESCRIBE)?;
     let is_outdated = |known: Arc<Member>| epoch > known.epoch && of.home().members.is_shared();
-    (epoch > 0 && asked.member(request).is_none_or(is_outdated)).then_some(epoch)
+    (epoch > 0 && asked.member(request).is_none_or(is_outdated) && !is_of_streams(asked, request))
+        .then_some(epoch)
 }
 
 /// The coordinator of a classic group makes a member id of a name, a hyphen and a UUID. Their commits need no description.
 fn is_classic(member: &str) -> bool {
     let parts = member.as_bytes().split_last_chunk::<{ Hyphenated::LENGTH }>();
     parts.is_some_and(|(name, uuid)| name.ends_with(b"-") && Uuid::try_parse_ascii(uuid).is_ok())
+}
+
+/// A member of a Streams group is on its home chain alone, with its real epoch.
+fn is_of_streams(asked: &Asked, request: &Struct) -> bool {
+    let (group, member) = (request.str("GroupId"), request.str("MemberId"));
+    let home = asked.virtual_cluster.chain(asked.home_of(group));
+    let place = home.serving(Side::Consume).map(|term| home.members.place(&term.cluster.name, group, member));
+    place == Some(Place::Here(Standing::Heartbeats(ApiKey::STREAMS_GROUP_HEARTBEAT)))
 }
 
 fn assignment(member: &Struct) -> Partitions {

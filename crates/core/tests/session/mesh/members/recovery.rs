@@ -12,6 +12,7 @@ use pointsman_core::{
     one_log::{Clusters, Logs},
     snapshot::OneLog,
 };
+use pointsman_wire::value::Struct;
 use std::sync::Arc;
 
 /// The next heartbeat has all fields, as after an error.
@@ -182,4 +183,17 @@ fn a_cluster_that_has_just_become_active_again_is_not_believed() {
 
         assert_eq!(world.step(&mut client), owned);
     }
+}
+
+#[test]
+fn commits_of_a_streams_group_need_no_description() {
+    let mut rig = World::new().rig;
+    let member = Struct::new().with("MemberId", "m").with("MemberEpoch", 4);
+    rig.ask(88, 0, &member.clone().with("GroupId", "g"));
+    let heartbeat = rig.sent_one();
+    rig.answer(&heartbeat, &member);
+
+    rig.ask(8, 9, &commit(&["apples"]));
+
+    assert_eq!(rig.sent_one().key, 8);
 }
