@@ -116,6 +116,12 @@ fn check(file: &Path, entries: BTreeSet<Entry>, about: &About) -> (String, bool)
     let reasons = acls.reasons(principal, host, operation, resource, name);
     let allowed = acls.rights(principal, host).allows(operation, resource, name);
     let word = if allowed { "allowed" } else { "denied" };
-    let by = if reasons.is_empty() { "no ACL allows it\n".into() } else { written(reasons, "") };
+    let by = if resource.is_reserved(name) {
+        "the name is reserved for Pointsman\n".into()
+    } else if reasons.is_empty() {
+        "no ACL allows it\n".into()
+    } else {
+        written(reasons, "")
+    };
     (format!("{word}: {principal} from {host}, {operation} on {resource} {name}\n{by}"), allowed)
 }

@@ -122,8 +122,10 @@ async fn a_shift_that_a_kill_has_interrupted_keeps_its_targets() {
     let topic = Struct::new().with("Name", TOPIC).with("Partitions", vec![partition]);
     let record = Struct::new().with("GroupId", "pointsman-reset-a0e6937a8021506387bec5b6f08cdd87");
     let request = record.with("Topics", vec![topic]);
-    let mut client = raw(&ground);
-    block_in_place(|| wait_for(LIMIT, || commit(&mut client, &request))).expect("a commit");
+    assert!(block_in_place(|| commit(&mut raw(&ground), &request)).is_err(), "clients cannot write it");
+    let mut brokers = ground.primary.addresses().into_iter().cycle();
+    let direct = || commit(&mut Raw::new(brokers.next().expect("a broker"), None), &request);
+    block_in_place(|| wait_for(LIMIT, direct)).expect("a commit");
 
     let report = reset(&ground, "--topic orders:0 --to -2 --id replay");
 

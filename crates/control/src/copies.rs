@@ -7,7 +7,10 @@ mod partition;
 
 use crate::{chain_id::ChainId, kafka::CallError};
 pub(crate) use partition::Partition;
-use pointsman_core::limits::{COPY_CHUNK, COPY_RETENTION, MAX_STATE};
+use pointsman_core::{
+    limits::{COPY_CHUNK, COPY_RETENTION, MAX_STATE},
+    reserved::TOPIC_PREFIX,
+};
 use std::{ops::Range, sync::Arc};
 
 /// Characters of a writer's name that are shown.
@@ -16,7 +19,7 @@ const NAME: usize = 120;
 /// The topic of a chain. With two underscores it gets no spans, is not compared between clusters, and MirrorMaker 2 leaves it out.
 pub(crate) fn topic(chain: &ChainId) -> Arc<str> {
     let legal = |c: char| if c.is_ascii_alphanumeric() || "._-".contains(c) { c } else { '.' };
-    format!("__pointsman-{}", chain.name()).chars().map(legal).collect::<String>().into()
+    format!("{TOPIC_PREFIX}{}", chain.name()).chars().map(legal).collect::<String>().into()
 }
 
 /// One record of a copy.

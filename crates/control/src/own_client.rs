@@ -39,7 +39,7 @@ pub(crate) struct OwnClient {
 impl OwnClient {
     pub(crate) fn new(virtual_cluster: &VirtualCluster, dialer: Dialer, clock: Clock) -> Self {
         let virtual_cluster = Arc::new(virtual_cluster.unrestricted());
-        let session = Session::new(virtual_cluster.clone(), None, Arc::default());
+        let session = Session::new(virtual_cluster.clone(), None, Arc::default()).with_own_rights();
         Self { virtual_cluster, session, brokers: BTreeMap::new(), dialer, clock }
     }
 

@@ -33,6 +33,7 @@ pub mod passthrough;
 pub mod plan;
 pub mod proxy_protocol;
 pub mod renaming;
+pub mod reserved;
 pub mod reset;
 pub mod routes;
 pub mod rules;
@@ -48,6 +49,7 @@ pub mod table;
 pub mod text;
 pub mod topic_ids;
 pub mod traffic;
+pub mod work;
 pub mod zones;
 
 /// A point in time: the monotonic duration since the process started. The caller reads the clock.

@@ -230,6 +230,8 @@ pub const COPY_RETENTION: usize = 2 * MAX_STATE;
 pub const COPY_TIMEOUT: Duration = Duration::from_secs(3);
 /// How long a start without a state file waits until a cluster says whether it has a copy.
 pub const COPY_START_WAIT: Duration = Duration::from_secs(60);
+/// How long a start with a stored state waits for the copies of migrations. Slower clusters are checked while clients are served.
+pub const COPY_CHECK_WAIT: Duration = Duration::from_secs(1);
 /// Longest wait of readers before the records of a cluster that was taken in, while groups join again: three heartbeats of 3 s, the default.
 pub const JOIN_WAIT: Duration = Duration::from_secs(9);
 /// Time after a planned switch with one log in which consumers validate their positions, and are not asked to join again. They need a backoff
@@ -322,6 +324,10 @@ pub const MESH_GROUP_MEMBERS: usize = 5_000;
 pub const MESH_SESSION: Duration = Duration::from_secs(45);
 /// Bytes of the compiled regular expression of a subscription. It is dropped after each search.
 pub const SUBSCRIPTION_REGEX: usize = 1 << 20;
+/// How long a background job may search topics. A usual pattern takes about 1 µs for each, so 0.1 s for 100,000.
+pub const JOB_TIME: Duration = Duration::from_secs(1);
+/// Background jobs of one virtual cluster that run at a time. Each connection has at most one, and the others wait in order.
+pub const JOBS: usize = 1;
 /// How often a mesh checks the offsets that a classic group has outside its home chain. An idle one is renewed at the second check, so
 /// `offsets.retention.minutes` must be above 20; the default is 10,080.
 pub const OFFSET_RENEWAL: Duration = Duration::from_secs(600);
@@ -592,6 +598,11 @@ pub const DENIAL_LINES: usize = 10;
 pub const RULED_ENTRIES: usize = 100_000;
 /// Rules of a virtual cluster: about 200 bytes each, and 100 in the index that its clients share, so 30 MiB.
 pub const ACLS: usize = 100_000;
+/// Filters of one DeleteAcls times rules: about 10 ns each, so one second. That allows 1,000 filters on [`ACLS`].
+pub const ACL_COMPARISONS: usize = 100_000_000;
+/// Characters that Pointsman adds to the metadata of a commit: 65 for one log, 48 for a migrated topic, and one escape. Clients keep
+/// 3,968 of the 4,096 that `offset.metadata.max.bytes` allows by default.
+pub const STAMPS: usize = 128;
 /// Bytes of a file with rules: [`ACLS`] in lines of 80 to 160 bytes.
 pub const MAX_ACLS_FILE: usize = 16 << 20;
 

@@ -314,6 +314,7 @@ impl Acceptor {
         let virtual_cluster = snapshot.virtual_cluster(&self.shared.name)?.clone();
         let session = Session::new(virtual_cluster, client.slot, self.shared.metrics.clone())
             .with_client(client.peer.ip(), self.shared.now())
+            .with_executor(self.shared.jobs.clone())
             .with_certified(client.certified.take());
         let subscription = self.wake_list.subscribe();
         Some(Connection::new(self.shared.clone(), worker, stream, session, snapshots, subscription, mark))

@@ -11,6 +11,7 @@ mod dial;
 pub mod fence;
 mod hello;
 mod input;
+mod jobs;
 mod listener;
 mod memory;
 mod passthrough;

@@ -3,6 +3,7 @@
 use crate::{
     acceptor::Acceptor,
     fence::{Generations, TimedPermit},
+    jobs::Jobs,
     memory::MemoryGuard,
     pipes::Pipes,
     shared::Shared,
@@ -187,6 +188,7 @@ impl DataPlane {
     /// Serves a virtual cluster.
     pub fn serve(&self, listener: VirtualListener, metrics: Arc<VirtualClusterMetrics>) {
         let shared = Arc::new(Shared {
+            jobs: Arc::new(Jobs::new(listener.name.clone(), self.tasks.clone())),
             name: listener.name,
             dialer: self.dialer.clone(),
             metrics,

@@ -1,6 +1,6 @@
 //! What the connections of one virtual cluster share.
 
-use crate::{fence::TimedPermit, pipes::Pipes, signals::Signals, spread::Spread};
+use crate::{fence::TimedPermit, jobs::Jobs, pipes::Pipes, signals::Signals, spread::Spread};
 use pointsman_core::{
     Now,
     config::{ListenerTls, ProxyProtocol},
@@ -16,6 +16,7 @@ pub(crate) struct Shared {
     pub(crate) dialer: Dialer,
     pub(crate) metrics: Arc<VirtualClusterMetrics>,
     pub(crate) signals: Arc<Signals>,
+    pub(crate) jobs: Arc<Jobs>,
     pub(crate) pipes: Pipes,
     pub(crate) spread: Spread,
     /// Certificate and key, if clients use TLS.

@@ -10,6 +10,7 @@ use super::{
     requests::{Notes, Offsets, Requests},
     steps::Move,
 };
+use pointsman_core::reserved::RESET_GROUP_PREFIX;
 use pointsman_core::{reset::Target, snapshot::VirtualCluster};
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
@@ -67,7 +68,7 @@ impl Record {
             .map(|chain| chain.active.as_ref().map(|term| &*term.cluster.name))
             .collect();
         Self {
-            group: format!("pointsman-reset-{}", digest(&json!([order.virtual_cluster, order.id]))),
+            group: format!("{RESET_GROUP_PREFIX}{}", digest(&json!([order.virtual_cluster, order.id]))),
             view,
             id: order.id.clone(),
             is_shift: matches!(order.to, Target::Shift(_)),

@@ -1,6 +1,7 @@
 //! What one client may do, worked out once for each client and set of rules.
 
 use super::{ANY, Client, Entry, Operation, Pattern, Permission, Resource};
+use crate::reserved;
 use std::{
     collections::{BTreeMap, BTreeSet, HashMap},
     ops::Bound,
@@ -18,6 +19,17 @@ impl Entry {
         let mut says = Says::default();
         says.add(self);
         (says.allowed | says.denied) & named(operation) != 0
+    }
+}
+
+impl Resource {
+    /// Whether the resource of this name is Pointsman's own, so that no client has a right to it.
+    pub fn is_reserved(self, name: &str) -> bool {
+        match self {
+            Self::Topic => reserved::is_topic(name),
+            Self::Group => reserved::is_group(name),
+            _ => false,
+        }
     }
 }
 
@@ -126,13 +138,16 @@ impl Rights {
         &self.client
     }
 
-    /// Whether nothing is refused, so that nothing has to be looked at.
+    /// Whether only reserved names are refused.
     pub fn is_everything(&self) -> bool {
         self.everything
     }
 
     /// Whether an operation on a resource is allowed.
     pub fn allows(&self, operation: Operation, resource: Resource, name: &str) -> bool {
+        if resource.is_reserved(name) {
+            return false;
+        }
         if self.everything {
             return true;
         }

@@ -12,6 +12,8 @@ use crate::{
         Pattern, Patterns, Permission, Resource,
     },
     config::acls::fault,
+    limits,
+    work::Work,
 };
 use pointsman_wire::value::Struct;
 use std::{collections::BTreeSet, sync::Arc};
@@ -24,6 +26,7 @@ const MATCH: i64 = 2;
 const LITERAL: i64 = 3;
 
 const READ_ONLY: &str = "ACLs are read-only here: they are in a file of Pointsman (authorization.acls_file)";
+const TOO_MANY_FILTERS: &str = "too many filters or matches in one request: send this filter in another one";
 
 const CREATED: Echo = Echo { asked: "Creations", answered: "Results", ..PLAIN };
 const DELETED: Echo = Echo { asked: "Filters", answered: "FilterResults", ..PLAIN };
@@ -41,7 +44,11 @@ pub(super) fn describe(request: &mut Struct, _: i16, guard: &mut Guard) -> Rulin
         Err(fault) => return Ruling::Answer(answered(Struct::new(), Some(&fault))),
     };
     let acls = guard.acls.load();
-    let matching: Vec<&Entry> = acls.entries.iter().filter(|entry| filter.matches(entry)).collect();
+    Ruling::Work(Work::new(move |_| described(&acls.entries, &filter)))
+}
+
+fn described(entries: &BTreeSet<Entry>, filter: &Filter) -> Struct {
+    let matching: Vec<&Entry> = entries.iter().filter(|entry| filter.matches(entry)).collect();
     let resources =
         matching.chunk_by(|a, b| (a.resource, a.pattern, &a.name) == (b.resource, b.pattern, &b.name));
     let resource = |entries: &[&Entry]| {
@@ -49,7 +56,7 @@ pub(super) fn describe(request: &mut Struct, _: i16, guard: &mut Guard) -> Rulin
         let pattern = entries.first().map(|entry| pattern(entry)).unwrap_or_default();
         pattern.with("Acls", acls)
     };
-    Ruling::Answer(Struct::new().with("Resources", resources.map(resource).collect::<Vec<_>>()))
+    Struct::new().with("Resources", resources.map(resource).collect::<Vec<_>>())
 }
 
 /// CreateAcls.
@@ -129,11 +136,19 @@ struct Deletion {
 
 impl Change for Deletion {
     fn make(&mut self, entries: &mut BTreeSet<Entry>) {
-        let matching = |filter: &Result<Filter, Fault>| {
-            let filter = filter.as_ref().ok();
-            entries.iter().filter(|entry| filter.is_some_and(|f| f.matches(entry))).cloned().collect()
+        let (mut compared, mut matched) = (0, 0);
+        let matching = |wanted: &mut Result<Filter, Fault>| {
+            compared += entries.len();
+            // Each filter lists its matches, also if another filter has the same.
+            if compared > limits::ACL_COMPARISONS || matched > limits::ACLS {
+                *wanted = Err((error::INVALID_REQUEST, TOO_MANY_FILTERS.into()));
+            }
+            let Ok(filter) = wanted else { return Vec::new() };
+            let found: Vec<Entry> = entries.iter().filter(|entry| filter.matches(entry)).cloned().collect();
+            matched += found.len();
+            found
         };
-        self.deleted = self.filters.iter().map(matching).collect();
+        self.deleted = self.filters.iter_mut().map(matching).collect();
         for entry in self.deleted.iter().flatten() {
             entries.remove(entry);
         }

@@ -41,7 +41,8 @@ const MOVED: Echo =
 
 /// AlterReplicaLogDirs: its answer names no directories.
 pub(super) fn alter_log_dirs(request: &mut Struct, _: i16, guard: &mut Guard) -> Ruling {
-    if guard.may_with_cluster(Alter) {
+    let mut named = request.structs("Dirs").flat_map(|dir| dir.structs("Topics"));
+    if guard.may_with_cluster(Alter) && !named.any(|topic| guard.refuses_reserved(Alter, topic.str("Name"))) {
         return Ruling::Pass;
     }
     let topics = request.structs("Dirs").flat_map(|dir| MOVED.refuse_each(dir, error::CLUSTER));

@@ -52,6 +52,11 @@ impl Guard {
         allowed
     }
 
+    /// Whether a topic is refused even to a client that has the right on the whole cluster.
+    pub(super) fn refuses_reserved(&mut self, operation: Operation, topic: &str) -> bool {
+        Resource::Topic.is_reserved(topic) && !self.may(operation, Resource::Topic, topic)
+    }
+
     /// Who asks.
     pub(super) fn client(&self) -> &Client {
         self.rights.client()

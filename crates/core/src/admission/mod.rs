@@ -18,6 +18,7 @@ mod offsets;
 mod partitions;
 pub(crate) mod policies;
 mod ruling;
+pub(crate) mod screen;
 mod share;
 mod table;
 #[cfg(test)]
@@ -32,7 +33,7 @@ pub use partitions::{judge_partitions, may_produce, transactional_id};
 pub(crate) use ruling::UNFINISHED;
 pub use ruling::{Amendment, Late, Ruling};
 pub use table::judge;
-pub(crate) use table::{passes_unread, refusal};
+pub(crate) use table::{is_local, passes_unread, refusal};
 
 /// Kafka's errors for those who lack a right.
 pub(crate) mod error {

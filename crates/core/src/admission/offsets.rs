@@ -11,7 +11,7 @@ use crate::acl::{
     Resource::{Group, Topic, TransactionalId},
 };
 use pointsman_wire::value::{Struct, Value};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, VecDeque};
 
 /// From this version on one request asks for several groups.
 const MANY_GROUPS: i16 = 8;
@@ -58,7 +58,7 @@ pub(super) fn delete(request: &mut Struct, _: i16, guard: &mut Guard) -> Ruling 
 /// OffsetFetch.
 pub(super) fn fetch(request: &mut Struct, version: i16, guard: &mut Guard) -> Ruling {
     if version >= MANY_GROUPS {
-        return fetch_groups(request, guard);
+        return sift_groups(&FETCHED, "Name", request, guard);
     }
     if !guard.may(Describe, Group, request.str("GroupId")) {
         return refuse_fetch(request, version);
@@ -68,7 +68,7 @@ pub(super) fn fetch(request: &mut Struct, version: i16, guard: &mut Guard) -> Ru
         return FETCHED.sift(request, |topic| refusal(topic, Describe, guard));
     }
     let guard = guard.clone();
-    Ruling::amend(move |answer| show(answer, &guard))
+    Ruling::amend(move |answer| show(answer, "Name", &guard))
 }
 
 /// Refuses the group of an OffsetFetch that has only one.
@@ -77,7 +77,8 @@ pub(super) fn refuse_fetch(request: &Struct, version: i16) -> Ruling {
     Ruling::Answer(Struct::new().with("ErrorCode", error::GROUP).with("Topics", each))
 }
 
-fn fetch_groups(request: &mut Struct, guard: &mut Guard) -> Ruling {
+/// Judges a request for the offsets of several groups. `field`: the name of a topic in it.
+fn sift_groups(topics: &Echo, field: &'static str, request: &mut Struct, guard: &mut Guard) -> Ruling {
     let (refused, left) = GROUPS.take(request, |group| {
         let group = group.as_struct()?.str("GroupId");
         (!guard.may(Describe, Group, group)).then_some(error::GROUP)
@@ -86,21 +87,24 @@ fn fetch_groups(request: &mut Struct, guard: &mut Guard) -> Ruling {
         return Ruling::parts("Groups", refused, left);
     }
     let mut edited = !refused.is_empty();
-    // By group: the topics that were taken out of the request, or none where the client asked for all.
-    let mut topics: BTreeMap<String, Option<Vec<Struct>>> = BTreeMap::new();
+    // For each entry of a group: the topics that were taken out. Brokers answer these entries in order.
+    let mut taken: BTreeMap<String, VecDeque<Vec<Struct>>> = BTreeMap::new();
     for group in request.structs_mut("Groups") {
-        let id = group.str("GroupId").to_owned();
-        let named = !group.get("Topics").is_null();
-        let secret = named.then(|| FETCHED.take(group, |topic| refusal(topic, Describe, guard)).0);
-        edited |= secret.as_ref().is_some_and(|secret| !secret.is_empty());
-        topics.insert(id, secret);
+        let (secret, _) = topics.take(group, |topic| match field {
+            "Name" => refusal(topic, Describe, guard),
+            _ => (!guard.may(Describe, Topic, name(topic, field))).then_some(error::TOPIC),
+        });
+        edited |= !secret.is_empty();
+        taken.entry(group.str("GroupId").to_owned()).or_default().push_back(secret);
     }
     let guard = guard.clone();
     let change = move |answer: &mut Struct| {
-        for group in answer.structs_mut("Groups").filter(|group| group.int("ErrorCode") == 0) {
-            match topics.remove(group.str("GroupId")) {
-                Some(Some(secret)) => append(group, "Topics", secret),
-                _ => show(group, &guard),
+        for group in answer.structs_mut("Groups") {
+            // Always, so that no order of the entries shows a hidden topic.
+            show(group, field, &guard);
+            let secret = taken.get_mut(group.str("GroupId")).and_then(VecDeque::pop_front);
+            if group.int("ErrorCode") == 0 {
+                append(group, "Topics", secret.unwrap_or_default());
             }
         }
         append(answer, "Groups", refused);
@@ -109,9 +113,9 @@ fn fetch_groups(request: &mut Struct, guard: &mut Guard) -> Ruling {
 }
 
 /// Takes out the topics that the client may not see.
-fn show(answer: &mut Struct, guard: &Guard) {
+fn show(answer: &mut Struct, field: &str, guard: &Guard) {
     retain(answer, "Topics", |topic| {
-        guard.topic_of(topic, "Name").is_some_and(|name| guard.has(Describe, Topic, &name))
+        guard.topic_of(topic, field).is_some_and(|name| guard.has(Describe, Topic, &name))
     });
 }
 
@@ -119,33 +123,7 @@ const SHARED: Echo = Echo { copied: &[("TopicName", "TopicName")], within: Some(
 
 /// DescribeShareGroupOffsets.
 pub(super) fn describe_share(request: &mut Struct, _: i16, guard: &mut Guard) -> Ruling {
-    let (refused, left) = GROUPS.take(request, |group| {
-        let group = group.as_struct()?.str("GroupId");
-        (!guard.may(Describe, Group, group)).then_some(error::GROUP)
-    });
-    if !left {
-        return Ruling::parts("Groups", refused, left);
-    }
-    let mut edited = !refused.is_empty();
-    let mut secret: BTreeMap<String, Vec<Struct>> = BTreeMap::new();
-    for group in request.structs_mut("Groups") {
-        let id = group.str("GroupId").to_owned();
-        let (topics, _) = SHARED.take(group, |topic| {
-            (!guard.may(Describe, Topic, name(topic, "TopicName"))).then_some(error::TOPIC)
-        });
-        edited |= !topics.is_empty();
-        secret.insert(id, topics);
-    }
-    let guard = guard.clone();
-    let change = move |answer: &mut Struct| {
-        for group in answer.structs_mut("Groups").filter(|group| group.int("ErrorCode") == 0) {
-            retain(group, "Topics", |topic| guard.has(Describe, Topic, topic.str("TopicName")));
-            let topics = secret.remove(group.str("GroupId")).unwrap_or_default();
-            append(group, "Topics", topics);
-        }
-        append(answer, "Groups", refused);
-    };
-    Ruling::Change { edited, amendment: Amendment::new(change) }
+    sift_groups(&SHARED, "TopicName", request, guard)
 }
 
 const SHARED_CHANGED: Echo = Echo { answered: "Responses", within: Some(&PARTITIONS), ..SHARED };

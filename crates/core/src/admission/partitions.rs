@@ -23,7 +23,11 @@ use std::num::NonZero;
 pub fn judge_partitions(key: ApiKey, version: i16, body: &[u8], scan: &mut Scan, guard: &mut Guard) -> bool {
     let Some(Check::Topics(operation)) = check(key.0) else { return false };
     // Replicas ask it too.
-    if key == ApiKey::OFFSET_FOR_LEADER_EPOCH && guard.has(ClusterAction, Cluster, CLUSTER) {
+    let is_reserved = |topic: &TopicRef| topic.name.as_ref().is_some_and(|name| Topic.is_reserved(name));
+    if key == ApiKey::OFFSET_FOR_LEADER_EPOCH
+        && guard.has(ClusterAction, Cluster, CLUSTER)
+        && !scan.topics.iter().any(is_reserved)
+    {
         return false;
     }
     if key == ApiKey::PRODUCE && scan.partitions.iter().any(|partition| partition.transactional) {

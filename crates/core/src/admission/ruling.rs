@@ -1,5 +1,6 @@
 //! What becomes of a request.
 
+use crate::work::Work;
 use pointsman_wire::value::{Struct, Value};
 use std::{
     fmt,
@@ -30,27 +31,35 @@ pub enum Ruling {
     Answer(Struct),
     /// A local answer that is not ready yet.
     Later(Arc<Late>),
+    /// A local answer that is costly to make.
+    Work(Work<Struct>),
 }
 
 /// An answer that comes later, from another thread.
-#[derive(Debug, Default)]
-pub struct Late(Mutex<Awaited>);
+#[derive(Debug)]
+pub struct Late<T = Struct>(Mutex<Awaited<T>>);
 
-#[derive(Debug, Default)]
-struct Awaited {
+#[derive(Debug)]
+struct Awaited<T> {
     given: bool,
-    answer: Option<Struct>,
+    answer: Option<T>,
     waker: Option<Waker>,
 }
 
-impl Late {
+impl<T> Default for Late<T> {
+    fn default() -> Self {
+        Self(Mutex::new(Awaited { given: false, answer: None, waker: None }))
+    }
+}
+
+impl<T> Late<T> {
     /// Here it is.
-    pub(crate) fn give(&self, answer: Struct) {
+    pub(crate) fn give(&self, answer: T) {
         self.give_first(|| answer);
     }
 
     /// The answer if none was given before. For whoever ends without one, so that no client waits for ever.
-    pub(crate) fn give_first(&self, answer: impl FnOnce() -> Struct) {
+    pub(crate) fn give_first(&self, answer: impl FnOnce() -> T) {
         let mut late = self.awaited();
         if late.given {
             return;
@@ -71,41 +80,56 @@ impl Late {
     }
 
     /// Takes it, if it is there.
-    pub fn take(&self) -> Option<Struct> {
+    pub fn take(&self) -> Option<T> {
         self.awaited().answer.take()
     }
 
-    fn awaited(&self) -> MutexGuard<'_, Awaited> {
+    fn awaited(&self) -> MutexGuard<'_, Awaited<T>> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
 /// A change of an answer, which is in the client's identifiers.
 pub struct Amendment {
-    change: Box<dyn FnOnce(&mut Struct) + Send + Sync>,
+    /// `None`: the answer need not be decoded.
+    change: Option<Edit>,
+    /// Whether the answer is screened for reserved names first.
+    pub(crate) screens: bool,
     holds: usize,
 }
 
+type Edit = Box<dyn FnOnce(&mut Struct) + Send + Sync>;
+
 impl Amendment {
+    /// Only screens the answer.
+    pub(crate) const SCREEN: Self = Self { change: None, screens: true, holds: 0 };
+
+    /// Whether [`apply`](Self::apply) does anything.
+    pub(crate) fn has_change(&self) -> bool {
+        self.change.is_some()
+    }
+
     /// This change.
     pub(crate) fn new(change: impl FnOnce(&mut Struct) + Send + Sync + 'static) -> Self {
-        Self { change: Box::new(change), holds: 0 }
+        Self { change: Some(Box::new(change)), screens: false, holds: 0 }
     }
 
     /// This change after an earlier one.
     pub(crate) fn after(self, earlier: Option<Self>) -> Self {
         let Some(earlier) = earlier else { return self };
-        let holds = self.holds + earlier.holds;
+        let (holds, screens) = (self.holds + earlier.holds, self.screens || earlier.screens);
         let both = Self::new(|answer| {
             earlier.apply(answer);
             self.apply(answer);
         });
-        Self { holds, ..both }
+        Self { holds, screens, ..both }
     }
 
     /// Makes the change.
     pub fn apply(self, answer: &mut Struct) {
-        (self.change)(answer);
+        if let Some(change) = self.change {
+            change(answer);
+        }
     }
 
     /// Bytes that it takes until then, more or less.

@@ -4,7 +4,7 @@ use super::{
     Guard, Ruling, acls,
     cluster::{self, ELECTED, QUOTAS, REASSIGNED, USERS},
     configs,
-    echo::{Echo, PLAIN},
+    echo::{Echo, PLAIN, name},
     error, groups, heartbeats, offsets, share, topics, transactions,
 };
 use crate::acl::Operation::{self, Alter, AlterConfigs, Delete, Describe, DescribeConfigs, Read, Write};
@@ -121,14 +121,14 @@ pub(super) fn check(key: i16) -> Option<Check> {
     CHECKS.binary_search_by_key(&key, |(known, _)| *known).ok().map(|at| CHECKS[at].1)
 }
 
-/// Whether a request needs no look into it before it goes on: everybody may send it, its partitions are judged later, or the client may
-/// do `everything`. Even then the clusters are not asked for ACLs and tokens, which are their own.
-pub(crate) fn passes_unread(key: i16, everything: bool) -> bool {
-    match check(key) {
-        Some(Open | Topics(_)) => true,
-        Some(_) => everything && !ANSWERED_LOCALLY.contains(&ApiKey(key)),
-        None => false,
-    }
+/// Whether a request needs no look into it before it goes on: everybody may send it, or its partitions are judged later.
+pub(crate) fn passes_unread(key: i16) -> bool {
+    matches!(ApiKey(key), ApiKey::PRODUCE | ApiKey::FETCH) || matches!(check(key), Some(Open | Topics(_)))
+}
+
+/// Whether an API is answered here wherever there are ACLs, and by the cluster elsewhere.
+pub(crate) fn is_local(key: ApiKey) -> bool {
+    ANSWERED_LOCALLY.contains(&key)
 }
 
 /// The answer with one error and text for all that a request names.
@@ -153,7 +153,13 @@ pub(crate) fn refusal(key: i16, request: &Struct, code: i16, text: &str) -> Stru
 pub fn judge(key: i16, version: i16, request: &mut Struct, guard: &mut Guard) -> Ruling {
     match check(key) {
         Some(Open | Topics(_)) => Ruling::Pass,
-        Some(Cluster(operation, _)) if guard.may_with_cluster(operation) => Ruling::Pass,
+        Some(Cluster(operation, echo)) if guard.may_with_cluster(operation) => {
+            // ElectLeaders and AlterPartitionReassignments. Other requests copy no name into their answers.
+            let Some((field, _)) = echo.copied.first() else { return Ruling::Pass };
+            echo.sift(request, |topic| {
+                guard.refuses_reserved(operation, name(topic, field)).then_some(error::TOPIC)
+            })
+        }
         Some(Cluster(_, echo)) => echo.refuse_all(request, error::CLUSTER),
         Some(Own(judge)) => judge(request, version, guard),
         None => Ruling::refused(error::CLUSTER),

@@ -163,7 +163,10 @@ fn hide_cursor(answer: &mut Struct, guard: &Guard) {
 pub(super) fn create(request: &mut Struct, _: i16, guard: &mut Guard) -> Ruling {
     let everywhere = guard.has(Create, Cluster, CLUSTER);
     let (mut refused, left) = CREATED.take(request, |topic| {
-        (!everywhere && !guard.may(Create, Topic, name(topic, "Name"))).then_some(error::TOPIC)
+        let topic = name(topic, "Name");
+        let is_refused =
+            if everywhere { guard.refuses_reserved(Create, topic) } else { !guard.may(Create, Topic, topic) };
+        is_refused.then_some(error::TOPIC)
     });
     refused.iter_mut().for_each(|topic| topic.set("ErrorMessage", "Authorization failed."));
     if !left {
@@ -186,9 +189,6 @@ pub(super) fn create(request: &mut Struct, _: i16, guard: &mut Guard) -> Ruling 
 
 /// DeleteTopics, for who may delete everywhere or this one.
 pub(super) fn delete(request: &mut Struct, version: i16, guard: &mut Guard) -> Ruling {
-    if guard.has(Delete, Cluster, CLUSTER) {
-        return Ruling::Pass;
-    }
     if version < 6 {
         return DELETED.sift(request, |topic| refuse_deletion(name(topic, ""), guard));
     }
@@ -211,6 +211,9 @@ pub(super) fn delete(request: &mut Struct, version: i16, guard: &mut Guard) -> R
 }
 
 fn refuse_deletion(topic: &str, guard: &mut Guard) -> Option<i16> {
+    if guard.has(Delete, Cluster, CLUSTER) {
+        return guard.refuses_reserved(Delete, topic).then_some(error::TOPIC);
+    }
     if !guard.may(Describe, Topic, topic) {
         return Some(error::TOPIC);
     }

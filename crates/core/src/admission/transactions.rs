@@ -62,7 +62,8 @@ pub(super) fn init_producer(request: &mut Struct, _: i16, guard: &mut Guard) -> 
 /// AddPartitionsToTxn: all partitions or none.
 pub(super) fn add_partitions(request: &mut Struct, version: i16, guard: &mut Guard) -> Ruling {
     if version >= OF_BROKERS {
-        let allowed = guard.may_with_cluster(ClusterAction);
+        let allowed =
+            guard.may_with_cluster(ClusterAction) && !names_reserved(request, "Transactions", guard);
         return if allowed { Ruling::Pass } else { Ruling::refused(error::CLUSTER) };
     }
     if !guard.may(Write, TransactionalId, request.str("V3AndBelowTransactionalId")) {
@@ -100,7 +101,13 @@ pub(super) fn end(request: &mut Struct, _: i16, guard: &mut Guard) -> Ruling {
 /// WriteTxnMarkers: for brokers, and for who may change the cluster.
 pub(super) fn write_markers(request: &mut Struct, _: i16, guard: &mut Guard) -> Ruling {
     let allowed = guard.has(Alter, Cluster, CLUSTER) || guard.may_with_cluster(ClusterAction);
+    let allowed = allowed && !names_reserved(request, "Markers", guard);
     if allowed { Ruling::Pass } else { MARKERS.refuse_all(request, error::CLUSTER) }
+}
+
+fn names_reserved(request: &Struct, array: &str, guard: &mut Guard) -> bool {
+    let mut topics = request.structs(array).flat_map(|element| element.structs("Topics"));
+    topics.any(|topic| guard.refuses_reserved(Write, topic.str("Name")))
 }
 
 /// DescribeTransactions: with the topics that the client may see.

@@ -1,8 +1,9 @@
 //! The topics that a member subscribes to. Pointsman expands a regular expression itself, because a broker would also match topics of its
 //! cluster that a route gives to another chain.
 
-use crate::{cluster::topology::Topology, limits, routes::ChainIndex};
+use crate::{cluster::topology::Topology, limits, routes::ChainIndex, work::IsOverdue};
 use regex::bytes::{Regex, RegexBuilder};
+use regex_syntax::ast::{self, Ast, Flag, Visitor};
 use std::sync::Arc;
 
 /// What is known of the cluster that serves a chain's consumers, and the generation in which it began to.
@@ -19,6 +20,18 @@ pub(crate) struct Subscription {
     searched: Vec<(u64, u64)>,
 }
 
+/// Why a regular expression was not expanded.
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum SearchError {
+    #[error("SubscribedTopicRegex is not a valid regular expression: {0}")]
+    Invalid(String),
+    #[error(
+        "SubscribedTopicRegex took more than {:?} to match with all topics: simplify it",
+        limits::JOB_TIME
+    )]
+    Overdue,
+}
+
 impl Subscription {
     pub(crate) fn regex(&self) -> Option<&str> {
         Some(&*self.regex).filter(|regex| !regex.is_empty())
@@ -30,19 +43,33 @@ impl Subscription {
         }
     }
 
-    /// The topics that match the regular expression. They are searched again only if a topology has changed.
-    pub(crate) fn matches(&mut self, sources: &[Source]) -> Result<&[(ChainIndex, Arc<str>)], String> {
-        let revisions = || sources.iter().map(|(_, since, topology)| (*since, topology.revision));
-        if let Some(regex) = self.regex().filter(|_| !revisions().eq(self.searched.iter().copied())) {
-            let regex = compile(regex)?;
-            self.matches.clear();
-            for (chain, _, topology) in sources {
-                let names = topology.topics.keys().filter(|name| regex.is_match(name.as_bytes()));
-                self.matches.extend(names.map(|name| (*chain, name.clone())));
+    /// The topics that the last search has found.
+    pub(crate) fn matches(&self) -> &[(ChainIndex, Arc<str>)] {
+        &self.matches
+    }
+
+    /// Whether the regular expression or a topology has changed since the last search.
+    pub(crate) fn needs_search(&self, sources: &[Source]) -> bool {
+        self.regex().is_some() && !sources.iter().map(revision).eq(self.searched.iter().copied())
+    }
+
+    /// Finds the topics that match the regular expression. The client decides what that costs, so no serving thread may call it.
+    pub(crate) fn search(
+        &mut self,
+        sources: &[Source],
+        is_overdue: IsOverdue<'_>,
+    ) -> Result<(), SearchError> {
+        let (regex, mut matches) = (compile(&self.regex).map_err(SearchError::Invalid)?, Vec::new());
+        for (chain, _, topology) in sources {
+            for name in topology.topics.keys() {
+                if is_overdue() {
+                    return Err(SearchError::Overdue);
+                }
+                matches.extend(regex.is_match(name.as_bytes()).then(|| (*chain, name.clone())));
             }
-            self.searched = revisions().collect();
         }
-        Ok(&self.matches)
+        (self.matches, self.searched) = (matches, sources.iter().map(revision).collect());
+        Ok(())
     }
 
     /// Bytes that it points to. Names of matches are shared with topologies.
@@ -52,14 +79,42 @@ impl Subscription {
     }
 }
 
+fn revision((_, since, topology): &Source) -> (u64, u64) {
+    (*since, topology.revision)
+}
+
 /// As in Kafka the whole name must match. Names of topics are ASCII.
 fn compile(text: &str) -> Result<Regex, String> {
-    let build =
-        |text: &str| RegexBuilder::new(text).unicode(false).size_limit(limits::SUBSCRIPTION_REGEX).build();
     // On its own first: a surplus parenthesis must not close the group around it.
-    build(text).and_then(|_| build(&format!(r"\A(?:{text})\z"))).map_err(|error| {
-        let error = error.to_string();
-        let reason = error.lines().last().unwrap_or_default().trim_start_matches("error: ");
-        format!("SubscribedTopicRegex is not a valid regular expression: {reason}")
+    let parsed = ast::parse::Parser::new().parse(text).map_err(|error| error.kind().to_string())?;
+    ast::visit(&parsed, AsciiOnly)?;
+    let mut whole = RegexBuilder::new(&format!(r"\A(?:{text})\z"));
+    whole.unicode(false).size_limit(limits::SUBSCRIPTION_REGEX).build().map_err(|error| {
+        error.to_string().lines().last().unwrap_or_default().trim_start_matches("error: ").to_owned()
     })
+}
+
+/// Refuses the flag `u`, which Kafka's RE2/J does not have either. Folding the case of one Unicode class takes milliseconds, before any
+/// size limit applies.
+struct AsciiOnly;
+
+impl Visitor for AsciiOnly {
+    type Output = ();
+    type Err = &'static str;
+
+    fn visit_pre(&mut self, node: &Ast) -> Result<(), Self::Err> {
+        let flags = match node {
+            Ast::Flags(set) => Some(&set.flags),
+            Ast::Group(group) => group.flags(),
+            _ => None,
+        };
+        match flags.and_then(|flags| flags.flag_state(Flag::Unicode)) {
+            Some(true) => Err("the flag `u` is not supported"),
+            _ => Ok(()),
+        }
+    }
+
+    fn finish(self) -> Result<(), Self::Err> {
+        Ok(())
+    }
 }

@@ -2,9 +2,7 @@
 //! it, and says which of the commits on several clusters is the newest.
 
 use super::Placement;
-use crate::one_log::ClusterId;
-
-const STAMP: &str = "|pointsman-moved:";
+use crate::{one_log::ClusterId, reserved::MIGRATION_STAMP as STAMP};
 
 /// A commit as its client has made it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -34,5 +32,29 @@ impl Placement {
             number: offset,
             metadata,
         }))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use crate::{
+        limits,
+        migration::{Extent, Placement, Placements},
+        one_log::{Generation, Position, Stamp},
+        reserved,
+    };
+
+    #[test]
+    fn both_stamps_and_the_escape_fit_in_the_stated_room() {
+        let [from, to] = ["a", "b"].map(|name| Extent { cluster: name.into(), ..Extent::default() });
+        let mut placements = Placements::default();
+        placements.migrate(&"t".into(), &from, &to).unwrap();
+        let placement = Placement { moves: u32::MAX, ..placements.topics["t"].clone() };
+
+        let mut stored = placement.stamped(i64::MIN, &reserved::escaped("#log:").unwrap());
+        let at = Position::from_client(i64::MAX);
+        Stamp { generation: Generation::MAX, home: true, at, began: i64::MAX }.write(&mut stored);
+
+        assert!(stored.len() - "#log:".len() <= limits::STAMPS, "{stored}");
     }
 }

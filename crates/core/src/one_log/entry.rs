@@ -1,6 +1,7 @@
 //! Committed offsets as the clusters keep them.
 
 use super::{Generation, Position};
+use crate::reserved::LOG_STAMP as MARK;
 
 /// What a group has committed for a partition on one cluster: that cluster's own offset, which means the same to whoever asks the cluster
 /// directly, and in the metadata what Pointsman needs to compare the entries of several clusters.
@@ -25,9 +26,6 @@ pub struct Stamp {
     /// The number at which the group began. On a cluster that does not know it, it has read what stands before this.
     pub began: i64,
 }
-
-/// Begins the stamp in the metadata of a commit. What the client wrote stands before it.
-const MARK: &str = "#log:";
 
 impl Stamp {
     /// Appends the stamp to a client's metadata.

@@ -11,6 +11,7 @@ use crate::{
         topology::{CoordinatorKind, Topic, Topology, TopologyCell},
     },
     one_log::ClusterId,
+    reserved,
     snapshot::{Chain, ChainIndex, Consumers, Term, VirtualCluster},
 };
 use smallvec::SmallVec;
@@ -59,7 +60,9 @@ impl<'a> Context<'a> {
             return (Some(topic.name.clone()), Some(topic));
         }
         let name = self.virtual_cluster.topic_ids.name(virtual_id);
-        let topic = name.as_ref().and_then(|name| self.topology.topics.get(name));
+        // An id may become known after its request was authorized.
+        let usable = name.as_ref().filter(|name| !reserved::is_topic(&***name));
+        let topic = usable.and_then(|name| self.topology.topics.get(name));
         if let Some((recent, topic)) = recent.zip(topic) {
             recent.keep(virtual_id, topic, self.tables());
         }

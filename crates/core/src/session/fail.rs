@@ -134,6 +134,7 @@ impl Session {
                 }
                 State::Deferred { .. }
                 | State::Late(_)
+                | State::Working(_)
                 | State::Ready(_)
                 | State::Gathered(_)
                 | State::Silent => {}

@@ -13,6 +13,7 @@
 
 mod access;
 mod activity;
+mod background;
 mod complete;
 mod dispatch;
 mod fail;
@@ -45,6 +46,7 @@ use crate::{
     metrics::{ApiMetrics, CloseReason, VirtualClusterMetrics},
     rules::{Side, View, Views},
     snapshot::{Chain, ChainIndex, Term, VirtualCluster},
+    work::Executor,
 };
 use access::{
     authentication::Authentication,
@@ -110,6 +112,10 @@ struct Client {
     authentication: Authentication,
     /// It is the session in front of those with each chain, and this is one of them.
     is_branch: bool,
+    /// It is Pointsman itself.
+    is_own: bool,
+    /// Runs the costly work that it asks for.
+    executor: Option<Arc<dyn Executor>>,
     /// The counters of a branch session's chain.
     chain_apis: Option<Arc<[ApiMetrics]>>,
     /// The slot that it is connected to; none where all slots share a port.
@@ -154,6 +160,8 @@ impl Session {
             client: Client {
                 authentication: Authentication::new(Ipv4Addr::UNSPECIFIED.into()),
                 is_branch: false,
+                is_own: false,
+                executor: None,
                 chain_apis: None,
                 slot,
                 number,
@@ -335,6 +343,7 @@ impl Session {
         for exchange in self.pipeline.iter() {
             match &exchange.state {
                 State::Late(answer) => news |= answer.poll(waker),
+                State::Working(working) => news |= working.result.poll(waker),
                 State::Held { .. } | State::Waiting(_) => waits = true,
                 _ => {}
             }
@@ -352,6 +361,7 @@ impl Session {
         self.expire_reconciliation(now);
         self.complete_login(now, out);
         self.complete_late(out);
+        self.complete_work(now, out);
         if self.mesh.is_some() {
             self.refresh();
             self.on_branches(out, |branch, _, out| branch.tick(now, out));
@@ -479,7 +489,8 @@ impl Session {
                 self.meter_response(&mut done, now);
             }
             if let (State::Ready(frame), Some(amendment)) = (&done.state, done.amendment.take()) {
-                let Some(frame) = authorization::amended(&done, amendment, frame) else {
+                let Some(frame) = authorization::amended(&done, amendment, frame, &self.virtual_cluster)
+                else {
                     let detail = format!("an answer to api key {} cannot be filtered", done.rule.key);
                     return close(CloseReason::BadResponse, detail, out);
                 };
@@ -535,6 +546,7 @@ impl Session {
             | State::Held { .. }
             | State::Deferred { .. }
             | State::Late(_)
+            | State::Working(_)
             | State::Ready(_)
             | State::Gathered(_)
             | State::Silent => true,

@@ -9,7 +9,7 @@ use crate::{
     rules::error,
 };
 use pointsman_wire::value::{Struct, Value};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 const KEYS: [(&str, Quantity); 2] =
     [("producer_byte_rate", Quantity::Produce), ("consumer_byte_rate", Quantity::Fetch)];
@@ -18,6 +18,12 @@ const KEYS: [(&str, Quantity); 2] =
 type Entity<'a> = BTreeMap<&'static str, Option<&'a str>>;
 
 pub(crate) fn describe(traffic: &Traffic, request: &Struct) -> Struct {
+    let mut kinds = BTreeSet::new();
+    // As in Kafka. Each component is compared with each limit.
+    if !request.structs("Components").all(|component| kinds.insert(component.str("EntityType"))) {
+        let refusal = Struct::new().with("ErrorCode", error::INVALID_REQUEST);
+        return refusal.with("ErrorMessage", "the filter names an entity type twice");
+    }
     let rules = traffic.rules();
     let mut found: BTreeMap<Entity<'_>, BTreeMap<&str, u64>> = BTreeMap::new();
     for limit in rules.limits.iter().map(|active| &active.limit) {

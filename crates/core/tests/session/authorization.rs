@@ -33,7 +33,7 @@ const REFUSALS: [i16; 5] = [TOPIC_REFUSED, GROUP_REFUSED, CLUSTER_REFUSED, 53, 6
 const ORDERS: &str = "- { allow: 'User:*', operations: [READ, WRITE], topic: orders }";
 
 /// All error codes of an answer.
-fn codes(body: &Struct) -> Vec<i16> {
+pub(crate) fn codes(body: &Struct) -> Vec<i16> {
     let each = |(name, value): (&str, &Value)| match value {
         Value::Int(code) if name.ends_with("ErrorCode") => vec![i16::try_from(*code).expect("a code")],
         Value::Struct(inner) => codes(inner),
@@ -44,7 +44,7 @@ fn codes(body: &Struct) -> Vec<i16> {
 }
 
 /// The texts of a request.
-fn texts(value: &Value) -> Vec<&str> {
+pub(crate) fn texts(value: &Value) -> Vec<&str> {
     match value {
         Value::String(text) => vec![text],
         Value::Array(elements) => elements.iter().flat_map(texts).collect(),

@@ -6,7 +6,7 @@ use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 
 /// The group that commits checkpoints.
-pub(in crate::migration) const GROUP: &str = "pointsman-copy";
+pub(in crate::migration) const GROUP: &str = pointsman_core::reserved::COPY_GROUP;
 
 /// The metadata of the commit.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]

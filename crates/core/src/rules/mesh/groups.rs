@@ -1,12 +1,12 @@
 //! Administration of groups. A group exists on each cluster whose topics it reads, and tools see it once.
 
-use super::{Answers, Asked, NO_ROUTE, Next, Then, is_retriable, keep, lists};
+use super::{Answers, Asked, NO_ROUTE, Next, Then, is_retriable, keep, lists, repeated::GroupEntries};
 use crate::{rules::error, snapshot::ChainIndex};
 use pointsman_wire::{
     ApiKey,
     value::{Struct, Value},
 };
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 const NON_EMPTY_GROUP: i16 = 68;
 
@@ -22,9 +22,9 @@ pub(super) fn list(asked: &Asked, request: Struct) -> Next {
         }
         lists::unique(&mut answer, "Groups", |group| group.str("GroupId").to_owned());
         for (filter, field) in [("StatesFilter", "GroupState"), ("TypesFilter", "GroupType")] {
-            let wanted: Vec<&str> = request.array(filter).iter().filter_map(Value::as_str).collect();
-            let fits =
-                |group: &Struct| wanted.iter().any(|word| word.trim().eq_ignore_ascii_case(group.str(field)));
+            let words = request.array(filter).iter().filter_map(Value::as_str);
+            let wanted: BTreeSet<String> = words.map(|word| word.trim().to_ascii_lowercase()).collect();
+            let fits = |group: &Struct| wanted.contains(&group.str(field).to_ascii_lowercase());
             keep(&mut answer, "Groups", |group| wanted.is_empty() || fits(group));
         }
         answer
@@ -296,14 +296,19 @@ pub(super) fn share_offsets(asked: &Asked, request: Struct) -> Next {
         for group in request.structs_mut("Groups") {
             keep(group, "Topics", |topic| asked.shows(chain, topic.str("TopicName")));
         }
-        (chain, request)
+        asked.call(chain, request)
     };
-    gather(asked, asked.live_chains().map(of_chain).collect(), "Groups", move |asked, found| {
-        let describe = |wanted: &Struct| {
+    let (calls, asked) = (asked.live_chains().map(of_chain).collect(), asked.clone());
+    let then = move |answers: Answers| {
+        let entries = answers.iter().map(|answer| GroupEntries::of(answer.as_ref()));
+        let mut entries: Vec<_> = asked.live_chains().zip(entries).collect();
+        let mut describe = |wanted: &Struct| {
             let id = wanted.str("GroupId");
+            let found: Entries =
+                entries.iter_mut().filter_map(|(chain, of)| Some((*chain, of.take(id)?.clone()))).collect();
             let mut topics: Vec<Struct> =
-                wanted.structs("Topics").filter_map(|topic| unserved(asked, topic)).collect();
-            for (chain, entry) in existing(id, found.get(id))? {
+                wanted.structs("Topics").filter_map(|topic| unserved(&asked, topic)).collect();
+            for (chain, entry) in existing(id, Some(&found))? {
                 topics.extend(
                     entry.structs("Topics").filter(|t| asked.shows(chain, t.str("TopicName"))).cloned(),
                 );
@@ -313,7 +318,8 @@ pub(super) fn share_offsets(asked: &Asked, request: Struct) -> Next {
         let groups: Vec<Struct> =
             request.structs("Groups").map(|group| describe(group).unwrap_or_else(|error| error)).collect();
         Next::Answer(Struct::new().with("Groups", groups))
-    })
+    };
+    Next::Ask(calls, Then::new(then))
 }
 
 /// The entry of a topic that no chain was asked for.

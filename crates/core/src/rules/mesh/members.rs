@@ -16,10 +16,11 @@ use crate::{
     limits,
     mesh::{
         member::{Member, Partitions},
-        subscription::Source,
+        subscription::{SearchError, Source},
     },
     rules::{Side, error},
     snapshot::ChainIndex,
+    work::Work,
 };
 use pointsman_wire::{
     ApiKey,
@@ -146,14 +147,36 @@ fn refused(code: i16, text: &str) -> Next {
 impl Heartbeat {
     fn begin(mut self) -> Next {
         self.read_request();
-        match self.topics() {
-            Ok(mut topics) => {
-                self.may_validate = self.has_new_epochs(&topics);
-                self.await_release(&mut topics);
-                self.member.subscribe(topics);
-            }
-            Err(text) => return refused(error::INVALID_REGULAR_EXPRESSION, &text),
+        let asked = &self.asked;
+        let source = |index: ChainIndex| {
+            let chain = asked.virtual_cluster.chain(index);
+            let term = chain.serving(Side::Consume).or(chain.last.as_ref())?;
+            Some((index, term.since, term.cluster.topology.load()))
+        };
+        let sources: Vec<Source> = asked.chains().filter_map(source).collect();
+        if !self.member.subscription.needs_search(&sources) {
+            return self.subscribe();
         }
+        Next::Work(Work::new(move |is_overdue| {
+            let searched = self.member.subscription.search(&sources, is_overdue);
+            Then::new(move |_| match searched {
+                Ok(()) => self.subscribe(),
+                Err(why @ SearchError::Invalid(_)) => {
+                    refused(error::INVALID_REGULAR_EXPRESSION, &why.to_string())
+                }
+                // A busy host may be the cause, so the client retries.
+                Err(why @ SearchError::Overdue) => {
+                    refused(error::COORDINATOR_LOAD_IN_PROGRESS, &why.to_string())
+                }
+            })
+        }))
+    }
+
+    fn subscribe(mut self) -> Next {
+        let mut topics = self.topics();
+        self.may_validate = self.has_new_epochs(&topics);
+        self.await_release(&mut topics);
+        self.member.subscribe(topics);
         if self.member.is_overdue(self.asked.now) {
             return refused(
                 error::FENCED_MEMBER_EPOCH,
@@ -187,26 +210,20 @@ impl Heartbeat {
     }
 
     /// The subscribed topics that have a route, by chain.
-    fn topics(&mut self) -> Result<BTreeMap<ChainIndex, BTreeSet<Arc<str>>>, String> {
-        let (asked, subscription) = (&self.asked, &mut self.member.subscription);
+    fn topics(&self) -> BTreeMap<ChainIndex, BTreeSet<Arc<str>>> {
+        let (asked, subscription) = (&self.asked, &self.member.subscription);
         let mut topics: BTreeMap<ChainIndex, BTreeSet<Arc<str>>> = BTreeMap::new();
         for name in &subscription.names {
             if let Some(chain) = asked.virtual_cluster.chain_of(name) {
                 topics.entry(chain).or_default().insert(name.clone());
             }
         }
-        let source = |index: ChainIndex| {
-            let chain = asked.virtual_cluster.chain(index);
-            let term = chain.serving(Side::Consume).or(chain.last.as_ref())?;
-            Some((index, term.since, term.cluster.topology.load()))
-        };
-        let sources: Vec<Source> = asked.chains().filter_map(source).collect();
-        for (chain, name) in subscription.matches(&sources)? {
+        for (chain, name) in subscription.matches() {
             if asked.shows(*chain, name) && asked.may(Operation::Describe, name) {
                 topics.entry(*chain).or_default().insert(name.clone());
             }
         }
-        Ok(topics)
+        topics
     }
 
     /// Whether a migration or a switch with one log has just raised the leader epochs of these topics, or may be about to.

@@ -172,9 +172,9 @@ fn is_newest(placement: &Placement, partition: &Struct) -> bool {
     partition.int("ErrorCode") != 0 || commit.is_some_and(|c| c.moves >= placement.moves)
 }
 
-/// What the request asks of the group of an answer.
-fn asked_of<'a>(request: &'a Struct, reported: &Struct) -> &'a Struct {
-    request.structs("Groups").find(|group| group.str("GroupId") == reported.str("GroupId")).unwrap_or(request)
+/// What the request asks of the group with this number in the answer. Both have their groups in the same order.
+fn asked_of(request: &Struct, number: usize) -> &Struct {
+    request.array("Groups").get(number).and_then(Value::as_struct).unwrap_or(request)
 }
 
 /// Completes the answer of the present clusters with the commits that groups have made before a migration.
@@ -183,7 +183,7 @@ fn ask_former(asked: Asked, migrated: Arc<Migrated>, request: Struct, mut answer
     for (number, reported) in
         groups(&answer).into_iter().enumerate().filter(|(_, reported)| reported.int("ErrorCode") == 0)
     {
-        let group = asked_of(&request, reported);
+        let group = asked_of(&request, number);
         let in_doubt = reported.structs("Topics").filter_map(|topic| {
             let placement = migrated.get(&asked.name_of(topic, "Name")?)?;
             topic.structs("Partitions").any(|partition| !is_newest(placement, partition)).then_some(placement)
@@ -203,14 +203,15 @@ fn ask_former(asked: Asked, migrated: Arc<Migrated>, request: Struct, mut answer
         for (number, reported) in
             reported.into_iter().enumerate().filter(|(_, reported)| reported.int("ErrorCode") == 0)
         {
-            let former = called.iter().zip(&answers).filter(|((of, _), _)| *of == number);
+            let from = called.partition_point(|(of, _)| *of < number);
+            let former = called[from..].iter().zip(&answers[from..]).take_while(|((of, _), _)| *of == number);
             let former = former.filter_map(|((_, cluster), answer)| Some((*cluster, answer.as_ref()?)));
             let former =
                 former.filter(|(_, answer)| matches!(answer.i16("ErrorCode"), 0 | error::GROUP_ID_NOT_FOUND));
             let merge = Merge {
                 asked: &asked,
                 migrated: &migrated,
-                group: asked_of(&request, reported),
+                group: asked_of(&request, number),
                 former: former.collect(),
             };
             if merge.complete(reported).is_none() {

@@ -15,6 +15,7 @@ mod offsets;
 mod parts;
 mod recovery;
 mod renewal;
+mod repeated;
 mod share;
 mod table;
 mod transactions;
@@ -36,6 +37,7 @@ use crate::{
     rules::{Side, error},
     signal::Signal,
     snapshot::{ChainIndex, Migrated, VirtualCluster},
+    work::Work,
 };
 use pointsman_wire::{
     ApiKey,
@@ -91,6 +93,8 @@ pub(crate) enum Next {
     Answer(Struct),
     /// An encoded answer for the client.
     Encoded(Vec<u8>),
+    /// Costly work that must not run on a serving thread.
+    Work(Work<Then>),
     /// An answer that refuses the request, with the reason for the log.
     Refuse(Struct, Box<Signal>),
 }
@@ -106,6 +110,10 @@ impl Next {
         match self {
             Self::Answer(answer) => next(answer),
             Self::Ask(calls, then) => Self::Ask(calls, Then::new(|answers| then.run(answers).and_then(next))),
+            Self::Work(work) => Self::Work(Work::new(|is_overdue| {
+                let then = work.run(is_overdue);
+                Then::new(|answers| then.run(answers).and_then(next))
+            })),
             other => other,
         }
     }
@@ -206,7 +214,7 @@ impl Asked {
 
     /// Whether clients may see a topic of a cluster in this chain.
     fn shows(&self, chain: ChainIndex, topic: &str) -> bool {
-        self.virtual_cluster.chain_of(topic) == Some(chain)
+        !crate::reserved::is_topic(topic) && self.virtual_cluster.chain_of(topic) == Some(chain)
     }
 
     /// Whether the offsets that groups have on a chain count for a topic: it is there, or was migrated from there.

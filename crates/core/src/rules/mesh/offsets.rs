@@ -11,7 +11,10 @@
 //! Other chains do not know the members, so the home chain says whether a member may commit, before and after. A commit of a member that is
 //! replaced meanwhile is answered with an error, though it is written: the group can go back by that, but never skips anything.
 
-use super::{Answers, Asked, Call, Next, Then, groups::is_dead, is_retriable, join, keep, renewal};
+use super::{
+    Answers, Asked, Call, Next, Then, groups::is_dead, is_retriable, join, keep, renewal,
+    repeated::GroupEntries,
+};
 use crate::{
     mesh::member::{self, Committer},
     rules::{Side, error},
@@ -403,20 +406,17 @@ fn fetched(
     shares: &[Shares],
     answers: &[(ChainIndex, Option<Struct>)],
 ) -> Struct {
-    let one = |group: &Struct, shares: &Shares| {
+    let mut entries: Vec<_> = answers.iter().map(|(_, answer)| GroupEntries::of(answer.as_ref())).collect();
+    let mut one = |group: &Struct, shares: &Shares| {
         let (id, all) = (group.str("GroupId"), group.get("Topics").is_null());
         let (mut topics, mut code) = (unknown(&shares.unknown), 0);
-        for (chain, answer) in answers {
+        for ((chain, answer), entries) in answers.iter().zip(&mut entries) {
+            if !all && shares.on(*chain).is_empty() {
+                continue;
+            }
             // A list of all offsets leaves out chains without a cluster.
-            let is_needed = if all {
-                asked.virtual_cluster.chain(*chain).is_live()
-            } else {
-                !shares.on(*chain).is_empty()
-            };
-            let reported = answer.as_ref().and_then(|answer| match asked.version {
-                ..GROUPS_SINCE => Some(answer),
-                _ => answer.structs("Groups").find(|reported| reported.str("GroupId") == id),
-            });
+            let is_needed = !all || asked.virtual_cluster.chain(*chain).is_live();
+            let reported = if asked.version < GROUPS_SINCE { answer.as_ref() } else { entries.take(id) };
             match reported {
                 Some(reported) if reported.int("ErrorCode") == 0 => {
                     topics.extend_from_slice(reported.array("Topics"));

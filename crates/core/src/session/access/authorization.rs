@@ -5,13 +5,17 @@
 //!                    └─▶ refused: answered here
 //! ```
 //!
-//! The judgement itself is in [`admission`]. Without rules nothing of this costs more than a branch.
+//! The judgement itself is in [`admission`]. A client that may do everything is judged only if it names something reserved.
 
 use crate::{
     acl::{ANONYMOUS, AclsCell, Denial, Rights, USER},
-    admission::{self, Amendment, Guard, Ruling},
+    admission::{self, Amendment, Guard, Ruling, screen},
     metrics::CloseReason,
-    rules::{Side, request},
+    reserved,
+    rules::{
+        Side,
+        request::{self, TopicRef},
+    },
     session::{
         Close, ExchangeId, Output, Session,
         complete::body_at,
@@ -20,10 +24,12 @@ use crate::{
         pipeline::exchange::{Exchange, State},
         stream::produce::Body,
     },
+    snapshot::VirtualCluster,
+    work::Work,
 };
 use bytes::{Bytes, BytesMut};
 use pointsman_wire::{
-    tables,
+    Edits, tables,
     value::{self, Pieces, Struct},
 };
 use std::sync::Arc;
@@ -44,18 +50,51 @@ impl Session {
         at: usize,
         out: &mut Output,
     ) -> Option<BytesMut> {
-        let Some(acls) = self.virtual_cluster.acls.clone() else { return Some(frame) };
         let exchange = self.exchange_of(id)?;
-        let (key, version, side) = (exchange.rule.key.0, exchange.version, exchange.side);
-        if admission::passes_unread(key, self.rights(&acls).is_everything()) {
+        let (key, version, side) = (exchange.rule.key, exchange.version, exchange.side);
+        let rights = self.virtual_cluster.acls.clone().map(|acls| self.rights(&acls));
+        if admission::passes_unread(key.0) || self.client.is_own {
             return Some(frame);
         }
-        self.apply_ruling(id, frame, at, out, &mut |session, body| {
-            let mut guard = session.guard(&acls, side);
-            let ruling = admission::judge(key, version, body, &mut guard);
-            session.note_denials(&acls, &mut guard);
-            ruling
-        })
+        // A malformed request is refused where it is decoded or translated.
+        let screened = key
+            .request(version)
+            .and_then(|message| screen::request(message, version, &frame[at..], &self.virtual_cluster))
+            .unwrap_or_default();
+        let mut frame = edited(&frame, at, &screened.edits).map_or(frame, BytesMut::from);
+        let is_judged = match rights {
+            Some(rights) => !rights.is_everything() || screened.is_suspect || admission::is_local(key),
+            None => screened.is_suspect && !admission::is_local(key),
+        };
+        if is_judged {
+            frame = self.apply_ruling(id, frame, at, out, &mut |session, body| {
+                let mut guard = session.guard(side);
+                let ruling = admission::judge(key.0, version, body, &mut guard);
+                session.note_denials(&mut guard);
+                ruling
+            })?;
+        }
+        if screen::concerns_response(key, &self.virtual_cluster) {
+            self.exchange(id)?.amendment.get_or_insert(Amendment::SCREEN).screens = true;
+        }
+        Some(frame)
+    }
+
+    /// Makes this a session of Pointsman itself, which may use reserved groups and write stamps.
+    #[must_use]
+    pub fn with_own_rights(mut self) -> Self {
+        self.client.is_own = true;
+        self
+    }
+
+    /// Whether partitions of these topics may be refused.
+    #[inline]
+    fn judges<'a>(&self, topics: impl IntoIterator<Item = &'a TopicRef>) -> bool {
+        let is_reserved = |topic: &TopicRef| match &topic.name {
+            Some(name) => reserved::is_topic(&**name),
+            None => screen::is_reserved_id(topic.virtual_id, &self.virtual_cluster),
+        };
+        self.virtual_cluster.acls.is_some() || topics.into_iter().any(is_reserved)
     }
 
     /// Decodes a request, and carries out what `judge` rules. Returns what is left of it; `None`: it is answered.
@@ -82,6 +121,10 @@ impl Session {
             Ruling::Change { edited: false, amendment } => (false, Some(amendment)),
             Ruling::Answer(answer) => {
                 self.answer(id, &answer, out);
+                return None;
+            }
+            Ruling::Work(work) => {
+                self.answer_in_background(id, work, out);
                 return None;
             }
             Ruling::Later(answer) => {
@@ -114,28 +157,30 @@ impl Session {
                 continue;
             };
             if let Some(answer) = answer.take() {
-                self.answer(id, &answer, out);
+                self.answer_in_background(id, Work::new(|_| answer), out);
             }
         }
     }
 
     /// Marks the partitions that the client has no right to: they are answered here, and the others go on.
     pub(crate) fn authorize_partitions(&mut self, id: ExchangeId, body: &[u8]) -> Result<(), Intercepted> {
-        let Some(acls) = self.virtual_cluster.acls.clone() else { return Ok(()) };
-        let Some(side) = self.exchange_of(id).map(|exchange| exchange.side) else { return Ok(()) };
-        let mut guard = self.guard(&acls, side);
+        let judged = self.exchange_of(id).filter(|exchange| self.judges(&exchange.scan.topics));
+        let Some(side) = judged.map(|exchange| exchange.side) else { return Ok(()) };
+        let mut guard = self.guard(side);
         let Some(exchange) = self.exchange(id) else { return Ok(()) };
         let (key, version) = (exchange.rule.key, exchange.version);
         let refused = admission::judge_partitions(key, version, body, &mut exchange.scan, &mut guard);
         let silent = exchange.scan.no_response;
-        self.note_denials(&acls, &mut guard);
+        self.note_denials(&mut guard);
         if refused && silent { Err(Intercepted::Close(silent_refusal())) } else { Ok(()) }
     }
 
     /// Authorizes the partition whose records come next in a large Produce request.
     pub(crate) fn authorize_batch(&mut self, body: &Body, out: &mut Output) {
-        let Some(acls) = self.virtual_cluster.acls.clone() else { return };
-        let mut guard = self.guard(&acls, Side::Produce);
+        if !self.judges(self.place(body.id).map(|(topic, _)| topic)) {
+            return;
+        }
+        let mut guard = self.guard(Side::Produce);
         let Some(scan) = self.exchange(body.id).map(|exchange| &mut exchange.scan) else { return };
         let Some(partition) = scan.partitions.last_mut() else { return };
         let Some(topic) = scan.topics.get(partition.topic) else { return };
@@ -145,13 +190,19 @@ impl Session {
         if partition.refused.is_some() && scan.no_response {
             out.close_for(silent_refusal());
         }
-        self.note_denials(&acls, &mut guard);
+        self.note_denials(&mut guard);
     }
 
-    fn guard(&mut self, acls: &Arc<AclsCell>, side: Side) -> Guard {
-        let (rights, topology) = (self.rights(acls), self.last_topology(side));
-        Guard::new(acls.clone(), rights, topology, self.virtual_cluster.topic_ids.clone())
-            .over_chains(&self.virtual_cluster)
+    fn guard(&mut self, side: Side) -> Guard {
+        let acls = self.virtual_cluster.acls.clone();
+        let rights = acls.as_ref().map_or_else(|| Rights::everything().into(), |acls| self.rights(acls));
+        Guard::new(
+            acls.unwrap_or_default(),
+            rights,
+            self.last_topology(side),
+            self.virtual_cluster.topic_ids.clone(),
+        )
+        .over_chains(&self.virtual_cluster)
     }
 
     pub(crate) fn rights(&mut self, acls: &AclsCell) -> Arc<Rights> {
@@ -173,7 +224,7 @@ impl Session {
         format!("{USER}{}", self.identity().map_or(ANONYMOUS, |identity| &identity.name))
     }
 
-    fn note_denials(&self, acls: &AclsCell, guard: &mut Guard) {
+    fn note_denials(&self, guard: &mut Guard) {
         let denials = guard.take_denials();
         if denials.is_empty() {
             return;
@@ -183,7 +234,9 @@ impl Session {
             self.metrics.denials[denial.resource.index()].add(1);
             let Denial { operation, resource, name } = &denial;
             self.audit_denial(&format_args!("no right to {operation} on {resource} {}", name.escape_debug()));
-            acls.denials.note(&principal, host, denial);
+            if let Some(acls) = &self.virtual_cluster.acls {
+                acls.denials.note(&principal, host, denial);
+            }
         }
     }
 }
@@ -214,11 +267,38 @@ fn rebuilt(key: i16, version: i16, header: &[u8], body: &Struct) -> Option<Bytes
     Some(BytesMut::from(Bytes::from(frame)))
 }
 
+/// A frame after edits of its body, which starts `at`. `None`: there are none.
+fn edited(frame: &[u8], at: usize, edits: &Edits) -> Option<Bytes> {
+    if edits.is_empty() {
+        return None;
+    }
+    let mut edited = Vec::with_capacity(edits.new_len(frame.len()));
+    edited.extend_from_slice(&frame[..at]);
+    edits.apply(&frame[at..], &mut edited);
+    let size = u32::try_from(edited.len() - 4).unwrap_or(u32::MAX);
+    edited[..4].copy_from_slice(&size.to_be_bytes());
+    Some(edited.into())
+}
+
 /// The answer as this client may see it. `None`: it cannot be taken apart, so the client must not get it.
-pub(crate) fn amended(exchange: &Exchange, amendment: Amendment, frame: &Bytes) -> Option<Bytes> {
+pub(crate) fn amended(
+    exchange: &Exchange,
+    amendment: Amendment,
+    frame: &Bytes,
+    of: &VirtualCluster,
+) -> Option<Bytes> {
     let (key, version) = exchange.stands_for.unwrap_or((exchange.rule.key, exchange.version));
     let message = key.response(version).ok()?;
     let at = body_at(key, version, frame).ok()?;
+    let edits = if amendment.screens {
+        screen::response(message, version, &frame[at..], of).ok()?
+    } else {
+        Edits::new()
+    };
+    let frame = edited(frame, at, &edits).unwrap_or_else(|| frame.clone());
+    if !amendment.has_change() {
+        return Some(frame);
+    }
     let mut body = value::decode(message, version, &frame.slice(at..)).ok()?;
     amendment.apply(&mut body);
     let body = Pieces::new(message, version).whole(&body).ok()?;

@@ -68,7 +68,7 @@ impl Session {
     }
 
     /// Does what comes next. `frame`: the request as it came; `first`: the number of the next call.
-    fn follow(
+    pub(crate) fn follow(
         &mut self,
         id: ExchangeId,
         mut next: Next,
@@ -90,6 +90,7 @@ impl Session {
                     Some(frame) => return self.send_to_chain(id, chain, frame.into(), out),
                     None => return self.answer(id, &Struct::new().with("ErrorCode", REFUSED), out),
                 },
+                Next::Work(work) => return self.start_work(id, work, client, (first, now), out),
                 Next::Ask(calls, then) => (calls, then),
             };
             frame = None;

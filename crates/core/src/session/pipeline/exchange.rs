@@ -4,6 +4,7 @@ use crate::{
     Now,
     admission::{Amendment, Late},
     chain::Peer,
+    limits,
     rules::{
         Context, Route, Rule, Side,
         group_offsets::Work,
@@ -103,6 +104,8 @@ pub(crate) enum State {
     Deferred { frame: Bytes, until: Now },
     /// The answer is made elsewhere.
     Late(Arc<Late>),
+    /// A background job works on it.
+    Working(Box<Working>),
     /// Its bytes go to the client as they come.
     Streaming,
     /// Complete: the frame for the client.
@@ -185,6 +188,16 @@ pub(crate) struct Part {
     pub(crate) chosen: Vec<usize>,
 }
 
+/// A request that waits for its background job.
+#[derive(Debug)]
+pub(crate) struct Working {
+    /// `None`: the job has failed.
+    pub(crate) result: Arc<Late<Option<Then>>>,
+    /// The client id and the first number of the calls that follow.
+    pub(crate) client: Option<String>,
+    pub(crate) first: usize,
+}
+
 impl Merge {
     /// The part that `peer` was asked first, which is the one that its next answer is for.
     pub(crate) fn take(&mut self, peer: Peer) -> Option<Part> {
@@ -200,6 +213,8 @@ impl Exchange {
             State::Ready(frame) | State::Deferred { frame, .. } => frame.len(),
             State::Gathered(pieces) => pieces.iter().map(Bytes::len).sum(),
             State::Held { frame, .. } => frame.len(),
+            // Its result may be that large.
+            State::Working(_) => limits::HELD,
             State::Merging(merge) => merge.parts.iter().map(Bytes::len).sum(),
             _ => 0,
         };

@@ -223,7 +223,7 @@ fn a_regular_expression_matches_routed_topics_also_new_ones() {
         .merge(&observation("c3", world.chains[2].topics.clone()), world.rig.now);
     world.rig.tick();
     assert_eq!(world.step(&mut client), format!("{EVERYTHING} berries-0"));
-    for invalid in ["(", "a)|(b", "((a{999}){999}){999}"] {
+    for invalid in ["(", "a)|(b", "((a{999}){999}){999}", r"(?iu)[\x{0}-\x{10FFFF}]", "a(?u:.)"] {
         client.changed.set("SubscribedTopicRegex", invalid);
         assert_eq!(world.heartbeat(&mut client), 128, "{invalid}");
     }

@@ -169,6 +169,9 @@ fn kafkas_quota_apis_show_and_change_limits_for_those_who_may() {
     client.connect("root");
     assert_eq!(alter(&mut client, "request_percentage", false), 42);
     assert_eq!(alter(&mut client, "producer_byte_rate", false), 0);
+    let any_user = Struct::new().with("EntityType", "user").with("MatchType", 2);
+    client.rig.ask(48, 1, &Struct::new().with("Components", vec![any_user; 2]));
+    assert_eq!(client.rig.reply().i16("ErrorCode"), 42, "a repeated entity type");
     client.rig.ask(48, 1, &Struct::new());
     let values = vec![Struct::new().with("Key", "producer_byte_rate").with("Value", 1_000.0)];
     assert_eq!(
