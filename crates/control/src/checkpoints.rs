@@ -4,7 +4,7 @@
 
 use crate::{copies::Partition, kafka::CallError};
 use pointsman_core::{
-    cluster::topology::{Topic, Topology, TopologyCell},
+    cluster::topology::{Topic, Topology, TopologyCell, checkpoints_source},
     limits::{CHECKPOINTS_FETCH, CHECKPOINTS_INTERVAL, MIRROR_BYTES},
     mirror::{
         Checkpoints,
@@ -115,15 +115,19 @@ impl Reader {
 
 /// The only topic of checkpoints, or the one whose alias is the name of the source. Those of another source say nothing about a group here.
 fn choose<'a>(topology: &'a Topology, source: &str) -> Result<&'a Arc<Topic>, String> {
-    let mut all = topology.topics.values().filter(|topic| topic.name.ends_with(SUFFIX));
+    // An application's topic is more likely to have such a name with another separator than the default.
+    let rank =
+        |name: &str| checkpoints_source(name).map(|(alias, separator)| (alias == source, separator == "."));
+    let best = topology.topics.keys().filter_map(|name| rank(name)).max();
+    let mut all = topology.topics.values().filter(|topic| best.is_some() && rank(&topic.name) == best);
     match (all.next(), all.next()) {
         (None, _) => Err(format!(
             "no topic ends in {SUFFIX}; let MirrorMaker emit checkpoints, and allow Pointsman's user to describe and read them"
         )),
         (Some(only), None) => Ok(only),
-        _ => topology.topics.get(format!("{source}{SUFFIX}").as_str()).ok_or_else(|| {
-            format!("several topics end in {SUFFIX}; give cluster {source} the name that it has as an alias in MirrorMaker")
-        }),
+        _ => Err(format!(
+            "several topics end in {SUFFIX}; give cluster {source} the name that it has as an alias in MirrorMaker"
+        )),
     }
 }
 
@@ -157,6 +161,23 @@ mod tests {
         assert_eq!(chosen(&[a, own, b]).unwrap(), own);
         assert!(chosen(&[a, b]).unwrap_err().starts_with("several topics"));
         assert!(chosen(&["orders"]).unwrap_err().starts_with("no topic"));
+    }
+
+    #[test]
+    fn checkpoints_are_found_with_any_separator() {
+        for separator in ["_", "-", "__", "._."] {
+            let [other, own] =
+                ["a", "primary"].map(|alias| [alias, "checkpoints", "internal"].join(separator));
+            assert_eq!(chosen(&["orders", &other]).unwrap(), other);
+            assert_eq!(chosen(&[&other, &own, "b.checkpoints.internal"]).unwrap(), own);
+            let syncs = ["mm2-offset-syncs", "a", "internal"].join(separator);
+            assert!(![own, syncs].iter().any(|topic| crate::replication::is_copied(topic)));
+        }
+        assert!(chosen(&["a.checkpoints_internal", "checkpointsinternal"]).is_err());
+        assert_eq!(
+            chosen(&["app-checkpoints-internal", "a.checkpoints.internal"]).unwrap(),
+            "a.checkpoints.internal"
+        );
     }
 
     #[test]

@@ -62,6 +62,8 @@ pub enum CallError {
     Protocol(String),
     /// The broker answered with this error code.
     Code(i16),
+    /// The broker refuses a new topic with this error code and text.
+    NotCreated(i16, String),
 }
 
 impl fmt::Display for CallError {
@@ -76,6 +78,7 @@ impl fmt::Display for CallError {
             Self::Denied(why) => why.fmt(f),
             Self::Protocol(what) => write!(f, "unexpected answer: {what}"),
             Self::Code(code) => write!(f, "error code {code}"),
+            Self::NotCreated(code, text) => write!(f, "it cannot be created (error code {code}): {text}"),
         }
     }
 }

@@ -5,7 +5,7 @@
 
 use crate::kafka::{CallError, Connection, Log};
 use pointsman_core::{
-    cluster::topology::{Topology, is_internal},
+    cluster::topology::{Topology, checkpoints_source, is_internal},
     config::Address,
     limits::{CONNECT_TIMEOUT, OFFSETS_POLL},
     mirror::{Copied, Copies},
@@ -112,7 +112,13 @@ fn sum(lacking: &BTreeMap<Log, u64>) -> Lag {
 
 /// A topic that the target has only with a prefix, as `DefaultReplicationPolicy` names copies: both names.
 pub fn renamed<'a>(source: &Topology, target: &'a Topology) -> Option<(&'a str, &'a str)> {
-    let names = target.topics.keys().filter_map(|copy| Some((copy.split_once('.')?.1, &**copy)));
+    let sources: Vec<_> = target.topics.keys().filter_map(|name| checkpoints_source(name)).collect();
+    let original = |copy: &'a str| {
+        let known =
+            sources.iter().find_map(|(alias, separator)| copy.strip_prefix(alias)?.strip_prefix(separator));
+        known.or_else(|| Some(copy.split_once('.')?.1))
+    };
+    let names = target.topics.keys().filter_map(|copy| Some((original(copy)?, &**copy)));
     let has = |topic: &str| source.topics.contains_key(topic);
     names.filter(|(topic, copy)| is_copied(topic) && has(topic) && !has(copy)).min()
 }

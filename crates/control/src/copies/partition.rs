@@ -53,12 +53,13 @@ impl Partition {
             return Ok(partition);
         }
         let mut controller = node(dialer, &known, known.i32("ControllerId")).await?;
-        let answer =
-            call(&mut controller, CREATE_TOPICS, &creation(topic, known.array("Brokers").len())).await?;
-        match answer.structs("Topics").next().map_or(0, |topic| topic.i16("ErrorCode")) {
-            0 | TOPIC_ALREADY_EXISTS => {}
-            code => return Err(CallError::Code(code)),
+        let brokers = known.array("Brokers").len();
+        let mut created = create_topic(&mut controller, &creation(topic, brokers, true)).await;
+        if matches!(created, Err(CallError::NotCreated(..))) {
+            // Hosted clusters such as MSK Serverless refuse `segment.bytes`. Without it old copies only stay longer.
+            created = create_topic(&mut controller, &creation(topic, brokers, false)).await;
         }
+        created?;
         let partition = Self::lead(dialer, &metadata(&mut broker, topic).await?, topic).await?;
         partition.ok_or(CallError::Code(LEADER_NOT_AVAILABLE))
     }
@@ -135,21 +136,35 @@ fn only<'a>(answer: &'a Struct, list: &'a str) -> Result<&'a Struct, CallError> 
     }
 }
 
-fn creation(topic: &str, brokers: usize) -> Struct {
+async fn create_topic(controller: &mut Connection, request: &Struct) -> Result<(), CallError> {
+    let answer = call(controller, CREATE_TOPICS, request).await?;
+    let Some(topic) = answer.structs("Topics").next() else { return Ok(()) };
+    match topic.i16("ErrorCode") {
+        0 | TOPIC_ALREADY_EXISTS => Ok(()),
+        code @ error::TOPIC_AUTHORIZATION_FAILED => Err(CallError::Code(code)),
+        code => {
+            let text = topic.opt_str("ErrorMessage").unwrap_or("the cluster gives no reason");
+            Err(CallError::NotCreated(code, text.replace(char::is_control, " ")))
+        }
+    }
+}
+
+fn creation(topic: &str, brokers: usize, sets_segments: bool) -> Struct {
     let settings = [
         ("cleanup.policy", "delete".to_owned()),
         ("compression.type", "producer".to_owned()),
         ("max.message.bytes", (2 * COPY_CHUNK).to_string()),
         ("retention.ms", "-1".to_owned()),
         ("retention.bytes", COPY_RETENTION.to_string()),
-        ("segment.bytes", (COPY_RETENTION / 4).to_string()),
     ];
+    let segments = sets_segments.then(|| ("segment.bytes", (COPY_RETENTION / 4).to_string()));
+    let settings = settings.into_iter().chain(segments);
     let settings = settings.map(|(name, value)| Struct::new().with("Name", name).with("Value", value));
     let topic = Struct::new()
         .with("Name", topic)
         .with("NumPartitions", 1)
         .with("ReplicationFactor", i32::try_from(brokers.min(3)).unwrap_or(1))
-        .with("Configs", settings.to_vec());
+        .with("Configs", settings.collect::<Vec<_>>());
     Struct::new().with("Topics", vec![topic]).with("timeoutMs", BROKER_WAIT_MS)
 }
 
@@ -192,4 +207,37 @@ async fn call(broker: &mut Connection, key: ApiKey, request: &Struct) -> Result<
 
 async fn in_time<T>(work: impl Future<Output = Result<T, CallError>>) -> Result<T, CallError> {
     timeout(COPY_TIMEOUT, work).await.unwrap_or_else(|_| Err(CallError::Io(ErrorKind::TimedOut.into())))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use pointsman_sandbox::{Action, Cluster, ClusterSpec, Injected};
+
+    /// Creates a topic on a cluster that refuses so many requests. Returns the refusal that is left.
+    async fn refusal_after(times: usize) -> Option<String> {
+        let cluster = Cluster::start(ClusterSpec::new("a", 1)).await.expect("a sandbox");
+        let refused = Struct::new().with("ErrorCode", 40).with("ErrorMessage", "can't alter\nsegment.bytes");
+        let action = Action::Alter(Arc::new(move |answer| answer.set("Topics", vec![refused.clone()])));
+        cluster.inject(Injected { api: CREATE_TOPICS.0, broker: None, times, action });
+        let servers = [Address { host: "127.0.0.1".into(), port: cluster.addresses()[0].port() }];
+        let error = Partition::create(&Dialer::default(), &servers, &"t".into()).await.err();
+        error
+            .filter(|error| !matches!(error, CallError::Code(LEADER_NOT_AVAILABLE)))
+            .map(|error| error.to_string())
+    }
+
+    #[tokio::test]
+    async fn a_refused_topic_is_created_without_the_size_of_segments() {
+        assert_eq!(refusal_after(1).await, None);
+        let sets =
+            [true, false].map(|sets| format!("{:?}", creation("t", 1, sets)).contains("segment.bytes"));
+        assert_eq!(sets, [true, false]);
+    }
+
+    #[tokio::test]
+    async fn a_lasting_refusal_has_the_text_of_the_cluster() {
+        let expected = "it cannot be created (error code 40): can't alter segment.bytes";
+        assert_eq!(refusal_after(2).await.as_deref(), Some(expected));
+    }
 }

@@ -216,8 +216,15 @@ impl TopicDifference {
 
 /// Whether a topic belongs to one cluster alone: those of Kafka itself, and those in which MirrorMaker 2 keeps its state.
 pub fn is_internal(topic: &str) -> bool {
-    let of_mirror = |name: &str| name.starts_with("mm2-") || name.ends_with(".checkpoints");
-    topic.starts_with("__") || topic.strip_suffix(".internal").is_some_and(of_mirror)
+    let of_mirror = topic.starts_with("mm2-") && topic.ends_with("internal");
+    topic.starts_with("__") || of_mirror || checkpoints_source(topic).is_some()
+}
+
+/// The alias and the `replication.policy.separator` in a name such as `primary.checkpoints.internal`. `None`: it is no topic of
+/// MirrorMaker's checkpoints.
+pub fn checkpoints_source(topic: &str) -> Option<(&str, &str)> {
+    let (head, separator) = topic.strip_suffix("internal")?.rsplit_once("checkpoints")?;
+    Some((head.strip_suffix(separator)?, separator)).filter(|_| !separator.is_empty())
 }
 
 /// The topics of `preferred` that `standby` lacks or has with another partition count; internal topics apart.

@@ -15,7 +15,7 @@ use pointsman_wire::{
 };
 use std::fmt;
 
-/// The end of the names of these topics.
+/// The end of the names of these topics, with the default separator.
 pub const SUFFIX: &str = ".checkpoints.internal";
 /// The bits of a batch's attributes that name its codec.
 const CODEC: i16 = 7;
