@@ -94,6 +94,10 @@ async fn serve(config: Config, file: &Path, shown: Shown, takeover: bool) -> Res
         _ = interrupt.recv() => ("SIGINT".into(), DRAIN),
         // Other clients wait meanwhile, as before a planned switch.
         pid = successor => (format!("process {pid} takes over"), SETTLE_WAIT),
+        why = running.control.outdated() => {
+            running.abort().await;
+            return Err(why);
+        }
         by = running.control.replaced() => {
             running.abort().await;
             return Err(format!("{by} has taken over the state: two instances that decide could serve clients from two clusters"));

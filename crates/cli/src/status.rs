@@ -195,6 +195,11 @@ fn render_virtual(virtual_cluster: &Value, now_ms: u64, table: &mut Table) {
     if let Some(fault) = virtual_cluster["acls"]["fault"].as_str() {
         table.push(Line::new(format!("  ACLs are not up to date: {fault}"), Colour::Bad));
     }
+    for fault in list(&virtual_cluster["migration_copy_faults"]) {
+        let words =
+            format!("  no copy of the state on {}: {}", text(&fault["cluster"]), text(&fault["error"]));
+        table.push(Line::new(words, Colour::Warn));
+    }
     if let Some(fault) = virtual_cluster["token_keys"]["fault"].as_str() {
         table.push(Line::new(format!("  {fault}"), Colour::Bad));
     }

@@ -265,6 +265,7 @@ fn virtual_cluster() -> VirtualClusterStatus {
             missing: ["client telemetry".into()].into(),
         }],
         acls: Some(AclStatus { entries: 12, fault: Some("acls.yaml cannot be read".into()) }),
+        migration_copy_faults: Vec::new(),
         token_keys: Some(TokenKeysStatus { known: 2, fault: Some("HTTP status 503".into()) }),
     }
 }

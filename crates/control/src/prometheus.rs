@@ -267,6 +267,12 @@ pub const FAMILIES: &[Family] = &[
         },
     ),
     family(
+        "pointsman_migration_copies_failing",
+        "gauge",
+        "Clusters to which the state of migrated topics cannot be copied.",
+        |i, p| virtuals(i, p, |v| Some(count(v.migration_copy_faults.len()))),
+    ),
+    family(
         "pointsman_state_copies_failing",
         "gauge",
         "Live clusters to which the state of one log cannot be copied.",

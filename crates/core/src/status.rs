@@ -166,6 +166,8 @@ pub struct VirtualClusterStatus {
     pub acls: Option<AclStatus>,
     /// The keys for clients' tokens, where they come from a URL.
     pub token_keys: Option<TokenKeysStatus>,
+    /// Without one log: the clusters to which the state of its migrated topics cannot be copied.
+    pub migration_copy_faults: Vec<CopyFault>,
 }
 
 impl Deref for VirtualClusterStatus {

@@ -330,3 +330,24 @@ async fn a_topic_with_a_transactional_producer_of_another_instance_is_refused() 
 
     assert_eq!(world.cluster_of_topic(0), "primary");
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_fleet_on_an_empty_etcd_gets_its_migrations_from_the_clusters() {
+    let Some(mut world) = World::new("a_fleet_on_an_empty_etcd_gets_its_migrations").await else { return };
+    world.add_mesh(1, FENCE);
+    world.until_prints(0, "migrate orders --to secondary", "done");
+    let admin = Admin::new(ClientConfig::new(world.secondary.bootstrap().split(',')));
+    let mut looks = tokio::time::interval(Duration::from_millis(50));
+    let copied = async {
+        while admin.read_partition("__pointsman-main-migrations", 0).await.unwrap_or_default().is_empty() {
+            looks.tick().await;
+        }
+    };
+    timeout(LIMIT, Box::pin(copied)).await.expect("the leader writes a copy");
+    world.instances[0].process.kill();
+    world.etcd = [block_in_place(|| etcd_or_skip("an empty etcd")).expect("it has started before")];
+
+    world.add_mesh(1, FENCE);
+
+    world.until_prints(1, "migrate status", "orders is on secondary");
+}

@@ -6,6 +6,8 @@ mod access;
 mod copy;
 #[path = "migration_dropped.rs"]
 mod dropped;
+#[path = "migration_lost_state.rs"]
+mod lost_state;
 #[path = "migration_one_log.rs"]
 mod one_log;
 #[path = "migration_reset.rs"]

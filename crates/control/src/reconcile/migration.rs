@@ -71,13 +71,21 @@ impl Reconciler {
             }
             MigrationStep::Release => {
                 of.barrier = None;
+                let needs_copy = of.next_placements.is_some() && of.config.positions != Positions::OneLog;
                 if let Some(next) = of.next_placements.take() {
                     adopt(of, next, &self.chains);
                     of.set_routes(&self.chains);
                     of.watch_order(&self.chains, self.around.clock.now());
                 }
                 self.publish_next();
-                drop(reply.send(Ok(())));
+                if !needs_copy {
+                    return drop(reply.send(Ok(())));
+                }
+                // Clients go on, and only the job waits.
+                self.save();
+                let own = self.virtual_clusters.iter().filter(|of| of.config.name == name);
+                let copies = own.map(|of| of.copies.written()).collect();
+                self.reply_after(stored_and_copied(name, async {}, copies), reply);
             }
         }
     }

@@ -11,6 +11,7 @@ mod command;
 mod compacted;
 mod comparison;
 mod configure;
+mod copies;
 mod events;
 mod fleet;
 mod handover;
@@ -19,6 +20,7 @@ mod membership;
 mod migrated_chains;
 mod migrated_logs;
 mod migration;
+mod migration_copies;
 mod moves;
 mod one_log;
 mod passthrough;
@@ -49,6 +51,7 @@ use crate::{
     tasks::Tasks,
 };
 use membership::MigrationNotes;
+use migration_copies::Source;
 use pointsman_core::{
     cluster::api_versions::ApiVersions,
     config::{Config, FleetConfig, Positions, StateConfig},
@@ -117,6 +120,7 @@ pub struct ControlPlane {
     handle: Handle,
     tasks: Tasks,
     lost: watch::Receiver<Option<String>>,
+    outdated: watch::Receiver<Option<String>>,
     permit: Option<Arc<Permit>>,
     migrations: Migrations,
 }
@@ -124,14 +128,12 @@ pub struct ControlPlane {
 impl ControlPlane {
     /// Waits until another process has taken the state over, and returns its name. This one has to end then.
     pub fn replaced(&self) -> impl Future<Output = String> + use<> {
-        let mut lost = self.lost.clone();
-        async move {
-            match lost.wait_for(Option::is_some).await.map(|by| by.clone()) {
-                Ok(by) => by.unwrap_or_default(),
-                // Nobody can.
-                Err(_) => pending().await,
-            }
-        }
+        first_text(self.lost.clone())
+    }
+
+    /// Waits until a cluster shows that the state misses a migration, and returns the message. The process has to end then.
+    pub fn outdated(&self) -> impl Future<Output = String> + use<> {
+        first_text(self.outdated.clone())
     }
 
     /// The published snapshots. There is always one.
@@ -168,6 +170,14 @@ impl ControlPlane {
     }
 }
 
+/// Waits for ever if no text can come any more.
+async fn first_text(mut texts: watch::Receiver<Option<String>>) -> String {
+    match texts.wait_for(Option::is_some).await.map(|text| text.clone()) {
+        Ok(text) => text.unwrap_or_default(),
+        Err(_) => pending().await,
+    }
+}
+
 /// Loads the state and starts the control plane. The clusters may be down.
 ///
 /// # Errors
@@ -177,7 +187,7 @@ pub async fn start(startup: Startup) -> Result<ControlPlane, StartError> {
         && let Some(fleet) = etcd.fleet.clone()
     {
         let mut joined = Box::pin(Joined::new(etcd, &startup.config)).await.map_err(StartError::State)?;
-        Box::pin(seed_from_copies(&mut joined, &startup.config, &startup.dialer)).await?;
+        let unchecked = Box::pin(seed_from_copies(&mut joined, &startup.config, &startup.dialer)).await?;
         one_log::check_others(&startup.config, &joined.first.view).map_err(StartError::OneLog)?;
         let state = one_log::restore(
             &startup.config,
@@ -187,25 +197,40 @@ pub async fn start(startup: Startup) -> Result<ControlPlane, StartError> {
         .await;
         let state = state.map_err(StartError::OneLog)?.unwrap_or_default();
         migration::check_start(&startup.config, Some(&state)).map_err(StartError::OneLog)?;
-        return Ok(launch(startup, Arc::new(Forgotten), Some(&state), Some(Box::new((fleet, joined)))).await);
+        return Ok(launch(
+            startup,
+            Arc::new(Forgotten),
+            Some(&state),
+            unchecked,
+            Some(Box::new((fleet, joined))),
+        )
+        .await);
     }
     let store = state::open(&startup.config).await.map_err(StartError::State)?;
     start_with(startup, store).await
 }
 
 /// Fills an empty etcd from the copies on the clusters, if there are any. All instances then start from what etcd has.
-async fn seed_from_copies(joined: &mut Joined, config: &Config, dialer: &Dialer) -> Result<(), StartError> {
-    if config.virtual_clusters.iter().any(|of| of.positions == Positions::OneLog) {
+async fn seed_from_copies(
+    joined: &mut Joined,
+    config: &Config,
+    dialer: &Dialer,
+) -> Result<Vec<Source>, StartError> {
+    let may_migrate = migration_copies::copied(config).next().is_some();
+    if may_migrate || config.virtual_clusters.iter().any(|of| of.positions == Positions::OneLog) {
         // An instance that started without the spans could become the leader, and store that there are none.
         joined.await_state().await.map_err(StartError::State)?;
     }
     if !joined.is_empty() {
-        return Ok(());
+        // The lease of this instance runs already, so it compares while it serves.
+        return Ok(migration_copies::sources(config, &joined.first.stored.state));
     }
-    match one_log::restore(config, None, dialer).await.map_err(StartError::OneLog)? {
-        Some(copy) => joined.seed(copy).await.map_err(StartError::State),
-        None => Ok(()),
+    let mut copy = one_log::restore(config, None, dialer).await.map_err(StartError::OneLog)?;
+    let unchecked = migration_copies::restore(config, &mut copy, dialer).await.map_err(StartError::OneLog)?;
+    if let Some(copy) = copy {
+        joined.seed(copy).await.map_err(StartError::State)?;
     }
+    Ok(unchecked)
 }
 
 /// Checks that a start would accept the state, which another process may still use. Returns whether there is one.
@@ -214,20 +239,22 @@ async fn seed_from_copies(joined: &mut Joined, config: &Config, dialer: &Dialer)
 /// As [`start`].
 pub async fn check_start(config: &Config) -> Result<bool, StartError> {
     let store = state::reader(config).map_err(StartError::State)?;
-    Ok(load(config, store, &Dialer::default()).await?.is_some())
+    Ok(load(config, store, &Dialer::default()).await?.0.is_some())
 }
 
 async fn load(
     config: &Config,
     store: Arc<dyn StateStore>,
     dialer: &Dialer,
-) -> Result<Option<State>, StartError> {
+) -> Result<(Option<State>, Vec<Source>), StartError> {
     let loaded = spawn_blocking(move || store.load()).await;
     let state =
         loaded.unwrap_or_else(|error| resume_unwind(error.into_panic())).map_err(StartError::State)?;
-    let state = one_log::restore(config, state, dialer).await.map_err(StartError::OneLog)?;
+    let mut state = one_log::restore(config, state, dialer).await.map_err(StartError::OneLog)?;
+    let unchecked =
+        migration_copies::restore(config, &mut state, dialer).await.map_err(StartError::OneLog)?;
     migration::check_start(config, state.as_ref()).map_err(StartError::OneLog)?;
-    Ok(state)
+    Ok((state, unchecked))
 }
 
 /// Starts the control plane with another state store.
@@ -235,8 +262,8 @@ async fn load(
 /// # Errors
 /// As [`start`].
 pub async fn start_with(startup: Startup, store: Arc<dyn StateStore>) -> Result<ControlPlane, StartError> {
-    let state = load(&startup.config, store.clone(), &startup.dialer).await?;
-    Ok(launch(startup, store, state.as_ref(), None).await)
+    let (state, unchecked) = load(&startup.config, store.clone(), &startup.dialer).await?;
+    Ok(launch(startup, store, state.as_ref(), unchecked, None).await)
 }
 
 /// Starts the reconcile loop. A fleet stores its state through its link, and not in `store`.
@@ -244,6 +271,7 @@ async fn launch(
     startup: Startup,
     store: Arc<dyn StateStore>,
     state: Option<&State>,
+    unchecked: Vec<Source>,
     fleet: Option<Box<(FleetConfig, Joined)>>,
 ) -> ControlPlane {
     let lost = fleet.as_ref().map_or_else(|| store.lost(), |fleet| fleet.1.lost.subscribe());
@@ -264,6 +292,7 @@ async fn launch(
         state,
     );
     let (dialer, clock) = (reconciler.around.dialer.clone(), reconciler.around.clock);
+    let outdated = migration_copies::check_later(unchecked, &snapshots, fleet.is_some(), (&dialer, &tasks));
     let migrations = Migrations::new(snapshots.clone(), dialer, clock, fleet.is_some());
     let permit = fleet.map(|fleet| {
         reconciler.join(fleet.0, fleet.1, MigrationNotes::new(migrations.clone(), handle.clone()))
@@ -277,7 +306,7 @@ async fn launch(
     tasks.spawn(certificates::remind(handle.clone()));
     tasks.spawn(differences::report(handle.clone()));
     tasks.spawn(migrations.clone().drop_emptied_spans(handle.clone()));
-    ControlPlane { snapshots, handle, tasks, lost, permit, migrations }
+    ControlPlane { snapshots, handle, tasks, lost, outdated, permit, migrations }
 }
 
 /// What the reconcile loop uses.

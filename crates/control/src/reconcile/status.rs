@@ -215,6 +215,7 @@ fn virtual_cluster(of: &VirtualCluster, home: &Chain, reconciler: &Reconciler) -
             .acls
             .as_ref()
             .map(|acls| AclStatus { entries: acls.load().entries.len(), fault: acls.fault() }),
+        migration_copy_faults: of.copies.faults(),
         token_keys: of
             .realm
             .as_ref()

@@ -1,6 +1,6 @@
 //! What clients see of one virtual cluster: its identity, its topic ids, its logins and rights, and which chain has which topics.
 
-use super::{Surroundings, chain::Chain, migrated_chains};
+use super::{Surroundings, chain::Chain, copies::Copies, migrated_chains};
 use crate::{
     acls,
     clock::Clock,
@@ -45,6 +45,8 @@ pub(crate) struct VirtualCluster {
     /// Placements that are being stored, and are not published yet.
     pub(crate) next_placements: Option<Arc<Placements>>,
     pub(crate) barrier: Option<Barrier>,
+    /// Copies its state once it has migrated topics. With one log its chains do that.
+    pub(crate) copies: Copies,
 }
 
 /// A copy of the topics for the state store.
@@ -90,6 +92,7 @@ impl VirtualCluster {
             placements: placements.with_due_copies(Clock::unix_ms()).map_or(placements, Arc::new),
             next_placements: None,
             barrier: None,
+            copies: Copies::default(),
             config,
         }
     }

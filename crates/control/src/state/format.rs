@@ -55,7 +55,7 @@ struct Entry {
     stale_members: Arc<SavedMembers>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     home: Option<Arc<str>>,
-    #[serde(default, skip_serializing_if = "Placements::is_empty")]
+    #[serde(default, skip_serializing_if = "Placements::is_unused")]
     migrated: Arc<Placements>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     barrier: Option<Barrier>,
@@ -73,7 +73,7 @@ impl State {
         if self.chains.values().any(|chain| !chain.stale_members.is_empty()) {
             return NEWEST;
         }
-        if self.virtual_clusters.values().any(|of| !of.migrated.is_empty() || of.barrier.is_some()) {
+        if self.virtual_clusters.values().any(|of| !of.migrated.is_unused() || of.barrier.is_some()) {
             return 3;
         }
         if self.chains.keys().any(|id| id.own_name().is_some()) { 2 } else { 1 }

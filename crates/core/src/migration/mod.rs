@@ -84,6 +84,11 @@ impl Placement {
 
 impl Placements {
     /// Whether no topic was ever migrated.
+    pub fn is_unused(&self) -> bool {
+        self.clusters.is_empty() && self.is_empty()
+    }
+
+    /// Whether there is no migrated topic.
     pub fn is_empty(&self) -> bool {
         self.topics.is_empty()
     }

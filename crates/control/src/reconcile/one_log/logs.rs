@@ -3,7 +3,9 @@
 mod fleet;
 mod readers;
 
-use super::{copies::Copies, kept::Kept, late::LateRecords, mirroring::Mirroring, switched::SwitchedLogs};
+use super::{
+    super::copies::Copies, kept::Kept, late::LateRecords, mirroring::Mirroring, switched::SwitchedLogs,
+};
 use pointsman_core::{
     Now,
     chain::members::Members,

@@ -1,8 +1,7 @@
 //! Which clusters of a chain with `positions: one_log` are live.
 
 use super::{
-    super::{chain::Chain, cluster::ClusterMonitor, reconciler::Reconciler},
-    copies::Copies,
+    super::{chain::Chain, cluster::ClusterMonitor, copies::Copies, reconciler::Reconciler},
     logs::ChainLogs,
     plan::{deleted, topics},
 };
@@ -49,6 +48,7 @@ impl Reconciler {
     /// Copies each chain's part of a state to the clusters that are live in it. While clients wait for a switch, its steps are not copied
     /// unless they have news: that would delay the switch, and the copy of its logs.
     pub(in super::super) fn copy_state(&mut self, state: &State) {
+        self.copy_migrations(state);
         // A migration waits for the copies of its placements, also during a fence.
         let migrates = self.virtual_clusters.iter().any(|of| of.next_placements.is_some());
         for chain in &mut self.chains {
@@ -79,6 +79,7 @@ impl Reconciler {
 
     /// Ends the writers of the copies. In a fleet only the leader has them.
     pub(in super::super) fn stop_copying(&mut self) {
+        self.virtual_clusters.iter_mut().for_each(|of| of.copies = Copies::default());
         for logs in self.chains.iter_mut().filter_map(|chain| chain.one_log.as_mut()) {
             logs.copies = Copies::default();
         }

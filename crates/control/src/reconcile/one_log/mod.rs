@@ -1,6 +1,5 @@
 //! Chains with `positions: one_log`: their logs, and what switches make of them. The rules are in [`pointsman_core::one_log`].
 
-mod copies;
 mod fleet;
 mod kept;
 mod late;

@@ -2,28 +2,22 @@
 //!
 //! A state in etcd always counts: the copies are read only if there is none.
 
+use super::super::copies;
 use crate::{
     chain_id::ChainId,
     clock::Clock,
-    copies::{Partition, topic},
-    discovery,
-    kafka::CallError,
-    state::{
-        ChainState, State,
-        text::{self, Unusable},
-    },
-    tasks::Tasks,
+    copies::topic,
+    state::{ChainState, State},
 };
 use pointsman_core::{
     config::{ChainConfig, ClusterConfig, Config, Positions, Replication, StateConfig, split_cluster_name},
-    limits::{COPY_START_WAIT, COPY_TIMEOUT, EPOCH_MARGIN, MAX_STATE},
-    rules::error,
+    limits::{COPY_START_WAIT, EPOCH_MARGIN},
 };
 use pointsman_socket::Dialer;
 use std::{sync::Arc, time::Duration};
 use tokio::{
     task::JoinSet,
-    time::{Instant, sleep, timeout},
+    time::{Instant, sleep},
 };
 
 /// Switches that only a silent cluster may know of. Terms and leader epochs go on above theirs.
@@ -167,30 +161,15 @@ async fn find(
 
 /// The copy on one cluster.
 async fn read(cluster: &ClusterConfig, id: &ChainId, dialer: &Dialer) -> Result<Option<State>, String> {
-    let tasks = Tasks::default();
-    let mut source = discovery::watch(cluster, &tasks.tracker, &tasks.stop);
-    // An empty list is reported below.
-    let _ = timeout(COPY_TIMEOUT, source.wait_for(|servers| !servers.is_empty())).await;
-    let servers = source.borrow().clone();
-    tasks.stop.cancel();
-    let (dialer, topic) = (dialer.of(&cluster.name), topic(id));
-    dialer.set_access(cluster.name.clone(), &cluster.access);
-    let text = match Partition::open(&dialer, &servers, &topic).await {
-        Ok(Some(mut partition)) => partition.read_copy().await,
-        // Without any right no copy was written. The writer reports that.
-        Ok(None) | Err(CallError::Code(error::TOPIC_AUTHORIZATION_FAILED)) => Ok(None),
-        Err(error) => Err(error),
-    };
-    let Some(text) = text.map_err(|error| error.to_string())? else { return Ok(None) };
+    let topic = topic(id);
+    dialer.of(&cluster.name).set_access(cluster.name.clone(), &cluster.access);
     let names_it =
         |chain: &ChainState| chain.one_log.as_ref().is_some_and(|logs| logs.ids.contains_key(&cluster.name));
-    match text::decode(&text, MAX_STATE) {
-        Ok(copy) if copy.chains.get(id).is_some_and(names_it) => Ok(Some(copy)),
-        Ok(_) => Err(format!("{topic} has the state of a chain whose clusters have other names")),
-        Err(Unusable::Damaged(what)) => Err(format!("the copy in {topic} is damaged: {what}")),
-        Err(Unusable::Newer(format)) => {
-            Err(format!("a newer version has written format {format} to {topic}"))
+    match copies::read(cluster, &topic, dialer).await? {
+        Some(copy) if !copy.chains.get(id).is_some_and(names_it) => {
+            Err(format!("{topic} has the state of a chain whose clusters have other names"))
         }
+        copy => Ok(copy),
     }
 }
 

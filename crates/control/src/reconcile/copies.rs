@@ -1,13 +1,24 @@
-//! Tasks that copy the state of a chain to its live clusters whenever it is stored.
+//! Tasks that copy a part of the state to clusters whenever it is stored, and the reading of such a copy.
 
 use crate::{
     chain_id::ChainId,
     copies::{Partition, topic},
+    discovery,
     kafka::CallError,
-    state::{State, lock::own_name, text},
+    state::{
+        State,
+        lock::own_name,
+        text::{self, Unusable},
+    },
     tasks::Tasks,
 };
-use pointsman_core::{cluster::Cluster, config::Address, limits::MAX_STATE, rules::error, status::CopyFault};
+use pointsman_core::{
+    cluster::Cluster,
+    config::{Address, ClusterConfig},
+    limits::{COPY_TIMEOUT, MAX_STATE},
+    rules::error,
+    status::CopyFault,
+};
 use pointsman_socket::Dialer;
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 use tokio::{
@@ -87,17 +98,28 @@ impl Copies {
         state: &State,
         id: &ChainId,
         clusters: &[(&Cluster, bool)],
-        (dialer, tasks): (&Dialer, &Tasks),
+        around: (&Dialer, &Tasks),
     ) {
         let names: Vec<_> = clusters.iter().map(|(cluster, _)| cluster.name.clone()).collect();
-        self.writers.retain(|name, _| names.contains(name));
+        self.write_part(part(state, id, &names), &topic(id), clusters, around);
+    }
+
+    /// Hands any part of a state to the writers. `topic` must be the same in every call.
+    pub(super) fn write_part(
+        &mut self,
+        part: State,
+        topic: &Arc<str>,
+        clusters: &[(&Cluster, bool)],
+        (dialer, tasks): (&Dialer, &Tasks),
+    ) {
+        self.writers.retain(|name, _| clusters.iter().any(|(cluster, _)| cluster.name == *name));
         self.number += 1;
-        let part = Arc::new(part(state, id, &names));
+        let part = Arc::new(part);
         for (Cluster { name, bootstrap, .. }, is_live) in clusters {
             let (wanted, _) = self.writers.entry(name.clone()).or_insert_with(|| {
                 let (wanted, states) = watch::channel(Wanted::default());
                 let (report, progress) = watch::channel(Progress::default());
-                let (cluster, topic, dialer) = (name.clone(), topic(id), dialer.of(name));
+                let (cluster, topic, dialer) = (name.clone(), topic.clone(), dialer.of(name));
                 let writer =
                     Writer { cluster, topic, dialer, partition: None, end: None, other: None, report };
                 tasks.spawn(writer.run(states));
@@ -107,6 +129,33 @@ impl Copies {
             wanted.send_replace(Wanted { number: self.number, state, servers });
         }
     }
+}
+
+/// The newest copy in a topic of one cluster, whose access `dialer` knows.
+pub(super) async fn read(
+    cluster: &ClusterConfig,
+    topic: &Arc<str>,
+    dialer: &Dialer,
+) -> Result<Option<State>, String> {
+    let tasks = Tasks::default();
+    let discovering = tasks.stop.clone().drop_guard();
+    let mut source = discovery::watch(cluster, &tasks.tracker, &tasks.stop);
+    // An empty list is reported below.
+    let _ = timeout(COPY_TIMEOUT, source.wait_for(|servers| !servers.is_empty())).await;
+    let servers = source.borrow().clone();
+    drop(discovering);
+    let dialer = dialer.of(&cluster.name);
+    let text = match Partition::open(&dialer, &servers, topic).await {
+        Ok(Some(mut partition)) => partition.read_copy().await,
+        // Without any right no copy was written. The writer reports that.
+        Ok(None) | Err(CallError::Code(error::TOPIC_AUTHORIZATION_FAILED)) => Ok(None),
+        Err(error) => Err(error),
+    };
+    let Some(text) = text.map_err(|error| error.to_string())? else { return Ok(None) };
+    text::decode(&text, MAX_STATE).map(Some).map_err(|why| match why {
+        Unusable::Damaged(what) => format!("the copy in {topic} is damaged: {what}"),
+        Unusable::Newer(format) => format!("a newer version has written format {format} to {topic}"),
+    })
 }
 
 /// What a state has of one chain.

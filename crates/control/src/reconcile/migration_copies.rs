@@ -1,0 +1,230 @@
+//! Copies of the state of virtual clusters that have migrated topics and no one log (docs/decisions/0019-copies-of-the-state.md).
+//!
+//! A copy never has placements that the store lacks. So a stored state that misses a migration of a copy is not the right one.
+
+use super::{copies, migrated_chains::places, migration::unsupported, reconciler::Reconciler};
+use crate::{chain_id::ChainId, state::State, tasks::Tasks};
+use pointsman_core::{
+    config::{ClusterConfig, Config, Positions, VirtualClusterConfig},
+    limits::{COPY_CHECK_WAIT, COPY_START_WAIT, ETCD_LEASE},
+    migration::Placements,
+    snapshot::Snapshot,
+};
+use pointsman_socket::Dialer;
+use std::{sync::Arc, time::Duration};
+use tokio::{
+    sync::watch,
+    task::JoinSet,
+    time::{sleep, timeout},
+};
+
+/// Pause before a cluster is asked again.
+const RETRY: Duration = Duration::from_millis(500);
+
+/// A cluster that may have the copy of a virtual cluster, and what the process knows without it.
+pub(super) struct Source {
+    virtual_cluster: Arc<str>,
+    cluster: ClusterConfig,
+    generation: u64,
+    placements: Arc<Placements>,
+}
+
+impl Reconciler {
+    /// Copies each virtual cluster's part of a state to the chains that have taken part in its migrations.
+    pub(super) fn copy_migrations(&mut self, state: &State) {
+        for of in self.virtual_clusters.iter_mut().filter(|of| of.next_placements.is_none()) {
+            let name = &of.config.name;
+            let stored =
+                state.virtual_clusters.get(name).filter(|_| of.config.positions != Positions::OneLog);
+            let Some(stored) = stored.filter(|stored| !stored.migrated.is_unused()) else {
+                of.copies = copies::Copies::default();
+                continue;
+            };
+            let own: Vec<_> = self.chains.iter().filter(|chain| chain.is_of(name)).collect();
+            let places = places(&stored.migrated, &own);
+            let all = self.clusters.iter().map(|cluster| &*cluster.shared);
+            let involved =
+                all.filter(|cluster| places.values().any(|at| own[*at].clusters.contains(&cluster.name)));
+            let clusters: Vec<_> = involved.map(|cluster| (cluster, true)).collect();
+            let around = (&self.around.dialer, &self.around.tasks);
+            of.copies.write_part(part(state, &of.config), &topic(name), &clusters, around);
+        }
+    }
+}
+
+/// Adds the virtual clusters that a state lacks from their copies. Returns the clusters that could not be asked.
+///
+/// # Errors
+/// The state has a virtual cluster, but misses one of its migrations.
+pub(super) async fn restore(
+    config: &Config,
+    state: &mut Option<State>,
+    dialer: &Dialer,
+) -> Result<Vec<Source>, String> {
+    let mut unchecked = Vec::new();
+    for of in copied(config) {
+        let is_stored = state.as_ref().is_some_and(|state| state.virtual_clusters.contains_key(&of.name));
+        let limit = if is_stored { COPY_CHECK_WAIT } else { COPY_START_WAIT };
+        let (copies, silent) = read_all(config, of, limit, dialer).await;
+        let newest = copies.iter().max_by_key(|(_, copy)| copy.generation);
+        if let Some((cluster, copy)) = newest.filter(|_| !is_stored) {
+            tracing::warn!(
+                virtual_cluster = &*of.name,
+                "the stored state is missing: restored from {}",
+                cluster.name
+            );
+            adopt(state.get_or_insert_default(), part(copy, of));
+        }
+        let source = |cluster| Source::new(of, cluster, state.as_ref());
+        for (cluster, copy) in copies {
+            source(cluster).check(&copy, None)?;
+        }
+        for (cluster, why) in silent {
+            if !is_stored {
+                tracing::warn!(
+                    virtual_cluster = &*of.name,
+                    "there is no stored state, and {} cannot be asked for migrated topics yet: {why}",
+                    cluster.name
+                );
+            }
+            unchecked.push(source(cluster));
+        }
+    }
+    Ok(unchecked)
+}
+
+/// All clusters that may have a copy which contradicts this state.
+pub(super) fn sources(config: &Config, state: &State) -> Vec<Source> {
+    let each = copied(config).flat_map(|of| clusters(config, of).map(move |cluster| (of, cluster)));
+    each.map(|(of, cluster)| Source::new(of, cluster.clone(), Some(state))).collect()
+}
+
+/// Asks these clusters until they answer. The result gets the reason to stop if one has a migration that this process misses.
+pub(super) fn check_later(
+    unchecked: Vec<Source>,
+    snapshots: &watch::Receiver<Arc<Snapshot>>,
+    in_fleet: bool,
+    (dialer, tasks): (&Dialer, &Tasks),
+) -> watch::Receiver<Option<String>> {
+    let (stop, reason) = watch::channel(None);
+    for source in unchecked {
+        let (stop, snapshots, dialer) = (stop.clone(), snapshots.clone(), dialer.clone());
+        tasks.spawn(Box::pin(async move {
+            let (name, topic) = (&source.virtual_cluster, topic(&source.virtual_cluster));
+            let is_used =
+                || snapshots.borrow().clusters.iter().any(|cluster| cluster.name == source.cluster.name);
+            while is_used() {
+                let Ok(copy) = copies::read(&source.cluster, &topic, &dialer).await else {
+                    sleep(RETRY).await;
+                    continue;
+                };
+                if in_fleet {
+                    // The leader may have copied a migration that this instance has yet to read from etcd.
+                    sleep(2 * ETCD_LEASE).await;
+                }
+                let snapshot = snapshots.borrow().clone();
+                let served =
+                    snapshot.virtual_cluster(name).and_then(|of| of.migrated()).map(|all| &*all.placements);
+                if let Some(Err(why)) = copy.map(|copy| source.check(&copy, served)) {
+                    stop.send_replace(Some(why));
+                }
+                return;
+            }
+        }));
+    }
+    reason
+}
+
+impl Source {
+    fn new(of: &VirtualClusterConfig, cluster: ClusterConfig, state: Option<&State>) -> Self {
+        let stored = state.and_then(|state| state.virtual_clusters.get(&of.name));
+        Self {
+            virtual_cluster: of.name.clone(),
+            cluster,
+            generation: state.map_or(0, |state| state.generation),
+            placements: stored.map(|stored| stored.migrated.clone()).unwrap_or_default(),
+        }
+    }
+
+    /// Fails if a copy has a migration that neither the state of the start nor the `served` placements have.
+    fn check(&self, copy: &State, served: Option<&Placements>) -> Result<(), String> {
+        let name = &self.virtual_cluster;
+        // An older copy may have a topic that was deleted and retired since. A state that began anew has other generations.
+        let counts = copy.generation > self.generation || self.placements.is_unused();
+        let mut copied = copy.virtual_clusters.get(name).into_iter().flat_map(|of| &of.migrated.topics);
+        let missed = copied.find(|(topic, theirs)| {
+            let known = served.into_iter().chain([&*self.placements]);
+            counts && known.filter_map(|of| of.topics.get(*topic)).all(|ours| ours.moves < theirs.moves)
+        });
+        let Some((missed, _)) = missed else { return Ok(()) };
+        Err(format!(
+            "virtual cluster {name}: the stored state misses a migration of topic {missed} that cluster {} knows, so clients would miss \
+             records. Move the state away and start again, which restores it from the clusters. If that migration is of another \
+             installation, delete the topic {} on all clusters",
+            self.cluster.name,
+            topic(name)
+        ))
+    }
+}
+
+/// The copies on the clusters of a virtual cluster, and why others cannot be read.
+async fn read_all(
+    config: &Config,
+    of: &VirtualClusterConfig,
+    limit: Duration,
+    dialer: &Dialer,
+) -> (Vec<(ClusterConfig, State)>, Vec<(ClusterConfig, String)>) {
+    let mut reads = JoinSet::new();
+    for cluster in clusters(config, of) {
+        let (cluster, topic, dialer) = (cluster.clone(), topic(&of.name), dialer.of(&cluster.name));
+        dialer.set_access(cluster.name.clone(), &cluster.access);
+        reads.spawn(async move {
+            let copy = timeout(limit, Box::pin(copies::read(&cluster, &topic, &dialer))).await;
+            (cluster, copy.unwrap_or_else(|_| Err(format!("no answer within {limit:?}"))))
+        });
+    }
+    let (mut copies, mut silent) = (Vec::new(), Vec::new());
+    for (cluster, copy) in reads.join_all().await {
+        match copy {
+            Ok(copy) => copies.extend(copy.map(|copy| (cluster, copy))),
+            Err(why) => silent.push((cluster, why)),
+        }
+    }
+    (copies, silent)
+}
+
+/// The virtual clusters that can have such copies.
+pub(super) fn copied(config: &Config) -> impl Iterator<Item = &VirtualClusterConfig> {
+    config
+        .virtual_clusters
+        .iter()
+        .filter(|of| of.positions != Positions::OneLog && unsupported(config, of).is_none())
+}
+
+fn clusters<'a>(config: &'a Config, of: &VirtualClusterConfig) -> impl Iterator<Item = &'a ClusterConfig> {
+    let names = of.clusters();
+    config.clusters.iter().filter(move |cluster| names.contains(&cluster.name))
+}
+
+fn topic(virtual_cluster: &Arc<str>) -> Arc<str> {
+    format!("{}-migrations", crate::copies::topic(&ChainId::home(virtual_cluster))).into()
+}
+
+/// What a state has of one virtual cluster, without a migration in progress.
+fn part(state: &State, of: &VirtualClusterConfig) -> State {
+    let (mut part, clusters) = (state.clone(), of.clusters());
+    part.clusters.retain(|name, _| clusters.contains(name));
+    part.chains.retain(|chain, _| *chain.virtual_cluster() == *of.name);
+    part.virtual_clusters.retain(|name, _| *name == of.name);
+    part.virtual_clusters.values_mut().for_each(|stored| stored.barrier = None);
+    part
+}
+
+fn adopt(state: &mut State, mut copy: State) {
+    state.generation = state.generation.max(copy.generation);
+    state.virtual_clusters.append(&mut copy.virtual_clusters);
+    state.chains.append(&mut copy.chains);
+    for (name, cluster) in copy.clusters {
+        state.clusters.entry(name).or_insert(cluster);
+    }
+}
