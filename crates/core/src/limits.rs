@@ -18,9 +18,11 @@
 //! N connections can take N times that. `max_connections` limits their number, and above `limits.memory` (by default
 //! [`MEMORY_PERCENT`] of the cgroup's limit) new clients are refused. Open connections can still grow beyond it.
 
+mod admission;
 mod migration;
 mod tables;
 
+pub use admission::*;
 pub use migration::*;
 use std::{num::NonZeroU32, time::Duration};
 pub use tables::*;
@@ -322,12 +324,6 @@ pub const MESH_MEMBERS: Bound = Bound { bytes: 64 << 20, unused: Duration::from_
 pub const MESH_GROUP_MEMBERS: usize = 5_000;
 /// How long such a member keeps the partitions of a chain whose coordinator does not answer: Kafka's default session timeout.
 pub const MESH_SESSION: Duration = Duration::from_secs(45);
-/// Bytes of the compiled regular expression of a subscription. It is dropped after each search.
-pub const SUBSCRIPTION_REGEX: usize = 1 << 20;
-/// How long a background job may search topics. A usual pattern takes about 1 µs for each, so 0.1 s for 100,000.
-pub const JOB_TIME: Duration = Duration::from_secs(1);
-/// Background jobs of one virtual cluster that run at a time. Each connection has at most one, and the others wait in order.
-pub const JOBS: usize = 1;
 /// How often a mesh checks the offsets that a classic group has outside its home chain. An idle one is renewed at the second check, so
 /// `offsets.retention.minutes` must be above 20; the default is 10,080.
 pub const OFFSET_RENEWAL: Duration = Duration::from_secs(600);
@@ -593,18 +589,6 @@ pub const ADVICE_WINDOW: Duration = Duration::from_secs(600);
 pub const DENIALS: usize = 1_000;
 /// Lines about refusals that a virtual cluster logs in a second.
 pub const DENIAL_LINES: usize = 10;
-/// Elements of arrays and tags of one request that is taken apart to be authorised: at most 600 bytes each with what is refused of it,
-/// so 58 MiB.
-pub const RULED_ENTRIES: usize = 100_000;
-/// Rules of a virtual cluster: about 200 bytes each, and 100 in the index that its clients share, so 30 MiB.
-pub const ACLS: usize = 100_000;
-/// Filters of one DeleteAcls times rules: about 10 ns each, so one second. That allows 1,000 filters on [`ACLS`].
-pub const ACL_COMPARISONS: usize = 100_000_000;
-/// Characters that Pointsman adds to the metadata of a commit: 65 for one log, 48 for a migrated topic, and one escape. Clients keep
-/// 3,968 of the 4,096 that `offset.metadata.max.bytes` allows by default.
-pub const STAMPS: usize = 128;
-/// Bytes of a file with rules: [`ACLS`] in lines of 80 to 160 bytes.
-pub const MAX_ACLS_FILE: usize = 16 << 20;
 
 /// Series of `pointsman_group_lag` per virtual cluster: about 100 kB of text.
 pub const LAG_SERIES: usize = 1_000;
