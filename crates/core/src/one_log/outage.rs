@@ -28,6 +28,8 @@ pub struct Blocked {
     pub depth: Depth,
     /// When its connection fetched for the first time.
     pub since: Now,
+    /// Whether its connection had this position before the cluster was left out. That is known only in closed spans.
+    pub was_here: bool,
     /// Whether the topic is compacted.
     pub is_table: bool,
     /// Whether another reader has passed over that record: see [`Passed`](super::Passed).
@@ -52,14 +54,14 @@ impl Outage {
     }
 
     /// Whether a reader goes on behind the cluster's records.
-    pub fn lets_pass(&self, Blocked { depth, since, is_table, is_passed }: Blocked) -> bool {
+    pub fn lets_pass(&self, Blocked { depth, since, was_here, is_table, is_passed }: Blocked) -> bool {
         let was_reading = self.times.is_some_and(|(lost, _)| since <= lost);
         let has_reconnected = self.times.is_some_and(|(_, left_out)| since <= left_out + READER_RECONNECT);
         match depth {
             Depth::Inside => is_passed || has_reconnected,
             _ if is_table => false,
             Depth::SpanStart => is_passed || was_reading,
-            Depth::LogStart => is_passed,
+            Depth::LogStart => is_passed || (was_reading && was_here),
         }
     }
 

@@ -66,20 +66,20 @@ impl OneLog {
         self.terms.iter().all(|(cluster, _)| self.clusters.is_live(*cluster))
     }
 
-    /// The outage that a Fetch has to wait for. `since`: when its connection fetched for the first time.
+    /// The outage that a Fetch has to wait for. See [`Blocked`] for `since` and `was_here`.
     pub fn awaited(
         &self,
         (topic, partition): (&str, i32),
         (log, at): (&Log, Position),
         reading: &Reading,
-        since: Now,
+        (since, was_here): (Now, bool),
     ) -> Option<&Outage> {
         let holds = |record: &(ClusterId, i64)| {
             let outage = &**self.outages.get(&record.0)?;
             let depth = log.depth(*record, |cluster| self.start(cluster, topic, partition));
             let (is_table, is_passed) =
                 (self.topics.is_table(topic), self.passed.has(topic, partition, *record));
-            (!outage.lets_pass(Blocked { depth, since, is_table, is_passed })).then_some(outage)
+            (!outage.lets_pass(Blocked { depth, since, was_here, is_table, is_passed })).then_some(outage)
         };
         reading
             .passed

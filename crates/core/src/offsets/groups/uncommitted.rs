@@ -21,10 +21,14 @@ impl Groups {
         self.has_spot(pair, |_, spot| spot.is_commit())
     }
 
-    /// The last commit of a pair that was seen on a cluster.
-    pub(crate) fn committed_on(&self, (group, topic, partition): Pair<'_>, cluster: &str) -> Option<i64> {
+    /// The last commit of a pair that was seen on a cluster, and the generation in which that cluster had last become active.
+    pub(crate) fn committed_on(
+        &self,
+        (group, topic, partition): Pair<'_>,
+        cluster: &str,
+    ) -> Option<(i64, u64)> {
         let spot = self.table().spot(group, topic, partition, cluster);
-        spot.is_commit().then_some(spot.offset)
+        spot.is_commit().then_some((spot.offset, spot.since))
     }
 
     /// Whether a pair has a commit or a switch point on another cluster.

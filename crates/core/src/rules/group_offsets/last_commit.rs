@@ -5,7 +5,7 @@
 
 use crate::{
     offsets::Groups,
-    one_log::{ClusterId, Entry, Log, Position, Reading},
+    one_log::{ClusterId, Entry, Log, Position, Reading, Stamp},
     snapshot::OneLog,
 };
 
@@ -26,7 +26,7 @@ impl LastCommit<'_> {
         began: Option<i64>,
     ) -> Option<(i64, Option<Reading>)> {
         let ((group, topic, index), one_log) = (self.pair, self.one_log);
-        let stamp = self.log.last_stamp(entries);
+        let stamp = self.log.last_stamp(entries).map(|stamp| self.advanced(stamp));
         // The coordinator's stamp is exact. It may be that of a reset into lost history.
         let is_exact = stamp.is_some_and(|stamp| stamp.home);
         let number = match stamp {
@@ -52,10 +52,26 @@ impl LastCommit<'_> {
         Some((next.min(one_log.latest(self.log, topic, index)).max(number), Some(reading)))
     }
 
+    /// A cluster that was down lacks the commits of that time, and those that have them may be down in turn. In a compacted topic the group
+    /// must not go back for that.
+    fn advanced(&self, stamp: Stamp) -> Stamp {
+        let one_log = self.one_log;
+        let lost = one_log.terms.iter().filter(|(id, _)| !one_log.clusters.is_live(*id));
+        let commits = lost
+            .filter_map(|(id, term)| Some((*id, self.groups.committed_on(self.pair, &term.cluster.name)?)));
+        if !one_log.topics.is_table(self.pair.1)
+            || commits.clone().all(|(_, (_, since))| since <= stamp.generation)
+        {
+            return stamp;
+        }
+        let read = commits.map(|(id, (offset, _))| self.log.read_at_least(id, offset));
+        Stamp { at: Position::main(read.fold(stamp.at.number, i64::max)), home: false, ..stamp }
+    }
+
     /// How far the group had committed the lost span that follows this number.
     fn remembered(&self, number: i64) -> Option<i64> {
         let (cluster, next) = *self.read(number).passed.first()?;
-        let offset = self.groups.committed_on(self.pair, &self.one_log.term(cluster)?.cluster.name)?;
+        let (offset, _) = self.groups.committed_on(self.pair, &self.one_log.term(cluster)?.cluster.name)?;
         let span = self.log.spans().iter().find(|span| span.cluster == cluster && next < span.end)?;
         Some(span.number(offset).max(number))
     }

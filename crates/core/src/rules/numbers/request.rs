@@ -26,6 +26,8 @@ pub(crate) struct Reader {
     /// When it fetched for the first time.
     pub(crate) since: Option<Now>,
     pub(crate) finished: Finished,
+    /// Its last position in each partition in which it reads a closed span.
+    behind: LogOffsets,
 }
 
 /// Positions of a client that nothing can be read from, because no record is left before the end of their span. A response cannot advance the
@@ -58,7 +60,7 @@ pub(crate) fn ask(
     (key, version): (ApiKey, i16),
     body: &mut [u8],
     scan: &mut Scan,
-    reader: &Reader,
+    reader: &mut Reader,
     cx: &Context<'_>,
 ) -> Result<(), DecodeError> {
     let message = key.request(version)?;
@@ -77,7 +79,7 @@ struct Asker<'a> {
     key: ApiKey,
     version: i16,
     scan: &'a mut Scan,
-    reader: &'a Reader,
+    reader: &'a mut Reader,
     cx: &'a Context<'a>,
     /// Partitions so far, with the one at hand.
     count: usize,
@@ -156,7 +158,10 @@ impl Asker<'_> {
             return self.note(Asked::Nothing);
         }
         let since = self.reader.since.unwrap_or_default();
-        if let Some(outage) = one_log.awaited((topic, partition), (log, at), &reading, since) {
+        let before = self.reader.behind.get(topic, partition);
+        if let Some(outage) =
+            one_log.awaited((topic, partition), (log, at), &reading, (since, before == Some(offset)))
+        {
             outage.note_waiting(topic);
             return self.note(Asked::Nothing);
         }
@@ -173,6 +178,11 @@ impl Asker<'_> {
         });
         if let Some(section) = section {
             bytes.copy_from_slice(&section.offset.to_be_bytes());
+        }
+        let behind = section.is_some_and(|section| !section.is_open()).then_some(offset);
+        if behind != before {
+            let topic = topic.clone();
+            self.reader.behind.set(&topic, partition, behind.unwrap_or(-1));
         }
         self.note(section.map_or(Asked::Nothing, Asked::Section));
     }

@@ -90,7 +90,7 @@ impl Session {
         let view = View::new(&self.views, ChainIndex::HOME, exchange.side);
         let (cx, body, shape): (_, _, &Partitions) =
             (context(&view, &migrated, None), &mut frame[at..], split.shape);
-        let asked = numbers::request::ask(api, body, scan, &self.reads.reader, &cx);
+        let asked = numbers::request::ask(api, body, scan, &mut self.reads.reader, &cx);
         if let Err(error) = asked.and_then(|()| numbers::migrated::request(api, shape, body, scan, &migrated))
         {
             return bad_request(error.to_string(), out);

@@ -47,7 +47,7 @@ impl Session {
         // The others name no offset.
         let names_offsets = matches!(api.0, ApiKey::FETCH | ApiKey::LIST_OFFSETS | ApiKey::DELETE_RECORDS);
         if names_offsets && numbers::logs(api.0, cx).is_some() {
-            let asked = numbers::request::ask(api, body, &mut exchange.scan, &self.reads.reader, cx);
+            let asked = numbers::request::ask(api, body, &mut exchange.scan, &mut self.reads.reader, cx);
             debug_assert!(asked.is_ok(), "it was walked before");
             if spares_errors {
                 let scan = &mut *exchange.scan;

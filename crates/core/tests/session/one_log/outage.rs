@@ -18,7 +18,7 @@ fn passed(rig: &Rig) -> Option<i64> {
     rig.one_log.as_ref().expect("there is one").passed.of(PRIMARY).get("orders", 0)
 }
 
-/// Whether a Fetch goes to the secondary. Otherwise it is answered like one without new records, and without an end of the log.
+/// Whether a Fetch goes to a cluster. Otherwise it is answered like one without new records, and without an end of the log.
 fn goes_on(rig: &mut Rig, position: i64) -> bool {
     rig.ask(FETCH, 12, &fetch_at(ONE, position));
     if let Some(sent) = rig.sent().pop() {
@@ -134,4 +134,31 @@ fn a_time_before_the_outage_leads_into_the_lost_history_of_a_table() {
     let mut rig = after_switch(FAILED_OVER);
     change(&mut rig, |one_log| lose(one_log, true, &[]));
     assert_eq!([0, 1].map(|offset| listed(&mut rig, 900, [(offset, 1_000); 2]).0), [0, 2_000_001]);
+}
+
+#[test]
+fn a_running_reader_passes_from_the_start_of_the_log_only_if_it_was_there() {
+    for (last, passes) in [(0, true), (200, false)] {
+        let mut rig = after_switch(SPANS);
+        assert!(goes_on(&mut rig, 0) && goes_on(&mut rig, last));
+        change(&mut rig, |one_log| lose(one_log, false, &[]));
+        assert_eq!(goes_on(&mut rig, 0), passes);
+    }
+}
+
+#[test]
+fn a_group_does_not_go_back_in_a_table_when_the_cluster_with_its_last_commit_is_lost_too() {
+    let mut world = World::new();
+    world.switch(FAILED_OVER, |one_log| lose(one_log, true, &["g"]));
+    world.rejoin(150);
+    assert_eq!((world.position(), world.commit(2_000_030)), (200, 0));
+
+    world.switch_back("0:0:0:205;2000000:1:0:30;4000000:0:205:");
+    change(&mut world.rig, |one_log| {
+        one_log.clusters.leave_out(SECONDARY);
+        Arc::make_mut(&mut one_log.topics).set_table(&"orders".into(), true);
+    });
+    world.join();
+
+    assert_eq!(world.position(), 2_000_030);
 }

@@ -253,7 +253,7 @@ impl World {
         let Reader { called, has_committed, .. } = self.readers[reader];
         let born = self.proxy.born.get(&reader).copied().filter(|_| self.proxy.without != Without::Memory);
         let born = born.filter(|_| called || has_committed);
-        let reported = self.proxy.resume(partition, &entries, born, &self.clusters);
+        let reported = self.proxy.resume((reader, partition), &entries, born, &self.clusters);
         let (at, member) = match reported {
             Some((at, member, repairs)) => {
                 // A group that never committed stays without a commit.

@@ -121,18 +121,22 @@ impl Proxy {
     #[allow(clippy::type_complexity, reason = "it is taken apart at once")]
     pub(super) fn resume(
         &self,
-        partition: usize,
+        (group, partition): (usize, usize),
         entries: &[(ClusterId, Entry)],
         born: Option<i64>,
         clusters: &[Cluster],
     ) -> Option<(Position, Member, Vec<(ClusterId, Entry)>)> {
         let log = &self.logs[partition];
-        let last = log.last_commit(entries).filter(|_| self.is_table && self.without != Without::Forward);
+        let lost = self.received.iter().filter(|((of, on), _)| *of == group && !self.clusters.is_live(*on));
+        let known: Vec<_> =
+            lost.map(|((_, on), entry)| (*on, *entry)).chain(entries.iter().copied()).collect();
+        let last = log.last_commit(&known).filter(|_| self.is_table && self.without != Without::Forward);
         let standing = last.map(|number| log.standing_since(&self.clusters, number));
         let standing = standing.or_else(|| log.standing(&self.clusters, entries));
         let standing = standing.or_else(|| Some(log.standing_since(&self.clusters, born?)))?;
         let start = |cluster| clusters[index(cluster)].partitions[partition].start;
         let mut at = log.resume(&standing, self.latest(partition, clusters), start);
+        at.number = at.number.max(last.unwrap_or(0));
         if self.without == Without::Sidings {
             at.siding = false;
         }

@@ -25,7 +25,7 @@ impl World {
                 let (depth, is_passed) =
                     (log.depth(record, start), proxy.passed.has(&topic(), number(partition), record));
                 if proxy.without != Without::Starters
-                    && !outage.lets_pass(Blocked { depth, since, is_table, is_passed })
+                    && !outage.lets_pass(Blocked { depth, since, was_here: false, is_table, is_passed })
                 {
                     return Ok(());
                 }
