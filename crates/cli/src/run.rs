@@ -162,7 +162,7 @@ impl StartError {
     /// Does another process listen where this one was to serve clients, or its admin API?
     pub(crate) fn port_is_taken(&self) -> bool {
         let source = match self {
-            Self::Bind(error) => &error.source,
+            Self::Bind(error) => &error.cause,
             Self::Admin(_, error) | Self::Metrics(_, error) => error,
             Self::Audit(_) | Self::Health(_) | Self::Control(_) => return false,
         };

@@ -15,7 +15,7 @@ use pointsman_socket::tls::Stamp;
 use serde_json::{Value, json};
 use std::{
     collections::BTreeSet,
-    fmt, io,
+    io,
     path::{Path, PathBuf},
     sync::Arc,
     time::Duration,
@@ -30,24 +30,15 @@ use tokio::{
 const LOOK: Duration = Duration::from_secs(1);
 
 /// Why a file has no ACLs.
-#[derive(Debug)]
+#[derive(Debug, thiserror::Error)]
 pub enum AclsFault {
     /// The file cannot be read.
+    #[error("{0} cannot be read: {1}")]
     Unreadable(PathBuf, io::Error),
     /// The file has faults.
+    #[error("{0}")]
     Invalid(ConfigErrors),
 }
-
-impl fmt::Display for AclsFault {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::Unreadable(path, error) => write!(f, "{} cannot be read: {error}", path.display()),
-            Self::Invalid(faults) => faults.fmt(f),
-        }
-    }
-}
-
-impl std::error::Error for AclsFault {}
 
 /// Reads an ACL file. Returns its text and the ACLs.
 ///

@@ -121,9 +121,10 @@ pub struct Decision {
 }
 
 /// Why a command was refused.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum CommandError {
     /// There is no virtual cluster of this name.
+    #[error("there is no virtual cluster {name:?}")]
     NoVirtualCluster {
         /// The name.
         name: Arc<str>,
@@ -131,6 +132,7 @@ pub enum CommandError {
         known: Vec<Arc<str>>,
     },
     /// There is no cluster of this name.
+    #[error("there is no cluster {name:?}")]
     NoCluster {
         /// The name.
         name: Arc<str>,
@@ -138,6 +140,7 @@ pub enum CommandError {
         known: Vec<Arc<str>>,
     },
     /// The virtual cluster has no chain of this name.
+    #[error("there is no chain {name:?}")]
     NoChain {
         /// The name.
         name: Arc<str>,
@@ -145,8 +148,10 @@ pub enum CommandError {
         known: Vec<Arc<str>>,
     },
     /// The command may mean any of these chains.
+    #[error("this may mean the chains {}", .0.join(" and "))]
     SeveralChains(Vec<Arc<str>>),
     /// The cluster lacks topics that clients use, or has a different number of partitions.
+    #[error("{to} differs in {total} {} that clients use", if *total == 1 { "topic" } else { "topics" })]
     Differs {
         /// The name of the cluster.
         to: Arc<str>,
@@ -156,21 +161,8 @@ pub enum CommandError {
         total: usize,
     },
     /// The failover machine refused it.
+    #[error("{0}")]
     Refused(Refusal),
-}
-
-impl std::fmt::Display for CommandError {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        match self {
-            Self::NoVirtualCluster { name, .. } => write!(f, "there is no virtual cluster {name:?}"),
-            Self::NoCluster { name, .. } => write!(f, "there is no cluster {name:?}"),
-            Self::NoChain { name, .. } => write!(f, "there is no chain {name:?}"),
-            Self::SeveralChains(chains) => write!(f, "this may mean the chains {}", chains.join(" and ")),
-            Self::Differs { to, total: 1, .. } => write!(f, "{to} differs in 1 topic that clients use"),
-            Self::Differs { to, total, .. } => write!(f, "{to} differs in {total} topics that clients use"),
-            Self::Refused(refusal) => refusal.fmt(f),
-        }
-    }
 }
 
 /// The result of a new configuration.
@@ -198,14 +190,9 @@ pub struct Handle {
 }
 
 /// The reconcile loop has ended, because the process shuts down.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
+#[error("the process is shutting down; ask again after its restart")]
 pub struct ShuttingDown;
-
-impl std::fmt::Display for ShuttingDown {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.write_str("the process is shutting down; ask again after its restart")
-    }
-}
 
 impl Handle {
     /// A handle, and the receiver for the reconcile loop.

@@ -20,7 +20,7 @@ use pointsman_core::{
     status::{ClusterStatus, Status},
 };
 use pointsman_socket::Ports;
-use std::{fmt, io, net::SocketAddr, sync::Arc};
+use std::{io, net::SocketAddr, sync::Arc};
 use tokio::net::TcpListener;
 use tokio_util::{sync::CancellationToken, task::TaskTracker};
 
@@ -29,24 +29,15 @@ use tokio_util::{sync::CancellationToken, task::TaskTracker};
 pub struct HealthListeners(Vec<(Arc<str>, TcpListener)>);
 
 /// An error at opening a health listener.
-#[derive(Debug)]
+#[derive(Debug, thiserror::Error)]
+#[error(
+    "cluster {cluster}: cannot listen on {address}: {cause}; change `health_listeners`, or end what uses the port"
+)]
 pub struct ListenError {
     cluster: Arc<str>,
     address: SocketAddr,
-    source: io::Error,
+    cause: io::Error,
 }
-
-impl fmt::Display for ListenError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Self { cluster, address, source } = self;
-        write!(
-            f,
-            "cluster {cluster}: cannot listen on {address}: {source}; change `health_listeners`, or end what uses the port"
-        )
-    }
-}
-
-impl std::error::Error for ListenError {}
 
 impl HealthListeners {
     /// Opens all of them or none.
@@ -57,8 +48,7 @@ impl HealthListeners {
         let mut open = Vec::new();
         for cluster in &config.clusters {
             for address in &cluster.health_listeners {
-                let failed =
-                    |source| ListenError { cluster: cluster.name.clone(), address: *address, source };
+                let failed = |cause| ListenError { cluster: cluster.name.clone(), address: *address, cause };
                 open.push((cluster.name.clone(), ports.listen(*address).map_err(failed)?));
             }
         }

@@ -19,7 +19,7 @@ use pointsman_wire::{
     frame::{SIZE_LEN, frame_size},
     tables,
 };
-use std::{collections::HashMap, fmt, io, sync::Arc};
+use std::{collections::HashMap, io, sync::Arc};
 use tokio::{
     io::{AsyncReadExt, AsyncWriteExt},
     time::Instant,
@@ -44,43 +44,38 @@ pub enum LogPlace {
 }
 
 /// Why a request failed.
-#[derive(Debug)]
+#[derive(Debug, thiserror::Error)]
 pub enum CallError {
     /// This process or its host is out of resources. The broker may be healthy.
+    #[error("this host is out of resources: {0}")]
     Shortage(io::Error),
     /// The port is closed.
+    #[error("connection refused")]
     Refused,
     /// The host name cannot be resolved.
+    #[error("the name does not resolve: {0}")]
     Resolve(io::Error),
     /// The connection failed or ended.
+    #[error(
+        "{}",
+        if .0.kind() == io::ErrorKind::UnexpectedEof { "connection closed".to_owned() } else { .0.to_string() }
+    )]
     Io(io::Error),
     /// TLS failed. The message says what to change.
+    #[error("TLS: {0}")]
     Tls(String),
     /// The broker refuses Pointsman.
+    #[error("{0}")]
     Denied(AccessError),
     /// The response violates the protocol.
+    #[error("unexpected answer: {0}")]
     Protocol(String),
     /// The broker answered with this error code.
+    #[error("error code {0}")]
     Code(i16),
     /// The broker refuses a new topic with this error code and text.
+    #[error("it cannot be created (error code {0}): {1}")]
     NotCreated(i16, String),
-}
-
-impl fmt::Display for CallError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::Shortage(e) => write!(f, "this host is out of resources: {e}"),
-            Self::Refused => f.write_str("connection refused"),
-            Self::Resolve(e) => write!(f, "the name does not resolve: {e}"),
-            Self::Io(e) if e.kind() == io::ErrorKind::UnexpectedEof => f.write_str("connection closed"),
-            Self::Io(e) => write!(f, "{e}"),
-            Self::Tls(why) => write!(f, "TLS: {why}"),
-            Self::Denied(why) => why.fmt(f),
-            Self::Protocol(what) => write!(f, "unexpected answer: {what}"),
-            Self::Code(code) => write!(f, "error code {code}"),
-            Self::NotCreated(code, text) => write!(f, "it cannot be created (error code {code}): {text}"),
-        }
-    }
 }
 
 impl From<io::Error> for CallError {

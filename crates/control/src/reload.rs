@@ -17,7 +17,7 @@ use pointsman_core::{
 };
 use serde_json::json;
 use std::{
-    fmt, io,
+    io,
     path::{Path, PathBuf},
     sync::{Arc, Mutex as StdMutex, PoisonError, atomic::Ordering},
 };
@@ -25,28 +25,18 @@ use tokio::{signal::unix::Signal, sync::Mutex};
 use tokio_util::sync::CancellationToken;
 
 /// Why a configuration file cannot be used.
-#[derive(Debug)]
+#[derive(Debug, thiserror::Error)]
 pub enum LoadError {
     /// The file cannot be read.
+    #[error("{0}: the configuration file cannot be read: {1}")]
     Unreadable(PathBuf, io::Error),
     /// The file has faults.
+    #[error("{0}")]
     Invalid(ConfigErrors),
     /// The file is valid, but files that it names have faults or are missing.
+    #[error("{0}")]
     Unusable(ConfigErrors),
 }
-
-impl fmt::Display for LoadError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::Unreadable(path, error) => {
-                write!(f, "{}: the configuration file cannot be read: {error}", path.display())
-            }
-            Self::Invalid(errors) | Self::Unusable(errors) => errors.fmt(f),
-        }
-    }
-}
-
-impl std::error::Error for LoadError {}
 
 /// Reads a configuration file, and checks the files with certificates, users and ACLs that it names.
 ///

@@ -36,7 +36,7 @@ use pointsman_core::{
     topic_ids::RealIds,
 };
 use serde::{Deserialize, Serialize};
-use std::{collections::BTreeMap, fmt, io, path::PathBuf, sync::Arc};
+use std::{collections::BTreeMap, io, path::PathBuf, sync::Arc};
 use tokio::sync::watch;
 
 /// Everything that survives a restart.
@@ -143,17 +143,37 @@ pub trait StateStore: Send + Sync + 'static {
 }
 
 /// Why the state cannot be used.
-#[derive(Debug)]
+#[derive(Debug, thiserror::Error)]
 pub enum StateError {
     /// There is none, and none of these files can be written.
+    #[error(
+        "the state has no place: this user cannot write {}. It says which cluster is active, and a restart without \
+         it may move clients. Name a file that can be written with `state: {{ file: FILE }}`, or write `state: none` \
+         to go without",
+        .0.iter().map(|path| path.display().to_string()).collect::<Vec<_>>().join(" or ")
+    )]
     Nowhere(Vec<PathBuf>),
     /// It cannot be read.
+    #[error("the state file {0} cannot be read: {1}")]
     Unreadable(PathBuf, io::Error),
     /// The file is damaged.
+    #[error(
+        "the state file {0} is damaged: {1}. It says which cluster is active, so Pointsman does not start \
+         with a guess. Restore it from a backup; or move it away, then Pointsman starts as for the first time: \
+         it activates the first cluster of each chain that has quorum, and clients that were connected before \
+         must be restarted"
+    )]
     Damaged(PathBuf, String),
     /// A newer version has written it.
+    #[error(
+        "the state file {0} has format {1}, this version reads up to format {NEWEST}: start the newer version again"
+    )]
     Newer(PathBuf, u64),
     /// Another process uses it.
+    #[error(
+        "the state file {path} is in use by {holder}: two instances with one state file would serve clients from \
+         two clusters. End the other one first, or give this one a `state.file` of its own"
+    )]
     InUse {
         /// The state file.
         path: PathBuf,
@@ -161,47 +181,6 @@ pub enum StateError {
         holder: String,
     },
     /// The state in etcd cannot be used.
+    #[error("{0}")]
     Etcd(EtcdError),
 }
-
-impl fmt::Display for StateError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::Nowhere(tried) => {
-                let tried: Vec<String> = tried.iter().map(|path| path.display().to_string()).collect();
-                write!(
-                    f,
-                    "the state has no place: this user cannot write {}. It says which cluster is active, and a restart without \
-                     it may move clients. Name a file that can be written with `state: {{ file: FILE }}`, or write `state: none` \
-                     to go without",
-                    tried.join(" or ")
-                )
-            }
-            Self::Unreadable(path, error) => {
-                write!(f, "the state file {} cannot be read: {error}", path.display())
-            }
-            Self::Damaged(path, what) => write!(
-                f,
-                "the state file {} is damaged: {what}. It says which cluster is active, so Pointsman does not start \
-                 with a guess. Restore it from a backup; or move it away, then Pointsman starts as for the first time: \
-                 it activates the first cluster of each chain that has quorum, and clients that were connected before \
-                 must be restarted",
-                path.display()
-            ),
-            Self::Newer(path, format) => write!(
-                f,
-                "the state file {} has format {format}, this version reads up to format {NEWEST}: start the newer version again",
-                path.display()
-            ),
-            Self::InUse { path, holder } => write!(
-                f,
-                "the state file {} is in use by {holder}: two instances with one state file would serve clients from \
-                 two clusters. End the other one first, or give this one a `state.file` of its own",
-                path.display()
-            ),
-            Self::Etcd(error) => error.fmt(f),
-        }
-    }
-}
-
-impl std::error::Error for StateError {}

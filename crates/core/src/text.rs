@@ -3,24 +3,17 @@
 //! UTF-8 with and without a byte-order mark, UTF-16 in both byte orders (what Windows PowerShell writes), and lines that end
 //! with LF, CRLF or CR. Any other encoding is refused: a guessed code page would change names and passwords in silence.
 
-use std::{fmt, str};
+use std::str;
 
 /// Bytes that are no text: in which line, and why.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+#[error("line {line} {problem}; save the file as UTF-8")]
 pub struct NotText {
     /// Line, from 1.
     pub line: usize,
     /// What was found there.
     pub problem: &'static str,
 }
-
-impl fmt::Display for NotText {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "line {} {}; save the file as UTF-8", self.line, self.problem)
-    }
-}
-
-impl std::error::Error for NotText {}
 
 /// The text without its byte-order mark; every line ends with LF.
 ///

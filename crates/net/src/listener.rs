@@ -36,28 +36,19 @@ use tokio_util::{
 use tracing::{Instrument, info_span};
 
 /// An error at opening a port.
-#[derive(Debug)]
+#[derive(Debug, thiserror::Error)]
+#[error(
+    "virtual cluster {virtual_cluster}: cannot listen on {address}: {cause}{}",
+    if cause.kind() == io::ErrorKind::AddrInUse { "; end the process that uses the port, or change `listen`" } else { "" }
+)]
 pub struct BindError {
     /// The address.
     pub address: SocketAddr,
     /// The virtual cluster that the port belongs to.
     pub virtual_cluster: Arc<str>,
     /// The cause.
-    pub source: io::Error,
+    pub cause: io::Error,
 }
-
-impl fmt::Display for BindError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Self { address, virtual_cluster, source } = self;
-        write!(f, "virtual cluster {virtual_cluster}: cannot listen on {address}: {source}")?;
-        if source.kind() == io::ErrorKind::AddrInUse {
-            f.write_str("; end the process that uses the port, or change `listen`")?;
-        }
-        Ok(())
-    }
-}
-
-impl std::error::Error for BindError {}
 
 /// The open ports of one virtual cluster.
 #[derive(Debug)]
@@ -86,7 +77,7 @@ impl VirtualListener {
         let open = |port: u16| {
             let address = SocketAddr::new(config.bind, port);
             let slot = (!shared_port).then(|| usize::from(port - first));
-            let failed = |source| BindError { address, virtual_cluster: config.name.clone(), source };
+            let failed = |cause| BindError { address, virtual_cluster: config.name.clone(), cause };
             ports
                 .listen(address)
                 .and_then(tokio::net::TcpListener::into_std)

@@ -77,22 +77,31 @@ pub(crate) const BROKER: [Setting; 12] = [
     ("num.partitions", "1", Kind::Int),
 ];
 
+/// Why a setting is refused.
+#[derive(Debug, PartialEq, Eq, thiserror::Error)]
+pub(crate) enum SettingError {
+    #[error("Unknown topic config name: {0}")]
+    Unknown(String),
+    #[error("Invalid value {value} for configuration {key}")]
+    Invalid { key: String, value: String },
+}
+
 /// Is there such a setting of topics, and may it be this?
-pub(crate) fn check_topic(key: &str, value: &str) -> Result<(), String> {
+pub(crate) fn check_topic(key: &str, value: &str) -> Result<(), SettingError> {
     let setting = TOPIC.iter().find(|(name, ..)| *name == key);
-    let (_, _, kind) = setting.ok_or_else(|| format!("Unknown topic config name: {key}"))?;
+    let (_, _, kind) = setting.ok_or_else(|| SettingError::Unknown(key.into()))?;
     check(key, value, *kind)
 }
 
 /// Checks the key and value of a broker setting.
-pub(crate) fn check_broker(key: &str, value: &str) -> Result<(), String> {
+pub(crate) fn check_broker(key: &str, value: &str) -> Result<(), SettingError> {
     match BROKER.iter().find(|(name, ..)| *name == key) {
         Some((_, _, kind)) => check(key, value, *kind),
         None => Ok(()),
     }
 }
 
-fn check(key: &str, value: &str, kind: Kind) -> Result<(), String> {
+fn check(key: &str, value: &str, kind: Kind) -> Result<(), SettingError> {
     let right = match kind {
         Kind::Boolean => matches!(value, "true" | "false"),
         Kind::Int => value.parse::<i32>().is_ok(),
@@ -112,7 +121,7 @@ fn check(key: &str, value: &str, kind: Kind) -> Result<(), String> {
     if right && !number(least) {
         Ok(())
     } else {
-        Err(format!("Invalid value {value} for configuration {key}"))
+        Err(SettingError::Invalid { key: key.into(), value: value.into() })
     }
 }
 

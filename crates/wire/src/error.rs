@@ -4,12 +4,12 @@
 //! was expected and what came; it never holds contents of a frame.
 
 use crate::other_protocol::OtherProtocol;
-use std::fmt;
 
 /// Why bytes are not the message they should be.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum DecodeError {
     /// The size prefix of a frame is zero, negative or over the limit.
+    #[error("{}", wrong_frame_size(*.size, *.max))]
     FrameSize {
         /// The size that came, as the signed number it is on the wire.
         size: i32,
@@ -17,16 +17,19 @@ pub enum DecodeError {
         max: usize,
     },
     /// A response is not the one to the oldest request in flight.
+    #[error("expected the response to the oldest request, got correlation id {id}")]
     Correlation {
         /// The correlation id that came.
         id: i32,
     },
     /// No table has this api key.
+    #[error("expected an api key of the tables, got {key}")]
     UnknownApi {
         /// The key that came.
         key: i16,
     },
     /// The api is known, this version of it is not.
+    #[error("expected a version of api {key} that the tables have, got {version}")]
     UnsupportedVersion {
         /// The api key.
         key: i16,
@@ -34,6 +37,7 @@ pub enum DecodeError {
         version: i16,
     },
     /// The message, or the tagged field that encloses the value, ends before the value does.
+    #[error("expected at least {needed} more bytes, the message has {left}")]
     Truncated {
         /// The bytes that the value needs at least.
         needed: usize,
@@ -41,8 +45,10 @@ pub enum DecodeError {
         left: usize,
     },
     /// An unsigned varint goes on after its fifth byte or passes 32 bits.
+    #[error("expected a varint of at most 5 bytes and 32 bits, got a longer one")]
     Varint,
     /// A length is negative, and not −1.
+    #[error("expected a length of −1 or more for {field}, got {length}")]
     NegativeLength {
         /// The field.
         field: &'static str,
@@ -50,11 +56,13 @@ pub enum DecodeError {
         length: i32,
     },
     /// A null where the field has no null in this version.
+    #[error("expected a value for {field}, got null")]
     Null {
         /// The field.
         field: &'static str,
     },
     /// A string longer than 32767 bytes.
+    #[error("expected a string of at most 32767 bytes for {field}, got {length}")]
     StringTooLong {
         /// The field.
         field: &'static str,
@@ -62,11 +70,13 @@ pub enum DecodeError {
         length: usize,
     },
     /// A string that is not UTF-8.
+    #[error("expected UTF-8 for {field}, got other bytes")]
     Utf8 {
         /// The field.
         field: &'static str,
     },
     /// An array has more elements than the bytes left can hold.
+    #[error("expected an array that fits into {left} bytes for {field}, got {count} elements")]
     ArrayCount {
         /// The field.
         field: &'static str,
@@ -76,6 +86,7 @@ pub enum DecodeError {
         left: usize,
     },
     /// A tag section has more tags than the bytes left can hold.
+    #[error("expected a tag section that fits into {left} bytes, got {count} tags")]
     TagCount {
         /// The count that came.
         count: u32,
@@ -83,6 +94,7 @@ pub enum DecodeError {
         left: usize,
     },
     /// Tags are not in ascending order, or one comes twice.
+    #[error("expected a tag above {last}, got {tag}")]
     TagOrder {
         /// The tag before.
         last: u32,
@@ -90,6 +102,7 @@ pub enum DecodeError {
         tag: u32,
     },
     /// A tagged field's value ends before its size says.
+    #[error("expected {size} bytes in tagged field {tag}, its value has {used}")]
     TagSize {
         /// The tag.
         tag: u32,
@@ -99,15 +112,24 @@ pub enum DecodeError {
         used: usize,
     },
     /// The message ended and bytes are left.
+    #[error("expected the end of the message, got {left} more bytes")]
     TrailingBytes {
         /// How many.
         left: usize,
     },
     /// The structure nests deeper than any Kafka message does.
+    #[error("expected at most {max} nested structures, got more")]
     Depth {
         /// The deepest nesting allowed.
         max: usize,
     },
+}
+
+fn wrong_frame_size(size: i32, max: usize) -> String {
+    match OtherProtocol::of(size.to_be_bytes()) {
+        Some(other) => format!("expected plain Kafka, got what looks like {}", other.name()),
+        None => format!("expected a frame of 1 to {max} bytes, got a size of {size}"),
+    }
 }
 
 impl DecodeError {
@@ -135,58 +157,11 @@ impl DecodeError {
     }
 }
 
-impl fmt::Display for DecodeError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match *self {
-            Self::FrameSize { size, max } => match OtherProtocol::of(size.to_be_bytes()) {
-                Some(other) => write!(f, "expected plain Kafka, got what looks like {}", other.name()),
-                None => write!(f, "expected a frame of 1 to {max} bytes, got a size of {size}"),
-            },
-            Self::Correlation { id } => {
-                write!(f, "expected the response to the oldest request, got correlation id {id}")
-            }
-            Self::UnknownApi { key } => write!(f, "expected an api key of the tables, got {key}"),
-            Self::UnsupportedVersion { key, version } => {
-                write!(f, "expected a version of api {key} that the tables have, got {version}")
-            }
-            Self::Truncated { needed, left } => {
-                write!(f, "expected at least {needed} more bytes, the message has {left}")
-            }
-            Self::Varint => write!(f, "expected a varint of at most 5 bytes and 32 bits, got a longer one"),
-            Self::NegativeLength { field, length } => {
-                write!(f, "expected a length of −1 or more for {field}, got {length}")
-            }
-            Self::Null { field } => write!(f, "expected a value for {field}, got null"),
-            Self::StringTooLong { field, length } => {
-                write!(f, "expected a string of at most 32767 bytes for {field}, got {length}")
-            }
-            Self::Utf8 { field } => write!(f, "expected UTF-8 for {field}, got other bytes"),
-            Self::ArrayCount { field, count, left } => {
-                write!(f, "expected an array that fits into {left} bytes for {field}, got {count} elements")
-            }
-            Self::TagCount { count, left } => {
-                write!(f, "expected a tag section that fits into {left} bytes, got {count} tags")
-            }
-            Self::TagOrder { last, tag } => {
-                write!(f, "expected a tag above {last}, got {tag}")
-            }
-            Self::TagSize { tag, size, used } => {
-                write!(f, "expected {size} bytes in tagged field {tag}, its value has {used}")
-            }
-            Self::TrailingBytes { left } => {
-                write!(f, "expected the end of the message, got {left} more bytes")
-            }
-            Self::Depth { max } => write!(f, "expected at most {max} nested structures, got more"),
-        }
-    }
-}
-
-impl std::error::Error for DecodeError {}
-
 /// Why a value cannot be written as the message it should be. Always a fault of the caller, never of a peer.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum EncodeError {
     /// No table has this api key and version.
+    #[error("expected an api and version of the tables, got api {key} version {version}")]
     UnsupportedVersion {
         /// The api key.
         key: i16,
@@ -194,6 +169,7 @@ pub enum EncodeError {
         version: i16,
     },
     /// The value has a name that the message does not have in any version.
+    #[error("expected a field of {message}, got the name {field}")]
     UnknownField {
         /// The message.
         message: &'static str,
@@ -201,6 +177,7 @@ pub enum EncodeError {
         field: &'static str,
     },
     /// The value is of another kind than the field.
+    #[error("expected {expected} for {field}, got {got}")]
     WrongType {
         /// The field.
         field: &'static str,
@@ -210,6 +187,7 @@ pub enum EncodeError {
         got: &'static str,
     },
     /// The integer does not fit the field's width.
+    #[error("expected a number within the width of {field}, got {value}")]
     OutOfRange {
         /// The field.
         field: &'static str,
@@ -217,11 +195,13 @@ pub enum EncodeError {
         value: i64,
     },
     /// Null, where the field has no null in this version.
+    #[error("expected a value for {field}, got null")]
     Null {
         /// The field.
         field: &'static str,
     },
     /// The string, bytes, array or frame is longer than the protocol can say.
+    #[error("expected {field} to fit its length prefix, got {length} bytes or elements")]
     TooLong {
         /// The field.
         field: &'static str,
@@ -229,28 +209,3 @@ pub enum EncodeError {
         length: usize,
     },
 }
-
-impl fmt::Display for EncodeError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::UnsupportedVersion { key, version } => {
-                write!(f, "expected an api and version of the tables, got api {key} version {version}")
-            }
-            Self::UnknownField { message, field } => {
-                write!(f, "expected a field of {message}, got the name {field}")
-            }
-            Self::WrongType { field, expected, got } => {
-                write!(f, "expected {expected} for {field}, got {got}")
-            }
-            Self::OutOfRange { field, value } => {
-                write!(f, "expected a number within the width of {field}, got {value}")
-            }
-            Self::Null { field } => write!(f, "expected a value for {field}, got null"),
-            Self::TooLong { field, length } => {
-                write!(f, "expected {field} to fit its length prefix, got {length} bytes or elements")
-            }
-        }
-    }
-}
-
-impl std::error::Error for EncodeError {}

@@ -28,7 +28,7 @@ use pointsman_core::{
 use pointsman_socket::tls::Watched;
 use serde_json::Value;
 use std::{
-    fmt, io,
+    io,
     net::{IpAddr, SocketAddr},
     path::PathBuf,
     sync::Arc,
@@ -94,20 +94,12 @@ pub struct Access {
 }
 
 /// An error at opening the audit log.
-#[derive(Debug)]
+#[derive(Debug, thiserror::Error)]
+#[error("the audit log {path} cannot be written: {cause}; change `admin.audit_file`")]
 pub struct AuditError {
     path: PathBuf,
-    source: io::Error,
+    cause: io::Error,
 }
-
-impl fmt::Display for AuditError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Self { path, source } = self;
-        write!(f, "the audit log {} cannot be written: {source}; change `admin.audit_file`", path.display())
-    }
-}
-
-impl std::error::Error for AuditError {}
 
 /// Access for everybody on this machine.
 impl Default for Access {
@@ -131,7 +123,7 @@ impl Access {
     /// The audit log cannot be written.
     pub fn new(config: &AdminConfig) -> Result<Self, AuditError> {
         let audit = match &config.audit_file {
-            Some(path) => Audit::open(path).map_err(|source| AuditError { path: path.clone(), source })?,
+            Some(path) => Audit::open(path).map_err(|cause| AuditError { path: path.clone(), cause })?,
             None => Audit::default(),
         };
         Ok(Self {

@@ -62,7 +62,6 @@ use pointsman_core::{
 use pointsman_socket::Dialer;
 use reconciler::{Reconciler, STORE_WAIT};
 use std::{
-    fmt,
     future::{Future, pending},
     panic::resume_unwind,
     sync::Arc,
@@ -94,24 +93,15 @@ pub struct Startup {
 }
 
 /// Why the control plane did not start.
-#[derive(Debug)]
+#[derive(Debug, thiserror::Error)]
 pub enum StartError {
     /// The state file cannot be used.
+    #[error("{0}")]
     State(StateError),
     /// Offsets that clients hold could get another meaning. The message says what to do.
+    #[error("{0}")]
     OneLog(String),
 }
-
-impl fmt::Display for StartError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::State(error) => error.fmt(f),
-            Self::OneLog(why) => f.write_str(why),
-        }
-    }
-}
-
-impl std::error::Error for StartError {}
 
 /// The running control plane.
 #[derive(Debug)]

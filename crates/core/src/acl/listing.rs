@@ -1,21 +1,15 @@
 //! The output of `kafka-acls.sh --list`, so that rules can be taken over from a cluster.
 
 use super::{Entry, Operation, Pattern, Permission, Resource};
-use std::fmt;
 
 /// A line that is none of a listing.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+#[error("line {line}: expected {expected}")]
 pub struct ListingFault {
     /// Counted from 1.
     pub line: usize,
     /// What was expected.
     pub expected: &'static str,
-}
-
-impl fmt::Display for ListingFault {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "line {}: expected {}", self.line, self.expected)
-    }
 }
 
 const PATTERN: &str = "`ResourcePattern(resourceType=…, name=…, patternType=…)`";

@@ -10,7 +10,7 @@ use jsonwebtoken::{
     jwk::{Jwk, JwkSet, PublicKeyUse},
 };
 use serde_json::{Map, Value};
-use std::{fmt, time::Duration};
+use std::time::Duration;
 
 /// Which tokens are accepted. The names of the settings are those of Kafka's brokers.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -41,33 +41,26 @@ pub struct Token {
 }
 
 /// Why a token is not accepted. For the log: clients learn none of it.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub enum TokenFault {
     /// It is signed with a key that is not known. The issuer may have a new one: fetch its keys, and try again.
+    #[error("the token is signed with a key that is not in the JWKS")]
     UnknownKey,
     /// It is no JWT, or lacks a claim.
+    #[error("the token is not valid: {0}")]
     Malformed(&'static str),
     /// Its signature does not fit the key.
+    #[error("the token's signature is wrong")]
     Signature,
     /// It is from another issuer, or for another audience.
+    #[error("the token's claim `{0}` is not the expected one")]
     Foreign(&'static str),
     /// It has expired.
+    #[error("the token has expired")]
     Expired,
     /// It is not valid yet.
+    #[error("the token is not valid yet: compare the clocks")]
     Early,
-}
-
-impl fmt::Display for TokenFault {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::UnknownKey => f.write_str("the token is signed with a key that is not in the JWKS"),
-            Self::Malformed(what) => write!(f, "the token is not valid: {what}"),
-            Self::Signature => f.write_str("the token's signature is wrong"),
-            Self::Foreign(claim) => write!(f, "the token's claim `{claim}` is not the expected one"),
-            Self::Expired => f.write_str("the token has expired"),
-            Self::Early => f.write_str("the token is not valid yet: compare the clocks"),
-        }
-    }
 }
 
 /// The public keys of an issuer.

@@ -66,32 +66,21 @@ impl fmt::Display for Mechanism {
 }
 
 /// Why an authentication failed. It names what was wrong with the conversation, never its content.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub enum Refusal {
     /// The message does not have the form that the mechanism asks for.
+    #[error("malformed SASL message: {0}")]
     Malformed(&'static str),
     /// Unknown user or wrong password: deliberately the same for both.
+    #[error("invalid credentials")]
     Credentials,
     /// A token is not accepted. Only the log has the reason: the response is that for a wrong password.
+    #[error("{0}")]
     Token(jwt::TokenFault),
     /// Too many wrong passwords have come from the client's address, so this one was not looked at. The response is that for a wrong one.
+    #[error("not checked, because too many wrong passwords came from this address")]
     TooOften,
     /// The other side did not prove that it knows the password.
+    #[error("the server did not prove that it knows the password")]
     ServerProof,
 }
-
-impl fmt::Display for Refusal {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::Malformed(what) => write!(f, "malformed SASL message: {what}"),
-            Self::Credentials => f.write_str("invalid credentials"),
-            Self::Token(fault) => fault.fmt(f),
-            Self::TooOften => {
-                f.write_str("not checked, because too many wrong passwords came from this address")
-            }
-            Self::ServerProof => f.write_str("the server did not prove that it knows the password"),
-        }
-    }
-}
-
-impl std::error::Error for Refusal {}

@@ -49,18 +49,13 @@ impl User {
 pub struct Users(pub BTreeMap<String, User>);
 
 /// What is wrong with a line.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+#[error("line {line}: {problem}")]
 pub struct LineFault {
     /// Counted from 1.
     pub line: usize,
     /// What was expected. Never contains the line.
     pub problem: String,
-}
-
-impl fmt::Display for LineFault {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "line {}: {}", self.line, self.problem)
-    }
 }
 
 impl Users {

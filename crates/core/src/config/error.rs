@@ -3,7 +3,7 @@
 //! The same text is printed by `check`, logged at a reload and returned by the admin API. It quotes what was written
 //! for a key that was understood, and never the value of a key that was not: that value may be a secret.
 
-use std::{fmt, sync::Arc};
+use std::{sync::Arc};
 
 /// A place in the file, both numbers from 1; columns count characters.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -20,7 +20,8 @@ impl Mark {
 }
 
 /// One fault.
-#[derive(Debug, Clone, PartialEq, Eq, serde::Serialize)]
+#[derive(Debug, Clone, PartialEq, Eq, serde::Serialize, thiserror::Error)]
+#[error("{file}:{line}:{column}: {path}{}{problem}; {remedy}", if path.is_empty() { "" } else { ": " })]
 pub struct ConfigError {
     /// Name of the file, as the caller gave it.
     pub file: Arc<str>,
@@ -36,35 +37,12 @@ pub struct ConfigError {
     pub remedy: String,
 }
 
-impl fmt::Display for ConfigError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Self { file, line, column, path, problem, remedy } = self;
-        write!(f, "{file}:{line}:{column}: ")?;
-        if !path.is_empty() {
-            write!(f, "{path}: ")?;
-        }
-        write!(f, "{problem}; {remedy}")
-    }
-}
-
 /// All faults of a file, in its order; never empty.
-#[derive(Debug, Clone, PartialEq, Eq, serde::Serialize)]
+#[derive(Debug, Clone, PartialEq, Eq, serde::Serialize, thiserror::Error)]
 #[serde(transparent)]
+#[error("{}", .0.iter().map(ToString::to_string).collect::<Vec<_>>().join("\n"))]
 pub struct ConfigErrors(pub Vec<ConfigError>);
 
-impl fmt::Display for ConfigErrors {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        for (i, error) in self.0.iter().enumerate() {
-            if i > 0 {
-                f.write_str("\n")?;
-            }
-            write!(f, "{error}")?;
-        }
-        Ok(())
-    }
-}
-
-impl std::error::Error for ConfigErrors {}
 
 /// Faults while they are collected.
 #[derive(Debug)]

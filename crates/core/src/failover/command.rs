@@ -35,16 +35,20 @@ impl std::fmt::Display for Command {
 }
 
 /// Why a command was refused.
-#[derive(Debug, Clone, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq, serde::Serialize, serde::Deserialize, thiserror::Error)]
 #[serde(rename_all = "snake_case")]
 pub enum Refusal {
     /// The chain has no such cluster.
+    #[error("the chain has no cluster {0}")]
     NotInChain(Arc<str>),
     /// It is the active one.
+    #[error("{0} is active already")]
     AlreadyActive(Arc<str>),
     /// It has no quorum.
+    #[error("{0} has no quorum")]
     NoQuorum(Arc<str>),
     /// There was another switch since the generation that the operator looked at.
+    #[error("decided for generation {seen}, but generation {since} switched")]
     Outdated {
         /// What the operator saw.
         seen: u64,
@@ -52,16 +56,22 @@ pub enum Refusal {
         since: u64,
     },
     /// No cluster that is preferred to the active one has quorum.
+    #[error("no cluster preferred to the active one has quorum")]
     NothingPreferred,
     /// A switch is in progress.
+    #[error("a switch is under way")]
     Switching,
     /// No command holds the active cluster.
+    #[error("no command holds the active cluster")]
     NotPinned,
     /// With `scope: broker` there is no cluster to switch to.
+    #[error("with `scope: broker` each slot follows its own brokers")]
     EachSlotAlone,
     /// No leader of the fleet can take the command.
+    #[error("no leader of the fleet can take the command")]
     NoLeader,
     /// The leader of the fleet did not answer. It may have carried the command out.
+    #[error("the leader of the fleet did not answer")]
     NoAnswer,
 }
 
@@ -95,25 +105,6 @@ impl Refusal {
             Self::EachSlotAlone => "use `scope: cluster` to switch by command",
             Self::NoLeader => "see the fleet in the status, and check etcd",
             Self::NoAnswer => "see in the status whether the command was carried out",
-        }
-    }
-}
-
-impl std::fmt::Display for Refusal {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        match self {
-            Self::NotInChain(c) => write!(f, "the chain has no cluster {c}"),
-            Self::AlreadyActive(c) => write!(f, "{c} is active already"),
-            Self::NoQuorum(c) => write!(f, "{c} has no quorum"),
-            Self::Outdated { seen, since } => {
-                write!(f, "decided for generation {seen}, but generation {since} switched")
-            }
-            Self::NothingPreferred => f.write_str("no cluster preferred to the active one has quorum"),
-            Self::Switching => f.write_str("a switch is under way"),
-            Self::NotPinned => f.write_str("no command holds the active cluster"),
-            Self::EachSlotAlone => f.write_str("with `scope: broker` each slot follows its own brokers"),
-            Self::NoLeader => f.write_str("no leader of the fleet can take the command"),
-            Self::NoAnswer => f.write_str("the leader of the fleet did not answer"),
         }
     }
 }

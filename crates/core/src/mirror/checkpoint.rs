@@ -13,7 +13,6 @@ use pointsman_wire::{
     crc::crc32c,
     record::{next_record, varint},
 };
-use std::fmt;
 
 /// The end of the names of these topics, with the default separator.
 pub const SUFFIX: &str = ".checkpoints.internal";
@@ -43,26 +42,17 @@ pub struct Offsets {
 }
 
 /// Why a batch or a record was skipped.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub enum Skipped {
     /// Pointsman has no decompressor.
+    #[error("compressed records were skipped; set compression.type=uncompressed on the topic")]
     Compressed,
     /// The value has this version.
+    #[error("records of the unknown version {0} were skipped")]
     Version(i16),
     /// The checksum is wrong, or the bytes are no checkpoint.
+    #[error("damaged records were skipped")]
     Damaged,
-}
-
-impl fmt::Display for Skipped {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::Compressed => {
-                f.write_str("compressed records were skipped; set compression.type=uncompressed on the topic")
-            }
-            Self::Version(version) => write!(f, "records of the unknown version {version} were skipped"),
-            Self::Damaged => f.write_str("damaged records were skipped"),
-        }
-    }
 }
 
 /// The content of one fetch.

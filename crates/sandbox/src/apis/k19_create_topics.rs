@@ -46,7 +46,7 @@ fn create(call: &Call<'_>, world: &mut World, asked: &Struct) -> Result<Topic, (
         .filter_map(|c| Some((c.str("Name").to_owned(), c.opt_str("Value")?.to_owned())))
         .collect();
     for (key, value) in &configs {
-        configs::check_topic(key, value).map_err(|message| (INVALID_CONFIG, message))?;
+        configs::check_topic(key, value).map_err(|error| (INVALID_CONFIG, error.to_string()))?;
     }
     let topic = Topic { id: Uuid::new_v4(), partitions: partitions(world, asked)?, configs };
     if !call.request.bool("validateOnly") {

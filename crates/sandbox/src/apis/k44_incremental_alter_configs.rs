@@ -84,7 +84,7 @@ fn changed(
     call: &Call<'_>,
     resource: &Struct,
     before: &Configs,
-    check: impl Fn(&str, &str) -> Result<(), String>,
+    check: impl Fn(&str, &str) -> Result<(), configs::SettingError>,
 ) -> Result<Configs, (i16, String)> {
     let incremental = call.key == INCREMENTAL;
     let mut after = if incremental { before.clone() } else { Configs::new() };
@@ -98,13 +98,10 @@ fn changed(
             (SET, None) if !incremental => None,
             _ => return Err((INVALID_CONFIG, format!("Null value not supported for : {key}"))),
         };
-        check(key, value.as_deref().unwrap_or("1"))
-            .or_else(
-                |message| {
-                    if value.is_none() && !message.starts_with("Unknown") { Ok(()) } else { Err(message) }
-                },
-            )
-            .map_err(|message| (INVALID_CONFIG, message))?;
+        match check(key, value.as_deref().unwrap_or("1")) {
+            Err(configs::SettingError::Invalid { .. }) if value.is_none() => {}
+            checked => checked.map_err(|error| (INVALID_CONFIG, error.to_string()))?,
+        }
         match value {
             Some(value) => after.insert(key.to_owned(), value),
             None => after.remove(key),

@@ -1,9 +1,6 @@
 //! Record batches of format 2: written with a producer's sequence, read without compression.
 
-use std::{
-    fmt,
-    time::{SystemTime, UNIX_EPOCH},
-};
+use std::time::{SystemTime, UNIX_EPOCH};
 
 use bytes::Bytes;
 use pointsman_wire::{
@@ -82,27 +79,18 @@ pub struct Decoded {
 }
 
 /// Why a blob could not be read.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum BatchError {
     /// The bytes are no batches of format 2.
+    #[error("malformed record batch: {0}")]
     Malformed(String),
     /// The batch at this offset does not have the checksum that it says.
+    #[error("the batch at offset {0} has another checksum than it says")]
     Checksum(i64),
     /// The batch at this offset is compressed.
+    #[error("the batch at offset {0} is compressed, which we do not read")]
     Compressed(i64),
 }
-
-impl fmt::Display for BatchError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::Malformed(what) => write!(f, "malformed record batch: {what}"),
-            Self::Checksum(at) => write!(f, "the batch at offset {at} has another checksum than it says"),
-            Self::Compressed(at) => write!(f, "the batch at offset {at} is compressed, which we do not read"),
-        }
-    }
-}
-
-impl std::error::Error for BatchError {}
 
 /// The bytes that a record takes in a batch, at most.
 #[must_use]

@@ -1,13 +1,12 @@
 //! Why a client could not do what it was asked.
 
-use std::fmt;
-
 use super::codes;
 
 /// Why a request failed. Says which broker and, where there is one, which api.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum ClientError {
     /// No connection: refused, unreachable, or not accepted in time.
+    #[error("no connection to {address}: {why}")]
     Connect {
         /// The address that was tried.
         address: String,
@@ -15,6 +14,7 @@ pub enum ClientError {
         why: String,
     },
     /// The connection ended before the answer: nobody knows whether the request was carried out.
+    #[error("connection to {address} ended: {why}")]
     Closed {
         /// The broker's address.
         address: String,
@@ -22,6 +22,7 @@ pub enum ClientError {
         why: String,
     },
     /// No answer in time: nobody knows whether the request was carried out.
+    #[error("{address} did not answer {api} in time")]
     TimedOut {
         /// The broker's address.
         address: String,
@@ -29,6 +30,7 @@ pub enum ClientError {
         api: &'static str,
     },
     /// What came is not what the protocol says.
+    #[error("unexpected answer of {address}: {what}")]
     Protocol {
         /// The broker's address.
         address: String,
@@ -36,6 +38,7 @@ pub enum ClientError {
         what: String,
     },
     /// The broker and this client have no version of the api in common.
+    #[error("{address} has no version of {api} in common with us")]
     Unsupported {
         /// The broker's address.
         address: String,
@@ -43,11 +46,13 @@ pub enum ClientError {
         api: &'static str,
     },
     /// As many requests as allowed already wait for answers on this connection.
+    #[error("too many requests wait for {address}")]
     Busy {
         /// The broker's address.
         address: String,
     },
     /// The broker answered with an error code.
+    #[error("{api}: {} ({code}){}{message}", codes::name(*code), if message.is_empty() { "" } else { ": " })]
     Code {
         /// The api.
         api: &'static str,
@@ -57,6 +62,7 @@ pub enum ClientError {
         message: String,
     },
     /// Metadata does not know where to ask: no leader, no coordinator, no such node.
+    #[error("metadata knows no {what}")]
     Nowhere {
         /// What was looked for.
         what: String,
@@ -89,27 +95,3 @@ impl ClientError {
         if let Self::Code { code, .. } = self { Some(*code) } else { None }
     }
 }
-
-impl fmt::Display for ClientError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::Connect { address, why } => write!(f, "no connection to {address}: {why}"),
-            Self::Closed { address, why } => write!(f, "connection to {address} ended: {why}"),
-            Self::TimedOut { address, api } => write!(f, "{address} did not answer {api} in time"),
-            Self::Protocol { address, what } => write!(f, "unexpected answer of {address}: {what}"),
-            Self::Unsupported { address, api } => {
-                write!(f, "{address} has no version of {api} in common with us")
-            }
-            Self::Busy { address } => write!(f, "too many requests wait for {address}"),
-            Self::Code { api, code, message } if message.is_empty() => {
-                write!(f, "{api}: {} ({code})", codes::name(*code))
-            }
-            Self::Code { api, code, message } => {
-                write!(f, "{api}: {} ({code}): {message}", codes::name(*code))
-            }
-            Self::Nowhere { what } => write!(f, "metadata knows no {what}"),
-        }
-    }
-}
-
-impl std::error::Error for ClientError {}

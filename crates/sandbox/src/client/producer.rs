@@ -4,7 +4,6 @@
 //! leader changes and broken connections a batch keeps its sequence number, so a broker that has it already says so.
 
 use std::{
-    fmt,
     future::Future,
     pin::Pin,
     sync::Arc,
@@ -83,31 +82,23 @@ pub struct Acked {
 }
 
 /// Why a record was not delivered.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum ProduceError {
     /// Not within the delivery time-out. Whether the record is in the log is unknown.
+    #[error(
+        "not delivered in time{}", .last.as_ref().map(|last| format!("; at last: {last}")).unwrap_or_default()
+    )]
     TimedOut {
         /// What went wrong last.
         last: Option<ClientError>,
     },
     /// The broker refused it for good.
+    #[error("refused: {0}")]
     Refused(ClientError),
     /// The producer was closed or dropped before. Whether the record is in the log is unknown.
+    #[error("the producer was closed before the delivery")]
     Closed,
 }
-
-impl fmt::Display for ProduceError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::TimedOut { last: Some(last) } => write!(f, "not delivered in time; at last: {last}"),
-            Self::TimedOut { last: None } => f.write_str("not delivered in time"),
-            Self::Refused(error) => write!(f, "refused: {error}"),
-            Self::Closed => f.write_str("the producer was closed before the delivery"),
-        }
-    }
-}
-
-impl std::error::Error for ProduceError {}
 
 /// A queued record on its way. Dropping it does not stop the record.
 #[derive(Debug)]

@@ -11,31 +11,21 @@ use pointsman_wire::{
 };
 
 /// Why a request is refused.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum ScanError {
     /// It cannot be decoded.
+    #[error("{0}")]
     Decode(DecodeError),
     /// It names so many things, or more, and may name so many.
+    #[error(
+        "it names {0} topics, partitions, keys and other things; ask for {1} at most, and for the rest in another request"
+    )]
     TooMany(usize, usize),
 }
 
 impl From<DecodeError> for ScanError {
     fn from(error: DecodeError) -> Self {
         Self::Decode(error)
-    }
-}
-
-impl std::fmt::Display for ScanError {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        match self {
-            Self::Decode(error) => error.fmt(f),
-            Self::TooMany(count, most) => {
-                write!(
-                    f,
-                    "it names {count} topics, partitions, keys and other things; ask for {most} at most, and for the rest in another request"
-                )
-            }
-        }
     }
 }
 

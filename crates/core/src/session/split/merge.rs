@@ -24,11 +24,13 @@ use pointsman_wire::{
 pub(crate) type Answer = Bytes;
 
 /// Why answers cannot be put together.
-#[derive(Debug)]
+#[derive(Debug, thiserror::Error)]
 pub(crate) enum Unmergeable {
     /// An answer is malformed.
+    #[error("an answer to a part of a request: {0}")]
     Answer(DecodeError),
     /// The merged answer cannot be encoded.
+    #[error("answers that cannot be put together: {0}")]
     Whole(EncodeError),
 }
 
@@ -41,15 +43,6 @@ impl From<DecodeError> for Unmergeable {
 impl From<EncodeError> for Unmergeable {
     fn from(error: EncodeError) -> Self {
         Self::Whole(error)
-    }
-}
-
-impl std::fmt::Display for Unmergeable {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        match self {
-            Self::Answer(error) => write!(f, "an answer to a part of a request: {error}"),
-            Self::Whole(error) => write!(f, "answers that cannot be put together: {error}"),
-        }
     }
 }
 
