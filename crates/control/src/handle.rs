@@ -101,7 +101,8 @@ impl From<Command> for Order {
 
 /// The result of a command. It is published, but not yet carried out: that is when the history has a switch of this
 /// generation or a later one.
-#[derive(Debug, Clone, PartialEq, Eq, serde::Serialize)]
+#[derive(Debug, Clone, PartialEq, Eq, serde::Serialize, schemars::JsonSchema)]
+#[schemars(rename = "Decided")]
 pub struct Decision {
     /// Generation of the latest fence or activation, which belongs to this command if it moves anything.
     pub generation: u64,

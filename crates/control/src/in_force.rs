@@ -2,10 +2,12 @@
 
 use crate::clock::Clock;
 use pointsman_core::config::Shown;
+use schemars::JsonSchema;
 use serde::Serialize;
 
 /// The configuration in force.
-#[derive(Debug, Clone, Default, PartialEq, Serialize)]
+#[derive(Debug, Clone, Default, PartialEq, Serialize, JsonSchema)]
+#[schemars(rename = "Config")]
 pub struct InForce {
     /// The configuration file; `None`: there is none.
     pub file: Option<String>,
@@ -19,11 +21,13 @@ pub struct InForce {
 }
 
 /// The result of a reload.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, JsonSchema)]
+#[schemars(inline)]
 pub struct LastReload {
     /// Unix time in milliseconds.
     pub at_ms: u64,
     /// `changed` or `unchanged`: the file is in force. `refused`: a change needs a restart. `failed`: the file cannot be used.
+    #[schemars(extend("enum" = ["changed", "unchanged", "refused", "failed"]))]
     pub outcome: &'static str,
     /// The changes, or the reasons why nothing was applied.
     pub details: Vec<String>,

@@ -31,7 +31,7 @@ impl fmt::Debug for Survey {
 }
 
 /// The consequences of a switch.
-#[derive(Debug, Clone, Default, PartialEq, Eq, serde::Serialize)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, serde::Serialize, schemars::JsonSchema)]
 pub struct Preview {
     /// Whether the switch would be refused, because topics differ that clients use.
     pub refused: bool,
@@ -61,7 +61,8 @@ pub struct Preview {
 }
 
 /// A topic that differs.
-#[derive(Debug, Clone, PartialEq, Eq, serde::Serialize)]
+#[derive(Debug, Clone, PartialEq, Eq, serde::Serialize, schemars::JsonSchema)]
+#[schemars(rename = "SwitchDifference")]
 pub struct Difference {
     /// The difference.
     #[serde(flatten)]

@@ -5,6 +5,7 @@ use pointsman_core::{
     one_log::{ClusterId, Log, OPEN, Span},
     snapshot::OneLog,
 };
+use schemars::JsonSchema;
 use serde::Serialize;
 use std::{borrow::Cow, sync::Arc};
 
@@ -18,7 +19,7 @@ pub enum NoLogs {
 }
 
 /// The logs of a topic.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, JsonSchema)]
 pub struct TopicOffsets {
     /// The topic.
     pub topic: String,
@@ -30,7 +31,7 @@ pub struct TopicOffsets {
 }
 
 /// The log of a partition.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, JsonSchema)]
 pub struct PartitionOffsets {
     /// Its number.
     pub partition: i32,
@@ -44,7 +45,8 @@ pub struct PartitionOffsets {
 }
 
 /// Where a group is in the log of a partition.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, JsonSchema)]
+#[schemars(inline)]
 pub struct CommittedOffset {
     /// As clients see it.
     pub offset: i64,
@@ -57,7 +59,7 @@ pub struct CommittedOffset {
 }
 
 /// A range of offsets that lies on one cluster.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, JsonSchema)]
 pub struct SpanOffsets {
     /// The first offset, as clients see it.
     pub first: i64,

@@ -6,6 +6,7 @@ use crate::{
     close_reason::{CloseReason, Refusal},
     limits::CLOSED_CONNECTIONS,
 };
+use schemars::JsonSchema;
 use serde::Serialize;
 use std::{
     collections::HashMap,
@@ -14,7 +15,7 @@ use std::{
 };
 
 /// Connections of one client that ended for the same reason.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, JsonSchema)]
 pub struct Closed {
     /// When the last one ended: Unix time in milliseconds.
     pub at_ms: u64,
@@ -35,6 +36,7 @@ pub struct Closed {
     /// A description of the last one.
     pub detail: String,
     /// The side that caused it: `client`, `cluster` or `pointsman`.
+    #[schemars(extend("enum" = ["client", "cluster", "pointsman"]))]
     pub leg: &'static str,
     /// What an operator can do; empty: nothing.
     pub remedy: &'static str,

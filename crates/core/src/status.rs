@@ -1,6 +1,9 @@
 //! The status of the process as `GET /v1/status` shows it and `pointsman status` reads it.
+//!
+//! The doc comments of these types are the descriptions in the OpenAPI document.
 
 mod compacted;
+mod counts;
 mod fleet;
 mod mirror;
 
@@ -13,6 +16,7 @@ use crate::{
     config::{Positions, Replication, Scope},
     failover::{Ended, Reason},
 };
+use schemars::JsonSchema;
 use serde::Serialize;
 use std::{
     collections::BTreeMap,
@@ -21,7 +25,7 @@ use std::{
 };
 
 /// Everything an operator asks first.
-#[derive(Debug, Clone, Serialize)]
+#[derive(Debug, Clone, Serialize, JsonSchema)]
 pub struct Status {
     /// Version of the binary.
     pub version: &'static str,
@@ -44,9 +48,11 @@ pub struct Status {
 }
 
 /// A certificate or revocation list, and whose it is.
-#[derive(Debug, Clone, Serialize)]
+#[derive(Debug, Clone, Serialize, JsonSchema)]
+#[schemars(rename = "Certificate")]
 pub struct CertificateStatus {
     /// `cluster`, `virtual_cluster` or `admin`.
+    #[schemars(extend("enum" = ["cluster", "virtual_cluster", "admin"]))]
     pub of: &'static str,
     /// Its name; that of the admin API is empty.
     pub name: Arc<str>,
@@ -64,11 +70,13 @@ pub struct CertificateStatus {
 }
 
 /// A table, and whose it is: that of a cluster, a virtual cluster, or a chain that is not the home chain.
-#[derive(Debug, Clone, Serialize)]
+#[derive(Debug, Clone, Serialize, JsonSchema)]
+#[schemars(rename = "Table")]
 pub struct TableStatus {
     /// What it is for.
     pub table: &'static str,
     /// `cluster`, `virtual_cluster` or `chain`.
+    #[schemars(extend("enum" = ["cluster", "virtual_cluster", "chain"]))]
     pub of: &'static str,
     /// Its name; of a chain with that of the virtual cluster: `main/orders`.
     pub name: Arc<str>,
@@ -83,7 +91,8 @@ pub struct TableStatus {
 }
 
 /// A cluster's health.
-#[derive(Debug, Clone, Serialize)]
+#[derive(Debug, Clone, Serialize, JsonSchema)]
+#[schemars(rename = "Cluster")]
 pub struct ClusterStatus {
     /// Name.
     pub name: Arc<str>,
@@ -108,13 +117,15 @@ pub struct ClusterStatus {
 }
 
 /// A broker's health.
-#[derive(Debug, Clone, Serialize)]
+#[derive(Debug, Clone, Serialize, JsonSchema)]
+#[schemars(rename = "Broker")]
 pub struct BrokerStatus {
     /// Address as probed.
     pub address: String,
     /// Node id, once known.
     pub node: Option<i32>,
     /// `healthy`, `unhealthy`, `unknown`, or `recovery`: unhealthy, but its Kafka port is open.
+    #[schemars(extend("enum" = ["healthy", "unhealthy", "unknown", "recovery"]))]
     pub state: &'static str,
     /// Since when, as Unix time in milliseconds; at first: since when Pointsman has known it.
     pub since_ms: u64,
@@ -127,11 +138,13 @@ pub struct BrokerStatus {
 }
 
 /// A virtual cluster. It has the fields of its home chain.
-#[derive(Debug, Clone, Serialize)]
+#[derive(Debug, Clone, Serialize, JsonSchema)]
+#[schemars(rename = "VirtualCluster")]
 pub struct VirtualClusterStatus {
     /// Name.
     pub name: Arc<str>,
     /// `kafka` or `passthrough`.
+    #[schemars(extend("enum" = ["kafka", "passthrough"]))]
     pub mode: &'static str,
     /// In passthrough mode: what moves together.
     pub scope: Option<Scope>,
@@ -193,7 +206,8 @@ impl VirtualClusterStatus {
 }
 
 /// Topics, and the chain that has them.
-#[derive(Debug, Clone, Serialize)]
+#[derive(Debug, Clone, Serialize, JsonSchema)]
+#[schemars(rename = "Route")]
 pub struct RouteStatus {
     /// The patterns, as the configuration has them.
     pub topics: Vec<String>,
@@ -210,7 +224,8 @@ pub struct RouteStatus {
 }
 
 /// Topics that clients do not see, because their route leads to a topic of the same name on another chain.
-#[derive(Debug, Clone, Default, Serialize)]
+#[derive(Debug, Clone, Default, Serialize, JsonSchema)]
+#[schemars(inline)]
 pub struct ShadowedTopics {
     /// How many there are.
     pub total: usize,
@@ -219,7 +234,8 @@ pub struct ShadowedTopics {
 }
 
 /// A topic that is hidden on one cluster.
-#[derive(Debug, Clone, Serialize, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Debug, Clone, Serialize, PartialEq, Eq, PartialOrd, Ord, JsonSchema)]
+#[schemars(inline)]
 pub struct ShadowedTopic {
     /// Its name.
     pub topic: Arc<str>,
@@ -230,7 +246,8 @@ pub struct ShadowedTopic {
 }
 
 /// A chain that is not the home chain.
-#[derive(Debug, Clone, Serialize)]
+#[derive(Debug, Clone, Serialize, JsonSchema)]
+#[schemars(rename = "Chain")]
 pub struct FurtherChainStatus {
     /// Its name.
     pub name: Arc<str>,
@@ -240,7 +257,7 @@ pub struct FurtherChainStatus {
 }
 
 /// A chain.
-#[derive(Debug, Clone, Serialize)]
+#[derive(Debug, Clone, Serialize, JsonSchema)]
 pub struct ChainStatus {
     /// Its clusters, in order of preference.
     pub chain: Vec<Arc<str>>,
@@ -259,10 +276,12 @@ pub struct ChainStatus {
     /// The cluster that consumers stay on after a planned move, until they have read what is there.
     pub draining: Option<DrainingStatus>,
     /// Drains that are over, by how they ended, since the process started; every end is there.
+    #[schemars(schema_with = "counts::drains")]
     pub drains: BTreeMap<Ended, u64>,
     /// Switches since the state began; only grows.
     pub switches_total: u64,
     /// Switches since the state began, by cause. Every cause is listed.
+    #[schemars(with = "counts::SwitchesByCause")]
     pub switches_by_cause: BTreeMap<Reason, u64>,
     /// The last switches, newest first.
     pub switches: Vec<SwitchStatus>,
@@ -284,7 +303,8 @@ pub struct ChainStatus {
 }
 
 /// The logs of a virtual cluster with `positions: one_log`.
-#[derive(Debug, Clone, Serialize)]
+#[derive(Debug, Clone, Serialize, JsonSchema)]
+#[schemars(inline)]
 pub struct OneLogStatus {
     /// Topics whose logs lie on more than one cluster, or did.
     pub topics: usize,
@@ -301,11 +321,13 @@ pub struct OneLogStatus {
     /// With `replication: mirrormaker2`: the checkpoints on each cluster that has copies.
     pub checkpoints: Vec<CheckpointsStatus>,
     /// With `replication: mirrormaker2`: what the last switch of this process has cost.
+    #[schemars(with = "AfterSwitch")]
     pub after_switch: Option<AfterSwitch>,
 }
 
 /// Records that a replication has not copied, estimated by their timestamps.
-#[derive(Debug, Clone, Serialize)]
+#[derive(Debug, Clone, Serialize, JsonSchema)]
+#[schemars(inline)]
 pub struct Uncopied {
     /// The cluster that has them: the active one, or one that was lost while it was active.
     pub from: Arc<str>,
@@ -318,7 +340,8 @@ pub struct Uncopied {
 }
 
 /// A cluster whose copy of the state is not up to date.
-#[derive(Debug, Clone, Serialize)]
+#[derive(Debug, Clone, Serialize, JsonSchema)]
+#[schemars(inline)]
 pub struct CopyFault {
     /// Its name.
     pub cluster: Arc<str>,
@@ -327,7 +350,8 @@ pub struct CopyFault {
 }
 
 /// Keys of an issuer of tokens.
-#[derive(Debug, Clone, Serialize)]
+#[derive(Debug, Clone, Serialize, JsonSchema)]
+#[schemars(inline)]
 pub struct TokenKeysStatus {
     /// How many are known.
     pub known: usize,
@@ -336,7 +360,8 @@ pub struct TokenKeysStatus {
 }
 
 /// The rules of a virtual cluster.
-#[derive(Debug, Clone, Serialize)]
+#[derive(Debug, Clone, Serialize, JsonSchema)]
+#[schemars(inline)]
 pub struct AclStatus {
     /// ACLs in force.
     pub entries: usize,
@@ -345,7 +370,8 @@ pub struct AclStatus {
 }
 
 /// A principal that is connected.
-#[derive(Debug, Clone, Serialize)]
+#[derive(Debug, Clone, Serialize, JsonSchema)]
+#[schemars(rename = "Principal")]
 pub struct PrincipalStatus {
     /// Its name, without `User:`.
     pub principal: Arc<str>,
@@ -356,7 +382,8 @@ pub struct PrincipalStatus {
 }
 
 /// A circuit breaker that is not closed.
-#[derive(Debug, Clone, Serialize)]
+#[derive(Debug, Clone, Serialize, JsonSchema)]
+#[schemars(inline)]
 pub struct OpenBreakerStatus {
     /// Its name.
     pub name: Arc<str>,
@@ -369,7 +396,8 @@ pub struct OpenBreakerStatus {
 }
 
 /// Where a slot leads.
-#[derive(Debug, Clone, Serialize)]
+#[derive(Debug, Clone, Serialize, JsonSchema)]
+#[schemars(rename = "Slot")]
 pub struct SlotStatus {
     /// Slot number: the node id that clients see.
     pub slot: usize,
@@ -384,7 +412,8 @@ pub struct SlotStatus {
 }
 
 /// One switch.
-#[derive(Debug, Clone, Serialize, serde::Deserialize, PartialEq)]
+#[derive(Debug, Clone, Serialize, serde::Deserialize, PartialEq, JsonSchema)]
+#[schemars(rename = "Switch")]
 pub struct SwitchStatus {
     /// Generation that it made.
     pub generation: u64,
@@ -417,7 +446,8 @@ pub struct SwitchStatus {
 }
 
 /// A planned switch that let open transactions end first.
-#[derive(Debug, Clone, Serialize, serde::Deserialize, PartialEq)]
+#[derive(Debug, Clone, Serialize, serde::Deserialize, PartialEq, JsonSchema)]
+#[schemars(inline)]
 pub struct WaitStatus {
     /// Milliseconds from the decision to the beginning of the switch.
     pub took_ms: f64,
@@ -426,7 +456,8 @@ pub struct WaitStatus {
 }
 
 /// A failback to come.
-#[derive(Debug, Clone, Serialize)]
+#[derive(Debug, Clone, Serialize, JsonSchema)]
+#[schemars(inline)]
 pub struct FailbackStatus {
     /// The cluster.
     pub to: Arc<str>,
@@ -437,7 +468,8 @@ pub struct FailbackStatus {
 }
 
 /// A drain in progress.
-#[derive(Debug, Clone, Serialize)]
+#[derive(Debug, Clone, Serialize, JsonSchema)]
+#[schemars(inline)]
 pub struct DrainingStatus {
     /// The cluster.
     pub cluster: Arc<str>,
@@ -446,7 +478,8 @@ pub struct DrainingStatus {
 }
 
 /// A drain that is over.
-#[derive(Debug, Clone, Serialize, serde::Deserialize, PartialEq)]
+#[derive(Debug, Clone, Serialize, serde::Deserialize, PartialEq, JsonSchema)]
+#[schemars(inline)]
 pub struct DrainStatus {
     /// Milliseconds from the move of produces to that of consumers.
     pub took_ms: f64,
@@ -457,7 +490,7 @@ pub struct DrainStatus {
 /// Records that a cluster took and that groups had not read when traffic left it. An estimate: the end offsets last polled, less
 /// the offsets that groups committed there, or the switch point for a group that never came; of several groups of a topic the one
 /// with most left counts. Topics without a group count nothing.
-#[derive(Debug, Clone, Serialize, serde::Deserialize, PartialEq, Eq)]
+#[derive(Debug, Clone, Serialize, serde::Deserialize, PartialEq, Eq, JsonSchema)]
 pub struct Stranded {
     /// The cluster that was left.
     pub cluster: String,
@@ -470,7 +503,8 @@ pub struct Stranded {
 }
 
 /// Groups that have not come back after a switch.
-#[derive(Debug, Clone, Default, Serialize, PartialEq, Eq)]
+#[derive(Debug, Clone, Default, Serialize, PartialEq, Eq, JsonSchema)]
+#[schemars(inline)]
 pub struct AbsentGroups {
     /// How many there are.
     pub total: usize,
@@ -479,7 +513,7 @@ pub struct AbsentGroups {
 }
 
 /// Stranded records of one topic.
-#[derive(Debug, Clone, Serialize, serde::Deserialize, PartialEq, Eq)]
+#[derive(Debug, Clone, Serialize, serde::Deserialize, PartialEq, Eq, JsonSchema)]
 pub struct StrandedTopic {
     /// Topic.
     pub topic: String,
@@ -490,7 +524,8 @@ pub struct StrandedTopic {
 }
 
 /// A switch point.
-#[derive(Debug, Clone, Serialize)]
+#[derive(Debug, Clone, Serialize, JsonSchema)]
+#[schemars(inline)]
 pub struct SwitchPointStatus {
     /// Generation of the switch.
     pub generation: u64,
@@ -501,7 +536,7 @@ pub struct SwitchPointStatus {
 }
 
 /// Topic differences of one standby.
-#[derive(Debug, Clone, Serialize)]
+#[derive(Debug, Clone, Serialize, JsonSchema)]
 pub struct StandbyDifferences {
     /// The standby.
     pub cluster: Arc<str>,

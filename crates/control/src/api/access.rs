@@ -26,7 +26,6 @@ use pointsman_core::{
     metrics::PROCESS,
 };
 use pointsman_socket::tls::Watched;
-use serde_json::Value;
 use std::{
     io,
     net::{IpAddr, SocketAddr},
@@ -247,8 +246,7 @@ pub(super) async fn admit(State(api): State<Api>, mut request: Request, next: Ne
         access.audit.done(&entry).await;
         response
     });
-    let broken =
-        |_| failure(StatusCode::INTERNAL_SERVER_ERROR, "the request failed; see the log", Value::Null);
+    let broken = |_| failure(StatusCode::INTERNAL_SERVER_ERROR, "the request failed; see the log");
     done.await.unwrap_or_else(broken)
 }
 
@@ -268,7 +266,7 @@ impl Access {
         if matches!(refused, Refused::Unknown(_)) {
             tokio::time::sleep(limits::FAILED_LOGIN_PAUSE).await;
         }
-        let mut response = failure(status, &why, Value::Null);
+        let mut response = failure(status, &why);
         let headers = response.headers_mut();
         match refused {
             Refused::Anonymous | Refused::Unknown(_) => {

@@ -8,12 +8,19 @@ use axum::{
     response::{IntoResponse, Response},
 };
 use pointsman_core::closed::Closed;
+use schemars::JsonSchema;
 use serde::Serialize;
-use serde_json::{Value, json};
 use std::{cmp::Reverse, sync::Arc};
 
+/// Closed connections, newest first.
+#[derive(Serialize, JsonSchema)]
+pub(super) struct Connections {
+    connections: Vec<Ended>,
+}
+
 /// A closed connection with its virtual cluster.
-#[derive(Serialize)]
+#[derive(Serialize, JsonSchema)]
+#[schemars(rename = "ClosedConnection")]
 struct Ended {
     virtual_cluster: Arc<str>,
     #[serde(flatten)]
@@ -23,7 +30,7 @@ struct Ended {
 pub(super) async fn connections(State(api): State<Api>, uri: Uri) -> Response {
     if !matches!(uri.query(), None | Some("" | "state=closed")) {
         let error = "expected ?state=closed: open connections are counted in GET /v1/status";
-        return failure(StatusCode::BAD_REQUEST, error, Value::Null);
+        return failure(StatusCode::BAD_REQUEST, error);
     }
     let of = |(name, metrics): &(Arc<str>, Arc<pointsman_core::metrics::VirtualClusterMetrics>)| {
         let name = name.clone();
@@ -35,5 +42,5 @@ pub(super) async fn connections(State(api): State<Api>, uri: Uri) -> Response {
     };
     let mut all: Vec<Ended> = api.metrics.iter().flat_map(of).collect();
     all.sort_by_key(|ended| Reverse(ended.closed.at_ms));
-    Json(json!({ "connections": all })).into_response()
+    Json(Connections { connections: all }).into_response()
 }

@@ -4,7 +4,7 @@
 //! own stream.
 
 use super::Api;
-use crate::console::traffic::{Sample, millis};
+use crate::console::traffic::{Sample, SampleSchema, millis};
 use axum::{
     body::{Body, Bytes},
     extract::State,
@@ -13,7 +13,8 @@ use axum::{
 };
 use hyper::body::Frame;
 use pointsman_core::{Now, limits::EVENT_STREAM};
-use serde_json::{Value, json};
+use schemars::JsonSchema;
+use serde::Serialize;
 use std::{
     convert::Infallible,
     pin::Pin,
@@ -31,6 +32,21 @@ const TICK: Duration = Duration::from_millis(250);
 const TRAFFIC_TICKS: u32 = 4;
 /// Ticks between two `status` events without a new snapshot.
 const STATUS_TICKS: u32 = 12;
+
+/// The data of a `traffic` event.
+#[derive(Serialize, JsonSchema)]
+pub(super) struct TrafficEvent {
+    origin_ms: u64,
+    virtual_clusters: Vec<Series>,
+}
+
+#[derive(Serialize, JsonSchema)]
+#[schemars(inline)]
+struct Series {
+    name: String,
+    #[schemars(with = "Vec<SampleSchema>")]
+    samples: Vec<Sample>,
+}
 
 struct Events(mpsc::Receiver<Bytes>);
 
@@ -70,7 +86,7 @@ async fn stream(api: &Api, sender: &mpsc::Sender<Bytes>) -> Option<()> {
         }
         if tick % TRAFFIC_TICKS == 0 {
             let until_ms = millis(api.console.clock.now()) / 1000 * 1000;
-            send("traffic", traffic(api, next_ms, until_ms).to_string()).await.ok()?;
+            send("traffic", serde_json::to_string(&traffic(api, next_ms, until_ms)).ok()?).await.ok()?;
             next_ms = until_ms;
         }
         sleep(TICK).await;
@@ -79,12 +95,15 @@ async fn stream(api: &Api, sender: &mpsc::Sender<Bytes>) -> Option<()> {
 }
 
 /// One sample for each second of a range.
-fn traffic(api: &Api, from_ms: u64, until_ms: u64) -> Value {
+fn traffic(api: &Api, from_ms: u64, until_ms: u64) -> TrafficEvent {
     let of = |name: &str| {
         let all = api.console.traffic.since(name, from_ms);
         let seconds = all.chunk_by(|a, b| a[0] / 1000 == b[0] / 1000).filter_map(<[Sample]>::last);
-        json!({ "name": name, "samples": seconds.filter(|sample| sample[0] < until_ms).collect::<Vec<_>>() })
+        Series {
+            name: name.into(),
+            samples: seconds.filter(|sample| sample[0] < until_ms).copied().collect(),
+        }
     };
-    let all: Value = api.metrics.iter().map(|(name, _)| of(name)).collect();
-    json!({ "origin_ms": api.console.clock.unix_ms_at(Now::ZERO), "virtual_clusters": all })
+    let virtual_clusters = api.metrics.iter().map(|(name, _)| of(name)).collect();
+    TrafficEvent { origin_ms: api.console.clock.unix_ms_at(Now::ZERO), virtual_clusters }
 }

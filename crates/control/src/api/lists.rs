@@ -14,16 +14,28 @@ use axum::{
     routing::{MethodRouter, get},
 };
 use pointsman_core::auth::admins::Role;
-use serde_json::{Value, json};
+use schemars::JsonSchema;
+use serde::Serialize;
+use std::sync::Arc;
 use tokio::{sync::Semaphore, task::spawn_blocking};
 
 /// Lists are made one at a time, so that readers take at most one core from clients.
 static TURN: Semaphore = Semaphore::const_new(1);
 
-type List = fn(&Api, &[Source<'_>], &Query) -> Value;
+type List<T> = fn(&Api, &[Source<'_>], &Query) -> T;
+
+/// The caller.
+#[derive(Serialize, JsonSchema)]
+pub(super) struct Session {
+    /// `None`: the API has no users.
+    user: Option<Arc<str>>,
+    role: Option<Role>,
+    /// Whether the console offers commands.
+    commands: bool,
+}
 
 pub(super) fn routes() -> Router<Api> {
-    let topics: List =
+    let topics: List<topics::Page> =
         |api, sources, query| topics::list(sources, &api.console.rates, query, api.console.clock.now());
     Router::new()
         .route("/v1/topics", route(&topics::ACCEPTED, topics))
@@ -36,32 +48,30 @@ pub(super) fn routes() -> Router<Api> {
         .route("/v1/session", get(session))
 }
 
-fn route(accepted: &'static Accepted, list: List) -> MethodRouter<Api> {
+fn route<T: Serialize + 'static>(accepted: &'static Accepted, list: List<T>) -> MethodRouter<Api> {
     get(move |State(api): State<Api>, uri: Uri| answer(api, uri, accepted, list))
 }
 
-async fn answer(api: Api, uri: Uri, accepted: &Accepted, list: List) -> Response {
+async fn answer<T: Serialize + 'static>(api: Api, uri: Uri, accepted: &Accepted, list: List<T>) -> Response {
     let query = match Query::parse(uri.query().unwrap_or_default(), accepted) {
         Ok(query) => query,
-        Err(error) => return failure(StatusCode::BAD_REQUEST, &error, Value::Null),
+        Err(error) => return failure(StatusCode::BAD_REQUEST, &error),
     };
     let known: Vec<&str> = api.metrics.iter().map(|(name, _)| &**name).collect();
     if let Some(name) = query.virtual_cluster.as_deref().filter(|name| !known.contains(name)) {
         let error = format!("there is no virtual cluster {name:?}; name one of {}", known.join(", "));
-        return failure(StatusCode::NOT_FOUND, &error, Value::Null);
+        return failure(StatusCode::NOT_FOUND, &error);
     }
     let turn = TURN.acquire().await;
     let made = spawn_blocking(move || {
         let (_turn, snapshot) = (turn, api.console.snapshots.borrow().clone());
         Json(list(&api, &query.sources(&snapshot, &api.metrics), &query)).into_response()
     });
-    made.await.unwrap_or_else(|_| {
-        failure(StatusCode::INTERNAL_SERVER_ERROR, "the list failed; see the log", Value::Null)
-    })
+    made.await.unwrap_or_else(|_| failure(StatusCode::INTERNAL_SERVER_ERROR, "the list failed; see the log"))
 }
 
 async fn session(State(api): State<Api>, Extension(caller): Extension<Caller>) -> Response {
     let role = caller.user.as_ref().map(|_| caller.role);
     let commands = role.map_or(api.console.offers_commands(), |role| role == Role::Operator);
-    Json(json!({ "user": caller.user, "role": role.map(Role::word), "commands": commands })).into_response()
+    Json(Session { user: caller.user, role, commands }).into_response()
 }

@@ -1,6 +1,6 @@
 //! `/v1/virtual-clusters/{name}/migrations`: starts and cancels migration jobs, and shows them with the migrated topics.
 
-use super::{Api, answer::failure};
+use super::{Api, answer::reply};
 use crate::{
     audit::Change,
     migration::{Job, Order},
@@ -17,17 +17,27 @@ use axum::{
     routing::post,
 };
 use pointsman_core::snapshot::VirtualCluster;
+use schemars::JsonSchema;
+use serde::Serialize;
 use serde_json::json;
 use std::sync::Arc;
 
 type Name = Result<Path<String>, PathRejection>;
+
+#[derive(Serialize, JsonSchema)]
+pub(super) struct NoMigration {
+    error: String,
+    #[schemars(extend("enum" = ["bad_body", "no_virtual_cluster", "in_progress", "no_job"]))]
+    code: &'static str,
+    remedy: &'static str,
+}
 
 /// Status, code, error and remedy.
 struct Refusal(StatusCode, &'static str, String, &'static str);
 
 impl IntoResponse for Refusal {
     fn into_response(self) -> Response {
-        failure(self.0, &self.2, json!({ "code": self.1, "remedy": self.3 }))
+        reply(self.0, NoMigration { error: self.2, code: self.1, remedy: self.3 })
     }
 }
 

@@ -2,7 +2,7 @@
 
 use super::{
     Api,
-    answer::{failure, shutting_down},
+    answer::{reply, shutting_down},
 };
 use crate::topic_offsets::{NoLogs, TopicOffsets};
 use axum::{
@@ -12,7 +12,19 @@ use axum::{
     response::{IntoResponse, Response},
 };
 use pointsman_core::snapshot::{ChainIndex, OneLog, VirtualCluster};
-use serde_json::json;
+use schemars::JsonSchema;
+use serde::Serialize;
+
+#[derive(Serialize, JsonSchema)]
+pub(super) struct NoOffsets {
+    /// What went wrong.
+    error: String,
+    /// The same in one word.
+    #[schemars(extend("enum" = ["no_virtual_cluster", "no_topic", "not_one_log"]))]
+    code: &'static str,
+    /// What to do about it.
+    remedy: String,
+}
 
 #[derive(Default, serde::Deserialize)]
 pub(super) struct Names {
@@ -45,7 +57,7 @@ pub(super) async fn offsets(State(api): State<Api>, path: Result<Path<Names>, Pa
         },
         (None, _) => {
             let (error, remedy) = (format!("there is no topic {topic:?}"), "name a topic as clients see it");
-            failure(StatusCode::NOT_FOUND, &error, json!({ "code": "no_topic", "remedy": remedy }))
+            reply(StatusCode::NOT_FOUND, NoOffsets { error, code: "no_topic", remedy: remedy.into() })
         }
     }
 }
@@ -75,5 +87,5 @@ fn refusal(name: &str, why: &NoLogs) -> Response {
             (StatusCode::CONFLICT, "not_one_log", error, remedy)
         }
     };
-    failure(status, &error, json!({ "code": code, "remedy": remedy }))
+    reply(status, NoOffsets { error, code, remedy })
 }

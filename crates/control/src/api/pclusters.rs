@@ -23,8 +23,16 @@ use pointsman_core::{
     failover::{Command, Refusal},
     status::{ChainStatus, VirtualClusterStatus},
 };
-use serde_json::{Value, json};
+use schemars::JsonSchema;
+use serde::Serialize;
+use serde_json::json;
 use std::sync::Arc;
+
+/// The answer that scripts for Conduktor Gateway expect.
+#[derive(Serialize, JsonSchema)]
+pub(super) struct Message {
+    message: &'static str,
+}
 
 pub(super) async fn switch(
     State(api): State<Api>,
@@ -35,7 +43,7 @@ pub(super) async fn switch(
     let name = name.map_or_else(|_| String::new(), |Path(name)| name);
     let Some(order) = order(uri.query().unwrap_or_default(), &caller) else {
         let error = "expected ?to=CLUSTER, perhaps with &force=true or &accept_differences=true";
-        return failure(StatusCode::BAD_REQUEST, error, Value::Null);
+        return failure(StatusCode::BAD_REQUEST, error);
     };
     let Command::Switch { to, .. } = &order.command else {
         return shutting_down(crate::handle::ShuttingDown);
@@ -53,9 +61,9 @@ pub(super) async fn switch(
     let mut response = if names.is_empty() {
         let error = format!("no virtual cluster has both {name:?} and {to:?} in its chain");
         change.error = Some(error.clone());
-        failure(StatusCode::NOT_FOUND, &error, Value::Null)
+        failure(StatusCode::NOT_FOUND, &error)
     } else {
-        Json(json!({ "message": "Cluster switched" })).into_response()
+        Json(Message { message: "Cluster switched" }).into_response()
     };
     for name in names {
         match api.handle.command(name.clone(), order.clone()).await {

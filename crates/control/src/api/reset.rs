@@ -1,7 +1,7 @@
 //! `/v1/virtual-clusters/{name}/groups/{group}/reset`: resets the offsets of a group, and shows how far its members are.
 //! `…/clients/{client_id}/reset` does the same for a consumer without a group.
 
-use super::{Api, answer::failure};
+use super::{Api, answer::reply};
 use crate::{
     audit::Change,
     reset::{Code, Order, Outcome, Report, ResetError},
@@ -16,21 +16,46 @@ use axum::{
     http::StatusCode,
     response::{IntoResponse, Response},
 };
-use pointsman_core::limits;
+use pointsman_core::{limits, reset::SeekProgress};
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use serde_json::json;
 use uuid::Uuid;
 
 type Names = Result<Path<(String, String)>, PathRejection>;
 
-#[derive(Deserialize, Serialize)]
+#[derive(Deserialize, Serialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
-struct Body {
+#[schemars(rename = "ResetTo")]
+pub(super) struct Body {
+    /// Topics, each with all or some of its partitions: `orders`, `orders:0,2,5-7`.
     topics: Vec<String>,
+    /// `earliest`, `latest`, `offset 42`, `time 2026-12-24T18:00:00Z`, `-10m`, `+1000`, `-1000` or `as-group NAME`.
     to: String,
+    /// Only return the targets.
     #[serde(default)]
     dry_run: bool,
+    /// A name for this reset. Repeating it then changes nothing.
+    #[schemars(with = "String", default)]
     id: Option<String>,
+}
+
+/// A consumer without a group after its last reset.
+#[derive(Serialize, JsonSchema)]
+pub(super) struct ClientResetProgress {
+    /// The partitions of this reset, and of earlier ones that had not ended.
+    partitions: Vec<SeekProgress>,
+}
+
+/// A reset was refused or has failed.
+#[derive(Serialize, JsonSchema)]
+pub(super) struct NotReset {
+    /// What went wrong.
+    error: String,
+    /// The same in one word.
+    code: Code,
+    /// What to do.
+    remedy: &'static str,
 }
 
 pub(super) async fn reset(
@@ -76,7 +101,7 @@ pub(super) async fn reset_client(
 pub(super) async fn progress_of_client(State(api): State<Api>, names: Names) -> Response {
     let (name, client_id) = names.map_or_else(|_| Default::default(), |Path(names)| names);
     match api.resets.progress_of_client(&name, &client_id) {
-        Ok(partitions) => Json(json!({ "partitions": partitions })).into_response(),
+        Ok(partitions) => Json(ClientResetProgress { partitions }).into_response(),
         Err(error) => refusal(&error),
     }
 }
@@ -135,5 +160,5 @@ pub(super) fn refusal(error: &ResetError) -> Response {
         Code::InProgress | Code::IdInUse => StatusCode::CONFLICT,
         Code::Unavailable | Code::RefusedByCluster | Code::Incomplete => StatusCode::BAD_GATEWAY,
     };
-    failure(status, &error.message, json!({ "code": error.code, "remedy": error.code.remedy() }))
+    reply(status, NotReset { error: error.message.clone(), code: error.code, remedy: error.code.remedy() })
 }

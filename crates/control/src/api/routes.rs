@@ -2,31 +2,25 @@
 
 use super::{
     Api, ROUTES, access,
-    answer::{failure, in_time, shutting_down},
-    assets, connections, events, lists, migrations, offsets, pclusters, reset,
+    answer::{Failure, in_time, reply, shutting_down},
+    assets, config, connections, events, lists, migrations, offsets, pclusters, reset,
     server::serve_router,
     switch, traffic, watch,
 };
-use crate::{
-    handle::ShuttingDown,
-    reload::{LoadError, NEEDS_RESTART, Outcome},
-};
 use axum::{
     Json, Router,
-    body::Bytes,
-    extract::{DefaultBodyLimit, Request, State, rejection::BytesRejection},
+    extract::{DefaultBodyLimit, Request, State},
     http::{HeaderValue, StatusCode, Uri, header},
     middleware::{from_fn, from_fn_with_state},
     response::{IntoResponse, Response},
     routing::{get, post},
 };
-use pointsman_core::{config::ConfigError, limits};
-use serde_json::{Value, json};
+use pointsman_core::limits;
 use std::time::Duration;
 use tokio::net::TcpListener;
 use tokio_util::sync::CancellationToken;
 
-/// The OpenAPI description. Its version is that of the process.
+/// The OpenAPI document, as [`generate_openapi`](super::generate_openapi) writes it. Its version is that of the process.
 pub const OPENAPI: &str = include_str!("openapi.json");
 
 /// The routes with their limits.
@@ -34,13 +28,13 @@ pub fn router(api: Api) -> Router {
     Router::new()
         .route("/v1/status", get(status))
         .merge(watch::routes(api.handle.clone(), api.metrics.clone(), Duration::ZERO))
-        .route("/v1/config", get(config))
+        .route("/v1/config", get(config::config))
         .route("/v1/connections", get(connections::connections))
         .merge(lists::routes())
         .route("/v1/events", get(events::events))
         .route("/v1/virtual-clusters/{name}/offsets/{topic}", get(offsets::offsets))
         .route("/v1/virtual-clusters/{name}/offsets/{topic}/groups/{group}", get(offsets::offsets))
-        .route("/v1/config/reload", post(reload))
+        .route("/v1/config/reload", post(config::reload))
         .route("/v1/virtual-clusters/{name}/switch", post(switch::switch))
         .route("/v1/virtual-clusters/{name}/automatic", post(switch::automatic))
         .merge(traffic::routes())
@@ -74,55 +68,23 @@ async fn status(State(api): State<Api>) -> Response {
     }
 }
 
-async fn config(State(api): State<Api>) -> Response {
-    Json(api.reloader.in_force()).into_response()
-}
-
-async fn reload(State(api): State<Api>, body: Result<Bytes, BytesRejection>) -> Response {
-    if let Err(rejection) = body {
-        return failure(rejection.status(), "the body is too large or incomplete; send none", Value::Null);
-    }
-    let (outcome, change) = api.reloader.reload_for_audit().await;
-    let mut response = match outcome {
-        Outcome::Changed(changes) => Json(json!({ "changes": changes })).into_response(),
-        Outcome::Refused(refused) => {
-            failure(StatusCode::CONFLICT, NEEDS_RESTART, json!({ "refused": refused }))
-        }
-        Outcome::Failed(error) => invalid(&error),
-        Outcome::ShuttingDown => shutting_down(ShuttingDown),
-    };
-    response.extensions_mut().insert(change);
-    response
-}
-
-fn invalid(error: &LoadError) -> Response {
-    let (words, faults): (String, &[ConfigError]) = match error {
-        LoadError::Invalid(errors) | LoadError::Unusable(errors) => {
-            ("nothing was applied: the configuration file has faults".into(), &errors.0)
-        }
-        LoadError::Unreadable(..) => (format!("nothing was applied: {error}"), &[]),
-    };
-    failure(StatusCode::UNPROCESSABLE_ENTITY, &words, json!({ "errors": faults }))
-}
-
 async fn openapi() -> Response {
     let document = OPENAPI.replace("{version}", env!("CARGO_PKG_VERSION"));
     ([(header::CONTENT_TYPE, HeaderValue::from_static("application/json"))], document).into_response()
 }
 
 async fn not_found(uri: Uri) -> Response {
-    let routes: Vec<String> =
-        ROUTES.iter().map(|(method, path, what)| format!("{method} {path}: {what}")).collect();
+    let routes: Vec<String> = ROUTES.iter().map(ToString::to_string).collect();
     let error = format!("unknown path {}", uri.path());
-    failure(StatusCode::NOT_FOUND, &error, json!({ "routes": routes }))
+    reply(StatusCode::NOT_FOUND, Failure { error, routes: Some(routes), ..Failure::default() })
 }
 
 async fn method_not_allowed(request: Request) -> Response {
     let path = request.uri().path();
     let allowed: Vec<&str> =
-        ROUTES.iter().filter(|(_, route, _)| leads_to(route, path)).map(|(method, ..)| *method).collect();
+        ROUTES.iter().filter(|route| leads_to(route.path, path)).map(|route| route.method).collect();
     let error = format!("method {} not allowed for {path}", request.method());
-    failure(StatusCode::METHOD_NOT_ALLOWED, &error, json!({ "allowed": allowed }))
+    reply(StatusCode::METHOD_NOT_ALLOWED, Failure { error, allowed: Some(allowed), ..Failure::default() })
 }
 
 /// Whether a route such as `/v1/virtual-clusters/{name}/switch` matches a path.

@@ -3,11 +3,12 @@
 use super::{
     Api,
     access::Caller,
-    answer::{failure, shutting_down},
+    answer::{failure, reply, shutting_down},
 };
 use crate::{
     audit::Change,
     handle::{CommandError, Order},
+    preview::Difference,
 };
 use axum::{
     Extension, Json,
@@ -20,7 +21,8 @@ use axum::{
     response::{IntoResponse, Response},
 };
 use pointsman_core::failover::{Command, Refusal};
-use serde::Deserialize;
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 use std::sync::Arc;
 
@@ -28,9 +30,10 @@ use std::sync::Arc;
 const MAX_REASON: usize = 200;
 
 /// The body of a switch request.
-#[derive(Deserialize)]
+#[derive(Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
-struct Body {
+#[schemars(rename = "SwitchTo")]
+pub(super) struct Body {
     /// The new cluster.
     to: Arc<str>,
     /// The chain, if several have the cluster.
@@ -54,11 +57,34 @@ struct Body {
 }
 
 /// The body of a request for automatic failback.
-#[derive(Default, Deserialize)]
-struct AutomaticBody {
+#[derive(Default, Deserialize, JsonSchema)]
+#[schemars(rename = "AutomaticFor")]
+pub(super) struct AutomaticBody {
     /// The chain, if commands hold several.
     #[serde(default)]
     chain: Option<Arc<str>>,
+}
+
+/// Nothing was changed.
+#[derive(Default, Serialize, JsonSchema)]
+pub(super) struct NotDone {
+    /// What went wrong.
+    error: String,
+    /// Of topics_differ: the topics that clients use, at most the first 100.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    differences: Option<Vec<Difference>>,
+    /// Of topics_differ: how many there are in all.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    differences_total: Option<usize>,
+    /// The same in one word.
+    #[schemars(extend("enum" = [
+        "bad_body", "no_virtual_cluster", "no_cluster", "no_chain", "several_chains", "not_in_chain",
+        "already_active", "no_quorum", "topics_differ", "outdated", "nothing_preferred", "switching",
+        "not_pinned", "each_slot_alone", "no_leader", "no_answer",
+    ]))]
+    code: &'static str,
+    /// What to do about it.
+    remedy: String,
 }
 
 pub(super) async fn switch(
@@ -107,11 +133,14 @@ pub(super) async fn automatic(
 fn bad_body(error: &str) -> Response {
     let remedy = "send JSON such as {\"to\": \"secondary\"}, see GET /v1/openapi.json for the other keys";
     let error = format!("invalid body: {error}");
-    failure(StatusCode::BAD_REQUEST, &error, json!({ "code": "bad_body", "remedy": remedy }))
+    reply(
+        StatusCode::BAD_REQUEST,
+        NotDone { error, code: "bad_body", remedy: remedy.into(), ..NotDone::default() },
+    )
 }
 
 fn too_large(rejection: &BytesRejection) -> Response {
-    failure(rejection.status(), "the body is too large or incomplete; send a smaller one", Value::Null)
+    failure(rejection.status(), "the body is too large or incomplete; send a smaller one")
 }
 
 async fn run_command(api: &Api, name: Result<Path<String>, PathRejection>, order: Order) -> Response {
@@ -156,7 +185,7 @@ pub(super) fn parameters(order: &Order) -> Value {
 }
 
 pub(super) fn refusal(why: &CommandError) -> Response {
-    let mut more = json!({});
+    let mut more = NotDone::default();
     let (status, code, remedy) = match why {
         CommandError::NoVirtualCluster { known, .. } => {
             (StatusCode::NOT_FOUND, "no_virtual_cluster", one_of(known))
@@ -170,7 +199,8 @@ pub(super) fn refusal(why: &CommandError) -> Response {
             (StatusCode::UNPROCESSABLE_ENTITY, "several_chains", remedy)
         }
         CommandError::Differs { differences, total, .. } => {
-            more = json!({ "differences": differences, "differences_total": total });
+            more.differences = Some(differences.clone());
+            more.differences_total = Some(*total);
             let remedy = "create them there as they are here, or accept the differences";
             (StatusCode::CONFLICT, "topics_differ", remedy.into())
         }
@@ -183,8 +213,7 @@ pub(super) fn refusal(why: &CommandError) -> Response {
             (status, refusal.word(), refusal.remedy().into())
         }
     };
-    (more["code"], more["remedy"]) = (code.into(), remedy.into());
-    failure(status, &why.to_string(), more)
+    reply(status, NotDone { error: why.to_string(), code, remedy, ..more })
 }
 
 fn one_of(known: &[Arc<str>]) -> String {

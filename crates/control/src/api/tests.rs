@@ -1,6 +1,6 @@
 //! The admin API over loopback: routes, errors, its description and its limits.
 
-use super::{schema, *};
+use super::{operation::Operation, schema, *};
 use crate::{
     example,
     handle::{Applied, CommandError, Decision, Request},
@@ -223,11 +223,12 @@ async fn the_description_has_exactly_the_routes_that_exist() {
             described.push((method.to_uppercase(), path.clone()));
         }
     }
-    let routes: Vec<_> = ROUTES.iter().map(|(m, p, _)| ((*m).to_owned(), (*p).to_owned())).collect();
+    let routes: Vec<_> =
+        ROUTES.iter().map(|route| (route.method.to_owned(), route.path.to_owned())).collect();
     assert_eq!(described, routes);
     assert_eq!(document["info"]["version"], env!("CARGO_PKG_VERSION"));
     // The event stream does not end: the tests of the console read it.
-    for (method, path, _) in ROUTES.into_iter().filter(|(_, path, _)| *path != "/v1/events") {
+    for &Operation { method, path, .. } in ROUTES.iter().filter(|route| route.path != "/v1/events") {
         if path.contains("/migrations") || path.ends_with("{group}") {
             // These need clusters: see `cli/tests/mesh/migration.rs`.
             assert_eq!(

@@ -1,5 +1,8 @@
 //! The routes of traffic governance: usage, limits, circuit breakers and advice.
 
+pub(super) mod commands;
+pub(super) mod lists;
+
 use super::{Api, answer::failure};
 use crate::{
     audit::Change,
@@ -16,15 +19,18 @@ use axum::{
     },
     http::{StatusCode, Uri, header},
     response::{IntoResponse, Response},
-    routing::{get, post},
+    routing::{MethodRouter, get, post},
 };
+use commands::CloseBreaker;
+use lists::{list_advice, list_breakers, list_limits};
 use pointsman_core::{
-    config::traffic::{BreakerRule, Flow, Limit, Selector, shadowed},
+    config::traffic::{BreakerRule, Limit, Selector},
     limits,
     routes::TopicPattern,
-    traffic::{Traffic, advice::Advice},
+    traffic::Traffic,
 };
-use serde_json::{Value, json};
+use serde::{Deserialize, Serialize};
+use serde_json::Value;
 use tokio::{sync::Semaphore, task::spawn_blocking};
 
 /// One usage query runs at a time, which bounds their memory and threads.
@@ -32,35 +38,40 @@ static QUERIES: Semaphore = Semaphore::const_new(1);
 
 /// The topic of the rule that a command has put in force, if there is one.
 type Done = Result<Option<TopicPattern>, (StatusCode, String)>;
-type List = fn(&AllMetrics) -> Value;
+/// Lists the rules in force, with the warning about a command.
+type List<T> = fn(&AllMetrics, Option<String>) -> T;
 
 pub(super) fn routes() -> Router<Api> {
-    let listing = |list: List| get(async move |State(api): State<Api>| Json(list(&api.metrics)));
-    let changing = |apply: fn(&Traffic, &Value) -> Done, list: List| {
-        post(move |State(api): State<Api>, name, body| command(api, name, body, apply, list))
-    };
     Router::new()
         .route("/v1/usage", get(usage))
         .route("/v1/limits", listing(list_limits))
         .route("/v1/breakers", listing(list_breakers))
-        .route("/v1/advice", listing(list_advice))
+        .route("/v1/advice", listing(|all, _| list_advice(all)))
         .route("/v1/virtual-clusters/{name}/limits/set", changing(set_limit, list_limits))
         .route("/v1/virtual-clusters/{name}/limits/remove", changing(remove_limit, list_limits))
         .route("/v1/virtual-clusters/{name}/breakers/open", changing(open_breaker, list_breakers))
         .route("/v1/virtual-clusters/{name}/breakers/close", changing(close_breaker, list_breakers))
 }
 
+fn listing<T: Serialize + 'static>(list: List<T>) -> MethodRouter<Api> {
+    get(move |State(api): State<Api>| async move { Json(list(&api.metrics, None)).into_response() })
+}
+
+fn changing<T: Serialize + 'static>(apply: fn(&Traffic, &Value) -> Done, list: List<T>) -> MethodRouter<Api> {
+    post(move |State(api): State<Api>, name, body| command(api, name, body, apply, list))
+}
+
 async fn usage(State(api): State<Api>, uri: Uri) -> Response {
     let (parameters, now_ms) = (uri.query().unwrap_or_default(), Clock::unix_ms());
     let query = match Query::parse(parameters, now_ms) {
         Ok(query) => query,
-        Err(why) => return failure(StatusCode::BAD_REQUEST, &why, Value::Null),
+        Err(why) => return failure(StatusCode::BAD_REQUEST, &why),
     };
     let turn = QUERIES.acquire().await;
     let others =
         if query.is_local { Ok(Vec::new()) } else { api.handle.usage_of_others(parameters, now_ms).await };
     let Ok(others) = others else {
-        return failure(StatusCode::SERVICE_UNAVAILABLE, "the process is shutting down", Value::Null);
+        return failure(StatusCode::SERVICE_UNAVAILABLE, "the process is shutting down");
     };
     let answer = spawn_blocking(move || {
         let _turn = turn;
@@ -69,7 +80,7 @@ async fn usage(State(api): State<Api>, uri: Uri) -> Response {
             if let Err(why) = sums.add(answer.as_deref()) {
                 let why =
                     format!("instance {instance}: {why}; ask each instance for /v1/usage?scope=instance");
-                return Ok(failure(StatusCode::SERVICE_UNAVAILABLE, &why, Value::Null));
+                return Ok(failure(StatusCode::SERVICE_UNAVAILABLE, &why));
             }
         }
         Ok(if sums.is_too_large() {
@@ -77,7 +88,7 @@ async fn usage(State(api): State<Api>, uri: Uri) -> Response {
                 "more than {} rows; use fewer dimensions, a longer step or a filter",
                 limits::USAGE_ROWS
             );
-            failure(StatusCode::BAD_REQUEST, &why, Value::Null)
+            failure(StatusCode::BAD_REQUEST, &why)
         } else if query.is_csv {
             ([(header::CONTENT_TYPE, "text/csv; charset=utf-8")], query.csv(&sums)).into_response()
         } else {
@@ -85,17 +96,17 @@ async fn usage(State(api): State<Api>, uri: Uri) -> Response {
         })
     });
     answer.await.unwrap_or_else(|error| Err(error.into())).unwrap_or_else(|error: std::io::Error| {
-        failure(StatusCode::INTERNAL_SERVER_ERROR, &format!("usage cannot be read: {error}"), Value::Null)
+        failure(StatusCode::INTERNAL_SERVER_ERROR, &format!("usage cannot be read: {error}"))
     })
 }
 
 /// Carries out a command, and answers with the rules that are in force after it.
-async fn command(
+async fn command<T: Serialize>(
     api: Api,
     name: Result<Path<String>, PathRejection>,
     body: Result<Bytes, BytesRejection>,
     apply: fn(&Traffic, &Value) -> Done,
-    list: List,
+    list: List<T>,
 ) -> Response {
     let name = name.map(|Path(name)| name).unwrap_or_default();
     let asked = body.map_err(|rejection| (rejection.status(), "the body is too large or incomplete".into()));
@@ -115,17 +126,14 @@ async fn command(
     };
     let (mut response, change) = match done {
         Ok(topic) => {
-            let (mut answer, view) = (list(&api.metrics), api.migrations.virtual_cluster(&name));
-            if let (Some(warnings), Some(view), Some(topic)) =
-                (answer["warnings"].as_array_mut(), view, topic)
-            {
-                warnings.extend(unknown_topic(&view, &topic).map(Value::from));
-            }
-            (Json(answer).into_response(), Change { asked: asked.unwrap_or_default(), ..Change::default() })
+            let view = api.migrations.virtual_cluster(&name);
+            let warning = view.zip(topic).and_then(|(view, topic)| unknown_topic(&view, &topic));
+            (
+                Json(list(&api.metrics, warning)).into_response(),
+                Change { asked: asked.unwrap_or_default(), ..Change::default() },
+            )
         }
-        Err((status, why)) => {
-            (failure(status, &why, Value::Null), Change { error: Some(why), ..Change::default() })
-        }
+        Err((status, why)) => (failure(status, &why), Change { error: Some(why), ..Change::default() }),
     };
     response.extensions_mut().insert(change);
     response
@@ -163,89 +171,16 @@ fn open_breaker(traffic: &Traffic, asked: &Value) -> Done {
 }
 
 fn close_breaker(traffic: &Traffic, asked: &Value) -> Done {
-    let flow = [Flow::Produce, Flow::Consume].into_iter().find(|flow| asked["side"] == flow.word());
-    let is_all = asked.as_object().is_some_and(|keys| keys.len() == 1 + usize::from(flow.is_some()));
-    let name = asked["name"].as_str().filter(|_| is_all);
-    let name =
-        name.ok_or_else(|| bad("expected `name`, and optionally `side` with produce or consume".into()))?;
-    if !traffic.close_breakers(name, flow) {
+    let has_only_text = asked.as_object().is_some_and(|keys| keys.values().all(Value::is_string));
+    let CloseBreaker { name, side } = CloseBreaker::deserialize(asked)
+        .ok()
+        .filter(|_| has_only_text)
+        .ok_or_else(|| bad("expected `name`, and optionally `side` with produce or consume".into()))?;
+    if !traffic.close_breakers(&name, side) {
         return Err((
             StatusCode::NOT_FOUND,
             format!("there is no such breaker {name:?}; `pointsman breaker` lists them"),
         ));
     }
     Ok(None)
-}
-
-fn source(by_command: bool) -> &'static str {
-    if by_command { "command" } else { "file" }
-}
-
-/// The fields of both objects, without those that are null.
-fn joined(first: Value, second: Value) -> Value {
-    let (Value::Object(first), Value::Object(second)) = (first, second) else { return Value::Null };
-    first.into_iter().chain(second).filter(|(_, value)| !value.is_null()).collect()
-}
-
-fn list_limits(all: &AllMetrics) -> Value {
-    let (mut limits, mut warnings) = (Vec::new(), Vec::new());
-    for (name, metrics) in all {
-        let rules = metrics.traffic.rules();
-        let lines = shadowed(rules.limits.iter().map(|active| &active.limit));
-        warnings.extend(lines.iter().map(|line| format!("{name}: {line}")));
-        for active in &rules.limits {
-            let limit = &active.limit;
-            let mut about = json!({
-                "virtual_cluster": name,
-                "name": active.name,
-                "source": source(active.by_command),
-                "burst_ms": limit.burst.as_millis(),
-                "shared": limit.shared,
-                "throttled": active.throttled(),
-            });
-            limit.quantities().for_each(|(quantity, value)| about[quantity.word()] = value.into());
-            limits.push(joined(about, limit.selector.json()));
-        }
-    }
-    json!({ "limits": limits, "warnings": warnings })
-}
-
-fn list_breakers(all: &AllMetrics) -> Value {
-    let mut breakers = Vec::new();
-    for (name, metrics) in all {
-        for breaker in &metrics.traffic.rules().breakers {
-            let status = breaker.status();
-            let about = json!({
-                "virtual_cluster": name,
-                "source": source(breaker.by_command()),
-                "state": breaker.state().word(),
-                "reason": status.reason,
-                "limit": breaker.rule.limit,
-                "remaining_ms": breaker.remaining(metrics.traffic.now()).map(|left| left.as_millis()),
-                "trips": status.trips,
-            });
-            breakers.push(joined(breaker.rule.json(), about));
-        }
-    }
-    json!({ "breakers": breakers, "warnings": [] })
-}
-
-fn list_advice(all: &AllMetrics) -> Value {
-    let (mut observed, mut findings) = (Vec::new(), Vec::new());
-    for (name, metrics) in all.iter().filter(|(_, metrics)| metrics.traffic.rules().config.advice) {
-        observed.push(name);
-        for Advice { principal, client_id, host, finding } in metrics.traffic.advice() {
-            findings.push(json!({
-                "virtual_cluster": name,
-                "principal": principal,
-                "client_id": client_id,
-                "host": host,
-                "kind": finding.kind,
-                "evidence": finding.evidence,
-                "change": finding.change,
-                "benefit": finding.benefit,
-            }));
-        }
-    }
-    json!({ "observed": observed, "findings": findings })
 }

@@ -5,7 +5,7 @@
 
 use super::{
     ROUTES,
-    answer::{failure, in_time, shutting_down},
+    answer::{Failure, Health, Ready, in_time, reply, shutting_down},
     server::serve_router,
 };
 use crate::{
@@ -25,8 +25,6 @@ use pointsman_core::{
     config::Scope,
     status::{Status, VirtualClusterStatus},
 };
-use serde::Serialize;
-use serde_json::json;
 use std::{sync::Arc, time::Duration};
 use tokio::net::TcpListener;
 use tokio_util::{sync::CancellationToken, task::TaskTracker};
@@ -69,17 +67,9 @@ pub(super) fn routes<S: Clone + Send + Sync + 'static>(
 /// Asks the reconcile loop, because a process that cannot decide is not healthy.
 async fn healthz(State(watch): State<Watch>) -> Response {
     match watch.statuses.alive().await {
-        Ok(()) => Json(json!({ "status": "ok" })).into_response(),
+        Ok(()) => Json(Health { status: "ok" }).into_response(),
         Err(error) => shutting_down(error),
     }
-}
-
-/// Whether clients can be served.
-#[derive(Serialize)]
-struct Ready {
-    ready: bool,
-    /// The reasons why not.
-    reasons: Vec<String>,
 }
 
 async fn readyz(State(watch): State<Watch>) -> Response {
@@ -133,13 +123,13 @@ async fn render(State(watch): State<Watch>) -> Response {
 
 async fn not_found(uri: Uri) -> Response {
     let here = |path: &str| matches!(path, "/healthz" | "/readyz" | "/metrics");
-    let routes = ROUTES.iter().filter(|(_, path, _)| here(path));
-    let routes: Vec<String> = routes.map(|(method, path, what)| format!("{method} {path}: {what}")).collect();
+    let routes = ROUTES.iter().filter(|route| here(route.path));
+    let routes: Vec<String> = routes.map(ToString::to_string).collect();
     let error = format!("unknown path {} on this port; the admin API has more routes", uri.path());
-    failure(StatusCode::NOT_FOUND, &error, json!({ "routes": routes }))
+    reply(StatusCode::NOT_FOUND, Failure { error, routes: Some(routes), ..Failure::default() })
 }
 
 async fn method_not_allowed(request: Request) -> Response {
     let error = format!("method {} is not allowed: this listener is read-only", request.method());
-    failure(StatusCode::METHOD_NOT_ALLOWED, &error, json!({ "allowed": ["GET"] }))
+    reply(StatusCode::METHOD_NOT_ALLOWED, Failure { error, allowed: Some(vec!["GET"]), ..Failure::default() })
 }

@@ -6,7 +6,8 @@ use pointsman_core::{
     limits::LIST_NAMES,
 };
 use pointsman_wire::{ApiKey, tables};
-use serde_json::{Value, json};
+use schemars::JsonSchema;
+use serde::Serialize;
 use std::{
     collections::{BTreeMap, BTreeSet, HashMap},
     net::IpAddr,
@@ -15,6 +16,56 @@ use std::{
 
 pub(crate) const ACCEPTED: Accepted =
     Accepted { parameters: &["search", "topic", "group", "sort"], orders: &["name", "connections", "old"] };
+
+/// One page of clients.
+#[derive(Serialize, JsonSchema)]
+#[schemars(rename = "Clients")]
+pub(crate) struct Page {
+    /// Rows on all pages.
+    total: usize,
+    clients: Vec<Shown>,
+    /// Clients with old protocol versions, on all pages.
+    old_total: usize,
+}
+
+/// The connections with one client id, principal and address.
+#[derive(Serialize, JsonSchema)]
+#[schemars(rename = "Client")]
+struct Shown {
+    virtual_cluster: Arc<str>,
+    client_id: Arc<str>,
+    principal: Option<Arc<str>>,
+    address: IpAddr,
+    /// Name and version of its library, if it sends them.
+    software: Option<Arc<str>>,
+    connections: usize,
+    /// It uses a version that Kafka 4 has removed, Produce below 7, or Fetch below 10.
+    old: bool,
+    /// At most 20.
+    groups: Vec<Arc<str>>,
+    topics_total: usize,
+    /// At most 20; that of the parameter `topic` first.
+    topics: Vec<UsedTopic>,
+    apis: Vec<UsedApi>,
+}
+
+#[derive(Serialize, JsonSchema)]
+#[schemars(inline)]
+struct UsedTopic {
+    topic: Arc<str>,
+    produces: bool,
+    consumes: bool,
+}
+
+#[derive(Serialize, JsonSchema)]
+#[schemars(inline)]
+struct UsedApi {
+    api: &'static str,
+    version: i16,
+    /// The newest version that is offered.
+    newest: Option<i16>,
+    old: bool,
+}
 
 /// Client id, principal and address.
 pub(super) type Identity = (Arc<str>, Option<Arc<str>>, IpAddr);
@@ -40,7 +91,7 @@ pub(super) fn identity(activity: &Activity) -> Identity {
     (activity.client_id.clone(), activity.principal.clone(), activity.address)
 }
 
-pub(crate) fn list(sources: &[Source<'_>], query: &Query) -> Value {
+pub(crate) fn list(sources: &[Source<'_>], query: &Query) -> Page {
     let mut rows = Vec::new();
     for &source in sources {
         let mut clients: HashMap<Identity, Client> = HashMap::new();
@@ -57,9 +108,7 @@ pub(crate) fn list(sources: &[Source<'_>], query: &Query) -> Value {
     let order = |a: &Row<'_>, b: &Row<'_>| {
         (rank(b), &a.identity, &a.source.0.name).cmp(&(rank(a), &b.identity, &b.source.0.name))
     };
-    let mut page = query.page("clients", rows, order, |row| row.show(query));
-    page["old_total"] = old.into();
-    page
+    Page { total: rows.len(), clients: query.page(rows, order, |row| row.show(query)), old_total: old }
 }
 
 impl Client {
@@ -86,30 +135,33 @@ impl Row<'_> {
             && (texts.any(|text| query.finds(text)) || query.finds(&address.to_string()))
     }
 
-    fn show(&self, query: &Query) -> Value {
+    fn show(&self, query: &Query) -> Shown {
         let (client, (id, principal, address)) = (&self.client, &self.identity);
         let api = |(&key, &version): (&i16, &i16)| {
             let (name, newest) =
                 (tables::api(key).map_or("", |api| api.name), self.source.0.api_versions.newest(ApiKey(key)));
-            json!({ "api": name, "version": version, "newest": newest, "old": is_old(key, version) })
+            UsedApi { api: name, version, newest, old: is_old(key, version) }
         };
         let mut topics: Vec<_> = client.topics.iter().collect();
         topics.sort_unstable_by_key(|(name, _)| (query.topic.as_deref() != Some(&***name), *name));
-        let topic = |(name, used): (&Arc<str>, &TopicUse)| json!({ "topic": name, "produces": used.produces, "consumes": used.consumes });
-        let mut shown = json!({
-            "virtual_cluster": self.source.0.name,
-            "client_id": id,
-            "principal": principal,
-            "address": address,
-            "software": client.software,
-            "connections": client.connections,
-            "old": client.old,
-            "groups": client.groups.iter().take(LIST_NAMES).collect::<Vec<_>>(),
-            "topics_total": topics.len(),
-        });
-        shown["topics"] = topics.into_iter().take(LIST_NAMES).map(topic).collect();
-        shown["apis"] = client.apis.iter().map(api).collect();
-        shown
+        let topic = |(name, used): (&Arc<str>, &TopicUse)| UsedTopic {
+            topic: name.clone(),
+            produces: used.produces,
+            consumes: used.consumes,
+        };
+        Shown {
+            virtual_cluster: self.source.0.name.clone(),
+            client_id: id.clone(),
+            principal: principal.clone(),
+            address: *address,
+            software: client.software.clone(),
+            connections: client.connections,
+            old: client.old,
+            groups: client.groups.iter().take(LIST_NAMES).cloned().collect(),
+            topics_total: topics.len(),
+            topics: topics.into_iter().take(LIST_NAMES).map(topic).collect(),
+            apis: client.apis.iter().map(api).collect(),
+        }
     }
 }
 

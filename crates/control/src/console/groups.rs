@@ -7,7 +7,8 @@ use pointsman_core::{
     rules::Side,
     snapshot::{Chain, VirtualCluster},
 };
-use serde_json::{Value, json};
+use schemars::JsonSchema;
+use serde::Serialize;
 use std::{
     collections::{BTreeSet, HashMap},
     sync::Arc,
@@ -16,6 +17,35 @@ use std::{
 
 pub(crate) const ACCEPTED: Accepted =
     Accepted { parameters: &["search", "topic", "group", "sort"], orders: &["name", "lag"] };
+
+/// One page of groups.
+#[derive(Serialize, JsonSchema)]
+#[schemars(rename = "Groups")]
+pub(crate) struct Page {
+    /// Rows on all pages.
+    total: usize,
+    groups: Vec<Shown>,
+}
+
+/// A group with its lag.
+#[derive(Serialize, JsonSchema)]
+#[schemars(rename = "Group")]
+struct Shown {
+    virtual_cluster: Arc<str>,
+    group: String,
+    /// Seconds since its last request; `None`: none since the start.
+    idle_s: Option<u64>,
+    /// Uncommitted records on the clusters that serve it.
+    lag: Option<u64>,
+    /// Uncommitted records on the other clusters.
+    unread_elsewhere: u64,
+    /// At most 20.
+    topics: Vec<Arc<str>>,
+    topics_total: usize,
+    positions_total: usize,
+    /// Only with the parameter `group`; the 2000 with most lag, in offsets of each cluster.
+    positions: Vec<Position>,
+}
 
 #[derive(Default)]
 struct Group {
@@ -28,9 +58,14 @@ struct Group {
     positions: Vec<Position>,
 }
 
+#[derive(Clone, Serialize, JsonSchema)]
+#[schemars(inline)]
 struct Position {
-    at: GroupPosition,
+    topic: Arc<str>,
+    partition: i32,
+    cluster: Arc<str>,
     serving: bool,
+    offset: i64,
     end: Option<i64>,
     lag: Option<u64>,
 }
@@ -38,7 +73,7 @@ struct Position {
 /// Name, virtual cluster and figures.
 type Row<'a> = (String, &'a str, Group);
 
-pub(crate) fn list(sources: &[Source<'_>], query: &Query) -> Value {
+pub(crate) fn list(sources: &[Source<'_>], query: &Query) -> Page {
     let mut rows: Vec<Row<'_>> = Vec::new();
     for (virtual_cluster, _) in sources {
         let mut groups: HashMap<String, Group> = HashMap::new();
@@ -57,7 +92,10 @@ pub(crate) fn list(sources: &[Source<'_>], query: &Query) -> Value {
     let rank = |group: &Group| {
         (query.sort == "lag").then(|| group.unread_elsewhere.saturating_add(group.lag.unwrap_or(0)))
     };
-    query.page("groups", rows, |a, b| (rank(&b.2), &a.0, a.1).cmp(&(rank(&a.2), &b.0, b.1)), show)
+    Page {
+        total: rows.len(),
+        groups: query.page(rows, |a, b| (rank(&b.2), &a.0, a.1).cmp(&(rank(&a.2), &b.0, b.1)), show),
+    }
 }
 
 /// The highest lags, each with its group and topic. Records on other clusters of a chain count if the group will get them.
@@ -106,31 +144,26 @@ impl Group {
             self.unread_elsewhere = self.unread_elsewhere.saturating_add(lag.unwrap_or(0));
         }
         if detailed {
-            self.positions.push(Position { at: position.clone(), serving, end, lag });
+            let GroupPosition { topic, partition, cluster, offset } = position.clone();
+            self.positions.push(Position { topic, partition, cluster, offset, serving, end, lag });
         }
     }
 }
 
-fn show((name, virtual_cluster, group): &Row<'_>) -> Value {
+fn show((name, virtual_cluster, group): &Row<'_>) -> Shown {
     let mut positions: Vec<&Position> = group.positions.iter().collect();
     positions.sort_by_key(|position| std::cmp::Reverse(position.lag));
-    let position = |Position { at, serving, end, lag }: &Position| {
-        json!({
-            "topic": at.topic, "partition": at.partition, "cluster": at.cluster, "serving": serving,
-            "offset": at.offset, "end": end, "lag": lag,
-        })
-    };
-    json!({
-        "virtual_cluster": virtual_cluster,
-        "group": name,
-        "idle_s": group.idle.map(|idle| idle.as_secs()),
-        "lag": group.lag,
-        "unread_elsewhere": group.unread_elsewhere,
-        "topics": group.topics.iter().take(LIST_NAMES).collect::<Vec<_>>(),
-        "topics_total": group.topics.len(),
-        "positions_total": positions.len(),
-        "positions": positions.into_iter().take(LIST_POSITIONS).map(position).collect::<Value>(),
-    })
+    Shown {
+        virtual_cluster: (*virtual_cluster).into(),
+        group: name.clone(),
+        idle_s: group.idle.map(|idle| idle.as_secs()),
+        lag: group.lag,
+        unread_elsewhere: group.unread_elsewhere,
+        topics: group.topics.iter().take(LIST_NAMES).cloned().collect(),
+        topics_total: group.topics.len(),
+        positions_total: positions.len(),
+        positions: positions.into_iter().take(LIST_POSITIONS).cloned().collect(),
+    }
 }
 
 #[cfg(test)]

@@ -5,7 +5,6 @@ use pointsman_core::{
     metrics::VirtualClusterMetrics,
     snapshot::{Snapshot, VirtualCluster},
 };
-use serde_json::{Value, json};
 use std::{cmp::Ordering, sync::Arc};
 
 /// The parameters of every list.
@@ -82,23 +81,20 @@ impl Query {
         self.search.is_empty() || text.to_lowercase().contains(&self.search)
     }
 
-    /// The answer: the requested page under `name`, and the `total`. Rows after the page are neither sorted nor shown.
-    pub(crate) fn page<T>(
+    /// The requested page. Rows after it are neither sorted nor shown.
+    pub(crate) fn page<T, U>(
         &self,
-        name: &str,
         mut rows: Vec<T>,
         order: impl Fn(&T, &T) -> Ordering,
-        show: impl Fn(&T) -> Value,
-    ) -> Value {
+        show: impl Fn(&T) -> U,
+    ) -> Vec<U> {
         let (total, end) = (rows.len(), self.offset.saturating_add(self.limit));
         if end < total {
             rows.select_nth_unstable_by(end, &order);
             rows.truncate(end);
         }
         rows.sort_unstable_by(&order);
-        let mut page = json!({ "total": total });
-        page[name] = rows.iter().skip(self.offset).map(show).collect();
-        page
+        rows.iter().skip(self.offset).map(show).collect()
     }
 }
 
@@ -157,9 +153,9 @@ mod tests {
     fn pages_are_slices_of_the_sorted_list() {
         for offset in [0, 7, 45, 50, usize::MAX] {
             let query = Query::parse(&format!("offset={offset}&limit=7"), &ACCEPTED).unwrap();
-            let page = query.page("rows", (0..50).map(|n| n * 13 % 50).collect(), i32::cmp, |n| json!(n));
+            let page = query.page((0..50).map(|n| n * 13 % 50).collect(), i32::cmp, |n| *n);
             let expected: Vec<i32> = (0..50).skip(offset).take(7).collect();
-            assert_eq!(page, json!({ "total": 50, "rows": expected }));
+            assert_eq!(page, expected);
         }
     }
 }

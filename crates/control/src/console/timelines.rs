@@ -2,7 +2,7 @@
 
 use super::{
     query::{Accepted, Query, passes},
-    traffic::{Sample, millis},
+    traffic::{Sample, SampleSchema, millis},
 };
 use crate::text_file;
 use pointsman_core::{
@@ -10,8 +10,8 @@ use pointsman_core::{
     status::SwitchStatus,
     switch_marks::Marks,
 };
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
-use serde_json::{Value, json};
 use std::{
     io,
     path::Path,
@@ -25,8 +25,17 @@ pub(crate) const ACCEPTED: Accepted = Accepted { parameters: &["generation"], or
 #[derive(Debug, Default)]
 pub(crate) struct Timelines(Mutex<Vec<Timeline>>);
 
+/// One page of time lines.
+#[derive(Serialize, JsonSchema)]
+#[schemars(rename = "Timelines")]
+pub(crate) struct Page {
+    /// Rows on all pages.
+    total: usize,
+    timelines: Vec<Timeline>,
+}
+
 /// One switch. Times are milliseconds after `origin_ms`, on the monotonic clock.
-#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub(crate) struct Timeline {
     pub(crate) virtual_cluster: Arc<str>,
     /// `None`: the home chain.
@@ -39,11 +48,18 @@ pub(crate) struct Timeline {
     pub(crate) steps: Vec<Step>,
     /// The number of partitions that the new cluster has acknowledged.
     pub(crate) partitions: usize,
+    /// Only with the parameter `generation`.
+    #[schemars(with = "Vec<SampleSchema>")]
     pub(crate) samples: Vec<Sample>,
 }
 
-#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[schemars(inline)]
 pub(crate) struct Step {
+    #[schemars(extend("enum" = [
+        "signal", "verdict", "fence", "active", "first_acknowledged", "last_acknowledged", "consumers_moved",
+        "first_fetch",
+    ]))]
     step: String,
     ms: u64,
 }
@@ -86,7 +102,7 @@ impl Timelines {
     }
 
     /// Newest first. Only a query for one generation gets samples.
-    pub(crate) fn list(&self, query: &Query) -> Value {
+    pub(crate) fn list(&self, query: &Query) -> Page {
         let wanted = |line: &&Timeline| {
             passes(query.virtual_cluster.as_deref(), &line.virtual_cluster)
                 && query.generation.is_none_or(|generation| generation == line.switch.generation)
@@ -96,7 +112,10 @@ impl Timelines {
         if query.generation.is_none() {
             rows.iter_mut().for_each(|(_, line)| line.samples.clear());
         }
-        query.page("timelines", rows, |a, b| b.0.cmp(&a.0), |(_, line)| json!(line))
+        Page {
+            total: rows.len(),
+            timelines: query.page(rows, |a, b| b.0.cmp(&a.0), |(_, line)| line.clone()),
+        }
     }
 
     /// Takes the time lines of earlier processes, if there is a file.
@@ -122,6 +141,7 @@ impl Timelines {
 mod tests {
     use super::*;
     use pointsman_testkit::process::run_dir;
+    use serde_json::{Value, json};
 
     fn switch(more: &Value) -> SwitchStatus {
         let mut entry = json!({ "generation": 1, "at_ms": 0, "from": "a", "to": "b", "reason": "" });

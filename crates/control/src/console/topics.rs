@@ -12,7 +12,8 @@ use pointsman_core::{
     offsets::LogOffsets,
     snapshot::{Chain, ChainIndex},
 };
-use serde_json::{Value, json};
+use schemars::JsonSchema;
+use serde::Serialize;
 use std::{
     collections::HashMap,
     sync::{Arc, Mutex, PoisonError},
@@ -24,6 +25,45 @@ pub(crate) const ACCEPTED: Accepted =
 
 /// The least and the longest time over which a rate is measured.
 const RATE_SPAN: (Duration, Duration) = (Duration::from_secs(1), Duration::from_secs(120));
+
+/// One page of topics.
+#[derive(Serialize, JsonSchema)]
+#[schemars(rename = "Topics")]
+pub(crate) struct Page {
+    /// Rows on all pages.
+    total: usize,
+    topics: Vec<Shown>,
+}
+
+/// A topic as clients see it.
+#[derive(Serialize, JsonSchema)]
+#[schemars(rename = "Topic")]
+struct Shown {
+    virtual_cluster: Arc<str>,
+    topic: Arc<str>,
+    /// The cluster that serves it.
+    active: Option<Arc<str>>,
+    partitions: usize,
+    /// End offsets less first offsets, as last polled.
+    records: Option<u64>,
+    /// Growth of the end offsets since an earlier request for this list; null at the first one.
+    records_per_s: Option<f64>,
+    /// Connected clients that have produced to it.
+    producers: usize,
+    /// Connected clients that have fetched it.
+    consumers: usize,
+    /// Its chain.
+    clusters: Vec<OnCluster>,
+}
+
+#[derive(Serialize, JsonSchema)]
+#[schemars(inline)]
+struct OnCluster {
+    cluster: Arc<str>,
+    /// `None`: the cluster lacks the topic.
+    partitions: Option<usize>,
+    records: Option<u64>,
+}
 
 /// By cluster: its end offsets at the last two requests. So rates cost nothing while nobody asks.
 #[derive(Debug, Default)]
@@ -56,7 +96,7 @@ struct Row<'a> {
     rank: f64,
 }
 
-pub(crate) fn list(sources: &[Source<'_>], rates: &Rates, query: &Query, now: Now) -> Value {
+pub(crate) fn list(sources: &[Source<'_>], rates: &Rates, query: &Query, now: Now) -> Page {
     let users: Vec<Users> = sources.iter().map(users).collect();
     let mut places = Vec::new();
     for (&source, users) in sources.iter().zip(&users) {
@@ -66,9 +106,9 @@ pub(crate) fn list(sources: &[Source<'_>], rates: &Rates, query: &Query, now: No
             places.push(Place { source, index, chain, cluster, growth: rates.of(cluster, now), users });
         }
     }
-    let rows = places.iter().flat_map(|place| place.rows(query)).collect();
+    let rows: Vec<Row<'_>> = places.iter().flat_map(|place| place.rows(query)).collect();
     let order = |a: &Row<'_>, b: &Row<'_>| b.rank.total_cmp(&a.rank).then_with(|| a.key().cmp(&b.key()));
-    query.page("topics", rows, order, Row::show)
+    Page { total: rows.len(), topics: query.page(rows, order, Row::show) }
 }
 
 fn users((_, metrics): &Source<'_>) -> Users {
@@ -105,29 +145,28 @@ impl Row<'_> {
         (&self.topic.name, &self.place.source.0.name)
     }
 
-    fn show(&self) -> Value {
+    fn show(&self) -> Shown {
         let Self { place, topic, .. } = self;
         let users = || place.users.get(&topic.name).into_iter().flat_map(HashMap::values);
         let on = |cluster: &Arc<Cluster>| {
             let there = cluster.topology.load().topics.get(&topic.name).cloned();
-            json!({
-                "cluster": cluster.name,
-                "partitions": there.as_ref().map(|topic| topic.partitions.len()),
-                "records": there.and_then(|topic| records(cluster, &topic)),
-            })
+            OnCluster {
+                cluster: cluster.name.clone(),
+                partitions: there.as_ref().map(|topic| topic.partitions.len()),
+                records: there.and_then(|topic| records(cluster, &topic)),
+            }
         };
-        let mut shown = json!({
-            "virtual_cluster": place.source.0.name,
-            "topic": topic.name,
-            "active": place.chain.active.as_ref().map(|term| &term.cluster.name),
-            "partitions": topic.partitions.len(),
-            "records": records(place.cluster, topic),
-            "records_per_s": place.growth.rate(topic),
-            "producers": users().filter(|used| used.produces).count(),
-            "consumers": users().filter(|used| used.consumes).count(),
-        });
-        shown["clusters"] = place.chain.clusters.iter().map(on).collect();
-        shown
+        Shown {
+            virtual_cluster: place.source.0.name.clone(),
+            topic: topic.name.clone(),
+            active: place.chain.active.as_ref().map(|term| term.cluster.name.clone()),
+            partitions: topic.partitions.len(),
+            records: records(place.cluster, topic),
+            records_per_s: place.growth.rate(topic),
+            producers: users().filter(|used| used.produces).count(),
+            consumers: users().filter(|used| used.consumes).count(),
+            clusters: place.chain.clusters.iter().map(on).collect(),
+        }
     }
 }
 

@@ -11,9 +11,14 @@ use std::{
     sync::{Arc, Mutex, PoisonError},
 };
 
+/// See [`SampleSchema`].
+pub(crate) type Sample = [u64; 6];
+
 /// Milliseconds since the process started, and the totals since then: Produce requests answered, Fetch requests answered, those of both that
 /// Pointsman refused, bytes from clients, bytes to clients.
-pub(crate) type Sample = [u64; 6];
+#[derive(schemars::JsonSchema)]
+#[schemars(rename = "Sample", extend("type" = "array", "items" = { "type": "integer" }))]
+pub(crate) struct SampleSchema;
 
 /// The last [`TRAFFIC_SAMPLES`] by virtual cluster, oldest first.
 #[derive(Debug, Default)]

@@ -1,5 +1,6 @@
 //! What an operator asks for, and how far it is.
 
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -10,10 +11,12 @@ use uuid::Uuid;
 
 pub(crate) type Topics = BTreeSet<Arc<str>>;
 
-#[derive(Debug, Clone, Deserialize, Serialize)]
+#[derive(Debug, Clone, Deserialize, Serialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
+#[schemars(rename = "MigrationOrder")]
 pub(crate) struct Order {
     pub(crate) action: Action,
+    /// Not for evacuate.
     #[serde(default)]
     pub(crate) topics: Topics,
     /// The cluster that is evacuated.
@@ -39,8 +42,9 @@ pub(crate) struct Order {
     pub(crate) limit: Option<usize>,
 }
 
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Deserialize, Serialize)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Deserialize, Serialize, JsonSchema)]
 #[serde(rename_all = "snake_case")]
+#[schemars(inline)]
 pub(crate) enum Action {
     Move,
     Back,
@@ -48,7 +52,8 @@ pub(crate) enum Action {
     Evacuate,
 }
 
-#[derive(Debug, Clone, Deserialize, Serialize)]
+#[derive(Debug, Clone, Deserialize, Serialize, JsonSchema)]
+#[schemars(rename = "MigrationJob")]
 pub(crate) struct Job {
     pub(crate) id: String,
     pub(crate) virtual_cluster: Arc<str>,
@@ -73,8 +78,9 @@ pub(crate) struct Job {
     pub(crate) offsets_left: u64,
 }
 
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Deserialize, Serialize)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Deserialize, Serialize, JsonSchema)]
 #[serde(rename_all = "snake_case")]
+#[schemars(inline)]
 pub(crate) enum State {
     Running,
     Done,

@@ -20,7 +20,7 @@ mod transactions;
 
 pub(crate) use job::{Job, Order};
 pub(crate) use relay::Peers;
-pub(crate) use status::remains;
+pub(crate) use status::{Overview, remains};
 
 use crate::{
     clock::Clock,
@@ -36,7 +36,6 @@ use pointsman_core::{
 use pointsman_socket::Dialer;
 use relay::Relay;
 use requests::Requests;
-use serde_json::{Value, json};
 use std::{
     collections::{BTreeMap, VecDeque},
     future::Future,
@@ -104,11 +103,11 @@ impl Migrations {
         self.snapshots.borrow().virtual_cluster(name).cloned()
     }
 
-    pub(crate) fn status(&self, of: &VirtualCluster) -> Value {
+    pub(crate) fn status(&self, of: &VirtualCluster) -> Overview {
         let own = || self.jobs().iter().map(|(job, _)| job.clone()).collect();
         let mut jobs: Vec<Job> = self.jobs_of_fleet().unwrap_or_else(own);
         jobs.retain(|job| job.virtual_cluster == of.name);
-        json!({ "topics": of.migrated().map(|all| status::topics(all)).unwrap_or_default(), "jobs": jobs })
+        Overview { topics: of.migrated().map(|all| status::topics(all)).unwrap_or_default(), jobs }
     }
 
     /// A new job, which the caller has to [run](Run::complete) unless the leader of a fleet does. `None`: another one is running.
@@ -301,6 +300,7 @@ fn placements(of: &VirtualCluster) -> Arc<Placements> {
 mod tests {
     use super::*;
     use crate::handle::Request;
+    use serde_json::json;
     use std::{future::poll_fn, task::Poll};
 
     #[tokio::test]

@@ -1,29 +1,72 @@
 //! Where migrated topics are, and what their former clusters still have, as last polled.
 
+use super::job::Job;
 use crate::clock::Clock;
 use pointsman_core::{
     migration::{Copied, Placement},
     one_log::{ClusterId, OPEN, Span},
     snapshot::{Migrated, OneLog},
 };
-use serde_json::{Value, json};
+use schemars::JsonSchema;
+use serde::Serialize;
 use std::sync::Arc;
 
-pub(super) fn topics(migrated: &Migrated) -> Vec<Value> {
+/// Migrated topics, and the last jobs.
+#[derive(Serialize, JsonSchema)]
+#[schemars(rename = "Migrations")]
+pub(crate) struct Overview {
+    pub(super) topics: Vec<MigratedTopic>,
+    /// The last jobs of this process, newest first.
+    pub(super) jobs: Vec<Job>,
+}
+
+/// A topic that has moved.
+#[derive(Serialize, JsonSchema)]
+pub(super) struct MigratedTopic {
+    topic: Arc<str>,
+    cluster: Arc<str>,
+    moves: u32,
+    /// Clusters that are not retired.
+    former: Vec<Former>,
+    /// Seconds until readers get the copy instead of the former cluster's records; 0: they do; `None`: no copy, or the topic is
+    /// retired.
+    copy_serves_in_s: Option<u64>,
+}
+
+#[derive(Serialize, JsonSchema)]
+#[schemars(inline)]
+struct Former {
+    cluster: Arc<str>,
+    /// Records that consumers can read there.
+    records: Option<i64>,
+    /// Records that were written there after the topic had left.
+    stray_records: Option<i64>,
+    /// Partitions that have a span there. With 0 the cluster is needed only for committed offsets, until the topic is retired.
+    partitions: usize,
+    /// Partitions of which a span there was dropped, because its records were deleted.
+    dropped_partitions: usize,
+}
+
+pub(super) fn topics(migrated: &Migrated) -> Vec<MigratedTopic> {
     let all = &migrated.placements;
     let topic = |(topic, placement): (&Arc<str>, &Placement)| {
         let former = placement.former().map(|cluster| {
             let (records, stray) = remains(migrated, topic, cluster).unzip();
-            json!({
-                "cluster": all.name(cluster), "records": records, "stray_records": stray,
-                "partitions": all.partitions_with(topic, cluster, Span::is_read),
-                "dropped_partitions": all.partitions_with(topic, cluster, Span::is_dropped),
-            })
+            Former {
+                cluster: all.name(cluster),
+                records,
+                stray_records: stray,
+                partitions: all.partitions_with(topic, cluster, Span::is_read),
+                dropped_partitions: all.partitions_with(topic, cluster, Span::is_dropped),
+            }
         });
-        json!({
-            "topic": topic, "cluster": all.name(placement.on), "moves": placement.moves, "former": former.collect::<Value>(),
-            "copy_serves_in_s": placement.copied.as_ref().map(serves_in_s),
-        })
+        MigratedTopic {
+            topic: topic.clone(),
+            cluster: all.name(placement.on),
+            moves: placement.moves,
+            former: former.collect(),
+            copy_serves_in_s: placement.copied.as_ref().map(serves_in_s),
+        }
     };
     all.topics.iter().map(topic).collect()
 }

@@ -4,15 +4,18 @@ use pointsman_core::{
     one_log::Position,
     snapshot::{OneLog, VirtualCluster},
 };
+use schemars::JsonSchema;
 use serde::Serialize;
 use std::{collections::BTreeMap, sync::Arc};
 
 /// What a reset means for one partition.
-#[derive(Debug, Clone, Copy, Serialize)]
+#[derive(Debug, Clone, Copy, Serialize, JsonSchema)]
 pub(crate) struct Figures {
-    /// `None`: the position before the reset is not known.
+    /// Records from the target to the committed offset; `None`: the position before the reset is not known.
     read_again: Option<i64>,
+    /// Records from the committed offset to the target.
     skipped: Option<i64>,
+    /// Records from the target to the end.
     lag_after: i64,
 }
 

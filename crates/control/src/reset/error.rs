@@ -1,8 +1,9 @@
 //! Why an offset reset was refused or has failed.
 
 /// The kind of an error.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, serde::Serialize)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, serde::Serialize, schemars::JsonSchema)]
 #[serde(rename_all = "snake_case")]
+#[schemars(inline)]
 pub(crate) enum Code {
     BadBody,
     NoVirtualCluster,

@@ -25,6 +25,7 @@ use pointsman_core::{
 use pointsman_socket::Dialer;
 use record::{Earlier, Record};
 use requests::Requests;
+use schemars::JsonSchema;
 use serde::Serialize;
 use serde_json::Value;
 use std::{
@@ -65,16 +66,20 @@ pub(crate) struct Order {
 }
 
 /// The result of an order.
-#[derive(Debug, Serialize)]
+#[derive(Debug, Serialize, JsonSchema)]
+#[schemars(rename = "Reset")]
 pub(crate) struct Report {
+    /// Its id.
     id: String,
+    /// `repeated`: an earlier request with this id has committed it. `started`: a reset by client id waits for its consumer.
     pub(crate) outcome: Outcome,
     #[serde(flatten)]
     pub(crate) plan: Arc<Plan>,
 }
 
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, JsonSchema)]
 #[serde(rename_all = "snake_case")]
+#[schemars(inline)]
 pub(crate) enum Outcome {
     DryRun,
     Committed,
@@ -85,12 +90,18 @@ pub(crate) enum Outcome {
 }
 
 /// How far a group is with rejoining after its last reset.
-#[derive(Debug, Serialize)]
+#[derive(Debug, Serialize, JsonSchema)]
+#[schemars(rename = "ResetProgress")]
 pub(crate) struct Progress {
+    /// The id of the reset.
     id: String,
+    /// Members before the reset.
     members: usize,
+    /// Members now.
     rejoined: usize,
+    /// The state that the coordinator reports.
     group_state: String,
+    /// All members are back and have their partitions.
     done: bool,
     /// Partitions that have another offset than their target although the group has no members: somebody commits without joining it.
     overwritten: usize,

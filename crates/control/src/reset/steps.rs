@@ -10,6 +10,7 @@ use pointsman_core::{
     limits,
     reset::{Known, Selection, Target},
 };
+use schemars::JsonSchema;
 use serde::Serialize;
 use std::collections::BTreeSet;
 
@@ -17,22 +18,30 @@ const LOG_START: i64 = -2;
 const LOG_END: i64 = -1;
 
 /// What a reset changes.
-#[derive(Debug, Clone, Default, Serialize)]
+#[derive(Debug, Clone, Default, Serialize, JsonSchema)]
 pub(crate) struct Plan {
     /// The members that have to rejoin.
     pub(crate) members: usize,
+    /// The selected partitions.
     pub(crate) partitions: Vec<Move>,
+    /// Members that may connect to a cluster directly. Left out if there are none.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub(crate) warnings: Vec<String>,
 }
 
 /// The change of one partition.
-#[derive(Debug, Clone, Serialize)]
+#[derive(Debug, Clone, Serialize, JsonSchema)]
+#[schemars(inline)]
 pub(crate) struct Move {
+    /// Its topic.
     pub(crate) topic: String,
+    /// Its index.
     pub(crate) partition: i32,
+    /// The committed offset before the reset.
     pub(crate) committed: Option<i64>,
+    /// The new offset.
     pub(crate) target: i64,
+    /// The end of the log.
     pub(super) end: i64,
     #[serde(flatten)]
     pub(super) figures: Figures,

@@ -7,7 +7,8 @@ use pointsman_core::{
     date, limits,
     traffic::usage::{Counts, DIMENSIONS, MEASURES, add},
 };
-use serde_json::{Value, json};
+use schemars::JsonSchema;
+use serde::Serialize;
 use std::{cmp::Reverse, collections::HashMap, io, ops::Range, sync::Arc};
 
 /// The parameters of `GET /v1/usage`. Columns are indices into [`DIMENSIONS`]; the one behind them is the virtual cluster.
@@ -32,6 +33,68 @@ pub(crate) struct Sums {
     rows: HashMap<(u64, String), Counts>,
     recorded: Vec<Arc<str>>,
     damaged: u64,
+}
+
+/// Sums of usage.
+#[derive(Serialize, JsonSchema)]
+pub(crate) struct Usage {
+    /// The first minute, in Unix milliseconds.
+    from_ms: u64,
+    /// The end, which is not included.
+    to_ms: u64,
+    /// The dimensions of the rows.
+    by: Vec<&'static str>,
+    /// The virtual clusters with `usage`.
+    recorded: Vec<Arc<str>>,
+    /// Lines of usage files that were left out.
+    damaged_lines: u64,
+    /// By time, then with the most bytes first.
+    rows: Vec<UsageRow>,
+}
+
+/// One sum. An empty name means none.
+#[derive(Serialize, JsonSchema)]
+#[schemars(inline)]
+struct UsageRow {
+    /// With `step`: its beginning.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    at_ms: Option<u64>,
+    /// The virtual cluster.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    virtual_cluster: Option<String>,
+    /// The principal, such as User:alice.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    principal: Option<String>,
+    /// The client id.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    client_id: Option<String>,
+    /// The consumer group.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    group: Option<String>,
+    /// The topic.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    topic: Option<String>,
+    /// The cluster that served it.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    cluster: Option<String>,
+    /// The zone of the client.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    zone: Option<String>,
+    /// The rack of the broker, or the region of its cluster.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    broker_zone: Option<String>,
+    /// Bytes of acknowledged batches.
+    bytes_in: u64,
+    /// Bytes of fetched batches.
+    bytes_out: u64,
+    /// Acknowledged records.
+    records_in: u64,
+    /// Fetched records.
+    records_out: u64,
+    /// Requests, which belong to no topic.
+    requests: u64,
+    /// New connections, which belong to no topic.
+    connections: u64,
 }
 
 impl Query {
@@ -109,24 +172,40 @@ impl Query {
         Ok(sums)
     }
 
-    pub(crate) fn json(&self, sums: &Sums) -> Value {
+    pub(crate) fn json(&self, sums: &Sums) -> Usage {
         let rows = sums.sorted().into_iter().map(|((minute, values), counts)| {
-            let at = self.step.map(|_| ("at_ms", Value::from(minute * MINUTE_MS)));
-            let names = self.names().zip(values.split('\t').map(Value::from));
-            at.into_iter()
-                .chain(names)
-                .chain(MEASURES.into_iter().zip(counts.map(Value::from)))
-                .collect::<Value>()
+            let mut names: [Option<String>; DIMENSIONS.len() + 1] = Default::default();
+            for (column, value) in self.by.iter().zip(values.split('\t')) {
+                names[*column] = Some(value.into());
+            }
+            let [principal, client_id, group, topic, cluster, zone, broker_zone, virtual_cluster] = names;
+            let [bytes_in, bytes_out, records_in, records_out, requests, connections] = *counts;
+            UsageRow {
+                at_ms: self.step.map(|_| minute * MINUTE_MS),
+                virtual_cluster,
+                principal,
+                client_id,
+                group,
+                topic,
+                cluster,
+                zone,
+                broker_zone,
+                bytes_in,
+                bytes_out,
+                records_in,
+                records_out,
+                requests,
+                connections,
+            }
         });
-        let mut answer = json!({
-            "from_ms": self.range.start * MINUTE_MS,
-            "to_ms": self.range.end * MINUTE_MS,
-            "by": self.names().collect::<Value>(),
-            "recorded": sums.recorded,
-            "damaged_lines": sums.damaged,
-        });
-        answer["rows"] = rows.collect();
-        answer
+        Usage {
+            from_ms: self.range.start * MINUTE_MS,
+            to_ms: self.range.end * MINUTE_MS,
+            by: self.names().collect(),
+            recorded: sums.recorded.clone(),
+            damaged_lines: sums.damaged,
+            rows: rows.collect(),
+        }
     }
 
     /// RFC 4180.

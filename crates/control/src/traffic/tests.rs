@@ -1,7 +1,11 @@
 //! Usage files, queries and stored commands, with a directory and a made-up clock.
 
 use super::{query::Query, *};
-use pointsman_core::{config::traffic::Limit, date, traffic::usage::Row};
+use pointsman_core::{
+    config::traffic::Limit,
+    date,
+    traffic::usage::{DIMENSIONS, MEASURES, Row},
+};
 use pointsman_testkit::process::run_dir;
 use serde_json::Value;
 use std::{fs, path::PathBuf};
@@ -38,7 +42,7 @@ impl Rig {
 
     fn ask(&self, parameters: &str) -> Value {
         let query = Query::parse(&format!("from=30d&{parameters}"), at("20T00:00")).expect("valid");
-        query.json(&query.run(&self.all).expect("readable"))
+        serde_json::to_value(query.json(&query.run(&self.all).expect("readable"))).expect("JSON")
     }
 
     fn bytes(&self, parameters: &str) -> Vec<u64> {
@@ -170,4 +174,18 @@ fn a_file_of_another_kind_is_never_overwritten() {
     let error = Overrides::default().sync(&rig.all[0].1.traffic, 0).expect_err("refused");
     assert!(error.contains("expected a list `limits`"), "{error}");
     assert_eq!(fs::read_to_string(file).expect("the file"), "{\"generation\":7}");
+}
+
+#[test]
+fn each_dimension_and_measure_has_its_own_field() {
+    let rig = Rig::new("fields");
+    let (key, counts) = (DIMENSIONS.map(Arc::<str>::from).into(), [1, 2, 3, 4, 5, 6]);
+    rig.all[0].1.traffic.usage.backlog().push_back(Row { minute: at("19T00:00") / MINUTE_MS, key, counts });
+
+    let answer = rig.ask(&format!("by=virtual_cluster,{}", DIMENSIONS.join(",")));
+
+    let row = &answer["rows"][0];
+    assert_eq!(row["virtual_cluster"], "main");
+    assert_eq!(DIMENSIONS.map(|name| row[name].as_str()), DIMENSIONS.map(Some));
+    assert_eq!(MEASURES.map(|name| row[name].as_u64()), counts.map(Some));
 }

@@ -99,7 +99,8 @@ impl ApiVersions {
 }
 
 /// What one cluster takes away from the clients of a chain.
-#[derive(Debug, Clone, PartialEq, Eq, serde::Serialize)]
+#[derive(Debug, Clone, PartialEq, Eq, serde::Serialize, schemars::JsonSchema)]
+#[schemars(inline)]
 pub struct FeatureDifferences {
     /// The cluster.
     pub cluster: Arc<str>,

@@ -186,7 +186,7 @@ impl From<usize> for Slots {
 }
 
 /// How a topic differs between the active cluster and a standby.
-#[derive(Debug, Clone, PartialEq, Eq, serde::Serialize)]
+#[derive(Debug, Clone, PartialEq, Eq, serde::Serialize, schemars::JsonSchema)]
 #[serde(rename_all = "snake_case", tag = "difference")]
 pub enum TopicDifference {
     /// The standby does not have it: clients of this topic fail after a switch.

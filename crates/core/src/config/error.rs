@@ -3,7 +3,7 @@
 //! The same text is printed by `check`, logged at a reload and returned by the admin API. It quotes what was written
 //! for a key that was understood, and never the value of a key that was not: that value may be a secret.
 
-use std::{sync::Arc};
+use std::sync::Arc;
 
 /// A place in the file, both numbers from 1; columns count characters.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -20,7 +20,7 @@ impl Mark {
 }
 
 /// One fault.
-#[derive(Debug, Clone, PartialEq, Eq, serde::Serialize, thiserror::Error)]
+#[derive(Debug, Clone, PartialEq, Eq, serde::Serialize, thiserror::Error, schemars::JsonSchema)]
 #[error("{file}:{line}:{column}: {path}{}{problem}; {remedy}", if path.is_empty() { "" } else { ": " })]
 pub struct ConfigError {
     /// Name of the file, as the caller gave it.
@@ -42,7 +42,6 @@ pub struct ConfigError {
 #[serde(transparent)]
 #[error("{}", .0.iter().map(ToString::to_string).collect::<Vec<_>>().join("\n"))]
 pub struct ConfigErrors(pub Vec<ConfigError>);
-
 
 /// Faults while they are collected.
 #[derive(Debug)]

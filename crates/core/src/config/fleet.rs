@@ -25,8 +25,9 @@ pub struct FleetConfig {
 }
 
 /// Whose probes decide whether a cluster has quorum.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, serde::Serialize)]
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, serde::Serialize, schemars::JsonSchema)]
 #[serde(rename_all = "snake_case")]
+#[schemars(inline)]
 pub enum Decide {
     /// Those of more than half of the instances.
     #[default]
@@ -36,8 +37,9 @@ pub enum Decide {
 }
 
 /// What an instance does when it cannot reach etcd.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, serde::Serialize)]
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, serde::Serialize, schemars::JsonSchema)]
 #[serde(rename_all = "snake_case")]
+#[schemars(inline)]
 pub enum OnStateLoss {
     /// It serves clients with the last decisions that it knows.
     #[default]

@@ -302,8 +302,9 @@ pub struct VirtualClusterConfig {
 }
 
 /// What copies records between the clusters of a chain.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Default, serde::Serialize)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default, serde::Serialize, schemars::JsonSchema)]
 #[serde(rename_all = "snake_case")]
+#[schemars(inline)]
 pub enum Replication {
     /// Nothing: an offset on one cluster means nothing on another.
     #[default]
@@ -332,8 +333,9 @@ impl Replication {
 }
 
 /// Where a group that was seen on one cluster begins on another on which it has committed nothing.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Default, serde::Serialize)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default, serde::Serialize, schemars::JsonSchema)]
 #[serde(rename_all = "snake_case")]
+#[schemars(inline)]
 pub enum Positions {
     /// Where the logs ended when that cluster took over: nothing that was acknowledged since is skipped.
     #[default]

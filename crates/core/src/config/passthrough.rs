@@ -89,8 +89,9 @@ impl SniNames {
 }
 
 /// What moves together at a failover.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, serde::Serialize)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, serde::Serialize, schemars::JsonSchema)]
 #[serde(rename_all = "snake_case")]
+#[schemars(inline)]
 pub enum Scope {
     /// All slots, by the quorum of clusters.
     Cluster,

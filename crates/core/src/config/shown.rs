@@ -4,6 +4,7 @@
 
 use super::yaml::{self, Node, Value};
 use aws_lc_rs::digest::{SHA256, digest};
+use schemars::JsonSchema;
 use serde::Serialize;
 use serde_json::{Map, Number, Value as Json};
 
@@ -13,7 +14,7 @@ const MASK: &str = "[secret]";
 const SECRETS: [&str; 4] = ["password", "secret", "token", "credential"];
 
 /// What may be shown of a configuration file.
-#[derive(Debug, Clone, PartialEq, Default, Serialize)]
+#[derive(Debug, Clone, PartialEq, Default, Serialize, JsonSchema)]
 pub struct Shown {
     /// SHA-256 of the file's text, as `sha256sum` prints it. Where a secret stands in the file, it is that of `config`, because a hash of
     /// the text would let others try passwords.
@@ -21,6 +22,7 @@ pub struct Shown {
     /// Whether a secret stands in the file.
     pub masked: bool,
     /// Its keys and values; null: there is no file.
+    #[schemars(with = "Option<serde_json::Map<String, Json>>")]
     pub config: Json,
 }
 

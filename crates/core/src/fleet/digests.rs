@@ -6,6 +6,7 @@ use crate::{
     config::{Config, RouteConfig, VirtualClusterConfig},
     routes::TopicPattern,
 };
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 use std::{collections::BTreeMap, sync::Arc};
@@ -18,7 +19,8 @@ pub struct Digests(BTreeMap<Arc<str>, Parts>);
 type Parts = BTreeMap<Arc<str>, Arc<str>>;
 
 /// A part of the configuration in which two instances differ.
-#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize)]
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, JsonSchema)]
+#[schemars(inline)]
 pub struct DifferingPart {
     /// The virtual cluster that has it.
     pub virtual_cluster: Arc<str>,

@@ -59,8 +59,9 @@ pub struct Leader {
 }
 
 /// The lease of an instance, and what it means for clients.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, serde::Serialize)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, serde::Serialize, schemars::JsonSchema)]
 #[serde(rename_all = "snake_case")]
+#[schemars(inline)]
 pub enum Lease {
     /// Clients are served.
     Held,

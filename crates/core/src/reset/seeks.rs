@@ -9,6 +9,7 @@
 //! ```
 
 use crate::{Now, limits};
+use schemars::JsonSchema;
 use serde::Serialize;
 use std::{
     collections::{BTreeMap, VecDeque},
@@ -65,7 +66,8 @@ enum Stage {
 }
 
 /// What is known of a consumer in one partition.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, JsonSchema)]
+#[schemars(inline)]
 pub struct SeekProgress {
     /// The topic.
     pub topic: String,
@@ -73,7 +75,9 @@ pub struct SeekProgress {
     pub partition: i32,
     /// Where the consumer is to continue.
     pub target: i64,
-    /// `waiting`, `told`, `arrived`, `elsewhere` or `not_moved`.
+    /// `waiting`: no Fetch has come yet. `told`: it got OFFSET_OUT_OF_RANGE, and has not fetched at the target. `arrived`: it has.
+    /// `elsewhere`: it then fetched at another offset. `not_moved`: it never got the error.
+    #[schemars(extend("enum" = ["waiting", "told", "arrived", "elsewhere", "not_moved"]))]
     pub state: &'static str,
     /// The offset of its first Fetch during the reset.
     pub from: Option<i64>,

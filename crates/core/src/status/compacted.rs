@@ -1,5 +1,6 @@
 //! The status of a chain's compacted topics.
 
+use schemars::JsonSchema;
 use serde::Serialize;
 use std::{collections::BTreeSet, sync::Arc};
 
@@ -7,7 +8,7 @@ use std::{collections::BTreeSet, sync::Arc};
 const NAMED: usize = 100;
 
 /// The compacted topics of a chain that need an operator's attention.
-#[derive(Debug, Clone, Default, Serialize)]
+#[derive(Debug, Clone, Default, Serialize, JsonSchema)]
 pub struct CompactedTopics {
     /// Those of which a standby has no copy. After a failover no new reader gets their whole table.
     pub without_copy: TopicNames,
@@ -20,7 +21,7 @@ pub struct CompactedTopics {
 }
 
 /// Some topics.
-#[derive(Debug, Clone, Default, Serialize)]
+#[derive(Debug, Clone, Default, Serialize, JsonSchema)]
 pub struct TopicNames {
     /// The first 100 names.
     pub topics: Vec<Arc<str>>,

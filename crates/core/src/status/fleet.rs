@@ -6,11 +6,13 @@ use crate::{
     fleet::{DifferingPart, Lease},
     health::Standing,
 };
+use schemars::JsonSchema;
 use serde::Serialize;
 use std::{collections::BTreeMap, sync::Arc};
 
 /// The fleet, as one instance has last read it from etcd.
-#[derive(Debug, Clone, Serialize)]
+#[derive(Debug, Clone, Serialize, JsonSchema)]
+#[schemars(inline)]
 pub struct FleetStatus {
     /// The instance that answers.
     pub instance: Arc<str>,
@@ -24,7 +26,7 @@ pub struct FleetStatus {
     pub lease: Lease,
     /// The generation of the state in etcd.
     pub generation: u64,
-    /// Why the last attempt to use etcd failed, if it did. Otherwise `conflict`.
+    /// Why the last attempt to use etcd failed, if it did. Otherwise why it cannot serve the migrated topics.
     pub problem: Option<String>,
     /// Why this instance cannot serve the migrated topics, and so refuses clients.
     #[serde(skip)]
@@ -38,7 +40,8 @@ pub struct FleetStatus {
 }
 
 /// An instance of a fleet.
-#[derive(Debug, Clone, Serialize)]
+#[derive(Debug, Clone, Serialize, JsonSchema)]
+#[schemars(inline)]
 pub struct InstanceStatus {
     /// Its name.
     pub name: Arc<str>,
@@ -52,7 +55,8 @@ pub struct InstanceStatus {
     pub differs: Vec<DifferingPart>,
     /// Its client connections, some seconds ago.
     pub connections: u64,
-    /// The standing of each cluster by its probes.
+    /// The standing of each cluster by its probes: `quorum`, `lost` or `unknown`.
+    #[schemars(with = "BTreeMap<String, serde_json::Value>")]
     pub clusters: BTreeMap<Arc<str>, Standing>,
 }
 

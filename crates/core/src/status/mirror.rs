@@ -1,10 +1,12 @@
 //! The status of a chain with `replication: mirrormaker2`.
 
+use schemars::JsonSchema;
 use serde::Serialize;
 use std::sync::Arc;
 
 /// MirrorMaker's checkpoints on one cluster.
-#[derive(Debug, Clone, Serialize)]
+#[derive(Debug, Clone, Serialize, JsonSchema)]
+#[schemars(rename = "Checkpoints")]
 pub struct CheckpointsStatus {
     /// The cluster.
     pub cluster: Arc<str>,
@@ -15,7 +17,8 @@ pub struct CheckpointsStatus {
 }
 
 /// What the last switch has cost.
-#[derive(Debug, Clone, Serialize)]
+#[derive(Debug, Clone, Serialize, JsonSchema)]
+#[schemars(extend("type" = ["object", "null"]))]
 pub struct AfterSwitch {
     /// The former cluster.
     pub from: Arc<str>,
@@ -23,9 +26,9 @@ pub struct AfterSwitch {
     pub to: Arc<str>,
     /// Records that were not copied when `from` failed, estimated. 0 if it was up; `None`: not known.
     pub lost: Option<u64>,
-    /// The sum of [`ReadAgain::at_least`] over all groups.
+    /// The sum of `at_least` over all groups.
     pub read_again_at_least: u64,
-    /// The sum of [`ReadAgain::at_most`].
+    /// The sum of `at_most`.
     pub read_again_at_most: u64,
     /// The number of groups that have continued.
     pub groups_total: usize,
@@ -34,7 +37,8 @@ pub struct AfterSwitch {
 }
 
 /// The records that a group reads again.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, JsonSchema)]
+#[schemars(inline)]
 pub struct ReadAgain {
     /// The group.
     pub group: Arc<str>,
@@ -47,8 +51,9 @@ pub struct ReadAgain {
 }
 
 /// Where a group continues in a copy, from best to worst.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, JsonSchema)]
 #[serde(rename_all = "snake_case")]
+#[schemars(inline)]
 pub enum ResumedAt {
     /// At its commit on the new cluster.
     Synced,

@@ -38,7 +38,7 @@ async fn other_machines_may_read_metrics_and_probes_and_nothing_else() {
         assert!(code == 200 && body.contains(word), "{path}: {code} {body}");
         assert_eq!(running.ask("POST", path, other).await.0, 405, "{path}");
     }
-    for (method, path, _) in ROUTES.iter().filter(|(_, path, _)| path.starts_with("/v1/")) {
+    for Operation { method, path, .. } in ROUTES.iter().filter(|route| route.path.starts_with("/v1/")) {
         let (code, body) = running.ask(method, &path.replace("{name}", "main"), "").await;
         assert_eq!(code, 404, "{path}");
         let body: Value = serde_json::from_str(&body).expect("JSON");

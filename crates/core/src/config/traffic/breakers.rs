@@ -60,7 +60,9 @@ pub struct Triggers {
 }
 
 /// The direction of records.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, serde::Serialize, serde::Deserialize, schemars::JsonSchema)]
+#[serde(rename_all = "snake_case")]
+#[schemars(inline)]
 pub enum Flow {
     /// From clients to brokers.
     Produce,
@@ -69,7 +71,9 @@ pub enum Flow {
 }
 
 /// What an open breaker does.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, serde::Serialize, schemars::JsonSchema)]
+#[serde(rename_all = "snake_case")]
+#[schemars(inline)]
 pub enum BreakerMode {
     /// It limits the rate.
     Slow,

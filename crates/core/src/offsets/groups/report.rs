@@ -13,7 +13,7 @@ use std::{
 const EXPECTED: Duration = Duration::from_secs(20);
 
 /// What a group has not read on a cluster.
-#[derive(Debug, Clone, PartialEq, Eq, serde::Serialize)]
+#[derive(Debug, Clone, PartialEq, Eq, serde::Serialize, schemars::JsonSchema)]
 pub struct Unread {
     /// The group.
     pub group: Box<str>,
