@@ -2,6 +2,8 @@
 
 #[path = "fleet/demo.rs"]
 mod demo;
+#[path = "fleet/empty_partitions.rs"]
+mod empty_partitions;
 #[path = "fleet/identical.rs"]
 mod identical;
 #[path = "fleet/migration.rs"]

@@ -20,10 +20,12 @@
 
 mod admission;
 mod migration;
+mod producers;
 mod tables;
 
 pub use admission::*;
 pub use migration::*;
+pub use producers::*;
 use std::{num::NonZeroU32, time::Duration};
 pub use tables::*;
 
@@ -182,11 +184,8 @@ pub const START_HOLD: Duration = Duration::from_secs(2);
 /// How long a planned switch waits for the old cluster's answers to produces. Brokers answer within milliseconds, unless
 /// a follower is slow; clients give up after 30 s. A produce that is not answered by then is retried on the new cluster.
 pub const SETTLE_WAIT: Duration = Duration::from_secs(2);
-/// How long a connection produces in a new term before it is redirected. Batches that the switch failed are resent by then: clients back
-/// off for 1 s at most (`retry.backoff.max.ms`).
-pub const REDIRECT_DELAY: Duration = Duration::from_secs(2);
-/// Partitions that a connection is redirected for in one term: about 50 bytes each, so 50 KB.
-pub const REDIRECTS: usize = 1_000;
+/// How long a switch by command waits for fresh metadata before it refuses over topics: one silent broker (2 s), and the next one's answer.
+pub const SURVEY_WAIT: Duration = Duration::from_secs(4);
 /// How long a switch waits for the final end offsets of the old cluster: two polls of 20,000 partitions of each broker take about 200 ms.
 /// A partition without one leaves more room in its log.
 pub const ENDS_WAIT: Duration = Duration::from_secs(1);
@@ -338,9 +337,6 @@ pub const MESH_CALL: Duration = Duration::from_secs(10);
 pub const REPLACED_PRODUCERS: usize = 10_000;
 /// Filters in a DeleteAcls request to a mesh. Each is a request to each chain, whose answer is held until all have come.
 pub const MESH_ACL_FILTERS: usize = 100;
-/// Batches of idempotent producers whose order is kept after a switch, per virtual cluster: about 700 bytes for a producer at a partition, so
-/// 90,000. A producer that was silent for so long has given its batches up (`delivery.timeout.ms` is two minutes by default).
-pub const ORDER_GUARD: Bound = Bound { bytes: 64 << 20, unused: Duration::from_secs(120) };
 /// With `positions: one_log`, how long the client of a committed transaction waits while its offsets are written on other clusters. What the
 /// transaction has written says the same.
 pub const COMMITTED_WAIT: Duration = Duration::from_secs(1);

@@ -15,7 +15,10 @@ pub use one_log::OneLog;
 use crate::{
     acl::AclsCell,
     auth::login::RealmCell,
-    chain::{commits::Commits, members::Members, order_guard::OrderGuard, producer_ids::ProducerIds},
+    chain::{
+        commits::Commits, members::Members, openings::Openings, order_guard::OrderGuard,
+        producer_ids::ProducerIds,
+    },
     cluster::{
         Cluster,
         api_versions::ApiVersions,
@@ -303,6 +306,8 @@ pub struct Chain {
     pub commits: Arc<Commits>,
     /// Keeps batches in order over a switch. Shared between snapshots.
     pub order_guard: Arc<OrderGuard>,
+    /// The batches that opened empty logs. Shared between snapshots. `None`: batches are sent without a look at their log.
+    pub openings: Option<Arc<Openings>>,
     /// Who joined which group where. Shared between snapshots.
     pub members: Arc<Members>,
 }

@@ -38,6 +38,8 @@ pub enum Kind {
     IdleOffsets,
     /// Batches of idempotent producers that a switch failed.
     OrderGuard,
+    /// Batches that were the first of their producer in an empty log.
+    OpeningBatches,
     /// Offsets of groups in open transactions.
     PendingOffsets,
     /// The ids that clients see of topics.
@@ -56,6 +58,7 @@ impl Kind {
             Self::MeshMembers => "mesh_members",
             Self::IdleOffsets => "idle_offsets",
             Self::OrderGuard => "order_guard",
+            Self::OpeningBatches => "opening_batches",
             Self::PendingOffsets => "pending_offsets",
             Self::TopicIds => "topic_ids",
         }
@@ -72,6 +75,7 @@ impl Kind {
             Self::MeshMembers => limits::MESH_MEMBERS,
             Self::IdleOffsets => limits::IDLE_OFFSETS,
             Self::OrderGuard => limits::ORDER_GUARD,
+            Self::OpeningBatches => limits::OPENING_BATCHES,
             Self::PendingOffsets => limits::PENDING_OFFSETS,
             Self::TopicIds => limits::TOPIC_IDS,
         }
@@ -94,6 +98,7 @@ impl Kind {
             Self::OrderGuard => {
                 "such a producer may be answered OUT_OF_ORDER_SEQUENCE_NUMBER after this switch"
             }
+            Self::OpeningBatches => "such a batch may be written twice if its producer resends it",
             Self::PendingOffsets => {
                 "if the active cluster fails before the next commit of such a group, it reads records again"
             }

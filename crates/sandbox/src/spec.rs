@@ -32,6 +32,8 @@ pub struct ClusterSpec {
     pub partition_bytes: usize,
     /// How long a new group waits for more members (`group.initial.rebalance.delay.ms`).
     pub initial_rebalance_delay: Duration,
+    /// A partition that never held a record accepts only sequence 0, as from Kafka 4.5 on (KAFKA-15591).
+    pub strict_first_sequence: bool,
 }
 
 impl ClusterSpec {
@@ -53,6 +55,7 @@ impl ClusterSpec {
             election_time: Duration::from_millis(300),
             partition_bytes: 64 << 20,
             initial_rebalance_delay: Duration::ZERO,
+            strict_first_sequence: false,
         }
     }
 

@@ -6,6 +6,8 @@ mod access;
 mod copy;
 #[path = "migration_dropped.rs"]
 mod dropped;
+#[path = "empty_partitions.rs"]
+mod empty_partitions;
 #[path = "migration_lost_state.rs"]
 mod lost_state;
 #[path = "migration_one_log.rs"]
@@ -56,7 +58,8 @@ async fn ground_with(settings: &[(&str, &str)]) -> Ground {
 
 /// `keys`: those of the virtual cluster besides its address and its home chain.
 async fn ground_of(settings: &[(&str, &str)], keys: &str) -> Ground {
-    let start = async |name| Cluster::start(ClusterSpec::new(name, 2)).await.expect("a sandbox");
+    let spec = |name| ClusterSpec { strict_first_sequence: true, ..ClusterSpec::new(name, 2) };
+    let start = async |name| Cluster::start(spec(name)).await.expect("a sandbox");
     let (primary, secondary) = (start("old").await, start("new").await);
     let mut settings = settings.to_vec();
     settings.push(("min.insync.replicas", "1"));

@@ -108,7 +108,16 @@ impl Ground {
 }
 
 pub(crate) async fn start(name: &str) -> Cluster {
-    let cluster = Cluster::start(ClusterSpec::new(name, 3)).await.expect("a sandbox");
+    start_with(ClusterSpec::new(name, 3)).await
+}
+
+/// Like [`start`], with the rule of Kafka 4.5 for a partition's first batch.
+pub(crate) async fn start_strict(name: &str) -> Cluster {
+    start_with(ClusterSpec { strict_first_sequence: true, ..ClusterSpec::new(name, 3) }).await
+}
+
+async fn start_with(spec: ClusterSpec) -> Cluster {
+    let cluster = Cluster::start(spec).await.expect("a sandbox");
     cluster.create_topic(TOPIC, PARTITIONS, 3, &[("min.insync.replicas", "1")]).expect("a topic");
     cluster
 }

@@ -1,6 +1,7 @@
 //! A client that speaks the protocol itself, after a login with PLAIN.
 
 use bytes::Bytes;
+use pointsman_sandbox::client::batch::{self, Record, Stamp};
 use pointsman_wire::{Struct, decode_response, encode_request};
 use std::{
     collections::BTreeMap,
@@ -58,6 +59,24 @@ impl Raw {
             _ => return Err(format!("{answer:?}")),
         }
         Ok(())
+    }
+
+    /// One batch of an idempotent producer of the first term, whose timestamp is its sequence. Returns the error code, unless clients retry it.
+    pub(crate) fn produce_numbered(
+        &mut self,
+        (topic, index): (&str, i32),
+        sequence: i32,
+        bytes: usize,
+    ) -> Result<i16, String> {
+        let record = Record { timestamp: sequence.into(), ..Record::now(None, Some(vec![7; bytes].into())) };
+        let records = batch::encode(&[record], Stamp { id: 77_777, epoch: 0, sequence });
+        let partition = Struct::new().with("Index", index).with("Records", records);
+        let topic = Struct::new().with("Name", topic).with("PartitionData", vec![partition]);
+        let request = Struct::new().with("Acks", -1).with("TimeoutMs", 60_000).with("TopicData", vec![topic]);
+        let answer = self.call(0, 9, &request)?;
+        let mut partitions = answer.structs("Responses").flat_map(|of| of.structs("PartitionResponses"));
+        let code = partitions.next().map(|of| of.i16("ErrorCode"));
+        code.filter(|code| !matches!(code, 3 | 5 | 6 | 19)).ok_or_else(|| format!("{answer:?}"))
     }
 
     fn open(&mut self) -> Result<(), String> {

@@ -6,7 +6,10 @@ pub(crate) use pointsman_core::fleet::Progress;
 use crate::state::ChainState;
 use pointsman_core::{
     Now,
-    chain::{commits::Commits, members::Members, order_guard::OrderGuard, producer_ids::ProducerIds},
+    chain::{
+        commits::Commits, members::Members, openings::Openings, order_guard::OrderGuard,
+        producer_ids::ProducerIds,
+    },
     cluster::Cluster,
     failover::Term,
     journal::{Fact, Journal},
@@ -32,6 +35,7 @@ pub(crate) struct Handover {
     pub(crate) groups: Arc<Groups>,
     pub(crate) commits: Arc<Commits>,
     pub(crate) order_guard: Arc<OrderGuard>,
+    pub(crate) openings: Arc<Openings>,
     pub(crate) members: Arc<Members>,
     saved_groups: Arc<SavedGroups>,
     /// When `saved_groups` was copied, and the number of sightings at that time.
@@ -78,6 +82,7 @@ impl Handover {
             groups: Arc::new(groups),
             commits: Arc::new(state.map(|s| Commits::restore(&s.commits_in_doubt)).unwrap_or_default()),
             order_guard: Arc::default(),
+            openings: Arc::default(),
             members: Arc::default(),
             saved_groups,
             saved_at: (Now::ZERO, 0),

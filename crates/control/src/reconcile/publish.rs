@@ -88,6 +88,7 @@ fn chain(chain: &Chain, clusters: &[ClusterMonitor]) -> snapshot::Chain {
         groups: handover.groups.clone(),
         commits: handover.commits.clone(),
         order_guard: handover.order_guard.clone(),
+        openings: Some(handover.openings.clone()),
         members: handover.members.clone(),
         clusters,
     }

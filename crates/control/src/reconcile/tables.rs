@@ -30,8 +30,12 @@ pub(super) fn all(
     let of_chains = chains.iter().flat_map(|Chain { id, handover, .. }| {
         // The tables of the home chain are those of the virtual cluster.
         let of = if id.own_name().is_none() { "virtual_cluster" } else { "chain" };
-        let others =
-            [handover.members.usage(), handover.order_guard.usage(), handover.commits.offsets.usage()];
+        let others = [
+            handover.members.usage(),
+            handover.order_guard.usage(),
+            handover.openings.usage(),
+            handover.commits.offsets.usage(),
+        ];
         let usages = handover.groups.usages().into_iter().chain(others);
         usages.map(move |usage| Owned { of, name: id.name().into(), usage })
     });

@@ -3,6 +3,7 @@
 pub mod commits;
 pub mod holders;
 pub mod members;
+pub mod openings;
 pub mod order_guard;
 pub mod pending;
 pub mod producer_ids;

@@ -1,6 +1,6 @@
 //! Keeps the order of an idempotent producer's batches when some of them were failed here.
 //!
-//! A broker without state for a producer accepts any first sequence. Suppose a switch fails batches n and n+1 while n+2 is in flight. If
+//! A log with records but without state for a producer accepts any first sequence. Suppose a switch fails batches n and n+1 while n+2 is in flight. If
 //! n+2 reached the new cluster first, that cluster would refuse n forever. So the guard records, by producer and partition, each batch that
 //! Pointsman or a broker failed with a retriable error. Later batches wait until it is resent, and may then follow it on the same
 //! connection. On another connection they could overtake it, so there they wait until a broker has accepted it. A higher epoch passes and
@@ -36,7 +36,7 @@ const BATCHES: usize = 16;
 const DEADLINE: Duration = limits::ORDER_GUARD.unused;
 /// Every batch is tracked for this long after a switch. By then active producers have state on the new cluster, which enforces their order
 /// itself.
-const WATCH: Duration = Duration::from_secs(30);
+pub(crate) const WATCH: Duration = Duration::from_secs(30);
 /// Bytes of the batches of an entry: producers have at most five in flight.
 const BATCH_BYTES: usize = 8 * size_of::<Pending>();
 
@@ -247,6 +247,14 @@ impl OrderGuard {
             })
     }
 
+    /// Whether an earlier batch of the same producer and partition is in flight or will be resent.
+    pub(crate) fn has_earlier(&self, batch: Producer, topic: &Arc<str>, partition: i32, now: Now) -> bool {
+        let table = self.table.lock().unwrap_or_else(PoisonError::into_inner);
+        let is_earlier = |b: &Pending| b.until > now && precedes(b.sequence, batch.sequence);
+        let entry = table.entries.peek(&(batch.id, topic.clone(), partition));
+        entry.is_some_and(|entry| entry.epoch == batch.epoch && entry.batches.iter().any(is_earlier))
+    }
+
     /// Whether the guard waits for no batch. Callers need not report answers then.
     pub fn is_open(&self) -> bool {
         self.closed.load(Ordering::Acquire) == 0
@@ -322,7 +330,7 @@ impl OrderGuard {
 }
 
 /// Whether sequence `a` comes before `b`; sequences wrap to 0 after 2³¹−1.
-fn precedes(a: i32, b: i32) -> bool {
+pub(crate) fn precedes(a: i32, b: i32) -> bool {
     let distance = b.wrapping_sub(a) & i32::MAX;
     distance != 0 && distance < 1 << 30
 }

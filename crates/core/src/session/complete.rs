@@ -50,6 +50,7 @@ impl Session {
             Purpose::Call { id, number, api, group } => {
                 self.call_response(peer, (id, number), api, &group, frame, now, out)
             }
+            Purpose::Opening(question) => self.opening_response(question, &frame.freeze(), now, out),
             Purpose::Expired => Ok(()),
             Purpose::Leave { member, version } => members::left(member, version, frame),
             Purpose::Describe(described) => self.description_response(peer, &described, frame, out),

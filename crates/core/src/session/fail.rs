@@ -61,6 +61,7 @@ impl Session {
                 | Purpose::Leave { .. }
                 | Purpose::Describe(_)
                 | Purpose::Renew(_)
+                | Purpose::Opening(_)
                 | Purpose::Expired => {}
             }
         }

@@ -64,6 +64,8 @@ pub(crate) enum Purpose {
     Describe(Box<Described>),
     /// Pointsman asked the active cluster for a producer id in the name of a producer.
     Renew(Renewal),
+    /// Pointsman asked a leader about the logs that batches may open.
+    Opening(Question),
     /// A call in the place of a client's request: its number, what was asked, and the group whose coordinator was.
     Call { id: ExchangeId, number: usize, api: (ApiKey, i16), group: Box<str> },
     /// A call whose deadline has passed.
@@ -91,6 +93,14 @@ pub(crate) struct Renewal {
     pub(crate) producer: Identity,
     pub(crate) transactional_id: Box<str>,
     pub(crate) version: i16,
+}
+
+/// A question to a leader, for which a Produce request waits.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct Question {
+    /// The request, and the number of its first partition that waits.
+    pub(crate) request: (ExchangeId, usize),
+    pub(crate) api: (ApiKey, i16),
 }
 
 /// Node ids below this stand for bootstrap servers, before any broker is known.

@@ -62,7 +62,7 @@ use pipeline::{
     exchange::{Exchange, ExchangeId, State, Waiting},
 };
 use pointsman_wire::ApiKey;
-use producers::redirect::Redirects;
+use producers::{opening::Arrivals, redirect::Redirects};
 use reads::Reads;
 use std::{collections::BTreeMap, net::Ipv4Addr, sync::Arc};
 use stream::produce::Incoming;
@@ -131,6 +131,7 @@ struct Client {
     takes_sidings: bool,
     /// `None` until it produces after a switch.
     redirects: Option<Box<Redirects>>,
+    arrivals: Arrivals,
     /// Its record among the open connections.
     tracker: Tracker,
     /// `None`: clients of all zones see the same.
@@ -170,6 +171,7 @@ impl Session {
                 follows_leader_hint: false,
                 takes_sidings: false,
                 redirects: None,
+                arrivals: Arrivals::default(),
                 tracker: Tracker::default(),
                 origin: None,
                 home: None,
@@ -393,6 +395,7 @@ impl Session {
         // Not by its revision: another cluster's topology may have the same.
         self.views = Views::new(virtual_cluster.clone());
         let before = std::mem::replace(&mut self.virtual_cluster, virtual_cluster);
+        self.client.arrivals.adopt(before.home(), self.virtual_cluster.home(), now);
         self.enter_drain();
         if switched != Switched::default() {
             self.note_active();

@@ -4,6 +4,7 @@ use super::{
     ExchangeId, Outgoing, Output, Peer, Session,
     links::Purpose,
     pipeline::exchange::{Asked, Exchange, State, Waiting},
+    producers::opening::{self, Checked},
     refuse::Cause,
     route::Target,
 };
@@ -64,8 +65,21 @@ impl Session {
             self.complete_ids(id, &mut waiting.frame, cx);
         }
         self.refuse_behind(id, 0);
-        let last_chance = now >= waiting.until;
-        let target = self.target(id, &waiting.frame, cx, last_chance);
+        let last_chance = now >= waiting.until || waiting.asked == Asked::Openings;
+        let mut target = self.target(id, &waiting.frame, cx, last_chance);
+        if opening::has_arrivals(cx) && matches!(target, Target::Whole(_) | Target::Leaders(_)) {
+            match self.check_openings((id, 0), cx, now, out) {
+                Checked::Unchanged => {}
+                Checked::Waits(until) => {
+                    return self.wait(id, Waiting { until, asked: Asked::Openings, ..waiting });
+                }
+                Checked::Opens(opens) => {
+                    let patched = opening::patch_request(&mut waiting.frame, &opens);
+                    debug_assert!(patched.is_ok(), "it was walked before");
+                    target = self.target(id, &waiting.frame, cx, last_chance);
+                }
+            }
+        }
         let target = self.keep_order(id, target, now);
         self.carry_out(id, target, waiting, cx, now, out);
     }

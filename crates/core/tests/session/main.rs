@@ -32,6 +32,7 @@ mod mesh;
 mod nodes;
 mod offset_fields;
 mod one_log;
+mod openings;
 mod order;
 mod order_guard;
 mod outage;

@@ -105,7 +105,11 @@ fn append(
     if batch.header.is_transactional() {
         join(call, world, led.key, (topic, index), &batch)?;
     }
+    let is_strict = world.spec.strict_first_sequence;
     let log = world.log(call.broker, led.key);
+    if is_strict && log.end() == 0 && batch.header.producer_id >= 0 && batch.header.base_sequence != 0 {
+        return Err(OUT_OF_ORDER_SEQUENCE_NUMBER);
+    }
     let appended = log.append(batch, led.partition.leader_epoch)?;
     let start = log.start();
     world.replicate(call.broker, led.key, &led.partition);

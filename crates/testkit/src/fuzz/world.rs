@@ -166,6 +166,7 @@ impl World {
                 one_log,
                 consumers,
                 order_guard: self.order_guard.clone(),
+                openings: Some(Arc::default()),
                 members: self.members.clone(),
                 ..Chain::default()
             }],

@@ -135,6 +135,8 @@ pub(crate) enum Asked {
     EarlierJoin,
     /// A limit or a circuit breaker holds it.
     Admission,
+    /// Leaders say whether its batches open their logs.
+    Openings,
 }
 
 /// What Pointsman asks itself in the place of a client's request.

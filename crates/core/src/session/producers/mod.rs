@@ -1,5 +1,6 @@
-//! Producers over a switch: the order of their batches, their slots, and their transactions.
+//! Producers over a switch: their first batches, the order of the others, their slots, and their transactions.
 
+pub(super) mod opening;
 mod order;
 pub(super) mod redirect;
 pub(super) mod transactions;

@@ -21,6 +21,7 @@ use crate::{
         links::Purpose,
         output::bad_request,
         pipeline::exchange::{Merge, State},
+        producers::opening,
     },
     snapshot::ChainIndex,
 };
@@ -81,6 +82,8 @@ pub(crate) struct Body {
     pub(crate) refused: BTreeMap<i16, Vec<usize>>,
     /// The batches that are passing, where their producer ids must be patched.
     pub(crate) batches: Option<Batches>,
+    /// The id under which the next batch opens its log.
+    pub(crate) opening: Option<i64>,
 }
 
 impl std::fmt::Debug for Incoming {
@@ -271,6 +274,7 @@ impl Session {
             whole: false,
             refused: BTreeMap::new(),
             batches: None,
+            opening: None,
         })))
     }
 
@@ -370,7 +374,9 @@ impl Body {
         match batches.next(input) {
             Ok(None) => None,
             Ok(Some(BatchEvent::Header { len, header, .. })) => {
-                if let Some(header) = header {
+                if let Some(id) = self.opening.take() {
+                    opening::patch_batch(input, id);
+                } else if let Some(header) = header {
                     request::patch_batch(input, &header, place, cx);
                 }
                 Some(len)

@@ -10,6 +10,7 @@ use crate::{
         ExchangeId, Outgoing, Output, Peer, Session,
         links::Purpose,
         pipeline::exchange::{Part, State},
+        producers::opening::{self, Checked},
         refuse::{self, Cause},
         stream::produce::{Body, Incoming},
     },
@@ -26,7 +27,10 @@ enum Decision {
     Broker(Peer),
     Refused(i16),
     Nowhere,
+    /// For a topology.
     Wait,
+    /// For the leader to say whether they open its log, at most until then.
+    Lookup(Now),
 }
 
 impl Session {
@@ -73,7 +77,11 @@ impl Session {
             incoming.until = None;
         }
         self.refuse_behind(body.id, self.last_partition(body.id));
-        match self.decide(incoming, body, cx, now) {
+        match self.decide(incoming, body, cx, now, out) {
+            Decision::Lookup(until) => {
+                incoming.until = Some(until);
+                return false;
+            }
             Decision::Wait => {
                 if incoming.until.is_none() {
                     incoming.until = Some(now + limits::LOOKUP_WAIT);
@@ -99,7 +107,14 @@ impl Session {
         true
     }
 
-    fn decide(&self, incoming: &Incoming, body: &Body, cx: &Context<'_>, now: Now) -> Decision {
+    fn decide(
+        &mut self,
+        incoming: &Incoming,
+        body: &mut Body,
+        cx: &Context<'_>,
+        now: Now,
+        out: &mut Output,
+    ) -> Decision {
         if incoming.expired {
             return Decision::Nowhere;
         }
@@ -112,13 +127,26 @@ impl Session {
         let topic = topic.name.as_ref();
         let leader = topic.and_then(|t| cx.leader(t, partition.index));
         let missing = leader.is_none() && topic.is_some_and(|t| !cx.topology.topics.contains_key(t));
-        if missing && incoming.until.is_none_or(|until| now < until) {
+        let number = scan.partitions.len() - 1;
+        if missing
+            && !self.client.arrivals.looks_up((body.id, number))
+            && incoming.until.is_none_or(|until| now < until)
+        {
             return Decision::Wait;
         }
         let Some(peer) = leader.or_else(|| self.any(body.id, &[], cx)) else {
             return Decision::Refused(error::NOT_LEADER_OR_FOLLOWER);
         };
-        let refusal = self.refusal(scan, scan.partitions.len() - 1, peer, now);
+        if opening::has_arrivals(cx) {
+            body.opening = match self.check_openings((body.id, number), cx, now, out) {
+                Checked::Unchanged => None,
+                Checked::Waits(until) => return Decision::Lookup(until),
+                Checked::Opens(opens) => opens.get(&number).copied(),
+            };
+        }
+        let Some(scan) = self.scan(body.id) else { return Decision::Nowhere };
+        let refused = scan.partitions[number].refused.map(i16::from);
+        let refusal = refused.or_else(|| self.refusal(scan, number, peer, now));
         refusal.map_or(Decision::Broker(peer), Decision::Refused)
     }
 

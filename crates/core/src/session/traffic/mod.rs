@@ -52,7 +52,10 @@ impl Session {
     /// Whether a chain of a mesh holds a Produce request. What the client sends behind it has to stay in its socket.
     pub(crate) fn is_held_in_branch(&self) -> bool {
         let holds = |branch: &Self| {
-            branch.pipeline.waiting().is_some_and(|waiting| waiting.asked == Asked::Admission)
+            branch
+                .pipeline
+                .waiting()
+                .is_some_and(|waiting| matches!(waiting.asked, Asked::Admission | Asked::Openings))
         };
         self.mesh.as_ref().is_some_and(|mesh| mesh.sessions().any(holds))
     }

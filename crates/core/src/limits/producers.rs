@@ -1,0 +1,20 @@
+//! Limits for idempotent producers after a switch or a migration.
+
+use super::Bound;
+use std::time::Duration;
+
+/// Batches of idempotent producers whose order is kept after a switch, per virtual cluster: about 700 bytes for a producer at a partition, so
+/// 90,000. A producer that was silent for so long has given its batches up (`delivery.timeout.ms` is two minutes by default).
+pub const ORDER_GUARD: Bound = Bound { bytes: 64 << 20, unused: Duration::from_secs(120) };
+/// Opening batches that a chain remembers: 80 bytes each, so 100,000. librdkafka resends a batch for five minutes by default.
+pub const OPENING_BATCHES: Bound = Bound { bytes: 8 << 20, unused: Duration::from_secs(900) };
+/// How long a batch waits for its leader to say whether the log is empty. Then its client retries; it would give the request up after 30 s.
+pub const OPENING_WAIT: Duration = Duration::from_secs(10);
+/// Pairs of producer and partition whose last batch a connection remembers after a switch or a migration: about 100 bytes each, so 1 MB.
+/// Batches of further ones wait for a lookup.
+pub const ARRIVALS: usize = 10_000;
+/// How long a connection produces in a new term before it is redirected. Batches that the switch failed are resent by then: clients back
+/// off for 1 s at most (`retry.backoff.max.ms`).
+pub const REDIRECT_DELAY: Duration = Duration::from_secs(2);
+/// Partitions that a connection is redirected for in one term: about 50 bytes each, so 50 KB.
+pub const REDIRECTS: usize = 1_000;

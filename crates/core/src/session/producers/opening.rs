@@ -1,0 +1,249 @@
+//! Finds the [opening batches](crate::chain::openings) among those of a connection.
+//!
+//! After a switch or a migration a producer continues its sequence numbers under an id that the cluster has never seen. Its first batch for
+//! each partition on a connection waits for a [`Lookup`] at the leader, and so does a resent one. Batches that follow it pass at once.
+//!
+//! A batch must never open a log that has earlier batches of its producer: the next one would meet a gap.
+
+mod lookup;
+
+use crate::{
+    Now,
+    chain::{
+        openings::opening_id,
+        order_guard::{Producer, WATCH, precedes},
+    },
+    limits,
+    rules::{Context, error},
+    session::{
+        ExchangeId, Output, Peer, Session,
+        links::{Purpose, Question},
+    },
+    snapshot::Chain,
+};
+use bytes::Bytes;
+use lookup::{Candidate, Lookup, Place};
+use pointsman_wire::{
+    ApiKey,
+    batch::{BatchHeader, patch_producer},
+    cursor::Kind,
+    edit::walk_mut,
+    error::DecodeError,
+    header,
+    tables::produce_request::TOPIC_DATA_PARTITION_DATA_RECORDS as RECORDS,
+    value,
+};
+use std::{collections::BTreeMap, num::NonZero, sync::Arc};
+
+/// What a connection knows of the logs that its producers have moved to.
+#[derive(Debug, Default)]
+pub(crate) struct Arrivals {
+    /// By producer id, partition and topic: the last batch, with its term and the number of migrations of the topic.
+    last: BTreeMap<(i64, i32, Arc<str>), (Producer, (i64, u32))>,
+    /// Until then partitions keep the slots that they had before a switch, so no batch of this connection has passed another instance.
+    sole_until: Now,
+    lookup: Option<Box<Lookup>>,
+}
+
+/// What becomes of a Produce request.
+pub(crate) enum Checked {
+    /// No batch needs a lookup.
+    Unchanged,
+    /// It waits for leaders, at most until then.
+    Waits(Now),
+    /// The ids of its opening batches, by their number in the scan. Batches whose leader did not answer are marked as refused.
+    Opens(BTreeMap<usize, i64>),
+}
+
+impl Arrivals {
+    /// Notes when a new snapshot begins another term.
+    pub(crate) fn adopt(&mut self, before: &Chain, after: &Chain, now: Now) {
+        let ids = |chain: &Chain| chain.last.as_ref().map(|term| term.producer_ids);
+        // The first term that a process serves may have begun in another one.
+        if before.last.is_some() && ids(before) != ids(after) {
+            self.sole_until = now + WATCH;
+        }
+    }
+
+    /// Whether a lookup has begun for a partition of a streamed request.
+    pub(crate) fn looks_up(&self, request: (ExchangeId, usize)) -> bool {
+        self.lookup.as_ref().is_some_and(|lookup| lookup.request == request)
+    }
+
+    /// Notes a batch. Returns whether it follows an earlier one to the same log.
+    fn follows(&mut self, batch: Producer, (topic, index): Place, moves: u32, cx: &Context<'_>) -> bool {
+        let (key, log) = ((batch.id, index, topic), (cx.active.producer_ids.term(), moves));
+        if let Some(last) = self.last.get_mut(&key) {
+            let (before, log_before) = std::mem::replace(last, (batch, log));
+            let is_same = (before.epoch, log_before) == (batch.epoch, log);
+            return is_same && precedes(before.sequence, batch.sequence);
+        }
+        // Clients can invent any number of names.
+        if cx.topic(&key.2).is_some() {
+            if self.last.len() >= limits::ARRIVALS {
+                self.last.pop_first();
+            }
+            self.last.insert(key, (batch, log));
+        }
+        false
+    }
+}
+
+/// Whether a switch or a migration may have brought producers to the cluster.
+#[inline]
+pub(crate) fn has_arrivals(cx: &Context<'_>) -> bool {
+    let ids = &cx.active.producer_ids;
+    !ids.pass() && (!ids.is_first_term() || cx.virtual_cluster.migrated().is_some())
+}
+
+impl Session {
+    /// Checks the batches of a request from number `first` on, right before they are sent. While it waits, this is called again.
+    pub(crate) fn check_openings(
+        &mut self,
+        (id, first): (ExchangeId, usize),
+        cx: &Context<'_>,
+        now: Now,
+        out: &mut Output,
+    ) -> Checked {
+        if cx.chain.openings.is_none() || self.exchange_of(id).is_none_or(|of| of.rule.key != ApiKey::PRODUCE)
+        {
+            return Checked::Unchanged;
+        }
+        let running = self.client.arrivals.lookup.take().filter(|lookup| lookup.request == (id, first));
+        let Some(lookup) = running.or_else(|| self.begin_lookup((id, first), cx, now, out)) else {
+            return Checked::Unchanged;
+        };
+        if now < lookup.until && self.links.keys().any(|peer| self.owes(*peer, &lookup)) {
+            return Checked::Waits(self.client.arrivals.lookup.insert(lookup).until);
+        }
+        Checked::Opens(self.end_lookup(&lookup, cx, now, out))
+    }
+
+    /// Takes a leader's answer.
+    pub(crate) fn opening_response(
+        &mut self,
+        question: Question,
+        frame: &Bytes,
+        now: Now,
+        out: &mut Output,
+    ) -> Result<(), DecodeError> {
+        if let Some(lookup) = self.client.arrivals.lookup.as_mut().filter(|of| of.request == question.request)
+        {
+            lookup.read(question.api, frame)?;
+            self.route_waiting(now, out);
+        }
+        Ok(())
+    }
+
+    fn begin_lookup(
+        &mut self,
+        request: (ExchangeId, usize),
+        cx: &Context<'_>,
+        now: Now,
+        out: &mut Output,
+    ) -> Option<Box<Lookup>> {
+        let candidates = self.candidates(request, cx, now).filter(|found| !found.is_empty())?;
+        let mut lookup = Box::new(Lookup { request, until: now + limits::OPENING_WAIT, candidates });
+        for (leader, (key, version), body) in lookup.questions(&cx.virtual_cluster.api_versions) {
+            let purpose = Purpose::Opening(Question { request, api: (key, version) });
+            let frame =
+                |correlation| value::encode_request(key.0, version, correlation, Some("pointsman"), &body);
+            self.ask(leader, purpose, frame, out);
+        }
+        Some(lookup)
+    }
+
+    /// The batches that may be the first of their producer in a log.
+    fn candidates(
+        &mut self,
+        (id, first): (ExchangeId, usize),
+        cx: &Context<'_>,
+        now: Now,
+    ) -> Option<BTreeMap<Place, Candidate>> {
+        let (scan, ids) = (&self.pipeline.get(id)?.scan, &cx.active.producer_ids);
+        let mut found = BTreeMap::new();
+        for (number, partition) in scan.partitions.iter().enumerate().skip(first) {
+            // A transactional producer gets a new id from the cluster, and begins at 0.
+            let batch = partition.producer.filter(|of| !of.is_transactional && partition.refused.is_none());
+            let Some((batch, topic)) = batch.zip(scan.topics[partition.topic].name.as_ref()) else {
+                continue;
+            };
+            let moves = cx.virtual_cluster.migrated().and_then(|all| all.get(topic)).map(|of| of.moves);
+            let has_moved = moves.is_some() || (!ids.is_first_term() && ids.is_of_another_term(batch.id));
+            let index = partition.index;
+            if !has_moved
+                || self.client.arrivals.follows(batch, (topic.clone(), index), moves.unwrap_or(0), cx)
+                || batch.sequence == 0
+                || cx.chain.order_guard.has_earlier(batch, topic, index, now)
+            {
+                continue;
+            }
+            let leader = cx.leader(topic, index).or_else(|| self.any(id, &[], cx))?;
+            let upstream = moves.map_or_else(|| ids.upstream(batch.id), |of| ids.after_moves(batch.id, of));
+            let had_records = cx.active.switch_point.ends.get(topic, index).is_some_and(|end| end > 0);
+            let is_sole = now < self.client.arrivals.sole_until;
+            found.entry((topic.clone(), index)).or_insert(Candidate {
+                number,
+                leader,
+                upstream,
+                opening: opening_id(upstream, batch, topic, index),
+                needs_producers: moves.is_some() || !(had_records || is_sole),
+                log: lookup::Log::default(),
+            });
+        }
+        Some(found)
+    }
+
+    /// Whether a broker has yet to answer a question of a lookup.
+    fn owes(&self, peer: Peer, lookup: &Lookup) -> bool {
+        let is_question = |due: &Purpose| matches!(due, Purpose::Opening(of) if of.request == lookup.request);
+        self.links.get(&peer).is_some_and(|link| link.due().any(is_question))
+    }
+
+    fn end_lookup(
+        &mut self,
+        lookup: &Lookup,
+        cx: &Context<'_>,
+        now: Now,
+        out: &mut Output,
+    ) -> BTreeMap<usize, i64> {
+        let (id, mut opens, mut is_stale) = (lookup.request.0, BTreeMap::new(), false);
+        let Some((used, exchange)) = cx.chain.openings.as_ref().zip(self.exchange(id)) else { return opens };
+        for Candidate { number, opening, log, .. } in lookup.candidates.values() {
+            if let Some(code) = log.error.or((log.due > 0).then_some(error::NOT_LEADER_OR_FOLLOWER)) {
+                exchange.scan.partitions[*number].refused = NonZero::new(code);
+                is_stale = true;
+            } else if (log.is_empty && !log.has_producer) || log.has_opening || used.contains(*opening, now) {
+                used.insert(*opening, now);
+                opens.insert(*number, *opening);
+            }
+        }
+        if is_stale {
+            self.stale_topics(id, false, out);
+        }
+        opens
+    }
+}
+
+/// Makes an opening batch of the one whose header is at the start of `records`.
+pub(crate) fn patch_batch(records: &mut [u8], id: i64) {
+    if let Some(header) = BatchHeader::parse(records) {
+        // A batch with an impossible length stays as it is: the broker will refuse it.
+        let _ = patch_producer(records, id, header.producer_epoch, 0);
+    }
+}
+
+/// Patches the opening batches of a complete Produce request.
+pub(crate) fn patch_request(frame: &mut [u8], opens: &BTreeMap<usize, i64>) -> Result<(), DecodeError> {
+    let (version, at) = header::request_header(&frame[4..]).map(|header| (header.version, 4 + header.len))?;
+    let (mut numbers, mut id) = (0_usize.., None);
+    walk_mut(ApiKey::PRODUCE.request(version)?, version, &mut frame[at..], |event, bytes| match event.kind {
+        Kind::Blob { .. } if event.field.id == RECORDS => id = numbers.next().and_then(|at| opens.get(&at)),
+        Kind::Chunk { .. } if event.field.id == RECORDS => {
+            if let Some(id) = id.take() {
+                patch_batch(bytes, *id);
+            }
+        }
+        _ => {}
+    })
+}
