@@ -9,6 +9,7 @@ use crate::{
 use pointsman_core::{
     config::Config,
     failover::{Command, Refusal},
+    limits::SURVEY_WAIT,
     migration::Placements,
     snapshot::{Barrier, OneLog, Snapshot},
     status::Status,
@@ -17,6 +18,7 @@ use std::sync::Arc;
 use tokio::{
     sync::{mpsc, oneshot},
     task::spawn_blocking,
+    time::timeout,
 };
 
 /// A request to the reconcile loop.
@@ -275,14 +277,24 @@ impl Handle {
         if *force && !order.dry_run {
             return Ok(Ok(Checked::Go(Vec::new())));
         }
-        let (reply, answer) = oneshot::channel();
-        let request = Request::Survey(chain.clone(), order.command.clone(), reply);
-        self.requests.send(request).await.map_err(|_| ShuttingDown)?;
-        let Survey { chain, generation, from, look } = match answer.await.map_err(|_| ShuttingDown)? {
-            Ok(survey) => survey,
-            Err(refused) => return Ok(Err(refused)),
+        let mut is_fresh = false;
+        let (chain, generation, from, mut preview) = loop {
+            let (reply, answer) = oneshot::channel();
+            let request = Request::Survey(chain.clone(), order.command.clone(), reply);
+            self.requests.send(request).await.map_err(|_| ShuttingDown)?;
+            let Survey { chain, generation, from, look, refresh } =
+                match answer.await.map_err(|_| ShuttingDown)? {
+                    Ok(survey) => survey,
+                    Err(refused) => return Ok(Err(refused)),
+                };
+            let preview = spawn_blocking(look).await.map_err(|_| ShuttingDown)?;
+            if is_fresh || preview.differences_in_use == 0 {
+                break (chain, generation, from, preview);
+            }
+            // The operator may have fixed the differences since the last poll.
+            let _ = timeout(SURVEY_WAIT, refresh).await;
+            is_fresh = true;
         };
-        let mut preview = spawn_blocking(look).await.map_err(|_| ShuttingDown)?;
         preview.refused = !order.accept_differences && !force && preview.differences_in_use > 0;
         if order.dry_run {
             preview.instances_silent = self.roll_call().await?;

@@ -24,7 +24,7 @@ use std::{
     time::Duration,
 };
 use tokio::{
-    sync::{Notify, watch},
+    sync::{Notify, oneshot, watch},
     time::{Instant, sleep_until, timeout},
 };
 
@@ -70,6 +70,8 @@ struct What {
     all: bool,
     /// At most [`STALE_TOPICS`]. If there are more, all topics are polled.
     topics: BTreeSet<Arc<str>>,
+    /// Commands that wait for a poll of all topics. Dropping a sender wakes its command.
+    waiting: Vec<oneshot::Sender<()>>,
 }
 
 impl Stale {
@@ -115,6 +117,17 @@ impl Refresher {
         self.stale.news.notify_one();
     }
 
+    /// Polls all topics at once when it is awaited, and ends with that poll, also if no broker answers.
+    pub(crate) fn poll(&self) -> impl Future<Output = ()> + Send + use<> {
+        let stale = self.stale.clone();
+        async move {
+            let (sender, done) = oneshot::channel();
+            stale.what().waiting.push(sender);
+            stale.news.notify_one();
+            let _ = done.await;
+        }
+    }
+
     /// Polls these topics soon. If there are none or too many, all topics are polled.
     pub(crate) fn look_up(&self, topics: &[Arc<str>]) {
         let mut what = self.stale.what();
@@ -155,7 +168,8 @@ impl Task {
         let (mut poll, mut rest) = (Instant::now(), Instant::now());
         loop {
             let asked = Instant::now();
-            match stale.take(asked >= rest).filter(|_| asked < poll) {
+            let waiting = std::mem::take(&mut stale.what().waiting);
+            match stale.take(asked >= rest).filter(|_| asked < poll && waiting.is_empty()) {
                 Some(topics) if topics.is_empty() => {}
                 Some(topics) => {
                     if let Some((_, _, observation)) = self.refresh(&topics).await {
@@ -175,6 +189,7 @@ impl Task {
                     }
                 }
             }
+            drop(waiting);
             sleep_until(asked + METADATA_GAP).await;
             let next = if stale.what().all { poll.min(rest) } else { poll };
             tokio::select! {

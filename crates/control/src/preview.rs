@@ -4,7 +4,7 @@
 //! it.
 
 use pointsman_core::{cluster::topology::TopicDifference, offsets::Unread};
-use std::{fmt, sync::Arc};
+use std::{fmt, pin::Pin, sync::Arc};
 
 /// Longest list of topics or groups.
 pub(crate) const LISTED: usize = 100;
@@ -19,6 +19,8 @@ pub struct Survey {
     pub from: Option<Arc<str>>,
     /// Finds out the consequences. This may take a while.
     pub look: Box<dyn FnOnce() -> Preview + Send>,
+    /// Polls the topics of both clusters, for the next survey.
+    pub refresh: Pin<Box<dyn Future<Output = ()> + Send>>,
 }
 
 impl fmt::Debug for Survey {

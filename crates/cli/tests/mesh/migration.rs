@@ -18,6 +18,8 @@ mod reset;
 mod settings;
 #[path = "migration_standbys.rs"]
 mod standbys;
+#[path = "switch_checks.rs"]
+mod switch_checks;
 #[path = "migration_transactions.rs"]
 mod transactions;
 

@@ -123,7 +123,7 @@ fn survey(name: &str, command: Command) -> Result<Survey, CommandError> {
         instances_silent: Vec::new(),
         notes: vec!["beware"],
     };
-    Ok(Survey { chain: None, generation, from, look: Box::new(|| preview) })
+    Ok(Survey { chain: None, generation, from, look: Box::new(|| preview), refresh: Box::pin(async {}) })
 }
 
 /// The answers of a loop in which `secondary` is active.

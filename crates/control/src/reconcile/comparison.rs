@@ -4,6 +4,9 @@
 
 use pointsman_core::{
     cluster::topology::{Topology, compare_topics},
+    migration::Placements,
+    routes::Routes,
+    snapshot::ChainIndex,
     status::StandbyDifferences,
 };
 use std::sync::{Arc, Mutex, PoisonError, Weak};
@@ -13,6 +16,25 @@ const LISTED: usize = 100;
 
 /// The clusters of a chain, in order of preference.
 pub(super) type Topologies = Vec<(Arc<str>, Arc<Topology>)>;
+
+/// The topics that clients can use on a chain. Its clusters may differ in all others.
+pub(super) enum Served {
+    All,
+    /// In a mesh. `replicas`: its clusters, if each of them serves the old records of a topic that has migrated away.
+    Routed {
+        routes: Arc<Routes>,
+        index: ChainIndex,
+        placements: Arc<Placements>,
+        replicas: Vec<Arc<str>>,
+    },
+}
+
+impl Served {
+    pub(super) fn has(&self, topic: &str) -> bool {
+        let Self::Routed { routes, index, placements, replicas } = self else { return true };
+        routes.leads_to(topic, *index) || replicas.iter().any(|cluster| placements.holds(topic, cluster))
+    }
+}
 
 /// The last comparison of a chain's clusters. Clones share it.
 #[derive(Debug, Clone, Default)]
@@ -27,14 +49,19 @@ struct Compared {
 
 impl Differences {
     /// The differences of each standby. A cluster without known brokers has none.
-    pub(super) fn of(&self, chain: &Topologies) -> Vec<StandbyDifferences> {
+    pub(super) fn of(&self, chain: &Topologies, served: &Served) -> Vec<StandbyDifferences> {
         let mut last = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         let addresses = chain.iter().map(|(_, topology)| Arc::as_ptr(topology));
         if !last.topologies.iter().map(Weak::as_ptr).eq(addresses) {
             let topologies = chain.iter().map(|(_, topology)| Arc::downgrade(topology)).collect();
             *last = Compared { topologies, found: compare(chain) };
         }
-        last.found.clone()
+        let listed = |all: &StandbyDifferences| {
+            let topics = || all.topics.iter().filter(|difference| served.has(difference.topic()));
+            let (topics, total) = (topics().take(LISTED).cloned().collect(), topics().count());
+            StandbyDifferences { cluster: all.cluster.clone(), topics, total }
+        };
+        last.found.iter().map(listed).collect()
     }
 }
 
@@ -43,9 +70,8 @@ fn compare(chain: &Topologies) -> Vec<StandbyDifferences> {
     let seen = |t: &Topology| !t.brokers.is_empty();
     let compare = |(cluster, standby): &(Arc<str>, Arc<Topology>)| {
         let both = seen(preferred) && seen(standby);
-        let mut topics = if both { compare_topics(preferred, standby) } else { Vec::new() };
+        let topics = if both { compare_topics(preferred, standby) } else { Vec::new() };
         let total = topics.len();
-        topics.truncate(LISTED);
         StandbyDifferences { cluster: cluster.clone(), topics, total }
     };
     standbys.iter().map(compare).collect()
@@ -88,7 +114,7 @@ mod tests {
                 observe(&clusters[at], topics);
                 let chain =
                     clusters.iter().map(|cluster| (cluster.name.clone(), cluster.topology.load())).collect();
-                differences.of(&chain)[0].total
+                differences.of(&chain, &Served::All)[0].total
             });
 
         assert_eq!(totals, [0, 1, 1, 0]);

@@ -80,6 +80,7 @@ impl Reconciler {
         virtual_clusters.iter().for_each(|v| v.watch_order(&chains, now));
         let generation = state.map_or(0, |s| s.generation) + 1;
         let first = publish::snapshot(generation, &clusters, &virtual_clusters, &chains, &ours);
+        super::marks::observe(&first, &around.metrics, now);
         let (snapshots, receiver) = watch::channel(Arc::new(first));
         let writer = Writer::start(store, &around.tasks);
         let mut reconciler = Self {

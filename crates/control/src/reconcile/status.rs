@@ -4,7 +4,7 @@ use super::{
     chain::Chain,
     cluster::ClusterMonitor,
     compacted::{self, Compacted},
-    comparison::{Differences, Topologies},
+    comparison::{Differences, Served, Topologies},
     passthrough::broker_of,
     publish,
     reconciler::Reconciler,
@@ -58,6 +58,7 @@ struct ChainRest {
     topologies: Topologies,
     differences: Differences,
     compacted: Compacted,
+    served: Served,
 }
 
 impl Draft {
@@ -124,6 +125,7 @@ impl ChainRest {
             topologies: members.map(|c| (c.config.name.clone(), c.shared.topology.load())).collect(),
             differences: chain.differences.clone(),
             compacted: Compacted::of(chain, reconciler),
+            served: reconciler.served_by(chain),
         }
     }
 
@@ -136,7 +138,7 @@ impl ChainRest {
             one_log.unread.retain(|left| Some(&*left.cluster) != active);
         }
         chain.compacted_topics = self.compacted.find();
-        chain.topic_differences = self.differences.of(&self.topologies);
+        chain.topic_differences = self.differences.of(&self.topologies, &self.served);
     }
 }
 

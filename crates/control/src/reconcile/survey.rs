@@ -1,6 +1,6 @@
 //! The check of a switch by command, and its consequences.
 
-use super::{cluster::ClusterMonitor, reconciler::Reconciler};
+use super::{chain::Chain, cluster::ClusterMonitor, comparison::Served, reconciler::Reconciler};
 use crate::{
     chain_id::ChainId,
     handle::CommandError,
@@ -13,6 +13,7 @@ use pointsman_core::{
     },
     failover::Command,
     offsets::Groups,
+    snapshot::ChainIndex,
 };
 use std::sync::Arc;
 
@@ -34,6 +35,13 @@ impl Reconciler {
         // In passthrough mode the topics are unknown.
         let described = |cluster: &&ClusterMonitor| cluster.has_topics;
         let compared = active.filter(described).zip(to.filter(described));
+        let polls = compared.map(|(active, to)| (active.refresher.poll(), to.refresher.poll()));
+        let refresh = Box::pin(async {
+            if let Some((active, to)) = polls {
+                tokio::join!(active, to);
+            }
+        });
+        let served = self.served_by(chain);
         let compared = compared.map(|(active, to)| [active.shared.clone(), to.shared.clone()]);
         let (active, groups) = (active.map(|c| c.shared.clone()), chain.handover.groups.clone());
         let metrics = self.around.metrics.iter().find(|(name, _)| **name == *id.virtual_cluster());
@@ -46,7 +54,7 @@ impl Reconciler {
         let one_log = super::publish::one_log(chain, &self.clusters);
         let look = move || {
             let mut differences =
-                compared.map(|clusters| differences(&clusters, &groups)).unwrap_or_default();
+                compared.map(|clusters| differences(&clusters, &served, &groups)).unwrap_or_default();
             let unread = active.map(|c| match &one_log {
                 Some(logs) => {
                     groups.unread(&c.name, &c.ends.all(), Some(&logs.first_unread(logs.clusters.home)))
@@ -73,14 +81,38 @@ impl Reconciler {
             }
         };
         let (generation, from) = (chain.machine.since(), chain.machine.active().cloned());
-        Ok(Survey { chain: chain.id.own_name().map(Into::into), generation, from, look: Box::new(look) })
+        Ok(Survey {
+            chain: chain.id.own_name().map(Into::into),
+            generation,
+            from,
+            look: Box::new(look),
+            refresh,
+        })
+    }
+
+    pub(super) fn served_by(&self, chain: &Chain) -> Served {
+        let routed = || {
+            let of = self.virtual_clusters.iter().find(|of| chain.is_of(&of.config.name))?;
+            let mut chains = self.chains.iter().filter(|other| other.is_of(&of.config.name));
+            let index = ChainIndex(chains.position(|other| other.id == chain.id)?);
+            let replicas =
+                if chain.replication.keeps_offsets() { chain.clusters.clone() } else { Vec::new() };
+            Some(Served::Routed {
+                routes: of.routes.clone()?,
+                index,
+                placements: of.placements.clone(),
+                replicas,
+            })
+        };
+        routed().unwrap_or(Served::All)
     }
 }
 
 /// Topics that the second cluster lacks, or that have a different number of partitions there. Those in use come first.
-fn differences([active, to]: &[Arc<Cluster>; 2], groups: &Groups) -> Vec<Difference> {
+fn differences([active, to]: &[Arc<Cluster>; 2], served: &Served, groups: &Groups) -> Vec<Difference> {
     let topology = active.topology.load();
-    let found = compare_topics(&topology, &to.topology.load());
+    let mut found = compare_topics(&topology, &to.topology.load());
+    found.retain(|difference| served.has(difference.topic()));
     if found.is_empty() {
         return Vec::new();
     }
