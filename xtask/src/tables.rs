@@ -18,7 +18,7 @@ use std::process::{Command, Stdio};
 use schema::{Definition, Direction};
 
 /// The release whose definitions count.
-const NEWEST: &str = "4.3.1";
+const NEWEST: &str = "4.4.0";
 /// The release that still describes the versions removed by KIP-896.
 const OLD: &str = "3.9.1";
 

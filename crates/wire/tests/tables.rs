@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use pointsman_wire::cursor::MAX_DEPTH;
 use pointsman_wire::{Entity, Field, HeaderKind, Message, Type, response_header_len, tables};
 
-/// (key, name, first version of Kafka 3.9 or 4.3.1, last version of 4.3.1, flexible from or −1).
+/// (key, name, first version of Kafka 3.9 or 4.4.0, last version of 4.4.0, flexible from or −1).
 const CATALOGUE: &[(i16, &str, i16, i16, i16)] = &[
     (0, "Produce", 0, 13, 9),
     (1, "Fetch", 0, 18, 12),
@@ -21,7 +21,7 @@ const CATALOGUE: &[(i16, &str, i16, i16, i16)] = &[
     (15, "DescribeGroups", 0, 6, 5),
     (16, "ListGroups", 0, 5, 3),
     (17, "SaslHandshake", 0, 1, -1),
-    (18, "ApiVersions", 0, 4, 3),
+    (18, "ApiVersions", 0, 5, 3),
     (19, "CreateTopics", 0, 7, 5),
     (20, "DeleteTopics", 0, 6, 4),
     (21, "DeleteRecords", 0, 2, 2),
@@ -31,7 +31,7 @@ const CATALOGUE: &[(i16, &str, i16, i16, i16)] = &[
     (25, "AddOffsetsToTxn", 0, 4, 3),
     (26, "EndTxn", 0, 5, 3),
     (27, "WriteTxnMarkers", 0, 2, 1),
-    (28, "TxnOffsetCommit", 0, 5, 3),
+    (28, "TxnOffsetCommit", 0, 6, 3),
     (29, "DescribeAcls", 0, 3, 2),
     (30, "CreateAcls", 0, 3, 2),
     (31, "DeleteAcls", 0, 3, 2),
@@ -45,7 +45,7 @@ const CATALOGUE: &[(i16, &str, i16, i16, i16)] = &[
     (39, "RenewDelegationToken", 0, 2, 2),
     (40, "ExpireDelegationToken", 0, 2, 2),
     (41, "DescribeDelegationToken", 0, 3, 2),
-    (42, "DeleteGroups", 0, 2, 2),
+    (42, "DeleteGroups", 0, 3, 2),
     (43, "ElectLeaders", 0, 2, 2),
     (44, "IncrementalAlterConfigs", 0, 1, 1),
     (45, "AlterPartitionReassignments", 0, 1, 0),
@@ -79,11 +79,13 @@ const CATALOGUE: &[(i16, &str, i16, i16, i16)] = &[
     (85, "WriteShareGroupState", 0, 1, 0),
     (86, "DeleteShareGroupState", 0, 0, 0),
     (87, "ReadShareGroupStateSummary", 0, 1, 0),
-    (88, "StreamsGroupHeartbeat", 0, 0, 0),
-    (89, "StreamsGroupDescribe", 0, 0, 0),
+    (88, "StreamsGroupHeartbeat", 0, 1, 0),
+    (89, "StreamsGroupDescribe", 0, 1, 0),
     (90, "DescribeShareGroupOffsets", 0, 1, 0),
     (91, "AlterShareGroupOffsets", 0, 0, 0),
     (92, "DeleteShareGroupOffsets", 0, 0, 0),
+    (93, "StreamsGroupTopologyDescriptionUpdate", 0, 0, 0),
+    (94, "UnregisterController", 0, 0, 0),
 ];
 
 #[test]

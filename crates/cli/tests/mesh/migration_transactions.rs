@@ -152,8 +152,10 @@ impl Writer {
         }
         let partition = Struct::new().with("CommittedOffset", offset).with("CommittedMetadata", "mine");
         let topics = vec![Struct::new().with("Name", TOPIC).with("Partitions", vec![partition])];
-        let request =
-            request.with("GenerationId", -1).with("GroupInstanceId", Value::Null).with("Topics", topics);
+        let request = request
+            .with("GenerationIdOrMemberEpoch", -1)
+            .with("GroupInstanceId", Value::Null)
+            .with("Topics", topics);
         call(&mut self.client, (28, if self.version == Version::One { 3 } else { 5 }), &request).0
     }
 

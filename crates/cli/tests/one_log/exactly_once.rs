@@ -145,7 +145,7 @@ impl Application {
         let partitions: Vec<Struct> = (0..).zip(&self.reader.positions).map(partition).collect();
         let topic = Struct::new().with("Name", TOPIC).with("Partitions", partitions);
         let body = self.producer.clone().with("GroupId", "application").with("Topics", vec![topic]);
-        let body = body.with("MemberId", &*self.member).with("GenerationId", self.generation);
+        let body = body.with("MemberId", &*self.member).with("GenerationIdOrMemberEpoch", self.generation);
         self.ask(TXN_OFFSET_COMMIT, 3, &body).0
     }
 

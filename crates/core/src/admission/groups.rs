@@ -68,9 +68,22 @@ pub(super) fn describe_streams(request: &mut Struct, _: i16, guard: &mut Guard) 
     describe_each(&DESCRIBED, request, true, guard, |group, guard| {
         let parts =
             group.nested("Topology").into_iter().flat_map(|topology| topology.structs("Subtopologies"));
-        let mut topics = parts.flat_map(super::heartbeats::topics_of);
+        let mut topics = parts.flat_map(super::heartbeats::topics_of).chain(described_topics(group));
         topics.all(|topic| guard.has(Describe, Topic, topic))
     })
+}
+
+/// The topics in the description of a topology (KIP-1331). It also names sinks and the sources of global stores.
+fn described_topics(group: &Struct) -> impl Iterator<Item = &str> {
+    let all = move |array: &'static str| {
+        group.nested("TopologyDescription").into_iter().flat_map(move |of| of.structs(array))
+    };
+    let global =
+        all("GlobalStores").flat_map(|store| [store.nested("Source"), store.nested("Processor")]).flatten();
+    let nodes = all("Subtopologies").flat_map(|part| part.structs("Nodes")).chain(global);
+    nodes
+        .flat_map(|node| node.array("SourceTopics").iter().chain([node.get("SinkTopic")]))
+        .filter_map(Value::as_str)
 }
 
 fn describe_each(

@@ -136,9 +136,11 @@ impl Rule {
 /// What Pointsman itself can speak: every api that has a rule, in the versions of the tables.
 pub fn ours() -> ApiVersions {
     let known = tables::apis().iter().filter(|api| rule(api.key).is_some());
+    let newest =
+        |key, max| if ApiKey(key) == ApiKey::TXN_OFFSET_COMMIT { k28_txn_offset_commit::NEWEST } else { max };
     // Features are the clusters' own: whatever they have is spoken by the apis that pass through.
     ApiVersions {
-        apis: known.map(|a| (a.key, (a.versions.min, a.versions.max))).collect(),
+        apis: known.map(|a| (a.key, (a.versions.min, newest(a.key, a.versions.max)))).collect(),
         ..ApiVersions::default()
     }
 }

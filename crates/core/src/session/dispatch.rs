@@ -41,8 +41,13 @@ impl Session {
             Route::Local if rule.key == ApiKey::SASL_AUTHENTICATE => self.authenticate(id, &frame, now, out),
             Route::Local => {
                 self.note_software(&frame);
-                let offered = k18_api_versions::response(&self.virtual_cluster.api_versions, version);
-                self.answer(id, &offered, out);
+                let request =
+                    self.exchange_of(id).and_then(|exchange| exchange.decode(&frame)).unwrap_or_default();
+                let answer = k18_api_versions::misrouted(&request, &self.virtual_cluster.cluster_id)
+                    .unwrap_or_else(|| {
+                        k18_api_versions::response(&self.virtual_cluster.api_versions, version)
+                    });
+                self.answer(id, &answer, out);
             }
             _ if self.is_governed() && !self.meter_request(id, &frame, now, out) => return,
             _ => {

@@ -67,7 +67,9 @@ const TAIL: &str = "
 - ThrottleTimeMs passes unchanged; a split request has the longest one.
 - A delegation token is valid on the cluster that issued it. Requests about tokens go to the active cluster.
 - Telemetry can go to any broker. After a switch clients request a new subscription.
-- ApiVersions 5 (KIP-1242) is not offered. A client that tries it gets the answer that Kafka gives, and continues with an older version.
+- ApiVersions 5 (KIP-1242): a client that expects another cluster id gets 129 `REBOOTSTRAP_REQUIRED`. The node id is not checked, because any
+  slot serves any request.
+- TxnOffsetCommit 6 (topic ids, KIP-1319) is not offered. Clients use version 5.
 - The text of an error passes only if it names no address, node id or topic id of the real cluster.
 
 ## Not offered
@@ -79,7 +81,7 @@ const TAIL: &str = "
 /// Why apis of a broker's listener are not offered.
 const NOT_OFFERED: [(&[i16], &str); 2] = [
     (&[83, 84, 85, 86, 87], "between brokers: the state of share groups"),
-    (&[80, 81], "changes the metadata quorum of one cluster"),
+    (&[80, 81, 94], "changes the metadata quorum of one cluster"),
 ];
 
 #[derive(Default)]

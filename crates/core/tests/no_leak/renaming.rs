@@ -20,7 +20,7 @@ const OTHER_TENANT: Names = ["other.orders", "other.billing"];
 const NAMELESS: &str = "Host Rack RackId ClusterId MemberId InstanceId ClientId ProcessId Leader Reason CommittedMetadata Partitions.Metadata \
     ProtocolType ProtocolName ProtocolData Protocols.Name GroupState GroupType StatesFilter TypesFilter StateFilters TransactionState \
     ServerAssignor AssignorName SubtopologyId Configs.Name Configs.Key Synonyms.Name ClientTags.Key Value ConfigurationKeys Documentation \
-    Principal PrincipalFilter HostFilter Path LogDir";
+    Principal PrincipalFilter HostFilter Path LogDir Nodes.Name Source.Name Processor.Name Stores Successors";
 
 /// Logins, versions, tokens, quotas, users, the quorum, features and telemetry.
 fn is_about_cluster(key: i16) -> bool {

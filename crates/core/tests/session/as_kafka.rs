@@ -132,3 +132,17 @@ fn what_is_asked_of_a_broker_that_is_down_gets_an_error_at_once() {
         }
     }
 }
+
+#[test]
+fn a_client_that_expects_another_cluster_has_to_bootstrap_again() {
+    let mut rig = Rig::new();
+    let expecting = |cluster: &str| Struct::new().with("ClusterId", cluster).with("NodeId", 2);
+
+    let answers = [Struct::new(), expecting("main-id"), expecting("other-id")].map(|request| {
+        rig.ask(18, 5, &request);
+        let answer = rig.reply();
+        (answer.i16("ErrorCode"), answer.array("ApiKeys").is_empty())
+    });
+
+    assert_eq!(answers, [(0, false), (0, false), (129, true)]);
+}

@@ -349,3 +349,27 @@ fn topics_that_a_client_may_not_create_are_found_in_linear_time() {
     };
     assert_linear(time_of(3_000), time_of(24_000));
 }
+
+#[test]
+fn the_description_of_a_topology_shows_no_hidden_topic() {
+    let acls = "- { allow: 'User:*', operations: DESCRIBE, group: g }\n- { allow: 'User:*', operations: DESCRIBE, topic: orders }\n";
+    for (sink, code) in [("orders", 0), ("lines", 29)] {
+        let mut rig = Rig::ruled(acls);
+        rig.primary.topology.set_coordinator(
+            pointsman_core::cluster::topology::CoordinatorKind::Group,
+            "g",
+            Some(1),
+        );
+        let part = Struct::new().with("Nodes", vec![Struct::new().with("SinkTopic", sink)]);
+        let description = Struct::new().with("Subtopologies", vec![part]);
+        let group = Struct::new().with("GroupId", "g").with("TopologyDescription", description);
+        rig.ask(89, 1, &Struct::new().with("GroupIds", vec![Value::from("g")]));
+
+        let sent = rig.sent_one();
+        rig.answer(&sent, &Struct::new().with("Groups", vec![group]));
+
+        let answer = rig.reply();
+        assert_eq!(answer.structs("Groups").map(|of| of.i16("ErrorCode")).collect::<Vec<_>>(), [code]);
+        assert_eq!(format!("{answer:?}").contains(sink), code == 0);
+    }
+}

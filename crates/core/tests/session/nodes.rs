@@ -292,17 +292,16 @@ fn a_telemetry_subscription_is_asked_for_again_at_the_new_cluster() {
 }
 
 #[test]
-fn what_kip_1242_brings_is_answered_like_any_version_that_is_too_new() {
-    // A client that knows ApiVersions 5 says which cluster and node it means to talk to.
+fn the_next_version_of_api_versions_is_answered_with_the_newest_known_one() {
     let mut rig = Rig::new();
     let body =
-        [&[0, 18, 0, 5, 0, 0, 0, 9, 0, 1, b'c', 0][..], &[5, b'j', b'a', b'v', b'a', 2, b'1', 0]].concat();
+        [&[0, 18, 0, 6, 0, 0, 0, 9, 0, 1, b'c', 0][..], &[5, b'j', b'a', b'v', b'a', 2, b'1', 0]].concat();
     let size = u32::try_from(body.len()).expect("small").to_be_bytes();
     rig.feed(&[&size[..], &body].concat());
     let reply = rig.raw_replies().remove(0);
     let (_, body) = pointsman_wire::decode_response(18, 0, &reply.slice(4..)).expect("version 0");
     let own = body.structs("ApiKeys").find(|api| api.i16("ApiKey") == 18).expect("lists itself");
-    assert_eq!((body.i16("ErrorCode"), own.i16("MaxVersion")), (35, 4));
+    assert_eq!((body.i16("ErrorCode"), own.i16("MaxVersion")), (35, 5));
     assert_ne!(rig.close.map(|c| c.reason), Some(CloseReason::BadRequest));
 }
 

@@ -37,7 +37,11 @@ impl World {
         let partition = partition.with("CommittedLeaderEpoch", -1).with("CommittedMetadata", "mine");
         let topic = Struct::new().with("Name", "orders").with("Partitions", vec![partition]);
         let body = self.producer().with("GroupId", "g").with("MemberId", &*self.member);
-        let reply = self.ask(TXN_OFFSET_COMMIT, 3, &body.with("GenerationId", 1).with("Topics", vec![topic]));
+        let reply = self.ask(
+            TXN_OFFSET_COMMIT,
+            3,
+            &body.with("GenerationIdOrMemberEpoch", 1).with("Topics", vec![topic]),
+        );
         reply.structs("Topics").flat_map(|t| t.structs("Partitions")).next().expect("one").i16("ErrorCode")
     }
 

@@ -73,6 +73,7 @@ impl Program {
 pub fn install(kind: ClientKind) -> Result<Program, String> {
     match kind {
         ClientKind::Java => Ok(Program::Java(Kafka::install()?)),
+        ClientKind::Java44 => java::driver("4.4.0"),
         ClientKind::Java39 => java::driver("3.9.1"),
         ClientKind::Java37 => java::driver("3.7.2"),
         ClientKind::Java28 => java::driver("2.8.2"),

@@ -28,6 +28,8 @@ use serde::{Deserialize, Serialize};
 pub enum ClientKind {
     /// Apache Kafka's own Java client, of the version of the brokers.
     Java,
+    /// The Java client 4.4.
+    Java44,
     /// The Java client 3.9, the last before 4.0.
     Java39,
     /// The Java client 3.7.
@@ -54,8 +56,9 @@ impl ClientKind {
     /// The libraries whose drivers can consume without a group.
     pub const GROUPLESS: [Self; 4] = [Self::Java, Self::Librdkafka, Self::Franz, Self::KafkaPython];
     /// Every driver there is.
-    pub const EVERY: [Self; 10] = [
+    pub const EVERY: [Self; 11] = [
         Self::Java,
+        Self::Java44,
         Self::Java39,
         Self::Java37,
         Self::Java28,
@@ -71,6 +74,7 @@ impl ClientKind {
     pub const fn name(self) -> &'static str {
         match self {
             Self::Java => "java",
+            Self::Java44 => "java-4.4",
             Self::Java39 => "java-3.9",
             Self::Java37 => "java-3.7",
             Self::Java28 => "java-2.8",

@@ -3,7 +3,7 @@
 //! All programs use the same names and the same facts: numbers are protocol error codes, counts or milliseconds. What
 //! a library does not have stands in `without`.
 
-use super::Library::{self, Franz, Java, Java28, Java37, Java39, KafkaPython, Librdkafka, Sarama};
+use super::Library::{self, Franz, Java, Java28, Java37, Java39, Java44, KafkaPython, Librdkafka, Sarama};
 
 /// What a case is about: a column of the client matrix.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -144,11 +144,12 @@ pub const MORE: &[ClientCase] = &[
     admin("broker_config_set", r#"{"set": "15001", "deleted": "15000"}"#),
     admin("log_dirs", r#"{"brokers": 3, "replicas": 6}"#).without(&[Librdkafka]),
     admin("delete_group_offsets", r#"{"before": 7, "after": true}"#).without(&[Librdkafka]),
-    admin("reassign", r#"{"moved": true, "under_way": 0}"#).only(&[Java, Java39, Java37, Java28, Sarama]),
+    admin("reassign", r#"{"moved": true, "under_way": 0}"#)
+        .only(&[Java, Java44, Java39, Java37, Java28, Sarama]),
     // The leader is the preferred one (84).
-    admin("elect_leaders", r#"{"error": 84}"#).only(&[Java, Java39, Java37, Java28, Sarama]),
+    admin("elect_leaders", r#"{"error": 84}"#).only(&[Java, Java44, Java39, Java37, Java28, Sarama]),
     admin("list_offsets", r#"{"earliest": [0, 0], "latest": [4, 0]}"#)
-        .only(&[Java, Java39, Java37, Java28, Sarama]),
+        .only(&[Java, Java44, Java39, Java37, Java28, Sarama]),
     admin("quorum", r#"{"voters": 3, "leader_is_a_voter": true}"#).only(&[Java, KafkaPython]),
     streams(
         "streams_eos",
@@ -269,5 +270,5 @@ pub const CASES: &[ClientCase] = &[
         "txn_admin",
         r#"{"listed": true, "state": "ongoing", "partitions": 1, "begun_at": 0, "stable_after": 2}"#,
     )
-    .without(&[Librdkafka, KafkaPython, Java39, Java37, Java28, Sarama]),
+    .without(&[Librdkafka, KafkaPython, Java44, Java39, Java37, Java28, Sarama]),
 ];

@@ -65,6 +65,7 @@ const STREAMS: (&str, &str) = ("Streams.java", include_str!("../../clients/java/
 pub(super) fn install(library: Library) -> Result<Program, String> {
     match library {
         Library::Java => java(),
+        Library::Java44 => older_java("4.4.0"),
         Library::Java39 => older_java("3.9.1"),
         Library::Java37 => older_java("3.7.2"),
         Library::Java28 => older_java("2.8.2"),

@@ -9,6 +9,8 @@ use crate::clients::{ClientKind, Program};
 pub enum Library {
     /// Apache Kafka's Java client, of the version of the broker.
     Java,
+    /// The Java client 4.4.
+    Java44,
     /// The Java client 3.9.
     Java39,
     /// The Java client 3.7, which rejects features whose lowest version is 0.
@@ -50,8 +52,9 @@ pub enum OnePort {
 
 impl Library {
     /// All of them, in the order of the tables.
-    pub const ALL: [Self; 14] = [
+    pub const ALL: [Self; 15] = [
         Self::Java,
+        Self::Java44,
         Self::Java39,
         Self::Java37,
         Self::Java28,
@@ -73,6 +76,7 @@ impl Library {
     pub const fn name(self) -> &'static str {
         match self {
             Self::Java => "java",
+            Self::Java44 => "java-4.4",
             Self::Java39 => "java-3.9",
             Self::Java37 => "java-3.7",
             Self::Java28 => "java-2.8",
@@ -93,6 +97,7 @@ impl Library {
     pub const fn title(self) -> &'static str {
         match self {
             Self::Java => "Java 4.3.1",
+            Self::Java44 => "Java 4.4.0",
             Self::Java39 => "Java 3.9.1",
             Self::Java37 => "Java 3.7.2",
             Self::Java28 => "Java 2.8.2",
@@ -136,6 +141,7 @@ impl Library {
     pub const fn driver(self) -> Option<ClientKind> {
         Some(match self {
             Self::Java => ClientKind::Java,
+            Self::Java44 => ClientKind::Java44,
             Self::Java39 => ClientKind::Java39,
             Self::Java37 => ClientKind::Java37,
             Self::Java28 => ClientKind::Java28,

@@ -253,7 +253,11 @@ impl Cluster {
             random_id()?
         );
         cache::write(&data.join("meta.properties"), &meta)?;
-        fs::copy(self.kafka.bootstrap_checkpoint(), data.join("bootstrap.checkpoint"))
+        let checkpoint = data.join(self.kafka.0.release.checkpoint());
+        checkpoint
+            .parent()
+            .map_or(Ok(()), fs::create_dir_all)
+            .and_then(|()| fs::copy(self.kafka.bootstrap_checkpoint(), &checkpoint))
             .map(drop)
             .map_err(|e| format!("bootstrap.checkpoint: {e}"))
     }

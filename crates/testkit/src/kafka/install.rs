@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 use std::time::Duration;
 
-use super::{Cluster, ClusterSpec, Kafka, Role, VERSION};
+use super::{Cluster, ClusterSpec, Kafka, Release, Role, VERSION};
 use crate::cache;
 use crate::process::{Process, java_files, run};
 
@@ -64,7 +64,7 @@ fn prepare(home: &Path, libs: &Path) -> Result<(), String> {
     cache::write(&home.join("log4j2-tools.properties"), TOOLS_LOGGING)?;
     cache::write(&home.join("libs"), &jar_list(libs)?)?;
     compile_tools(home)?;
-    format_once(home, java(home, &class_path(home)?, "log4j2.properties"))?;
+    format_once(home, Release::Current, java(home, &class_path(home)?, "log4j2.properties"))?;
     if let Err(e) = train(home) {
         untrained(home, &e);
     }
@@ -123,7 +123,7 @@ pub(super) fn java(home: &Path, class_path: &str, logging: &str) -> Command {
 }
 
 /// Formats one directory and keeps its checkpoint: the feature levels, which do not depend on the broker.
-pub(super) fn format_once(home: &Path, mut format: Command) -> Result<(), String> {
+pub(super) fn format_once(home: &Path, release: Release, mut format: Command) -> Result<(), String> {
     let data = home.join("format");
     let properties = home.join("format.properties");
     let text = format!(
@@ -135,7 +135,7 @@ pub(super) fn format_once(home: &Path, mut format: Command) -> Result<(), String
     cache::write(&properties, &text)?;
     format.args(["kafka.tools.StorageTool", "format", "-t", "4L6g3nShT-eMCtK--X86sw", "-c"]).arg(properties);
     run("kafka-storage format", &mut format)?;
-    fs::copy(data.join("bootstrap.checkpoint"), home.join("bootstrap.checkpoint"))
+    fs::copy(data.join(release.checkpoint()), home.join("bootstrap.checkpoint"))
         .map(drop)
         .map_err(|e| format!("bootstrap.checkpoint: {e}"))
 }

@@ -1,4 +1,4 @@
-//! Brokers of older releases: 3.9 as its own controllers, 2.8 with one ZooKeeper.
+//! Brokers of other releases: 3.9 and 4.4 as their own controllers, 2.8 with one ZooKeeper.
 
 use std::net::Ipv4Addr;
 use std::path::{Path, PathBuf};
@@ -26,7 +26,7 @@ fn prepare(home: &Path, libs: &Path, release: Release) -> Result<(), String> {
     cache::write(&home.join("log4j.properties"), LOGGING)?;
     cache::write(&home.join("libs"), &jar_list(libs)?)?;
     if !release.zookeeper() {
-        format_once(home, java(home, &super::install::class_path(home)?))?;
+        format_once(home, release, java(home, &super::install::class_path(home)?))?;
     }
     if let Err(e) = train(home, release) {
         untrained(home, &e);

@@ -9,13 +9,15 @@ pub enum Release {
     V28,
     /// The last before 4.0; run with KRaft.
     V39,
-    /// The newest one.
+    /// The newest one whose tools and MirrorMaker are published.
     Current,
+    /// The newest brokers.
+    V44,
 }
 
 impl Release {
     /// All of them, the oldest first.
-    pub const ALL: [Self; 3] = [Self::V28, Self::V39, Self::Current];
+    pub const ALL: [Self; 4] = [Self::V28, Self::V39, Self::Current, Self::V44];
 
     /// The version.
     pub const fn version(self) -> &'static str {
@@ -23,6 +25,7 @@ impl Release {
             Self::V28 => "2.8.2",
             Self::V39 => "3.9.1",
             Self::Current => "4.3.1",
+            Self::V44 => "4.4.0",
         }
     }
 
@@ -32,6 +35,15 @@ impl Release {
             Self::V28 => "2.8",
             Self::V39 => "3.9",
             Self::Current => "4.3",
+            Self::V44 => "4.4",
+        }
+    }
+
+    /// Where a formatted log directory has its feature levels.
+    pub(super) const fn checkpoint(self) -> &'static str {
+        match self {
+            Self::V44 => "__cluster_metadata-0/00000000000000000000-0000000000.checkpoint",
+            _ => "bootstrap.checkpoint",
         }
     }
 

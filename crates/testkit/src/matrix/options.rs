@@ -9,12 +9,12 @@ use crate::kafka::Release;
 /// How to call it.
 pub const USAGE: &str = "\
 cargo xtask matrix [options]
-  --clients a,b         default all: java, java-3.9, java-3.7, java-2.8, streams, connect, tools, librdkafka,
+  --clients a,b         default all: java, java-4.4, java-3.9, java-3.7, java-2.8, streams, connect, tools, librdkafka,
                         kcat, franz, sarama, kafka-python, aiokafka, kafkajs; connect only over switches
   --shape a,b           of slots (a port for each slot), one (one port for everything) and switch
                         (produce and consume while Pointsman moves everybody there and back); default these three.
                         Also mesh and mesh-one: three clusters behind a range of ports, or behind one
-  --brokers A,B         releases of the two clusters of the shape switch, of 2.8, 3.9, 4.3; default 4.3,4.3.
+  --brokers A,B         releases of the two clusters of the shape switch, of 2.8, 3.9, 4.3, 4.4; default 4.3,4.3.
                         With it, this shape alone is run, unless --shape says otherwise
   --secure              clients log in over TLS, to the brokers and to Pointsman, and Pointsman to the brokers
   --security            instead of all this: every transport and login on both sides, pairwise, with four clients

@@ -9,16 +9,23 @@ pub mod api_versions_request {
 
     pub const CLIENT_SOFTWARE_NAME: u16 = 0;
     pub const CLIENT_SOFTWARE_VERSION: u16 = 1;
+    pub const CLUSTER_ID: u16 = 2;
+    pub const NODE_ID: u16 = 3;
 
     const FIELDS: &[Field] = &[
         Field::new(0, "ClientSoftwareName", Type::String, 3, i16::MAX),
         Field::new(1, "ClientSoftwareVersion", Type::String, 3, i16::MAX),
+        Field::new(2, "ClusterId", Type::String, 5, i16::MAX)
+            .nullable(5, i16::MAX)
+            .entity(Entity::ClusterId)
+            .or(Default::Null),
+        Field::new(3, "NodeId", Type::Int32, 5, i16::MAX).entity(Entity::BrokerId).or(Default::Int(-1)),
     ];
 
     pub(super) static MESSAGE: Message = Message {
         key: 18,
         name: "ApiVersionsRequest",
-        versions: Versions::new(0, 4),
+        versions: Versions::new(0, 5),
         flexible: Versions::new(3, i16::MAX),
         fields: FIELDS,
     };
@@ -91,7 +98,7 @@ pub mod api_versions_response {
     pub(super) static MESSAGE: Message = Message {
         key: 18,
         name: "ApiVersionsResponse",
-        versions: Versions::new(0, 4),
+        versions: Versions::new(0, 5),
         flexible: Versions::new(3, i16::MAX),
         fields: FIELDS,
     };
@@ -100,7 +107,7 @@ pub mod api_versions_response {
 pub(super) const API: Api = Api {
     key: 18,
     name: "ApiVersions",
-    versions: Versions::new(0, 4),
+    versions: Versions::new(0, 5),
     requests: &[&api_versions_request::MESSAGE],
     responses: &[&api_versions_response::MESSAGE],
     broker: true,

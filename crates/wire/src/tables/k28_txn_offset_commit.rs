@@ -11,29 +11,31 @@ pub mod txn_offset_commit_request {
     pub const GROUP_ID: u16 = 1;
     pub const PRODUCER_ID: u16 = 2;
     pub const PRODUCER_EPOCH: u16 = 3;
-    pub const GENERATION_ID: u16 = 4;
+    pub const GENERATION_ID_OR_MEMBER_EPOCH: u16 = 4;
     pub const MEMBER_ID: u16 = 5;
     pub const GROUP_INSTANCE_ID: u16 = 6;
     pub const TOPICS: u16 = 7;
     pub const TOPICS_NAME: u16 = 8;
-    pub const TOPICS_PARTITIONS: u16 = 9;
-    pub const TOPICS_PARTITIONS_PARTITION_INDEX: u16 = 10;
-    pub const TOPICS_PARTITIONS_COMMITTED_OFFSET: u16 = 11;
-    pub const TOPICS_PARTITIONS_COMMITTED_LEADER_EPOCH: u16 = 12;
-    pub const TOPICS_PARTITIONS_COMMITTED_METADATA: u16 = 13;
+    pub const TOPICS_TOPIC_ID: u16 = 9;
+    pub const TOPICS_PARTITIONS: u16 = 10;
+    pub const TOPICS_PARTITIONS_PARTITION_INDEX: u16 = 11;
+    pub const TOPICS_PARTITIONS_COMMITTED_OFFSET: u16 = 12;
+    pub const TOPICS_PARTITIONS_COMMITTED_LEADER_EPOCH: u16 = 13;
+    pub const TOPICS_PARTITIONS_COMMITTED_METADATA: u16 = 14;
 
     const TOPICS_PARTITIONS_FIELDS: &[Field] = &[
-        Field::new(10, "PartitionIndex", Type::Int32, 0, i16::MAX),
-        Field::new(11, "CommittedOffset", Type::Int64, 0, i16::MAX).entity(Entity::Offset),
-        Field::new(12, "CommittedLeaderEpoch", Type::Int32, 2, i16::MAX)
+        Field::new(11, "PartitionIndex", Type::Int32, 0, i16::MAX),
+        Field::new(12, "CommittedOffset", Type::Int64, 0, i16::MAX).entity(Entity::Offset),
+        Field::new(13, "CommittedLeaderEpoch", Type::Int32, 2, i16::MAX)
             .entity(Entity::LeaderEpoch)
             .or(Default::Int(-1)),
-        Field::new(13, "CommittedMetadata", Type::String, 0, i16::MAX).nullable(0, i16::MAX),
+        Field::new(14, "CommittedMetadata", Type::String, 0, i16::MAX).nullable(0, i16::MAX),
     ];
 
     const TOPICS_FIELDS: &[Field] = &[
-        Field::new(8, "Name", Type::String, 0, i16::MAX).entity(Entity::TopicName),
-        Field::new(9, "Partitions", Type::Array(&Type::Struct(TOPICS_PARTITIONS_FIELDS)), 0, i16::MAX),
+        Field::new(8, "Name", Type::String, 0, 5).entity(Entity::TopicName),
+        Field::new(9, "TopicId", Type::Uuid, 6, i16::MAX).entity(Entity::TopicId),
+        Field::new(10, "Partitions", Type::Array(&Type::Struct(TOPICS_PARTITIONS_FIELDS)), 0, i16::MAX),
     ];
 
     const FIELDS: &[Field] = &[
@@ -41,7 +43,7 @@ pub mod txn_offset_commit_request {
         Field::new(1, "GroupId", Type::String, 0, i16::MAX).entity(Entity::GroupId),
         Field::new(2, "ProducerId", Type::Int64, 0, i16::MAX).entity(Entity::ProducerId),
         Field::new(3, "ProducerEpoch", Type::Int16, 0, i16::MAX),
-        Field::new(4, "GenerationId", Type::Int32, 3, i16::MAX).or(Default::Int(-1)),
+        Field::new(4, "GenerationIdOrMemberEpoch", Type::Int32, 3, i16::MAX).or(Default::Int(-1)),
         Field::new(5, "MemberId", Type::String, 3, i16::MAX),
         Field::new(6, "GroupInstanceId", Type::String, 3, i16::MAX).nullable(3, i16::MAX).or(Default::Null),
         Field::new(7, "Topics", Type::Array(&Type::Struct(TOPICS_FIELDS)), 0, i16::MAX),
@@ -50,7 +52,7 @@ pub mod txn_offset_commit_request {
     pub(super) static MESSAGE: Message = Message {
         key: 28,
         name: "TxnOffsetCommitRequest",
-        versions: Versions::new(0, 5),
+        versions: Versions::new(0, 6),
         flexible: Versions::new(3, i16::MAX),
         fields: FIELDS,
     };
@@ -62,18 +64,20 @@ pub mod txn_offset_commit_response {
     pub const THROTTLE_TIME_MS: u16 = 0;
     pub const TOPICS: u16 = 1;
     pub const TOPICS_NAME: u16 = 2;
-    pub const TOPICS_PARTITIONS: u16 = 3;
-    pub const TOPICS_PARTITIONS_PARTITION_INDEX: u16 = 4;
-    pub const TOPICS_PARTITIONS_ERROR_CODE: u16 = 5;
+    pub const TOPICS_TOPIC_ID: u16 = 3;
+    pub const TOPICS_PARTITIONS: u16 = 4;
+    pub const TOPICS_PARTITIONS_PARTITION_INDEX: u16 = 5;
+    pub const TOPICS_PARTITIONS_ERROR_CODE: u16 = 6;
 
     const TOPICS_PARTITIONS_FIELDS: &[Field] = &[
-        Field::new(4, "PartitionIndex", Type::Int32, 0, i16::MAX),
-        Field::new(5, "ErrorCode", Type::Int16, 0, i16::MAX),
+        Field::new(5, "PartitionIndex", Type::Int32, 0, i16::MAX),
+        Field::new(6, "ErrorCode", Type::Int16, 0, i16::MAX),
     ];
 
     const TOPICS_FIELDS: &[Field] = &[
-        Field::new(2, "Name", Type::String, 0, i16::MAX).entity(Entity::TopicName),
-        Field::new(3, "Partitions", Type::Array(&Type::Struct(TOPICS_PARTITIONS_FIELDS)), 0, i16::MAX),
+        Field::new(2, "Name", Type::String, 0, 5).entity(Entity::TopicName),
+        Field::new(3, "TopicId", Type::Uuid, 6, i16::MAX).entity(Entity::TopicId),
+        Field::new(4, "Partitions", Type::Array(&Type::Struct(TOPICS_PARTITIONS_FIELDS)), 0, i16::MAX),
     ];
 
     const FIELDS: &[Field] = &[
@@ -84,7 +88,7 @@ pub mod txn_offset_commit_response {
     pub(super) static MESSAGE: Message = Message {
         key: 28,
         name: "TxnOffsetCommitResponse",
-        versions: Versions::new(0, 5),
+        versions: Versions::new(0, 6),
         flexible: Versions::new(3, i16::MAX),
         fields: FIELDS,
     };
@@ -93,7 +97,7 @@ pub mod txn_offset_commit_response {
 pub(super) const API: Api = Api {
     key: 28,
     name: "TxnOffsetCommit",
-    versions: Versions::new(0, 5),
+    versions: Versions::new(0, 6),
     requests: &[&txn_offset_commit_request::MESSAGE],
     responses: &[&txn_offset_commit_response::MESSAGE],
     broker: true,

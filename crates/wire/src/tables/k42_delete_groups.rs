@@ -15,7 +15,7 @@ pub mod delete_groups_request {
     pub(super) static MESSAGE: Message = Message {
         key: 42,
         name: "DeleteGroupsRequest",
-        versions: Versions::new(0, 2),
+        versions: Versions::new(0, 3),
         flexible: Versions::new(2, i16::MAX),
         fields: FIELDS,
     };
@@ -28,10 +28,12 @@ pub mod delete_groups_response {
     pub const RESULTS: u16 = 1;
     pub const RESULTS_GROUP_ID: u16 = 2;
     pub const RESULTS_ERROR_CODE: u16 = 3;
+    pub const RESULTS_ERROR_MESSAGE: u16 = 4;
 
     const RESULTS_FIELDS: &[Field] = &[
         Field::new(2, "GroupId", Type::String, 0, i16::MAX).entity(Entity::GroupId),
         Field::new(3, "ErrorCode", Type::Int16, 0, i16::MAX),
+        Field::new(4, "ErrorMessage", Type::String, 3, i16::MAX).nullable(3, i16::MAX).or(Default::Null),
     ];
 
     const FIELDS: &[Field] = &[
@@ -42,7 +44,7 @@ pub mod delete_groups_response {
     pub(super) static MESSAGE: Message = Message {
         key: 42,
         name: "DeleteGroupsResponse",
-        versions: Versions::new(0, 2),
+        versions: Versions::new(0, 3),
         flexible: Versions::new(2, i16::MAX),
         fields: FIELDS,
     };
@@ -51,7 +53,7 @@ pub mod delete_groups_response {
 pub(super) const API: Api = Api {
     key: 42,
     name: "DeleteGroups",
-    versions: Versions::new(0, 2),
+    versions: Versions::new(0, 3),
     requests: &[&delete_groups_request::MESSAGE],
     responses: &[&delete_groups_response::MESSAGE],
     broker: true,

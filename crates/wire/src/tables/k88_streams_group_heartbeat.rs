@@ -226,7 +226,7 @@ pub mod streams_group_heartbeat_request {
     pub(super) static MESSAGE: Message = Message {
         key: 88,
         name: "StreamsGroupHeartbeatRequest",
-        versions: Versions::new(0, 0),
+        versions: Versions::new(0, 1),
         flexible: Versions::new(0, i16::MAX),
         fields: FIELDS,
     };
@@ -241,84 +241,86 @@ pub mod streams_group_heartbeat_response {
     pub const MEMBER_ID: u16 = 3;
     pub const MEMBER_EPOCH: u16 = 4;
     pub const HEARTBEAT_INTERVAL_MS: u16 = 5;
-    pub const ACCEPTABLE_RECOVERY_LAG: u16 = 6;
+    pub const ACCEPTABLE_RECOVERY_LAG_LEGACY: u16 = 6;
     pub const TASK_OFFSET_INTERVAL_MS: u16 = 7;
-    pub const STATUS: u16 = 8;
-    pub const STATUS_STATUS_CODE: u16 = 9;
-    pub const STATUS_STATUS_DETAIL: u16 = 10;
-    pub const ACTIVE_TASKS: u16 = 11;
-    pub const ACTIVE_TASKS_SUBTOPOLOGY_ID: u16 = 12;
-    pub const ACTIVE_TASKS_PARTITIONS: u16 = 13;
-    pub const STANDBY_TASKS: u16 = 14;
-    pub const STANDBY_TASKS_SUBTOPOLOGY_ID: u16 = 15;
-    pub const STANDBY_TASKS_PARTITIONS: u16 = 16;
-    pub const WARMUP_TASKS: u16 = 17;
-    pub const WARMUP_TASKS_SUBTOPOLOGY_ID: u16 = 18;
-    pub const WARMUP_TASKS_PARTITIONS: u16 = 19;
-    pub const ENDPOINT_INFORMATION_EPOCH: u16 = 20;
-    pub const PARTITIONS_BY_USER_ENDPOINT: u16 = 21;
-    pub const PARTITIONS_BY_USER_ENDPOINT_USER_ENDPOINT: u16 = 22;
-    pub const PARTITIONS_BY_USER_ENDPOINT_USER_ENDPOINT_HOST: u16 = 23;
-    pub const PARTITIONS_BY_USER_ENDPOINT_USER_ENDPOINT_PORT: u16 = 24;
-    pub const PARTITIONS_BY_USER_ENDPOINT_ACTIVE_PARTITIONS: u16 = 25;
-    pub const PARTITIONS_BY_USER_ENDPOINT_ACTIVE_PARTITIONS_TOPIC: u16 = 26;
-    pub const PARTITIONS_BY_USER_ENDPOINT_ACTIVE_PARTITIONS_PARTITIONS: u16 = 27;
-    pub const PARTITIONS_BY_USER_ENDPOINT_STANDBY_PARTITIONS: u16 = 28;
-    pub const PARTITIONS_BY_USER_ENDPOINT_STANDBY_PARTITIONS_TOPIC: u16 = 29;
-    pub const PARTITIONS_BY_USER_ENDPOINT_STANDBY_PARTITIONS_PARTITIONS: u16 = 30;
+    pub const ACCEPTABLE_RECOVERY_LAG: u16 = 8;
+    pub const STATUS: u16 = 9;
+    pub const STATUS_STATUS_CODE: u16 = 10;
+    pub const STATUS_STATUS_DETAIL: u16 = 11;
+    pub const ACTIVE_TASKS: u16 = 12;
+    pub const ACTIVE_TASKS_SUBTOPOLOGY_ID: u16 = 13;
+    pub const ACTIVE_TASKS_PARTITIONS: u16 = 14;
+    pub const STANDBY_TASKS: u16 = 15;
+    pub const STANDBY_TASKS_SUBTOPOLOGY_ID: u16 = 16;
+    pub const STANDBY_TASKS_PARTITIONS: u16 = 17;
+    pub const WARMUP_TASKS: u16 = 18;
+    pub const WARMUP_TASKS_SUBTOPOLOGY_ID: u16 = 19;
+    pub const WARMUP_TASKS_PARTITIONS: u16 = 20;
+    pub const TOPOLOGY_DESCRIPTION_REQUIRED: u16 = 21;
+    pub const ENDPOINT_INFORMATION_EPOCH: u16 = 22;
+    pub const PARTITIONS_BY_USER_ENDPOINT: u16 = 23;
+    pub const PARTITIONS_BY_USER_ENDPOINT_USER_ENDPOINT: u16 = 24;
+    pub const PARTITIONS_BY_USER_ENDPOINT_USER_ENDPOINT_HOST: u16 = 25;
+    pub const PARTITIONS_BY_USER_ENDPOINT_USER_ENDPOINT_PORT: u16 = 26;
+    pub const PARTITIONS_BY_USER_ENDPOINT_ACTIVE_PARTITIONS: u16 = 27;
+    pub const PARTITIONS_BY_USER_ENDPOINT_ACTIVE_PARTITIONS_TOPIC: u16 = 28;
+    pub const PARTITIONS_BY_USER_ENDPOINT_ACTIVE_PARTITIONS_PARTITIONS: u16 = 29;
+    pub const PARTITIONS_BY_USER_ENDPOINT_STANDBY_PARTITIONS: u16 = 30;
+    pub const PARTITIONS_BY_USER_ENDPOINT_STANDBY_PARTITIONS_TOPIC: u16 = 31;
+    pub const PARTITIONS_BY_USER_ENDPOINT_STANDBY_PARTITIONS_PARTITIONS: u16 = 32;
 
     const STATUS_FIELDS: &[Field] = &[
-        Field::new(9, "StatusCode", Type::Int8, 0, i16::MAX),
-        Field::new(10, "StatusDetail", Type::String, 0, i16::MAX),
+        Field::new(10, "StatusCode", Type::Int8, 0, i16::MAX),
+        Field::new(11, "StatusDetail", Type::String, 0, i16::MAX),
     ];
 
     const ACTIVE_TASKS_FIELDS: &[Field] = &[
-        Field::new(12, "SubtopologyId", Type::String, 0, i16::MAX),
-        Field::new(13, "Partitions", Type::Array(&Type::Int32), 0, i16::MAX),
+        Field::new(13, "SubtopologyId", Type::String, 0, i16::MAX),
+        Field::new(14, "Partitions", Type::Array(&Type::Int32), 0, i16::MAX),
     ];
 
     const STANDBY_TASKS_FIELDS: &[Field] = &[
-        Field::new(15, "SubtopologyId", Type::String, 0, i16::MAX),
-        Field::new(16, "Partitions", Type::Array(&Type::Int32), 0, i16::MAX),
+        Field::new(16, "SubtopologyId", Type::String, 0, i16::MAX),
+        Field::new(17, "Partitions", Type::Array(&Type::Int32), 0, i16::MAX),
     ];
 
     const WARMUP_TASKS_FIELDS: &[Field] = &[
-        Field::new(18, "SubtopologyId", Type::String, 0, i16::MAX),
-        Field::new(19, "Partitions", Type::Array(&Type::Int32), 0, i16::MAX),
+        Field::new(19, "SubtopologyId", Type::String, 0, i16::MAX),
+        Field::new(20, "Partitions", Type::Array(&Type::Int32), 0, i16::MAX),
     ];
 
     const PARTITIONS_BY_USER_ENDPOINT_USER_ENDPOINT_FIELDS: &[Field] = &[
-        Field::new(23, "Host", Type::String, 0, i16::MAX),
-        Field::new(24, "Port", Type::Uint16, 0, i16::MAX),
+        Field::new(25, "Host", Type::String, 0, i16::MAX),
+        Field::new(26, "Port", Type::Uint16, 0, i16::MAX),
     ];
 
     const PARTITIONS_BY_USER_ENDPOINT_ACTIVE_PARTITIONS_FIELDS: &[Field] = &[
-        Field::new(26, "Topic", Type::String, 0, i16::MAX).entity(Entity::TopicName),
-        Field::new(27, "Partitions", Type::Array(&Type::Int32), 0, i16::MAX),
+        Field::new(28, "Topic", Type::String, 0, i16::MAX).entity(Entity::TopicName),
+        Field::new(29, "Partitions", Type::Array(&Type::Int32), 0, i16::MAX),
     ];
 
     const PARTITIONS_BY_USER_ENDPOINT_STANDBY_PARTITIONS_FIELDS: &[Field] = &[
-        Field::new(29, "Topic", Type::String, 0, i16::MAX).entity(Entity::TopicName),
-        Field::new(30, "Partitions", Type::Array(&Type::Int32), 0, i16::MAX),
+        Field::new(31, "Topic", Type::String, 0, i16::MAX).entity(Entity::TopicName),
+        Field::new(32, "Partitions", Type::Array(&Type::Int32), 0, i16::MAX),
     ];
 
     const PARTITIONS_BY_USER_ENDPOINT_FIELDS: &[Field] = &[
         Field::new(
-            22,
+            24,
             "UserEndpoint",
             Type::Struct(PARTITIONS_BY_USER_ENDPOINT_USER_ENDPOINT_FIELDS),
             0,
             i16::MAX,
         ),
         Field::new(
-            25,
+            27,
             "ActivePartitions",
             Type::Array(&Type::Struct(PARTITIONS_BY_USER_ENDPOINT_ACTIVE_PARTITIONS_FIELDS)),
             0,
             i16::MAX,
         ),
         Field::new(
-            28,
+            30,
             "StandbyPartitions",
             Type::Array(&Type::Struct(PARTITIONS_BY_USER_ENDPOINT_STANDBY_PARTITIONS_FIELDS)),
             0,
@@ -333,21 +335,23 @@ pub mod streams_group_heartbeat_response {
         Field::new(3, "MemberId", Type::String, 0, i16::MAX),
         Field::new(4, "MemberEpoch", Type::Int32, 0, i16::MAX),
         Field::new(5, "HeartbeatIntervalMs", Type::Int32, 0, i16::MAX),
-        Field::new(6, "AcceptableRecoveryLag", Type::Int32, 0, i16::MAX),
+        Field::new(6, "AcceptableRecoveryLagLegacy", Type::Int32, 0, 0),
         Field::new(7, "TaskOffsetIntervalMs", Type::Int32, 0, i16::MAX),
-        Field::new(8, "Status", Type::Array(&Type::Struct(STATUS_FIELDS)), 0, i16::MAX).nullable(0, i16::MAX),
-        Field::new(11, "ActiveTasks", Type::Array(&Type::Struct(ACTIVE_TASKS_FIELDS)), 0, i16::MAX)
+        Field::new(8, "AcceptableRecoveryLag", Type::Int64, 1, i16::MAX).or(Default::Int(-1)),
+        Field::new(9, "Status", Type::Array(&Type::Struct(STATUS_FIELDS)), 0, i16::MAX).nullable(0, i16::MAX),
+        Field::new(12, "ActiveTasks", Type::Array(&Type::Struct(ACTIVE_TASKS_FIELDS)), 0, i16::MAX)
             .nullable(0, i16::MAX)
             .or(Default::Null),
-        Field::new(14, "StandbyTasks", Type::Array(&Type::Struct(STANDBY_TASKS_FIELDS)), 0, i16::MAX)
+        Field::new(15, "StandbyTasks", Type::Array(&Type::Struct(STANDBY_TASKS_FIELDS)), 0, i16::MAX)
             .nullable(0, i16::MAX)
             .or(Default::Null),
-        Field::new(17, "WarmupTasks", Type::Array(&Type::Struct(WARMUP_TASKS_FIELDS)), 0, i16::MAX)
+        Field::new(18, "WarmupTasks", Type::Array(&Type::Struct(WARMUP_TASKS_FIELDS)), 0, i16::MAX)
             .nullable(0, i16::MAX)
             .or(Default::Null),
-        Field::new(20, "EndpointInformationEpoch", Type::Int32, 0, i16::MAX),
+        Field::new(21, "TopologyDescriptionRequired", Type::Bool, 1, i16::MAX),
+        Field::new(22, "EndpointInformationEpoch", Type::Int32, 0, i16::MAX),
         Field::new(
-            21,
+            23,
             "PartitionsByUserEndpoint",
             Type::Array(&Type::Struct(PARTITIONS_BY_USER_ENDPOINT_FIELDS)),
             0,
@@ -360,7 +364,7 @@ pub mod streams_group_heartbeat_response {
     pub(super) static MESSAGE: Message = Message {
         key: 88,
         name: "StreamsGroupHeartbeatResponse",
-        versions: Versions::new(0, 0),
+        versions: Versions::new(0, 1),
         flexible: Versions::new(0, i16::MAX),
         fields: FIELDS,
     };
@@ -369,7 +373,7 @@ pub mod streams_group_heartbeat_response {
 pub(super) const API: Api = Api {
     key: 88,
     name: "StreamsGroupHeartbeat",
-    versions: Versions::new(0, 0),
+    versions: Versions::new(0, 1),
     requests: &[&streams_group_heartbeat_request::MESSAGE],
     responses: &[&streams_group_heartbeat_response::MESSAGE],
     broker: true,

@@ -9,16 +9,18 @@ pub mod streams_group_describe_request {
 
     pub const GROUP_IDS: u16 = 0;
     pub const INCLUDE_AUTHORIZED_OPERATIONS: u16 = 1;
+    pub const INCLUDE_TOPOLOGY_DESCRIPTION: u16 = 2;
 
     const FIELDS: &[Field] = &[
         Field::new(0, "GroupIds", Type::Array(&Type::String), 0, i16::MAX).entity(Entity::GroupId),
         Field::new(1, "IncludeAuthorizedOperations", Type::Bool, 0, i16::MAX),
+        Field::new(2, "IncludeTopologyDescription", Type::Bool, 1, i16::MAX),
     ];
 
     pub(super) static MESSAGE: Message = Message {
         key: 89,
         name: "StreamsGroupDescribeRequest",
-        versions: Versions::new(0, 0),
+        versions: Versions::new(0, 1),
         flexible: Versions::new(0, i16::MAX),
         fields: FIELDS,
     };
@@ -100,6 +102,33 @@ pub mod streams_group_describe_response {
     pub const GROUPS_MEMBERS_TARGET_ASSIGNMENT_WARMUP_TASKS_PARTITIONS: u16 = 70;
     pub const GROUPS_MEMBERS_IS_CLASSIC: u16 = 71;
     pub const GROUPS_AUTHORIZED_OPERATIONS: u16 = 72;
+    pub const GROUPS_TOPOLOGY_DESCRIPTION: u16 = 73;
+    pub const GROUPS_TOPOLOGY_DESCRIPTION_SUBTOPOLOGIES: u16 = 74;
+    pub const GROUPS_TOPOLOGY_DESCRIPTION_SUBTOPOLOGIES_SUBTOPOLOGY_ID: u16 = 75;
+    pub const GROUPS_TOPOLOGY_DESCRIPTION_SUBTOPOLOGIES_NODES: u16 = 76;
+    pub const GROUPS_TOPOLOGY_DESCRIPTION_SUBTOPOLOGIES_NODES_NAME: u16 = 77;
+    pub const GROUPS_TOPOLOGY_DESCRIPTION_SUBTOPOLOGIES_NODES_NODE_TYPE: u16 = 78;
+    pub const GROUPS_TOPOLOGY_DESCRIPTION_SUBTOPOLOGIES_NODES_SOURCE_TOPICS: u16 = 79;
+    pub const GROUPS_TOPOLOGY_DESCRIPTION_SUBTOPOLOGIES_NODES_SINK_TOPIC: u16 = 80;
+    pub const GROUPS_TOPOLOGY_DESCRIPTION_SUBTOPOLOGIES_NODES_STORES: u16 = 81;
+    pub const GROUPS_TOPOLOGY_DESCRIPTION_SUBTOPOLOGIES_NODES_SUCCESSORS: u16 = 82;
+    pub const GROUPS_TOPOLOGY_DESCRIPTION_GLOBAL_STORES: u16 = 83;
+    pub const GROUPS_TOPOLOGY_DESCRIPTION_GLOBAL_STORES_SOURCE: u16 = 84;
+    pub const GROUPS_TOPOLOGY_DESCRIPTION_GLOBAL_STORES_SOURCE_NAME: u16 = 85;
+    pub const GROUPS_TOPOLOGY_DESCRIPTION_GLOBAL_STORES_SOURCE_NODE_TYPE: u16 = 86;
+    pub const GROUPS_TOPOLOGY_DESCRIPTION_GLOBAL_STORES_SOURCE_SOURCE_TOPICS: u16 = 87;
+    pub const GROUPS_TOPOLOGY_DESCRIPTION_GLOBAL_STORES_SOURCE_SINK_TOPIC: u16 = 88;
+    pub const GROUPS_TOPOLOGY_DESCRIPTION_GLOBAL_STORES_SOURCE_STORES: u16 = 89;
+    pub const GROUPS_TOPOLOGY_DESCRIPTION_GLOBAL_STORES_SOURCE_SUCCESSORS: u16 = 90;
+    pub const GROUPS_TOPOLOGY_DESCRIPTION_GLOBAL_STORES_PROCESSOR: u16 = 91;
+    pub const GROUPS_TOPOLOGY_DESCRIPTION_GLOBAL_STORES_PROCESSOR_NAME: u16 = 92;
+    pub const GROUPS_TOPOLOGY_DESCRIPTION_GLOBAL_STORES_PROCESSOR_NODE_TYPE: u16 = 93;
+    pub const GROUPS_TOPOLOGY_DESCRIPTION_GLOBAL_STORES_PROCESSOR_SOURCE_TOPICS: u16 = 94;
+    pub const GROUPS_TOPOLOGY_DESCRIPTION_GLOBAL_STORES_PROCESSOR_SINK_TOPIC: u16 = 95;
+    pub const GROUPS_TOPOLOGY_DESCRIPTION_GLOBAL_STORES_PROCESSOR_STORES: u16 = 96;
+    pub const GROUPS_TOPOLOGY_DESCRIPTION_GLOBAL_STORES_PROCESSOR_SUCCESSORS: u16 = 97;
+    pub const GROUPS_TOPOLOGY_DESCRIPTION_STATUS: u16 = 98;
+    pub const GROUPS_ASSIGNOR_NAME: u16 = 99;
 
     const GROUPS_TOPOLOGY_SUBTOPOLOGIES_STATE_CHANGELOG_TOPICS_TOPIC_CONFIGS_FIELDS: &[Field] = &[
         Field::new(19, "Key", Type::String, 0, i16::MAX),
@@ -322,6 +351,87 @@ pub mod streams_group_describe_response {
         Field::new(71, "IsClassic", Type::Bool, 0, i16::MAX),
     ];
 
+    const GROUPS_TOPOLOGY_DESCRIPTION_SUBTOPOLOGIES_NODES_FIELDS: &[Field] = &[
+        Field::new(77, "Name", Type::String, 1, i16::MAX),
+        Field::new(78, "NodeType", Type::Int8, 1, i16::MAX),
+        Field::new(79, "SourceTopics", Type::Array(&Type::String), 1, i16::MAX).entity(Entity::TopicName),
+        Field::new(80, "SinkTopic", Type::String, 1, i16::MAX)
+            .nullable(1, i16::MAX)
+            .entity(Entity::TopicName)
+            .or(Default::Null),
+        Field::new(81, "Stores", Type::Array(&Type::String), 1, i16::MAX),
+        Field::new(82, "Successors", Type::Array(&Type::String), 1, i16::MAX),
+    ];
+
+    const GROUPS_TOPOLOGY_DESCRIPTION_SUBTOPOLOGIES_FIELDS: &[Field] = &[
+        Field::new(75, "SubtopologyId", Type::String, 1, i16::MAX),
+        Field::new(
+            76,
+            "Nodes",
+            Type::Array(&Type::Struct(GROUPS_TOPOLOGY_DESCRIPTION_SUBTOPOLOGIES_NODES_FIELDS)),
+            1,
+            i16::MAX,
+        ),
+    ];
+
+    const GROUPS_TOPOLOGY_DESCRIPTION_GLOBAL_STORES_SOURCE_FIELDS: &[Field] = &[
+        Field::new(85, "Name", Type::String, 1, i16::MAX),
+        Field::new(86, "NodeType", Type::Int8, 1, i16::MAX),
+        Field::new(87, "SourceTopics", Type::Array(&Type::String), 1, i16::MAX).entity(Entity::TopicName),
+        Field::new(88, "SinkTopic", Type::String, 1, i16::MAX)
+            .nullable(1, i16::MAX)
+            .entity(Entity::TopicName)
+            .or(Default::Null),
+        Field::new(89, "Stores", Type::Array(&Type::String), 1, i16::MAX),
+        Field::new(90, "Successors", Type::Array(&Type::String), 1, i16::MAX),
+    ];
+
+    const GROUPS_TOPOLOGY_DESCRIPTION_GLOBAL_STORES_PROCESSOR_FIELDS: &[Field] = &[
+        Field::new(92, "Name", Type::String, 1, i16::MAX),
+        Field::new(93, "NodeType", Type::Int8, 1, i16::MAX),
+        Field::new(94, "SourceTopics", Type::Array(&Type::String), 1, i16::MAX).entity(Entity::TopicName),
+        Field::new(95, "SinkTopic", Type::String, 1, i16::MAX)
+            .nullable(1, i16::MAX)
+            .entity(Entity::TopicName)
+            .or(Default::Null),
+        Field::new(96, "Stores", Type::Array(&Type::String), 1, i16::MAX),
+        Field::new(97, "Successors", Type::Array(&Type::String), 1, i16::MAX),
+    ];
+
+    const GROUPS_TOPOLOGY_DESCRIPTION_GLOBAL_STORES_FIELDS: &[Field] = &[
+        Field::new(
+            84,
+            "Source",
+            Type::Struct(GROUPS_TOPOLOGY_DESCRIPTION_GLOBAL_STORES_SOURCE_FIELDS),
+            1,
+            i16::MAX,
+        ),
+        Field::new(
+            91,
+            "Processor",
+            Type::Struct(GROUPS_TOPOLOGY_DESCRIPTION_GLOBAL_STORES_PROCESSOR_FIELDS),
+            1,
+            i16::MAX,
+        ),
+    ];
+
+    const GROUPS_TOPOLOGY_DESCRIPTION_FIELDS: &[Field] = &[
+        Field::new(
+            74,
+            "Subtopologies",
+            Type::Array(&Type::Struct(GROUPS_TOPOLOGY_DESCRIPTION_SUBTOPOLOGIES_FIELDS)),
+            1,
+            i16::MAX,
+        ),
+        Field::new(
+            83,
+            "GlobalStores",
+            Type::Array(&Type::Struct(GROUPS_TOPOLOGY_DESCRIPTION_GLOBAL_STORES_FIELDS)),
+            1,
+            i16::MAX,
+        ),
+    ];
+
     const GROUPS_FIELDS: &[Field] = &[
         Field::new(2, "ErrorCode", Type::Int16, 0, i16::MAX),
         Field::new(3, "ErrorMessage", Type::String, 0, i16::MAX).nullable(0, i16::MAX).or(Default::Null),
@@ -334,6 +444,11 @@ pub mod streams_group_describe_response {
             .or(Default::Null),
         Field::new(28, "Members", Type::Array(&Type::Struct(GROUPS_MEMBERS_FIELDS)), 0, i16::MAX),
         Field::new(72, "AuthorizedOperations", Type::Int32, 0, i16::MAX).or(Default::Int(-2147483648)),
+        Field::new(73, "TopologyDescription", Type::Struct(GROUPS_TOPOLOGY_DESCRIPTION_FIELDS), 1, i16::MAX)
+            .nullable(1, i16::MAX)
+            .or(Default::Null),
+        Field::new(98, "TopologyDescriptionStatus", Type::Int8, 1, i16::MAX),
+        Field::new(99, "AssignorName", Type::String, 1, i16::MAX).nullable(1, i16::MAX).or(Default::Null),
     ];
 
     const FIELDS: &[Field] = &[
@@ -344,7 +459,7 @@ pub mod streams_group_describe_response {
     pub(super) static MESSAGE: Message = Message {
         key: 89,
         name: "StreamsGroupDescribeResponse",
-        versions: Versions::new(0, 0),
+        versions: Versions::new(0, 1),
         flexible: Versions::new(0, i16::MAX),
         fields: FIELDS,
     };
@@ -353,7 +468,7 @@ pub mod streams_group_describe_response {
 pub(super) const API: Api = Api {
     key: 89,
     name: "StreamsGroupDescribe",
-    versions: Versions::new(0, 0),
+    versions: Versions::new(0, 1),
     requests: &[&streams_group_describe_request::MESSAGE],
     responses: &[&streams_group_describe_response::MESSAGE],
     broker: true,

@@ -91,6 +91,8 @@ mod k89_streams_group_describe;
 mod k90_describe_share_group_offsets;
 mod k91_alter_share_group_offsets;
 mod k92_delete_share_group_offsets;
+mod k93_streams_group_topology_description_update;
+mod k94_unregister_controller;
 
 use crate::schema::{Api, Message};
 
@@ -209,8 +211,12 @@ pub use k91_alter_share_group_offsets::{
 pub use k92_delete_share_group_offsets::{
     delete_share_group_offsets_request, delete_share_group_offsets_response,
 };
+pub use k93_streams_group_topology_description_update::{
+    streams_group_topology_description_update_request, streams_group_topology_description_update_response,
+};
+pub use k94_unregister_controller::{unregister_controller_request, unregister_controller_response};
 
-static APIS: [Api; 89] = [
+static APIS: [Api; 91] = [
     k00_produce::API,
     k01_fetch::API,
     k02_list_offsets::API,
@@ -300,6 +306,8 @@ static APIS: [Api; 89] = [
     k90_describe_share_group_offsets::API,
     k91_alter_share_group_offsets::API,
     k92_delete_share_group_offsets::API,
+    k93_streams_group_topology_description_update::API,
+    k94_unregister_controller::API,
 ];
 
 /// All apis, in ascending order of their keys.

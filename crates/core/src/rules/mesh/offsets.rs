@@ -140,7 +140,8 @@ fn softened(mut answer: Struct, as_member: bool) -> Struct {
 pub(super) struct Member(Call);
 
 impl Member {
-    pub(super) fn of(asked: &Asked, request: &Struct, generation: &'static str) -> Option<Self> {
+    pub(super) fn of(asked: &Asked, request: &Struct) -> Option<Self> {
+        let generation = "GenerationIdOrMemberEpoch";
         // Old versions have no generation.
         let has_generation = request.has(generation) && request.i32(generation) >= 0;
         let is_member = !request.str("MemberId").is_empty() || has_generation;
@@ -202,7 +203,7 @@ pub(super) fn commit(asked: &Asked, request: Struct) -> Next {
                 .with("Topics", failed(request.array("Topics"), error::COORDINATOR_LOAD_IN_PROGRESS)),
         );
     }
-    let member = Member::of(asked, &request, "GenerationIdOrMemberEpoch");
+    let member = Member::of(asked, &request);
     let of_home = (!shares.home.is_empty())
         .then(|| asked.call(shares.home_chain, request.clone().with("Topics", shares.home.clone())));
     let has_home = of_home.is_some();
@@ -288,7 +289,7 @@ pub(super) fn as_committer(request: &Struct, committer: Committer) -> Result<Str
 }
 
 fn with_epoch(request: &Struct, epoch: i32) -> Struct {
-    request.clone().with("GenerationIdOrMemberEpoch", epoch).with("GenerationId", epoch)
+    request.clone().with("GenerationIdOrMemberEpoch", epoch)
 }
 
 pub(super) fn without_member(request: &Struct) -> Struct {

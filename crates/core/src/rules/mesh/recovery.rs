@@ -63,7 +63,7 @@ fn unknown_epoch(asked: &Asked, request: &Struct) -> Option<i32> {
         ApiKey::OFFSET_COMMIT if asked.version >= COMMITS_SINCE && may_be_member() => {
             "GenerationIdOrMemberEpoch"
         }
-        ApiKey::TXN_OFFSET_COMMIT if may_be_member() => "GenerationId",
+        ApiKey::TXN_OFFSET_COMMIT if may_be_member() => "GenerationIdOrMemberEpoch",
         _ => return None,
     });
     let of = &asked.virtual_cluster;

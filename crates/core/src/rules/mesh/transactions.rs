@@ -293,7 +293,7 @@ fn as_error_of_offsets(code: i16, version: i16) -> i16 {
 fn write_offsets(asked: &Asked, chain: ChainIndex, request: Struct) -> Next {
     let group = request.str("GroupId");
     if let Some(member) = asked.member(&request) {
-        let committer = member.committer(chain, request.i32("GenerationId"));
+        let committer = member.committer(chain, request.i32("GenerationIdOrMemberEpoch"));
         // Producers do not know the errors of KIP-848.
         return match as_committer(&request, committer) {
             Ok(body) => send_offsets(asked, chain, body),
@@ -303,11 +303,11 @@ fn write_offsets(asked: &Asked, chain: ChainIndex, request: Struct) -> Next {
     if !renewal::admits(asked, &request) {
         return refuse_offsets(error::COORDINATOR_LOAD_IN_PROGRESS, &request);
     }
-    let member = Member::of(asked, &request, "GenerationId");
+    let member = Member::of(asked, &request);
     let Some(member) = member.filter(|_| chain != asked.home_of(group)) else {
         return send_offsets(asked, chain, request);
     };
-    if is_marked(request.i32("GenerationId")) {
+    if is_marked(request.i32("GenerationIdOrMemberEpoch")) {
         return refuse_offsets(ILLEGAL_GENERATION, &request);
     }
     if has_moved(asked, &request) {

@@ -106,7 +106,7 @@ fn offsets(producer: i64, topic: &str) -> Struct {
     let partition = Struct::new().with("PartitionIndex", 0).with("CommittedOffset", 7);
     let topic = Struct::new().with("Name", topic).with("Partitions", vec![partition]);
     of_group(producer)
-        .with("GenerationId", -1)
+        .with("GenerationIdOrMemberEpoch", -1)
         .with("GroupInstanceId", Value::Null)
         .with("Topics", vec![topic])
 }
@@ -153,7 +153,7 @@ fn offsets_of_versions_without_a_generation_are_those_of_no_member() {
         let mut rig = rig();
         let producer = begin_elsewhere(&mut rig);
         let mut request = offsets(producer, "apricots");
-        request.remove("GenerationId");
+        request.remove("GenerationIdOrMemberEpoch");
         rig.ask(28, version, &request);
         let add = rig.sent_one();
 
@@ -172,7 +172,7 @@ fn offsets_are_not_written_if_their_group_cannot_be_added_to_the_transaction() {
         let mut rig = rig();
         let producer = begin_with_offsets(&mut rig);
         let mut request = offsets(producer, "apples");
-        request.remove("GenerationId");
+        request.remove("GenerationIdOrMemberEpoch");
         rig.ask(28, version, &request);
         let sent = rig.sent_one();
         rig.answer(&sent, &Struct::new().with("ErrorCode", of_coordinator));
@@ -278,7 +278,8 @@ fn a_topic_without_a_route_is_in_no_transaction() {
 fn offsets_in_a_transaction_are_written_on_its_chain_if_the_home_chain_knows_the_member() {
     let mut rig = rig();
     let producer = begin_elsewhere(&mut rig);
-    let body = |topic| offsets(producer, topic).with("GenerationId", 4).with("MemberId", CLASSIC);
+    let body =
+        |topic| offsets(producer, topic).with("GenerationIdOrMemberEpoch", 4).with("MemberId", CLASSIC);
     rig.ask(28, 3, &body("apricots"));
     let sent = rig.sent_one();
     assert_eq!((sent.key, sent.to.chain), (25, 1));
@@ -303,7 +304,11 @@ fn offsets_in_a_transaction_are_written_on_its_chain_if_the_home_chain_knows_the
 fn offsets_with_a_marked_generation_are_not_written_on_another_chain() {
     let mut rig = rig();
     let producer = begin_elsewhere(&mut rig);
-    rig.ask(28, 3, &offsets(producer, "apricots").with("GenerationId", !4_i32).with("MemberId", CLASSIC));
+    rig.ask(
+        28,
+        3,
+        &offsets(producer, "apricots").with("GenerationIdOrMemberEpoch", !4_i32).with("MemberId", CLASSIC),
+    );
     let add = rig.sent_one();
 
     rig.answer(&add, &Struct::new());

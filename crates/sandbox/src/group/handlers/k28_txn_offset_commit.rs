@@ -40,7 +40,7 @@ fn commit(groups: &mut Groups, call: &Call<'_>, offsets: Vec<NewOffset>) -> Resu
         group: call.request.str("GroupId").to_owned(),
         member_id: call.request.str("MemberId").to_owned(),
         instance_id: text(call.request, "GroupInstanceId"),
-        generation: i32_or(call.request, "GenerationId", -1),
+        generation: i32_or(call.request, "GenerationIdOrMemberEpoch", -1),
     };
     call.view.coordinates(&member.group)?;
     call.transaction?;

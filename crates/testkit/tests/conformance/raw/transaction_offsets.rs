@@ -45,7 +45,7 @@ fn commit(
         .with("GroupId", member.group.as_str())
         .with("ProducerId", producer.id)
         .with("ProducerEpoch", producer.epoch)
-        .with("GenerationId", generation)
+        .with("GenerationIdOrMemberEpoch", generation)
         .with("MemberId", id)
         .with("Topics", vec![topic]);
     let answer = member.conn.call(OFFSET_COMMIT, version, &request)?;
