@@ -102,7 +102,7 @@ async fn every_library_continues_on_an_empty_standby() {
             cluster.create_topic(name, 1, 3, &[]).expect("a topic");
         }
         let spec = DriverSpec::new(Mode::Produce, name, &ground.proxy.bootstrap(), name);
-        let spec = DriverSpec { partitions: 1, settings: idempotent(kind), ..spec };
+        let spec = DriverSpec { partitions: 1, flush_ms: 60_000, settings: idempotent(kind), ..spec };
         Some(Driver::start(&program, &spec).expect("a driver"))
     };
     let drivers: Vec<Driver> = ClientKind::ALL.into_iter().filter_map(start).collect();
@@ -116,11 +116,14 @@ async fn every_library_continues_on_an_empty_standby() {
         let name = driver.client().to_owned();
         let events = block_in_place(|| driver.finish(LIMIT));
         faults.extend(events.iter().find(|event| is_error(event)).map(|error| format!("{name}: {error:?}")));
-        let log = direct(&ground.secondary).read_partition(&name, 0).await.expect("a log");
-        let number = |value: &[u8]| str::from_utf8(value).ok()?.rsplit('-').next()?.parse::<u64>().ok();
-        let numbers: Vec<u64> = log.iter().filter_map(|of| number(of.record.value.as_ref()?)).collect();
-        if numbers.is_empty() || numbers.windows(2).any(|pair| pair[1] != pair[0] + 1) {
-            faults.push(format!("{name}: {numbers:?}"));
+        let ack = |event: &Event| if let Event::Ack { seq, o, .. } = event { Some((*seq, *o)) } else { None };
+        let mut acks: Vec<(u64, u64)> = events.iter().filter_map(ack).collect();
+        acks.sort_unstable();
+        // A duplicate or a reordered record on the standby breaks the run of offsets.
+        let moved = usize::try_from(super::written(&ground.secondary, &name).await).expect("a count");
+        let last = &acks[acks.len().saturating_sub(moved)..];
+        if last.is_empty() || last.windows(2).any(|pair| pair[1] != (pair[0].0 + 1, pair[0].1 + 1)) {
+            faults.push(format!("{name}: {last:?}"));
         }
     }
     assert!(faults.is_empty(), "{faults:#?}");

@@ -97,8 +97,8 @@ fn gets_through(mut rig: Rig, (key, version): (i16, i16), body: &Struct, closed:
 fn no_api_reaches_a_reserved_topic_by_name_or_id() {
     let (mut open, mut tried, real) = (Vec::new(), 0, REAL_ID.to_be_bytes());
     for (number, setup) in SETUPS.iter().enumerate() {
-        // DescribeLogDirs and ListPartitionReassignments only list.
-        for (key, version) in apis().filter(|(key, _)| !matches!(key, 35 | 46)) {
+        // DescribeLogDirs and ListPartitionReassignments only list, and the description of a topology is only text.
+        for (key, version) in apis().filter(|(key, _)| !matches!(key, 35 | 46 | 93)) {
             for is_real in [false, true] {
                 let rig = setup();
                 let id = if is_real { real } else { rig.virtual_id(STATE).into_bytes() };
