@@ -18,7 +18,8 @@ pub struct Challenge {
     credential: Credential,
     /// Both messages so far, as the signatures cover them.
     transcript: String,
-    nonce: String,
+    /// The nonces that the proof may have. Old releases of librdkafka, such as 2.0.2, put the client's part before it again.
+    nonces: [String; 2],
 }
 
 /// Answers the client's first message. `find` gives the credential of a name, and one that nothing fits
@@ -50,7 +51,8 @@ pub fn challenge(
     let salt = STANDARD.encode(&credential.salt);
     let answer = format!("r={nonce},s={salt},i={}", credential.iterations);
     let transcript = format!("{bare},{answer}");
-    Ok(Challenge { user, message: answer.into_bytes(), credential, transcript, nonce })
+    let nonces = [format!("{theirs}{nonce}"), nonce];
+    Ok(Challenge { user, message: answer.into_bytes(), credential, transcript, nonces })
 }
 
 impl Challenge {
@@ -65,7 +67,7 @@ impl Challenge {
             return Err(malformed("SCRAM channel binding is not supported"));
         }
         let (nonce, _) = attribute('r', rest).ok_or(malformed("the nonce is missing"))?;
-        if !equal(nonce.as_bytes(), self.nonce.as_bytes()) {
+        if !self.nonces.iter().any(|known| equal(nonce.as_bytes(), known.as_bytes())) {
             return Err(malformed("the nonce is not that of the challenge"));
         }
         let proof = STANDARD.decode(proof).map_err(|_| malformed("the proof is not Base64"))?;

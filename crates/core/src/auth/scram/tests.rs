@@ -49,6 +49,26 @@ fn a_wrong_password_and_an_unknown_user_are_refused_alike() {
 }
 
 #[test]
+fn a_proof_may_repeat_the_nonce_of_the_client_but_needs_that_of_the_server() {
+    // The client key of "pencil" with the salt of the RFC.
+    let key = STANDARD.decode("pg/JI9Z+hkSpLRa5btpe9GVrDHJcSEN0viVTVXaZbos=").expect("Base64");
+    let accepts = |parts: &[&str]| {
+        let (bare, hash) = (format!("n=user,r={CLIENT_NONCE}"), Hash::Sha256);
+        let sent =
+            challenge(format!("n,,{bare}").as_bytes(), SERVER_NONCE, |_| pencil(hash)).expect("a challenge");
+        let last = format!("c=biws,r={}", parts.concat());
+        let signed = format!("{bare},{},{last}", String::from_utf8_lossy(&sent.message));
+        let proof = xor(&key, &hash.hmac(&hash.digest(&key), signed.as_bytes()));
+        sent.verify(format!("{last},p={}", STANDARD.encode(proof)).as_bytes()).is_ok()
+    };
+    assert!(accepts(&[CLIENT_NONCE, SERVER_NONCE]));
+    assert!(accepts(&[CLIENT_NONCE, CLIENT_NONCE, SERVER_NONCE]));
+    assert!(!accepts(&["other", CLIENT_NONCE, SERVER_NONCE]));
+    assert!(!accepts(&[CLIENT_NONCE, CLIENT_NONCE, "other"]));
+    assert!(!accepts(&[SERVER_NONCE]));
+}
+
+#[test]
 fn nobody_has_the_same_salt_each_time() {
     let of = |name, key| Credential::of_nobody(Hash::Sha256, name, key).salt;
     assert_eq!(of("x", b"1"), of("x", b"1"));
