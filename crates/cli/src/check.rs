@@ -6,10 +6,11 @@ mod replication;
 use pointsman_control::{
     live::{self, Report},
     reload,
-    state::place,
+    state::{EtcdReport, place},
 };
 use pointsman_core::config::{
-    Bootstrap, ClusterConfig, Config, Failback, Scope, StateConfig, VirtualClusterConfig, duration_text,
+    Bootstrap, ClusterConfig, Config, EtcdConfig, Failback, Scope, StateConfig, VirtualClusterConfig,
+    duration_text,
 };
 use pointsman_socket::Connector;
 use std::{fmt::Write, net::IpAddr, path::Path, process::ExitCode, sync::Arc, time::Duration};
@@ -70,7 +71,19 @@ async fn ask_live(
             );
         }
     }
+    if let StateConfig::Etcd(etcd) = &config.state {
+        good &= etcd_lines(etcd, &mut out).await;
+    }
     (out, good)
+}
+
+/// Returns whether an endpoint is usable. One is enough for a start.
+async fn etcd_lines(etcd: &EtcdConfig, out: &mut String) -> bool {
+    let EtcdReport { usable, faults, warning } = EtcdReport::ask(etcd).await;
+    let _ = writeln!(out, "  etcd: {usable} of {} usable", count(etcd.endpoints.len(), "endpoint"));
+    out.extend(faults.iter().map(|fault| format!("    {fault}\n")));
+    out.extend(warning.map(|warning| format!("warning: state.etcd: {warning}\n")));
+    usable > 0
 }
 
 /// Advertised names that do not resolve, and why.

@@ -1,4 +1,4 @@
-//! Requests to the admin API, blocking, one a connection: all that `status`, `switch`, `reload` and `top` need of a client.
+//! Blocking requests to the admin API.
 
 use crate::{
     args::{AdminArgs, LoginArgs, Scheme},
@@ -8,31 +8,35 @@ use crate::{
 use base64::{Engine, engine::general_purpose::STANDARD};
 use pointsman_control::text_file;
 use pointsman_core::{
-    config::{ClientTls, ServerNameRule},
+    config::{ClientTls, Endpoint, HttpUrl},
     secret::Secret,
 };
-use pointsman_socket::tls::Reads;
+use pointsman_socket::{Connector, HttpClient, HttpError, HttpRequest, tls::Reads};
 use serde_json::Value;
 use std::{
     env,
-    io::{self, IsTerminal, Read, Write},
-    net::{TcpStream, ToSocketAddrs},
-    sync::Arc,
+    io::{self, IsTerminal},
+    net::ToSocketAddrs,
+    sync::{Arc, LazyLock},
     time::Duration,
 };
-use tokio_rustls::rustls::{self, ClientConfig, ClientConnection, StreamOwned, pki_types::ServerName};
+use tokio::runtime::{Builder, Runtime};
 
-const CONNECT: Duration = Duration::from_secs(2);
 const ANSWER: Duration = Duration::from_secs(10);
 /// The status of 1,000 slots is about 100 KiB.
-const LARGEST: u64 = 64 << 20;
+const LARGEST: usize = 64 << 20;
+
+/// Runs the requests, on the thread that waits for them.
+static RUNTIME: LazyLock<io::Result<Runtime>> =
+    LazyLock::new(|| Builder::new_current_thread().enable_all().build());
 
 /// An admin API, and who asks it.
 #[derive(Debug, Clone)]
 pub(crate) struct Server {
     address: String,
-    /// `None`: plain HTTP.
-    tls: Option<Arc<ClientConfig>>,
+    /// The value of `Host`.
+    host: String,
+    client: Arc<HttpClient>,
     /// The value of `Authorization`.
     login: Option<Secret>,
 }
@@ -41,18 +45,20 @@ impl Server {
     /// Reads the CA and the token, or asks for the password.
     pub(crate) fn new(args: &AdminArgs) -> Result<Self, Error> {
         let (scheme, address) = args.endpoint()?;
-        let tls = || {
-            let tls = ClientTls {
-                ca_file: args.ca_file.clone(),
-                identity: None,
-                server_name: ServerNameRule::Host,
-            };
-            tls.read()
-                .map(Arc::new)
-                .map_err(|fault| format!("--ca-file: {}; {}", fault.problem, fault.remedy))
-        };
-        let login = authorization(&args.login())?;
-        Ok(Self { address: address.into(), tls: (scheme == Scheme::Https).then(tls).transpose()?, login })
+        let (address, login) = (address.to_owned(), authorization(&args.login())?);
+        let scheme = if scheme == Scheme::Https { "https" } else { "http" };
+        let url = HttpUrl::parse(&format!("{scheme}://{address}"));
+        let url = url.ok_or_else(|| Error::NoAnswer(unreachable(&address, "expected HOST:PORT")))?;
+        let tls = ClientTls { ca_file: args.ca_file.clone(), ..ClientTls::default() };
+        if url.https {
+            let remedy = "name a PEM file with the certificate of the admin API, or with that of its CA";
+            tls.read().map_err(|fault| format!("--ca-file: {}; {remedy}", fault.problem))?;
+        }
+        // Without users the API answers to loopback names alone, and a machine may have others for itself.
+        let local = address.to_socket_addrs().into_iter().flatten().find(|peer| peer.ip().is_loopback());
+        let host = local.map_or_else(|| address.clone(), |peer| peer.to_string());
+        let client = Arc::new(HttpClient::new(&Endpoint { url, tls }, &Connector::default()));
+        Ok(Self { address, host, client, login })
     }
 
     pub(crate) fn address(&self) -> &str {
@@ -79,9 +85,9 @@ impl Server {
         self.get_within(path, ANSWER)
     }
 
-    /// The body of a 200 answer, from a server that may be silent for `silence` at most.
-    pub(crate) fn get_within(&self, path: &str, silence: Duration) -> Result<String, Error> {
-        match self.send("GET", path, "", silence)? {
+    /// The body of a 200 answer, which may take `patience` at most.
+    pub(crate) fn get_within(&self, path: &str, patience: Duration) -> Result<String, Error> {
+        match self.send("GET", path, "", patience)? {
             (200, body) => Ok(body),
             (code, body) => {
                 Err(format!("{} answered {code} to GET {path}: {}", self.address, body.trim()).into())
@@ -99,49 +105,39 @@ impl Server {
         self.send("POST", path, body, ANSWER)
     }
 
-    fn send(&self, method: &str, path: &str, body: &str, silence: Duration) -> Result<(u16, String), Error> {
+    fn send(&self, method: &str, path: &str, body: &str, patience: Duration) -> Result<(u16, String), Error> {
         let address = &self.address;
-        let answer = self.ask(method, path, body, silence).map_err(|error| {
-            let by_tls = matches!(error.get_ref(), Some(source) if source.is::<rustls::Error>());
-            let hint = "compare https:// in --admin, and --ca-file, with `admin.tls`";
-            if by_tls {
-                format!("{address}: {error}; {hint}")
-            } else {
-                unreachable(address, &error.to_string())
-            }
-        });
-        let answer = answer.map_err(Error::NoAnswer)?;
-        let not_http = || Error::NoAnswer(format!("{address} does not speak HTTP"));
-        let (head, body) = answer.split_once("\r\n\r\n").ok_or_else(not_http)?;
-        let code = head.split(' ').nth(1).and_then(|code| code.parse().ok()).ok_or_else(not_http)?;
-        match code {
+        let runtime = RUNTIME.as_ref().map_err(|error| format!("no request can be sent: {error}"))?;
+        if method != "GET" {
+            // A command is never resent, so it must not meet a connection that the server has just closed.
+            self.client.disconnect();
+        }
+        let caller = caller();
+        let request = HttpRequest::new(method, path, body.to_owned())
+            .header("host", &self.host)
+            .header("user-agent", &caller)
+            .authorization(self.login.as_ref());
+        let answer = runtime.block_on(self.client.send(&request, patience, LARGEST));
+        let answer = answer.map_err(|error| Error::NoAnswer(self.explain(&error)))?;
+        match answer.status {
             401 if self.login.is_some() => Err(Error::LoginRefused { address: address.clone() }),
             401 => Err(Error::LoginMissing { address: address.clone() }),
-            _ => Ok((code, body.to_owned())),
+            code => Ok((code, String::from_utf8_lossy(&answer.body).into_owned())),
         }
     }
 
-    fn ask(&self, method: &str, path: &str, body: &str, silence: Duration) -> io::Result<String> {
-        let stream = connect(&self.address)?;
-        stream.set_read_timeout(Some(silence))?;
-        stream.set_write_timeout(Some(silence))?;
-        // Without users the API answers to loopback names alone, and a machine may have others for itself.
-        let peer = stream.peer_addr()?;
-        let host = if peer.ip().is_loopback() { peer.to_string() } else { self.address.clone() };
-        let length =
-            if body.is_empty() { String::new() } else { format!("Content-Length: {}\r\n", body.len()) };
-        let login = self.login.as_ref().map(|login| format!("Authorization: {}\r\n", login.expose()));
-        let request = format!(
-            "{method} {path} HTTP/1.1\r\nHost: {host}\r\nConnection: close\r\nUser-Agent: {}\r\n{}{length}\r\n{body}",
-            caller(),
-            login.unwrap_or_default(),
-        );
-        let Some(tls) = &self.tls else { return exchange(stream, &request) };
-        let name = self.address.rsplit_once(':').map_or(&*self.address, |(host, _)| host);
-        let name =
-            ServerName::try_from(name.trim_matches(['[', ']']).to_owned()).map_err(io::Error::other)?;
-        let session = ClientConnection::new(tls.clone(), name).map_err(io::Error::other)?;
-        exchange(StreamOwned::new(session, stream), &request)
+    fn explain(&self, error: &HttpError) -> String {
+        let address = &self.address;
+        match error {
+            HttpError::Tls(why) => {
+                // The remedy behind the cause names keys of the configuration, which a command does not have.
+                let cause = why.split(": ").next().unwrap_or_default().replace("`tls.ca_file`", "--ca-file");
+                format!("{address}: {cause}; compare https:// in --admin, and --ca-file, with `admin.tls`")
+            }
+            HttpError::NotHttp => format!("{address} does not speak HTTP"),
+            HttpError::Invalid(_) | HttpError::TooLarge(_) => format!("{address}: {error}"),
+            _ => unreachable(address, &error.to_string()),
+        }
     }
 }
 
@@ -157,14 +153,6 @@ pub(crate) fn unreachable(address: &str, error: &str) -> String {
     format!(
         "no admin API at {address}: {error}; start `pointsman run`, or name its `admin.listen` with --admin"
     )
-}
-
-fn exchange(mut stream: impl Read + Write, request: &str) -> io::Result<String> {
-    stream.write_all(request.as_bytes())?;
-    stream.flush()?;
-    let mut answer = String::new();
-    stream.take(LARGEST).read_to_string(&mut answer)?;
-    Ok(answer)
 }
 
 /// The value of `Authorization`.
@@ -207,23 +195,14 @@ fn caller() -> String {
     caller.chars().filter(|c| c.is_ascii_graphic() || *c == ' ').collect()
 }
 
-/// The first address of the name that accepts.
-fn connect(address: &str) -> io::Result<TcpStream> {
-    let mut last = io::Error::new(io::ErrorKind::NotFound, "the name has no address");
-    for address in address.to_socket_addrs()? {
-        match TcpStream::connect_timeout(&address, CONNECT) {
-            Ok(stream) => return Ok(stream),
-            Err(error) => last = error,
-        }
-    }
-    Err(last)
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
     use pointsman_testkit::kafka::free_ports;
-    use std::net::TcpListener;
+    use std::{
+        io::{Read, Write},
+        net::TcpListener,
+    };
 
     fn server(address: &str) -> Server {
         Server::new(&address.into()).expect("no file is read")
@@ -237,7 +216,10 @@ mod tests {
             let (mut stream, _) = listener.accept().expect("a client");
             let mut request = [0; 1024];
             let read = stream.read(&mut request).expect("a request");
-            assert!(request[..read].starts_with(b"GET /v1/status HTTP/1.1\r\nHost: 127.0.0.1:"));
+            let request = String::from_utf8_lossy(&request[..read]);
+            assert!(
+                request.starts_with("GET /v1/status HTTP/1.1\r\n") && request.contains("host: 127.0.0.1:")
+            );
             stream.write_all(answer.as_bytes()).expect("an open connection");
         });
         server(&address)
@@ -274,6 +256,6 @@ mod tests {
     fn nobody_who_listens_is_said_with_what_to_do() {
         let nobody = format!("127.0.0.1:{}", free_ports(1).expect("a port")[0]);
         let error = server(&nobody).get("/v1/status").expect_err("nobody listens").to_string();
-        assert!(error.starts_with(&format!("no admin API at {nobody}: Connection refused")), "{error}");
+        assert!(error.starts_with(&format!("no admin API at {nobody}: connection refused")), "{error}");
     }
 }

@@ -84,7 +84,11 @@ impl Source {
 
     /// When everything in the file is valid; `None`: it cannot be read, which is reported elsewhere.
     fn validity(&self) -> Option<Validity> {
-        if self.is_list() { tls::validity_of_lists(&self.file) } else { tls::validity_of_chain(&self.file) }
+        match &self.settings {
+            Some(Settings::Listener(tls)) => tls::validity_of_chain(&self.file, &tls.passwords),
+            Some(Settings::Client(tls)) => tls::validity_of_chain(&self.file, &tls.passwords),
+            None => tls::validity_of_lists(&self.file),
+        }
     }
 
     /// The entry in the status.
@@ -195,16 +199,16 @@ pub(crate) fn faults(config: &Config, text: &str, file: &str, now: Duration) -> 
 
 /// Host names that clients connect to, but that the certificate does not have.
 fn unnamed(virtual_cluster: &VirtualClusterConfig) -> Option<(String, String)> {
-    let file = &virtual_cluster.security.tls.as_ref()?.cert_file;
+    let tls = virtual_cluster.security.tls.as_ref()?;
     let slots = virtual_cluster.all_slot_addresses().concat();
     let bootstrap = virtual_cluster.server_names().map(|names| &names.bootstrap);
     let hosts: BTreeSet<&str> =
         slots.iter().map(|slot| &*slot.host).chain(bootstrap.map(|name| &**name)).collect();
-    let missing = tls::unnamed(file, hosts);
+    let missing = tls::unnamed(tls, hosts);
     let (first, more) = (missing.first()?, missing.len() - 1);
     let others = if more > 0 { format!(" and {more} more") } else { String::new() };
     Some((
-        format!("{} is not for `{first}`{others}, where clients connect", file.display()),
+        format!("{} is not for `{first}`{others}, where clients connect", tls.cert_file.display()),
         "get a certificate with these names, or change `advertise` or `listen`".into(),
     ))
 }

@@ -68,6 +68,10 @@ fn secret_files(config: &Config) -> Vec<(String, PathBuf)> {
         let users = security.sasl.as_ref().and_then(|sasl| sasl.users_file.clone());
         files.extend(users.map(|file| (format!("{above}.sasl.users_file"), file)));
     }
+    files.extend(config.tls_passwords().into_iter().filter_map(|(key, password)| match password {
+        SecretSource::File(file) => Some((key, file.clone())),
+        _ => None,
+    }));
     files
 }
 

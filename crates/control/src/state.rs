@@ -16,7 +16,7 @@ pub(crate) mod text;
 mod writer;
 
 pub(crate) use etcd::fleet::{Joined, Journals, Link, News, Proposal, Reading};
-pub use etcd::{EtcdError, EtcdProblem, EtcdStore};
+pub use etcd::{EtcdError, EtcdProblem, EtcdReport, EtcdStore};
 pub use file::FileStore;
 use format::{Content, NEWEST};
 pub use open::{open, reader};

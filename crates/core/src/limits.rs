@@ -456,6 +456,12 @@ pub const KEYS_WAIT: Duration = Duration::from_secs(2);
 pub const PROVIDER_TIMEOUT: Duration = Duration::from_secs(10);
 /// Bytes of its answer: a key takes about 1 KiB, with its certificates 10.
 pub const PROVIDER_ANSWER: usize = 1 << 20;
+/// An idle HTTP connection is closed after this time, before most servers do it: Apache httpd and Node.js wait 5 s.
+pub const HTTP_IDLE: Duration = Duration::from_secs(4);
+/// Idle HTTP connections to one server. An instance has at most a renewal, a read, a write and a watch in flight to etcd.
+pub const HTTP_IDLE_CONNECTIONS: usize = 4;
+/// HTTP connections are replaced after this time, so that a changed DNS record takes effect.
+pub const HTTP_AGE: Duration = Duration::from_secs(60);
 /// Deadline of a request to one member of etcd. A healthy one answers within milliseconds.
 pub const ETCD_TIMEOUT: Duration = Duration::from_secs(2);
 /// Bytes of an answer of etcd: [`ETCD_BATCH`] or as many names of chunks as a state of [`MAX_STATE`] has, in base64.
@@ -466,8 +472,8 @@ pub const ETCD_CHUNK: usize = 64 << 10;
 pub const ETCD_BATCH: usize = 768 << 10;
 /// Operations of one request to etcd, which refuses more than 128 by default.
 pub const ETCD_OPERATIONS: usize = 100;
-/// The lease of the instance that uses a state in etcd: how long another one waits after a crash. etcd grants no less than 1.5 times its
-/// election timeout, 2 s by default.
+/// The lease that an instance asks etcd for. etcd grants no less than 1.5 times its election timeout, 2 s by default. A longer lease
+/// lengthens the wait for a crashed instance, but not [`FLEET_PERMIT`].
 pub const ETCD_LEASE: Duration = Duration::from_secs(2);
 /// Time between two renewals of the lease.
 pub const ETCD_RENEWAL: Duration = Duration::from_millis(500);

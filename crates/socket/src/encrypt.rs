@@ -48,7 +48,13 @@ fn explain(error: &Error, name: &str) -> String {
         }
         Error::InvalidCertificate(
             CertificateError::NotValidForName | CertificateError::NotValidForNameContext { .. },
-        ) => format!("its certificate is not for `{name}`: set `tls.server_name` to a name that it has"),
+        ) => {
+            let kind = if name.parse::<IpAddr>().is_ok() { "IP" } else { "DNS" };
+            let command = tls::issue_with(&format!("subjectAltName={kind}:{name}"));
+            format!(
+                "its certificate is not for `{name}`: set `tls.server_name` to a name that it has, or issue it with {command}"
+            )
+        }
         Error::InvalidCertificate(CertificateError::Expired | CertificateError::ExpiredContext { .. }) => {
             "its certificate has expired".into()
         }
@@ -58,6 +64,6 @@ fn explain(error: &Error, name: &str) -> String {
             | AlertDescription::UnknownCA,
         ) => "it wants a certificate that it knows: set `tls.cert_file` and `tls.key_file`".into(),
         Error::InvalidMessage(_) => "the port does not speak TLS: remove `tls`".into(),
-        other => tls::explain_algorithms(other).unwrap_or_else(|| other.to_string()),
+        other => tls::explain(other, "tls.ca_file"),
     }
 }

@@ -6,20 +6,25 @@ use crate::{
 };
 use pointsman_core::auth::{Mechanism, Refusal};
 use rustix::io::Errno;
-use std::{fmt, io};
+use std::io;
 
 /// Why there is no connection.
-#[derive(Debug)]
+#[derive(Debug, thiserror::Error)]
 pub enum DialError {
     /// This process or its host is out of resources, such as descriptors. The broker may be healthy.
+    #[error("this host is out of resources: {0}")]
     Shortage(io::Error),
     /// The host name has no address.
+    #[error("the name does not resolve: {0}")]
     Unresolved(io::Error),
     /// At least one address refused the connection, and none accepted it.
+    #[error("connection refused")]
     Refused,
     /// The broker accepts connections, but refuses Pointsman.
+    #[error(transparent)]
     Denied(AccessError),
     /// Another error.
+    #[error(transparent)]
     Failed(io::Error),
 }
 
@@ -66,28 +71,17 @@ impl From<DialError> for io::Error {
     }
 }
 
-impl fmt::Display for DialError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::Shortage(e) => write!(f, "this host is out of resources: {e}"),
-            Self::Unresolved(e) => write!(f, "the name does not resolve: {e}"),
-            Self::Refused => f.write_str("connection refused"),
-            Self::Denied(e) => e.fmt(f),
-            Self::Failed(e) => e.fmt(f),
-        }
-    }
-}
-
-impl std::error::Error for DialError {}
-
 /// Why a broker refuses Pointsman.
-#[derive(Debug)]
+#[derive(Debug, thiserror::Error)]
 pub enum AccessError {
     /// The connection failed.
-    Io(io::Error),
+    #[error(transparent)]
+    Io(#[from] io::Error),
     /// TLS failed. The message says what to change.
+    #[error("TLS: {0}")]
     Tls(String),
     /// The broker does not support the mechanism.
+    #[error("{}", self.message(Some("sasl")))]
     Mechanism {
         /// The configured mechanism.
         wanted: Mechanism,
@@ -95,20 +89,18 @@ pub enum AccessError {
         offered: String,
     },
     /// The broker refuses the credentials.
+    #[error("{}", self.message(Some("sasl")))]
     Credentials(Mechanism, Refusal),
     /// The secret cannot be read.
+    #[error("SASL: {0}")]
     Secret(String),
     /// The broker violates the protocol.
+    #[error("SASL: {0}")]
     Protocol(String),
     /// A login with the credentials of one client failed; others may work. The key names the configuration of the
     /// credentials; `None`: the client has sent them.
+    #[error("{}", .0.message(*.1))]
     OfClient(Box<AccessError>, Option<&'static str>),
-}
-
-impl fmt::Display for AccessError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        self.write_with(Some("sasl"), f)
-    }
 }
 
 impl AccessError {
@@ -117,31 +109,21 @@ impl AccessError {
         if let Self::Io(_) = self { self } else { Self::OfClient(Box::new(self), key) }
     }
 
-    /// `key`: the configuration of the credentials.
-    fn write_with(&self, key: Option<&str>, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+    /// The message with its advice. `key`: the configuration of the credentials.
+    fn message(&self, key: Option<&str>) -> String {
         match self {
-            Self::Io(error) => write!(f, "{error}"),
-            Self::Tls(why) => write!(f, "TLS: {why}"),
             Self::Mechanism { wanted, offered } => {
-                write!(f, "SASL: the broker does not offer {wanted}; it has {offered}")?;
-                key.map_or(Ok(()), |key| write!(f, ": change the `mechanism` of `{key}`"))
+                let advice =
+                    key.map(|key| format!(": change the `mechanism` of `{key}`")).unwrap_or_default();
+                format!("SASL: the broker does not offer {wanted}; it has {offered}{advice}")
             }
             Self::Credentials(mechanism, Refusal::Credentials) => {
-                write!(f, "SASL: the broker refuses the {mechanism} credentials")?;
-                key.map_or(Ok(()), |key| write!(f, ": compare `{key}` with the cluster's users"))
+                let advice =
+                    key.map(|key| format!(": compare `{key}` with the cluster's users")).unwrap_or_default();
+                format!("SASL: the broker refuses the {mechanism} credentials{advice}")
             }
-            Self::Credentials(mechanism, refusal) => write!(f, "SASL: {mechanism}: {refusal}"),
-            Self::Secret(why) => write!(f, "SASL: {why}"),
-            Self::Protocol(what) => write!(f, "SASL: {what}"),
-            Self::OfClient(why, key) => why.write_with(*key, f),
+            Self::Credentials(mechanism, refusal) => format!("SASL: {mechanism}: {refusal}"),
+            other => other.to_string(),
         }
-    }
-}
-
-impl std::error::Error for AccessError {}
-
-impl From<io::Error> for AccessError {
-    fn from(error: io::Error) -> Self {
-        Self::Io(error)
     }
 }

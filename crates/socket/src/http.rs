@@ -1,38 +1,49 @@
-//! An HTTP client for identity providers and etcd. Each request uses its own connection.
+//! The HTTP client for identity providers, schema registries, etcd and the admin API.
+//!
+//! It reuses connections, and drops all of them when a request fails. It never resends a request that the server may have
+//! received, unless that is [repeatable](HttpRequest::repeatable).
 
-use crate::{connect::Connector, encrypt::encrypt, tls::Watched, transport::Transport};
-use bytes::Bytes;
-use http_body_util::{BodyExt, Full, Limited};
-use hyper::{
-    Method, Request,
-    body::Incoming,
-    client::conn::http1,
-    header::{ACCEPT, AUTHORIZATION, CONNECTION, CONTENT_TYPE, HOST, HeaderValue, USER_AGENT},
+mod pool;
+#[cfg(test)]
+pub(crate) mod tests;
+
+use crate::{
+    connect::Connector,
+    encrypt::tls_refusal,
+    error::{AccessError, DialError},
 };
-use hyper_util::rt::TokioIo;
+use bytes::Bytes;
+use http_body_util::{BodyExt, Full, LengthLimitError, Limited};
+use hyper::{
+    Method, Request, Response,
+    body::Incoming,
+    header::{ACCEPT, HeaderValue, USER_AGENT},
+};
 use pointsman_core::{
-    config::{ClientTls, Endpoint, HttpUrl},
+    config::{Endpoint, HttpUrl},
     limits::{PROVIDER_ANSWER, PROVIDER_TIMEOUT},
     secret::Secret,
 };
-use std::{
-    error::Error,
-    fmt,
-    future::{Future, poll_fn},
-    pin::pin,
-    task::Poll,
-    time::Duration,
-};
+use pool::Pool;
+use std::{error::Error, fmt, iter::successors, time::Duration};
 use tokio::time::timeout;
 
 const AGENT: &str = concat!("pointsman/", env!("CARGO_PKG_VERSION"));
 
-/// A client for one URL. Each request resolves the name and reads the CA file again.
+/// A client for one server.
 #[derive(Debug)]
 pub struct HttpClient {
     url: HttpUrl,
-    tls: Option<Watched<ClientTls>>,
-    connector: Connector,
+    pool: Pool,
+}
+
+/// A request. It has no `Debug`, because any part may be secret.
+pub struct HttpRequest<'a> {
+    method: &'a str,
+    target: &'a str,
+    headers: Vec<(&'static str, &'a str)>,
+    body: Bytes,
+    is_repeatable: bool,
 }
 
 /// A response.
@@ -44,6 +55,76 @@ pub struct Answer {
     pub body: Bytes,
 }
 
+/// Why a request has no response.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+pub enum HttpError {
+    /// The request cannot be written.
+    #[error("the request's {0} has a character that HTTP does not allow")]
+    Invalid(&'static str),
+    /// There is no connection, so nothing was sent.
+    #[error("{0}")]
+    Unreachable(String),
+    /// One side refuses the other. The message says what to change.
+    #[error("TLS: {0}")]
+    Tls(String),
+    /// The response is not HTTP.
+    #[error("the port does not speak HTTP")]
+    NotHttp,
+    /// The connection ended. The request may have had an effect.
+    #[error("{0}")]
+    Broken(String),
+    /// The deadline has passed. The request may have had an effect.
+    #[error("no answer within {0:?}")]
+    Timeout(Duration),
+    /// The body exceeds this number of bytes.
+    #[error("its answer has more than {0} bytes")]
+    TooLarge(usize),
+}
+
+impl<'a> HttpRequest<'a> {
+    /// A request for a path with its query. Only a GET is repeatable.
+    pub fn new(method: &'a str, target: &'a str, body: impl Into<Bytes>) -> Self {
+        Self { method, target, headers: Vec::new(), body: body.into(), is_repeatable: method == Method::GET }
+    }
+
+    /// Sets a header. The name is in lower case.
+    #[must_use]
+    pub fn header(mut self, name: &'static str, value: &'a str) -> Self {
+        self.headers.push((name, value));
+        self
+    }
+
+    /// Sets `Authorization`, if there is a value.
+    #[must_use]
+    pub fn authorization(mut self, value: Option<&'a Secret>) -> Self {
+        self.headers.extend(value.map(|value| ("authorization", value.expose())));
+        self
+    }
+
+    /// Whether it may arrive twice. If so, it is resent once when a reused connection ends without a response.
+    #[must_use]
+    pub fn repeatable(self, is_repeatable: bool) -> Self {
+        Self { is_repeatable, ..self }
+    }
+
+    fn build(&self, url: &HttpUrl) -> Result<Request<Full<Bytes>>, HttpError> {
+        let scheme = if url.https { "https" } else { "http" };
+        let mut request = Request::builder()
+            .method(self.method)
+            .uri(format!("{scheme}://{}{}", url.host(), self.target))
+            .header(USER_AGENT, AGENT)
+            .header(ACCEPT, "application/json")
+            .body(Full::new(self.body.clone()))
+            .map_err(|_| HttpError::Invalid("path"))?;
+        for &(name, value) in &self.headers {
+            let mut value = HeaderValue::from_str(value).map_err(|_| HttpError::Invalid(name))?;
+            value.set_sensitive(true);
+            request.headers_mut().insert(name, value);
+        }
+        Ok(request)
+    }
+}
+
 /// The URL without its query.
 impl fmt::Display for HttpClient {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -52,45 +133,39 @@ impl fmt::Display for HttpClient {
 }
 
 impl HttpClient {
-    /// A client for this URL.
+    /// A client for the server of this URL.
     pub fn new(endpoint: &Endpoint, connector: &Connector) -> Self {
-        let tls = endpoint.url.https.then(|| endpoint.tls.clone().into());
-        Self { url: endpoint.url.clone(), tls, connector: connector.clone() }
+        Self { url: endpoint.url.clone(), pool: Pool::new(endpoint, connector) }
     }
 
-    /// Sends a GET request.
+    /// Gets the URL.
     ///
     /// # Errors
     /// There was no response within [`PROVIDER_TIMEOUT`], or it is too large.
-    pub async fn get(&self) -> Result<Answer, String> {
-        self.send(self.request(Method::GET, &self.url.target, Bytes::new())).await
+    pub async fn get(&self) -> Result<Answer, HttpError> {
+        self.send(&HttpRequest::new("GET", &self.url.target, ""), PROVIDER_TIMEOUT, PROVIDER_ANSWER).await
     }
 
-    /// Sends a form with an `Authorization` header.
-    ///
-    /// # Errors
-    /// There was no response within [`PROVIDER_TIMEOUT`], or it is too large.
-    pub async fn post(&self, form: String, authorization: &Secret) -> Result<Answer, String> {
-        let mut request = self.request(Method::POST, &self.url.target, form.into());
-        let headers = request.headers_mut();
-        headers.insert(AUTHORIZATION, sensitive(authorization)?);
-        headers.insert(CONTENT_TYPE, HeaderValue::from_static("application/x-www-form-urlencoded"));
-        self.send(request).await
-    }
-
-    /// Calls a method of the service: sends JSON to `target`, a path on the same host.
+    /// Sends a request, and reads the whole response.
     ///
     /// # Errors
     /// There was no response within `patience`, or it has more than `most` bytes.
-    pub async fn call(
+    pub async fn send(
         &self,
-        target: &str,
-        json: Bytes,
-        authorization: Option<&Secret>,
+        request: &HttpRequest<'_>,
         patience: Duration,
         most: usize,
-    ) -> Result<Answer, String> {
-        self.send_within(self.json_request(target, json, authorization)?, patience, most).await
+    ) -> Result<Answer, HttpError> {
+        let exchange = async {
+            let (head, body) = self.begin(request).await?.into_parts();
+            match Limited::new(body, most).collect().await {
+                Ok(body) => Ok(Answer { status: head.status.as_u16(), body: body.to_bytes() }),
+                Err(error) if error.is::<LengthLimitError>() => Err(HttpError::TooLarge(most)),
+                Err(error) => Err(self.classify(&*error)),
+            }
+        };
+        let answer = timeout(patience, exchange).await.unwrap_or(Err(HttpError::Timeout(patience)));
+        answer.inspect_err(|_| self.disconnect())
     }
 
     /// Sends a request whose response does not end: `on_data` is called for each part, which is then dropped. The caller limits the time.
@@ -99,118 +174,42 @@ impl HttpClient {
     /// The connection has failed.
     pub async fn follow(
         &self,
-        target: &str,
-        json: Bytes,
-        authorization: Option<&Secret>,
+        request: &HttpRequest<'_>,
         on_data: &(dyn Fn() + Sync),
-    ) -> Result<(), String> {
-        let parts = |mut answer: hyper::Response<Incoming>| async move {
-            while let Some(part) = answer.frame().await {
-                part.map_err(|e| describe(&e))?;
-                on_data();
-            }
-            Ok(())
-        };
-        self.exchange(self.json_request(target, json, authorization)?, PROVIDER_TIMEOUT, parts).await
-    }
-
-    fn json_request(
-        &self,
-        target: &str,
-        json: Bytes,
-        authorization: Option<&Secret>,
-    ) -> Result<Request<Full<Bytes>>, String> {
-        let mut request = self.request(Method::POST, target, json);
-        let headers = request.headers_mut();
-        headers.insert(CONTENT_TYPE, HeaderValue::from_static("application/json"));
-        if let Some(authorization) = authorization {
-            headers.insert(AUTHORIZATION, sensitive(authorization)?);
+    ) -> Result<(), HttpError> {
+        let mut answer = self.begin(request).await?;
+        while let Some(part) = answer.frame().await {
+            part.map_err(|error| self.classify(&error))?;
+            on_data();
         }
-        Ok(request)
+        Ok(())
     }
 
-    fn request(&self, method: Method, target: &str, body: Bytes) -> Request<Full<Bytes>> {
-        let mut request = Request::new(Full::new(body));
-        *request.method_mut() = method;
-        // Target and host come from a valid URL.
-        *request.uri_mut() = target.parse().unwrap_or_default();
-        let host = HeaderValue::from_str(&self.url.host()).unwrap_or(HeaderValue::from_static(""));
-        let headers = request.headers_mut();
-        headers.insert(HOST, host);
-        headers.insert(USER_AGENT, HeaderValue::from_static(AGENT));
-        headers.insert(ACCEPT, HeaderValue::from_static("application/json"));
-        headers.insert(CONNECTION, HeaderValue::from_static("close"));
-        request
+    /// Makes the next request open a new connection.
+    pub fn disconnect(&self) {
+        self.pool.clear();
     }
 
-    async fn send(&self, request: Request<Full<Bytes>>) -> Result<Answer, String> {
-        self.send_within(request, PROVIDER_TIMEOUT, PROVIDER_ANSWER).await
-    }
-
-    async fn send_within(
-        &self,
-        request: Request<Full<Bytes>>,
-        patience: Duration,
-        most: usize,
-    ) -> Result<Answer, String> {
-        let answer = timeout(patience, self.exchange(request, patience, |answer| read(answer, most))).await;
-        answer.unwrap_or_else(|_| Err(format!("no answer within {patience:?}")))
-    }
-
-    async fn exchange<T, F: Future<Output = Result<T, String>>>(
-        &self,
-        request: Request<Full<Bytes>>,
-        patience: Duration,
-        read: impl FnOnce(hyper::Response<Incoming>) -> F,
-    ) -> Result<T, String> {
-        let socket = self.connector.connect(&self.url.address, patience).await.map_err(|e| e.to_string())?;
-        let transport = match &self.tls {
-            Some(tls) => {
-                encrypt(tls, socket, &self.url.address.host).await.map_err(|e| e.to_string())?.into()
+    async fn begin(&self, request: &HttpRequest<'_>) -> Result<Response<Incoming>, HttpError> {
+        let (client, is_reused) = self.pool.client();
+        match client.request(request.build(&self.url)?).await.map_err(|error| self.classify(&error)) {
+            Err(HttpError::Broken(_)) if is_reused && request.is_repeatable => {
+                self.disconnect();
+                let (client, _) = self.pool.client();
+                client.request(request.build(&self.url)?).await.map_err(|error| self.classify(&error))
             }
-            None => Transport::from(socket),
-        };
-        let (mut sender, connection) =
-            http1::handshake(TokioIo::new(transport)).await.map_err(|e| describe(&e))?;
-        let answered = async move {
-            let answer = sender.send_request(request).await.map_err(|e| describe(&e))?;
-            read(answer).await
-        };
-        drive(connection, answered).await
-    }
-}
-
-/// A header value that is kept out of logs.
-fn sensitive(text: &Secret) -> Result<HeaderValue, String> {
-    let mut value = HeaderValue::from_str(text.expose())
-        .map_err(|_| "the credentials have a character that no HTTP header can have")?;
-    value.set_sensitive(true);
-    Ok(value)
-}
-
-async fn read(answer: hyper::Response<Incoming>, most: usize) -> Result<Answer, String> {
-    let status = answer.status().as_u16();
-    let body = Limited::new(answer.into_body(), most).collect().await;
-    let body = body.map_err(|error| format!("its answer cannot be read: {error}"))?.to_bytes();
-    Ok(Answer { status, body })
-}
-
-/// Runs `work` while `connection` makes progress.
-async fn drive<T>(connection: impl Future, work: impl Future<Output = T>) -> T {
-    let (mut connection, mut work) = (pin!(connection), pin!(work));
-    let mut over = false;
-    poll_fn(|cx| {
-        // The connection may end before the response has been read.
-        over = over || connection.as_mut().poll(cx).is_ready();
-        match work.as_mut().poll(cx) {
-            Poll::Ready(done) => Poll::Ready(done),
-            Poll::Pending => Poll::Pending,
+            answer => answer,
         }
-    })
-    .await
-}
+    }
 
-/// The message of an error with its cause, which hyper leaves out.
-fn describe(error: &hyper::Error) -> String {
-    error.source().map_or_else(|| error.to_string(), |cause| format!("{error}: {cause}"))
+    fn classify(&self, error: &(dyn Error + 'static)) -> HttpError {
+        let causes = || successors(Some(error), |&error| error.source());
+        let known = causes().find_map(|cause| match cause.downcast_ref() {
+            Some(DialError::Denied(AccessError::Tls(why))) => Some(HttpError::Tls(why.clone())),
+            Some(other) => Some(HttpError::Unreachable(other.to_string())),
+            None if cause.downcast_ref().is_some_and(hyper::Error::is_parse) => Some(HttpError::NotHttp),
+            None => tls_refusal(cause.downcast_ref()?, &self.url.address.host).map(HttpError::Tls),
+        });
+        known.unwrap_or_else(|| HttpError::Broken(causes().last().unwrap_or(error).to_string()))
+    }
 }

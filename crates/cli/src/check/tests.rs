@@ -252,3 +252,19 @@ async fn brokers_that_speak_tls_behind_passthrough_are_no_fault() {
     assert!(good && report.contains("1 of 1 bootstrap servers reachable, TLS, forwarded unread"), "{report}");
     [file, list].iter().for_each(|file| std::fs::remove_file(file).expect("the file"));
 }
+
+#[tokio::test]
+async fn an_etcd_without_a_usable_endpoint_fails_the_live_check() {
+    let port = pointsman_testkit::kafka::free_ports(1).expect("a port")[0];
+    let state = format!("etcd: {{ endpoints: ['http://127.0.0.1:{port}'] }}");
+    let text = FILE.replace("file: pointsman-check.json", &state);
+    let mut config = Config::parse(&text, "pointsman.yaml", Path::new("")).expect("a valid file");
+    config.clusters.clear();
+    config.virtual_clusters.clear();
+
+    let found = ask_live(&config, async |_| panic!("there is no cluster"), async |_| None).await;
+
+    let expected =
+        format!("  etcd: 0 of 1 endpoint usable\n    http://127.0.0.1:{port}/: connection refused\n");
+    assert_eq!(found, (expected, false));
+}

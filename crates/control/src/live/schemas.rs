@@ -45,7 +45,8 @@ pub(super) async fn ask(probe: &ProbeKind, host: &Arc<str>) -> Result<Option<Sch
 }
 
 async fn get(endpoint: &Endpoint) -> Result<Value, String> {
-    let answer = HttpClient::new(endpoint, &Connector::default()).get().await;
+    let answer =
+        HttpClient::new(endpoint, &Connector::default()).get().await.map_err(|error| error.to_string());
     let json = answer.and_then(|answer| match answer.status {
         200 => serde_json::from_slice(&answer.body).map_err(|error| format!("no JSON: {error}")),
         status => Err(format!("HTTP status {status}")),

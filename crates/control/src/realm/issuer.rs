@@ -36,7 +36,7 @@ pub(super) async fn follow(name: Arc<str>, issuer: HttpClient, keys: Arc<KeysCel
 }
 
 async fn fetch(issuer: &HttpClient) -> Result<Keys, String> {
-    let answer = issuer.get().await?;
+    let answer = issuer.get().await.map_err(|error| error.to_string())?;
     if answer.status != 200 {
         return Err(format!("HTTP status {}", answer.status));
     }

@@ -14,18 +14,22 @@ mod claim;
 mod client;
 mod error;
 pub(super) mod fleet;
+mod live;
 mod root;
 mod space;
+#[cfg(test)]
+mod tests;
 mod wire;
 
 pub use error::{EtcdError, EtcdProblem};
+pub use live::EtcdReport;
 
 use super::{State, StateError, StateStore, lock, text};
 use claim::{Claimed, Holder};
 use client::Client;
 use pointsman_core::{
     config::{Config, EtcdConfig},
-    limits::{ETCD_LEASE, ETCD_RENEWAL, MAX_STATE},
+    limits::{ETCD_RENEWAL, MAX_STATE},
 };
 use root::Owner;
 use space::Space;
@@ -39,8 +43,6 @@ use tokio_util::task::AbortOnDropHandle;
 
 /// Time between two looks at a state that somebody else uses.
 const LOOK: Duration = Duration::from_millis(100);
-/// How long a start waits for a process that may have crashed: its lease, and what etcd needs to notice its end.
-const CRASHED: Duration = ETCD_LEASE.saturating_add(Duration::from_secs(2));
 
 /// A state in etcd.
 #[derive(Debug)]
@@ -61,7 +63,9 @@ impl EtcdStore {
     /// Another process uses the state, or etcd cannot be used.
     pub async fn open(etcd: &EtcdConfig, config: &Config) -> Result<Self, StateError> {
         let store = Self::shared(etcd, config);
-        let patience = Instant::now() + CRASHED;
+        claim::measure_lease(&store.space.client).await.map_err(|fault| store.error(fault.into()))?;
+        let crash_wait = store.space.client.crash_wait();
+        let patience = Instant::now() + crash_wait;
         loop {
             let holder = match store.space.take().await {
                 Ok(Claimed::Ours(_)) => break,
@@ -71,7 +75,7 @@ impl EtcdStore {
             if let Some(Holder { instance, .. }) = holder.filter(|_| Instant::now() >= patience) {
                 return Err(store.error(EtcdProblem::InUse(instance)));
             }
-            if Instant::now() >= patience + CRASHED {
+            if Instant::now() >= patience + crash_wait {
                 return Err(store.error(EtcdProblem::InUse("a fleet".into())));
             }
             sleep(LOOK).await;

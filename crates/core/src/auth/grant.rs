@@ -24,14 +24,14 @@ pub fn form(scope: Option<&str>, audience: Option<&str>) -> String {
     form
 }
 
-/// The header `Authorization` of the request.
-pub fn authorization(id: &str, secret: &Secret) -> Secret {
-    let pair = format!("{}:{}", escaped(id), escaped(secret.expose()));
+/// The header `Authorization` of the request. `encode`: id and secret are form-encoded first.
+pub fn authorization(id: &str, secret: &Secret, encode: bool) -> Secret {
+    let pair =
+        [id, secret.expose()].map(|part| if encode { escaped(part) } else { part.to_owned() }).join(":");
     Secret::new(format!("Basic {}", STANDARD.encode(pair)))
 }
 
-/// Both are form-encoded first, which some providers undo and others do not. So only that is encoded which would be taken for something
-/// else otherwise.
+/// Encodes only what a provider that decodes would take for something else.
 fn escaped(text: &str) -> String {
     let mut out = String::with_capacity(text.len());
     for c in text.chars() {
@@ -81,7 +81,7 @@ mod tests {
         assert_eq!(form(None, None), "grant_type=client_credentials");
         let both = form(Some("api://x/.default"), Some("a b"));
         assert_eq!(both, "grant_type=client_credentials&scope=api%3A%2F%2Fx%2F.default&audience=a+b");
-        let header = authorization("id:1", &Secret::new("a~b+c%".into()));
+        let header = authorization("id:1", &Secret::new("a~b+c%".into()), true);
         let pair =
             STANDARD.decode(header.expose().strip_prefix("Basic ").expect("the scheme")).expect("Base64");
         assert_eq!(pair, b"id%3A1:a~b%2Bc%25");

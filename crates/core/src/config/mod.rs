@@ -46,8 +46,8 @@ pub use renaming::split_cluster_name;
 pub use routes::{ChainConfig, RouteConfig};
 pub use security::{
     AclRules, AdminConfig, Authorization, AwsMskIam, ClientAuth, ClientTls, ClusterAccess, ClusterSasl,
-    Endpoint, JwksSource, ListenerSasl, ListenerTls, Login, OAuthRules, ProxyProtocol, SecretSource,
-    Security, ServerNameRule, TokenEndpoint, TokenSource,
+    Endpoint, JwksSource, ListenerSasl, ListenerTls, Login, OAuthRules, Passwords, ProxyProtocol,
+    SecretSource, Security, ServerNameRule, TokenEndpoint, TokenSource,
 };
 pub use state::EtcdConfig;
 pub use url::HttpUrl;

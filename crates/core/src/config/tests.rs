@@ -302,6 +302,7 @@ virtual_clusters:
         ca_file: Some("/etc/pointsman/ca.pem".into()),
         identity: Some(("/p.pem".into(), "/etc/pointsman/p.key".into())),
         server_name: ServerNameRule::Named("registry.example.com".into()),
+        ..ClientTls::default()
     };
     let b = &config.clusters[1].health.probe;
     assert_eq!(*b, http(8082, (200, 299), Some(tls)));

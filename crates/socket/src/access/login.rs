@@ -1,7 +1,7 @@
 //! The SASL login at a broker.
 
-use super::{secrets, tokens::Tokens};
-use crate::{connect::Connector, error::AccessError, transport::Transport};
+use super::tokens::Tokens;
+use crate::{connect::Connector, error::AccessError, secrets, transport::Transport};
 use aws_lc_rs::rand::{SecureRandom, SystemRandom};
 use base64::{Engine, engine::general_purpose::STANDARD_NO_PAD};
 use bytes::Bytes;

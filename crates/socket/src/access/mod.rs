@@ -8,11 +8,10 @@
 //! with that reason.
 
 mod login;
-mod secrets;
+mod provider;
 mod spares;
 mod tokens;
 
-pub use secrets::read as read_secret;
 pub use spares::Spares;
 
 use crate::{connect::Connector, encrypt::encrypt, error::AccessError, tls::Watched, transport::Transport};

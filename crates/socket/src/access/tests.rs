@@ -1,7 +1,7 @@
 //! Logins against a server that speaks with the other side of the same conversations.
 
 use super::*;
-use crate::dial::Dialer;
+use crate::{dial::Dialer, secrets};
 use bytes::Bytes;
 use pointsman_core::{
     auth::{

@@ -3,14 +3,14 @@
 //! Only one request for a token runs at a time, however many connections need it. It continues when they give up. While
 //! the old token is valid, a connection waits for [`RENEWAL_WAIT`] at most.
 
-use super::secrets;
-use crate::{connect::Connector, http::HttpClient};
+use super::provider::Provider;
+use crate::{connect::Connector, secrets};
 use pointsman_core::{
     auth::{
         aws::{self, AwsKeys},
-        grant::{self, Grant},
+        grant::Grant,
     },
-    config::{AwsMskIam, SecretSource, TokenEndpoint, TokenSource},
+    config::{AwsMskIam, SecretSource, TokenSource},
     limits::PROVIDER_TIMEOUT,
     secret::Secret,
 };
@@ -34,7 +34,7 @@ const REFUSED: Duration = Duration::from_secs(10);
 #[derive(Debug)]
 enum Source {
     Secret(SecretSource),
-    Endpoint(Box<TokenEndpoint>, Box<HttpClient>),
+    Endpoint(Box<Provider>),
     AwsMskIam(AwsMskIam),
 }
 
@@ -87,10 +87,7 @@ impl Tokens {
     pub(super) fn new(source: TokenSource, connector: &Connector) -> Self {
         let source = match source {
             TokenSource::Secret(source) => Source::Secret(source),
-            TokenSource::Endpoint(rules) => {
-                let client = Box::new(HttpClient::new(&rules.endpoint, connector));
-                Source::Endpoint(rules, client)
-            }
+            TokenSource::Endpoint(rules) => Source::Endpoint(Box::new(Provider::new(*rules, connector))),
             TokenSource::AwsMskIam(rules) => Source::AwsMskIam(rules),
         };
         Self { source: Arc::new(source), newest: Arc::default() }
@@ -150,14 +147,7 @@ impl Source {
     async fn get(&self) -> Result<Grant, String> {
         match self {
             Self::Secret(source) => Ok(Grant { token: secrets::read(source).await?, lifetime: None }),
-            Self::Endpoint(rules, client) => {
-                let secret = secrets::read(&rules.client_secret).await?;
-                let form = grant::form(rules.scope.as_deref(), rules.audience.as_deref());
-                let header = grant::authorization(&rules.client_id, &secret);
-                let answer = client.post(form, &header).await.map_err(|why| format!("{client}: {why}"))?;
-                grant::read(answer.status, &answer.body, unix_time())
-                    .map_err(|why| format!("{client}: {why}"))
-            }
+            Self::Endpoint(provider) => provider.grant(unix_time()).await,
             Self::AwsMskIam(AwsMskIam { region, credentials, profile }) => {
                 let keys = match credentials {
                     None => AwsKeys::of_environment(|name| std::env::var(name).ok())

@@ -1,18 +1,18 @@
 //! The content of certificates: names and validity. Nothing here checks the signature.
 
 use super::{
-    files,
-    x509::{Attribute, Certificate, Name, Validity, validity_of_list},
+    configs::{cert_file, crl_file},
+    x509::{self, Validity},
 };
-use pointsman_core::auth::principal::{CertificateName, PrincipalRules};
-use rustls::{
-    client::verify_server_name,
-    pki_types::{CertificateDer, ServerName},
-    server::ParsedCertificate,
+use pointsman_core::{
+    auth::principal::{CertificateName, PrincipalRules},
+    config::{ListenerTls, Passwords},
 };
+use rustls::pki_types::{CertificateDer, ServerName};
 use std::{fmt::Write, path::Path};
-use yasna::tags::{
-    TAG_BMPSTRING, TAG_GENERALSTRING, TAG_IA5STRING, TAG_PRINTABLESTRING, TAG_TELETEXSTRING, TAG_UTF8STRING,
+use x509_parser::{
+    asn1_rs::{Class, Tag, ToDer},
+    prelude::{AttributeTypeAndValue, GeneralName, X509Certificate, X509Name},
 };
 
 /// Names of attribute types in RFC 2253, by object identifier.
@@ -28,42 +28,23 @@ const WORDS: [(&str, &str); 9] = [
     ("0.9.2342.19200300.100.1.25", "DC"),
 ];
 
-impl Validity {
-    /// When a certificate in DER is valid; `None`: it cannot be read.
-    pub fn of_certificate(der: &[u8]) -> Option<Self> {
-        Certificate::read(der).map(|read| read.validity)
-    }
-
-    /// When a revocation list in DER is current; `None`: it cannot be read.
-    pub fn of_list(der: &[u8]) -> Option<Self> {
-        validity_of_list(der)
-    }
-
-    fn and(self, other: Self) -> Self {
-        Self { from: self.from.max(other.from), until: self.until.min(other.until) }
-    }
-}
-
 /// When all certificates in a file are valid; `None`: there is none, or the file cannot be read.
-pub fn validity_of_chain(file: &Path) -> Option<Validity> {
-    let chain = files::chain(file).ok()?;
+pub fn validity_of_chain(file: &Path, passwords: &Passwords) -> Option<Validity> {
+    let chain = cert_file(file, passwords).chain().ok()?;
     chain.iter().filter_map(|der| Validity::of_certificate(der)).reduce(Validity::and)
 }
 
 /// When all revocation lists in a file are current; `None`: there is none, or the file cannot be read.
 pub fn validity_of_lists(file: &Path) -> Option<Validity> {
-    let lists = files::revocations(file).ok()?;
+    let lists = crl_file(file).revocations().ok()?;
     lists.iter().filter_map(|list| Validity::of_list(list)).reduce(Validity::and)
 }
 
 /// The hosts whose names are missing in the certificate; none if the file cannot be read.
-pub fn unnamed<'a>(file: &Path, hosts: impl IntoIterator<Item = &'a str>) -> Vec<&'a str> {
-    let Ok(chain) = files::chain(file) else { return Vec::new() };
-    let Some(own) = chain.first().and_then(|own| ParsedCertificate::try_from(own).ok()) else {
-        return Vec::new();
-    };
-    let fits =
-        |host: &str| ServerName::try_from(host).is_ok_and(|name| verify_server_name(&own, &name).is_ok());
+pub fn unnamed<'a>(tls: &ListenerTls, hosts: impl IntoIterator<Item = &'a str>) -> Vec<&'a str> {
+    let Ok(chain) = cert_file(&tls.cert_file, &tls.passwords).chain() else { return Vec::new() };
+    let has = |name| x509::has_alternative_name(&chain[0], &name) || x509::has_common_name(&chain[0], &name);
+    let fits = |host: &str| ServerName::try_from(host.to_owned()).is_ok_and(has);
     hosts.into_iter().filter(|host| !fits(host)).collect()
 }
 
@@ -72,7 +53,7 @@ pub fn unnamed<'a>(file: &Path, hosts: impl IntoIterator<Item = &'a str>) -> Vec
 /// # Errors
 /// No rule matches any of its names.
 pub fn principal(certificate: &CertificateDer<'_>, rules: &PrincipalRules) -> Result<String, String> {
-    let names = Certificate::read(certificate).map(|read| names(&read, rules.from)).unwrap_or_default();
+    let names = x509::certificate(certificate).map(|read| names(&read, rules.from)).unwrap_or_default();
     names.iter().find_map(|name| rules.mapping.apply(name)).ok_or_else(|| match names.first() {
         // Quoted, because the client chooses the name, although a trusted CA has signed it.
         Some(name) => {
@@ -82,41 +63,46 @@ pub fn principal(certificate: &CertificateDer<'_>, rules: &PrincipalRules) -> Re
     })
 }
 
-fn names(certificate: &Certificate, from: CertificateName) -> Vec<String> {
-    // The tags of `GeneralName`.
-    let tag = match from {
-        CertificateName::Subject => return vec![distinguished(&certificate.subject)],
-        CertificateName::Email => 1,
-        CertificateName::Dns => 2,
-        CertificateName::Uri => 6,
+fn names(certificate: &X509Certificate<'_>, from: CertificateName) -> Vec<String> {
+    if from == CertificateName::Subject {
+        return vec![distinguished(certificate.subject())];
+    }
+    let Ok(Some(names)) = certificate.subject_alternative_name() else { return Vec::new() };
+    let text = |name: &GeneralName<'_>| match (from, name) {
+        (CertificateName::Email, GeneralName::RFC822Name(text))
+        | (CertificateName::Dns, GeneralName::DNSName(text))
+        | (CertificateName::Uri, GeneralName::URI(text)) => Some((*text).to_owned()),
+        _ => None,
     };
-    certificate.alternative_names(tag)
+    names.value.general_names.iter().filter_map(text).collect()
 }
 
 /// A distinguished name as Java writes it (`X500Principal.getName()`), because rules and ACLs expect that form: RFC
 /// 2253, the most specific part first.
-fn distinguished(name: &Name) -> String {
-    let part = |attributes: &Vec<Attribute>| attributes.iter().map(attribute).collect::<Vec<_>>().join("+");
-    name.iter().rev().map(part).collect::<Vec<_>>().join(",")
+fn distinguished(name: &X509Name<'_>) -> String {
+    let mut parts: Vec<_> =
+        name.iter().map(|part| part.iter().map(attribute).collect::<Vec<_>>().join("+")).collect();
+    parts.reverse();
+    parts.join(",")
 }
 
-fn attribute(Attribute { kind, value, encoded }: &Attribute) -> String {
-    let kind = kind.to_string();
+fn attribute(attribute: &AttributeTypeAndValue<'_>) -> String {
+    let (kind, value) = (attribute.attr_type().to_id_string(), attribute.attr_value());
     let word = WORDS.iter().find(|(known, _)| *known == kind).map(|(_, word)| *word);
-    let is_text = matches!(
-        value.tag(),
-        TAG_PRINTABLESTRING
-            | TAG_UTF8STRING
-            | TAG_IA5STRING
-            | TAG_TELETEXSTRING
-            | TAG_GENERALSTRING
-            | TAG_BMPSTRING
-    );
+    let texts = [
+        Tag::PrintableString,
+        Tag::Utf8String,
+        Tag::Ia5String,
+        Tag::TeletexString,
+        Tag::GeneralString,
+        Tag::BmpString,
+    ];
+    let is_text = value.class() == Class::Universal && texts.contains(&value.tag());
     match word {
-        Some(word) if is_text => format!("{word}={}", escaped(&String::from_utf8_lossy(value.value()))),
+        Some(word) if is_text => format!("{word}={}", escaped(&String::from_utf8_lossy(value.data))),
         _ => {
             let mut text = format!("{}=#", word.unwrap_or(&kind));
-            for byte in encoded {
+            for byte in value.to_der_vec().unwrap_or_default() {
                 let _ = write!(text, "{byte:02x}");
             }
             text
@@ -142,7 +128,8 @@ fn escaped(value: &str) -> String {
 
 #[cfg(test)]
 mod tests {
-    use super::{super::x509, *};
+    use super::*;
+    use x509_parser::prelude::FromDer;
 
     fn hex(text: &str) -> Vec<u8> {
         let byte = |at: usize| u8::from_str_radix(&text[at..at + 2], 16).expect("hexadecimal");
@@ -186,7 +173,7 @@ mod tests {
         ];
         for (bytes, expected) in cases {
             let bytes = hex(bytes);
-            assert_eq!(distinguished(&x509::name(&bytes).expect(expected)), expected);
+            assert_eq!(distinguished(&X509Name::from_der(&bytes).expect(expected).1), expected);
         }
     }
 }

@@ -129,6 +129,7 @@ impl Authority {
             crl_file: Some(self.file("revoked.pem")),
             principal: None,
             names: None,
+            passwords: Arc::default(),
         }
         .into()
     }

@@ -2,7 +2,7 @@
 
 use super::{
     buffers::Buffer,
-    keys::explain_algorithms,
+    explain::explain,
     session::{Progress, Session},
     stream::TlsStream,
 };
@@ -10,21 +10,24 @@ use rustls::{
     CertificateError, ClientConfig, Error, ServerConfig, client::UnbufferedClientConnection,
     pki_types::ServerName, server::UnbufferedServerConnection,
 };
-use std::{fmt, future::poll_fn, io, sync::Arc};
+use std::{future::poll_fn, io, sync::Arc};
 use tokio::{io::AsyncWriteExt, net::TcpStream};
 
 /// First byte of a handshake record. A Kafka request that begins with it would have 369 MB.
 const HANDSHAKE: u8 = 0x16;
 
 /// Why the handshake failed.
-#[derive(Debug)]
+#[derive(Debug, thiserror::Error)]
 pub enum HandshakeError {
     /// The socket failed, or the peer closed the connection.
-    Io(io::Error),
+    #[error("the connection ended before the TLS handshake did: {0}")]
+    Io(#[from] io::Error),
     /// The peer does not speak TLS.
+    #[error("the other side does not speak TLS")]
     NotTls,
-    /// One side refused the other.
-    Tls(rustls::Error),
+    /// One side refused the other. The message is worded for a listener.
+    #[error("the TLS handshake failed: {}", explain(.0, "tls.client_ca_file"))]
+    Tls(#[from] rustls::Error),
 }
 
 impl HandshakeError {
@@ -45,39 +48,6 @@ impl HandshakeError {
             CertificateError::UnknownIssuer => "certificate of an unknown CA",
             _ => "invalid certificate",
         })
-    }
-}
-
-impl fmt::Display for HandshakeError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::Io(error) => write!(f, "the connection ended before the TLS handshake did: {error}"),
-            Self::NotTls => f.write_str("the other side does not speak TLS"),
-            Self::Tls(Error::InvalidCertificate(CertificateError::Revoked)) => {
-                f.write_str("the TLS handshake failed: the other side's certificate has been revoked")
-            }
-            Self::Tls(Error::InvalidCertificate(CertificateError::UnknownRevocationStatus)) => f.write_str(
-                "the TLS handshake failed: `crl_file` has no list of a CA that the other side's certificate is from",
-            ),
-            Self::Tls(error) => {
-                let why = explain_algorithms(error).unwrap_or_else(|| error.to_string());
-                write!(f, "the TLS handshake failed: {why}")
-            }
-        }
-    }
-}
-
-impl std::error::Error for HandshakeError {}
-
-impl From<io::Error> for HandshakeError {
-    fn from(error: io::Error) -> Self {
-        Self::Io(error)
-    }
-}
-
-impl From<rustls::Error> for HandshakeError {
-    fn from(error: rustls::Error) -> Self {
-        Self::Tls(error)
     }
 }
 

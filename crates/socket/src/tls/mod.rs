@@ -5,28 +5,33 @@
 
 mod buffers;
 mod certificate;
+mod configs;
 mod detect;
+mod encrypted;
+mod explain;
 mod files;
+mod formats;
 mod handshake;
-mod keys;
-mod names;
 mod session;
 mod stream;
+mod trust;
 mod x509;
 
 pub use certificate::{principal, unnamed, validity_of_chain, validity_of_lists};
 pub use detect::speaks_tls;
+pub(crate) use explain::{explain, issue_with};
 pub use files::{FileFault, Reads, Stamp, Watched};
 pub use handshake::{HandshakeError, accept, connect, refuse_name};
-pub(crate) use keys::explain_algorithms;
 pub use stream::TlsStream;
 pub use x509::Validity;
 
 #[cfg(test)]
 mod client_certificate_tests;
 #[cfg(test)]
-mod keys_tests;
+pub(crate) mod keys_tests;
 #[cfg(test)]
 mod tests;
+#[cfg(test)]
+mod trust_tests;
 #[cfg(test)]
 mod x509_tests;

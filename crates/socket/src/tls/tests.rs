@@ -142,6 +142,7 @@ impl Files {
             crl_file: None,
             principal: None,
             names: None,
+            passwords: Arc::default(),
         }
         .into()
     }

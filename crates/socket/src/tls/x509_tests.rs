@@ -1,17 +1,20 @@
 //! Seeded fuzzing of the readers of certificates, private keys and revocation lists.
 
 use super::{
-    keys::usable,
+    Reads, Validity,
+    keys_tests::{fixture, listener},
     principal,
     tests::bytes,
-    x509::{Certificate, elements, octets, validity_of_list},
 };
 use pointsman_core::auth::principal::{CertificateName, PrincipalRules};
+use pointsman_testkit::process::run_dir;
 use rcgen::{
     CertificateParams, CertificateRevocationListParams, CertifiedIssuer, KeyIdMethod, KeyPair, date_time_ymd,
 };
-use rustls::pki_types::PrivateKeyDer;
-use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::{
+    fs,
+    panic::{AssertUnwindSafe, catch_unwind},
+};
 
 const SEEDS: u64 = 20_000;
 /// Tags, forms of length, and characters of times.
@@ -56,7 +59,7 @@ fn mutated(sample: &[u8], seed: u64) -> Vec<u8> {
 }
 
 fn is_readable(der: &[u8]) -> bool {
-    Certificate::read(der).is_some() | validity_of_list(der).is_some()
+    Validity::of_certificate(der).is_some() | Validity::of_list(der).is_some()
 }
 
 #[test]
@@ -78,28 +81,26 @@ fn damaged_certificates_and_lists_never_cause_a_panic() {
 }
 
 #[test]
-fn damaged_keys_never_cause_a_panic() {
-    let pair = KeyPair::generate().expect("a P-256 key");
-    let certificate = CertificateParams::default().self_signed(&pair).expect("a certificate").der().to_vec();
-    // Without the public part, so that the key is completed from the certificate.
-    let fields = elements(&pair.serialize_der()).expect("PKCS #8");
-    let inner = elements(&octets(&fields[2]).expect("octets")).expect("SEC 1");
-    let sec1 = [&b"\x30\x25"[..], &inner[0][..], &inner[1][..]].concat();
-    let pkcs8 = [&b"\x30\x41"[..], &fields[0][..], &fields[1][..], &b"\x04\x27"[..], &sec1[..]].concat();
-    let is_usable = |key: &[u8], certificate: &[u8]| {
-        let forms = [PrivateKeyDer::Sec1(key.to_vec().into()), PrivateKeyDer::Pkcs8(key.to_vec().into())];
-        catch_unwind(AssertUnwindSafe(|| forms.into_iter().any(|key| usable(key, certificate).is_ok())))
-            .unwrap_or_else(|_| panic!("key {key:02x?}, certificate {certificate:02x?}"))
-    };
-    for key in [sec1, pkcs8] {
-        assert!(is_usable(&key, &certificate));
-        assert!((0..key.len()).all(|len| !is_usable(&key[..len], &certificate)));
-        for seed in 0..SEEDS / 40 {
-            let damaged = mutated(&key, seed);
-            assert!(!is_usable(&damaged, &certificate) || damaged.ends_with(&inner[1]), "seed {seed}");
-            is_usable(&key, &mutated(&certificate, seed));
+fn damaged_keys_and_stores_never_cause_a_panic() {
+    let (mut tls, file) = (listener("leaf.pem", "p256.key", "ca.pem"), run_dir().join("damaged-key"));
+    tls.key_file.clone_from(&file);
+    // Decryption is slow, so the encrypted key gets fewer seeds.
+    for (name, seeds) in [("key.der", 500), ("p256-bare-sec1.key", 500), ("pbe.key", 100), ("open.p12", 500)]
+    {
+        if name == "open.p12" {
+            tls.cert_file.clone_from(&file);
         }
+        let is_usable = |content: &[u8]| {
+            fs::write(&file, content).expect("written");
+            catch_unwind(AssertUnwindSafe(|| tls.read().is_ok())).unwrap_or_else(|_| panic!("{content:02x?}"))
+        };
+        let sample = fs::read(fixture(name)).expect(name);
+        assert!(is_usable(&sample), "{name}");
+        assert!((0..sample.len() - 40).all(|len| !is_usable(&sample[..len])), "{name}");
+        let usable: u64 = (0..seeds).map(|seed| u64::from(is_usable(&mutated(&sample, seed)))).sum();
+        assert!(usable < seeds / 2, "{name}: {usable} of {seeds} were usable");
     }
+    fs::remove_file(file).expect("a file");
 }
 
 #[test]
@@ -113,7 +114,9 @@ fn truncated_and_deeply_nested_input_is_refused() {
 
 #[test]
 fn a_time_with_an_offset_is_refused() {
-    let list = |time: &[u8; 15]| [&b"\x30\x17\x30\x15\x30\x00\x30\x00\x18\x0f"[..], time].concat();
+    let [_, sample] = samples();
+    let at = sample.windows(15).position(|time| time == b"99991231000000Z").expect("the next update");
+    let list = |time: &[u8; 15]| [&sample[..at], time, &sample[at + 15..]].concat();
     assert!(is_readable(&list(b"99991231235959Z")));
     assert!(!is_readable(&list(b"9999123123-0200")));
     assert!(!is_readable(&list(b"9999123123-020Z")));

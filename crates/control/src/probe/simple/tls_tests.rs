@@ -165,7 +165,9 @@ async fn a_certificate_for_another_name_is_refused_until_that_name_is_set() {
     let ca = Ca::new();
     let registry = ca.registry("registry.example.com", false).await;
 
-    let expected = "TLS: its certificate is not for `localhost`: set `tls.server_name` to a name that it has";
+    let expected = "TLS: its certificate is not for `localhost`: set `tls.server_name` to a name that it has, or issue it with \
+                    `openssl x509 -req -in own.csr -CA ca.pem -CAkey ca.key -days 365 -out own.pem \
+                    -extfile <(echo subjectAltName=DNS:localhost)`";
     assert_eq!(probe(&registry, Some(ca.trusting())).await, Err(expected.into()));
 
     let named =
@@ -217,9 +219,8 @@ fn check_names_the_file_its_key_and_what_would_be_right() {
     ca.write("other.key", &other.issue("x").1);
     assert_eq!(check(&ca, "ca_file: ca.pem, cert_file: own.pem, key_file: own.key"), [""; 0]);
 
-    let ca_remedy =
-        "name a PEM file with the certificate of the CA that the other side's certificate is from";
-    let key_remedy = "name a PEM file with the key of the certificate in `cert_file`, not encrypted";
+    let ca_remedy = "name a PEM or PKCS #12 file with the other side's certificate, or with that of its CA";
+    let key_remedy = "name a PEM or PKCS #12 file with the key of the certificate in `cert_file`";
     let path = "clusters.p.health.probe.http.tls";
     for (tls, expected) in [
         (
@@ -233,7 +234,7 @@ fn check_names_the_file_its_key_and_what_would_be_right() {
             "ca_file: ca.pem, cert_file: empty.pem, key_file: own.key",
             format!(
                 "10:24: {path}.cert_file: empty.pem has no certificate; \
-                 name a PEM file with a chain of certificates, the client's own first"
+                 name a PEM or PKCS #12 file with a chain of certificates, Pointsman's own first"
             ),
         ),
         (

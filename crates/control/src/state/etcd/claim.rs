@@ -96,8 +96,12 @@ impl Claim {
         if answer.succeeded {
             return Ok(Claimed::Ours(Self { lease: id, revision: answer.header.revision }));
         }
-        revoke(client, &id).await;
-        Self::look(client, key, own).await
+        // A member whose answer was lost may have carried the transaction out before the next one was asked.
+        let found = Self::look(client, key, own).await?;
+        if !matches!(found, Claimed::Ours(_)) {
+            revoke(client, &id).await;
+        }
+        Ok(found)
     }
 
     /// Who has the key now.
@@ -139,7 +143,35 @@ impl Claim {
 /// Gets a lease, and returns its id.
 pub(super) async fn grant(client: &Client) -> Result<String, Fault> {
     let body = json!({ "TTL": ETCD_LEASE.as_secs().to_string() });
-    client.call(&Request { path: "/v3/lease/grant", body }).await.map(|Lease { id, .. }| id)
+    let Lease { id, ttl } = client.call(&Request { path: "/v3/lease/grant", body }).await?;
+    // With a shorter lease an instance would still serve when the others take it for gone.
+    let Some(seconds) = ttl.parse().ok().filter(|seconds: &u32| u64::from(*seconds) >= ETCD_LEASE.as_secs())
+    else {
+        return Err(Fault::Refused(format!("it grants no lease of at least {ETCD_LEASE:?}")));
+    };
+    if client.note_lease(seconds)
+        && let Some(warning) = long_lease(client)
+    {
+        tracing::warn!("{warning}");
+    }
+    Ok(id)
+}
+
+/// Finds out how long leases last on this etcd.
+pub(super) async fn measure_lease(client: &Client) -> Result<(), Fault> {
+    revoke(client, &grant(client).await?).await;
+    Ok(())
+}
+
+/// The warning for an etcd that grants more than it is asked for.
+pub(super) fn long_lease(client: &Client) -> Option<String> {
+    let lease = client.lease();
+    (lease > ETCD_LEASE).then(|| {
+        format!(
+            "etcd grants leases of {lease:?} instead of {ETCD_LEASE:?}, so nobody decides for {lease:?} after a crash of the deciding \
+             instance; lower etcd's --election-timeout to shorten that"
+        )
+    })
 }
 
 /// Renews a lease. Returns false if it has ended.

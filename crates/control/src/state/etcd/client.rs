@@ -2,20 +2,20 @@
 //!
 //! Numbers of 64 bits are text in this JSON. They are only compared and sent back, so they stay text.
 
-use super::wire::{Envelope, Fault, Request};
+use super::wire::{Envelope, Fault, Request, TXN};
 use bytes::Bytes;
 use pointsman_core::{
     config::{EtcdConfig, SecretSource},
-    limits::{ETCD_ANSWER, ETCD_TIMEOUT},
+    limits::{ETCD_ANSWER, ETCD_LEASE, ETCD_TIMEOUT},
     secret::Secret,
 };
-use pointsman_socket::{Answer, Connector, HttpClient, read_secret};
+use pointsman_socket::{Answer, Connector, HttpClient, HttpRequest, read_secret};
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 use std::{
     sync::{
         Mutex, PoisonError,
-        atomic::{AtomicUsize, Ordering},
+        atomic::{AtomicU32, AtomicUsize, Ordering},
     },
     time::Duration,
 };
@@ -28,6 +28,8 @@ pub(super) struct Client {
     last: AtomicUsize,
     login: Option<(String, SecretSource)>,
     token: Mutex<Option<Secret>>,
+    /// Seconds of the last lease that etcd has granted; 0: there was none.
+    granted: AtomicU32,
 }
 
 /// What follows from the answer of one member.
@@ -35,8 +37,9 @@ enum Outcome {
     Done(Bytes),
     /// The token has expired, or there is none yet.
     LogIn,
-    /// Another member may do better.
+    /// The member cannot serve now.
     Next(String),
+    /// The call had no effect. Another member may still accept it: this one may be a learner, or overloaded.
     Refused(String),
 }
 
@@ -48,7 +51,24 @@ impl Client {
             last: AtomicUsize::new(0),
             login: config.login.clone(),
             token: Mutex::default(),
+            granted: AtomicU32::new(0),
         }
+    }
+
+    /// How long a lease lasts on this etcd, as far as it is known.
+    pub(super) fn lease(&self) -> Duration {
+        Duration::from_secs(self.granted.load(Ordering::Relaxed).into()).max(ETCD_LEASE)
+    }
+
+    /// Notes the length of a granted lease. Returns whether it has changed.
+    pub(super) fn note_lease(&self, seconds: u32) -> bool {
+        self.granted.swap(seconds, Ordering::Relaxed) != seconds
+    }
+
+    /// How long the keys of a crashed process may last: its lease, an election timeout by which a new leader of etcd extends it (at most two
+    /// thirds of it), and what etcd needs to notice its end.
+    pub(super) fn crash_wait(&self) -> Duration {
+        2 * self.lease()
     }
 
     /// Calls a method with the usual deadline.
@@ -79,21 +99,22 @@ impl Client {
     pub(super) async fn follow(&self, Request { path, body }: &Request, on_data: &(dyn Fn() + Sync)) {
         let token = self.token.lock().unwrap_or_else(PoisonError::into_inner).clone();
         let member = &self.members[self.last.load(Ordering::Relaxed)];
-        if let Err(why) = member.follow(path, body.to_string().into(), token.as_ref(), on_data).await {
+        if let Err(why) = member.follow(&post(path, body, token.as_ref()), on_data).await {
             tracing::debug!("{member}: {path}: {why}");
         }
     }
 
     /// Asks the members in turn. `None`: etcd wants a new login.
     async fn attempt(&self, path: &str, body: &Value, patience: Duration) -> Result<Option<Bytes>, Fault> {
-        let body = Bytes::from(body.to_string());
         let token = self.token.lock().unwrap_or_else(PoisonError::into_inner).clone();
         let (first, count) = (self.last.load(Ordering::Relaxed), self.members.len());
-        let mut why = Vec::new();
+        let (request, mut why, mut is_refused) = (post(path, body, token.as_ref()), Vec::new(), false);
         for at in (0..count).map(|turn| (first + turn) % count) {
             let member = &self.members[at];
-            let answer = member.call(path, body.clone(), token.as_ref(), patience, ETCD_ANSWER).await;
-            match answer.map_or_else(Outcome::Next, |answer| outcome(&answer)) {
+            let answer = member.send(&request, patience, ETCD_ANSWER).await;
+            let problem = match answer
+                .map_or_else(|error| Outcome::Next(error.to_string()), |answer| outcome(&answer))
+            {
                 Outcome::Done(answer) => {
                     self.last.store(at, Ordering::Relaxed);
                     return Ok(Some(answer));
@@ -103,14 +124,19 @@ impl Client {
                     let why = "it wants a login: set `state.etcd.username` and `password`";
                     return Err(Fault::Refused(why.into()));
                 }
-                Outcome::Next(problem) => {
-                    why.push(format!("{member}: {problem}"));
-                    self.last.store((at + 1) % count, Ordering::Relaxed);
+                Outcome::Next(problem) => problem,
+                Outcome::Refused(problem) => {
+                    is_refused = true;
+                    problem
                 }
-                Outcome::Refused(problem) => return Err(Fault::Refused(problem)),
-            }
+            };
+            why.push(format!("{member}: {problem}"));
+            // Behind a load balancer a new connection may lead to another member.
+            member.disconnect();
+            self.last.store((at + 1) % count, Ordering::Relaxed);
         }
-        Err(Fault::Unreachable(why.join("; ")))
+        let why = why.join("; ");
+        Err(if is_refused { Fault::Refused(why) } else { Fault::Unreachable(why) })
     }
 
     async fn log_in(&self, patience: Duration) -> Result<(), Fault> {
@@ -129,16 +155,19 @@ impl Client {
     }
 }
 
+/// A transaction that arrives twice fails its own conditions. All other calls can be repeated: a second lease only expires.
+fn post<'a>(path: &'a str, body: &Value, token: Option<&'a Secret>) -> HttpRequest<'a> {
+    let request = HttpRequest::new("POST", path, body.to_string()).header("content-type", "application/json");
+    request.authorization(token).repeatable(path != TXN)
+}
+
 fn outcome(answer: &Answer) -> Outcome {
     const UNAUTHENTICATED: u16 = 401;
     if answer.status == 200 {
         return Outcome::Done(answer.body.clone());
     }
     let Ok(why) = serde_json::from_slice(&answer.body).map(Envelope::into_message) else {
-        return Outcome::Next(format!(
-            "status {} without an error of etcd: start etcd with --enable-grpc-gateway, and name its client port",
-            answer.status
-        ));
+        return plain_refusal(answer);
     };
     // A token is refused in different ways: none, an unknown one, and one from before a change of rights.
     let wants_login = ["user name is empty", "invalid auth token", "revision of auth store is old"];
@@ -146,6 +175,28 @@ fn outcome(answer: &Answer) -> Outcome {
         return Outcome::LogIn;
     }
     if answer.status >= 500 { Outcome::Next(why) } else { Outcome::Refused(why) }
+}
+
+/// An answer that is not from the gateway, but from etcd's HTTP server or a proxy. Its text is not quoted: it may repeat the request.
+fn plain_refusal(Answer { status, body }: &Answer) -> Outcome {
+    let says = |words| String::from_utf8_lossy(body).contains(words);
+    let why = match status {
+        400 if says("CommonName of client") => {
+            "with users enabled, its gateway accepts no client certificate that has a CN: issue `state.etcd.tls.cert_file` \
+             without one (`openssl req -new -subj /O=pointsman`), and log in with `username` and `password`"
+        }
+        400 if says("HTTPS") => "the port speaks TLS: write https://",
+        404 => {
+            "status 404 without an error of etcd: start etcd with --enable-grpc-gateway, and name its client port"
+        }
+        421 => "it does not accept this host name: add it to etcd's --host-whitelist",
+        _ => {
+            return Outcome::Next(format!(
+                "status {status} without an error of etcd: check the port, and any proxy before it"
+            ));
+        }
+    };
+    Outcome::Refused(why.into())
 }
 
 #[cfg(test)]

@@ -13,7 +13,7 @@ mod facts;
 mod round;
 
 use super::{
-    CRASHED, EtcdError, EtcdProblem, LOOK,
+    EtcdError, EtcdProblem, LOOK,
     claim::{Claim, Holder},
     client::Client,
     root::Owner,
@@ -243,7 +243,7 @@ async fn first_reading(rounds: &mut Rounds) -> Result<Reading, StateError> {
             Err(problem) => problem,
         };
         let patience = match problem {
-            EtcdProblem::InUse(_) | EtcdProblem::NameTaken(_) => CRASHED,
+            EtcdProblem::InUse(_) | EtcdProblem::NameTaken(_) => rounds.space.client.crash_wait(),
             EtcdProblem::Unreadable(_) => START,
             _ => Duration::ZERO,
         };
@@ -294,7 +294,9 @@ async fn make_rounds(
             Err(EtcdProblem::Newer(format)) => return Some(format!("a newer version with format {format}")),
             Err(EtcdProblem::OtherFleet(difference)) => return Some(format!("another fleet ({difference})")),
             // The key may belong to a lease that is about to end. Clients wait meanwhile.
-            Err(_) if begun < *contested.get_or_insert(begun) + CRASHED => report(News::Contested),
+            Err(_) if begun < *contested.get_or_insert(begun) + rounds.space.client.crash_wait() => {
+                report(News::Contested)
+            }
             Err(EtcdProblem::InUse(holder)) => return Some(holder),
             Err(EtcdProblem::NameTaken(name)) => {
                 return Some(format!("another instance with the name {name}"));

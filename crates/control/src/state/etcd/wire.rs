@@ -3,24 +3,16 @@
 use base64::{Engine as _, engine::general_purpose::STANDARD};
 use serde::Deserialize;
 use serde_json::{Value, json};
-use std::fmt;
 
 /// Why a call has no result.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub(super) enum Fault {
     /// No member answers, or etcd has no quorum. The call may have had an effect.
+    #[error("etcd cannot be reached: {0}")]
     Unreachable(String),
     /// etcd refuses the call, or answers with something else than expected.
+    #[error("etcd refuses: {0}")]
     Refused(String),
-}
-
-impl fmt::Display for Fault {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::Unreachable(why) => write!(f, "etcd cannot be reached: {why}"),
-            Self::Refused(why) => write!(f, "etcd refuses: {why}"),
-        }
-    }
 }
 
 /// A call: the path of the method, and its arguments.
@@ -60,9 +52,12 @@ pub(super) struct Txn {
 impl From<&Txn> for Request {
     fn from(txn: &Txn) -> Self {
         let body = json!({ "compare": txn.conditions, "success": txn.then });
-        Self { path: "/v3/kv/txn", body }
+        Self { path: TXN, body }
     }
 }
+
+/// The path of transactions.
+pub(super) const TXN: &str = "/v3/kv/txn";
 
 /// The revision of a key that does not exist.
 pub(super) const ABSENT: &str = "0";

@@ -3,6 +3,7 @@
 use super::{
     files::{file, identity},
     listener::ListenerTls,
+    passwords::Passwords,
     principal::ClientAuth,
 };
 use crate::config::{
@@ -17,7 +18,7 @@ use std::{
 };
 
 const ADMIN: Keys = Keys { known: &["listen", "tls", "users_file", "audit_file"], later: &[] };
-const TLS: Keys = Keys { known: &["cert_file", "key_file"], later: &[] };
+const TLS: Keys = Keys { known: &["cert_file", "key_file", "key_password"], later: &[] };
 const TLS_REMEDY: &str = "write tls: { cert_file: admin.pem, key_file: admin.key }";
 const DEFAULT: SocketAddr = SocketAddr::new(IpAddr::V4(Ipv4Addr::LOCALHOST), 9901);
 
@@ -112,7 +113,7 @@ fn read_listen(field: &Field<'_>, has_users: bool, problems: &mut Problems) -> O
 
 fn read_tls(field: &Field<'_>, base_dir: &Path, problems: &mut Problems) -> Option<ListenerTls> {
     let table = field.table(&TLS, "a mapping with `cert_file` and `key_file`", TLS_REMEDY, problems)?;
-    if table.entries().next().is_none() {
+    if table.get("cert_file").or(table.get("key_file")).is_none() {
         table.require("cert_file", TLS_REMEDY, problems);
     }
     let (cert_file, key_file) = identity(&table, base_dir, problems)?;
@@ -124,5 +125,6 @@ fn read_tls(field: &Field<'_>, base_dir: &Path, problems: &mut Problems) -> Opti
         crl_file: None,
         principal: None,
         names: None,
+        passwords: Passwords::read(&table, None, base_dir, problems),
     })
 }

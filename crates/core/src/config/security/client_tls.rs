@@ -1,6 +1,9 @@
 //! `tls` of connections that Pointsman opens: to brokers, health probes and identity providers.
 
-use super::files::{identity, pem};
+use super::{
+    files::{identity, pem},
+    passwords::Passwords,
+};
 use crate::config::{
     address::valid_host,
     error::Problems,
@@ -13,17 +16,22 @@ use std::{
     sync::Arc,
 };
 
-const TLS: Keys = Keys { known: &["ca_file", "cert_file", "key_file", "server_name"], later: &[] };
+const TLS: Keys = Keys {
+    known: &["ca_file", "ca_password", "cert_file", "key_file", "key_password", "server_name"],
+    later: &[],
+};
 
 /// TLS of connections to a server.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct ClientTls {
-    /// PEM file with the trusted CA certificates; `None`: those of the system.
+    /// File with the trusted CA certificates; `None`: those of the system.
     pub ca_file: Option<PathBuf>,
-    /// PEM files with the certificate chain and the key of Pointsman.
+    /// Files with the certificate chain and the key of Pointsman.
     pub identity: Option<(PathBuf, PathBuf)>,
     /// The name that the certificate of the server must have.
     pub server_name: ServerNameRule,
+    /// The passwords of the files.
+    pub passwords: Arc<Passwords>,
 }
 
 /// The name that the certificate of a server must have.
@@ -55,6 +63,7 @@ pub(crate) fn read_client_tls(
         ca_file: pem(&table, "ca_file", base_dir, problems),
         identity: identity(&table, base_dir, problems),
         server_name: server_name.unwrap_or_default(),
+        passwords: Passwords::read(&table, Some("ca"), base_dir, problems),
     })
 }
 

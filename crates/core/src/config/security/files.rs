@@ -17,9 +17,9 @@ pub(super) fn file(
     Some(base_dir.join(path))
 }
 
-/// The path of a PEM file, if the key exists.
+/// The path of a file with certificates or a key, if the key exists.
 pub(super) fn pem(table: &Table<'_>, key: &str, base_dir: &Path, problems: &mut Problems) -> Option<PathBuf> {
-    table.get(key).and_then(|field| file(field, base_dir, "a PEM file", problems))
+    table.get(key).and_then(|field| file(field, base_dir, "a file", problems))
 }
 
 /// A certificate with its key, which need each other.

@@ -5,6 +5,7 @@ use super::{
     endpoint::{Endpoint, read_endpoint},
     files::{file, identity, pem},
     forward,
+    passwords::Passwords,
     principal::{ClientAuth, read_principal},
     proxy::{ProxyProtocol, read_proxy_protocol},
 };
@@ -20,6 +21,7 @@ use crate::{
 use std::{
     collections::BTreeSet,
     path::{Path, PathBuf},
+    sync::Arc,
     time::Duration,
 };
 
@@ -27,7 +29,9 @@ const TLS: Keys = Keys {
     known: &[
         "cert_file",
         "key_file",
+        "key_password",
         "client_ca_file",
+        "client_ca_password",
         "client_auth",
         "crl_file",
         "principal_from",
@@ -72,11 +76,11 @@ pub struct Security {
 /// TLS of connections from clients.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ListenerTls {
-    /// PEM file with the certificate chain of the server, its own certificate first.
+    /// File with the certificate chain of the server, its own certificate first.
     pub cert_file: PathBuf,
-    /// PEM file with its key.
+    /// File with its key.
     pub key_file: PathBuf,
-    /// PEM file with the CA certificates for client certificates.
+    /// File with the CA certificates for client certificates.
     pub client_ca_file: Option<PathBuf>,
     /// Whether clients need a certificate.
     pub client_auth: ClientAuth,
@@ -86,6 +90,8 @@ pub struct ListenerTls {
     pub principal: Option<PrincipalRules>,
     /// The server names of the slots, if one port stands for all of them.
     pub names: Option<SniNames>,
+    /// The passwords of the files.
+    pub passwords: Arc<Passwords>,
 }
 
 /// SASL logins of clients.
@@ -177,8 +183,18 @@ fn read_tls(
     }
     let crl_file = pem(&table, "crl_file", base_dir, problems);
     let principal = read_principal(&table, client_auth, log_in, problems);
+    let passwords = Passwords::read(&table, Some("client_ca"), base_dir, problems);
     let (cert_file, key_file) = pair?;
-    Some(ListenerTls { cert_file, key_file, client_ca_file, client_auth, crl_file, principal, names: None })
+    Some(ListenerTls {
+        cert_file,
+        key_file,
+        client_ca_file,
+        client_auth,
+        crl_file,
+        principal,
+        names: None,
+        passwords,
+    })
 }
 
 fn read_sasl(field: &Field<'_>, base_dir: &Path, problems: &mut Problems) -> Option<ListenerSasl> {

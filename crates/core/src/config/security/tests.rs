@@ -189,6 +189,9 @@ fn each_fault_has_its_remedy_and_shows_no_secret() {
             "",
             "write e.g. \"User:billing\"",
         ),
+        ("tls: { key_password: { file: p } }", "", "this key needs `key_file`"),
+        ("tls: { ca_file: a, ca_password: { exec: [p] } }", "", "cannot come from a program"),
+        ("", "tls: { cert_file: a, key_file: a, client_ca_password: p }", "this key needs `client_ca_file`"),
         ("tls: { cert_file: a }", "", "`cert_file` and `key_file` go together"),
         ("", "tls: { key_file: a }", "cert_file: this key is required"),
         (

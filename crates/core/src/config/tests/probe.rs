@@ -23,7 +23,7 @@ fn tls_of_a_probe_is_checked() {
         faults("true"),
         [format!("tls: expected a mapping with e.g. `ca_file`, found `true`; {remedy}")]
     );
-    let expected = ["tls.ca_file: expected the path of a PEM file, found a list; write e.g. tls/ca.pem"];
+    let expected = ["tls.ca_file: expected the path of a file, found a list; write e.g. tls/ca.pem"];
     assert_eq!(faults("{ ca_file: [] }"), expected);
     let expected = ["tls.cert_file: `cert_file` and `key_file` go together; give both, or none of them"];
     assert_eq!(faults("{ ca_file: ca.pem, cert_file: p.pem }"), expected);
@@ -32,7 +32,8 @@ fn tls_of_a_probe_is_checked() {
                      write e.g. kafka.example.com",
     ];
     assert_eq!(faults("{ ca_file: ca.pem, server_name: a/b }"), expected);
-    let expected =
-        ["tls.ca: unknown key `ca`; the keys here are `ca_file`, `cert_file`, `key_file` and `server_name`"];
+    let expected = [
+        "tls.ca: unknown key `ca`; the keys here are `ca_file`, `ca_password`, `cert_file`, `key_file`, `key_password` and `server_name`",
+    ];
     assert_eq!(faults("{ ca_file: ca.pem, ca: x }"), expected);
 }

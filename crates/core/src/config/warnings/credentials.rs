@@ -3,8 +3,8 @@
 use crate::{
     auth::Mechanism,
     config::{
-        Bootstrap, ClientAuth, ClusterConfig, Config, Endpoint, JwksSource, Login, SecretSource, StateConfig,
-        TokenSource, VirtualClusterConfig,
+        Bootstrap, ClientAuth, ClusterConfig, Config, Endpoint, JwksSource, Login, ProbeKind, SecretSource,
+        StateConfig, TokenSource, VirtualClusterConfig,
     },
 };
 use std::net::IpAddr;
@@ -17,7 +17,54 @@ pub(super) fn warnings(config: &Config) -> impl Iterator<Item = String> {
         |v| [lent_rights(v, config), clear_logins(v), foreign_tokens(v), open_keys(v)].into_iter().flatten();
     let clients = config.virtual_clusters.iter().flat_map(of_clients);
     let state = state_secrets(&config.state).into_iter().flatten();
-    unused.chain(state).chain(config.clusters.iter().flat_map(secrets)).chain(clients)
+    let stores =
+        config.tls_passwords().into_iter().filter(|(_, secret)| matches!(secret, SecretSource::Text(_)));
+    let stores = stores.map(|(key, _)| {
+        format!("{key}: the secret stands in this file; write {{ env: NAME }} or {{ file: PATH }}")
+    });
+    unused.chain(state).chain(config.clusters.iter().flat_map(secrets)).chain(clients).chain(stores)
+}
+
+impl Config {
+    /// The passwords of all keys and stores, each with the key that names it.
+    pub fn tls_passwords(&self) -> Vec<(String, &SecretSource)> {
+        let (mut clients, mut listeners) = (Vec::new(), vec![("admin".to_owned(), &self.admin.tls)]);
+        if let StateConfig::Etcd(etcd) = &self.state {
+            clients.extend(etcd.endpoints.first().map(|first| ("state.etcd.tls".to_owned(), &first.tls)));
+        }
+        for ClusterConfig { name, access, health, .. } in &self.clusters {
+            clients.extend(access.tls.iter().map(|tls| (format!("clusters.{name}.tls"), tls)));
+            if let ProbeKind::Http { tls: Some(tls), .. } = &health.probe {
+                clients.push((format!("clusters.{name}.health.probe.http.tls"), tls));
+            }
+            let others =
+                access.credentials.iter().map(|(user, sasl)| (format!("credentials.User:{user}"), sasl));
+            for (key, sasl) in access.sasl.iter().map(|sasl| ("sasl".to_owned(), sasl)).chain(others) {
+                if let Login::Token { source: TokenSource::Endpoint(provider), .. } = &sasl.login {
+                    clients
+                        .push((format!("clusters.{name}.{key}.token_endpoint.tls"), &provider.endpoint.tls));
+                }
+            }
+        }
+        for VirtualClusterConfig { name, security, .. } in &self.virtual_clusters {
+            listeners.push((format!("virtual_clusters.{name}"), &security.tls));
+            let keys = security.sasl.as_ref().and_then(|sasl| Some(&sasl.oauthbearer.as_ref()?.jwks));
+            if let Some(JwksSource::Url(endpoint)) = keys {
+                clients.push((format!("virtual_clusters.{name}.sasl.oauthbearer.tls"), &endpoint.tls));
+            }
+        }
+        let clients = clients.into_iter().map(|(above, tls)| (above, "ca_password", &tls.passwords));
+        let listeners = listeners.into_iter().filter_map(|(above, tls)| {
+            Some((format!("{above}.tls"), "client_ca_password", &tls.as_ref()?.passwords))
+        });
+        let all = clients.chain(listeners).flat_map(|(above, trusted, passwords)| {
+            [
+                (format!("{above}.key_password"), &passwords.key),
+                (format!("{above}.{trusted}"), &passwords.trusted),
+            ]
+        });
+        all.filter_map(|(key, password)| Some((key, password.as_ref()?))).collect()
+    }
 }
 
 /// The password for etcd, where others may read it.
@@ -103,10 +150,10 @@ fn lent_rights(v: &VirtualClusterConfig, config: &Config) -> Option<String> {
 /// The keys are an issuer's, and not those of one service.
 fn foreign_tokens(v: &VirtualClusterConfig) -> Option<String> {
     let tokens = &v.security.sasl.as_ref()?.oauthbearer.as_ref()?.tokens;
-    (tokens.audiences.is_empty() && tokens.issuer.is_none()).then(|| {
+    tokens.audiences.is_empty().then(|| {
         format!(
             "virtual_clusters.{}.sasl.oauthbearer: every token that is signed with these keys lets in, also one for another service; \
-             write expected_audience or expected_issuer",
+             write expected_audience",
             v.name
         )
     })
@@ -236,9 +283,20 @@ mod tests {
                 format!("sasl: {{ mechanisms: [OAUTHBEARER], oauthbearer: {{ jwks_file: j{rules} }} }}");
             of("tls: {}", &format!("authorization: allow_everything, {sasl}"))
         };
-        assert!(tokens("")[0].starts_with("virtual_clusters.main.sasl.oauthbearer: every token"));
-        for fine in [", expected_audience: kafka", ", expected_issuer: i"] {
-            assert_eq!(tokens(fine), Vec::<String>::new());
+        for open in ["", ", expected_issuer: i"] {
+            assert!(tokens(open)[0].starts_with("virtual_clusters.main.sasl.oauthbearer: every token"));
         }
+        assert_eq!(tokens(", expected_audience: kafka"), Vec::<String>::new());
+    }
+
+    #[test]
+    fn passwords_of_stores_in_the_file_are_warned_of() {
+        let written = of(
+            "tls: { ca_file: t, ca_password: hunter2 }",
+            "tls: { cert_file: k, key_file: k, key_password: hunter2 }",
+        );
+        let keys: Vec<_> = written.iter().filter_map(|warning| warning.split(':').next()).collect();
+        assert_eq!(keys, ["clusters.a.tls.ca_password", "virtual_clusters.main.tls.key_password"]);
+        assert_eq!(of("tls: { ca_file: t, ca_password: { file: p } }", LOGIN), Vec::<String>::new());
     }
 }

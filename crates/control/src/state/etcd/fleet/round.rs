@@ -17,7 +17,7 @@ use crate::clock::Clock;
 use pointsman_core::{
     Now,
     fleet::{Leader, Report, View},
-    limits::{ETCD_LEASE, ETCD_RENEWAL},
+    limits::ETCD_RENEWAL,
 };
 use serde_json::Value;
 use std::{collections::BTreeSet, sync::Arc, time::Duration};
@@ -220,7 +220,7 @@ impl Rounds {
 
     /// Gives the leader's key back if renewals succeed but rounds do not. Otherwise nobody would decide.
     pub(super) async fn resign(&self) {
-        if Clock::boot_time() < self.renewed + ETCD_LEASE {
+        if Clock::boot_time() < self.renewed + self.space.client.lease() {
             drop(self.delete_own(&self.space.leader()).await);
         }
     }

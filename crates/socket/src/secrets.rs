@@ -1,7 +1,7 @@
 //! Secrets from files, environment variables and programs.
 
-use pointsman_core::{config::SecretSource, limits::MAX_SECRET, secret::Secret};
-use std::{process::Stdio, time::Duration};
+use pointsman_core::{config::SecretSource, limits::MAX_SECRET, secret::Secret, text};
+use std::{fs, io, process::Stdio, time::Duration};
 use tokio::{io::AsyncReadExt, process::Command, time::timeout};
 
 /// Deadline of a program that prints a secret.
@@ -12,19 +12,36 @@ const DEADLINE: Duration = Duration::from_secs(10);
 /// # Errors
 /// The source does not exist, or has no secret.
 pub async fn read(source: &SecretSource) -> Result<Secret, String> {
-    let from = source.words();
     let text = match source {
-        SecretSource::Text(secret) => return Ok(secret.clone()),
-        SecretSource::Env(name) => std::env::var(name).map_err(|_| format!("{from} is not set"))?,
-        SecretSource::File(path) => {
-            let read = tokio::fs::read_to_string(path).await;
-            read.map_err(|e| format!("{from} cannot be read: {e}"))?
-        }
+        SecretSource::Text(_) | SecretSource::Env(_) => return read_now(source),
+        SecretSource::File(path) => decode(tokio::fs::read(path).await),
         SecretSource::Exec(words) => timeout(DEADLINE, run(words))
             .await
-            .unwrap_or_else(|_| Err(format!("did not end within {DEADLINE:?}")))
-            .map_err(|problem| format!("{from} {problem}"))?,
+            .unwrap_or_else(|_| Err(format!("did not end within {DEADLINE:?}"))),
     };
+    trimmed(source, text)
+}
+
+/// Reads a secret without a runtime. The configuration allows no program where this is needed.
+pub(crate) fn read_now(source: &SecretSource) -> Result<Secret, String> {
+    let text = match source {
+        SecretSource::Text(secret) => return Ok(secret.clone()),
+        SecretSource::Env(name) => std::env::var(name).map_err(|_| "is not set".into()),
+        SecretSource::File(path) => decode(fs::read(path)),
+        SecretSource::Exec(_) => Err("cannot be run for this secret".into()),
+    };
+    trimmed(source, text)
+}
+
+fn decode(file: io::Result<Vec<u8>>) -> Result<String, String> {
+    file.and_then(|bytes| text::decode(&bytes).map_err(io::Error::other))
+        .map_err(|e| format!("cannot be read: {e}"))
+}
+
+/// The secret without the line break at its end.
+fn trimmed(source: &SecretSource, text: Result<String, String>) -> Result<Secret, String> {
+    let from = source.words();
+    let text = text.map_err(|problem| format!("{from} {problem}"))?;
     let text = text.strip_suffix('\n').unwrap_or(&text);
     let text = text.strip_suffix('\r').unwrap_or(text);
     if text.is_empty() { Err(format!("{from} has no secret")) } else { Ok(Secret::new(text.to_owned())) }
