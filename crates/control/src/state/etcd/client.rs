@@ -85,7 +85,7 @@ impl Client {
         let answer = match self.attempt(path, body, patience).await? {
             Some(answer) => answer,
             None => {
-                self.log_in(patience).await?;
+                self.log_in().await?;
                 let again = self.attempt(path, body, patience).await?;
                 again.ok_or_else(|| Fault::Refused("the login is not accepted".into()))?
             }
@@ -139,12 +139,13 @@ impl Client {
         Err(if is_refused { Fault::Refused(why) } else { Fault::Unreachable(why) })
     }
 
-    async fn log_in(&self, patience: Duration) -> Result<(), Fault> {
+    /// A login always gets the usual deadline, because etcd hashes the password with bcrypt.
+    async fn log_in(&self) -> Result<(), Fault> {
         let Some((name, password)) = &self.login else { return Ok(()) };
         let password = read_secret(password).await.map_err(Fault::Refused)?;
         *self.token.lock().unwrap_or_else(PoisonError::into_inner) = None;
         let body = json!({ "name": name, "password": password.expose() });
-        let answer = self.attempt("/v3/auth/authenticate", &body, patience).await?.unwrap_or_default();
+        let answer = self.attempt("/v3/auth/authenticate", &body, ETCD_TIMEOUT).await?.unwrap_or_default();
         let token = serde_json::from_slice(&answer).ok().and_then(|answer: Value| {
             let token = answer.get("token")?.as_str()?;
             Some(Secret::new(token.to_owned()))
