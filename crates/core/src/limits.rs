@@ -19,10 +19,12 @@
 //! [`MEMORY_PERCENT`] of the cgroup's limit) new clients are refused. Open connections can still grow beyond it.
 
 mod admission;
+mod http;
 mod migration;
 mod producers;
 mod tables;
 
+pub use self::http::*;
 pub use admission::*;
 pub use migration::*;
 pub use producers::*;
@@ -452,16 +454,6 @@ pub const REAUTH_MARGIN: Duration = Duration::from_secs(30);
 pub const FAILED_LOGIN_PAUSE: Duration = Duration::from_millis(100);
 /// A token whose key is not known waits so long for the issuer's newer keys.
 pub const KEYS_WAIT: Duration = Duration::from_secs(2);
-/// Deadline of a request to an identity provider.
-pub const PROVIDER_TIMEOUT: Duration = Duration::from_secs(10);
-/// Bytes of its answer: a key takes about 1 KiB, with its certificates 10.
-pub const PROVIDER_ANSWER: usize = 1 << 20;
-/// An idle HTTP connection is closed after this time, before most servers do it: Apache httpd and Node.js wait 5 s.
-pub const HTTP_IDLE: Duration = Duration::from_secs(4);
-/// Idle HTTP connections to one server. An instance has at most a renewal, a read, a write and a watch in flight to etcd.
-pub const HTTP_IDLE_CONNECTIONS: usize = 4;
-/// HTTP connections are replaced after this time, so that a changed DNS record takes effect.
-pub const HTTP_AGE: Duration = Duration::from_secs(60);
 /// Deadline of a request to one member of etcd. A healthy one answers within milliseconds.
 pub const ETCD_TIMEOUT: Duration = Duration::from_secs(2);
 /// Bytes of an answer of etcd: [`ETCD_BATCH`] or as many names of chunks as a state of [`MAX_STATE`] has, in base64.

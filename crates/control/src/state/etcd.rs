@@ -17,8 +17,6 @@ pub(super) mod fleet;
 mod live;
 mod root;
 mod space;
-#[cfg(test)]
-mod tests;
 mod wire;
 
 pub use error::{EtcdError, EtcdProblem};
@@ -160,3 +158,6 @@ async fn keep(space: Arc<Space>, lost: watch::Sender<Option<String>>) {
         }
     }
 }
+
+#[cfg(test)]
+mod tests;
