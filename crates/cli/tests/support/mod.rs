@@ -9,6 +9,7 @@ pub(crate) mod security;
 mod waits;
 
 use pointsman_testkit::{
+    bad_response::Watch,
     kafka::{Cluster, free_ports},
     process::{Process, run_dir, wait_for},
 };
@@ -25,7 +26,7 @@ use std::{
 pub(crate) const BINARY: &str = env!("CARGO_BIN_EXE_pointsman");
 const START: Duration = Duration::from_secs(180);
 
-/// A directory of this test's own, removed at its end.
+/// A directory of this test's own, removed at its end. A `bad_response` in its file `log` fails the test.
 pub(crate) struct Scratch(pub(crate) PathBuf);
 
 impl Scratch {
@@ -42,6 +43,7 @@ impl Scratch {
 
 impl Drop for Scratch {
     fn drop(&mut self) {
+        let _checked_last = Watch::whole(&self.0.join("log"));
         let _ = fs::remove_dir_all(&self.0);
     }
 }
@@ -179,6 +181,8 @@ pub(crate) fn spawn(config: &Path, directory: &Path) -> Process {
 }
 
 fn spawn_with(config: &Path, directory: &Path, variables: &[(&str, &str)]) -> Process {
+    // Checks the log of the previous process before it is replaced.
+    drop(Watch::whole(&directory.join("log")));
     let log = File::create(directory.join("log")).expect("a writable file");
     let mut command = command(config, directory);
     command.envs(variables.iter().copied()).stdout(log.try_clone().expect("a file")).stderr(log);

@@ -25,6 +25,7 @@ use pointsman_core::{
     chain::{commits::Commits, producer_ids::ProducerIds},
     cluster::{Cluster, api_versions::ApiVersions, topology::NodeId},
     config::{Address, Positions, Replication, acls},
+    metrics::CloseReason,
     offsets::{Groups, Readers, SwitchPoint},
     rules,
     session::{Close, Outgoing, Output, Peer, Session},
@@ -97,6 +98,8 @@ pub(crate) struct Rig {
     /// The dropped brokers, with the generations of their clusters.
     pub(crate) ended: Vec<Peer>,
     pub(crate) close: Option<Close>,
+    /// The test plays a faulty broker. Otherwise a `bad_response` fails it.
+    pub(crate) provokes_bad_response: bool,
     /// The broker that is to judge a login.
     pub(crate) log_in: Option<Peer>,
     /// A kernel moves the records of requests that are fed in pieces.
@@ -202,6 +205,7 @@ impl Rig {
             dropped: Vec::new(),
             ended: Vec::new(),
             close: None,
+            provokes_bad_response: false,
             log_in: None,
             kernel: false,
             sends: Vec::new(),
@@ -232,6 +236,8 @@ impl Rig {
         self.dropped.extend(out.drop_links.iter().map(|peer| peer.node));
         self.signals.extend(out.signals);
         self.close = self.close.take().or(out.close);
+        let is_bad = self.close.as_ref().is_some_and(|close| close.reason == CloseReason::BadResponse);
+        assert!(!is_bad || self.provokes_bad_response, "unprovoked: {:?}", self.close);
     }
 
     /// The client asks; returns its correlation id.

@@ -226,6 +226,7 @@ fn an_answer_to_nothing_or_out_of_turn_closes_the_connection() {
     let mut rig = Rig::new();
     rig.ask(2, 5, &list_offsets(ONE));
     let mut sent = rig.sent_one();
+    rig.provokes_bad_response = true;
     sent.correlation += 1;
     rig.answer(&sent, &good(&sent));
     assert_eq!(reason(&rig), Some(CloseReason::BadResponse));

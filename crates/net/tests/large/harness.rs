@@ -1,5 +1,6 @@
 //! A virtual cluster on loopback, with brokers that the tests play.
 
+use crate::bad_response::Watch;
 use crate::memory::Measure;
 use bytes::Bytes;
 use pointsman_core::{
@@ -57,6 +58,7 @@ pub(crate) struct World {
     plane: DataPlane,
     /// Keep the ports of brokers that are gone.
     _reserved: Vec<TcpSocket>,
+    _watch: Watch,
 }
 
 fn cluster(name: &str, brokers: &[TcpListener]) -> Arc<Cluster> {
@@ -139,6 +141,7 @@ impl World {
             dialer,
             snapshots,
             topic_ids,
+            _watch: Watch(metrics.clone()),
             metrics,
             plane,
             _reserved: reserved,

@@ -4,6 +4,8 @@
 
 #![allow(unsafe_code, reason = "a counting allocator cannot be written without")]
 
+#[path = "../common/bad_response.rs"]
+mod bad_response;
 mod fence;
 mod fetch;
 mod half_close;

@@ -3,6 +3,8 @@
 //!
 //! `PIPELINES_SEED=n` plays one seed, `PIPELINES_SEEDS=n` more of them than usual.
 
+#[path = "../common/bad_response.rs"]
+mod bad_response;
 mod brokers;
 mod clients;
 mod model;

@@ -1,5 +1,6 @@
 //! The data plane between clients and the three brokers.
 
+use crate::bad_response::Watch;
 use crate::brokers;
 use pointsman_core::{
     Now,
@@ -59,6 +60,7 @@ pub(crate) struct World {
     _plane: DataPlane,
     _snapshots: watch::Sender<Arc<Snapshot>>,
     _brokers: JoinSet<()>,
+    _watch: Watch,
 }
 
 impl World {
@@ -111,9 +113,10 @@ impl World {
         let (snapshots, seen) = watch::channel(Arc::new(snapshot));
         let (signals, _) = mpsc::channel(16);
         let plane = DataPlane::new(seen, Arc::default(), signals, Instant::now(), Dialer::default());
-        plane.serve(listener, Arc::default());
+        let watch = Watch::default();
+        plane.serve(listener, watch.0.clone());
         let access = Access { addresses, topic_id, epoch_base };
-        Self { access, _plane: plane, _snapshots: snapshots, _brokers: serving }
+        Self { access, _plane: plane, _snapshots: snapshots, _brokers: serving, _watch: watch }
     }
 }
 

@@ -2,6 +2,8 @@
 //!
 //! Each claim is also tried with the translation switched off, and must fail then: otherwise it would say nothing.
 
+#[path = "../common/bad_response.rs"]
+mod bad_response;
 mod world;
 
 use pointsman_sandbox::client::{Delivery, Producer, producer::Record};

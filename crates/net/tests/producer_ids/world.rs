@@ -1,5 +1,6 @@
 //! Two clusters of the sandbox behind the data plane, and a control plane of a few lines.
 
+use crate::bad_response::Watch;
 use pointsman_core::{
     Now,
     chain::producer_ids::ProducerIds,
@@ -53,6 +54,7 @@ pub(crate) struct World {
     term: u32,
     translated: bool,
     _plane: DataPlane,
+    _watch: Watch,
 }
 
 /// What a log remembers of a producer.
@@ -108,9 +110,10 @@ impl World {
             term: 0,
             translated,
             _plane: plane,
+            _watch: Watch::default(),
         };
         world.publish(Some(A));
-        world._plane.serve(listener, Arc::default());
+        world._plane.serve(listener, world._watch.0.clone());
         world
     }
 

@@ -12,6 +12,7 @@ use super::options::Subject;
 use super::side::Broker;
 use super::sink::PRODUCE_TOPIC;
 use super::tls::Tls;
+use crate::bad_response::Watch;
 use crate::cache;
 use crate::kafka::{node_ids, ports::reserve_ports};
 use crate::pointsman;
@@ -55,7 +56,7 @@ impl Prepared {
     pub(super) fn start(&self, broker: &Broker, clients: usize) -> Result<Running, String> {
         let upstream = broker.address();
         if self.subject == Subject::Direct {
-            return Ok(Running { address: upstream, tls: None, process: None });
+            return Ok(Running { address: upstream, tls: None, process: None, _bad_responses: None });
         }
         let local = |port| SocketAddr::from(([127, 0, 0, 1], port));
         // Reserved only until it listens: a run starts hundreds of proxies, and `idle` needs nearly all open files.
@@ -75,7 +76,12 @@ impl Prepared {
         command.current_dir(&dir).stdin(Stdio::null()).stdout(output).stderr(errors);
         let process = Process::spawn(self.subject.name(), &mut command)?;
         let tls = way.tls.map(|(tls, _)| tls);
-        let mut running = Running { address: way.listen, tls, process: Some(process) };
+        let mut running = Running {
+            address: way.listen,
+            tls,
+            process: Some(process),
+            _bad_responses: Some(Watch::whole(&log)),
+        };
         wait_for(START_LIMIT, || running.answers(&log))
             .map_err(|e| format!("{}: {e}", self.subject.name()))?;
         if other.is_some() {
@@ -126,6 +132,7 @@ pub(super) struct Running {
     /// How they speak TLS, where they do.
     pub(super) tls: Option<Tls>,
     process: Option<Process>,
+    _bad_responses: Option<Watch>,
 }
 
 impl Running {
