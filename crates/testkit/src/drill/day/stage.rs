@@ -190,15 +190,19 @@ impl<'a> Stage<'a> {
         })
     }
 
-    /// Ends the instances, and returns the lines of their logs that fail a day.
+    /// Ends the instances, and returns a line for each whose log fails the day.
     pub(super) fn stop(&mut self) -> Vec<String> {
         let mut lines = Vec::new();
         for instance in &mut self.instances {
             let status = instance.get("/v1/status").unwrap_or_else(Value::from);
             self.journal.save(&format!("status-{}.json", instance.admin.ip()), &format!("{status:#}"));
             instance.process.kill();
-            lines.extend(instance.bad_responses.take());
-            lines.extend(instance.log().lines().filter(|line| line.contains("panicked")).map(str::to_owned));
+            let mut own = instance.bad_responses.take();
+            own.extend(instance.log().lines().filter(|line| line.contains("panicked")).map(str::to_owned));
+            lines.extend(
+                own.first()
+                    .map(|first| format!("bad responses and panics in the log: {}; {first}", own.len())),
+            );
         }
         lines
     }
