@@ -248,6 +248,7 @@ fn requests_and_answers_with_a_flipped_byte_are_answered_or_end_the_connection()
                 request[12 + random.below(frame.len() - 12)] ^= 1 << random.below(8);
             }
             let mut rig = Rig::new();
+            rig.provokes_bad_response = !in_request;
             rig.feed(&request);
             let settled = is_settled(&mut rig, |sent| {
                 let mut answer = filled(sent);
