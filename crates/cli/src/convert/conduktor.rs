@@ -7,8 +7,10 @@ mod settings;
 use super::{
     draft::{Block, Value, quoted},
     report::Report,
+    wrapping::Setting,
 };
-use settings::{Cluster, Setting, Settings};
+pub(super) use settings::gateways;
+use settings::{Cluster, Settings};
 
 /// The gateway's default port.
 const PORT: u16 = 6969;
@@ -34,11 +36,30 @@ const USED: [&str; 15] = [
     "ssl.protocol",
 ];
 
+/// Settings of the gateway that clients notice, by the start of their name, each with its counterpart.
+const NOTICED: [(&str, &str); 9] = [
+    ("ACL_", "set `authorization` of the virtual cluster"),
+    ("ADMIN_API_USERS", "set `admin.users_file`"),
+    ("ADVERTISED_SNI_", "set `listen: { sni, host, bootstrap }`"),
+    ("LISTENER_", "set `listen`, `advertise`, `tls` and `sasl` of the virtual cluster"),
+    ("OAUTH_", "set `sasl.oauthbearer` of the virtual cluster"),
+    ("ROUTING_MECHANISM", "set `listen: { sni, host, bootstrap }`"),
+    (
+        "SECURITY_",
+        "clients with TLS or a login cannot connect until `tls` and `sasl` of the virtual cluster are set",
+    ),
+    ("SSL_", "set `tls` of the virtual cluster"),
+    ("SUPER_USERS", "set `authorization.super_users` of the virtual cluster"),
+];
+
 /// The configuration. `asked` is the name by which clients reach Pointsman, where the file does not say it.
-pub(super) fn read(text: &str, asked: &mut Option<&str>, report: &mut Report) -> Result<Block, String> {
-    let settings = settings::of_file(text).ok_or(
-        "expected `config` with clusters, or variables such as KAFKA_MAIN_BOOTSTRAP_SERVERS, found neither",
-    )?;
+pub(super) fn read(
+    settings: &Settings,
+    asked: &mut Option<&str>,
+    report: &mut Report,
+) -> Result<Block, String> {
+    refuse_unknown_values(settings)?;
+    report.missed.extend(settings.unread.iter().cloned());
     let is_failover = |cluster: &&Cluster| cluster.value("gateway.roles").contains("failover");
     let (failover, first): (Vec<&Cluster>, Vec<&Cluster>) = settings.clusters.iter().partition(is_failover);
     let (Some(main), others) = (first.first(), first.get(1..).unwrap_or_default()) else {
@@ -67,13 +88,14 @@ pub(super) fn read(text: &str, asked: &mut Option<&str>, report: &mut Report) ->
     block.put("listen", quoted(&format!("{bind}:{ports}")));
     let advertised = own("GATEWAY_ADVERTISED_HOST").map(|setting| setting.value.as_str());
     let advertise = advertised
+        .filter(|host| !host.contains('$'))
         .or_else(|| asked.take())
         .ok_or("the file does not say by which name clients reach this machine: add --advertise NAME")?;
     block.put("advertise", quoted(advertise));
     block.put("chain", format!("[{}]", chain.join(", ")));
     let why = "As there, only a command switches. Without this line Pointsman does it by itself when a cluster loses quorum.";
     block.put_because("failover", "{ automatic: false, failback: manual }", why);
-    note_gateway(&settings, report);
+    note_gateway(settings, report);
     let admin = own("GATEWAY_HTTP_PORT").map_or(Ok(ADMIN), port)?;
     let mut made = Block::default();
     let why = "Scripts call /admin/pclusters/v1/pcluster/… here, which works as before. Other hosts can when there are users.";
@@ -81,6 +103,16 @@ pub(super) fn read(text: &str, asked: &mut Option<&str>, report: &mut Report) ->
     made.put("clusters", clusters);
     made.put("virtual_clusters", Block::of("main", block));
     Ok(made)
+}
+
+/// A variable from outside the file must not pass for "no TLS" or "no failover".
+fn refuse_unknown_values(settings: &Settings) -> Result<(), String> {
+    let keys = ["bootstrap.servers", "security.protocol", "gateway.roles"];
+    let mut deciding =
+        settings.clusters.iter().flat_map(|cluster| keys.iter().filter_map(|key| cluster.get(key)));
+    deciding.find(|setting| setting.value.contains('$')).map_or(Ok(()), |Setting { key, line, .. }| {
+        Err(format!("{key} (line {line}): its value comes from outside this file; write it there"))
+    })
 }
 
 fn port(setting: &Setting) -> Result<u16, String> {
@@ -217,7 +249,7 @@ fn note_gateway(settings: &Settings, report: &mut Report) {
             .into(),
     );
     report.missed.push(
-        "how clients log in to the gateway, which is not in these settings: NOBODY IS REFUSED HERE until `tls` and `sasl` of the virtual \
+        "how clients log in to the gateway: NOBODY IS REFUSED HERE until `tls` and `sasl` of the virtual \
          cluster are set"
             .into(),
     );
@@ -225,12 +257,22 @@ fn note_gateway(settings: &Settings, report: &mut Report) {
         "interceptors and virtual clusters of the gateway: Pointsman never opens records, so nothing is encrypted, masked or validated"
             .into(),
     );
-    let read = ["ADVERTISED_HOST", "BIND_HOST", "HTTP_PORT", "PORT_COUNT", "PORT_START"];
-    for setting in &settings.own {
-        if !read.iter().any(|name| setting.key.strip_prefix("GATEWAY_") == Some(name)) {
-            report
-                .left
-                .push(format!("{} (line {}): a setting of the gateway itself", setting.key, setting.line));
+    let read = [
+        "ADVERTISED_HOST",
+        "BACKEND_KAFKA_SELECTOR",
+        "BIND_HOST",
+        "ENV_FILE",
+        "HTTP_PORT",
+        "PORT_COUNT",
+        "PORT_START",
+    ];
+    for Setting { key, value, line } in &settings.own {
+        let name = key.trim_start_matches("GATEWAY_");
+        let is_off = ["", "false", "none", "plaintext", "port"].contains(&&*value.to_ascii_lowercase());
+        match NOTICED.iter().find(|(start, _)| name.starts_with(start) && !is_off) {
+            Some((_, remedy)) => report.missed.push(format!("{key} (line {line}): not converted: {remedy}")),
+            None if read.contains(&name) => {}
+            None => report.left.push(format!("{key} (line {line}): a setting of the gateway itself")),
         }
     }
 }

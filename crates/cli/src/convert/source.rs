@@ -49,11 +49,15 @@ impl Source {
                 line: 1,
                 words: "expected the configuration of a proxy: a mapping of settings".into(),
             })?;
-        Ok(Self { root, used: RefCell::default() })
+        Ok(Self::new(root))
+    }
+
+    pub(super) fn new(root: Node) -> Self {
+        Self { root, used: RefCell::default() }
     }
 
     pub(super) fn root(&self) -> Part<'_> {
-        Part { node: &self.root, path: String::new(), line: 1, source: self }
+        Part { node: &self.root, path: String::new(), line: self.root.mark.line, source: self }
     }
 
     /// Everything below what was read that was not.

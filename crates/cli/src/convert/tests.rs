@@ -7,6 +7,7 @@ use std::{fs, path::PathBuf, time::Duration};
 mod conduktor;
 mod faithful;
 mod others;
+mod wrappings;
 
 fn directory() -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/envoy")
@@ -34,7 +35,7 @@ fn converted(name: &str) -> Converted {
 
 /// The conversion of an Envoy file.
 fn convert(text: &str, file: &Path, advertise: Option<&str>) -> Result<Converted, String> {
-    of_tree(text, file, advertise, "envoy", envoy::read, envoy::unused)
+    choose(of_trees(text, file, advertise, &ENVOY)?, None, file)
 }
 
 /// Fails when the file beside the fixture is not what it becomes; with `UPDATE_GOLDEN` set, it is written first.

@@ -1,24 +1,17 @@
-//! The settings of a gateway: out of its cluster file, or out of whatever sets its environment, which is a shell script, a Compose file
-//! or a Kubernetes manifest.
+//! The settings of a gateway, from its environment and its cluster file.
 
+use crate::convert::wrapping::{Setting, Workload, Wrapping, is_yaml};
 use pointsman_core::config::yaml::{self, Node, Value};
 
-/// What the environment calls the one cluster without a name.
+/// The name of the one cluster without a name.
 const MAIN: &str = "main";
-
-/// One setting, by the name that Kafka clients give it, such as `bootstrap.servers`.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub(super) struct Setting {
-    pub(super) key: String,
-    pub(super) value: String,
-    /// Where it stands.
-    pub(super) line: usize,
-}
+const SERVERS: &str = "BOOTSTRAP_SERVERS";
 
 /// A Kafka cluster behind the gateway.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) struct Cluster {
     pub(super) name: String,
+    /// By the names that Kafka clients use, such as `bootstrap.servers`.
     pub(super) settings: Vec<Setting>,
 }
 
@@ -35,33 +28,103 @@ impl Cluster {
 
 /// Everything that was found.
 #[derive(Debug, Default, PartialEq, Eq)]
-pub(super) struct Settings {
+pub(in crate::convert) struct Settings {
     pub(super) clusters: Vec<Cluster>,
     /// `GATEWAY_…`: those of the gateway itself.
     pub(super) own: Vec<Setting>,
+    /// Sources of settings that could not be read.
+    pub(super) unread: Vec<String>,
 }
 
-/// Reads either form; `None`: there is no cluster in it.
-pub(super) fn of_file(text: &str) -> Option<Settings> {
-    // A manifest has several documents, and our reader takes one.
-    let (mut variables, mut line) = (Vec::new(), 0);
-    for document in text.split("\n---") {
-        if let Ok(Some(root)) = yaml::parse(document) {
-            if let Some(clusters) = child(&root, "config").and_then(of_cluster_file) {
-                return Some(Settings { clusters, own: Vec::new() });
-            }
-            // Lines without any structure are one text to YAML: a script.
-            if root.text().is_none() {
-                collect(&root, line, &mut variables);
-            }
+/// The settings of each gateway in a file, by its name.
+pub(in crate::convert) fn gateways(
+    wrapping: &Wrapping,
+    text: &str,
+) -> Vec<(String, Result<Settings, String>)> {
+    let has = |workload: &Workload, start: &str, end: &str| {
+        workload
+            .variables
+            .iter()
+            .any(|variable| variable.key.starts_with(start) && variable.key.ends_with(end))
+    };
+    let has_cluster = |workload: &Workload| has(workload, "KAFKA_", SERVERS);
+    let own = [
+        "ADVERTISED_HOST",
+        "PORT_START",
+        "SECURITY_PROTOCOL",
+        "SECURITY_MODE",
+        "LICENSE_KEY",
+        "KAFKA_SELECTOR",
+        "ENV_FILE",
+    ];
+    let found = wrapping.workloads(&[
+        &|workload| ["conduktor-gateway", "conduktor-proxy"].iter().any(|name| workload.image.contains(name)),
+        &|workload| own.iter().any(|name| has(workload, "GATEWAY_", name)),
+        &|workload| has_cluster(workload) && workload.name.contains("gateway"),
+        &|workload| has_cluster(workload) && workload.image.is_empty(),
+    ]);
+    if !found.is_empty() {
+        return found
+            .into_iter()
+            .map(|workload| (workload.name.clone(), of_workload(wrapping, workload)))
+            .collect();
+    }
+    let trees = wrapping.trees("config").unwrap_or_default();
+    let inside = trees
+        .into_iter()
+        .filter_map(|tree| Some((tree.name, of_cluster_file(child(&tree.root, "config")?)?)));
+    let files = inside.chain(of_properties(text).map(|clusters| (String::new(), clusters)));
+    files.map(|(name, clusters)| (name, Ok(Settings { clusters, ..Settings::default() }))).collect()
+}
+
+fn of_workload(wrapping: &Wrapping, workload: &Workload) -> Result<Settings, String> {
+    let at = |variable: &Setting, words: &str| format!("{} (line {}): {words}", variable.key, variable.line);
+    let mut all = workload.clone();
+    if let Some(variable) = workload.variable("GATEWAY_ENV_FILE") {
+        all.set_all(&wrapping.file_of(workload, &variable.value).map_err(|e| at(variable, &e))?);
+    }
+    let mut settings = Settings { unread: all.unread.clone(), ..of_environment(all.variables.clone()) };
+    if let Some(selector) = all.variable("GATEWAY_BACKEND_KAFKA_SELECTOR") {
+        let tree = yaml::parse(&selector.value).ok().flatten();
+        if let Some(path) = tree.as_ref().and_then(|tree| child(child(tree, "file")?, "path")?.text()) {
+            let text = wrapping.file_of(workload, path).map_err(|e| at(selector, &e))?;
+            let clusters = of_properties(&text)
+                .or_else(|| of_cluster_file(child(&yaml::parse(&text).ok()??, "config")?));
+            settings.clusters = clusters
+                .ok_or_else(|| at(selector, &format!("{path} has no cluster with bootstrap.servers")))?;
+        } else if !tree
+            .as_ref()
+            .and_then(|tree| child(child(tree, "env")?, "prefix"))
+            .is_some_and(|prefix| prefix.is_text("KAFKA_"))
+        {
+            return Err(at(selector, "expected `file: { path: … }`"));
         }
-        line += document.lines().count().max(1);
     }
-    if variables.is_empty() {
-        variables = of_script(text);
+    if settings.clusters.is_empty() {
+        let unread: String = settings.unread.iter().map(|source| format!("; not read: {source}")).collect();
+        return Err(format!("the gateway has neither KAFKA_{SERVERS} nor a cluster file{unread}"));
     }
-    let settings = of_environment(variables);
-    (!settings.clusters.is_empty()).then_some(settings)
+    Ok(settings)
+}
+
+/// One cluster, from the properties of a Java client.
+fn of_properties(text: &str) -> Option<Vec<Cluster>> {
+    let mut settings: Vec<Setting> = Vec::new();
+    for (index, line) in text.lines().map(str::trim).enumerate() {
+        if let Some(last) = settings.last_mut().filter(|last| last.value.ends_with('\\')) {
+            last.value.pop();
+            last.value.push_str(line);
+        } else if let Some((key, value)) = line.split_once('=').filter(|_| !line.starts_with(['#', '!'])) {
+            settings.retain(|earlier| earlier.key != key.trim());
+            settings.push(Setting::new(
+                key.trim(),
+                &value.trim().replace("\\:", ":").replace("\\=", "="),
+                index + 1,
+            ));
+        }
+    }
+    let cluster = Cluster { name: MAIN.into(), settings };
+    (!is_yaml(text) && cluster.get("bootstrap.servers").is_some()).then(|| vec![cluster])
 }
 
 fn child<'a>(node: &'a Node, wanted: &str) -> Option<&'a Node> {
@@ -84,70 +147,14 @@ fn of_cluster_file(config: &Node) -> Option<Vec<Cluster>> {
     clusters.iter().any(|cluster| cluster.get("bootstrap.servers").is_some()).then_some(clusters)
 }
 
-fn is_ours(name: &str) -> bool {
-    let plain = name.bytes().all(|b| b.is_ascii_alphanumeric() || b == b'_');
-    plain && (name.starts_with("KAFKA_") || name.starts_with("GATEWAY_"))
-}
-
-/// `NAME: value`, `- NAME=value` and `- { name: NAME, value: … }`, wherever they stand.
-fn collect(node: &Node, before: usize, found: &mut Vec<Setting>) {
-    let mut add = |key: &str, value: &str, line: usize| {
-        if is_ours(key) {
-            found.push(Setting { key: key.to_owned(), value: value.to_owned(), line: before + line });
-        }
-    };
-    match &node.value {
-        Value::Scalar { text, .. } => {
-            if let Some((name, value)) = text.split_once('=') {
-                add(name, value, node.mark.line);
-            }
-        }
-        Value::List(items) => items.iter().for_each(|item| collect(item, before, found)),
-        Value::Mapping(entries) => {
-            if let (Some(name), Some(value)) = (child(node, "name"), child(node, "value")) {
-                add(name.text().unwrap_or_default(), value.text().unwrap_or_default(), node.mark.line);
-            }
-            for (key, value) in entries {
-                match value.text() {
-                    Some(value) if is_ours(&key.text) => {
-                        found.push(Setting {
-                            key: key.text.clone(),
-                            value: value.to_owned(),
-                            line: before + key.mark.line,
-                        });
-                    }
-                    _ => collect(value, before, found),
-                }
-            }
-        }
-    }
-}
-
-/// `export NAME='value'`, or a file for `--env-file`.
-fn of_script(text: &str) -> Vec<Setting> {
-    let setting = |(number, line): (usize, &str)| {
-        let line = line.trim();
-        let (name, value) = line.strip_prefix("export ").unwrap_or(line).split_once('=')?;
-        // Docker takes the value as it is, a shell takes its quotes away.
-        let value = match shlex::split(value) {
-            Some(words) if words.len() == 1 => words.concat(),
-            _ => value.to_owned(),
-        };
-        is_ours(name.trim()).then(|| Setting { key: name.trim().to_owned(), value, line: number + 1 })
-    };
-    text.lines().enumerate().filter_map(setting).collect()
-}
-
 /// `KAFKA_MAIN_BOOTSTRAP_SERVERS` → `bootstrap.servers` of `main`.
 fn of_environment(variables: Vec<Setting>) -> Settings {
-    const SERVERS: &str = "BOOTSTRAP_SERVERS";
     let mut settings = Settings::default();
     // By their beginning: `MAIN_`, or nothing for the one without a name.
-    let mut starts: Vec<String> = variables
+    let starts: Vec<String> = variables
         .iter()
         .filter_map(|variable| Some(variable.key.strip_prefix("KAFKA_")?.strip_suffix(SERVERS)?.to_owned()))
         .collect();
-    starts.dedup();
     for start in &starts {
         let name = start.trim_end_matches('_').to_ascii_lowercase();
         let name = if name.is_empty() { MAIN.to_owned() } else { name };
@@ -155,7 +162,7 @@ fn of_environment(variables: Vec<Setting>) -> Settings {
     }
     for variable in variables {
         let Some(rest) = variable.key.strip_prefix("KAFKA_") else {
-            settings.own.push(variable);
+            settings.own.extend(variable.key.starts_with("GATEWAY_").then_some(variable));
             continue;
         };
         let fitting = starts.iter().enumerate().filter(|(_, start)| rest.starts_with(start.as_str()));
@@ -172,6 +179,10 @@ mod tests {
 
     const CLUSTER_FILE: &str = "config:\n  main:\n    bootstrap.servers: a:1\n    security.protocol: SSL\n  \
                                 failover:\n    bootstrap.servers: b:1\n    gateway.roles: failover\n";
+
+    fn of_file(text: &str) -> Option<Settings> {
+        gateways(&Wrapping::parse(text, "file".as_ref()).ok()?, text).pop()?.1.ok()
+    }
 
     fn found(text: &str) -> Vec<(String, String, String)> {
         let settings = of_file(text).unwrap_or_else(|| panic!("nothing in {text}"));

@@ -31,7 +31,7 @@ config:
 #[test]
 fn clusters_of_a_gateway_become_a_chain_without_its_secrets() {
     let file = Scratch::new("conduktor", CLUSTERS);
-    let of = |advertise| made(ConvertFrom::Conduktor(file.0.clone()), advertise);
+    let of = |advertise| made(&ConvertFrom::Conduktor(file.0.clone()), advertise);
 
     assert!(of(None).map(|_| ()).expect_err("a name is missing").contains("add --advertise NAME"));
     let (config, Converted { text, missed, .. }) =
@@ -70,13 +70,13 @@ fn what_java_alone_reads_is_named_and_other_files_are_refused() {
                        GATEWAY_PORT_COUNT=3\nGATEWAY_SECURITY_PROTOCOL=SASL_SSL\n";
     let file = Scratch::new("conduktor-env", environment);
     let (config, Converted { text, missed, .. }) =
-        made(ConvertFrom::Conduktor(file.0.clone()), None).unwrap_or_else(|e| panic!("{e}"));
+        made(&ConvertFrom::Conduktor(file.0.clone()), None).unwrap_or_else(|e| panic!("{e}"));
     assert_eq!(config.virtual_clusters[0].listen(), "0.0.0.0:7000-7002");
     assert!(missed[0].starts_with("ssl.truststore.location of main (line 3): not a PEM file"), "{missed:?}");
     assert!(!text.contains("hunter2") && text.contains("GATEWAY_SECURITY_PROTOCOL (line 8)"), "{text}");
 
     let other = Scratch::new("conduktor-other", "a: 1\n");
-    let error = made(ConvertFrom::Conduktor(other.0.clone()), None).map(|_| ()).expect_err("no cluster");
+    let error = made(&ConvertFrom::Conduktor(other.0.clone()), None).map(|_| ()).expect_err("no cluster");
     assert!(error.contains("expected `config` with clusters"), "{error}");
 }
 
@@ -95,9 +95,8 @@ fn no_damaged_file_is_a_panic_or_gives_the_password_away() {
             bytes[at] = bytes[from];
         }
         let text = String::from_utf8(bytes).expect("ASCII");
-        let (mut asked, mut report) = (Some("k"), Report::default());
-        let read = super::super::conduktor::read(&text, &mut asked, &mut report);
-        let message = match read.and_then(|root| finish(&root, report, None, "conduktor", "f")) {
+        let file = Path::new("f");
+        let message = match of_gateways(&text, file, Some("k")).and_then(|found| choose(found, None, file)) {
             Ok(converted) => {
                 made += 1;
                 converted.text + &converted.missed.concat()

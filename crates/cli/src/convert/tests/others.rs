@@ -3,9 +3,8 @@
 use super::*;
 use pointsman_testkit::process::run_dir;
 
-pub(super) fn made(from: ConvertFrom, advertise: Option<&str>) -> Result<(Config, Converted), String> {
-    let args = ConvertArgs { from, advertise: advertise.map(Into::into), output: None, force: false };
-    super::super::convert(&args).map(|made| (parsed(&made.text), made))
+pub(super) fn made(from: &ConvertFrom, advertise: Option<&str>) -> Result<(Config, Converted), String> {
+    super::super::convert(from, advertise, None).map(|made| (parsed(&made.text), made))
 }
 
 /// A file that is removed at the end.
@@ -55,7 +54,7 @@ virtualClusters:
 #[test]
 fn each_gateway_of_kroxylicious_becomes_a_virtual_cluster() {
     let file = Scratch::new("kroxylicious", KROXYLICIOUS);
-    let of = |advertise| made(ConvertFrom::Kroxylicious(file.0.clone()), advertise);
+    let of = |advertise| made(&ConvertFrom::Kroxylicious(file.0.clone()), advertise);
 
     assert!(of(None).map(|_| ()).expect_err("a name is missing").contains("add --advertise NAME"));
     let (config, Converted { text, missed, .. }) =
@@ -93,7 +92,7 @@ fn each_gateway_of_kroxylicious_becomes_a_virtual_cluster() {
 fn what_of_kroxylicious_has_no_counterpart_at_all_is_refused_with_its_line() {
     let of = |name: &str, text: &str| {
         let file = Scratch::new(name, text);
-        made(ConvertFrom::Kroxylicious(file.0.clone()), None).map(|_| ()).expect_err(text)
+        made(&ConvertFrom::Kroxylicious(file.0.clone()), None).map(|_| ()).expect_err(text)
     };
     let routed = "virtualClusters: [{ name: v, target: { router: r }, gateways: [] }]";
     assert!(of("routed", routed).contains(
@@ -118,7 +117,7 @@ fn mappings_of_grepplabs_become_ports() {
                 --bootstrap-server-mapping=k0:9092,0.0.0.0:30001,p.example:30001 \
                 --dynamic-listeners-disable --tls-enable --tls-ca-chain-cert-file ca.pem --sasl-enable=false \
                 --sasl-password hunter2 --forbidden-api-keys 20 --http-disable --unheard-of x";
-    let (config, Converted { text, missed, .. }) = made(words(line), None).expect("a configuration");
+    let (config, Converted { text, missed, .. }) = made(&words(line), None).expect("a configuration");
 
     assert_eq!(servers(&config, 0), ["k0:9092", "k1:9092"]);
     let main = &config.virtual_clusters[0];
@@ -144,7 +143,7 @@ fn mappings_of_grepplabs_become_ports() {
 fn a_command_line_of_grepplabs_is_found_in_the_file_that_starts_it() {
     let text = "#!/bin/sh\nexec kafka-proxy server --bootstrap-server-mapping \"k:9092,127.0.0.1:30001\" \\\n  --debug-enable\n";
     let file = Scratch::new("grepplabs", text);
-    let (config, _) = made(ConvertFrom::Grepplabs(file.0.clone()), None).expect("a configuration");
+    let (config, _) = made(&ConvertFrom::Grepplabs(file.0.clone()), None).expect("a configuration");
     assert_eq!(
         (servers(&config, 0), config.virtual_clusters[0].ports),
         (vec!["k:9092".into()], (30001, 30001))
@@ -155,7 +154,7 @@ fn a_command_line_of_grepplabs_is_found_in_the_file_that_starts_it() {
 fn what_grepplabs_tells_clients_is_told_or_refused() {
     let of = |mappings: &[&str], advertise| {
         let flags: Vec<String> = mappings.iter().map(|m| format!("--bootstrap-server-mapping {m}")).collect();
-        made(words(&flags.join(" ")), advertise)
+        made(&words(&flags.join(" ")), advertise)
             .map(|(config, _)| config.virtual_clusters[0].advertise.to_string())
     };
     assert_eq!(of(&["k:1,127.0.0.1:2"], None).as_deref(), Ok("127.0.0.1"));
@@ -177,26 +176,12 @@ fn what_grepplabs_tells_clients_is_told_or_refused() {
 fn no_part_of_a_file_is_a_panic() {
     for end in (0..KROXYLICIOUS.len()).step_by(5) {
         let text = &KROXYLICIOUS[..end];
-        let _ = of_tree(
-            text,
-            Path::new("k"),
-            Some("k"),
-            "kroxylicious",
-            kroxylicious::read,
-            kroxylicious::unused,
-        );
-        let _ = of_words(&grepplabs::of_file(text).unwrap_or_default(), "k", None);
+        let _ = of_trees(text, Path::new("k"), Some("k"), &super::KROXYLICIOUS);
+        let _ = of_commands(text, Path::new("k"), None);
     }
     for ports in ["65535", "0", "99999", "''", "[]"] {
         let text = KROXYLICIOUS.replace("proxy:9192", &format!("proxy:{ports}")).replace("9489", ports);
-        let _ = of_tree(
-            &text,
-            Path::new("k"),
-            Some("k"),
-            "kroxylicious",
-            kroxylicious::read,
-            kroxylicious::unused,
-        );
+        let _ = of_trees(&text, Path::new("k"), Some("k"), &super::KROXYLICIOUS);
     }
     for line in [
         "--bootstrap-server-mapping",
@@ -204,6 +189,6 @@ fn no_part_of_a_file_is_a_panic() {
         "--bootstrap-server-mapping k:1,[::]:65535 --",
     ] {
         let words: Vec<String> = line.split(' ').map(Into::into).collect();
-        let _ = of_words(&words, "k", Some("k"));
+        let _ = of_words(&words, Report::default(), "k", Some("k"));
     }
 }

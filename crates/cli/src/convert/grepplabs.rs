@@ -1,16 +1,14 @@
 //! `pointsman convert grepplabs`: from the command line of grepplabs/kafka-proxy, which has no configuration file, to a
 //! configuration of Pointsman.
 
-mod words;
-
 use super::{
     draft::{Block, Value, quoted},
     names,
     report::Report,
+    wrapping::Workload,
 };
 use pointsman_core::config::Address;
 use std::net::{IpAddr, Ipv4Addr};
-pub(super) use words::of_file;
 
 /// By the beginning of a flag: why it is not needed, or what is missing without it. The first that fits counts.
 const FLAGS: &[(&str, Weight, &str)] = &[
@@ -71,6 +69,19 @@ struct Mapping {
     port: u16,
     /// The advertised host; `None`: all interfaces, which is no address.
     host: Option<String>,
+}
+
+/// The command line of a workload, if it is kafka-proxy. Three flags fall back to a variable, whose values are separated by spaces.
+pub(super) fn command(workload: &Workload) -> Option<Vec<String>> {
+    let has = |words: &[String], flag: &str| words.iter().any(|word| word.starts_with(flag));
+    let mut words = workload.words.clone();
+    let flags = ["--bootstrap-server-mapping", "--dial-address-mapping", "--external-server-mapping"];
+    for flag in flags.into_iter().filter(|flag| !has(&workload.words, flag)) {
+        let variable = workload.variable(&flag[2..].to_ascii_uppercase().replace('-', "_"));
+        let values = variable.into_iter().flat_map(|variable| variable.value.split_whitespace());
+        words.extend(values.map(|value| format!("{flag}={value}")));
+    }
+    has(&words, flags[0]).then_some(words)
 }
 
 /// The configuration. `asked` is the name by which clients reach Pointsman, where the command line does not say it.
@@ -182,6 +193,11 @@ fn flags(words: &[String]) -> Vec<(String, String)> {
 }
 
 fn read_mapping(text: &str) -> Result<Mapping, String> {
+    if text.contains('$') {
+        return Err(
+            "--bootstrap-server-mapping has a variable from outside this file; write its value there".into(),
+        );
+    }
     let wrong = || {
         "expected --bootstrap-server-mapping as \"broker:port,listener:port\", perhaps with \",advertised:port\"".to_owned()
     };
