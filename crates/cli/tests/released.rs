@@ -1,8 +1,11 @@
 //! What a released version accepted, wrote and offered still works: `released/README.md`.
 
-mod released {
-    pub(crate) mod meaning;
-}
+#[path = "released/meaning.rs"]
+mod meaning;
+#[path = "released/stage.rs"]
+mod stage;
+#[path = "released/stored.rs"]
+mod stored;
 mod support;
 
 use pointsman_control::{api, state::FileStore, state::StateStore as _};
@@ -46,7 +49,7 @@ fn configurations_are_accepted_with_the_same_meaning() {
     for file in files("config") {
         let config = Config::parse(&read(&file), "pointsman.yaml", Path::new("/etc/pointsman"))
             .unwrap_or_else(|e| panic!("{}: {e}", file.display()));
-        let found = released::meaning::of(&config);
+        let found = meaning::of(&config);
         let name = file.with_extension("txt");
         let expected = file.with_file_name("../meaning").join(name.file_name().expect("a name"));
         assert_eq!(found, read(&expected), "{}", file.display());

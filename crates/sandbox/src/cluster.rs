@@ -263,6 +263,21 @@ impl Cluster {
         replication: usize,
         configs: &[(&str, &str)],
     ) -> Result<(), String> {
+        self.create_topic_with_id(name, Uuid::new_v4().into_bytes(), partitions, replication, configs)
+    }
+
+    /// Like [`create_topic`](Self::create_topic), for a topic that stored data knows by its id.
+    ///
+    /// # Errors
+    /// It is there already, or there are too few brokers.
+    pub fn create_topic_with_id(
+        &self,
+        name: &str,
+        id: [u8; 16],
+        partitions: usize,
+        replication: usize,
+        configs: &[(&str, &str)],
+    ) -> Result<(), String> {
         let configs: BTreeMap<String, String> =
             configs.iter().map(|(k, v)| ((*k).to_owned(), (*v).to_owned())).collect();
         self.shared.change(|world| {
@@ -273,7 +288,7 @@ impl Cluster {
             let placed: Option<Vec<Partition>> = world.place(first, partitions, replication);
             let partitions =
                 placed.ok_or_else(|| format!("{replication} replicas need as many live brokers"))?;
-            world.add_topic(name, Topic { id: Uuid::new_v4(), partitions, configs });
+            world.add_topic(name, Topic { id: Uuid::from_bytes(id), partitions, configs });
             Ok(())
         })
     }

@@ -1,7 +1,8 @@
 //! What a configuration means, in lines that do not depend on how the code names things.
 
 use pointsman_core::config::{
-    Bootstrap, Config, Failback, Mode, OnSwitch, ProbeKind, Quorum, StateConfig, duration_text,
+    Bootstrap, Config, Failback, Login, Mode, OnSwitch, ProbeKind, Quorum, SecretSource, StateConfig,
+    duration_text,
 };
 use std::fmt::Write;
 
@@ -49,6 +50,18 @@ pub(crate) fn of(config: &Config) -> String {
         }
         say("forget_after", &health.forget_after.map_or("none".into(), duration_text));
         cluster.health_listeners.iter().for_each(|listener| say("health_listeners", listener));
+        let access = &cluster.access;
+        access.tls.iter().for_each(|tls| say("tls.ca_file", &format!("{:?}", tls.ca_file)));
+        access
+            .renaming
+            .iter()
+            .for_each(|renaming| say("as", &format!("{}* {}*", renaming.strip, renaming.add)));
+        if let Some(sasl) = &access.sasl {
+            let Login::Password { username, password: SecretSource::File(file) } = &sasl.login else {
+                panic!("expected a password in a file")
+            };
+            say("sasl", &format!("{} {username} {}", sasl.mechanism.name(), file.display()));
+        }
     }
     for main in &config.virtual_clusters {
         let mut say =
@@ -58,6 +71,29 @@ pub(crate) fn of(config: &Config) -> String {
         say("slots", &main.slots);
         say("advertise", &main.advertise);
         say("chain", &main.chain.join(" "));
+        for route in &main.routes {
+            for (zone, chain) in route.chains() {
+                let zone = zone.map_or("all zones", |zone| zone);
+                say(
+                    "route",
+                    &format!(
+                        "{} for {zone}: {} of {}",
+                        words(&route.topics),
+                        chain.name,
+                        words(&chain.clusters)
+                    ),
+                );
+            }
+        }
+        for zone in &main.traffic.zones.0 {
+            let parts = [
+                words(&zone.networks),
+                words(zone.advertise.as_slice()),
+                words(&zone.groups),
+                words(&zone.client_ids),
+            ];
+            say(&format!("zone.{}", zone.name), &parts.join(" "));
+        }
         let failover = &main.failover;
         say("automatic", &failover.automatic);
         say("failback", &if failover.failback == Failback::Automatic { "automatic" } else { "manual" });
@@ -88,4 +124,8 @@ pub(crate) fn of(config: &Config) -> String {
         }
     }
     text
+}
+
+fn words(items: &[impl ToString]) -> String {
+    format!("[{}]", items.iter().map(ToString::to_string).collect::<Vec<_>>().join(", "))
 }

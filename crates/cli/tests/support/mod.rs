@@ -198,10 +198,15 @@ fn command(config: &Path, directory: &Path) -> Command {
 }
 
 pub(crate) fn request(admin: u16, method: &str, path: &str) -> Result<String, String> {
+    request_with(admin, method, path, "")
+}
+
+/// Each of `headers` ends with CRLF.
+pub(crate) fn request_with(admin: u16, method: &str, path: &str, headers: &str) -> Result<String, String> {
     let mut stream = TcpStream::connect(("127.0.0.1", admin)).map_err(|e| e.to_string())?;
     stream.set_read_timeout(Some(Duration::from_secs(60))).map_err(|e| e.to_string())?;
     let head = format!(
-        "{method} {path} HTTP/1.1\r\nHost: 127.0.0.1:{admin}\r\nContent-Length: 0\r\nConnection: close\r\n\r\n"
+        "{method} {path} HTTP/1.1\r\nHost: 127.0.0.1:{admin}\r\n{headers}Content-Length: 0\r\nConnection: close\r\n\r\n"
     );
     stream.write_all(head.as_bytes()).map_err(|e| e.to_string())?;
     let mut answer = String::new();

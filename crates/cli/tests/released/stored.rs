@@ -1,0 +1,305 @@
+//! Every case of `stored/` opens whole. Commands print what the release printed, and clients get the same offsets and records.
+
+use super::{
+    files, json, lost, read,
+    stage::{Stage, copy, list, printed, text, until_accepted},
+};
+use crate::support::{Proxy, Scratch, raw::Raw};
+use base64::{Engine as _, engine::general_purpose::STANDARD};
+use pointsman_control::{
+    prometheus::FAMILIES,
+    state::{FileStore, StateStore as _},
+};
+use pointsman_sandbox::client::{ClientConfig, Login, batch, connection::Connection};
+use pointsman_testkit::etcd::etcd_or_skip;
+use pointsman_wire::Struct;
+use serde_json::{Value, json};
+use std::{
+    fs,
+    path::{Path, PathBuf},
+    time::{Duration, SystemTime, UNIX_EPOCH},
+};
+use tokio::task::block_in_place;
+
+const METRICS: &str = include_str!("e3186e68/admin/metrics.tsv");
+/// Words of the transcripts that hold until a stored deadline, in seconds since 1970: a copy that readers get, and a breaker that closes.
+const DEADLINES: [(&str, &str, u64); 2] = [
+    ("migration-copy", "changelog", 1_798_461_000),
+    ("logins-and-traffic", "refunds   consume", 1_801_010_000),
+];
+
+fn cases(with: &[&str]) -> Vec<PathBuf> {
+    let found: Vec<_> =
+        files("stored").into_iter().filter(|case| with.iter().all(|file| case.join(file).exists())).collect();
+    assert!(!found.is_empty(), "no case has {with:?}");
+    found
+}
+
+/// Each command of `expected.txt`, with the lines of its output that depend on stored data alone.
+fn transcript(case: &Path) -> Vec<(String, Vec<String>)> {
+    let has_expired = |line: &str| {
+        let is_over = |end| SystemTime::now() > UNIX_EPOCH + Duration::from_secs(end);
+        DEADLINES
+            .iter()
+            .any(|(name, words, end)| case.ends_with(name) && line.contains(words) && is_over(*end))
+    };
+    let is_stored =
+        |line: &&str| !line.starts_with("last job") && !line.contains("or in 720 min") && !has_expired(line);
+    let text = read(&case.join("expected.txt"));
+    let commands = text.split("$ pointsman ").filter_map(|part| part.split_once('\n'));
+    let commands = commands.filter(|(words, _)| *words != "status" && !has_expired(words));
+    commands
+        .map(|(words, output)| (words.to_owned(), output.lines().filter(is_stored).map(plain).collect()))
+        .collect()
+}
+
+/// A line without the widths of columns and the remaining minutes.
+fn plain(line: &str) -> String {
+    let mut words: Vec<&str> = line.split_whitespace().collect();
+    if let Some(at) = words.iter().position(|word| *word == "min") {
+        words.drain(at - 1..=at);
+    }
+    words.join(" ")
+}
+
+/// More lines may be printed.
+fn assert_prints(
+    proxy: &Proxy,
+    case: &Path,
+    commands: impl IntoIterator<Item = (String, Vec<String>)>,
+    variables: &[(&str, &str)],
+) {
+    for (words, expected) in commands {
+        let words =
+            if words.contains(" -f ") { words } else { format!("{words} --admin 127.0.0.1:{}", proxy.admin) };
+        proxy.until(|| {
+            let output = printed(&proxy.scratch, &words, variables);
+            let mut lines = output.lines().map(plain);
+            let missing =
+                expected.iter().find(|line| !line.is_empty() && !lines.any(|found| found == **line));
+            missing.map_or(Ok(()), |line| {
+                Err(format!("{}: `{words}` lacks {line:?}:\n{output}", case.display()))
+            })
+        });
+    }
+}
+
+fn assert_same_commits(raw: &mut Raw, stage: &Stage) {
+    let clusters = stage.kafka["clusters"].as_object().expect("clusters");
+    // A group that was running also saw where it had begun, in partitions without a commit.
+    let is_stored = |seen: &&Value| {
+        let mut held = clusters.values().flat_map(|cluster| list(&cluster["commits"]));
+        held.any(|commit| ["group", "topic", "partition"].iter().all(|key| commit[key] == seen[key]))
+    };
+    for commit in list(&stage.kafka["commits_as_clients_see_them"]).iter().filter(is_stored) {
+        let partition = pointsman_wire::Value::from(commit["partition"].as_i64().expect("a partition"));
+        let topic =
+            Struct::new().with("Name", text(&commit["topic"])).with("PartitionIndexes", vec![partition]);
+        let request = Struct::new().with("GroupId", text(&commit["group"])).with("Topics", vec![topic]);
+        let found = until_accepted(raw, (9, 5), &request, ["Topics", "Partitions"]);
+        let found = (Some(found.int("CommittedOffset")), found.str("Metadata"));
+        assert_eq!(
+            found,
+            (commit["offset"].as_i64(), text(&commit["metadata"])),
+            "{}: {commit}",
+            stage.case.display()
+        );
+    }
+}
+
+/// Fetches the last record of each closed span in the output of `offsets`. All cases have the same spans in each partition.
+fn assert_same_records(raw: &mut Raw, stage: &Stage) {
+    for (command, lines) in transcript(&stage.case) {
+        let ["offsets", topic, ..] = command.split(' ').collect::<Vec<_>>()[..] else { continue };
+        for line in lines {
+            let [.., "to", seen, cluster, _, "to", real] = line.split(' ').collect::<Vec<_>>()[..] else {
+                continue;
+            };
+            let seen: i64 = seen.parse().expect("an offset");
+            let partition = Struct::new().with("FetchOffset", seen).with("PartitionMaxBytes", 1 << 16);
+            let topic = Struct::new().with("Topic", topic).with("Partitions", vec![partition]);
+            let request = Struct::new().with("ReplicaId", -1).with("Topics", vec![topic]);
+            let answer = until_accepted(raw, (1, 11), &request, ["Responses", "Partitions"]);
+            let records =
+                batch::decode(answer.bytes("Records").expect("records"), seen).expect("batches").records;
+            let first = records.first().map(|stored| (stored.offset, stored.record.value.clone()));
+            assert_eq!(
+                first,
+                Some((seen, Some(format!("{cluster} {real}").into()))),
+                "{}",
+                stage.case.display()
+            );
+        }
+    }
+}
+
+fn assert_serves(proxy: &Proxy, stage: &Stage) {
+    // A fleet keeps limits and breakers under the leases of its instances.
+    let stored =
+        transcript(&stage.case).into_iter().filter(|(words, _)| !["limit", "breaker"].contains(&&**words));
+    assert_prints(proxy, &stage.case, stored, &[]);
+    block_in_place(|| {
+        let mut raw = Raw::new(proxy.bootstrap().parse().expect("an address"), None);
+        assert_same_commits(&mut raw, stage);
+        assert_same_records(&mut raw, stage);
+        assert_same_labels(&proxy.get("/metrics").expect("metrics"));
+    });
+}
+
+/// Only a mesh has the label `chain`. A table belongs to a cluster or to a virtual cluster.
+fn assert_same_labels(page: &str) {
+    for (name, labels) in METRICS.lines().filter_map(|line| line.split_once('\t')) {
+        let samples: String =
+            page.lines().filter(|line| line.split(['{', ' ']).next() == Some(name)).collect();
+        let has =
+            |label: &str| ['{', ','].iter().any(|before| samples.contains(&format!("{before}{label}=")));
+        for label in labels.split_terminator(',').filter(|label| *label != "chain" || page.contains("chain="))
+        {
+            assert!(samples.is_empty() || has(label), "no {label} in {samples}");
+        }
+    }
+}
+
+#[test]
+fn every_metric_keeps_its_name() {
+    for name in METRICS.lines().filter_map(|line| line.split('\t').next()) {
+        let is_of = |family: &str| {
+            name.strip_prefix(family).is_some_and(|end| ["", "_bucket", "_count", "_sum"].contains(&end))
+        };
+        assert!(FAMILIES.iter().any(|family| is_of(family.name)), "{name}");
+    }
+}
+
+#[test]
+fn the_state_of_every_case_is_imported_and_written_whole() {
+    for case in files("stored") {
+        let file = ["state.json", "exported-state.json"]
+            .map(|name| case.join(name))
+            .into_iter()
+            .find(|file| file.exists());
+        let (text, scratch) = (read(&file.expect("a state")), Scratch::new());
+        copy(&case, &scratch.0);
+        let config = read(&case.join("pointsman.yaml"));
+        let clusters = &config[config.find("\nclusters:").expect("clusters")..];
+        fs::write(scratch.0.join("pointsman.yaml"), format!("state: {{ file: new.json }}{clusters}"))
+            .expect("a file");
+        fs::write(scratch.0.join("old.json"), &text).expect("a file");
+
+        let output = printed(&scratch, "state import old.json -c pointsman.yaml", &[]);
+
+        let state =
+            FileStore::shared(&scratch.0.join("new.json")).load().expect("a valid file").expect(&output);
+        let mut lacking = Vec::new();
+        lost(&json(&text)["state"], &serde_json::to_value(&state).expect("JSON"), "", &mut lacking);
+        assert!(lacking.is_empty(), "{}: {lacking:#?}", case.display());
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_state_file_gives_the_same_offsets_positions_and_records() {
+    for case in cases(&["state.json", "clusters.json"]) {
+        let stage = Stage::new(&case).await;
+        assert_serves(&stage.start(&[]), &stage);
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn the_copies_on_the_clusters_replace_a_lost_state_file() {
+    for case in cases(&["state.json", "clusters.json"]) {
+        if read(&case.join("pointsman.yaml")).contains("one_log") {
+            let stage = Stage::new(&case).await;
+            assert_serves(&stage.start(&[("state.json", "lost.json")]), &stage);
+        }
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs etcd"]
+async fn a_fleet_starts_on_its_stored_keys() {
+    let Some(etcd) = block_in_place(|| etcd_or_skip("a_fleet_starts_on_its_stored_keys")) else { return };
+    for case in cases(&["etcd.json"]) {
+        let stage = Stage::new(&case).await;
+        for entry in
+            list(&json(&read(&case.join("etcd.json")))).iter().filter(|entry| entry["leased"] == false)
+        {
+            let (key, value) = (text(&entry["key"]), text(&entry["value"]));
+            // This key names the fleet's brokers, outside the checksum.
+            let value = if key.ends_with("/state") { stage.readdressed(value) } else { value.to_owned() };
+            etcd.call("/v3/kv/put", &json!({ "key": STANDARD.encode(key), "value": STANDARD.encode(value) }))
+                .expect("a key");
+        }
+
+        let proxy = stage.start(&[("127.0.0.1:26800, 127.0.0.1:26801, 127.0.0.1:26802", &etcd.address())]);
+
+        assert_serves(&proxy, &stage);
+        let stored = json(&read(&case.join("exported-state.json")));
+        let status = proxy.status();
+        let now = &status["virtual_clusters"][0];
+        let before = &stored["state"]["virtual_clusters"][text(&now["name"])];
+        assert_eq!(
+            [&now["active"], &now["switches_total"]],
+            [&before["failover"]["active"], &before["switches_total"]]
+        );
+        assert_same_fields(
+            &json(include_str!("e3186e68/admin/status-fleet.json"))["fleet"],
+            &status["fleet"],
+        );
+    }
+}
+
+/// Compares the names of fields, and the first elements of lists.
+fn assert_same_fields(before: &Value, now: &Value) {
+    for (key, value) in before.as_object().into_iter().flatten().filter(|_| !now.is_null()) {
+        assert_same_fields(value, now.get(key).unwrap_or_else(|| panic!("no {key} in {now}")));
+    }
+    list(before).iter().zip(list(now)).take(1).for_each(|(before, now)| assert_same_fields(before, now));
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn logins_rules_and_usage_are_the_same() {
+    for case in cases(&["passwords.txt"]) {
+        let stage = Stage::new(&case).await;
+        let passwords = read(&case.join("passwords.txt"));
+        let logins: Vec<Vec<&str>> =
+            passwords.lines().skip(1).map(|line| line.split('\t').collect()).collect();
+        let token = logins.iter().find(|login| login[1].ends_with("(token)")).expect("a token")[2];
+
+        let proxy = stage.start(&[("flush: 5s", "flush: 5s, keep: 87600h")]);
+
+        assert_prints(&proxy, &case, transcript(&case), &[("POINTSMAN_TOKEN", token)]);
+        let [by_hand, rewritten] = ["acls-by-hand.yaml", "acls.yaml"]
+            .map(|file| printed(&proxy.scratch, &format!("acls list -f {file}"), &[]));
+        assert!(by_hand.lines().eq(rewritten.lines().filter(|line| !line.contains("José"))), "{by_hand}");
+        let timelines = crate::support::request_with(
+            proxy.admin,
+            "GET",
+            "/v1/timelines",
+            &format!("Authorization: Bearer {token}\r\n"),
+        );
+        let timelines = timelines.expect("an answer");
+        for stored in list(&json(&read(&case.join("state.json.timelines")))) {
+            assert!(timelines.contains(&stored["switch"]["at_ms"].to_string()), "{timelines}");
+        }
+        for login in logins.iter().filter(|login| login[2] != token) {
+            assert_logs_in(&proxy, login[0], login[1], login[2]).await;
+        }
+    }
+}
+
+async fn assert_logs_in(proxy: &Proxy, file: &str, user: &str, password: &str) {
+    if file == "admin.users" {
+        let words = format!("status --json --user {user} --admin 127.0.0.1:{}", proxy.admin);
+        let status = json(&printed(&proxy.scratch, &words, &[("POINTSMAN_PASSWORD", password)]));
+        return assert_same_fields(&json(include_str!("e3186e68/admin/status.json")), &status);
+    }
+    for mechanism in ["PLAIN", "SCRAM-SHA-512"] {
+        let login = Login { mechanism, user: user.into(), password: password.into() };
+        let config = ClientConfig {
+            connect_timeout: super::LIMIT,
+            ..ClientConfig::new([proxy.bootstrap()]).login(Some(login))
+        };
+        Connection::open(&proxy.bootstrap(), &config)
+            .await
+            .unwrap_or_else(|e| panic!("{user}, {mechanism}: {e}"));
+    }
+}
