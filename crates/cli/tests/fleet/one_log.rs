@@ -29,7 +29,7 @@ impl World {
     }
 
     /// Whether the machine was too busy for a deadline. Records may then come twice or late. `switches`: how many were asked for.
-    fn was_too_busy(&self, switches: usize) -> bool {
+    fn missed_a_deadline(&self, switches: usize) -> bool {
         let signs = [
             "produces may be in flight",
             "the lease has ended",
@@ -133,7 +133,28 @@ async fn until_committed(client: ClientConfig) {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_group_gets_each_record_once_and_in_order_over_planned_switches() {
-    let Some(world) = World::with_one_log("a_group_gets_each_record_once_and_in_order").await else { return };
+    for _ in 0..4 {
+        let Some(world) = World::with_one_log("a_group_gets_each_record_once_and_in_order").await else {
+            return;
+        };
+        let (count, got) = Box::pin(read_over_three_switches(&world)).await;
+        let is_in_order = (0..PARTITIONS).all(|partition| {
+            let numbers = got.iter().filter_map(|value| value.strip_prefix("live-")?.parse::<usize>().ok());
+            numbers
+                .filter(|number| number % PARTITIONS == partition)
+                .eq((partition..count).step_by(PARTITIONS))
+        });
+        if is_in_order {
+            return;
+        }
+        // Such a switch was no planned one, so the run is repeated.
+        assert!(world.missed_a_deadline(3), "{count} records were written, and these were read: {got:?}");
+    }
+    panic!("in each of four runs the fleet missed a deadline, and records were repeated or reordered");
+}
+
+/// The number of records that were written, and what the group got.
+async fn read_over_three_switches(world: &World) -> (usize, Vec<String>) {
     let mut following = Following::start(world.client(1));
     following.until_read(&produce(world.client(2), "before", 9).await).await;
     until_committed(world.client(0)).await;
@@ -151,15 +172,7 @@ async fn a_group_gets_each_record_once_and_in_order_over_planned_switches() {
     // Nothing may be missing, however busy the machine is.
     let count = following.until_live_read(&stop, producing).await;
     until_committed(world.client(0)).await;
-    if world.was_too_busy(3) {
-        return;
-    }
-    let got = following.got.borrow().clone();
-    for partition in 0..PARTITIONS {
-        let numbers = got.iter().filter_map(|value| value.strip_prefix("live-")?.parse::<usize>().ok());
-        let read: Vec<usize> = numbers.filter(|number| number % PARTITIONS == partition).collect();
-        assert_eq!(read, (partition..count).step_by(PARTITIONS).collect::<Vec<_>>());
-    }
+    (count, following.got.borrow().clone())
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

@@ -22,7 +22,8 @@ test -L /etc/systemd/system/multi-user.target.wants/pointsman.service
 stopped
 
 : the demo needs nothing but the program
-mount -t tmpfs tmpfs "$(cat /mnt/checkout)"
+# A checkout under /tmp or on another file system is not in this copy.
+if [ -d "$(cat /mnt/checkout)" ]; then mount -t tmpfs tmpfs "$(cat /mnt/checkout)"; fi
 (cd / && pointsman demo --headless) &
 demo=$!
 
