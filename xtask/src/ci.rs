@@ -28,8 +28,8 @@ const SKIP_FILE: &str = "POINTSMAN_SKIPPED_TESTS";
 #[derive(Default)]
 struct Gate {
     report: Report,
-    /// Cargo's options that select test programs. Empty for all of them.
-    selection: Vec<String>,
+    /// Parts of the names of the tests to run. Empty for all of them.
+    filters: Vec<String>,
     plan: Plan,
     installation: Option<Installation>,
 }
@@ -68,12 +68,12 @@ pub(crate) fn run(args: &[String]) -> Result<(), String> {
     run_steps(Gate::default(), &STEPS)
 }
 
-/// `cargo xtask test`: runs only test programs, as the gate does.
-pub(crate) fn run_tests(selection: &[String]) -> Result<(), String> {
-    if !selection.chunks(2).all(|pair| matches!(pair, [flag, _] if flag == "--test")) {
-        return Err(format!("expected only `--test NAME` after `test`, got {}", selection.join(" ")));
+/// `cargo xtask test`: runs only tests, of both tiers, as the gate does.
+pub(crate) fn run_tests(filters: &[String]) -> Result<(), String> {
+    if let Some(option) = filters.iter().find(|filter| filter.starts_with('-')) {
+        return Err(format!("expected parts of test names after `test`, got {option}"));
     }
-    let gate = Gate { selection: selection.to_vec(), ..Gate::default() };
+    let gate = Gate { filters: filters.to_vec(), ..Gate::default() };
     run_steps(gate, &[BUILD, Step { name: "tests", run: |gate| tests(gate, Vec::new()) }])
 }
 
@@ -104,13 +104,11 @@ fn generated(report: &mut Report) -> Result<(), String> {
 fn build(gate: &mut Gate) -> Result<(), String> {
     let args = "test --quiet --workspace --no-run --message-format json-render-diagnostics";
     let mut programs = Vec::new();
-    read(cargo(args, Priority::Normal).args(&gate.selection), |line| programs.extend(Program::parse(line)))?;
-    // A few selected programs install only the tools that they need.
-    programs.retain(|program| program.is_test || gate.selection.is_empty());
+    read(&mut cargo(args, Priority::Normal), |line| programs.extend(Program::parse(line)))?;
     if !programs.iter().any(|program| program.is_test) {
         return Err("cargo built no test program".into());
     }
-    gate.plan = Plan::new(programs);
+    gate.plan = Plan::new(programs, &gate.filters, Program::ignored)?;
     Ok(())
 }
 

@@ -32,7 +32,7 @@ Tasks:
   messages [--check]  Write the snapshot of all messages, or list those that differ from it
   release          Build the binary that is shipped, guided by a profile
   tables [--check] Write the tables of Kafka's messages, or say whether they are stale
-  test [--test NAME]...  Run test programs as the gate does; their output stays in target/ci
+  test [FILTER]... Run the tests of both tiers as the gate does; their output stays in target/ci
   tidy             House rules that neither rustfmt nor clippy knows
 ";
 

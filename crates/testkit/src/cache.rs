@@ -6,9 +6,16 @@
 use std::fs::{self, File};
 use std::path::{Path, PathBuf};
 
+/// Panics in a test of the first tier, for which the gate sets this variable. Code that looks for another program calls it.
+pub fn assert_tools_allowed() {
+    let is_allowed = std::env::var_os("POINTSMAN_RUST_ONLY").is_none();
+    assert!(is_allowed, "this test needs more than Rust: mark it with #[ignore = \"needs …\"]");
+}
+
 /// The cache directory: `POINTSMAN_KAFKA_DIR`, or `target/kafka` of the workspace around the current
 /// directory, or the user's cache directory.
 pub fn dir() -> Result<PathBuf, String> {
+    assert_tools_allowed();
     if let Some(set) = std::env::var_os("POINTSMAN_KAFKA_DIR") {
         return Ok(PathBuf::from(set));
     }

@@ -1,37 +1,27 @@
-//! The test programs that cargo has built, and the lane of each.
+//! The test programs that cargo has built, and the jobs that run them.
 //!
-//! Programs with sockets, processes or deadlines run one at a time and at normal priority: their health probes and logins depend on real time.
-//! A new program counts as one of those. They wait much of the time, and tests that only compute use that time at the lowest priority.
+//! Tests of the first tier need Rust alone. Those of the second are marked `#[ignore = "needs …"]`. Tests with sockets, processes or
+//! deadlines run at normal priority, because their probes and logins depend on real time. They wait much of the time, and tests that only
+//! compute use that time at the lowest priority.
 
 use super::lanes::Job;
 use crate::command::{Priority, command};
 use serde_json::Value;
-use std::path::{Path, PathBuf};
+use std::{
+    collections::BTreeMap,
+    path::{Path, PathBuf},
+};
 
 /// Crates without sockets and clocks.
 const PURE: [&str; 2] = ["core", "wire"];
 /// The unit tests of the testkit that run on a virtual clock.
 const SIMULATORS: &str = "sim::";
-/// These run last, when their tools are installed and the background has little left to do. Most start real Kafka. `pipelines` leaves
-/// no CPU time to the background. `package` runs cargo, which waits for any other cargo.
-const LAST: [&str; 16] = [
-    "idempotent_drivers",
-    "kafkajs_sequences",
-    "kafkajs_rejoin",
-    "console",
-    "authorization",
-    "credentials",
-    "entrance",
-    "rust_clients",
-    "real_clients",
-    "outage",
-    "new_groups",
-    "conformance",
-    "matrix",
-    "real_kafka",
-    "pipelines",
-    "package",
-];
+/// Makes a test of the first tier fail if it looks for another program; see `pointsman_testkit::cache`.
+const RUST_ONLY: &str = "POINTSMAN_RUST_ONLY";
+/// Ignored tests that are measurements.
+const MEASUREMENTS: &str = "console::cost::";
+/// Tests of the binary that run at once. They mostly wait for probes, heartbeats and polls.
+const WAITING_TESTS: &str = "--test-threads=5";
 
 /// An executable that cargo has built.
 pub(super) struct Program {
@@ -77,43 +67,81 @@ impl Program {
         }
     }
 
-    /// Programs of `cli` need more tools than others, so they run later.
-    fn rank(&self) -> (Option<usize>, bool, String) {
-        let last = LAST.iter().position(|name| self.kind == "test" && *name == self.target);
-        (last, self.package() == "cli", self.name())
+    /// The names of its tests of the second tier.
+    pub(super) fn ignored(&self, filters: &[String]) -> Result<Vec<String>, String> {
+        let mut list = command(&self.executable, Priority::Normal);
+        let output = list.args(["--list", "--ignored", "--skip", MEASUREMENTS]).args(filters).output();
+        let output = output
+            .ok()
+            .filter(|output| output.status.success())
+            .ok_or(format!("{} lists no tests", self.name()))?;
+        let listed = String::from_utf8_lossy(&output.stdout);
+        Ok(listed.lines().filter_map(|line| line.strip_suffix(": test")).map(Into::into).collect())
     }
 
     /// Runs tests in the directory of their package, as cargo does.
-    fn job(&self, priority: Priority, filter: &[&str]) -> Job {
+    fn job(&self, part: &str, priority: Priority, options: &[&str], filters: &[String]) -> Job {
         let mut command = command(&self.executable, priority);
-        command.arg("--show-output").args(filter).current_dir(&self.directory);
+        command.arg("--show-output").args(options).args(filters).current_dir(&self.directory);
         command.env("CARGO_MANIFEST_DIR", &self.directory);
-        Job { name: [&[&*self.name()], filter].concat().join(" "), command }
+        Job { name: format!("{}{part}", self.name()), command }
     }
 }
 
 impl Plan {
-    pub(super) fn new(programs: Vec<Program>) -> Self {
+    /// Plans the tests whose names contain one of `filters`, or all. `ignored` lists a program's second tier.
+    pub(super) fn new(
+        programs: Vec<Program>,
+        filters: &[String],
+        ignored: impl Fn(&Program, &[String]) -> Result<Vec<String>, String>,
+    ) -> Result<Self, String> {
         let (mut tests, others): (Vec<_>, Vec<_>) = programs.into_iter().partition(|program| program.is_test);
         let mut plan = Self::default();
-        if let Some(tools) = others.iter().find(|program| program.target == "tools") {
+        // A few selected tests install only the tools that they need.
+        if let Some(tools) = others.iter().find(|program| program.target == "tools" && filters.is_empty()) {
             let command = command(&tools.executable, Priority::Low);
             plan.background.push(Job { name: "tools for tests".into(), command });
         }
-        tests.sort_by_key(Program::rank);
-        tests.iter().for_each(|program| plan.add(program));
-        plan
+        tests.sort_by_key(Program::name);
+        tests.iter().for_each(|program| plan.add_first_tier(program, filters));
+        for program in &tests {
+            plan.add_second_tier(program, ignored(program, filters)?);
+        }
+        // It runs cargo, which waits for any other cargo.
+        plan.timed.sort_by_key(|job| job.name.ends_with(" package"));
+        Ok(plan)
     }
 
-    fn add(&mut self, program: &Program) {
+    fn add_first_tier(&mut self, program: &Program, filters: &[String]) {
+        let job = |part, priority, options: &[&str]| {
+            let mut job = program.job(part, priority, options, filters);
+            job.command.env(RUST_ONLY, "1");
+            job
+        };
         let name = program.name();
-        if name == "testkit lib" {
-            self.background.push(program.job(Priority::Idle, &[SIMULATORS]));
-            self.timed.push(program.job(Priority::Normal, &["--skip", SIMULATORS]));
+        if name == "testkit lib" && filters.is_empty() {
+            self.background.push(job(" simulators", Priority::Idle, &[SIMULATORS]));
+            self.timed.push(job("", Priority::Normal, &["--skip", SIMULATORS]));
         } else if name == "testkit fuzz" || PURE.contains(&program.package()) {
-            self.background.push(program.job(Priority::Idle, &[]));
+            self.background.push(job("", Priority::Idle, &[]));
         } else {
-            self.timed.push(program.job(Priority::Normal, &[]));
+            self.timed.push(job(
+                "",
+                Priority::Normal,
+                (name == "cli main").then_some(WAITING_TESTS).as_slice(),
+            ));
+        }
+    }
+
+    /// One module after another: most start real Kafka, and two cores carry no more.
+    fn add_second_tier(&mut self, program: &Program, tests: Vec<String>) {
+        let mut modules: BTreeMap<String, Vec<String>> = BTreeMap::new();
+        for test in tests {
+            let module = test.split_once("::").map_or("tools", |(module, _)| module);
+            modules.entry(format!(" + {module}")).or_default().push(test);
+        }
+        for (module, tests) in modules {
+            self.timed.push(program.job(&module, Priority::Normal, &["--ignored", "--exact"], &tests));
         }
     }
 }
@@ -124,12 +152,11 @@ mod tests {
     use serde_json::json;
 
     #[test]
-    fn every_test_runs_once_and_an_unknown_program_keeps_its_priority() {
+    fn every_test_runs_once_and_only_the_second_tier_may_use_tools() {
         let built = [
-            ("cli", "test", "real_kafka", true),
-            ("cli", "test", "unknown", true),
+            ("cli", "test", "main", true),
+            ("net", "test", "unknown", true),
             ("cli", "bin", "pointsman", false),
-            ("cli", "bin", "pointsman", true),
             ("core", "test", "session", true),
             ("testkit", "lib", "pointsman_testkit", true),
             ("testkit", "bin", "tools", false),
@@ -142,15 +169,31 @@ mod tests {
                 "profile": { "test": test },
             })
         });
+        let programs = messages.iter().filter_map(|line| Program::parse(&line.to_string())).collect();
+        let ignored = ["package::a", "state::a", "state::b::c"].map(String::from);
 
-        let plan = Plan::new(messages.iter().filter_map(|line| Program::parse(&line.to_string())).collect());
+        let plan = Plan::new(programs, &[], |program, _| {
+            Ok(ignored.iter().filter(|_| program.target == "main").cloned().collect())
+        });
 
+        let plan = plan.unwrap();
         let names = |jobs: &[Job]| jobs.iter().map(|job| job.name.clone()).collect::<Vec<_>>();
         assert_eq!(
             names(&plan.timed),
-            ["testkit lib --skip sim::", "cli bin pointsman", "cli unknown", "cli real_kafka"]
+            ["cli main", "net unknown", "testkit lib", "cli main + state", "cli main + package"]
         );
-        assert_eq!(names(&plan.background), ["tools for tests", "core session", "testkit lib sim::"]);
+        assert!(plan.timed[3].command.get_args().skip(1).eq([
+            "--ignored",
+            "--exact",
+            "state::a",
+            "state::b::c"
+        ]));
+        assert!(
+            plan.timed.iter().all(
+                |job| job.command.get_envs().any(|(name, _)| name == RUST_ONLY) != job.name.contains('+')
+            )
+        );
+        assert_eq!(names(&plan.background), ["tools for tests", "core session", "testkit lib simulators"]);
         assert!(plan.timed.iter().all(|job| job.command.get_program() != "nice"));
         assert!(plan.background.iter().all(|job| job.command.get_program() == "nice"));
     }

@@ -1,6 +1,7 @@
 //! What the gate counts: steps with their durations, and tests that passed, failed or were skipped.
 //!
 //! A test that cannot run here passes for cargo; it says `SKIPPED: reason` or `SKIPPED name: reason`, and counts as skipped.
+//! Ignored tests do not: another job runs them.
 
 use super::lanes::Finished;
 use std::{collections::BTreeSet, fmt, time::Duration};
@@ -11,7 +12,6 @@ pub(crate) struct Report {
     steps: Vec<(&'static str, Duration, bool)>,
     passed: usize,
     failed: usize,
-    ignored: usize,
     skips: BTreeSet<String>,
     /// Skips that no test counted as passed, e.g. of a generator.
     outside: usize,
@@ -59,8 +59,7 @@ impl Report {
         }
         let Some(result) = line.strip_prefix("test result: ") else { return };
         let counts = result.split_whitespace().filter_map(|word| word.parse::<usize>().ok());
-        for (total, count) in [&mut self.passed, &mut self.failed, &mut self.ignored].into_iter().zip(counts)
-        {
+        for (total, count) in [&mut self.passed, &mut self.failed].into_iter().zip(counts) {
             *total += count;
         }
     }
@@ -90,7 +89,7 @@ impl fmt::Display for Report {
         }
         let by_tests = self.skips.len() - self.outside;
         let passed = self.passed.saturating_sub(by_tests);
-        let skipped = self.skips.len() + self.ignored;
+        let skipped = self.skips.len();
         writeln!(f, "{passed} passed, {} failed, {skipped} skipped", self.failed)
     }
 }
@@ -122,7 +121,7 @@ skipped: real_kafka: no java
 skipped: promtool is not installed
 skipped: tables: skipped, java is needed
 tests                1.5 s  FAILED
-2 passed, 1 failed, 4 skipped
+2 passed, 1 failed, 3 skipped
 ";
         assert_eq!(report.to_string(), expected);
     }
