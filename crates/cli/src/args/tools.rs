@@ -60,6 +60,9 @@ pub(crate) struct ConvertOptions {
     /// The name by which clients reach this machine, if the file does not have it
     #[arg(long, value_name = "NAME")]
     pub(crate) advertise: Option<String>,
+    /// The service, container or ConfigMap to convert, if the file has several proxies
+    #[arg(long, value_name = "NAME")]
+    pub(crate) service: Option<String>,
     /// The file to write [default: standard output]
     #[arg(short, long, value_name = "FILE")]
     pub(crate) output: Option<PathBuf>,
@@ -81,6 +84,7 @@ enum Proxy {
 pub(crate) struct ConvertArgs {
     pub(crate) from: ConvertFrom,
     pub(crate) advertise: Option<String>,
+    pub(crate) service: Option<String>,
     pub(crate) output: Option<PathBuf>,
     pub(crate) force: bool,
 }
@@ -112,6 +116,7 @@ impl ConvertOptions {
         Ok(ConvertArgs {
             from,
             advertise: self.advertise.clone(),
+            service: self.service.clone(),
             output: self.output.clone(),
             force: self.force,
         })

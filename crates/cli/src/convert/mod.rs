@@ -70,7 +70,7 @@ const KROXYLICIOUS: TreeFormat = TreeFormat {
 
 /// Converts a configuration, or says why not.
 pub(crate) fn run(args: &ConvertArgs) -> ExitCode {
-    match convert(&args.from, args.advertise.as_deref(), None)
+    match convert(&args.from, args.advertise.as_deref(), args.service.as_deref())
         .and_then(|converted| put(args, &converted).map(|()| converted))
     {
         Ok(converted) => {
