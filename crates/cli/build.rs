@@ -21,10 +21,6 @@ fn main() {
     let commit = commit
         .map_or(String::new(), |commit| format!(" ({})", commit.chars().take(SHOWN).collect::<String>()));
     println!("cargo::rustc-env=POINTSMAN_VERSION={version}{commit}");
-    // `--release` builds quickly, for a first look; `--profile dist` builds for speed.
-    let quick =
-        env::var("PROFILE").as_deref() == Ok("release") && env::var("OPT_LEVEL").as_deref() != Ok("3");
-    println!("cargo::rustc-env=POINTSMAN_BUILD={}", if quick { "quick" } else { "full" });
     if env::var("OPT_LEVEL").as_deref() == Ok("3") && has_default_linker() {
         println!("cargo::rerun-if-changed=layout.ld");
         println!("cargo::rustc-link-arg-bins=-T{}", root.join("crates/cli/layout.ld").display());

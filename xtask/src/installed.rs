@@ -6,11 +6,15 @@ use crate::{
     command::{Priority, cargo},
     tidy,
 };
+use serde_json::Value;
 use std::{
     fs,
     path::{Path, PathBuf},
     process::{Child, Command, ExitStatus},
 };
+
+/// The file with cargo's account of what it has built.
+const MESSAGES: &str = "messages.json";
 
 pub(crate) fn run(args: &[String]) -> Result<(), String> {
     if let Some(word) = args.first() {
@@ -32,7 +36,8 @@ impl Installation {
         fs::create_dir_all(&away).map_err(|error| format!("{}: {error}", away.display()))?;
         let target = tidy::root().join("target/installed");
         let repository = repository(&target)?;
-        let cargo = install(&away, &repository, &target, priority)
+        let messages = fs::File::create(away.join(MESSAGES)).map_err(|error| format!("{MESSAGES}: {error}"))?;
+        let cargo = install(&away, &repository, &target, priority).stdout(messages)
             .spawn()
             .map_err(|error| format!("cargo install: {error}"))?;
         Ok(Self { away, cargo })
@@ -41,6 +46,11 @@ impl Installation {
     /// Waits for cargo, and plays the demo, which judges itself.
     pub(crate) fn finish(mut self) -> Result<(), String> {
         done("cargo install", self.cargo.wait())?;
+        let messages = fs::read_to_string(self.away.join(MESSAGES)).unwrap_or_default();
+        let mut messages = messages.lines().filter_map(|line| serde_json::from_str::<Value>(line).ok());
+        if !messages.any(|built| built["executable"].is_string() && built["profile"]["opt_level"] == "3") {
+            return Err("cargo install built no optimised binary".into());
+        }
         let mut demo = Command::new(self.away.join("bin/pointsman"));
         done("pointsman demo", demo.args(["demo", "--headless"]).current_dir(&self.away).status())
     }
@@ -69,7 +79,7 @@ fn repository(target: &Path) -> Result<PathBuf, String> {
 }
 
 fn install(away: &Path, repository: &Path, target: &Path, priority: Priority) -> Command {
-    let mut install = cargo("install --quiet --locked", priority);
+    let mut install = cargo("install --quiet --locked --message-format json-render-diagnostics", priority);
     let repository = format!("file://{}", repository.display());
     install.args(["--git", &repository, "pointsman", "--root"]);
     // Elsewhere, cargo would read this project's own settings. The next installation finds the crates of others built.

@@ -60,14 +60,7 @@ fn switch_off() {
     }
 }
 
-/// Logged at the start of a build with `--release`, which compiles quickly and runs slowly.
-const QUICK: &str =
-    "this build is for a first look, not for speed; for production, build with --profile dist";
-
 async fn serve(config: Config, file: &Path, shown: Shown, takeover: bool) -> Result<(), String> {
-    if env!("POINTSMAN_BUILD") == "quick" {
-        warn!("{QUICK}");
-    }
     control::warnings(&config).iter().for_each(|warning| warn!("{warning}"));
     // Before a port is open: who sees it may end the process, and that must be in order.
     let mut terminate = signal(SignalKind::terminate()).map_err(|e| e.to_string())?;

@@ -52,7 +52,7 @@ fn the_debian_package_installs_starts_keeps_its_state_and_goes() {
 }
 
 #[test]
-fn a_build_without_the_demo_contains_no_tools_for_tests() {
+fn the_product_has_no_test_kit_and_only_the_demo_needs_the_sandbox() {
     let mut tree = Command::new(env!("CARGO"));
     tree.current_dir(root()).args([
         "tree",
@@ -66,7 +66,6 @@ fn a_build_without_the_demo_contains_no_tools_for_tests() {
     ]);
     let full = run("cargo tree", &mut tree).expect("the dependencies");
     let lean = run("cargo tree", tree.arg("--no-default-features")).expect("the dependencies");
-    for name in ["pointsman-testkit", "pointsman-sandbox", "rcgen"] {
-        assert!(full.contains(name) && !lean.contains(name), "{name}:\n{lean}");
-    }
+    assert!(!full.contains("pointsman-testkit"), "{full}");
+    assert!(full.contains("pointsman-sandbox") && !lean.contains("pointsman-sandbox"), "{lean}");
 }

@@ -15,6 +15,8 @@ const COUNT: u16 = 18_000;
 /// `count` consecutive free ports on 127.0.0.1, not given out before. Until a program listens on them, connections are refused.
 pub fn free_ports(count: u16) -> Result<Vec<u16>, String> {
     static HELD: Mutex<Vec<Socket>> = Mutex::new(Vec::new());
+    // A program with hundreds of tests holds more ports than the usual 1,024 files.
+    crate::process::allow_files();
     let (ports, sockets) = reserve_ports(count)?;
     HELD.lock().unwrap_or_else(std::sync::PoisonError::into_inner).extend(sockets);
     Ok(ports)

@@ -92,7 +92,7 @@ fn row(figures: &[&Figure]) -> String {
 pub(super) fn foot(figures: &[Figure]) -> String {
     format!(
         "\nCPU time and memory: cargo xtask bench --traffic\n\
-         Usage in bytes over a failover and a restart, and alerts: cargo test --test traffic --test prometheus\n\
+         Usage in bytes over a failover and a restart, and alerts: cargo xtask test traffic:: prometheus::\n\
          {}",
         counts(figures)
     )
