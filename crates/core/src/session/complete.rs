@@ -50,7 +50,7 @@ impl Session {
             Purpose::Call { id, number, api, group } => {
                 self.call_response(peer, (id, number), api, &group, frame, now, out)
             }
-            Purpose::Opening(question) => self.opening_response(question, &frame.freeze(), now, out),
+            Purpose::Opening(question) => self.opening_response(question, &frame.freeze()),
             Purpose::Expired => Ok(()),
             Purpose::Leave { member, version } => members::left(member, version, frame),
             Purpose::Describe(described) => self.description_response(peer, &described, frame, out),
@@ -59,7 +59,7 @@ impl Session {
         if let Err(error) = result {
             close(CloseReason::BadResponse, format!("broker {peer}: {error}"), out);
         }
-        if self.pipeline.waiting().is_some_and(|w| w.asked == Asked::EarlierJoin) {
+        if self.pipeline.waiting().is_some_and(|w| matches!(w.asked, Asked::EarlierJoin | Asked::Openings)) {
             self.route_waiting(now, out);
         }
         self.flush(now, out);

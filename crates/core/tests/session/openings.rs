@@ -79,7 +79,7 @@ fn codes(rig: &mut Rig) -> Vec<i16> {
 }
 
 #[test]
-fn the_first_batch_opens_an_empty_log_and_the_next_one_follows_at_once() {
+fn the_first_batch_opens_an_empty_log_and_the_next_one_follows_its_acknowledgement() {
     let mut rig = switched();
 
     rig.ask(0, 9, &batch(ONE, 10));
@@ -87,8 +87,61 @@ fn the_first_batch_opens_an_empty_log_and_the_next_one_follows_at_once() {
     assert!(!rig.session.accepts(), "nothing overtakes it");
     assert_eq!(describe(&mut rig, Ok(0), Ok(&[])), [2], "it cannot have passed another process");
     rig.ask(0, 9, &batch(ONE, 11));
-    assert_eq!(written(&mut rig), [(OPENING, 0), (upstream(), 11)]);
+    assert_eq!(written(&mut rig), [(OPENING, 0)]);
+    assert_eq!(written(&mut rig), [(upstream(), 11)]);
     assert_eq!(rig.replies().len(), 2);
+}
+
+/// An opening batch is in flight, and the order guard does not track every batch.
+fn opening() -> (Rig, Sent) {
+    let mut rig = restarted();
+    rig.ask(0, 9, &batch(ONE, 10));
+    describe(&mut rig, Ok(0), Ok(&[]));
+    let sent = rig.sent().pop().expect("the opening batch");
+    (rig, sent)
+}
+
+#[test]
+fn no_batch_overtakes_an_opening_batch_that_is_refused() {
+    for code in [6_i16, 19] {
+        let (mut rig, sent) = opening();
+        rig.ask(0, 9, &batch(ONE, 11));
+        rig.wait(limits::OPENING_WAIT);
+        let mut refusal = good(&sent);
+        let topics = refusal.structs_mut("Responses");
+        topics.flat_map(|of| of.structs_mut("PartitionResponses")).for_each(|of| of.set("ErrorCode", code));
+
+        rig.answer(&sent, &refusal);
+
+        assert_eq!((rig.sent().len(), rig.replies().len()), (0, 2));
+        rig.ask(0, 9, &batch(ONE, 10));
+        describe(&mut rig, Ok(0), Ok(&[]));
+        rig.ask(0, 9, &batch(ONE, 11));
+        assert_eq!([written(&mut rig), written(&mut rig)], [[(OPENING, 0)], [(upstream(), 11)]]);
+    }
+}
+
+#[test]
+fn a_streamed_batch_waits_for_the_opening_batch() {
+    let ((mut rig, sent), whole) = (opening(), frame(9, &batch(ONE, 11)));
+    assert!(!feed(&mut rig, &whole, 1..whole.len()) && !rig.session.reads());
+
+    rig.answer(&sent, &good(&sent));
+
+    let mut rest = rig.take_rest();
+    assert!(rig.receive(&mut rest));
+    assert_eq!(written(&mut rig), [(upstream(), 11)]);
+}
+
+#[test]
+fn no_batch_overtakes_an_opening_batch_on_another_connection() {
+    let (mut rig, _) = opening();
+    rig.reconnect();
+
+    rig.ask(0, 9, &batch(ONE, 11));
+
+    assert!(rig.sent().is_empty());
+    assert_eq!(codes(&mut rig), [6]);
 }
 
 #[test]

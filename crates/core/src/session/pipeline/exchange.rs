@@ -135,7 +135,7 @@ pub(crate) enum Asked {
     EarlierJoin,
     /// A limit or a circuit breaker holds it.
     Admission,
-    /// Leaders say whether its batches open their logs.
+    /// Leaders say whether its batches open their logs, or answer an earlier opening batch.
     Openings,
 }
 

@@ -1,9 +1,10 @@
 //! Finds the [opening batches](crate::chain::openings) among those of a connection.
 //!
 //! After a switch or a migration a producer continues its sequence numbers under an id that the cluster has never seen. Its first batch for
-//! each partition on a connection waits for a [`Lookup`] at the leader, and so does a resent one. Batches that follow it pass at once.
+//! each partition on a connection waits for a [`Lookup`] at the leader, and so does a resent one. Batches that follow it need none.
 //!
-//! A batch must never open a log that has earlier batches of its producer: the next one would meet a gap.
+//! A batch must never open a log that has earlier batches of its producer: the next one would meet a gap. And no batch may follow an
+//! opening batch before its answer: they have different producer ids, so the broker would not keep their order.
 
 mod lookup;
 
@@ -18,6 +19,7 @@ use crate::{
     session::{
         ExchangeId, Output, Peer, Session,
         links::{Purpose, Question},
+        pipeline::exchange::State,
     },
     snapshot::Chain,
 };
@@ -43,13 +45,15 @@ pub(crate) struct Arrivals {
     /// Until then partitions keep the slots that they had before a switch, so no batch of this connection has passed another instance.
     sole_until: Now,
     lookup: Option<Box<Lookup>>,
+    /// The last request with an opening batch.
+    opening: Option<ExchangeId>,
 }
 
 /// What becomes of a Produce request.
 pub(crate) enum Checked {
     /// No batch needs a lookup.
     Unchanged,
-    /// It waits for leaders, at most until then.
+    /// It waits for leaders, and is checked again by then.
     Waits(Now),
     /// The ids of its opening batches, by their number in the scan. Batches whose leader did not answer are marked as refused.
     Opens(BTreeMap<usize, i64>),
@@ -109,6 +113,9 @@ impl Session {
         {
             return Checked::Unchanged;
         }
+        if self.follows_opening(id) {
+            return Checked::Waits(now + limits::LOOKUP_WAIT);
+        }
         let running = self.client.arrivals.lookup.take().filter(|lookup| lookup.request == (id, first));
         let Some(lookup) = running.or_else(|| self.begin_lookup((id, first), cx, now, out)) else {
             return Checked::Unchanged;
@@ -116,21 +123,28 @@ impl Session {
         if now < lookup.until && self.links.keys().any(|peer| self.owes(*peer, &lookup)) {
             return Checked::Waits(self.client.arrivals.lookup.insert(lookup).until);
         }
-        Checked::Opens(self.end_lookup(&lookup, cx, now, out))
+        let opens = self.end_lookup(&lookup, cx, now, out);
+        if let Some(exchange) = self.exchange_of(id).filter(|_| !opens.is_empty()) {
+            // The order guard tracks them like resent batches, so that none overtakes them on another connection.
+            self.note_failed(&exchange.scan, Some(&opens.keys().copied().collect::<Vec<_>>()), now);
+            self.client.arrivals.opening = Some(id);
+        }
+        Checked::Opens(opens)
+    }
+
+    /// Whether an earlier request with an opening batch is in flight.
+    fn follows_opening(&self, id: ExchangeId) -> bool {
+        let earlier = self.client.arrivals.opening.filter(|opening| *opening < id);
+        earlier
+            .and_then(|opening| self.exchange_of(opening))
+            .is_some_and(|of| matches!(of.state, State::Whole | State::Merging(_) | State::Held { .. }))
     }
 
     /// Takes a leader's answer.
-    pub(crate) fn opening_response(
-        &mut self,
-        question: Question,
-        frame: &Bytes,
-        now: Now,
-        out: &mut Output,
-    ) -> Result<(), DecodeError> {
+    pub(crate) fn opening_response(&mut self, question: Question, frame: &Bytes) -> Result<(), DecodeError> {
         if let Some(lookup) = self.client.arrivals.lookup.as_mut().filter(|of| of.request == question.request)
         {
             lookup.read(question.api, frame)?;
-            self.route_waiting(now, out);
         }
         Ok(())
     }
