@@ -27,6 +27,8 @@ pub enum Fact {
     Began(GroupPartition, Arc<str>, i64),
     /// One log: this client id has found no commit of a group, and will ask where the log begins or ends.
     NoCommit(GroupPartition, Box<str>),
+    /// One log: a group that reads a topic without any commit still sends heartbeats.
+    Running(Box<str>),
     /// The offset of a group was deleted.
     OffsetDeleted(GroupPartition),
     /// A group was deleted.
@@ -219,7 +221,7 @@ impl Fact {
             | Self::Rewound(key, _)
             | Self::Began(key, ..)
             | Self::OffsetDeleted(key) => key_bytes(key),
-            Self::GroupDeleted(group) | Self::Reset(group) | Self::Disowned(group) => {
+            Self::GroupDeleted(group) | Self::Running(group) | Self::Reset(group) | Self::Disowned(group) => {
                 FACT_BYTES + group.len()
             }
             Self::Joined((_, group, id), ..)

@@ -128,6 +128,7 @@ impl Handover {
             | Fact::Began(..)
             | Fact::NoCommit(..)
             | Fact::OffsetDeleted(_)
+            | Fact::Running(_)
             | Fact::GroupDeleted(_) => {
                 self.groups.learn(fact);
             }

@@ -72,7 +72,15 @@ pub(crate) fn encode(state: &State, limit: usize) -> io::Result<String> {
             "without them the state has {} bytes: what is left unread in the oldest parts of logs is left out, too",
             text.len()
         );
-        text = self::text(&state.essential().with_short_logs())?;
+        text = self::text(&state.essential().with_short_logs(false))?;
+    }
+    if text.len() > limit {
+        tracing::error!(
+            "the state still has {} bytes: the oldest parts of compacted topics are left out, so readers can miss keys. Write the \
+             current value of each key again",
+            text.len()
+        );
+        text = self::text(&state.essential().with_short_logs(true))?;
     }
     if text.len() > limit {
         // It could not be read again. The former state is better than that.

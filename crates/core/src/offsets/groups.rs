@@ -93,6 +93,8 @@ struct Group {
     seen: Now,
     /// When a member was last heard of, or a position changed. A tool that asks for the offsets counts only for `seen`.
     ran: Option<Now>,
+    /// In a fleet: no [`Fact::Running`] is due before this time.
+    share_at: Now,
     topics: HashMap<Arc<str>, Vec<OnCluster>>,
 }
 
@@ -195,6 +197,7 @@ impl Groups {
         if let Some(known) = table.groups.get(group) {
             (known.seen, known.ran) = (now, Some(now));
         }
+        table.share_running(group);
         if let Some(member) = member {
             table.members.get(&(group.into(), member.into()));
         }

@@ -29,11 +29,14 @@ impl Logs {
         self.0.insert_mut(topic, logs);
     }
 
-    /// The logs without their oldest spans, where there are more than this: see [`Log::without_deleted`].
+    /// The logs in which the chosen topics have only their newest spans: see [`Log::without_deleted`].
     #[must_use]
-    pub fn shortened(&self, spans: usize) -> Self {
-        let shorten = |logs: &Arc<[Log]>| logs.iter().map(|log| log.without_deleted(|_| 0, spans)).collect();
-        Self(self.iter().map(|(topic, logs)| (topic.clone(), shorten(logs))).collect())
+    pub fn shortened(&self, is_chosen: impl Fn(&str) -> bool) -> Self {
+        let mut short = self.clone();
+        for (topic, logs) in self.iter().filter(|(topic, _)| is_chosen(topic)) {
+            short.set(topic.clone(), logs.iter().map(|log| log.without_deleted(|_| 0, 1)).collect());
+        }
+        short
     }
 
     /// Forgets a topic that no cluster has any more.

@@ -58,11 +58,17 @@ impl Outage {
         let was_reading = self.times.is_some_and(|(lost, _)| since <= lost);
         let has_reconnected = self.times.is_some_and(|(_, left_out)| since <= left_out + READER_RECONNECT);
         match depth {
+            // Also in a table: a reader that resumes at a checkpoint sends the same requests as a running one that reconnects.
             Depth::Inside => is_passed || has_reconnected,
             _ if is_table => false,
             Depth::SpanStart => is_passed || was_reading,
             Depth::LogStart => is_passed || (was_reading && was_here),
         }
+    }
+
+    /// Whether it began before this process.
+    pub fn precedes_process(&self) -> bool {
+        self.times.is_none()
     }
 
     /// Whether a group was running at the loss.

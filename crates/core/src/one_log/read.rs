@@ -46,7 +46,7 @@ impl Log {
                 }
             } else if span.end == OPEN {
                 break;
-            } else if !passed.iter().any(|(cluster, _)| *cluster == span.cluster) {
+            } else if offset < span.end && !passed.iter().any(|(cluster, _)| *cluster == span.cluster) {
                 let from = offset.max(start(span.cluster));
                 passed.extend((from < span.end).then_some((span.cluster, from)));
             }

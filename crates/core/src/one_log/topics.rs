@@ -1,10 +1,15 @@
 //! Topics that are deleted and created again, which gives their offsets a second meaning.
 
-use super::{ClusterId, Entry, Generation, Logs};
-use crate::{cluster::topology::Topology, limits::PASSED_OVER_REPORTED};
+use super::{ClusterId, Entry, Generation, Log, Logs};
+use crate::{
+    cluster::topology::Topology,
+    limits::PASSED_OVER_REPORTED,
+    offsets::{CleanupPolicies, LogOffsets},
+};
 use serde::{Deserialize, Serialize};
 use std::{
     collections::{BTreeMap, BTreeSet},
+    iter::repeat,
     sync::Arc,
 };
 use uuid::Uuid;
@@ -46,6 +51,56 @@ impl Topics {
         } else {
             self.forget_id(COMPACTED, topic);
         }
+    }
+
+    /// Takes in which topics the clusters of the chain compact. Returns whether that has changed. Topics without a log count too: the only
+    /// cluster that compacts one may be down from the next start until the first switch.
+    pub fn learn_policies(self: &mut Arc<Self>, policies: &[Arc<CleanupPolicies>], logs: &Logs) -> bool {
+        let compacted = policies.iter().flat_map(|of| of.topics(Some(true)));
+        let topics: BTreeSet<Arc<str>> = compacted.chain(self.tables()).cloned().collect();
+        let mut changed = false;
+        for topic in &topics {
+            let is_gone = logs.of(topic).is_none()
+                && policies.iter().all(|of| of.revision > 0 && !of.compacted.contains_key(topic));
+            let found = CleanupPolicies::is_table(policies, topic).or(is_gone.then_some(false));
+            if let Some(is_table) = found.filter(|found| *found != self.is_table(topic)) {
+                Arc::make_mut(self).set_table(topic, is_table);
+                changed = true;
+            }
+        }
+        changed
+    }
+
+    /// Notes the spans of which a cluster has deleted all records, by its polled `starts`. Returns whether that has changed.
+    pub fn learn_starts(self: &mut Arc<Self>, cluster: ClusterId, starts: &LogOffsets, logs: &Logs) -> bool {
+        let mut changed = false;
+        for (topic, logs) in logs.iter() {
+            let known: Vec<i64> = self.emptied(cluster, topic).chain(repeat(0)).take(logs.len()).collect();
+            let found = (0..).zip(logs.iter()).zip(&known).map(|((partition, log), known)| {
+                let Some(start) = starts.get(topic, partition) else { return *known };
+                let mut own = log.spans().iter().filter(|span| span.cluster == cluster && !span.is_empty());
+                own.rfind(|span| span.end <= start).map_or(0, |span| span.number(span.end))
+            });
+            let found: Vec<i64> = found.collect();
+            if found != known {
+                let text = found.iter().map(i64::to_string).collect::<Vec<_>>().join(",");
+                Arc::make_mut(self).ids.entry(emptied_key(cluster)).or_default().insert(topic.clone(), text);
+                changed = true;
+            }
+        }
+        changed
+    }
+
+    /// The offset before which a cluster has no record of a log, by [`Topics::learn_starts`].
+    pub fn start(&self, cluster: ClusterId, (topic, partition): (&str, i32), log: &Log) -> Option<i64> {
+        let number = self.emptied(cluster, topic).nth(usize::try_from(partition).ok()?)?;
+        let mut own = log.spans().iter().filter(|span| span.cluster == cluster);
+        own.rfind(|span| span.number(span.end) <= number).map(|span| span.end)
+    }
+
+    fn emptied(&self, cluster: ClusterId, topic: &str) -> impl Iterator<Item = i64> {
+        let text = self.ids.get(&emptied_key(cluster)).and_then(|topics| topics.get(topic));
+        text.into_iter().flat_map(|text| text.split(',')).map(|number| number.parse().unwrap_or(0))
     }
 
     /// How many records of a compacted topic its readers may have passed over lately. `now`: seconds of Unix time.
@@ -115,6 +170,12 @@ impl Topics {
         let generation = entry.stamp.map_or(0, |stamp| stamp.generation);
         self.restarted.get(topic).is_some_and(|(on, since)| *on != cluster && generation < *since)
     }
+}
+
+/// The spans that a cluster has emptied are stored like [`COMPACTED`], under this id. A topic has the number at which they end for each
+/// partition. Unlike an offset, a number never stands for another record.
+fn emptied_key(cluster: ClusterId) -> ClusterId {
+    ClusterId((COMPACTED.0 - 1).saturating_sub(cluster.0))
 }
 
 fn is_other(known: &str, id: Uuid) -> bool {

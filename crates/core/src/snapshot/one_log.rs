@@ -113,7 +113,7 @@ impl OneLog {
         groups.saw(group, topic, partition, &term.cluster.name, since, offset);
     }
 
-    /// Where a cluster's log of a partition begins, as last polled.
+    /// Where a cluster's log of a partition begins, as last polled. For one that was not polled, the stored state says it.
     pub fn start(&self, cluster: ClusterId, topic: &str, partition: i32) -> i64 {
         if cluster == ClusterId::RETIRED {
             return i64::MAX;
@@ -121,7 +121,11 @@ impl OneLog {
         if let Some((inner, log)) = self.inner_log(cluster, topic, partition) {
             return log.earliest(|cluster| inner.start(cluster, topic, partition));
         }
-        self.term(cluster).and_then(|term| term.cluster.ends.start(topic, partition)).unwrap_or(0)
+        let stored = || self.topics.start(cluster, (topic, partition), self.logs.get(topic, partition)?);
+        self.term(cluster)
+            .and_then(|term| term.cluster.ends.start(topic, partition))
+            .or_else(stored)
+            .unwrap_or(0)
     }
 
     /// The [`FirstUnread`](crate::offsets::FirstUnread) of a cluster.

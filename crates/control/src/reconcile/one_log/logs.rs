@@ -403,6 +403,7 @@ impl ChainLogs {
         tracing::warn!(cluster, "topic {topic} was created again: its offsets begin at 0");
         Arc::make_mut(&mut self.topics).restart(topic, id, generation);
         self.logs.remove(topic);
+        self.policies_compared = None;
         self.set_version(generation);
     }
 

@@ -138,6 +138,9 @@ impl Reconciler {
             if cluster.has_topics && logs.compare_topics(&cluster.shared, next, now) {
                 changes.push(Change::Published);
             }
+            if checks_ends && logs.compare_starts(cluster) {
+                changes.push(Change::Published);
+            }
             if is_replicated && *name != active {
                 changes.extend(logs.id(name).filter(|id| logs.leave_out(*id)).map(|_| Change::Published));
                 continue;

@@ -295,6 +295,28 @@ fn a_state_that_is_still_too_large_keeps_the_newest_span_on_each_cluster() {
 }
 
 #[test]
+fn compacted_topics_are_shortened_last() {
+    let (_directory, mut store) = store("tables");
+    let span = |n: i64| format!("{}:{}:{}:{};", 10 * n, n % 2, n / 2 * 5, n / 2 * 5 + 5);
+    let log: Log = ((0..1000).map(span).collect::<String>() + "10000:0:2500:").parse().unwrap();
+    let mut logs = SavedLogs::default();
+    logs.logs.set("orders".into(), [log.clone()].into());
+    logs.logs.set("prices".into(), [log].into());
+    Arc::make_mut(&mut logs.topics).set_table(&"prices".into(), true);
+    let mut grown = state();
+    grown.chains.get_mut("main").unwrap().one_log = Some(Arc::new(logs));
+
+    for (limit, spans) in [(30_000, [2, 1001]), (10_000, [2, 2])] {
+        store.limit = limit;
+        store.store(&grown).unwrap();
+
+        let stored = store.load().unwrap().unwrap();
+        let logs = &stored.chains["main"].one_log.as_ref().unwrap().logs;
+        assert_eq!(["orders", "prices"].map(|topic| logs.get(topic, 0).unwrap().spans().len()), spans);
+    }
+}
+
+#[test]
 fn numbers_that_no_process_can_have_reached_are_refused_although_the_checksum_is_right() {
     let (_directory, store) = store("impossible");
     let change = |change: Change<'_>| {

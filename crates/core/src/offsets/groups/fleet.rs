@@ -1,6 +1,6 @@
 //! Positions of groups in a fleet: what this instance reports to the others, and what it learns from them.
 
-use super::{Groups, NOWHERE, Spot, Table};
+use super::{Groups, NOWHERE, OnCluster, Spot, Table, report::EXPECTED};
 use crate::journal::{Fact, Journal};
 use std::sync::Arc;
 
@@ -45,6 +45,12 @@ impl Groups {
             Fact::NoCommit((group, topic, partition), client) => {
                 table.learn_no_commit(client, (&**group, &**topic, *partition));
             }
+            Fact::Running(group) => {
+                let now = table.now;
+                if let Some(known) = table.groups.get(&**group) {
+                    known.ran = Some(now);
+                }
+            }
             Fact::OffsetDeleted((group, topic, partition)) => {
                 table.forget_partition(group, topic, *partition);
             }
@@ -74,6 +80,20 @@ impl Table {
             journal.note(Fact::Rewound(key, commit));
         } else {
             journal.defer(key, commit);
+        }
+    }
+
+    /// Notes a heartbeat now and then, if the group's unread records count only while it runs.
+    pub(super) fn share_running(&mut self, name: &str) {
+        let (Some(journal), now) = (&self.journal, self.now) else { return };
+        let Some(group) = self.groups.peek_mut(name).filter(|group| now >= group.share_at) else { return };
+        group.share_at = now + EXPECTED / 2;
+        let has_only_begun = |clusters: &Vec<OnCluster>| {
+            !clusters.iter().all(OnCluster::is_cluster)
+                && !clusters.iter().flat_map(|on| &on.spots).any(|spot| spot.is_commit())
+        };
+        if group.topics.values().any(has_only_begun) {
+            journal.note(Fact::Running(name.into()));
         }
     }
 

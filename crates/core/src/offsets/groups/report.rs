@@ -10,7 +10,7 @@ use std::{
 
 /// A group that has shown no sign of life for so long before a switch is not expected after it: members send a heartbeat every 3 to 5 s
 /// by default, and a failover may take some seconds to be decided.
-const EXPECTED: Duration = Duration::from_secs(20);
+pub(super) const EXPECTED: Duration = Duration::from_secs(20);
 
 /// What a group has not read on a cluster.
 #[derive(Debug, Clone, PartialEq, Eq, serde::Serialize, schemars::JsonSchema)]
@@ -37,8 +37,7 @@ impl Table {
         log: Option<FirstUnread<'_>>,
     ) -> Option<u64> {
         let clusters = group.topics.get(topic)?;
-        // In a fleet its heartbeats may go to another instance.
-        let may_run = self.journal.is_some() || group.ran.is_some_and(|ran| ran + EXPECTED >= self.now);
+        let may_run = group.ran.is_some_and(|ran| ran + EXPECTED >= self.now);
         let spots = || clusters.iter().flat_map(|on| &on.spots);
         let has_begun = log.is_some() && may_run && spots().any(|spot| spot.offset >= 0);
         if !has_begun && !spots().any(|spot| spot.is_commit()) {

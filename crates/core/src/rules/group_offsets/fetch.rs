@@ -318,7 +318,8 @@ impl Fetch {
         log: &'a Log,
         cx: &'a Context<'_>,
     ) -> LastCommit<'a> {
-        LastCommit { one_log: &self.one_log, groups: &cx.chain.groups, pair, log }
+        let runs_elsewhere = cx.virtual_cluster.runs_elsewhere(pair.0);
+        LastCommit { one_log: &self.one_log, groups: &cx.chain.groups, pair, log, runs_elsewhere }
     }
 
     /// The position of a consumer by its last commit. It may lie behind what cannot be read now. No Fetch passes over these records then, so
@@ -338,22 +339,6 @@ impl Fetch {
         Some(number)
     }
 
-    /// Notes what a group has not committed on clusters that are down, so that it moves to the end of the log when they are back. Without a
-    /// siding the group would go back for it, and from there read again all that it has committed since.
-    fn leave_uncommitted(&self, group: &str, (topic, index): (&str, i32), log: &Log, cx: &Context<'_>) {
-        let one_log = &*self.one_log;
-        for span in log.spans().iter().filter(|span| !one_log.clusters.is_live(span.cluster)) {
-            let Some(term) = one_log.term(span.cluster) else { continue };
-            let place = cx.chain.groups.place(group, topic, index, &term.cluster.name, u64::MAX);
-            if let Place::Here(offset) = place
-                && offset < span.end
-                && one_log.lets_group_pass(group, span.cluster)
-            {
-                one_log.passed.lower(&topic.into(), index, span.cluster, offset.max(span.real));
-            }
-        }
-    }
-
     /// Where a member goes on.
     fn resume<'a>(
         &self,
@@ -367,10 +352,14 @@ impl Fetch {
         let clusters = &one_log.clusters;
         self.note(group, (topic, index), found, cx);
         let is_table = one_log.topics.is_table(topic);
-        if !self.gives_sidings && !is_table {
-            self.leave_uncommitted(group, (topic, index), log, cx);
-        }
         let (entries, metadata) = entries_of(found, cx);
+        let held = if self.gives_sidings || is_table {
+            None
+        } else {
+            let commit = self.last_commit((group, topic, index), log, cx);
+            commit.leave_uncommitted();
+            commit.held(&entries, uncommitted::of_member(group, (topic, index), cx))
+        };
         let began = || Some(log.standing_since(clusters, uncommitted::of_member(group, (topic, index), cx)?));
         let standing = self.standing(group, (topic, index), log, &entries, cx);
         // An entry would look like a commit, and the group would never follow its own policy again.
@@ -387,6 +376,7 @@ impl Fetch {
         };
         let at =
             last.map(Position::main).or_else(|| Some(self.next_of(log, (topic, index), standing.as_ref()?)));
+        let at = at.map(|at| held.filter(|number| *number < at.number).map_or(at, Position::main));
         let now = Reported { member, is_new: standing.is_none(), written: taking.now, at };
         let (cluster, members) = (&cx.active.cluster.name, &cx.chain.members);
         // A member that asks again has begun where it did.

@@ -1,11 +1,11 @@
 //! The position of a group as one number: for tools, for consumers that never join, and for all readers of compacted topics.
 //!
-//! If the next record is on a lost cluster, a group that was running at the loss gets a position behind it. Any other group gets its commit,
-//! and its Fetch waits.
+//! If the next record is on a lost cluster, a group that was running at the loss gets a position behind it, unless it has read nothing.
+//! Any other group gets its commit, and its Fetch decides.
 
 use crate::{
-    offsets::Groups,
-    one_log::{ClusterId, Entry, Log, Position, Reading, Stamp},
+    offsets::{Groups, Place},
+    one_log::{ClusterId, Depth, Entry, Log, Position, Reading, Stamp},
     snapshot::OneLog,
 };
 
@@ -15,6 +15,8 @@ pub(super) struct LastCommit<'a> {
     pub(super) groups: &'a Groups,
     pub(super) pair: (&'a str, &'a str, i32),
     pub(super) log: &'a Log,
+    /// Whether the group has members on another chain of a mesh.
+    pub(super) runs_elsewhere: bool,
 }
 
 impl LastCommit<'_> {
@@ -26,6 +28,59 @@ impl LastCommit<'_> {
         began: Option<i64>,
     ) -> Option<(i64, Option<Reading>)> {
         let ((group, topic, index), one_log) = (self.pair, self.one_log);
+        let (number, is_exact) = self.number(entries, began)?;
+        let reading = self.read(number);
+        let is_unmeasured = number == 0 && one_log.unmeasured(topic, self.log).is_some();
+        // Members can have read far without a commit.
+        let passes_all = self.runs_elsewhere && !one_log.topics.is_table(topic);
+        let passes = |record: &(ClusterId, i64)| {
+            !is_exact && one_log.lets_group_pass(group, record.0) && (passes_all || !self.starts_at(*record))
+        };
+        if is_unmeasured || !reading.passed.iter().all(passes) {
+            return Some((number, None));
+        }
+        // Between two spans lie numbers without records. Who has finished the first one is shown at the start of the next: that is no lag.
+        let next = reading.section.map_or(number, |section| section.number(section.offset));
+        Some((next.min(one_log.latest(self.log, topic, index)).max(number), Some(reading)))
+    }
+
+    /// Notes what a running group has not committed on clusters that are down, so that it moves to the end of the log when they are back.
+    /// Without a siding the group would go back for it, and from there read again all that it has committed since.
+    pub(super) fn leave_uncommitted(&self) {
+        let ((group, topic, index), one_log) = (self.pair, self.one_log);
+        for span in self.log.spans().iter().filter(|span| !one_log.clusters.is_live(span.cluster)) {
+            let Some(term) = one_log.term(span.cluster) else { continue };
+            let place = self.groups.place(group, topic, index, &term.cluster.name, u64::MAX);
+            if let Place::Here(offset) = place
+                && offset < span.end
+                && self.may_have_run((span.cluster, offset))
+            {
+                one_log.passed.lower(&topic.into(), index, span.cluster, offset.max(span.real));
+            }
+        }
+    }
+
+    /// The number in lost history at which a member without sidings stays, because its group may leave nothing behind.
+    pub(super) fn held(&self, entries: &[(ClusterId, Entry)], began: Option<i64>) -> Option<i64> {
+        let (number, _) = self.number(entries, began)?;
+        self.read(number).passed.iter().any(|record| !self.may_have_run(*record)).then_some(number)
+    }
+
+    /// Whether a group with members, whose next record this is, may have been running at the loss of its cluster.
+    fn may_have_run(&self, record: (ClusterId, i64)) -> bool {
+        let is_unknown = self.one_log.outages.get(&record.0).is_some_and(|outage| outage.precedes_process());
+        self.one_log.lets_group_pass(self.pair.0, record.0) || (is_unknown && !self.starts_at(record))
+    }
+
+    /// Whether the log starts with this record, on a cluster that can come back.
+    fn starts_at(&self, record: (ClusterId, i64)) -> bool {
+        let ((_, topic, index), one_log) = (self.pair, self.one_log);
+        one_log.outages.contains_key(&record.0)
+            && self.log.depth(record, |on| one_log.start(on, topic, index)) == Depth::LogStart
+    }
+
+    /// What the group has committed last, and whether that is exact.
+    fn number(&self, entries: &[(ClusterId, Entry)], began: Option<i64>) -> Option<(i64, bool)> {
         let stamp = self.log.last_stamp(entries).map(|stamp| self.advanced(stamp));
         // The coordinator's stamp is exact. It may be that of a reset into lost history.
         let is_exact = stamp.is_some_and(|stamp| stamp.home);
@@ -40,16 +95,7 @@ impl LastCommit<'_> {
                 self.remembered(blocked).unwrap_or(blocked)
             }
         };
-        let reading = self.read(number);
-        let is_unmeasured = number == 0 && one_log.unmeasured(topic, self.log).is_some();
-        if is_unmeasured
-            || reading.passed.iter().any(|(on, _)| is_exact || !one_log.lets_group_pass(group, *on))
-        {
-            return Some((number, None));
-        }
-        // Between two spans lie numbers without records. Who has finished the first one is shown at the start of the next: that is no lag.
-        let next = reading.section.map_or(number, |section| section.number(section.offset));
-        Some((next.min(one_log.latest(self.log, topic, index)).max(number), Some(reading)))
+        Some((number, is_exact))
     }
 
     /// A cluster that was down lacks the commits of that time, and those that have them may be down in turn. In a compacted topic the group

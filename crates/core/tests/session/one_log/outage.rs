@@ -2,7 +2,13 @@
 
 use super::*;
 use crate::group_offsets::World;
-use pointsman_core::{Now, limits::READER_RECONNECT, one_log::Outage};
+use pointsman_core::{
+    Now,
+    journal::{Fact, Journal},
+    limits::READER_RECONNECT,
+    offsets::{CleanupPolicies, Groups, LogOffsets},
+    one_log::{Outage, Topics},
+};
 
 const FAILED_OVER: &str = "0:0:0:200;2000000:1:0:";
 
@@ -161,4 +167,115 @@ fn a_group_does_not_go_back_in_a_table_when_the_cluster_with_its_last_commit_is_
     world.join();
 
     assert_eq!(world.position(), 2_000_030);
+}
+
+/// A member without sidings joins during the outage. Its group has committed 120.
+fn without_sidings(outage: impl FnOnce(&mut OneLog)) -> World {
+    let mut world = World::new();
+    world.switch(FAILED_OVER, outage);
+    world.rig.wait(READER_RECONNECT + MS);
+    world.rig.introduce("sarama");
+    world.join();
+    world
+}
+
+#[test]
+fn a_group_without_sidings_that_starts_in_lost_history_waits_at_its_commit() {
+    let mut world = without_sidings(|one_log| lose(one_log, false, &[]));
+    assert_eq!((world.position(), world.commit(120), world.position()), (120, 0, 120));
+    assert_eq!((goes_on(&mut world.rig, 120), passed(&world.rig)), (false, None));
+}
+
+#[test]
+fn a_running_group_without_sidings_leaves_its_records_behind_also_after_a_restart() {
+    for has_restarted in [false, true] {
+        let mut world = without_sidings(|one_log| {
+            lose(one_log, false, &["g"]);
+            one_log.outages.extend(has_restarted.then(|| (PRIMARY, Arc::default())));
+        });
+        assert_eq!((world.position(), passed(&world.rig)), (200, Some(120)));
+    }
+}
+
+#[test]
+fn a_running_group_that_has_read_nothing_gets_no_part_of_a_table_and_moves_no_log() {
+    for (is_table, is_member, expected) in
+        [(true, true, 0), (true, false, 0), (false, false, 0), (false, true, 200)]
+    {
+        let mut world = World::empty();
+        assert_eq!(world.commit(0), 0);
+        world.switch(FAILED_OVER, |one_log| lose(one_log, is_table, &["g"]));
+        if is_member {
+            world.join();
+        }
+        assert_eq!((world.position(), passed(&world.rig)), (expected, None), "{is_table} {is_member}");
+    }
+}
+
+#[test]
+fn a_running_reader_of_a_table_goes_on_when_it_reconnects_late() {
+    let mut rig = after_switch(FAILED_OVER);
+    change(&mut rig, |one_log| lose(one_log, true, &[]));
+    assert!(goes_on(&mut rig, 110) && goes_on(&mut rig, 120));
+    rig.wait(2 * READER_RECONNECT);
+    rig.reconnect();
+    assert!(goes_on(&mut rig, 120));
+}
+
+fn restored(topics: &Topics) -> Arc<Topics> {
+    serde_json::from_str(&serde_json::to_string(topics).expect("JSON")).expect("as written")
+}
+
+#[test]
+fn nobody_waits_for_an_emptied_span_after_a_restart() {
+    for (start, is_empty) in [(199, false), (200, true)] {
+        let (mut rig, mut starts) = (after_switch(SPANS), LogOffsets::default());
+        starts.set(&"orders".into(), 0, start);
+        change(&mut rig, |one_log| {
+            assert_eq!(one_log.topics.learn_starts(PRIMARY, &starts, &one_log.logs), is_empty);
+            one_log.topics = restored(&one_log.topics);
+            assert!(!one_log.topics.learn_starts(PRIMARY, &LogOffsets::default(), &one_log.logs));
+            lose(one_log, false, &[]);
+            one_log.outages.insert(PRIMARY, Arc::default());
+        });
+        assert_eq!((goes_on(&mut rig, 0), passed(&rig)), (is_empty, None));
+    }
+}
+
+#[test]
+fn a_table_is_stored_before_its_first_switch_and_until_it_is_deleted() {
+    let says = |topic: &str, compacts| {
+        Arc::new(CleanupPolicies { revision: 1, compacted: [(topic.into(), Some(compacts))].into() })
+    };
+    let mut topics = Arc::<Topics>::default();
+    for (policies, is_table) in [
+        ([says("orders", true), says("lines", false)], true),
+        ([Arc::default(), says("orders", false)], true),
+        ([says("lines", false), says("lines", false)], false),
+    ] {
+        topics.learn_policies(&policies, &Logs::default());
+        topics = restored(&topics);
+        assert_eq!(topics.is_table("orders"), is_table);
+    }
+}
+
+#[test]
+fn in_a_fleet_a_group_without_a_commit_has_unread_records_only_while_it_runs() {
+    let (here, there, journal) = (Groups::default(), Groups::default(), Arc::<Journal>::default());
+    let mut ends = LogOffsets::default();
+    ends.set(&"orders".into(), 0, 190);
+    here.share(Arc::default());
+    there.share(journal.clone());
+    for groups in [&here, &there] {
+        groups.learn(&Fact::Began(("g".into(), "orders".into(), 0), "log #0".into(), 40));
+        groups.set_time(Now::from_secs(60));
+    }
+    let unread = || here.unread("a", &ends, Some(&|_, _, number| number)).pop().map(|of| of.records);
+    assert_eq!(unread(), None);
+
+    (0..3).for_each(|_| there.mark_seen("g", None));
+
+    let facts = journal.take(&mut 10_000);
+    here.learn(&facts[0]);
+    assert_eq!((facts.len(), unread()), (1, Some(150)));
 }

@@ -40,21 +40,19 @@ impl ChainLogs {
         members.map(|cluster| cluster.shared.ends.policies()).collect()
     }
 
-    /// Notes which of the topics with a log are compacted. Returns whether that has changed.
+    /// Notes which topics are compacted. Returns whether that has changed.
     pub(in super::super) fn compare_policies(&mut self, clusters: &[ClusterMonitor]) -> bool {
         let policies = self.policies(clusters);
         let revision = policies.iter().map(|of| of.revision).sum();
         if self.policies_compared.replace(revision) == Some(revision) {
             return false;
         }
-        let mut changed = false;
-        for (topic, _) in self.logs.iter() {
-            let found = CleanupPolicies::is_table(&policies, topic);
-            if let Some(is_table) = found.filter(|found| *found != self.topics.is_table(topic)) {
-                Arc::make_mut(&mut self.topics).set_table(topic, is_table);
-                changed = true;
-            }
-        }
-        changed
+        self.topics.learn_policies(&policies, &self.logs)
+    }
+
+    /// Notes the spans that a cluster has emptied, so that nobody waits for them after a restart. Returns whether that has changed.
+    pub(in super::super) fn compare_starts(&mut self, cluster: &ClusterMonitor) -> bool {
+        let id = self.id(&cluster.config.name);
+        id.is_some_and(|id| self.topics.learn_starts(id, &cluster.shared.ends.starts(), &self.logs))
     }
 }
