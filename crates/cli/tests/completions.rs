@@ -36,6 +36,7 @@ fn completed(shell: &str, options: &[&str], ask: &str, words: &[&str]) -> Option
 }
 
 #[test]
+#[ignore = "needs shells"]
 fn bash_completes_commands_options_and_files() {
     let ask = "source /dev/stdin; COMP_WORDS=(pointsman \"$@\"); COMP_CWORD=$#; compopt() { :; }; \
                _pointsman pointsman \"${COMP_WORDS[-1]}\" \"${COMP_WORDS[-2]}\"; printf '%s\\n' \"${COMPREPLY[@]}\"";
@@ -53,6 +54,7 @@ fn bash_completes_commands_options_and_files() {
 }
 
 #[test]
+#[ignore = "needs shells"]
 fn fish_completes_commands_options_and_files() {
     let ask = "source -; complete -C \"$argv[1]\"";
     let completed = |line: &str| {
@@ -72,6 +74,7 @@ fn fish_completes_commands_options_and_files() {
 
 /// What the script gives to the functions of zsh's completion system, which needs a terminal itself.
 #[test]
+#[ignore = "needs shells"]
 fn zsh_completes_commands_options_and_files() {
     // The modules of an unpacked zsh are beside its libraries.
     let ask = "
@@ -97,6 +100,7 @@ fn zsh_completes_commands_options_and_files() {
 }
 
 #[test]
+#[ignore = "needs other programs"]
 fn the_manual_page_has_every_command_and_no_faults() {
     let page = printed(&["man"]);
     if let Err(why) = run("groff", Command::new("groff").arg("--version")) {

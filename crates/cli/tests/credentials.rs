@@ -199,6 +199,7 @@ fn set_and_delete_a_quota(proxy: &Proxy, for_carol: impl Fn(&[&str]) -> String) 
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs Apache Kafka"]
 async fn kafka_configs_manages_the_users_of_pointsman() {
     let Some(kafka) = kafka_or_skip("kafka_configs_manages_the_users_of_pointsman") else { return };
     let files = Scratch::new();

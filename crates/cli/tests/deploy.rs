@@ -82,6 +82,7 @@ fn promtool(test: &str, args: &[&str], directory: &Path) {
 }
 
 #[test]
+#[ignore = "needs Prometheus"]
 fn every_alert_fires_when_it_should_and_only_then() {
     let tests =
         read("deploy/prometheus/alerts-test.yaml") + &read("deploy/prometheus/traffic-alerts-test.yaml");
@@ -100,6 +101,7 @@ fn every_alert_fires_when_it_should_and_only_then() {
 }
 
 #[test]
+#[ignore = "needs Prometheus"]
 fn every_panel_has_an_expression_that_prometheus_reads() {
     let mut rules = "groups:\n  - name: panels\n    rules:\n".to_owned();
     for (number, (_, expression)) in panels().into_iter().enumerate() {
@@ -114,6 +116,7 @@ fn every_panel_has_an_expression_that_prometheus_reads() {
 }
 
 #[test]
+#[ignore = "needs other programs"]
 fn the_systemd_unit_is_valid_and_confined() {
     let test = "the_systemd_unit_is_valid_and_confined";
     // The binary and the manual page are not installed where this runs.

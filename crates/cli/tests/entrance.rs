@@ -283,6 +283,7 @@ fn java_with_hosts(hosts: &Path) -> Result<Program, String> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs Apache Kafka"]
 async fn a_java_client_finds_every_slot_by_its_name() {
     if kafka_or_skip("a_java_client_finds_every_slot_by_its_name").is_none() {
         return;

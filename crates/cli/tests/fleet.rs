@@ -184,6 +184,7 @@ async fn log(cluster: &Cluster, partition: i32) -> Vec<String> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs etcd"]
 async fn switches_behind_one_address_lose_skip_and_reorder_nothing() {
     let Some(mut world) = World::new("switches_behind_one_address_lose_skip_and_reorder_nothing").await
     else {
@@ -243,6 +244,7 @@ async fn switches_behind_one_address_lose_skip_and_reorder_nothing() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs etcd"]
 async fn a_group_skips_nothing_when_its_instance_dies_with_the_primary() {
     let Some(mut world) = World::new("a_group_skips_nothing_when_its_instance_dies_with_the_primary").await
     else {
@@ -269,6 +271,7 @@ async fn a_group_skips_nothing_when_its_instance_dies_with_the_primary() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs etcd"]
 async fn a_stopped_leader_sends_nothing_to_the_old_cluster_when_it_goes_on() {
     let Some(mut world) =
         World::new("a_stopped_leader_sends_nothing_to_the_old_cluster_when_it_goes_on").await
@@ -295,6 +298,7 @@ async fn a_stopped_leader_sends_nothing_to_the_old_cluster_when_it_goes_on() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs etcd"]
 async fn without_etcd_instances_serve_or_fence_and_nobody_switches() {
     let Some(mut world) = World::new("without_etcd_instances_serve_or_fence_and_nobody_switches").await
     else {
@@ -319,6 +323,7 @@ async fn without_etcd_instances_serve_or_fence_and_nobody_switches() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs etcd"]
 async fn a_fleet_overwrites_no_damaged_state_and_stores_a_deleted_one_again() {
     let Some(mut world) =
         World::new("a_fleet_overwrites_no_damaged_state_and_stores_a_deleted_one_again").await
@@ -345,6 +350,7 @@ async fn a_fleet_overwrites_no_damaged_state_and_stores_a_deleted_one_again() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs etcd"]
 async fn an_instance_that_confirms_nothing_is_named_and_waited_out_and_partitions_keep_their_slots() {
     let Some(mut world) = World::new("an_instance_that_confirms_nothing_is_named_and_waited_out").await
     else {
@@ -385,6 +391,7 @@ async fn an_instance_that_confirms_nothing_is_named_and_waited_out_and_partition
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs etcd"]
 async fn the_slots_of_an_instance_that_dies_are_dealt_to_the_others() {
     let Some(mut world) = World::new("the_slots_of_an_instance_that_dies_are_dealt_to_the_others").await
     else {
@@ -422,6 +429,7 @@ async fn the_slots_of_an_instance_that_dies_are_dealt_to_the_others() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs etcd"]
 async fn a_leader_that_reaches_no_broker_of_the_primary_moves_nobody() {
     let Some(mut world) = World::new("a_leader_that_reaches_no_broker_of_the_primary_moves_nobody").await
     else {
@@ -451,6 +459,7 @@ async fn a_leader_that_reaches_no_broker_of_the_primary_moves_nobody() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs etcd"]
 async fn the_same_name_another_fleet_and_a_single_instance_do_not_start() {
     let Some(mut world) = World::new("the_same_name_another_fleet_and_a_single_instance_do_not_start").await
     else {

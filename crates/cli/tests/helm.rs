@@ -70,6 +70,7 @@ fn make_secrets(scratch: &Path) {
 }
 
 #[test]
+#[ignore = "needs client libraries"]
 fn kubernetes_and_pointsman_take_what_the_chart_renders() {
     let test = "kubernetes_and_pointsman_take_what_the_chart_renders";
     let Some(chart) = Chart::new(test) else { return };
@@ -102,6 +103,7 @@ fn kubernetes_and_pointsman_take_what_the_chart_renders() {
 }
 
 #[test]
+#[ignore = "needs Helm"]
 fn the_chart_refuses_what_cannot_work() {
     let Some(chart) = Chart::new("the_chart_refuses_what_cannot_work") else { return };
     for (set, expected) in [
@@ -119,6 +121,7 @@ fn the_chart_refuses_what_cannot_work() {
 }
 
 #[test]
+#[ignore = "needs Helm"]
 fn the_manifests_for_those_without_helm_are_those_of_the_chart() {
     let Some(chart) = Chart::new("the_manifests_for_those_without_helm_are_those_of_the_chart") else {
         return;

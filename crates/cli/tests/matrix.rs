@@ -13,6 +13,7 @@ use std::path::Path;
 use support::BINARY;
 
 #[test]
+#[ignore = "needs Apache Kafka"]
 fn clients_notice_no_difference_between_brokers_and_pointsman() {
     let test = "clients_notice_no_difference_between_brokers_and_pointsman";
     if kafka_or_skip(test).is_none() {
@@ -34,6 +35,7 @@ fn clients_notice_no_difference_between_brokers_and_pointsman() {
 
 /// The oldest release that is supported before the newest one, with clients of both ages.
 #[test]
+#[ignore = "needs Apache Kafka"]
 fn clients_move_between_releases_and_are_offered_what_both_have() {
     let test = "clients_move_between_releases_and_are_offered_what_both_have";
     if kafka_or_skip(test).is_none() {
@@ -56,6 +58,7 @@ fn clients_move_between_releases_and_are_offered_what_both_have() {
 
 /// Five of the combinations of `cargo xtask matrix --security`, with logins that end while records pass.
 #[test]
+#[ignore = "needs Apache Kafka"]
 fn every_transport_and_login_works_on_both_sides() {
     if kafka_or_skip("every_transport_and_login_works_on_both_sides").is_none() {
         return;

@@ -91,6 +91,7 @@ fn share_consumers(program: &Program, group: &str, bootstrap: &str, clusters: [&
 }
 
 #[test]
+#[ignore = "needs Apache Kafka"]
 fn members_by_heartbeat_read_everything_over_switches_restarts_and_one_port() {
     let test = "members_by_heartbeat_read_everything_over_switches_restarts_and_one_port";
     let Some(kafka) = kafka_or_skip(test) else { return };

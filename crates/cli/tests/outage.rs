@@ -56,6 +56,7 @@ fn answered(proxy: &Proxy) -> f64 {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs Apache Kafka"]
 async fn producers_keep_their_records_and_continue_when_a_cluster_is_back() {
     let test = "producers_keep_their_records_and_continue_when_a_cluster_is_back";
     if block_in_place(|| kafka_or_skip(test)).is_none() {

@@ -33,6 +33,7 @@ fn package(scratch: &Path, name: &str, version: &str) {
 }
 
 #[test]
+#[ignore = "needs dpkg and root"]
 fn the_debian_package_installs_starts_keeps_its_state_and_goes() {
     let test = "the_debian_package_installs_starts_keeps_its_state_and_goes";
     if let Err(why) = run("dpkg-deb", Command::new("dpkg-deb").arg("--version")) {

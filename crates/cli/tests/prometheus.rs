@@ -99,6 +99,7 @@ fn now() -> f64 {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs Prometheus"]
 async fn every_panel_has_data_over_a_failover_and_the_alert_for_it_fires() {
     let program = match tools::prometheus() {
         Ok([program, _]) => program,
@@ -131,6 +132,7 @@ async fn every_panel_has_data_over_a_failover_and_the_alert_for_it_fires() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs Prometheus"]
 async fn an_open_breaker_reaches_a_webhook() {
     let (program, mut command) = match (tools::prometheus(), tools::alertmanager()) {
         (Ok([program, _]), Ok(alertmanager)) => (program, alertmanager),

@@ -43,6 +43,7 @@ fn partitions(events: &[Event]) -> usize {
 }
 
 #[test]
+#[ignore = "needs Apache Kafka"]
 fn five_libraries_work_through_a_range_of_ports_and_through_one_port() {
     let _turn = ONE_AT_A_TIME.lock().unwrap_or_else(PoisonError::into_inner);
     let Some(kafka) = kafka_or_skip("five_libraries_work_through_a_range_of_ports_and_through_one_port")
@@ -81,6 +82,7 @@ fn five_libraries_work_through_a_range_of_ports_and_through_one_port() {
 }
 
 #[test]
+#[ignore = "needs Apache Kafka"]
 fn clients_of_five_libraries_survive_the_loss_of_their_cluster_and_its_return() {
     let _turn = ONE_AT_A_TIME.lock().unwrap_or_else(PoisonError::into_inner);
     let test = "clients_of_five_libraries_survive_the_loss_of_their_cluster_and_its_return";
@@ -104,6 +106,7 @@ fn clients_of_five_libraries_survive_the_loss_of_their_cluster_and_its_return() 
 }
 
 #[test]
+#[ignore = "needs Apache Kafka"]
 fn check_live_names_the_topics_that_a_standby_lacks() {
     let _turn = ONE_AT_A_TIME.lock().unwrap_or_else(PoisonError::into_inner);
     let Some(kafka) = kafka_or_skip("check_live_names_the_topics_that_a_standby_lacks") else { return };
@@ -134,6 +137,7 @@ fn check_live_names_the_topics_that_a_standby_lacks() {
 
 /// Two of five brokers dead, the third one, all back: the demo judges itself from logs, and its exit code is the verdict.
 #[test]
+#[ignore = "needs Apache Kafka"]
 fn the_demo_keeps_its_promises() {
     let _turn = ONE_AT_A_TIME.lock().unwrap_or_else(PoisonError::into_inner);
     if kafka_or_skip("the_demo_keeps_its_promises").is_none() {
@@ -173,6 +177,7 @@ fn trust(kind: ClientKind, ca: &Path) -> Vec<(String, String)> {
 
 /// TLS ends at the brokers, which have Pointsman's name in their certificates; Pointsman moves bytes that it cannot read.
 #[test]
+#[ignore = "needs Apache Kafka"]
 fn clients_that_speak_tls_with_their_brokers_follow_a_failover_behind_passthrough() {
     let _turn = ONE_AT_A_TIME.lock().unwrap_or_else(PoisonError::into_inner);
     let test = "clients_that_speak_tls_with_their_brokers_follow_a_failover_behind_passthrough";
@@ -246,6 +251,7 @@ fn clients_that_speak_tls_with_their_brokers_follow_a_failover_behind_passthroug
 }
 
 #[test]
+#[ignore = "needs Apache Kafka"]
 fn nothing_moves_for_a_rolling_restart_a_slow_broker_or_a_busy_machine() {
     let _turn = ONE_AT_A_TIME.lock().unwrap_or_else(PoisonError::into_inner);
     let test = "nothing_moves_for_a_rolling_restart_a_slow_broker_or_a_busy_machine";

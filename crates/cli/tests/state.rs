@@ -59,6 +59,7 @@ fn in_etcd(etcd: &Etcd) -> String {
 }
 
 #[test]
+#[ignore = "needs etcd"]
 fn a_released_state_goes_to_etcd_and_back_whole() {
     let Some(etcd) = etcd_or_skip("a_released_state_goes_to_etcd_and_back_whole") else { return };
     let directory = Directory::new();

@@ -83,6 +83,7 @@ fn put(etcd: &Etcd, key: &str, value: &str) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs etcd"]
 async fn a_restart_finds_its_decisions_in_etcd() {
     let Some(etcd) = etcd_or_skip("a_restart_finds_its_decisions_in_etcd") else { return };
     let (primary, secondary) = (Brokers::start("a", 1).await, Brokers::start("b", 1).await);
@@ -103,6 +104,7 @@ async fn a_restart_finds_its_decisions_in_etcd() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs etcd"]
 async fn a_large_state_is_stored_in_chunks_and_a_small_change_writes_little() {
     let Some(etcd) = etcd_or_skip("a_large_state_is_stored_in_chunks") else { return };
     let opened = open(&etcd).await;
@@ -127,6 +129,7 @@ async fn a_large_state_is_stored_in_chunks_and_a_small_change_writes_little() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs etcd"]
 async fn a_second_process_is_told_who_uses_the_state_until_that_one_ends() {
     let Some(etcd) = etcd_or_skip("a_second_process_is_told_who_uses_the_state") else { return };
     let first = open(&etcd).await;
@@ -154,6 +157,7 @@ async fn a_second_process_is_told_who_uses_the_state_until_that_one_ends() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs etcd"]
 async fn who_has_lost_the_state_learns_it_and_cannot_write_any_more() {
     let Some(etcd) = etcd_or_skip("who_has_lost_the_state_learns_it") else { return };
     let first = open(&etcd).await;
@@ -174,6 +178,7 @@ async fn who_has_lost_the_state_learns_it_and_cannot_write_any_more() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs etcd"]
 async fn a_process_goes_on_when_etcd_comes_back_and_nobody_else_was_there() {
     let Some(mut etcd) = etcd_or_skip("a_process_goes_on_when_etcd_comes_back") else { return };
     let opened = open(&etcd).await;
@@ -200,6 +205,7 @@ async fn a_process_goes_on_when_etcd_comes_back_and_nobody_else_was_there() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs etcd"]
 async fn what_is_damaged_newer_or_of_another_fleet_is_refused_by_name_and_stays() {
     let Some(etcd) = etcd_or_skip("what_is_damaged_newer_or_of_another_fleet") else { return };
     let opened = open(&etcd).await;
@@ -249,6 +255,7 @@ async fn what_is_damaged_newer_or_of_another_fleet_is_refused_by_name_and_stays(
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs etcd"]
 async fn users_log_in_and_a_token_that_etcd_has_forgotten_is_renewed() {
     let Some(mut etcd) = etcd_or_skip("users_log_in_to_etcd") else { return };
     for (method, body) in [

@@ -16,6 +16,7 @@ use tokio::task::block_in_place;
 const LIMIT: Duration = Duration::from_secs(180);
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs client libraries"]
 async fn every_library_writes_with_a_producer_id_and_sequence_numbers() {
     let cluster = Cluster::start(ClusterSpec::new("idempotent", 1)).await.expect("a cluster");
     for kind in ClientKind::ALL {

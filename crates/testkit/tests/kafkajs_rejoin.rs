@@ -32,6 +32,7 @@ fn watch(cluster: &Cluster, api: i16) -> mpsc::Receiver<()> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs client libraries"]
 async fn kafkajs_needs_a_restart_after_a_cut_rejoin_or_a_loading_coordinator() {
     let program = match block_in_place(|| install(ClientKind::Kafkajs)) {
         Ok(program) => program,

@@ -35,6 +35,7 @@ async fn values(cluster: &Cluster) -> Vec<String> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs other programs"]
 async fn kafkajs_loses_an_acknowledged_record_only_if_idempotent_sends_overlap() {
     let program = match block_in_place(kafkajs_overlap) {
         Ok(program) => program,
@@ -59,6 +60,7 @@ async fn kafkajs_loses_an_acknowledged_record_only_if_idempotent_sends_overlap()
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs client libraries"]
 async fn the_idempotent_driver_of_kafkajs_writes_each_record_once_over_a_cut_connection() {
     let program = match block_in_place(|| install(ClientKind::Kafkajs)) {
         Ok(program) => program,

@@ -24,6 +24,7 @@ fn errors(events: &[Event]) -> Vec<&Event> {
 }
 
 #[test]
+#[ignore = "needs Apache Kafka"]
 fn five_libraries_produce_and_consume() {
     let Some(kafka) = kafka_or_skip("five_libraries_produce_and_consume") else { return };
     let cluster = Cluster::start(&kafka, ClusterSpec::new("clients", 1)).unwrap();

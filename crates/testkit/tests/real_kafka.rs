@@ -7,6 +7,7 @@ use pointsman_testkit::process::wait_for;
 use pointsman_testkit::skip::kafka_or_skip;
 
 #[test]
+#[ignore = "needs Apache Kafka"]
 fn brokers_die_freeze_and_come_back() {
     let Some(kafka) = kafka_or_skip("brokers_die_freeze_and_come_back") else { return };
     let begun = Instant::now();

@@ -173,6 +173,7 @@ fn in_order(name: &str, seen: &Seen) {
 }
 
 #[test]
+#[ignore = "needs Apache Kafka"]
 fn a_broker_dies_and_members_come_and_go() {
     let Some(kafka) = kafka_or_skip("a_broker_dies_and_members_come_and_go") else { return };
     let mut spec = ClusterSpec::new("rust-clients", 3);
@@ -275,6 +276,7 @@ async fn scenario(cluster: &mut Cluster) {
 }
 
 #[test]
+#[ignore = "needs Apache Kafka"]
 fn a_java_member_shares_the_group() {
     let Some(kafka) = kafka_or_skip("a_java_member_shares_the_group") else { return };
     let cluster = Cluster::start(&kafka, ClusterSpec::new("rust-java", 1)).expect("it starts");

@@ -194,6 +194,7 @@ fn a_broker_that_asks_for_certificates_takes_those_of_clients_and_brokers_only()
 }
 
 #[test]
+#[ignore = "needs openssl"]
 fn the_certificates_say_what_they_are_for_and_openssl_verifies_them() {
     if Command::new("openssl").arg("version").output().is_err() {
         return skipped("the_certificates_say_what_they_are_for", "there is no openssl");

@@ -79,6 +79,7 @@ fn check_live(clusters: &str, chain: &str) -> String {
 }
 
 #[test]
+#[ignore = "needs Apache Kafka"]
 fn missing_rights_on_apache_kafka_are_named_and_no_transaction_changes() {
     let Some(kafka) = kafka_or_skip("missing_rights_on_apache_kafka_are_named_and_no_transaction_changes")
     else {

@@ -116,6 +116,7 @@ fn sorted(listing: &str) -> BTreeSet<&str> {
 }
 
 #[test]
+#[ignore = "needs Apache Kafka"]
 fn rights_are_those_of_apache_kafka_under_the_same_acls() {
     let Some(kafka) = kafka_or_skip("rights_are_those_of_apache_kafka_under_the_same_acls") else { return };
     let cluster = authorizing(&kafka);

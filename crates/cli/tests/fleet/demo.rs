@@ -5,6 +5,7 @@ use pointsman_testkit::{skip::skipped, tools};
 use std::env;
 
 #[test]
+#[ignore = "needs etcd"]
 fn the_demo_of_a_fleet_replaces_its_leader_and_loses_nothing() {
     let etcd = match tools::etcd() {
         Ok(etcd) => etcd,

@@ -5,6 +5,7 @@ use crate::support::raw::Raw;
 use pointsman_testkit::process::wait_for;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs etcd"]
 async fn a_first_batch_that_is_resent_through_another_instance_is_written_once() {
     let Some(mut world) = World::new("a first batch in a fleet").await else { return };
     world.secondary = ground::start_strict("secondary").await;

@@ -14,6 +14,7 @@ async fn copy_records(from: &Cluster, to: &Cluster) {
 
 /// The secondary has no commit at the first switch, and each cluster has an outdated one at the later ones.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs etcd"]
 async fn a_group_continues_at_a_commit_that_passed_another_instance_and_was_not_copied() {
     let Some(mut world) =
         World::new("a_group_continues_at_a_commit_that_passed_another_instance_and_was_not_copied").await

@@ -113,6 +113,7 @@ async fn grows(cluster: &Cluster) {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs etcd"]
 async fn a_topic_moves_there_and_back_under_clients_of_different_instances() {
     let Some(mut world) =
         World::new("a_topic_moves_there_and_back_under_clients_of_different_instances").await
@@ -142,6 +143,7 @@ async fn a_topic_moves_there_and_back_under_clients_of_different_instances() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs etcd"]
 async fn an_emptied_span_is_dropped_for_all_instances_and_for_one_that_joins() {
     let Some(mut world) = World::new("an_emptied_span_is_dropped_for_all_instances").await else { return };
     world.add_mesh(2, FENCE);
@@ -164,6 +166,7 @@ async fn an_emptied_span_is_dropped_for_all_instances_and_for_one_that_joins() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs etcd"]
 async fn a_leader_that_is_killed_while_produces_are_held_leaves_the_topic_on_the_old_cluster() {
     // The stalled instance never confirms the hold.
     let started = with_stalled_instance("a_leader_that_is_killed_while_produces_are_held", "no report");
@@ -181,6 +184,7 @@ async fn a_leader_that_is_killed_while_produces_are_held_leaves_the_topic_on_the
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs etcd"]
 async fn a_leader_that_is_killed_after_it_has_stored_the_placement_leaves_the_topic_on_the_new_cluster() {
     // The stalled instance passes each hold and confirms no generation, so the hold outlasts the placement by a lease.
     let report = json!({ "passed_barrier": u64::MAX }).to_string();
@@ -204,6 +208,7 @@ async fn a_leader_that_is_killed_after_it_has_stored_the_placement_leaves_the_to
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs etcd"]
 async fn a_stopped_instance_is_waited_out_and_writes_to_the_new_cluster_when_it_goes_on() {
     let Some(mut world) = World::new("a_stopped_instance_is_waited_out_by_a_migration").await else { return };
     world.add_mesh(2, FENCE);
@@ -221,6 +226,7 @@ async fn a_stopped_instance_is_waited_out_and_writes_to_the_new_cluster_when_it_
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs etcd"]
 async fn a_fleet_refuses_copies_and_instances_that_serve_without_etcd() {
     let Some(mut world) = World::new("a_fleet_refuses_copies_and_instances_that_serve_without_etcd").await
     else {
@@ -243,6 +249,7 @@ async fn a_fleet_refuses_copies_and_instances_that_serve_without_etcd() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs etcd"]
 async fn nothing_migrates_while_instances_have_different_routes() {
     let Some(mut world) = World::new("nothing_migrates_while_instances_have_different_routes").await else {
         return;
@@ -258,6 +265,7 @@ async fn nothing_migrates_while_instances_have_different_routes() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs etcd"]
 async fn an_instance_that_cannot_serve_a_migrated_topic_refuses_clients() {
     let Some(mut world) = World::new("an_instance_that_cannot_serve_a_migrated_topic").await else { return };
     world.add_mesh(1, FENCE);
@@ -274,6 +282,7 @@ async fn an_instance_that_cannot_serve_a_migrated_topic_refuses_clients() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs etcd"]
 async fn a_migrated_topic_keeps_its_slots_on_all_instances() {
     let Some(mut world) = World::new("a_migrated_topic_keeps_its_slots_on_all_instances").await else {
         return;
@@ -302,6 +311,7 @@ fn succeed(client: &mut Raw, key: i16, request: &Struct, part: impl Fn(&Struct) 
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs etcd"]
 async fn a_topic_with_a_transactional_producer_of_another_instance_is_refused() {
     let Some(mut world) = World::new("a_topic_with_a_transactional_producer_of_another_instance").await
     else {
@@ -332,6 +342,7 @@ async fn a_topic_with_a_transactional_producer_of_another_instance_is_refused() 
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs etcd"]
 async fn a_fleet_on_an_empty_etcd_gets_its_migrations_from_the_clusters() {
     let Some(mut world) = World::new("a_fleet_on_an_empty_etcd_gets_its_migrations").await else { return };
     world.add_mesh(1, FENCE);

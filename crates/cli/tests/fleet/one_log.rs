@@ -132,6 +132,7 @@ async fn until_committed(client: ClientConfig) {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs etcd"]
 async fn a_group_gets_each_record_once_and_in_order_over_planned_switches() {
     for _ in 0..4 {
         let Some(world) = World::with_one_log("a_group_gets_each_record_once_and_in_order").await else {
@@ -176,6 +177,7 @@ async fn read_over_three_switches(world: &World) -> (usize, Vec<String>) {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs etcd"]
 async fn a_group_gets_what_it_passed_over_through_another_instance_when_the_cluster_is_back() {
     let Some(world) = World::with_one_log("a_group_gets_what_it_passed_over").await else { return };
     let [leader, first, second] = world.roles();
@@ -202,6 +204,7 @@ async fn a_group_gets_what_it_passed_over_through_another_instance_when_the_clus
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs etcd"]
 async fn the_next_leader_completes_a_switch_and_nothing_is_skipped() {
     let Some(mut world) = World::with_one_log("the_next_leader_completes_a_switch").await else { return };
     world.add_mute();
@@ -245,6 +248,7 @@ async fn the_next_leader_completes_a_switch_and_nothing_is_skipped() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs etcd"]
 async fn one_log_is_not_turned_on_while_instances_run_without_it() {
     let Some(mut world) = World::new("one_log_is_not_turned_on_while_instances_run_without_it").await else {
         return;
@@ -293,6 +297,7 @@ async fn switch_and_lose_etcd(world: &mut World) -> [BTreeSet<String>; 2] {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs etcd"]
 async fn a_fleet_on_an_empty_etcd_gets_the_spans_from_the_clusters() {
     let Some(mut world) = World::with_one_log("a_fleet_on_an_empty_etcd_gets_the_spans").await else {
         return;
@@ -314,6 +319,7 @@ async fn a_fleet_on_an_empty_etcd_gets_the_spans_from_the_clusters() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs etcd"]
 async fn the_spans_are_restored_if_the_last_instance_that_knows_them_dies_before_it_stores_them() {
     let Some(mut world) = World::with_one_log("the_spans_are_restored_if_the_last_dies").await else {
         return;
@@ -337,6 +343,7 @@ async fn the_spans_are_restored_if_the_last_instance_that_knows_them_dies_before
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs etcd"]
 async fn offsets_jump_if_a_fleet_starts_on_an_empty_etcd_while_a_cluster_is_down() {
     let Some(mut world) = World::with_one_log("offsets_jump_on_an_empty_etcd").await else { return };
     let [_, after] = switch_and_lose_etcd(&mut world).await;
@@ -355,6 +362,7 @@ async fn offsets_jump_if_a_fleet_starts_on_an_empty_etcd_while_a_cluster_is_down
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs etcd"]
 async fn a_group_that_starts_in_the_lost_history_of_a_table_waits_on_a_follower() {
     let Some(mut world) = World::new("a_group_that_starts_in_the_lost_history").await else { return };
     let spec = pointsman_sandbox::ClusterSpec::new("primary", 1);

@@ -3,6 +3,7 @@
 use super::*;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs etcd"]
 async fn an_instance_with_another_configuration_serves_and_is_named_until_it_is_reloaded() {
     let Some(mut world) = World::new("an_instance_with_another_configuration_serves_and_is_named").await
     else {
@@ -32,6 +33,7 @@ async fn an_instance_with_another_configuration_serves_and_is_named_until_it_is_
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs etcd"]
 async fn an_instance_whose_lease_ends_is_named_in_the_log() {
     let Some(mut world) = World::new("an_instance_whose_lease_ends_is_named_in_the_log").await else {
         return;
@@ -45,6 +47,7 @@ async fn an_instance_whose_lease_ends_is_named_in_the_log() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs etcd"]
 async fn a_dry_run_names_instances_that_do_not_answer_with_and_without_a_lease() {
     let Some(mut world) = World::new("a_dry_run_names_instances_that_do_not_answer").await else { return };
     world.add(3, "", "");

@@ -45,6 +45,7 @@ async fn connect(world: &World, number: u8) -> Connection {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs etcd"]
 async fn a_member_id_that_is_lost_with_an_instance_does_not_stop_its_group_for_a_session() {
     let Some(mut world) = World::new("a_member_id_that_is_lost_with_an_instance").await else { return };
     world.add(2, "", "");

@@ -63,11 +63,13 @@ async fn reads_again_after_a_reset(test: &str, main: &str) {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs etcd"]
 async fn members_on_other_instances_read_again_from_the_target() {
     reads_again_after_a_reset("members_on_other_instances_read_again_from_the_target", "").await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs etcd"]
 async fn members_on_other_instances_read_a_topic_of_another_chain_again() {
     let routes = format!("    routes: [{{ topics: {TOPIC}, chain: [secondary] }}]\n");
     reads_again_after_a_reset("members_on_other_instances_read_a_topic_of_another_chain_again", &routes)

@@ -9,6 +9,7 @@ fn until_listed(world: &World, number: usize, list: &str, count: usize) {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs etcd"]
 async fn commands_reach_all_instances_and_each_reports_the_usage_of_all() {
     let Some(mut world) = World::new("commands_reach_all_instances_and_each_reports_the_usage_of_all").await
     else {
@@ -44,6 +45,7 @@ async fn commands_reach_all_instances_and_each_reports_the_usage_of_all() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs etcd"]
 async fn producers_on_two_instances_share_one_rate() {
     let Some(mut world) = World::new("producers_on_two_instances_share_one_rate").await else { return };
     world.add(2, "on_state_loss: fence", "    limits: [{ produce: 500kB/s, burst: 100ms }]\n");

@@ -4,6 +4,7 @@ use super::*;
 use pointsman_testkit::security::Files;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs etcd"]
 async fn a_fleet_switches_on_an_etcd_with_tls_and_a_login_and_trusts_no_other_ca() {
     let Some(mut world) = World::new("a_fleet_switches_on_an_etcd_with_tls_and_a_login").await else {
         return;
@@ -40,6 +41,7 @@ async fn a_fleet_switches_on_an_etcd_with_tls_and_a_login_and_trusts_no_other_ca
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs etcd"]
 async fn no_instance_starts_on_an_older_a_newer_or_a_damaged_state_and_none_overwrites_it() {
     let Some(mut world) = World::new("no_instance_starts_on_an_older_a_newer_or_a_damaged_state").await
     else {

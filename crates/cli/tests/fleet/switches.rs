@@ -25,6 +25,7 @@ async fn switch_with_batch_in_flight(world: &World, instance: u8, [from, to]: [&
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs etcd"]
 async fn a_planned_switch_duplicates_no_batch_in_a_fleet_or_on_a_single_instance() {
     let Some(mut world) =
         World::new("a_planned_switch_duplicates_no_batch_in_a_fleet_or_on_a_single_instance").await
@@ -39,6 +40,7 @@ async fn a_planned_switch_duplicates_no_batch_in_a_fleet_or_on_a_single_instance
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs etcd"]
 async fn traffic_goes_on_when_etcd_fails_at_the_fence_and_moves_when_it_is_back() {
     let Some(mut world) =
         World::new("traffic_goes_on_when_etcd_fails_at_the_fence_and_moves_when_it_is_back").await
@@ -93,6 +95,7 @@ async fn relay(listener: TcpListener, to: String, mut is_open: watch::Receiver<b
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs etcd"]
 async fn an_instance_that_is_cut_off_from_etcd_serves_until_the_others_switch() {
     let Some(mut world) =
         World::new("an_instance_that_is_cut_off_from_etcd_serves_until_the_others_switch").await
@@ -120,6 +123,7 @@ async fn an_instance_that_is_cut_off_from_etcd_serves_until_the_others_switch() 
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs etcd"]
 async fn a_new_instance_removes_stale_members_that_joined_before_its_start() {
     let Some(mut world) =
         World::new("a_new_instance_removes_stale_members_that_joined_before_its_start").await
@@ -155,6 +159,7 @@ async fn a_new_instance_removes_stale_members_that_joined_before_its_start() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs etcd"]
 async fn one_chain_of_a_mesh_switches_on_all_instances_and_its_group_skips_nothing() {
     let Some(mut world) =
         World::new("one_chain_of_a_mesh_switches_on_all_instances_and_its_group_skips_nothing").await

@@ -33,6 +33,7 @@ async fn replace_under_load(world: &mut World, active: fn(&World) -> &Cluster) {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs etcd"]
 async fn a_takeover_refuses_no_connection_loses_no_record_and_keeps_the_active_cluster() {
     let Some(mut world) =
         World::new("a_takeover_refuses_no_connection_loses_no_record_and_keeps_the_active_cluster").await
@@ -45,6 +46,7 @@ async fn a_takeover_refuses_no_connection_loses_no_record_and_keeps_the_active_c
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs etcd"]
 async fn a_rolling_takeover_of_three_instances_refuses_no_connection_and_loses_no_record() {
     let Some(mut world) =
         World::new("a_rolling_takeover_of_three_instances_refuses_no_connection_and_loses_no_record").await
@@ -57,6 +59,7 @@ async fn a_rolling_takeover_of_three_instances_refuses_no_connection_and_loses_n
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs etcd"]
 async fn the_running_process_goes_on_when_a_takeover_cannot_start() {
     let Some(mut world) = World::new("the_running_process_goes_on_when_a_takeover_cannot_start").await else {
         return;

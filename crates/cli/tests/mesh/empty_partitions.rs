@@ -86,6 +86,7 @@ async fn each_batch_is_written_once_over_a_migration_and_a_restart() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs client libraries"]
 async fn every_library_continues_on_an_empty_standby() {
     let ground = chain().await;
     let acked = |events: &[Event]| events.iter().filter(|e| matches!(e, Event::Ack { .. })).count();

@@ -45,6 +45,7 @@ fn values(events: &[Event]) -> Vec<String> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs client libraries"]
 async fn librdkafka_reads_each_record_once_over_planned_switches_without_a_commit() {
     let program = match block_in_place(|| install(ClientKind::Librdkafka)) {
         Ok(program) => program,

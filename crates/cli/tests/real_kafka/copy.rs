@@ -84,6 +84,7 @@ fn prints(proxy: &Proxy, words: &str, message: &str) {
 }
 
 #[test]
+#[ignore = "needs Apache Kafka"]
 fn a_compacted_topic_is_copied_with_gaps_in_plain_and_in_compressed_batches() {
     let _turn = ONE_AT_A_TIME.lock().unwrap_or_else(PoisonError::into_inner);
     let Some(kafka) =

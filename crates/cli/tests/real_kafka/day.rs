@@ -5,6 +5,7 @@ use pointsman_testkit::{drill::day, skip::kafka_or_skip};
 use std::sync::PoisonError;
 
 #[test]
+#[ignore = "needs Apache Kafka"]
 fn a_short_day_in_a_mesh_gives_no_wrong_result() {
     let _turn = ONE_AT_A_TIME.lock().unwrap_or_else(PoisonError::into_inner);
     if kafka_or_skip("a_short_day_in_a_mesh_gives_no_wrong_result").is_none() {

@@ -103,6 +103,7 @@ fn every_metric_of_a_released_version_is_still_there_with_its_labels() {
 }
 
 #[test]
+#[ignore = "needs Prometheus"]
 fn promtool_finds_nothing_to_complain_about() {
     let promtool = match tools::prometheus() {
         Ok([_, promtool]) => promtool,

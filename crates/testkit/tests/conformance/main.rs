@@ -18,6 +18,7 @@ use pointsman_testkit::skip::{kafka_or_skip, skipped};
 static ONE_AT_A_TIME: Mutex<()> = Mutex::new(());
 
 #[test]
+#[ignore = "needs Apache Kafka"]
 fn apache_kafka_is_the_measure() {
     let Some(kafka) = kafka_or_skip("apache_kafka_is_the_measure") else { return };
     let _alone = ONE_AT_A_TIME.lock().unwrap_or_else(PoisonError::into_inner);
@@ -41,6 +42,7 @@ fn apache_kafka_is_the_measure() {
 }
 
 #[test]
+#[ignore = "needs client libraries"]
 fn the_sandbox_does_the_same() {
     let _alone = ONE_AT_A_TIME.lock().unwrap_or_else(PoisonError::into_inner);
     let mut sandbox = sandbox::Sandbox::start(3).expect("a cluster of the sandbox starts");
