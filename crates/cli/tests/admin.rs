@@ -1,7 +1,6 @@
 //! The admin API with users and TLS, as an operator uses it: files, commands, and what the audit log says afterwards.
 
-mod support;
-
+use crate::support::{BINARY, Proxy, Scratch};
 use pointsman_testkit::{kafka::free_ports, process::wait_for};
 use std::{
     fs,
@@ -9,7 +8,6 @@ use std::{
     process::{Command, Output, Stdio},
     time::Duration,
 };
-use support::{BINARY, Proxy, Scratch};
 
 const LIMIT: Duration = Duration::from_secs(180);
 const PASSWORD: &str = "correct horse";

@@ -1,7 +1,6 @@
 //! What users and clients do wrong: each fault has its message or its close, and nobody else notices.
 
-mod support;
-
+use crate::support::{BINARY, Listen, Proxy, Scratch};
 use pointsman_testkit::{kafka::free_ports, process::wait_for};
 use std::{
     fs,
@@ -10,7 +9,6 @@ use std::{
     process::Command,
     time::Duration,
 };
-use support::{BINARY, Listen, Proxy, Scratch};
 
 const LIMIT: Duration = Duration::from_secs(180);
 

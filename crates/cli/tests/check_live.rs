@@ -1,7 +1,6 @@
 //! `pointsman check --live` against clusters of the sandbox.
 
-mod support;
-
+use crate::support::{BINARY, Scratch};
 use pointsman_sandbox::{Cluster, ClusterSpec};
 use pointsman_testkit::kafka::free_ports;
 use std::{
@@ -11,7 +10,6 @@ use std::{
     process::Command,
     thread,
 };
-use support::{BINARY, Scratch};
 use tokio::task::block_in_place;
 
 /// The exit code, and what is printed.

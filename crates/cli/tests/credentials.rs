@@ -1,7 +1,6 @@
 //! Clients that a cluster tells apart: a process that knows them, before another one that plays the cluster.
 
-mod support;
-
+use crate::support::{BINARY, Listen, Proxy, Scratch, ground, security::pointsman, servers};
 use pointsman_core::{
     auth::{Mechanism, client::OnBehalf},
     config::{ClusterAccess, ClusterSasl, Login, SecretSource},
@@ -16,7 +15,6 @@ use pointsman_testkit::{
 };
 use pointsman_wire::{Struct, decode_response, encode_request};
 use std::{fs, io, process::Command, time::Duration};
-use support::{BINARY, Listen, Proxy, Scratch, ground, security::pointsman, servers};
 use tokio::{
     io::{AsyncReadExt, AsyncWriteExt},
     net::TcpStream,

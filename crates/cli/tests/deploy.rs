@@ -1,7 +1,6 @@
 //! What `deploy/` ships: every expression asks for metrics that exist, alerts fire and stay silent, and the docs list them.
 
-mod support;
-
+use crate::support::files::{get, list, panels, read, root, text};
 use pointsman_control::prometheus::FAMILIES;
 use pointsman_core::config::yaml::{self, Node};
 use pointsman_testkit::{
@@ -10,7 +9,6 @@ use pointsman_testkit::{
     tools,
 };
 use std::{fs, path::Path, process::Command};
-use support::files::{get, list, panels, read, root, text};
 
 /// The alert rules.
 fn alerts() -> Vec<Node> {

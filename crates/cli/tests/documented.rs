@@ -1,8 +1,11 @@
 //! The documentation's commands, run as its readers run them, against a Pointsman with two clusters. Those that cannot run here stand in
 //! `documented/elsewhere.txt` with the reason.
 
-mod support;
-
+use crate::support::{
+    BINARY, Scratch,
+    files::read,
+    ground::{Ground, LIMIT},
+};
 use pointsman_testkit::{
     docs::{self, Documented},
     process::{Process, wait_for},
@@ -13,11 +16,6 @@ use std::{
     fs::{self, File},
     path::Path,
     process::{Command, Stdio},
-};
-use support::{
-    BINARY, Scratch,
-    files::read,
-    ground::{Ground, LIMIT},
 };
 use tokio::task::block_in_place;
 

@@ -1,16 +1,14 @@
 //! A planned move under live traffic: produces go first, and consumers follow when they have read the old logs to their end.
 
-mod support;
-
+use crate::support::{
+    BINARY,
+    ground::{Ground, LIMIT, PARTITIONS, TOPIC, produce, produce_until, settle},
+};
 use pointsman_sandbox::{
     Cluster,
     client::{Admin, ClientConfig, Consumer, Event, batch::StoredRecord},
 };
 use std::{collections::BTreeMap, process::Command};
-use support::{
-    BINARY,
-    ground::{Ground, LIMIT, PARTITIONS, TOPIC, produce, produce_until, settle},
-};
 use tokio::{sync::watch, time::timeout};
 
 /// Values by partition, in order.

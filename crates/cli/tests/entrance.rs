@@ -1,7 +1,6 @@
 //! How clients get in: by server names on one port, through a load balancer, and not at all with what a port does not speak.
 
-mod support;
-
+use crate::support::{BINARY, Proxy, Scratch};
 use base64::{Engine, engine::general_purpose::STANDARD};
 use bytes::Bytes;
 use pointsman_sandbox::{Cluster, ClusterSpec};
@@ -26,7 +25,6 @@ use std::{
     sync::Arc,
     time::Duration,
 };
-use support::{BINARY, Proxy, Scratch};
 use tokio::task::block_in_place;
 
 const LIMIT: Duration = Duration::from_secs(180);

@@ -1,31 +1,23 @@
 //! Several processes on a real etcd, in front of two clusters of the sandbox.
 
-#[path = "fleet/demo.rs"]
 mod demo;
-#[path = "fleet/empty_partitions.rs"]
 mod empty_partitions;
-#[path = "fleet/identical.rs"]
 mod identical;
-#[path = "fleet/migration.rs"]
 mod migration;
-#[path = "fleet/one_log.rs"]
 mod one_log;
-#[path = "fleet/peers.rs"]
 mod peers;
-#[path = "fleet/rejoin.rs"]
 mod rejoin;
-#[path = "fleet/reset.rs"]
 mod reset;
-#[path = "fleet/sharing.rs"]
 mod sharing;
-#[path = "fleet/store.rs"]
 mod store;
-mod support;
-#[path = "fleet/switches.rs"]
 mod switches;
-#[path = "fleet/takeover.rs"]
 mod takeover;
 
+use crate::support;
+use crate::support::{
+    BINARY, Scratch,
+    ground::{self, LIMIT, PARTITIONS, TOPIC, produce, read},
+};
 use pointsman_sandbox::{
     Cluster,
     client::{Admin, ClientConfig, Consumer, ConsumerConfig, Producer, ProducerConfig, Reset, batch::Record},
@@ -37,10 +29,6 @@ use pointsman_testkit::{
 };
 use serde_json::{Value, json};
 use std::{collections::BTreeSet, net::SocketAddr, path::Path, process::Command, time::Duration};
-use support::{
-    BINARY, Scratch,
-    ground::{self, LIMIT, PARTITIONS, TOPIC, produce, read},
-};
 use tokio::{
     io::AsyncReadExt,
     net::TcpStream,

@@ -1,17 +1,15 @@
 //! The Helm chart: Kubernetes takes what it renders, and Pointsman the configuration in it. Without Helm these are skipped.
 
-mod support;
-
+use crate::support::{
+    BINARY, Scratch,
+    files::{get, read, root, text},
+};
 use pointsman_core::config::yaml;
 use pointsman_testkit::{process::run, skip::skipped, tools};
 use std::{
     fs,
     path::{Path, PathBuf},
     process::Command,
-};
-use support::{
-    BINARY, Scratch,
-    files::{get, read, root, text},
 };
 
 /// Sets of values, each for another way to Pointsman.

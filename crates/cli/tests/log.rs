@@ -1,7 +1,6 @@
 //! The log: nobody waits for who reads it, and what repeats is a count.
 
-mod support;
-
+use crate::support::{Listen, Proxy, ground::Ground, raw::Raw};
 use pointsman_core::limits::LOG_INTERVAL;
 use pointsman_testkit::{kafka::free_ports, metrics::Metrics};
 use pointsman_wire::Struct;
@@ -11,7 +10,6 @@ use std::{
     process::Stdio,
     time::{Duration, Instant},
 };
-use support::{Listen, Proxy, ground::Ground, raw::Raw};
 
 const LIMIT: Duration = Duration::from_secs(180);
 const CLIENTS: usize = 300;

@@ -1,19 +1,17 @@
 //! `positions: one_log` on two clusters of the sandbox: the spans that Pointsman shows are those of the real logs, also after a restart, and a
 //! reader gets all records in the order in which they were written.
 
-mod support;
-
+use crate::support::{
+    BINARY,
+    ground::{Ground, LIMIT, PARTITIONS, TOPIC, produce},
+    spawn,
+};
 use pointsman_sandbox::{
     Cluster,
     client::{Admin, ClientConfig},
 };
 use serde_json::Value;
 use std::{collections::BTreeMap, process::Command};
-use support::{
-    BINARY,
-    ground::{Ground, LIMIT, PARTITIONS, TOPIC, produce},
-    spawn,
-};
 use tokio::task::block_in_place;
 
 const PATH: &str = "/v1/virtual-clusters/main/offsets/orders";

@@ -1,8 +1,7 @@
 //! The fast parts of the client matrix: what works directly on real Kafka works through Pointsman, and clients move between
 //! clusters of different releases. `cargo xtask matrix` runs all of it.
 
-mod support;
-
+use crate::support::BINARY;
 use pointsman_testkit::{
     conformance::Library,
     kafka::Release,
@@ -10,7 +9,6 @@ use pointsman_testkit::{
     skip::{kafka_or_skip, skipped},
 };
 use std::path::Path;
-use support::BINARY;
 
 #[test]
 #[ignore = "needs Apache Kafka"]

@@ -1,11 +1,10 @@
 //! Several clusters behind one port: each topic is where its route says, and one of them fails over without the others.
 
-#[path = "mesh/migration.rs"]
 mod migration;
-mod support;
-#[path = "mesh/zones.rs"]
 mod zones;
 
+use crate::support;
+use crate::support::{Proxy, ground::LIMIT};
 use bytes::Bytes;
 use pointsman_sandbox::{
     Cluster, ClusterSpec,
@@ -18,7 +17,6 @@ use pointsman_sandbox::{
 use pointsman_testkit::{kafka::free_ports, process::wait_for};
 use pointsman_wire::{Struct, Value};
 use std::collections::BTreeSet;
-use support::{Proxy, ground::LIMIT};
 use tokio::{task::block_in_place, time::timeout};
 
 const BROKERS: usize = 3;

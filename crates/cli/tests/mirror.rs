@@ -1,8 +1,8 @@
 //! Switches to and fro between two clusters of the sandbox that a mirror keeps alike, under traffic: nothing is lost, repeated or moved,
 //! but for what a group had read and not committed.
 
-mod support;
-
+use crate::support;
+use crate::support::{Listen, Proxy};
 use bytes::Bytes;
 use pointsman_sandbox::{
     Cluster, ClusterSpec,
@@ -18,7 +18,6 @@ use std::{
     sync::{Arc, Mutex},
     time::{Duration, SystemTime},
 };
-use support::{Listen, Proxy};
 use tokio::{task::block_in_place, time::timeout};
 use tokio_util::sync::CancellationToken;
 

@@ -2,8 +2,7 @@
 //! and share consumers (KIP-932), over switches, the restart of a broker, and behind one port. Skipped, and counted, where there is no
 //! Java.
 
-mod support;
-
+use crate::support::{BINARY, Listen, Proxy, patient};
 use pointsman_testkit::{
     clients::{ClientKind, Driver, DriverSpec, Event, Mode, Program, install, share_consumer},
     kafka::{Cluster, ClusterSpec},
@@ -11,7 +10,6 @@ use pointsman_testkit::{
     skip::kafka_or_skip,
 };
 use std::{collections::HashSet, process::Command, time::Duration};
-use support::{BINARY, Listen, Proxy, patient};
 
 /// A cluster's first share group takes some 20 s to begin, more on a machine that does other things too.
 const LIMIT: Duration = Duration::from_secs(150);

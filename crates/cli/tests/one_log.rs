@@ -1,22 +1,20 @@
 //! One log per partition over switches, on two clusters of the sandbox: consumers that are behind read on where they are, with a group and without,
 //! and in transactions.
 
-#[path = "one_log/cooperative.rs"]
 mod cooperative;
-#[path = "one_log/crashes.rs"]
 mod crashes;
-#[path = "one_log/exactly_once.rs"]
 mod exactly_once;
-#[path = "one_log/figures.rs"]
 mod figures;
-#[path = "one_log/replicated.rs"]
 mod replicated;
-mod support;
-#[path = "one_log/tables.rs"]
 mod tables;
-#[path = "one_log/uncommitted.rs"]
 mod uncommitted;
 
+use crate::support;
+use crate::support::{
+    BINARY,
+    ground::{Ground, LIMIT, PARTITIONS, TOPIC, produce, read, settle},
+    raw::Raw,
+};
 use bytes::Bytes;
 use exactly_once::Application;
 use pointsman_sandbox::client::{
@@ -28,11 +26,6 @@ use std::{
     collections::{BTreeMap, BTreeSet},
     process::Command,
     time::{Duration, Instant},
-};
-use support::{
-    BINARY,
-    ground::{Ground, LIMIT, PARTITIONS, TOPIC, produce, read, settle},
-    raw::Raw,
 };
 use tokio::{
     sync::watch,

@@ -1,7 +1,6 @@
 //! More clients than the limits of open files, connections or memory allow: some are refused, and no broker is taken for dead.
 
-mod support;
-
+use crate::support::{BINARY, Listen, Proxy, Scratch, raw::Raw};
 use pointsman_sandbox::{Cluster, ClusterSpec};
 use pointsman_testkit::{
     kafka::free_ports,
@@ -15,7 +14,6 @@ use std::{
     process::{Command, Stdio},
     time::Duration,
 };
-use support::{BINARY, Listen, Proxy, Scratch, raw::Raw};
 
 const LIMIT: Duration = Duration::from_secs(180);
 

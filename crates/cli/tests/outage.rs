@@ -1,7 +1,6 @@
 //! Producers of real client libraries while no cluster is left, and when one is back. Skipped, and counted, where there is no Java.
 
-mod support;
-
+use crate::support::{Listen, Proxy};
 use pointsman_sandbox::{Cluster, ClusterSpec};
 use pointsman_testkit::{
     clients::{ClientKind, Driver, DriverSpec, Event, Mode, install},
@@ -12,7 +11,6 @@ use std::{
     collections::HashSet,
     time::{Duration, SystemTime, UNIX_EPOCH},
 };
-use support::{Listen, Proxy};
 use tokio::task::block_in_place;
 
 const LIMIT: Duration = Duration::from_secs(180);

@@ -1,15 +1,13 @@
 //! The Debian package in a copy of this machine's system: it installs, starts, keeps its state over an upgrade, and goes. Skipped where
 //! no such copy can be made: that needs root, overlayfs and dpkg.
 
-mod support;
-
+use crate::support::{BINARY, Scratch, files::root, ground::LIMIT};
 use pointsman_testkit::{
     overlay::{self, Ended},
     process::run,
     skip::skipped,
 };
 use std::{fs, path::Path, process::Command};
-use support::{BINARY, Scratch, files::root, ground::LIMIT};
 
 const SCRIPT: &str = include_str!("package/script.sh");
 const SYSTEMD: &str = include_str!("package/systemd.sh");

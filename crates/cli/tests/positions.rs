@@ -1,11 +1,9 @@
 //! Positions over a failover and its way back, on two clusters of the sandbox: nothing that was acknowledged is skipped, and what was
 //! left unread is reported.
 
-mod support;
-
+use crate::support::ground::{Ground, LIMIT, TOPIC, produce, read, settle};
 use pointsman_sandbox::client::{ClientConfig, Consumer, ConsumerConfig, Reset};
 use serde_json::Value;
-use support::ground::{Ground, LIMIT, TOPIC, produce, read, settle};
 
 fn stranded_on(status: &Value, cluster: &str) -> Option<u64> {
     let all = status["virtual_clusters"][0]["stranded"].as_array()?;

@@ -1,10 +1,8 @@
 //! Probes and metrics as a kubelet and Prometheus use them: a listener of their own, and a command.
 
-mod support;
-
+use crate::support::{BINARY, Listen, Proxy, ground::Ground, request};
 use pointsman_testkit::kafka::free_ports;
 use std::process::Command;
-use support::{BINARY, Listen, Proxy, ground::Ground, request};
 
 fn ready(proxy: &Proxy) -> (Option<i32>, String) {
     let admin = format!("127.0.0.1:{}", proxy.admin);

@@ -1,8 +1,12 @@
 //! A real Prometheus watches a failover: every expression of every dashboard has data then, and the alert for it fires. Skipped where
 //! there is no Prometheus.
 
-mod support;
-
+use crate::support;
+use crate::support::{
+    Scratch,
+    files::{panels, root},
+    ground::{Ground, LIMIT, read, settle},
+};
 use pointsman_testkit::{
     kafka::free_ports,
     process::{Process, wait_for},
@@ -17,11 +21,6 @@ use std::{
     path::Path,
     process::Command,
     time::{Duration, SystemTime, UNIX_EPOCH},
-};
-use support::{
-    Scratch,
-    files::{panels, root},
-    ground::{Ground, LIMIT, read, settle},
 };
 use tokio::task::block_in_place;
 

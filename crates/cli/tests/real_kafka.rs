@@ -1,11 +1,10 @@
 //! The binary between real clients and real Apache Kafka. Skipped, and counted, where there is no Java.
 
-#[path = "real_kafka/copy.rs"]
 mod copy;
-#[path = "real_kafka/day.rs"]
 mod day;
-mod support;
 
+use crate::support;
+use crate::support::{BINARY, Listen, Proxy, Scratch, patient, servers};
 use pointsman_testkit::{
     clients::{ClientKind, Driver, DriverSpec, Event, Mode, install},
     drill::{self, Options},
@@ -26,7 +25,6 @@ use std::{
     thread,
     time::{Duration, Instant, SystemTime},
 };
-use support::{BINARY, Listen, Proxy, Scratch, patient, servers};
 
 const LIMIT: Duration = Duration::from_secs(180);
 /// Acknowledgements that are looked for in a log: five of each partition.

@@ -1,13 +1,10 @@
 //! What a released version accepted, wrote and offered still works: `released/README.md`.
 
-#[path = "released/meaning.rs"]
 mod meaning;
-#[path = "released/stage.rs"]
 mod stage;
-#[path = "released/stored.rs"]
 mod stored;
-mod support;
 
+use crate::support::Proxy;
 use pointsman_control::{api, state::FileStore, state::StateStore as _};
 use pointsman_core::config::Config;
 use pointsman_testkit::kafka::free_ports;
@@ -17,7 +14,6 @@ use std::{
     path::{Path, PathBuf},
     time::Duration,
 };
-use support::Proxy;
 
 const LIMIT: Duration = Duration::from_secs(180);
 

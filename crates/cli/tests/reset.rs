@@ -1,7 +1,11 @@
 //! `pointsman reset-offsets` with running consumers, on the sandbox. `cargo xtask drill reset` does it with real clients.
 
-mod support;
-
+use crate::support::{
+    BINARY,
+    ground::{Ground, LIMIT, PARTITIONS, TOPIC, read, settle},
+    raw::Raw,
+    spawn,
+};
 use pointsman_sandbox::client::{Admin, Consumer, Event};
 use pointsman_testkit::process::wait_for;
 use pointsman_wire::Struct;
@@ -11,12 +15,6 @@ use std::{
     process::Command,
     sync::atomic::{AtomicBool, Ordering},
     thread,
-};
-use support::{
-    BINARY,
-    ground::{Ground, LIMIT, PARTITIONS, TOPIC, read, settle},
-    raw::Raw,
-    spawn,
 };
 use tokio::{task::block_in_place, time::timeout};
 

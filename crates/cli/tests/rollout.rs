@@ -1,14 +1,12 @@
 //! A new version takes the place of the old one under load, as Kubernetes and systemd do it: SIGTERM, the end, a new start with the
 //! same state. Applications notice nothing but a pause.
 
-mod support;
-
-use pointsman_sandbox::client::{Admin, ClientConfig, Consumer, Event, batch::StoredRecord};
-use std::collections::BTreeMap;
-use support::{
+use crate::support::{
     ground::{Ground, LIMIT, PARTITIONS, TOPIC, produce_until, settle},
     spawn,
 };
+use pointsman_sandbox::client::{Admin, ClientConfig, Consumer, Event, batch::StoredRecord};
+use std::collections::BTreeMap;
 use tokio::{sync::watch, task::block_in_place, time::timeout};
 
 fn live(record: StoredRecord) -> Option<String> {

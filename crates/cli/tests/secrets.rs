@@ -1,8 +1,11 @@
 //! No secret leaves the process but to those it is for: one word is planted wherever a secret may stand, and searched in everything that
 //! people and programs can read.
 
-mod support;
-
+use crate::support::{
+    BINARY, Proxy,
+    provider::{CLIENT, Provider},
+    raw::{PASSWORD, Raw},
+};
 use pointsman_sandbox::{Cluster, ClusterSpec};
 use pointsman_testkit::{kafka::free_ports, process::wait_for};
 use pointsman_wire::Struct;
@@ -14,11 +17,6 @@ use std::{
     path::Path,
     process::{Command, Stdio},
     time::Duration,
-};
-use support::{
-    BINARY, Proxy,
-    provider::{CLIENT, Provider},
-    raw::{PASSWORD, Raw},
 };
 use tokio::task::block_in_place;
 

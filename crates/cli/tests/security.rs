@@ -1,14 +1,17 @@
 //! Clients and clusters over TLS and SASL, with two processes one behind the other: the outer one logs in to the inner one, as it would to
 //! a cluster, and serves clients that know nothing of it.
 
-mod security {
-    mod audit;
-    mod broken_logins;
-    mod changes;
-    mod spares;
-}
-mod support;
+mod audit;
+mod broken_logins;
+mod changes;
+mod spares;
 
+use crate::support;
+use crate::support::{
+    Listen, Proxy, Scratch, ground,
+    raw::Raw,
+    security::{closed, pointsman},
+};
 use pointsman_sandbox::{
     Cluster, ClusterSpec,
     client::{ClientConfig, Consumer, ConsumerConfig, Reset},
@@ -18,11 +21,6 @@ use std::{
     io::{Read, Write},
     net::TcpStream,
     time::{Duration, Instant},
-};
-use support::{
-    Listen, Proxy, Scratch, ground,
-    raw::Raw,
-    security::{closed, pointsman},
 };
 use tokio::task::block_in_place;
 

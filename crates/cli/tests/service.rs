@@ -1,10 +1,8 @@
 //! The process as a systemd service: what it sends to the socket that a unit of `Type=notify` has.
 
-mod support;
-
+use crate::support::{BINARY, Scratch, files::read};
 use pointsman_testkit::{kafka::free_ports, process::Process};
 use std::{fs, os::unix::net::UnixDatagram, process::Command, time::Duration};
-use support::{BINARY, Scratch, files::read};
 
 #[test]
 fn systemd_hears_of_the_start_the_watchdog_and_the_end() {

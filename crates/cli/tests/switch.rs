@@ -1,7 +1,6 @@
 //! `pointsman switch` as an operator calls it, with a process that runs over two sandbox clusters.
 
-mod support;
-
+use crate::support::{BINARY, Listen, Proxy};
 use bytes::Bytes;
 use pointsman_sandbox::{
     Cluster, ClusterSpec,
@@ -20,7 +19,6 @@ use std::{
     process::{Child, Command, Output, Stdio},
     time::Duration,
 };
-use support::{BINARY, Listen, Proxy};
 use tokio::{task::block_in_place, time::timeout};
 
 const LIMIT: Duration = Duration::from_secs(180);

@@ -1,16 +1,14 @@
 //! Tokens of an identity provider on both sides: one process gets them and shows them to another one, which plays the cluster and checks
 //! them.
 
-mod support;
-
-use pointsman_sandbox::{Cluster, ClusterSpec, client::ClientConfig};
-use pointsman_testkit::{kafka::free_ports, process::wait_for};
-use std::time::{Duration, Instant};
-use support::{
+use crate::support::{
     Listen, Proxy, ground,
     provider::{CLIENT, Provider, SECRET},
     security::closed,
 };
+use pointsman_sandbox::{Cluster, ClusterSpec, client::ClientConfig};
+use pointsman_testkit::{kafka::free_ports, process::wait_for};
+use std::time::{Duration, Instant};
 use tokio::task::block_in_place;
 
 const LIMIT: Duration = Duration::from_secs(180);

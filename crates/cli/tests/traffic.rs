@@ -1,18 +1,17 @@
 //! Traffic governance as operators use it: the binary with its commands, files and metrics, and frames of every size on real sockets.
 
-mod support;
-
+use crate::support;
+use crate::support::{
+    BINARY,
+    ground::{Ground, LIMIT, TOPIC},
+    raw::Raw,
+};
 use bytes::Bytes;
 use pointsman_sandbox::client::{Producer, ProducerConfig};
 use pointsman_testkit::process::{self, wait_for};
 use pointsman_wire::Struct;
 use serde_json::Value;
 use std::{fs, process::Command};
-use support::{
-    BINARY,
-    ground::{Ground, LIMIT, TOPIC},
-    raw::Raw,
-};
 use tokio::task::block_in_place;
 
 fn run(ground: &Ground, words: &str) -> String {

@@ -1,6 +1,6 @@
 //! `pointsman check --live` names the groups and transactional ids that Pointsman's own user has no right to.
 
-use crate::{
+use crate::authorization::{
     LIMIT, authorizing, rule, ruled,
     support::{
         BINARY, Listen, Proxy, Scratch,

@@ -1,6 +1,6 @@
 //! The CPU time that an open console costs a process with 10,000 topics and 1,000 clients.
 
-use crate::{
+use crate::console::{
     stage::{cluster, old_consumer, servers},
     workbench::Workbench,
 };

@@ -1,6 +1,6 @@
 //! The console's routes against what happened on the stage, and against the OpenAPI description. This needs no browser.
 
-use crate::{
+use crate::console::{
     schema,
     stage::{ODD_NAMES, Stage, UNREAD},
     support::{ground::LIMIT, spawn},

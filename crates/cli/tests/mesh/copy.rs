@@ -3,7 +3,7 @@
 use super::{
     Load, about, call, commit, committed, expect, ground_with, grows, member, offset_at, run, shows, until,
 };
-use crate::{
+use crate::mesh::{
     direct,
     support::{
         ground::{Ground, PARTITIONS, TOPIC, produce, read},

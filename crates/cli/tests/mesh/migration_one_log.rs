@@ -18,7 +18,7 @@ mod returns;
 mod uncommitted;
 
 use super::{grows, member, reads_exactly, run, until};
-use crate::{
+use crate::mesh::{
     direct,
     support::ground::{PARTITIONS, TOPIC, produce, produce_until},
     written,

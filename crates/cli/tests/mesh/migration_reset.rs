@@ -44,7 +44,7 @@ fn set(values: &[&str]) -> BTreeSet<String> {
 async fn a_live_member_reads_a_topic_of_another_chain_again_from_the_target() {
     let ground = ground().await;
     ground.secondary.create_topic("new-1", 2, 2, &[("min.insync.replicas", "1")]).expect("a topic");
-    let all = crate::produce(ground.client("producer"), "new-1", "a").await;
+    let all = crate::mesh::produce(ground.client("producer"), "new-1", "a").await;
     let mut live = member(ground.client("live"), "live", "new-1");
     read(&mut live, &all).await;
     until_committed(&Admin::new(ground.client("admin")), ("live", "new-1"), &mut live).await;

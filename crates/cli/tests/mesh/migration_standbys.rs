@@ -306,12 +306,13 @@ async fn a_standby_with_other_offsets_is_refused() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_chain_of_a_mesh_keeps_one_log_over_a_switch() {
     let (ground, [_of_old, of_new]) = chains("positions: one_log").await;
-    let mut all = crate::produce(ground.client("producer"), "new-1", "before").await;
+    let mut all = crate::mesh::produce(ground.client("producer"), "new-1", "before").await;
 
     expect(&ground, "switch --to new-standby", 0, "");
 
     until_active(&ground, ["old", "new-standby"]);
-    all.extend(crate::produce(ground.client("producer"), "new-1", "after").await);
-    assert_eq!(crate::written(&of_new, "new-1").await, 10);
-    crate::read(&mut Consumer::start(ConsumerConfig::new(ground.client("all"), "all", "new-1")), all).await;
+    all.extend(crate::mesh::produce(ground.client("producer"), "new-1", "after").await);
+    assert_eq!(crate::mesh::written(&of_new, "new-1").await, 10);
+    crate::mesh::read(&mut Consumer::start(ConsumerConfig::new(ground.client("all"), "all", "new-1")), all)
+        .await;
 }

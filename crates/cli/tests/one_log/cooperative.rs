@@ -1,6 +1,6 @@
 //! A real cooperative consumer over planned switches. It never commits, so if it lost a partition it would read that again from the start.
 
-use crate::{
+use crate::one_log::{
     support::{
         ground::{Ground, LIMIT, TOPIC},
         raw::Raw,

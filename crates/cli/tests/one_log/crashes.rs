@@ -1,6 +1,6 @@
 //! One log over crashes of Pointsman, lost state files, and a standby that hangs.
 
-use crate::{
+use crate::one_log::{
     Following, Reader, no_lag,
     support::{
         BINARY, Proxy,

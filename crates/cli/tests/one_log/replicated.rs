@@ -1,6 +1,6 @@
 //! `replication: mirrormaker2`. The tests do what the replication does: they copy records to other offsets, and sync commits.
 
-use crate::{
+use crate::one_log::{
     Following, no_lag,
     support::{
         BINARY,

@@ -1,6 +1,6 @@
 //! `pointsman migrate --copy` of what Kafka's own cleaner has left. The sandbox neither cleans nor converts compressed batches.
 
-use crate::{
+use crate::real_kafka::{
     LIMIT, ONE_AT_A_TIME,
     support::{BINARY, Proxy, patient, raw::Raw},
 };

@@ -1,6 +1,6 @@
 //! Failed logins and denials of Kafka clients in the audit log.
 
-use crate::{
+use crate::security::{
     LIMIT,
     support::{
         Proxy, Scratch,

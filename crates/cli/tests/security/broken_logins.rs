@@ -1,6 +1,6 @@
 //! Broken SASL frames, SCRAM messages and tokens: each gets Kafka's error, a closed connection, a log line and a count.
 
-use crate::{
+use crate::security::{
     LIMIT,
     support::{
         Listen, Proxy, Scratch,

@@ -1,6 +1,6 @@
 //! What changes while clients are connected: certificates, users, and somebody who guesses passwords.
 
-use crate::{
+use crate::security::{
     LIMIT, Stage, pointsman,
     support::{Listen, Proxy, Scratch},
 };

@@ -1,6 +1,6 @@
 //! Connections to a standby that are opened before a switch needs them.
 
-use crate::{
+use crate::security::{
     LIMIT,
     support::{
         Listen, Proxy,

@@ -1,5 +1,4 @@
 //! A running `pointsman`, as users start it: the binary, a configuration file, real sockets.
-#![allow(dead_code, reason = "each test binary uses its part")]
 
 pub(crate) mod files;
 pub(crate) mod ground;

@@ -1,7 +1,7 @@
 //! The chains `[old, old-standby]` and `[new, new-standby]` with one log, and the producer of `orders`.
 
 use super::readers::{Entry, Reader, ask, each_partition};
-use crate::{
+use crate::mesh::{
     migration::run,
     support::{
         Proxy,

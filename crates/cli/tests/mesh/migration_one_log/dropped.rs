@@ -4,7 +4,7 @@ use super::{
     chains::{CHAINS, Chains},
     readers::{Entry, Reader, starts},
 };
-use crate::{
+use crate::mesh::{
     migration::{dropped::ALL_DROPPED, expire, shows},
     support::ground::PARTITIONS,
 };

@@ -4,7 +4,7 @@ use super::{
     chains::{Chains, ONE_LOG},
     readers::ends,
 };
-use crate::{
+use crate::mesh::{
     migration::until,
     support::{ground::TOPIC, raw::Raw},
 };

@@ -2,9 +2,13 @@
 
 mod cases;
 mod live;
-#[path = "../support/mod.rs"]
-mod support;
 
+use crate::support;
+use crate::support::{
+    BINARY, Listen, Proxy, Scratch,
+    raw::{PASSWORD, Raw},
+    servers,
+};
 use cases::{ACLS, TOPICS};
 use pointsman_core::config::acls;
 use pointsman_sandbox::ClusterSpec as SandboxSpec;
@@ -23,11 +27,6 @@ use std::{
     path::Path,
     process::{Command, Stdio},
     time::Duration,
-};
-use support::{
-    BINARY, Listen, Proxy, Scratch,
-    raw::{PASSWORD, Raw},
-    servers,
 };
 use tokio::task::block_in_place;
 

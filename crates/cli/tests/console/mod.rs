@@ -5,10 +5,10 @@ mod routes;
 #[path = "../../../control/src/api/schema.rs"]
 mod schema;
 mod stage;
-#[path = "../support/mod.rs"]
-mod support;
 mod workbench;
 
+use crate::support;
+use crate::support::{BINARY, Listen, Proxy, Scratch, files::root};
 use pointsman_testkit::{
     browser,
     etcd::{Etcd, etcd_or_skip},
@@ -18,7 +18,6 @@ use pointsman_testkit::{
 };
 use stage::Stage;
 use std::path::Path;
-use support::{BINARY, Listen, Proxy, Scratch, files::root};
 use tokio::task::block_in_place;
 use workbench::Workbench;
 
