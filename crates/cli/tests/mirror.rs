@@ -11,7 +11,7 @@ use pointsman_sandbox::{
 use pointsman_testkit::{
     clients,
     ferry::Ferry,
-    history::{ClientHistory, MirroredInput, Moved, check_mirrored},
+    history::{MirroredInput, Moved, check_mirrored, of_events},
     log::{ClusterLog, LogRecord},
 };
 use std::{
@@ -179,7 +179,7 @@ async fn with_identical_offsets_a_switch_changes_nothing_but_the_leader() {
     block_in_place(|| ferry.finish(LIMIT)).expect("both logs are alike");
     let (primary, secondary) = (log(&primary).await, log(&secondary).await);
     let all_read = || {
-        let history = ClientHistory::new(CLIENT, &[], &read.lock().expect("no panic"));
+        let history = of_events(CLIENT, &[], &read.lock().expect("no panic"));
         let got: std::collections::HashSet<_> = history.consumed.iter().map(|c| &c.value).collect();
         if got.len() >= primary.len() {
             Ok(())
@@ -193,8 +193,8 @@ async fn with_identical_offsets_a_switch_changes_nothing_but_the_leader() {
     consumer.await.expect("it ends");
 
     // then
-    let produced = ClientHistory::new(CLIENT, &acked.lock().expect("no panic"), &[]);
-    let consumed = ClientHistory::new(CLIENT, &[], &read.lock().expect("no panic"));
+    let produced = of_events(CLIENT, &acked.lock().expect("no panic"), &[]);
+    let consumed = of_events(CLIENT, &[], &read.lock().expect("no panic"));
     let report = check_mirrored(&MirroredInput {
         producers: &[produced],
         consumers: &[consumed],

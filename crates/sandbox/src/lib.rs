@@ -14,6 +14,7 @@ mod configs;
 mod errors;
 mod fault;
 mod group;
+pub mod local;
 mod log;
 mod patterns;
 mod scram;

@@ -5,14 +5,12 @@
 //! Nothing here may know how a proxy works: drill and benchmark judge any proxy by the same rules. The one exception
 //! is the simulator, which runs Pointsman's own pure failover machine and is behind the feature `sim`.
 
-pub mod bad_response;
 #[cfg(feature = "bench")]
 pub mod bench;
 #[cfg(feature = "shipped")]
 pub mod browser;
 #[cfg(feature = "launch")]
 pub mod build;
-pub mod cache;
 #[cfg(feature = "drills")]
 pub mod clients;
 #[cfg(feature = "drills")]
@@ -26,15 +24,15 @@ pub mod drill;
 pub mod etcd;
 #[cfg(feature = "mirror")]
 pub mod ferry;
+#[cfg(feature = "launch")]
 pub mod fleet;
 #[cfg(feature = "fuzz")]
 pub mod fuzz;
 pub mod help;
+#[cfg(feature = "drills")]
 pub mod history;
 #[cfg(feature = "drills")]
 pub mod judge;
-pub mod kafka;
-pub mod log;
 #[cfg(feature = "drills")]
 pub mod matrix;
 #[cfg(feature = "launch")]
@@ -43,14 +41,16 @@ pub mod metrics;
 pub mod overlay;
 #[cfg(feature = "launch")]
 pub mod pointsman;
-pub mod process;
 #[cfg(feature = "launch")]
 mod proxies;
 #[cfg(any(feature = "drills", feature = "fuzz"))]
 mod rng;
+#[cfg(feature = "launch")]
 pub mod security;
 #[cfg(feature = "sim")]
 pub mod sim;
 pub mod skip;
 #[cfg(any(feature = "shipped", feature = "drills"))]
 pub mod tools;
+
+pub use pointsman_sandbox::local::{bad_response, cache, kafka, log, process};

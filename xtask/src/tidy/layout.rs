@@ -12,7 +12,7 @@ const MAY_USE: [(&str, &[&str]); 8] = [
     ("control", &["core", "socket", "wire"]),
     ("sandbox", &["wire"]),
     ("testkit", &["core", "sandbox", "socket", "wire"]),
-    ("cli", &["control", "net", "socket", "core", "wire", "sandbox", "testkit"]),
+    ("cli", &["control", "net", "socket", "core", "wire", "sandbox"]),
 ];
 
 pub(super) fn check(root: &Path, files: &[File]) -> Faults {

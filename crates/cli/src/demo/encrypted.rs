@@ -9,7 +9,7 @@ use super::{
 };
 use crate::certs::Authority;
 use pointsman_sandbox::client::Tls;
-use pointsman_testkit::kafka::{ClusterSpec, free_ports};
+use pointsman_sandbox::local::kafka::{ClusterSpec, free_ports};
 use std::{
     net::{IpAddr, Ipv4Addr, SocketAddr, TcpListener},
     path::PathBuf,

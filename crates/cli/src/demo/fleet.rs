@@ -1,6 +1,6 @@
 //! `demo --fleet`: a real etcd, and two more instances as processes. The slots are dealt to all three.
 
-use pointsman_testkit::{
+use pointsman_sandbox::local::{
     etcd::Etcd,
     fleet::{Instance, host, state},
     process::{run, run_dir},

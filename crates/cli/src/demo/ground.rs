@@ -6,13 +6,13 @@ use super::{
     secure::{self, Secure},
     view::BrokerState,
 };
+use pointsman_sandbox::local::{
+    kafka::{Cluster, ClusterSpec, Kafka},
+    log::{ClusterLog, LogRecord},
+};
 use pointsman_sandbox::{
     self as sandbox,
     client::{Admin, ClientConfig},
-};
-use pointsman_testkit::{
-    kafka::{Cluster, ClusterSpec, Kafka},
-    log::{ClusterLog, LogRecord},
 };
 use std::{
     sync::{Arc, Mutex, PoisonError},

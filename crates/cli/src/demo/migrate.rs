@@ -13,7 +13,7 @@ use pointsman_core::config::Config;
 use pointsman_sandbox::client::{
     Admin, ClientConfig, Consumer, ConsumerConfig, Event, Producer, ProducerConfig, batch::Record,
 };
-use pointsman_testkit::{kafka::free_ports, process::run_dir};
+use pointsman_sandbox::local::{kafka::free_ports, process::run_dir};
 use serde_json::{Value, json};
 use std::time::Duration;
 use tokio::{

@@ -1,6 +1,6 @@
 //! What the demo found.
 
-use pointsman_testkit::history::{Report, WindowReport};
+use pointsman_sandbox::local::history::{Report, WindowReport};
 use serde::Serialize;
 use std::time::Duration;
 
@@ -77,8 +77,9 @@ impl Outcome {
     /// From the checker's verdict; the second window starts at the failback decision. `refusals` are there if there was a second
     /// act.
     pub(super) fn of(report: &Report, consumed: usize, refusals: Option<Option<&[Duration]>>) -> Self {
-        let sum =
-            |of: fn(&pointsman_testkit::history::ClientReport) -> usize| report.clients.iter().map(of).sum();
+        let sum = |of: fn(&pointsman_sandbox::local::history::ClientReport) -> usize| {
+            report.clients.iter().map(of).sum()
+        };
         Self {
             failover_ms: slowest(report, 0),
             failback_ms: slowest(report, 1),

@@ -5,7 +5,7 @@ use super::{
     say,
     view::{BrokerId, BrokerState, Client, ClientKind, Event, EventKind, History, Switch},
 };
-use pointsman_testkit::history::{Ack, AppError, ClientHistory, Consumed};
+use pointsman_sandbox::local::history::{Ack, AppError, ClientHistory, Consumed};
 use std::{
     collections::{BTreeSet, VecDeque},
     ops::Range,

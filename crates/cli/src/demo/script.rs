@@ -6,7 +6,7 @@ use super::{
     stage::{PARTITIONS, Stage, TOPIC},
     view::EventKind,
 };
-use pointsman_testkit::history::{Input, Side, Window, check};
+use pointsman_sandbox::local::history::{Input, Side, Window, check};
 use std::{
     collections::HashSet,
     time::{Duration, Instant},

@@ -8,7 +8,7 @@ use super::{
     secure::Secure,
 };
 use pointsman_core::config::{Config, Shown, shown};
-use pointsman_testkit::kafka::free_ports;
+use pointsman_sandbox::local::kafka::free_ports;
 use std::{
     env,
     fs::{self, File},

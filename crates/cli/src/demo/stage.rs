@@ -246,7 +246,7 @@ struct Proxy {
 impl Proxy {
     /// Starts as the last instance of a fleet. The others need the ports before this one opens them, so they are not the usual ones.
     async fn join(ground: &Ground, fleet: &Fleet, is_live: bool) -> Result<Self, String> {
-        let first_port = pointsman_testkit::kafka::free_ports(SLOTS)?[0];
+        let first_port = pointsman_sandbox::local::kafka::free_ports(SLOTS)?[0];
         let ports = (first_port, first_port + SLOTS - 1);
         let config = tokio::task::block_in_place(|| in_fleet(ground, ports, fleet, is_live))?;
         let admin = config.admin.listen;

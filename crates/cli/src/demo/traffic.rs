@@ -10,11 +10,11 @@ use crate::{
 };
 use bytes::Bytes;
 use pointsman_core::config::{Config, traffic::bytes_text};
+use pointsman_sandbox::local::kafka::free_ports;
 use pointsman_sandbox::{
     Cluster, ClusterSpec,
     client::{ClientConfig, Consumer, ConsumerConfig, Event, Producer, ProducerConfig},
 };
-use pointsman_testkit::kafka::free_ports;
 use serde_json::{Value, json};
 use std::{
     path::Path,

@@ -11,7 +11,7 @@ use super::clients::partitions_since;
 use super::options::{clients, number};
 use super::pingpong::{idempotent, migrate};
 use crate::clients::{ClientKind, Driver, DriverSpec, Event, Mode};
-use crate::history::{Ack, ClientHistory, missing, out_of_order, silences};
+use crate::history::{Ack, ClientHistory, missing, of_events, out_of_order, silences};
 use crate::kafka::Release;
 use crate::log::ClusterLog;
 use crate::{build, process};
@@ -129,12 +129,12 @@ impl Load {
     fn judge(self, bench: &Bench, begun: u64) -> Result<Vec<String>, String> {
         let Self { topic, producer, consumer } = self;
         let (writes, reads) = (producer.client().to_owned(), consumer.client().to_owned());
-        let written = ClientHistory::new(&writes, &producer.finish(LIMIT), &[]);
+        let written = of_events(&writes, &producer.finish(LIMIT), &[]);
         // A consumer that does not catch up is a result, which the row shows.
         let _ = consumer.wait(CATCH_UP, |events| {
             events.iter().filter(|event| matches!(event, Event::Rec { .. })).count() >= written.acks.len()
         });
-        let read = ClientHistory::new(&reads, &[], &consumer.finish(LIMIT));
+        let read = of_events(&reads, &[], &consumer.finish(LIMIT));
         let old = ClusterLog::read(&bench.kafka, &bench.primary, &topic)?;
         let new = ClusterLog::read(&bench.kafka, &bench.secondary, &topic)?;
         let counts = faults(&written, &read, [&old, &new]);
@@ -173,15 +173,15 @@ fn faults(written: &ClientHistory, read: &ClientHistory, [old, new]: [&ClusterLo
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::log::log_of;
+    use crate::history::log_of;
 
     #[test]
     fn each_fault_is_counted_in_its_column() {
         let count = |new: &[&str], read: &[&str]| {
             let acks = [0, 1].map(|seq| Event::Ack { t: 0, p: 0, o: seq, seq });
             let record = |value: &&str| Event::Rec { t: 0, p: 0, o: 0, v: (*value).to_owned() };
-            let read = ClientHistory::new("c", &[], &read.iter().map(record).collect::<Vec<_>>());
-            faults(&ClientHistory::new("p", &acks, &[]), &read, [&log_of(&["p-0"]), &log_of(new)])
+            let read = of_events("c", &[], &read.iter().map(record).collect::<Vec<_>>());
+            faults(&of_events("p", &acks, &[]), &read, [&log_of(&["p-0"]), &log_of(new)])
         };
         assert_eq!(count(&["p-1"], &["p-0", "p-1"]), [0; 6]);
         assert_eq!(count(&[], &["p-0"]), [1, 0, 1, 0, 0, 0]);

@@ -9,7 +9,7 @@ use serde::{Deserialize, Serialize};
 use super::bench::{Bench, now_ns};
 use super::clients::{STEADY_LIMIT, partitions_since};
 use crate::clients::{ClientKind, Driver, DriverSpec, Event, Mode, Reset};
-use crate::history::{ClientHistory, Side, missing};
+use crate::history::{ClientHistory, Side, missing, of_events};
 use crate::log::ClusterLog;
 use crate::process::wait_for;
 
@@ -145,7 +145,7 @@ impl Groupless {
         limit: Duration,
     ) -> Vec<ClientHistory> {
         let is_behind = |driver: &Driver| {
-            let history = driver.look(|events| ClientHistory::new(driver.client(), &[], events));
+            let history = driver.look(|events| of_events(driver.client(), &[], events));
             missing(&history, producers, since) > 0
         };
         let _ = wait_for(limit, || {
@@ -153,7 +153,7 @@ impl Groupless {
         });
         let history = |driver: Driver| {
             let name = driver.client().to_owned();
-            ClientHistory::new(&name, &[], &driver.finish(CLOSE_LIMIT))
+            of_events(&name, &[], &driver.finish(CLOSE_LIMIT))
         };
         self.0.into_iter().map(history).collect()
     }
@@ -180,8 +180,8 @@ pub(super) fn locate_retried(
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::history::log_of as log;
     use crate::history::{Ack, Consumed};
-    use crate::log::log_of as log;
 
     fn ack((offset, value): (u64, &str)) -> Ack {
         Ack { at: 1, after: 1, partition: 0, offset, value: value.to_owned() }

@@ -15,7 +15,7 @@ use super::proxy::Proxy;
 use super::readers::{Commits, Groupless, ReaderReport, locate_retried};
 use super::{Fault, Options, PRIMARY_BROKERS, Via, filler};
 use crate::clients::{DriverSpec, Event, Mode, Reset};
-use crate::history::{ClientHistory, Input, Report, Side, Window, check, missing};
+use crate::history::{ClientHistory, Input, Report, Side, Window, check, missing, of_events};
 use crate::kafka::Cluster;
 use crate::log::ClusterLog;
 use crate::process::wait_for;
@@ -300,7 +300,7 @@ fn finish(mut clients: Vec<Client>, since: u64, catch_up: Duration) -> Vec<Clien
     let left = || deadline.saturating_duration_since(Instant::now());
     let history = |client: Client| {
         let (produced, consumed) = (client.producer.finish(left()), client.consumer.finish(left()));
-        ClientHistory::new(client.name, &produced, &consumed)
+        of_events(client.name, &produced, &consumed)
     };
     clients.into_iter().map(history).collect()
 }

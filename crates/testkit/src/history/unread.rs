@@ -46,8 +46,8 @@ pub fn unread(
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::history::log_of as log;
     use crate::history::{Ack, Consumed};
-    use crate::log::log_of as log;
 
     #[test]
     fn what_lies_before_the_position_of_the_group_was_passed_over() {

@@ -7,7 +7,7 @@ use crate::{
 };
 use pointsman_core::config::Config;
 use pointsman_sandbox::client::{Admin, ClientConfig};
-use pointsman_testkit::kafka::free_ports;
+use pointsman_sandbox::local::kafka::free_ports;
 use std::{path::Path, sync::Arc};
 
 /// The first three are the preferred clusters of the three chains.

@@ -12,7 +12,7 @@ use super::replicator::Replicator;
 use crate::clients::{ClientKind, Driver, DriverSpec, Event, Mode};
 use crate::drill::bench::{Bench, now_ns};
 use crate::drill::clients::partitions_since;
-use crate::history::ClientHistory;
+use crate::history::{ClientHistory, of_events};
 use crate::kafka::free_ports;
 use crate::log::ClusterLog;
 use crate::pointsman::{Place, Pointsman};
@@ -167,7 +167,7 @@ impl Round {
         });
         let Self { plan, place, pointsman, producer, mut consumers, floors, .. } = self;
         let topic = plan.topic();
-        let producer = ClientHistory::new(&topic, &producer.finish(CLOSE_LIMIT), &[]);
+        let producer = of_events(&topic, &producer.finish(CLOSE_LIMIT), &[]);
         let last = |partition: u32| {
             producer.acks.iter().rfind(|ack| ack.partition == partition).map(|ack| &ack.value)
         };
@@ -183,7 +183,7 @@ impl Round {
         consumers.iter_mut().for_each(Driver::stop);
         let history = |driver: Driver| {
             let group = driver.client().to_owned();
-            ClientHistory::new(&group, &[], &driver.finish(CLOSE_LIMIT))
+            of_events(&group, &[], &driver.finish(CLOSE_LIMIT))
         };
         let consumers = consumers.into_iter().map(history).collect();
         drop(pointsman);

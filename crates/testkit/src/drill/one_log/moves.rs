@@ -8,7 +8,7 @@ use super::options::Part;
 use super::stage::{Application, INPUT, LIMIT, PARTITIONS, RATE, Stage};
 use crate::clients::{Driver, Program};
 use crate::drill::traffic::table::{self, Figure};
-use crate::history::ClientHistory;
+use crate::history::of_events;
 use crate::process::wait_for;
 
 /// Starts the applications of a part.
@@ -114,7 +114,7 @@ impl Round {
 
     /// Waits until each application has the newest record. Progress alone could come from what it had fetched before the failover.
     fn wait_newest(&mut self, stage: &Stage, producer: &Driver) {
-        let newest = producer.look(|events| ClientHistory::new(producer.client(), events, &[]).acks.pop());
+        let newest = producer.look(|events| of_events(producer.client(), events, &[]).acks.pop());
         let value = newest.map(|ack| ack.value).unwrap_or_default();
         for running in self.running.iter_mut().filter(|of| of.stall.is_none()) {
             let waited = wait_for(stage.options.observe, || {
@@ -131,8 +131,7 @@ impl Round {
     fn end_producer(&mut self, producer: Driver) {
         let name = producer.client().to_owned();
         let events = producer.finish(LIMIT);
-        self.acknowledged
-            .extend(ClientHistory::new(&name, &events, &[]).acks.into_iter().map(|ack| ack.value));
+        self.acknowledged.extend(of_events(&name, &events, &[]).acks.into_iter().map(|ack| ack.value));
         self.figures.push(Figure::none_of("producer: application errors", &name, &judge::errors(&events)));
     }
 

@@ -3,7 +3,7 @@
 use super::{super::bench::Bench, Options, producer_settings};
 use crate::{
     clients::{Driver, DriverSpec, Event, Mode},
-    history::ClientHistory,
+    history::{ClientHistory, of_events},
 };
 use std::time::Duration;
 
@@ -42,7 +42,7 @@ impl Producers {
             let events = driver.finish(LIMIT);
             let is_done = events.iter().any(|e| matches!(e, Event::Done { .. }));
             is_done
-                .then(|| ClientHistory::new(&name, &events, &[]))
+                .then(|| of_events(&name, &events, &[]))
                 .ok_or_else(|| format!("producer {name} did not end"))
         };
         self.0.into_iter().map(history).collect()

@@ -19,7 +19,7 @@ use super::{
 };
 use crate::clients::{ClientKind, Driver, DriverSpec, Event, Mode, Reset};
 use crate::history::{
-    ClientHistory, SequenceInput, Side, Visit, check_sequence, out_of_order, silences, unread,
+    ClientHistory, SequenceInput, Side, Visit, check_sequence, of_events, out_of_order, silences, unread,
 };
 use crate::kafka::Cluster;
 use crate::log::ClusterLog;
@@ -339,8 +339,8 @@ pub(super) fn finish(mut clients: Vec<Client>) -> Vec<Ended> {
             (client.producer.finish(Duration::from_secs(1)), client.consumer.finish(CLOSE_LIMIT));
         Ended {
             closed: produced.iter().any(|e| matches!(e, Event::Done { .. })),
-            producer: ClientHistory::new(client.name, &produced, &[]),
-            consumer: ClientHistory::new(client.name, &[], &consumed),
+            producer: of_events(client.name, &produced, &[]),
+            consumer: of_events(client.name, &[], &consumed),
         }
     };
     clients.into_iter().map(end).collect()

@@ -75,8 +75,8 @@ pub(super) fn stale_acks(input: &SequenceInput<'_>, left: &[Vec<u64>]) -> usize 
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::history::log_of as log;
     use crate::history::{Ack, ClientHistory, Visit};
-    use crate::log::log_of as log;
 
     #[test]
     fn only_what_the_old_cluster_alone_got_between_two_visits_is_stale() {

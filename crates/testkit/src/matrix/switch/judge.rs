@@ -2,7 +2,7 @@
 
 use std::collections::HashSet;
 
-use crate::history::ClientHistory;
+use crate::history::{ClientHistory, of_events};
 use crate::log::ClusterLog;
 
 /// What is judged.
@@ -113,7 +113,7 @@ mod tests {
         let acks = [0, 1].map(|seq| Event::Ack { t: 1, p: 0, o: seq, seq });
         let record = |v: &&str| Event::Rec { t: 2, p: 0, o: 0, v: (*v).to_owned() };
         let consumed: Vec<Event> = read.iter().map(record).chain(more.iter().cloned()).collect();
-        let history = ClientHistory::new("c", &acks, &consumed);
+        let history = of_events("c", &acks, &consumed);
         judge(&Seen {
             history: &history,
             primary: &log(primary),

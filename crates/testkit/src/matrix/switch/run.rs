@@ -7,7 +7,7 @@ use std::time::{Duration, SystemTime};
 use super::{Report, Row, Seen, connect, judge, versions};
 use crate::clients::{ClientKind, Driver, DriverSpec, Event, Mode, Program, install};
 use crate::conformance::Library;
-use crate::history::ClientHistory;
+use crate::history::{ClientHistory, of_events};
 use crate::kafka::{Cluster, ClusterSpec, Kafka, Release};
 use crate::log::ClusterLog;
 use crate::matrix::Skip;
@@ -248,8 +248,8 @@ fn end(mut clients: Vec<Client>) -> Vec<Ended> {
     }
     let end = |client: Client| {
         let (name, produced) = (client.library.name(), client.producer.finish(CLOSE));
-        let mut history = ClientHistory::new(name, &produced, &client.consumer.finish(CLOSE));
-        let mut admin = ClientHistory::new(&made(&client.topic), &client.admin.finish(CLOSE), &[]);
+        let mut history = of_events(name, &produced, &client.consumer.finish(CLOSE));
+        let mut admin = of_events(&made(&client.topic), &client.admin.finish(CLOSE), &[]);
         history.errors.append(&mut admin.errors);
         let made = admin.acks.into_iter().map(|ack| ack.value).collect();
         Ended { library: client.library, history, made, stuck: client.stuck }

@@ -7,7 +7,7 @@ use crate::drill::Figure;
 use crate::drill::transactions::check::{Attempt, check};
 use crate::drill::transactions::report::ProducerReport;
 use crate::drill::transactions::run::{Committed, silence};
-use crate::history::{Ack, ClientHistory, silences};
+use crate::history::{Ack, of_events, silences};
 
 /// Longest silence of a producer at a migration, in milliseconds: median and worst.
 const GOAL: [u64; 2] = [300, 2_000];
@@ -70,7 +70,7 @@ impl Judge<'_> {
         let (ranks, mut broken) = (self.ranks(), Vec::new());
         let copies = |ack: &Ack| self.committed.iter().filter_map(|held| held.get(&ack.value)).sum::<usize>();
         for of in self.seen {
-            let acks = ClientHistory::new(of.name, &of.idempotent, &[]).acks;
+            let acks = of_events(of.name, &of.idempotent, &[]).acks;
             let events = of.transactional.iter().chain(&of.idempotent);
             let failed =
                 Attempt::all(&of.transactional).iter().filter(|a| a.end != TxnEnd::Committed).count();
@@ -113,7 +113,7 @@ impl Judge<'_> {
             let commits = Attempt::all(&of.transactional).into_iter().filter(|a| a.end == TxnEnd::Committed);
             let commits: Vec<Event> = commits.map(|a| Event::Ack { t: a.at, p: 0, o: 0, seq: a.n }).collect();
             for (kind, events) in [("transactional", &commits), ("idempotent", &of.idempotent)] {
-                let silent = silences(&ClientHistory::new(of.name, events, &[]), begun);
+                let silent = silences(&of_events(of.name, events, &[]), begun);
                 all.push((format!("{}, {kind}", of.name), Figure::of(silent.into_iter().map(Some))));
             }
         }

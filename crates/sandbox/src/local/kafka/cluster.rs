@@ -8,9 +8,9 @@ use std::time::{Duration, Instant};
 
 use super::spec::Ports;
 use super::{ClusterSpec, Guard, Kafka, Role, free_ports, older, ping};
-use crate::cache;
-use crate::process::{Process, last_lines, run_dir, wait_for};
-use crate::security::Method;
+use crate::local::cache;
+use crate::local::process::{Process, last_lines, run_dir, wait_for};
+use crate::local::security::Method;
 
 /// How long a cluster may take to start: a second on an idle machine, much more on a busy one.
 const START_LIMIT: Duration = Duration::from_secs(240);

@@ -52,7 +52,7 @@ mod tests {
 
     #[test]
     fn a_bad_response_fails_unless_it_is_taken_or_older_than_the_watch() {
-        let log = crate::process::run_dir().join("watched.log");
+        let log = crate::local::process::run_dir().join("watched.log");
         let before = Watch::appended(&log).unwrap();
         fs::write(&log, "INFO reason=idle\nWARN reason=bad_response\n").unwrap();
         let (after, mut whole) = (Watch::appended(&log).unwrap(), Watch::whole(&log));

@@ -7,25 +7,23 @@ use std::process::{Command, Stdio};
 use std::time::Duration;
 
 use super::{Cluster, ClusterSpec, Kafka, Release, Role, VERSION};
-use crate::cache;
-use crate::process::{Process, java_files, run};
+use crate::local::cache;
+use crate::local::process::{Process, java_files, run};
 
-const POM: &str = include_str!("../../kafka/pom.xml");
-const LOGGING: &str = include_str!("../../kafka/log4j2.properties");
-const TOOLS_LOGGING: &str = include_str!("../../kafka/log4j2-tools.properties");
+const POM: &str = include_str!("../../../kafka/pom.xml");
+const LOGGING: &str = include_str!("../../../kafka/log4j2.properties");
+const TOOLS_LOGGING: &str = include_str!("../../../kafka/log4j2-tools.properties");
 const SOURCES: [(&str, &str); 4] = [
-    ("Lines.java", include_str!("../../clients/java/Lines.java")),
-    ("Driver.java", include_str!("../../clients/java/Driver.java")),
-    ("Transactor.java", include_str!("../../clients/java/Transactor.java")),
-    ("Admin.java", include_str!("../../clients/java/Admin.java")),
+    ("Lines.java", include_str!("../../../kafka/Lines.java")),
+    ("Driver.java", include_str!("../../../kafka/Driver.java")),
+    ("Transactor.java", include_str!("../../../kafka/Transactor.java")),
+    ("Admin.java", include_str!("../../../kafka/Admin.java")),
 ];
 
 /// The line protocol of Java programs.
-#[cfg(feature = "drills")]
-pub(crate) const LINES: (&str, &str) = SOURCES[0];
+pub const LINES: (&str, &str) = SOURCES[0];
 /// The sources of the Java driver.
-#[cfg(feature = "drills")]
-pub(crate) const DRIVER: [(&str, &str); 3] = [SOURCES[0], SOURCES[1], SOURCES[2]];
+pub const DRIVER: [(&str, &str); 3] = [SOURCES[0], SOURCES[1], SOURCES[2]];
 
 pub(super) fn available() -> Result<(), String> {
     for (program, arg) in [("java", "-version"), ("javac", "-version"), ("mvn", "-version")] {
@@ -49,7 +47,8 @@ fn java_version() -> Result<String, String> {
     Ok(String::from_utf8_lossy(&output.stderr).into_owned())
 }
 
-pub(crate) fn fetch_jars(dir: &Path, pom: &str) -> Result<(), String> {
+/// Downloads the dependencies of `pom` into `dir/libs`.
+pub fn fetch_jars(dir: &Path, pom: &str) -> Result<(), String> {
     cache::write(&dir.join("pom.xml"), pom)?;
     // Maven does not lock its local repository.
     let _lock = cache::lock("maven")?;
@@ -80,7 +79,7 @@ pub(super) fn untrained(home: &Path, why: &str) {
 }
 
 /// Only jars: a directory on the class path would switch the class-data archive off without a word.
-pub(crate) fn jar_list(libs: &Path) -> Result<String, String> {
+pub fn jar_list(libs: &Path) -> Result<String, String> {
     let entries = fs::read_dir(libs).map_err(|e| format!("{}: {e}", libs.display()))?;
     let mut jars: Vec<String> = entries
         .filter_map(Result::ok)

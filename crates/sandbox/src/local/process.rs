@@ -74,7 +74,7 @@ pub fn run_dir() -> &'static Path {
 
 /// The option that gives JVMs a directory for files of their own, such as the native libraries of lz4 and snappy: a JVM that is killed leaves them
 /// behind. Removed at the end. Not in [`run_dir`], because containers may forbid to execute what is in shared memory.
-pub(crate) fn java_files() -> String {
+pub fn java_files() -> String {
     let unpacked = &guard().unpacked;
     // Without it a JVM fails by itself, and names the directory.
     let _ = fs::create_dir_all(unpacked);
@@ -141,7 +141,7 @@ impl Process {
     }
 
     /// SIGKILL without waiting, so that several processes die at once.
-    pub(crate) fn begin_kill(&mut self) {
+    pub fn begin_kill(&mut self) {
         self.signal(Signal::KILL);
     }
 

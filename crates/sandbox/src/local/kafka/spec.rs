@@ -5,7 +5,7 @@ use std::net::{IpAddr, Ipv4Addr};
 use std::path::Path;
 
 use super::guard::{self, Guard};
-use crate::security::Method;
+use crate::local::security::Method;
 
 /// Description of a cluster: every broker is a controller too, and the controller quorum is all of them, so that
 /// killing a majority takes the quorum with it.
@@ -185,7 +185,7 @@ pub(super) struct Ports {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::security::Mechanism;
+    use crate::local::security::Mechanism;
 
     fn properties(spec: &ClusterSpec, ports: &Ports) -> String {
         spec.server_properties(0, ports, Path::new("/data"), Path::new("/keystore.pem"), false)

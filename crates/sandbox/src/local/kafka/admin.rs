@@ -10,8 +10,8 @@ use serde::Deserialize;
 use serde_json::{Value, json};
 
 use super::Kafka;
-use crate::log::{LogRecord, TimedRecord};
-use crate::process::Process;
+use crate::local::log::{LogRecord, TimedRecord};
+use crate::local::process::Process;
 
 /// The helper's own time-out, in its requests; the wait here is a little longer.
 const TIMEOUT: Duration = Duration::from_secs(120);

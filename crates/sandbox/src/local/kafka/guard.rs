@@ -2,7 +2,7 @@
 
 use std::path::PathBuf;
 
-use crate::security::{Mechanism, Method, Transport};
+use crate::local::security::{Mechanism, Method, Transport};
 
 /// What the brokers of a cluster show, and whom they let in.
 #[derive(Clone, Debug)]

@@ -4,7 +4,7 @@ use std::collections::HashMap;
 
 use serde::{Deserialize, Serialize};
 
-use crate::kafka::{Cluster, Kafka};
+use crate::local::kafka::{Cluster, Kafka};
 
 /// One record of a log.
 #[derive(Clone, Debug, Deserialize, Serialize, PartialEq, Eq)]
@@ -90,12 +90,4 @@ impl FromIterator<LogRecord> for ClusterLog {
         }
         log
     }
-}
-
-/// A log with these values in partition 0.
-#[cfg(all(test, feature = "drills"))]
-pub(crate) fn log_of(values: &[&str]) -> ClusterLog {
-    let record =
-        |(offset, value): (u64, &&str)| LogRecord { partition: 0, offset, value: (*value).to_owned() };
-    (0..).zip(values).map(record).collect()
 }

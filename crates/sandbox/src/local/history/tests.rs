@@ -1,7 +1,7 @@
 //! Hand-made histories: a good one, and one for each thing that can be wrong.
 
 use super::*;
-use crate::log::LogRecord;
+use crate::local::log::LogRecord;
 
 const MS: u64 = 1_000_000;
 

@@ -16,14 +16,14 @@ const COUNT: u16 = 18_000;
 pub fn free_ports(count: u16) -> Result<Vec<u16>, String> {
     static HELD: Mutex<Vec<Socket>> = Mutex::new(Vec::new());
     // A program with hundreds of tests holds more ports than the usual 1,024 files.
-    crate::process::allow_files();
+    crate::local::process::allow_files();
     let (ports, sockets) = reserve_ports(count)?;
     HELD.lock().unwrap_or_else(std::sync::PoisonError::into_inner).extend(sockets);
     Ok(ports)
 }
 
 /// Consecutive free ports, which are reserved until their sockets are dropped. Each socket is an open file.
-pub(crate) fn reserve_ports(count: u16) -> Result<(Vec<u16>, Vec<Socket>), String> {
+pub fn reserve_ports(count: u16) -> Result<(Vec<u16>, Vec<Socket>), String> {
     let mut at = start();
     for _ in 0..COUNT {
         let range: Vec<u16> = (0..count).map(|i| FIRST + (at + i) % COUNT).collect();

@@ -6,10 +6,10 @@
 mod admin;
 mod cluster;
 mod guard;
-pub(crate) mod install;
+pub mod install;
 mod older;
 mod ping;
-pub(crate) mod ports;
+pub mod ports;
 mod release;
 mod spec;
 
@@ -92,8 +92,7 @@ impl Kafka {
     }
 
     /// The jars of Kafka and of the drivers.
-    #[cfg(feature = "drills")]
-    pub(crate) fn class_path(&self) -> &str {
+    pub fn class_path(&self) -> &str {
         &self.0.class_path
     }
 

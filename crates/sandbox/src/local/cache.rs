@@ -52,7 +52,7 @@ pub fn ensure(
 }
 
 /// Waits for a lock that all processes share. It is held until the file is dropped.
-pub(crate) fn lock(name: &str) -> Result<File, String> {
+pub fn lock(name: &str) -> Result<File, String> {
     let base = dir()?;
     fs::create_dir_all(&base).map_err(|e| format!("{}: {e}", base.display()))?;
     let lock = File::create(base.join(format!("{name}.lock"))).map_err(|e| format!("{name}.lock: {e}"))?;

@@ -7,10 +7,10 @@ use std::time::Duration;
 
 use super::install::{fetch_jars, format_once, jar_list, untrained};
 use super::{Cluster, ClusterSpec, Kafka, Release};
-use crate::{cache, process::java_files};
+use crate::local::{cache, process::java_files};
 
-const POM: &str = include_str!("../../kafka/older-pom.xml");
-const LOGGING: &str = include_str!("../../kafka/log4j.properties");
+const POM: &str = include_str!("../../../kafka/older-pom.xml");
+const LOGGING: &str = include_str!("../../../kafka/log4j.properties");
 
 /// The directory of an installed older release.
 pub(super) fn install(release: Release) -> Result<PathBuf, String> {
