@@ -148,6 +148,27 @@ tests:
       - eval_time: 15m
         alertname: StrandedRecords
         exp_alerts: []
+  - name: "ReadersWaitForLostCluster fires"
+    interval: 1m
+    input_series:
+      - { series: 'pointsman_awaited_topics{job="pointsman",instance="a",virtual_cluster="main"}', values: '2+0x20' }
+    alert_rule_test:
+      - eval_time: 15m
+        alertname: ReadersWaitForLostCluster
+        exp_alerts:
+          - exp_labels: { severity: warning, job: pointsman, instance: a, virtual_cluster: main }
+            exp_annotations:
+              summary: "readers of 2 topics of main have had to wait for a lost cluster"
+              description: "They get no records and no error. `pointsman status` names the topics. Bring the cluster back."
+              runbook: "docs/reference/runbook.md#readerswaitforlostcluster"
+  - name: "ReadersWaitForLostCluster stays silent"
+    interval: 1m
+    input_series:
+      - { series: 'pointsman_awaited_topics{job="pointsman",instance="a",virtual_cluster="main"}', values: '0+0x14 2 0' }
+    alert_rule_test:
+      - eval_time: 15m
+        alertname: ReadersWaitForLostCluster
+        exp_alerts: []
   - name: "GroupsNotBackAfterSwitch fires"
     interval: 1m
     input_series:
@@ -189,6 +210,27 @@ tests:
     alert_rule_test:
       - eval_time: 15m
         alertname: StateNotStored
+        exp_alerts: []
+  - name: "MigrationCopiesFailing fires"
+    interval: 1m
+    input_series:
+      - { series: 'pointsman_migration_copies_failing{job="pointsman",instance="a",virtual_cluster="main"}', values: '2+0x20' }
+    alert_rule_test:
+      - eval_time: 15m
+        alertname: MigrationCopiesFailing
+        exp_alerts:
+          - exp_labels: { severity: warning, job: pointsman, instance: a, virtual_cluster: main }
+            exp_annotations:
+              summary: "the migrations of main cannot be copied to 2 clusters"
+              description: "A start without the state could miss a migration. `pointsman status` says why the copy fails."
+              runbook: "docs/reference/runbook.md#migrationcopiesfailing"
+  - name: "MigrationCopiesFailing stays silent"
+    interval: 1m
+    input_series:
+      - { series: 'pointsman_migration_copies_failing{job="pointsman",instance="a",virtual_cluster="main"}', values: '0+0x14 2 0' }
+    alert_rule_test:
+      - eval_time: 15m
+        alertname: MigrationCopiesFailing
         exp_alerts: []
   - name: "FleetWithoutLeader fires"
     interval: 1m

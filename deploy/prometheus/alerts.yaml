@@ -50,6 +50,14 @@ groups:
           summary: "about {{ $value }} records on {{ $labels.cluster }} are not read by groups of {{ $labels.virtual_cluster }}"
           description: "`pointsman status` names topics and groups. They are read when traffic returns to that cluster."
           runbook: "docs/reference/runbook.md#strandedrecords"
+      - alert: ReadersWaitForLostCluster
+        expr: pointsman_awaited_topics > 0
+        for: 1m
+        labels: { severity: warning }
+        annotations:
+          summary: "readers of {{ $value }} topics of {{ $labels.virtual_cluster }} have had to wait for a lost cluster"
+          description: "They get no records and no error. `pointsman status` names the topics. Bring the cluster back."
+          runbook: "docs/reference/runbook.md#readerswaitforlostcluster"
       - alert: GroupsNotBackAfterSwitch
         expr: pointsman_groups_absent > 0
         for: 5m
@@ -65,6 +73,14 @@ groups:
           summary: "the state file cannot be written"
           description: "Traffic continues, but a restart would begin with older state. The log says why: often the disk is full or read-only."
           runbook: "docs/reference/runbook.md#statenotstored"
+      - alert: MigrationCopiesFailing
+        expr: pointsman_migration_copies_failing > 0
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "the migrations of {{ $labels.virtual_cluster }} cannot be copied to {{ $value }} clusters"
+          description: "A start without the state could miss a migration. `pointsman status` says why the copy fails."
+          runbook: "docs/reference/runbook.md#migrationcopiesfailing"
       - alert: FleetWithoutLeader
         expr: pointsman_fleet_has_leader == 0
         for: 1m
