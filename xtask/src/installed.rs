@@ -36,8 +36,10 @@ impl Installation {
         fs::create_dir_all(&away).map_err(|error| format!("{}: {error}", away.display()))?;
         let target = tidy::root().join("target/installed");
         let repository = repository(&target)?;
-        let messages = fs::File::create(away.join(MESSAGES)).map_err(|error| format!("{MESSAGES}: {error}"))?;
-        let cargo = install(&away, &repository, &target, priority).stdout(messages)
+        let messages =
+            fs::File::create(away.join(MESSAGES)).map_err(|error| format!("{MESSAGES}: {error}"))?;
+        let cargo = install(&away, &repository, &target, priority)
+            .stdout(messages)
             .spawn()
             .map_err(|error| format!("cargo install: {error}"))?;
         Ok(Self { away, cargo })

@@ -193,3 +193,23 @@ fn a_member_that_joins_by_heartbeats_joins_again_if_a_cluster_was_taken_in() {
     assert_eq!(answer.i16("ErrorCode"), UNKNOWN_MEMBER_ID);
     assert!(!world.went().contains(&(SECONDARY, CONSUMER_GROUP_HEARTBEAT)));
 }
+
+#[test]
+fn a_member_that_a_reset_has_removed_is_not_taken_for_a_stale_one() {
+    for restarts_again in [false, true] {
+        let mut world = World::new();
+        world.switch(SPANS, |_| {});
+        world.rejoin(150);
+        world.restart(&world.saved());
+        world.rig.view.home().members.share_reset("g");
+        world.kept[1].members.clear();
+        if restarts_again {
+            assert!(world.rig.view.home().members.has_news());
+            world.restart(&world.saved());
+        }
+
+        let answers = [world.heartbeat(), world.commit(180), world.heartbeat()];
+
+        assert_eq!(answers, [UNKNOWN_MEMBER_ID; 3], "restarts again: {restarts_again}");
+    }
+}
