@@ -48,10 +48,13 @@ impl Members {
         clusters.for_each(|cluster| self.recall_all(cluster, generation));
     }
 
-    /// Notifies the other instances that members of a group must not rejoin with their positions.
+    /// Notifies the other instances, or else the next process, that members of a group must not rejoin with their positions.
     pub fn share_reset(&self, group: &str) {
-        if let Some(journal) = &self.table().journal {
+        let mut table = self.table();
+        if let Some(journal) = &table.journal {
             journal.note(Fact::Reset(group.into()));
+        } else {
+            table.note_reset(group);
         }
     }
 

@@ -28,6 +28,9 @@ pub struct SavedMembers(BTreeMap<Arc<str>, SavedByGroup>);
 
 type SavedByGroup = BTreeMap<Box<str>, Vec<SavedMember>>;
 
+/// Groups that were reset are stored without members under this name, which no cluster has, so that every release reads the state.
+const RESET: &str = "";
+
 /// A stale member.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
@@ -57,6 +60,8 @@ pub(super) struct Inheritance {
     expiry: Now,
     /// The groups whose coordinators have listed their members.
     described: HashSet<Key>,
+    /// The groups that were reset, and until when their removed members may appear. Bounded by [`SAVED_MEMBERS`].
+    resets: BTreeMap<Box<str>, Now>,
 }
 
 impl Inheritance {
@@ -82,6 +87,11 @@ impl Members {
         table.groups.at(now);
         table.inheritance.until = now + INHERITED_MEMBERS;
         for (cluster, groups) in &saved.0 {
+            if &**cluster == RESET {
+                table.inheritance.resets =
+                    groups.keys().map(|group| (group.clone(), now + INHERITED_MEMBERS)).collect();
+                continue;
+            }
             table.inheritance.stored.0.extend(groups.keys().cloned());
             for (group, stale) in groups {
                 stale.iter().for_each(|member| table.inherit(cluster, group, member));
@@ -98,7 +108,12 @@ impl Members {
         table.inheritance.has_news = false;
         table.inheritance.stored.0.clear();
         let mut saved = SavedMembers::default();
+        let now = table.now;
+        table.inheritance.resets.retain(|_, until| now < *until);
         let Some((home, taken_in)) = home.filter(|_| table.journal.is_none()) else { return saved };
+        for group in table.inheritance.resets.keys() {
+            saved.0.entry(RESET.into()).or_default().insert(group.clone(), Vec::new());
+        }
         let state = Some((home.clone(), taken_in));
         if table.inheritance.stored.1 != state {
             table.inheritance.stored.1 = state;
@@ -127,14 +142,17 @@ impl Members {
                 break;
             }
         }
-        table.inheritance.stored.0.extend(saved.0.values().flat_map(BTreeMap::keys).cloned());
+        let with_members = saved.0.values().flatten().filter(|(_, stale)| !stale.is_empty());
+        table.inheritance.stored.0.extend(with_members.map(|(group, _)| group.clone()));
         saved
     }
 
     /// Whether [`saved`](Self::saved) may differ from its last result.
     pub fn has_news(&self) -> bool {
         let Table { inheritance, now, .. } = &*self.table();
-        inheritance.has_news || (*now >= inheritance.expiry && !inheritance.stored.0.is_empty())
+        inheritance.has_news
+            || (*now >= inheritance.expiry && !inheritance.stored.0.is_empty())
+            || inheritance.resets.values().any(|until| now >= until)
     }
 
     /// A cluster is left out. The sessions of its stale members begin anew when it returns, so they stay stored.
@@ -159,6 +177,11 @@ impl Members {
     pub(crate) fn may_inherit(&self) -> bool {
         let table = self.table();
         table.now < table.inheritance.until && table.journal.is_none()
+    }
+
+    /// Whether a reset may have removed an unknown member of this group.
+    pub(crate) fn may_be_removed(&self, group: &str) -> bool {
+        self.table().inheritance.resets.contains_key(group)
     }
 
     /// Adds a stale member to a cluster's group, unless the group has that id.
@@ -188,6 +211,14 @@ impl Members {
 }
 
 impl Table {
+    /// A reset is about to remove the members of a group.
+    pub(super) fn note_reset(&mut self, group: &str) {
+        if self.inheritance.resets.len() < SAVED_MEMBERS {
+            self.inheritance.resets.insert(group.into(), self.now + INHERITED_MEMBERS);
+            self.inheritance.has_news = true;
+        }
+    }
+
     fn keep_stale(&mut self) {
         self.inheritance.expiry = self.now + INHERITED_MEMBERS;
     }

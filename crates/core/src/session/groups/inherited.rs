@@ -172,6 +172,10 @@ impl Session {
     /// Notes a member as stale on every other cluster. `api`: that of its heartbeats, unless its group is a classic one.
     fn inherit_elsewhere(&self, group: &str, member: &str, api: Option<ApiKey>) {
         let Some(one_log) = &self.virtual_cluster.home().one_log else { return };
+        if self.members().may_be_removed(group) {
+            // Its last commit would undo the reset.
+            return;
+        }
         // Its last commit replaces those of earlier terms, and yields to those of this term.
         let since = if self.awaits_groups() { 0 } else { one_log.generation().saturating_sub(1) };
         let member = SavedMember { id: member.to_owned(), since, api: api.map(|api| api.0), owns: true };
