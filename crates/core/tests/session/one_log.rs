@@ -3,6 +3,7 @@
 //! The clusters have logs of batches, and answer from them. A consumer reads on where it is, and knows of no cluster.
 
 mod acknowledgements;
+mod created_again;
 mod outage;
 
 use crate::{
