@@ -58,6 +58,8 @@ pub enum Fact {
     Reported(Arc<str>, GroupPartition, MemberPosition),
     /// One log: a group could not get its offsets on this standby.
     GroupBlocked(Arc<str>),
+    /// One log: this cluster has another topic of this name than the spans refer to.
+    TopicReplaced(Arc<str>, Arc<str>),
     /// On a home chain: a change of the limits or circuit breakers of its virtual cluster.
     Traffic(Box<Update>),
     /// On any chain: the id of a usage query for all instances, its parameters, and the Unix time that they refer to.
@@ -233,6 +235,7 @@ impl Fact {
             }
             Self::NoCommit(key, client) => key_bytes(key) + client.len(),
             Self::InDoubt(_) => FACT_BYTES,
+            Self::TopicReplaced(cluster, topic) => FACT_BYTES + cluster.len() + topic.len(),
             Self::Passed((_, name, _), _) | Self::Tail((_, name, _), ..) | Self::GroupBlocked(name) => {
                 FACT_BYTES + name.len()
             }

@@ -65,6 +65,7 @@ impl Session {
             self.complete_ids(id, &mut waiting.frame, cx);
         }
         self.refuse_behind(id, 0);
+        self.refuse_replaced(id, 0, cx, out);
         let last_chance = now >= waiting.until || waiting.asked == Asked::Openings;
         let mut target = self.target(id, &waiting.frame, cx, last_chance);
         if opening::has_arrivals(cx) && matches!(target, Target::Whole(_) | Target::Leaders(_)) {

@@ -146,6 +146,11 @@ impl Reconciler {
         for (name, fact) in facts {
             let chains = self.chains.iter_mut().filter(|chain| *chain.id.name() == *name);
             chains.filter_map(|chain| chain.one_log.as_mut()).for_each(|logs| logs.learn(&fact, now));
+            if let Fact::TopicReplaced(cluster, topic) = &fact
+                && let Some(cluster) = self.cluster(cluster)
+            {
+                cluster.refresher.look_up(std::slice::from_ref(topic));
+            }
             self.on_traffic_fact(&name, fact, is_fresh);
         }
     }

@@ -47,9 +47,12 @@ impl Chain {
 impl Reconciler {
     /// The work of an instance in a fleet on the logs of a chain, in each round.
     pub(super) fn check_shared_logs(&mut self, at: usize, now: Now) {
+        let follows = self.follows();
         let Chain { one_log: Some(logs), handover, .. } = &mut self.chains[at] else { return };
         logs.check_rejoined(&handover.members, now);
-        if !self.follows() {
+        if follows {
+            self.clusters.iter().for_each(|cluster| logs.share_replaced(&cluster.shared));
+        } else {
             self.advance_in_place(at, now);
         }
     }

@@ -58,6 +58,40 @@ impl Session {
         }
     }
 
+    /// Refuses the partitions of a topic that was created again, until the control plane has dropped the spans of the former one.
+    /// Partitions before number `first` are skipped.
+    pub(crate) fn refuse_replaced(
+        &mut self,
+        id: ExchangeId,
+        first: usize,
+        cx: &Context<'_>,
+        out: &mut Output,
+    ) {
+        if cx.chain.one_log.is_none() || self.mesh.is_some() {
+            return;
+        }
+        // With `acks=0` a producer gets no offset, and does not retry.
+        let Some(exchange) = self.pipeline.get_mut(id).filter(|e| !e.scan.no_response) else { return };
+        let Some(one_log) = numbers::logs(exchange.rule.key, cx) else { return };
+        let (scan, home) = (&mut *exchange.scan, one_log.clusters.home);
+        let Some(partitions) = scan.partitions.get_mut(first..) else { return };
+        let mut topics = Vec::new();
+        for of_topic in partitions.chunk_by_mut(|a, b| a.topic == b.topic) {
+            let Some(name) = &scan.topics[of_topic[0].topic].name else { continue };
+            if one_log.is_replaced(home, name) && !one_log.is_sealed(name) {
+                for partition in of_topic {
+                    partition.refused = partition.refused.or(NonZero::new(error::NOT_LEADER_OR_FOLLOWER));
+                }
+                topics.push(name.clone());
+            }
+        }
+        if !topics.is_empty()
+            && let Some(term) = one_log.term(home)
+        {
+            out.signals.push(Signal::TopologyStale { cluster: term.cluster.name.clone(), topics });
+        }
+    }
+
     /// Puts into a part of a request what its cluster alone is asked.
     pub(crate) fn fill_in(&self, id: ExchangeId, part: &Part, body: &mut [u8]) {
         if self.mesh.is_some() {

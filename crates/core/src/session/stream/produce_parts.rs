@@ -77,6 +77,7 @@ impl Session {
             incoming.until = None;
         }
         self.refuse_behind(body.id, self.last_partition(body.id));
+        self.refuse_replaced(body.id, self.last_partition(body.id), cx, out);
         match self.decide(incoming, body, cx, now, out) {
             Decision::Lookup(until) => {
                 incoming.until = Some(until);

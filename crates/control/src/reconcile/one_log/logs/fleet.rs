@@ -4,6 +4,7 @@ use super::{ChainLogs, JOINED_INTERVAL, LateRecords};
 use pointsman_core::{
     Now,
     chain::members::Members,
+    cluster::Cluster,
     journal::{Fact, Journal},
     limits::JOIN_WAIT,
     one_log::{ClusterId, Clusters, FleetLogs, SavedLogs, Tails},
@@ -127,6 +128,21 @@ impl ChainLogs {
     pub(in super::super) fn share_blocked(&self, cluster: &str) {
         if let Some(shared) = &self.shared {
             shared.journal.note(Fact::GroupBlocked(cluster.into()));
+        }
+    }
+
+    /// On a follower: notifies the others of topics that were created again on the active cluster. Only the leader can drop their spans.
+    pub(in super::super) fn share_replaced(&mut self, cluster: &Cluster) {
+        let home = self.id(&cluster.name).filter(|_| self.is_home(&cluster.name));
+        let (Some(shared), Some(id)) = (&self.shared, home) else { return };
+        let topology = cluster.topology.load();
+        if self.compared.insert(id, topology.revision) == Some(topology.revision) {
+            return;
+        }
+        for topic in self.deleted(id, &topology) {
+            if topology.topics.contains_key(&topic) {
+                shared.journal.note(Fact::TopicReplaced(cluster.name.clone(), topic));
+            }
         }
     }
 
