@@ -8,6 +8,8 @@ mod check;
 mod etcd;
 mod file;
 mod format;
+#[cfg(test)]
+mod laws;
 pub(crate) mod lock;
 mod open;
 mod paths;

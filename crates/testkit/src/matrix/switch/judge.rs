@@ -2,7 +2,7 @@
 
 use std::collections::HashSet;
 
-use crate::history::{ClientHistory, of_events};
+use crate::history::ClientHistory;
 use crate::log::ClusterLog;
 
 /// What is judged.
@@ -98,6 +98,7 @@ fn some(count: usize, what: &str) -> Option<String> {
 mod tests {
     use super::*;
     use crate::clients::Event;
+    use crate::history::of_events;
     use crate::log::LogRecord;
 
     fn log(values: &[&str]) -> ClusterLog {
