@@ -17,7 +17,7 @@ pub(crate) struct AdminArgs {
         default_value = "127.0.0.1:9901"
     )]
     admin: String,
-    /// PEM file with the CA of its certificate [default: the CAs that this system trusts]
+    /// File with the CA of its certificate [default: the CAs that this system trusts]
     #[arg(long, global = true, value_name = "FILE", env = "POINTSMAN_CA_FILE")]
     pub(crate) ca_file: Option<PathBuf>,
     /// Log in as this user, with the password in `POINTSMAN_PASSWORD` or typed in [env: POINTSMAN_USER]

@@ -148,22 +148,37 @@ fn read_cluster(cluster: &Cluster, report: &mut Report) -> Result<Block, String>
     Ok(block)
 }
 
-/// What is in PEM files. Java's own formats are not read.
+/// Stores in PEM and PKCS #12. Their passwords become variables.
 fn read_tls(cluster: &Cluster, report: &mut Report) -> Block {
     let mut tls = Block::default();
-    let mut file = |store: &str, keys: &[&str], remedy: &str| {
-        let Some(location) = cluster.get(&format!("ssl.{store}.location")) else { return };
-        let is_pem = cluster.value(&format!("ssl.{store}.type")).eq_ignore_ascii_case("PEM");
-        let is_open = store == "truststore" || cluster.get("ssl.key.password").is_none();
-        if is_pem && is_open {
-            keys.iter().for_each(|key| tls.put(key, quoted(&location.value)));
-        } else {
-            let at = format!("ssl.{store}.location of {} (line {})", cluster.name, location.line);
-            report.missed.push(format!("{at}: not a PEM file without a password: {remedy}"));
+    let stores = [
+        ("truststore", &["ca_file"][..], "ca_password"),
+        ("keystore", &["cert_file", "key_file"], "key_password"),
+    ];
+    for (store, files, password_key) in stores {
+        let Some(location) = cluster.get(&format!("ssl.{store}.location")) else { continue };
+        let kind = cluster.value(&format!("ssl.{store}.type")).to_ascii_uppercase();
+        if !["PEM", "PKCS12"].contains(&&*kind)
+            && ![".p12", ".pfx"].iter().any(|end| location.value.ends_with(end))
+        {
+            report.missed.push(format!(
+                "ssl.{store}.location of {} (line {}): neither PEM nor PKCS #12: convert it with `keytool -importkeystore \
+                 -deststoretype PKCS12`, and set `tls.{}`",
+                cluster.name,
+                location.line,
+                files.join("` and `tls.")
+            ));
+            continue;
         }
-    };
-    file("truststore", &["ca_file"], "export its certificates as PEM, and name the file in `tls.ca_file`");
-    file("keystore", &["cert_file", "key_file"], "export both as PEM for `tls.cert_file` and `tls.key_file`");
+        files.iter().for_each(|key| tls.put(key, quoted(&location.value)));
+        let of_key = cluster.get("ssl.key.password").filter(|_| store == "keystore");
+        if let Some(password) = cluster.get(&format!("ssl.{store}.password")).or(of_key) {
+            let (reference, missed) =
+                secret(cluster, &format!("{store} password"), &password.value, password.line);
+            tls.put(password_key, reference);
+            report.missed.extend(missed);
+        }
+    }
     let rule = cluster.settings.iter().find(|s| s.key == "ssl.endpoint.identification.algorithm");
     if rule.is_some_and(|rule| rule.value.trim().is_empty()) {
         tls.put("server_name", "none");
@@ -187,20 +202,24 @@ fn read_login(cluster: &Cluster) -> Result<(Block, Option<String>), String> {
         "username",
         variable(&username).map_or_else(|| quoted(&username), |name| format!("{{ env: {name} }}")),
     );
-    let (name, missed) = match variable(&password) {
-        Some(name) => (name.to_owned(), None),
-        None => {
-            let upper = cluster.name.to_ascii_uppercase().replace(|c: char| !c.is_ascii_alphanumeric(), "_");
-            let name = format!("KAFKA_{upper}_PASSWORD");
-            let missed = format!(
-                "the password of {} (line {}), which is not written here: set the environment variable {name} to it, or name a file",
-                cluster.name, config.line
-            );
-            (name, Some(missed))
-        }
-    };
-    sasl.put("password", format!("{{ env: {name} }}"));
+    let (reference, missed) = secret(cluster, "password", &password, config.line);
+    sasl.put("password", reference);
     Ok((sasl, missed))
+}
+
+/// The reference that replaces a secret, and a note if its variable is new.
+fn secret(cluster: &Cluster, what: &str, value: &str, line: usize) -> (String, Option<String>) {
+    if let Some(name) = variable(value) {
+        return (format!("{{ env: {name} }}"), None);
+    }
+    let name = format!("KAFKA {} {what}", cluster.name)
+        .to_ascii_uppercase()
+        .replace(|c: char| !c.is_ascii_alphanumeric(), "_");
+    let missed = format!(
+        "the {what} of {} (line {line}), which is not written here: set the environment variable {name} to it, or name a file",
+        cluster.name
+    );
+    (format!("{{ env: {name} }}"), Some(missed))
 }
 
 /// The name in `${NAME}`.

@@ -72,8 +72,15 @@ fn what_java_alone_reads_is_named_and_other_files_are_refused() {
     let (config, Converted { text, missed, .. }) =
         made(&ConvertFrom::Conduktor(file.0.clone()), None).unwrap_or_else(|e| panic!("{e}"));
     assert_eq!(config.virtual_clusters[0].listen(), "0.0.0.0:7000-7002");
-    assert!(missed[0].starts_with("ssl.truststore.location of main (line 3): not a PEM file"), "{missed:?}");
+    assert!(missed[0].starts_with("ssl.truststore.location of main (line 3): neither PEM"), "{missed:?}");
     assert!(!text.contains("hunter2") && text.contains("GATEWAY_SECURITY_PROTOCOL (line 8)"), "{text}");
+
+    let file = Scratch::new("conduktor-p12", &environment.replace(".jks", ".p12"));
+    let text = made(&ConvertFrom::Conduktor(file.0.clone()), None).unwrap_or_else(|e| panic!("{e}")).1.text;
+    assert!(
+        text.contains("ca_password: { env: KAFKA_MAIN_TRUSTSTORE_PASSWORD }") && !text.contains("hunter2"),
+        "{text}"
+    );
 
     let other = Scratch::new("conduktor-other", "a: 1\n");
     let error = made(&ConvertFrom::Conduktor(other.0.clone()), None).map(|_| ()).expect_err("no cluster");

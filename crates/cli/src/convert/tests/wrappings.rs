@@ -71,7 +71,7 @@ fn gateways() -> Vec<String> {
         "console: { env: { KAFKA_BOOTSTRAP_SERVERS: 'wrong:1' } }\ngateway: { env: { KAFKA_BOOTSTRAP_SERVERS: 'right:9092' } }\n".into(),
         "docker run -e KAFKA_BOOTSTRAP_SERVERS=wrong:1 shop\nS=right\ndocker run -d --rm \\\n -p 1:1 -e \"KAFKA_BOOTSTRAP_SERVERS=$S:9092\" conduktor/conduktor-gateway\n".into(),
         "docker run --env-file=gateway.env conduktor/conduktor-gateway\n".into(),
-        "#!/bin/sh\nexport KAFKA_BOOTSTRAP_SERVERS=wrong:1\necho start\nexport KAFKA_BOOTSTRAP_SERVERS=right:9092\nexec gateway\n".into(),
+        "#!/bin/sh\nexport KAFKA_BOOTSTRAP_SERVERS=wrong:1\ncurl --fail x\nexport KAFKA_BOOTSTRAP_SERVERS=right:9092\nexec gateway\n".into(),
         "[Unit]\nDescription=The gateway\n[Service]\nExecStart=/bin/gateway\nEnvironment=\"KAFKA_BOOTSTRAP_SERVERS=right:9092\" A=b\n".into(),
         "[Service]\nEnvironmentFile=-gateway.env\nExecStart=/bin/gateway\n".into(),
         "FROM conduktor/conduktor-gateway\nENV KAFKA_BOOTSTRAP_SERVERS right:9092\n".into(),
@@ -88,6 +88,7 @@ fn the_cluster_is_that_of_the_gateway_in_every_wrapping() {
 fn the_command_of_grepplabs_is_found_in_every_wrapping() {
     let texts = [
         "#!/bin/sh\n# it's FLAG wrong:1,0.0.0.0:2\nexport A=1 &&\nproxy server FLAG \"MAPPING\" \\\n  --tls-enable && exit\n",
+        ". ./.env && proxy server FLAG $SERVERS,0.0.0.0:2\n",
         "docker run --rm -p 2:2 grepplabs/kafka-proxy server FLAG MAPPING\n",
         "BOOTSTRAP_SERVER_MAPPING=MAPPING kafka-proxy server\n",
         "services:\n  p:\n    command: server FLAG '${SERVERS},0.0.0.0:2'\n",

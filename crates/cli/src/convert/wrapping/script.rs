@@ -20,9 +20,7 @@ pub(super) fn workloads(text: &str, directory: &Path) -> Vec<Workload> {
             {
                 assign(&mut shell, word, rest, number);
             }
-            "." | "source" | "EnvironmentFile" => {
-                shell.include(&directory.join(words(rest).concat().trim_start_matches('-')))
-            }
+            "EnvironmentFile" => shell.include(&directory.join(words(rest).concat().trim_start_matches('-'))),
             "FROM" | "Image" => rest.clone_into(&mut shell.image),
             "COPY" | "ADD" => shell.mount(&words(rest).join(":"), directory),
             // These see the variables of the whole file.
@@ -102,14 +100,23 @@ fn run(shell: &mut Workload, line: &str, number: usize, directory: &Path, found:
         return shell.set(variable);
     }
     for words in commands(line) {
+        if let [word, file, ..] = &words[..]
+            && [".", "source"].contains(&&**word)
+        {
+            shell.include(&directory.join(shell.expand(file.trim_end_matches(';'))));
+            continue;
+        }
         let started = command(shell, &words, number, directory);
         if started.words.is_empty() && started.image == shell.image {
             shell.variables = started.variables;
         } else {
-            // Any command sees the environment, `echo` too. So only one with settings of its own counts.
+            // Any command sees the environment, `curl` too. So only one with settings of its own counts.
             let has_settings = started.image != shell.image
                 || started.variables != shell.variables
-                || words.iter().any(|word| word.starts_with("--"));
+                || started
+                    .words
+                    .iter()
+                    .any(|word| word == "server" || word.starts_with("--bootstrap-server-mapping"));
             found.extend(has_settings.then_some(started));
         }
     }
