@@ -4,7 +4,7 @@ use super::{
     explain::SUPPORTED,
     files::{FileFault, Reads, internal},
     formats::File,
-    trust::{Clients, Servers, Trust, provider},
+    trust::{Clients, Peer, Servers, Trust, provider},
     x509,
 };
 use pointsman_core::config::{ClientAuth, ClientTls, ListenerTls, Passwords, ServerNameRule};
@@ -34,7 +34,7 @@ impl Reads for ClientTls {
 
     fn read(&self) -> Result<ClientConfig, FileFault> {
         let trust = match &self.ca_file {
-            Some(path) => trust("ca_file", path, &self.passwords)?,
+            Some(path) => trust("ca_file", Peer::Server, path, &self.passwords)?,
             None => system_trust()?,
         };
         let servers = Servers { trust, checks_name: self.server_name != ServerNameRule::Any };
@@ -64,7 +64,7 @@ impl Reads for ListenerTls {
         let builder = builder.with_safe_default_protocol_versions().map_err(internal)?;
         let builder = match &self.client_ca_file {
             Some(path) if self.client_auth != ClientAuth::None => {
-                let trust = trust("client_ca_file", path, &self.passwords)?;
+                let trust = trust("client_ca_file", Peer::Client, path, &self.passwords)?;
                 let file = self.crl_file.as_deref().map(crl_file);
                 let lists = file.as_ref().map(File::revocations).transpose()?.unwrap_or_default();
                 let clients = Clients::new(trust, lists, self.client_auth == ClientAuth::Required);
@@ -92,9 +92,9 @@ pub(super) fn crl_file(path: &Path) -> File<'_> {
     File { key: "crl_file", path, password: None, remedy: CRL }
 }
 
-fn trust(key: &'static str, path: &Path, passwords: &Passwords) -> Result<Trust, FileFault> {
+fn trust(key: &'static str, peer: Peer, path: &Path, passwords: &Passwords) -> Result<Trust, FileFault> {
     let file = File { key, path, password: passwords.trusted.as_ref(), remedy: CA };
-    Trust::of_file(file.trusted()?).map_err(|_| file.fault("has a damaged certificate"))
+    Trust::of_file(file.trusted()?, peer).map_err(|_| file.fault("has a damaged certificate"))
 }
 
 fn system_trust() -> Result<Trust, FileFault> {

@@ -34,6 +34,13 @@ pub(super) struct Trust {
     algorithms: WebPkiSupportedAlgorithms,
 }
 
+/// Whose certificates a trusted file is for.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Peer {
+    Server,
+    Client,
+}
+
 /// Verifies servers.
 #[derive(Debug)]
 pub(super) struct Servers {
@@ -67,10 +74,11 @@ impl Trust {
         }
     }
 
-    pub(super) fn of_file(pinned: Vec<CertificateDer<'static>>) -> Result<Self, Error> {
+    pub(super) fn of_file(pinned: Vec<CertificateDer<'static>>, peer: Peer) -> Result<Self, Error> {
         let mut roots = RootCertStore::empty();
         for der in &pinned {
-            if is_authority(&parse(der)?) {
+            let read = parse(der)?;
+            if is_authority(&read) || (peer == Peer::Server && is_plain_root(&read)) {
                 roots.add(der.clone())?;
             }
         }
@@ -263,6 +271,11 @@ fn is_authority(read: &X509Certificate<'_>) -> bool {
     let may_sign = matches!(read.key_usage(), Ok(Some(usage)) if usage.value.key_cert_sign());
     let is_old_root = read.version() == X509Version::V1 && read.subject().as_raw() == read.issuer().as_raw();
     read.basic_constraints().is_ok_and(|found| found.map_or(may_sign || is_old_root, |found| found.value.ca))
+}
+
+/// Whether a certificate is its own issuer and has no basic constraints. `keytool -genkeypair` makes both roots and leaves so.
+fn is_plain_root(read: &X509Certificate<'_>) -> bool {
+    read.subject().as_raw() == read.issuer().as_raw() && matches!(read.basic_constraints(), Ok(None))
 }
 
 fn parse(der: &[u8]) -> Result<X509Certificate<'_>, CertificateError> {

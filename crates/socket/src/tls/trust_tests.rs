@@ -6,7 +6,7 @@ use super::{
     connect,
     keys_tests::{assert_refused, client, fixture, handshake, listener, mutual},
     tests::sockets,
-    trust::{Clients, Servers, Trust, provider},
+    trust::{Clients, Peer, Servers, Trust, provider},
     unnamed,
 };
 use pointsman_core::config::Passwords;
@@ -45,7 +45,16 @@ fn authority(params: &mut CertificateParams) {
 }
 
 fn trust(made: &Made) -> Trust {
-    Trust::of_file(vec![made.der().clone()]).expect("a certificate")
+    Trust::of_file(vec![made.der().clone()], Peer::Server).expect("a certificate")
+}
+
+fn client_trust(made: &Made) -> Trust {
+    Trust::of_file(vec![made.der().clone()], Peer::Client).expect("a certificate")
+}
+
+fn as_client(trusted: &Made, own: &Made) -> Result<(), Error> {
+    let clients = Clients::new(client_trust(trusted), Vec::new(), true).expect("a verifier");
+    clients.verify_client_cert(own.der(), &[], UnixTime::now()).map(drop)
 }
 
 fn as_server(trust: Trust, chain: &[&Made], host: &str) -> Result<(), Error> {
@@ -56,8 +65,7 @@ fn as_server(trust: Trust, chain: &[&Made], host: &str) -> Result<(), Error> {
 
 /// The verdict on a certificate for `localhost`, which is the same on both sides.
 fn verdict(trusted: &Made, own: &Made) -> Result<(), Error> {
-    let clients = Clients::new(trust(trusted), Vec::new(), true).expect("a verifier");
-    let verdict = clients.verify_client_cert(own.der(), &[], UnixTime::now()).map(drop);
+    let verdict = as_client(trusted, own);
     assert_eq!(verdict, as_server(trust(trusted), &[own], "localhost"));
     verdict
 }
@@ -93,7 +101,10 @@ async fn a_pinned_certificate_needs_its_private_key_in_every_protocol_version() 
             let other = KeyPair::generate().expect("a key").serialize_der().try_into().expect("PKCS #8");
             for (signer, is_right) in [(right, true), (other, false)] {
                 let pair = CertifiedKey::new(chain.clone(), any_supported_type(&signer).expect("a key"));
-                let servers = Servers { trust: Trust::of_file(chain.clone()).expect(own), checks_name: true };
+                let servers = Servers {
+                    trust: Trust::of_file(chain.clone(), Peer::Server).expect(own),
+                    checks_name: true,
+                };
                 let provider = CryptoProvider { kx_groups: vec![group], ..(*provider()).clone() };
                 let config = ClientConfig::builder_with_provider(provider.into())
                     .with_protocol_versions(&[version])
@@ -118,12 +129,23 @@ async fn a_pinned_certificate_needs_its_private_key_in_every_protocol_version() 
 #[test]
 fn a_pinned_leaf_vouches_for_no_other_certificate() {
     let ca = make("ca", None, authority);
-    for (issuer, kind) in [(Some(&ca), IsCa::NoCa), (None, IsCa::NoCa), (None, IsCa::ExplicitNoCa)] {
+    for (issuer, kind) in [(Some(&ca), IsCa::NoCa), (None, IsCa::ExplicitNoCa)] {
         let leaf = make("localhost", issuer, |params| params.is_ca = kind);
         assert_eq!(verdict(&leaf, &leaf), Ok(()));
         for other in [issuer, Some(&leaf)].map(|issuer| make("localhost", issuer, |_| {})) {
             assert_eq!(verdict(&leaf, &other), Err(CertificateError::UnknownIssuer.into()));
         }
+    }
+}
+
+#[test]
+fn a_root_without_basic_constraints_vouches_for_servers_but_not_for_clients() {
+    let root = make("localhost", None, |_| {});
+    assert_eq!(verdict(&root, &root), Ok(()));
+    for issuer in [Some(&root), None] {
+        let other = make("localhost", issuer, |_| {});
+        assert_eq!(as_server(trust(&root), &[&other], "localhost").is_ok(), issuer.is_some());
+        assert_eq!(as_client(&root, &other), Err(CertificateError::UnknownIssuer.into()));
     }
 }
 
@@ -153,10 +175,10 @@ fn a_pinned_client_is_asked_for_by_its_issuer_and_can_be_revoked() {
         key_identifier_method: KeyIdMethod::Sha256,
     };
     let list = list.signed_by(&ca).expect("a list");
-    let of_ca = Clients::new(trust(&ca), Vec::new(), true).expect("a verifier");
+    let of_ca = Clients::new(client_trust(&ca), Vec::new(), true).expect("a verifier");
     for (serial, expected) in [(7, Err(CertificateError::Revoked.into())), (8, Ok(()))] {
         let leaf = make("billing", Some(&ca), |params| params.serial_number = Some(serial.into()));
-        let clients = Clients::new(trust(&leaf), vec![list.der().clone()], true).expect("a verifier");
+        let clients = Clients::new(client_trust(&leaf), vec![list.der().clone()], true).expect("a verifier");
         assert_eq!(clients.verify_client_cert(leaf.der(), &[], UnixTime::now()).map(drop), expected);
         assert_eq!(clients.root_hint_subjects()[0].as_ref(), of_ca.root_hint_subjects()[0].as_ref());
     }
