@@ -36,6 +36,20 @@ const CONTESTED: Duration = Duration::from_secs(10);
 /// Time after which an unchanged state is written again, in case its topic was deleted or has a retention time.
 const REFRESH: Duration = Duration::from_secs(3_600);
 
+/// Why a copy cannot be read.
+#[derive(Debug, thiserror::Error)]
+pub(super) enum ReadError {
+    /// The cluster may answer later.
+    #[error("{0}")]
+    Silent(String),
+    /// The copy is damaged, or has a newer format.
+    #[error("{0}")]
+    Unusable(String),
+}
+
+/// Says why a cluster's copy must not be replaced by a process that has had these states.
+pub(super) type Guard = fn(&State, &[&State]) -> Option<String>;
+
 /// A writer for each cluster of a chain. Dropping this ends them.
 #[derive(Debug, Default)]
 pub(crate) struct Copies {
@@ -101,14 +115,15 @@ impl Copies {
         around: (&Dialer, &Tasks),
     ) {
         let names: Vec<_> = clusters.iter().map(|(cluster, _)| cluster.name.clone()).collect();
-        self.write_part(part(state, id, &names), &topic(id), clusters, around);
+        self.write_part(part(state, id, &names), &topic(id), None, clusters, around);
     }
 
-    /// Hands any part of a state to the writers. `topic` must be the same in every call.
+    /// Hands any part of a state to the writers. `topic` and `guard` must be the same in every call.
     pub(super) fn write_part(
         &mut self,
         part: State,
         topic: &Arc<str>,
+        guard: Option<Guard>,
         clusters: &[(&Cluster, bool)],
         (dialer, tasks): (&Dialer, &Tasks),
     ) {
@@ -120,8 +135,9 @@ impl Copies {
                 let (wanted, states) = watch::channel(Wanted::default());
                 let (report, progress) = watch::channel(Progress::default());
                 let (cluster, topic, dialer) = (name.clone(), topic.clone(), dialer.of(name));
+                let guard = guard.map(|guard| (guard, part.clone()));
                 let writer =
-                    Writer { cluster, topic, dialer, partition: None, end: None, other: None, report };
+                    Writer { cluster, topic, dialer, guard, partition: None, end: None, other: None, report };
                 tasks.spawn(writer.run(states));
                 (wanted, progress)
             });
@@ -136,7 +152,7 @@ pub(super) async fn read(
     cluster: &ClusterConfig,
     topic: &Arc<str>,
     dialer: &Dialer,
-) -> Result<Option<State>, String> {
+) -> Result<Option<State>, ReadError> {
     let tasks = Tasks::default();
     let discovering = tasks.stop.clone().drop_guard();
     let mut source = discovery::watch(cluster, &tasks.tracker, &tasks.stop);
@@ -151,8 +167,12 @@ pub(super) async fn read(
         Ok(None) | Err(CallError::Code(error::TOPIC_AUTHORIZATION_FAILED)) => Ok(None),
         Err(error) => Err(error),
     };
-    let Some(text) = text.map_err(|error| error.to_string())? else { return Ok(None) };
-    text::decode(&text, MAX_STATE).map(Some).map_err(|why| match why {
+    let text = text.map_err(|error| ReadError::Silent(error.to_string()))?;
+    text.map(|text| decode(&text, topic)).transpose().map_err(ReadError::Unusable)
+}
+
+fn decode(copy: &[u8], topic: &str) -> Result<State, String> {
+    text::decode(copy, MAX_STATE).map_err(|why| match why {
         Unusable::Damaged(what) => format!("the copy in {topic} is damaged: {what}"),
         Unusable::Newer(format) => format!("a newer version has written format {format} to {topic}"),
     })
@@ -171,6 +191,8 @@ struct Writer {
     cluster: Arc<str>,
     topic: Arc<str>,
     dialer: Dialer,
+    /// Set until the cluster's copy has passed it. The state is the first that this writer was given.
+    guard: Option<(Guard, Arc<State>)>,
     partition: Option<Partition>,
     /// The end offset after the last copy of this process.
     end: Option<i64>,
@@ -223,6 +245,15 @@ impl Writer {
             Some(partition) => partition,
             None => Partition::create(&self.dialer, servers, &self.topic).await?,
         };
+        if let Some((guard, first)) = self.guard.clone()
+            && let Some(text) = partition.read_copy().await?
+        {
+            let copy = decode(&text, &self.topic).map_err(CallError::Protocol)?;
+            if let Some(why) = guard(&copy, &[&*first, &*state]) {
+                return Err(CallError::Protocol(why));
+            }
+        }
+        self.guard = None;
         let name = own_name();
         if self.end.is_none() {
             partition.prepare_groups().await?;

@@ -1,8 +1,14 @@
 //! Copies of the state of virtual clusters that have migrated topics and no one log (docs/decisions/0019-copies-of-the-state.md).
 //!
 //! A copy never has placements that the store lacks. So a stored state that misses a migration of a copy is not the right one.
+//! Generations do not tell, because every start raises them.
 
-use super::{copies, migrated_chains::places, migration::unsupported, reconciler::Reconciler};
+use super::{
+    copies::{self, ReadError},
+    migrated_chains::places,
+    migration::unsupported,
+    reconciler::Reconciler,
+};
 use crate::{chain_id::ChainId, state::State, tasks::Tasks};
 use pointsman_core::{
     config::{ClusterConfig, Config, Positions, VirtualClusterConfig},
@@ -25,7 +31,8 @@ const RETRY: Duration = Duration::from_millis(500);
 pub(super) struct Source {
     virtual_cluster: Arc<str>,
     cluster: ClusterConfig,
-    generation: u64,
+    /// All clusters of the virtual cluster.
+    names: Vec<Arc<str>>,
     placements: Arc<Placements>,
 }
 
@@ -47,7 +54,7 @@ impl Reconciler {
                 all.filter(|cluster| places.values().any(|at| own[*at].clusters.contains(&cluster.name)));
             let clusters: Vec<_> = involved.map(|cluster| (cluster, true)).collect();
             let around = (&self.around.dialer, &self.around.tasks);
-            of.copies.write_part(part(state, &of.config), &topic(name), &clusters, around);
+            of.copies.write_part(part(state, &of.config), &topic(name), Some(guard), &clusters, around);
         }
     }
 }
@@ -55,7 +62,7 @@ impl Reconciler {
 /// Adds the virtual clusters that a state lacks from their copies. Returns the clusters that could not be asked.
 ///
 /// # Errors
-/// The state has a virtual cluster, but misses one of its migrations.
+/// The state misses a migration, or the copy that it needs is unusable or of another installation.
 pub(super) async fn restore(
     config: &Config,
     state: &mut Option<State>,
@@ -65,9 +72,10 @@ pub(super) async fn restore(
     for of in copied(config) {
         let is_stored = state.as_ref().is_some_and(|state| state.virtual_clusters.contains_key(&of.name));
         let limit = if is_stored { COPY_CHECK_WAIT } else { COPY_START_WAIT };
-        let (copies, silent) = read_all(config, of, limit, dialer).await;
+        let (copies, unread) = read_all(config, of, limit, dialer).await;
         let newest = copies.iter().max_by_key(|(_, copy)| copy.generation);
         if let Some((cluster, copy)) = newest.filter(|_| !is_stored) {
+            Source::new(of, cluster.clone(), None).check_names(copy)?;
             tracing::warn!(
                 virtual_cluster = &*of.name,
                 "the stored state is missing: restored from {}",
@@ -79,7 +87,12 @@ pub(super) async fn restore(
         for (cluster, copy) in copies {
             source(cluster).check(&copy, None)?;
         }
-        for (cluster, why) in silent {
+        for (cluster, why) in unread {
+            if let ReadError::Unusable(why) = &why {
+                // It may be newer than the copy that was restored.
+                Source::new(of, cluster, state.as_ref().filter(|_| is_stored)).do_without(why)?;
+                continue;
+            }
             if !is_stored {
                 tracing::warn!(
                     virtual_cluster = &*of.name,
@@ -113,19 +126,29 @@ pub(super) fn check_later(
             let (name, topic) = (&source.virtual_cluster, topic(&source.virtual_cluster));
             let is_used =
                 || snapshots.borrow().clusters.iter().any(|cluster| cluster.name == source.cluster.name);
-            while is_used() {
-                let Ok(copy) = copies::read(&source.cluster, &topic, &dialer).await else {
-                    sleep(RETRY).await;
-                    continue;
-                };
-                if in_fleet {
-                    // The leader may have copied a migration that this instance has yet to read from etcd.
-                    sleep(2 * ETCD_LEASE).await;
-                }
+            let check = |copy: &State| {
                 let snapshot = snapshots.borrow().clone();
                 let served =
                     snapshot.virtual_cluster(name).and_then(|of| of.migrated()).map(|all| &*all.placements);
-                if let Some(Err(why)) = copy.map(|copy| source.check(&copy, served)) {
+                source.check(copy, served)
+            };
+            while is_used() {
+                let verdict = match copies::read(&source.cluster, &topic, &dialer).await {
+                    Ok(None) => Ok(()),
+                    Ok(Some(copy)) => {
+                        if in_fleet {
+                            // The leader may have copied a migration that this instance has yet to read from etcd.
+                            sleep(2 * ETCD_LEASE).await;
+                        }
+                        check(&copy)
+                    }
+                    Err(ReadError::Unusable(why)) => source.do_without(&why),
+                    Err(ReadError::Silent(_)) => {
+                        sleep(RETRY).await;
+                        continue;
+                    }
+                };
+                if let Err(why) = verdict {
                     stop.send_replace(Some(why));
                 }
                 return;
@@ -141,7 +164,7 @@ impl Source {
         Self {
             virtual_cluster: of.name.clone(),
             cluster,
-            generation: state.map_or(0, |state| state.generation),
+            names: of.clusters(),
             placements: stored.map(|stored| stored.migrated.clone()).unwrap_or_default(),
         }
     }
@@ -149,22 +172,69 @@ impl Source {
     /// Fails if a copy has a migration that neither the state of the start nor the `served` placements have.
     fn check(&self, copy: &State, served: Option<&Placements>) -> Result<(), String> {
         let name = &self.virtual_cluster;
-        // An older copy may have a topic that was deleted and retired since. A state that began anew has other generations.
-        let counts = copy.generation > self.generation || self.placements.is_unused();
-        let mut copied = copy.virtual_clusters.get(name).into_iter().flat_map(|of| &of.migrated.topics);
-        let missed = copied.find(|(topic, theirs)| {
-            let known = served.into_iter().chain([&*self.placements]);
-            counts && known.filter_map(|of| of.topics.get(*topic)).all(|ours| ours.moves < theirs.moves)
-        });
-        let Some((missed, _)) = missed else { return Ok(()) };
+        let known: Vec<&Placements> = served.into_iter().chain([&*self.placements]).collect();
+        let Some(missed) = missed_topic(copy, &known) else { return Ok(()) };
+        if let Err(why) = self.check_names(copy) {
+            tracing::warn!("{why}");
+            return Ok(());
+        }
         Err(format!(
             "virtual cluster {name}: the stored state misses a migration of topic {missed} that cluster {} knows, so clients would miss \
              records. Move the state away and start again, which restores it from the clusters. If that migration is of another \
-             installation, delete the topic {} on all clusters",
+             installation, rename this virtual cluster. If {missed} was deleted and retired, delete the topic {} on that cluster",
             self.cluster.name,
             topic(name)
         ))
     }
+
+    /// Fails if a copy has another name for its cluster, or topics on clusters that the virtual cluster lacks.
+    fn check_names(&self, copy: &State) -> Result<(), String> {
+        let (name, cluster) = (&self.virtual_cluster, &self.cluster.name);
+        let knows_holders = copy.virtual_clusters.get(name).is_some_and(|of| {
+            let mut holders = of.migrated.topics.values().flat_map(|placement| placement.holders.keys());
+            holders.all(|holder| self.names.contains(&of.migrated.name(*holder)))
+        });
+        if knows_holders && copy.clusters.contains_key(cluster) {
+            return Ok(());
+        }
+        Err(format!(
+            "virtual cluster {name}: {} on cluster {cluster} has a state whose clusters have other names. If it is of another \
+             installation, rename this virtual cluster. Otherwise configure the clusters as they were",
+            topic(name)
+        ))
+    }
+
+    /// Goes on without an unusable copy, unless the state has no migrations: it may have begun anew.
+    fn do_without(&self, why: &str) -> Result<(), String> {
+        let (name, cluster) = (&self.virtual_cluster, &self.cluster.name);
+        if self.placements.is_unused() {
+            return Err(format!(
+                "virtual cluster {name}: cluster {cluster} may know migrated topics, but {why}. Restore the state, or run the version \
+                 that wrote the copy. To do without this copy, delete that topic on {cluster}"
+            ));
+        }
+        tracing::warn!(virtual_cluster = &**name, "the state cannot be compared with {cluster}: {why}");
+        Ok(())
+    }
+}
+
+/// A topic that has moved more often in a copy than in all `known` placements.
+fn missed_topic(copy: &State, known: &[&Placements]) -> Option<Arc<str>> {
+    let mut copied = copy.virtual_clusters.values().flat_map(|of| &of.migrated.topics);
+    let missed = copied.find(|(topic, theirs)| {
+        known.iter().filter_map(|of| of.topics.get(*topic)).all(|ours| ours.moves < theirs.moves)
+    });
+    missed.map(|(topic, _)| topic.clone())
+}
+
+/// Keeps a copy with a missed migration, because it may be the only evidence.
+fn guard(copy: &State, own: &[&State]) -> Option<String> {
+    let parts = own.iter().flat_map(|part| part.virtual_clusters.values());
+    let known: Vec<&Placements> = parts.map(|of| &*of.migrated).collect();
+    let missed = missed_topic(copy, &known)?;
+    Some(format!(
+        "its copy has an unknown migration of topic {missed}: if that is of another installation, rename this virtual cluster"
+    ))
 }
 
 /// The copies on the clusters of a virtual cluster, and why others cannot be read.
@@ -173,24 +243,24 @@ async fn read_all(
     of: &VirtualClusterConfig,
     limit: Duration,
     dialer: &Dialer,
-) -> (Vec<(ClusterConfig, State)>, Vec<(ClusterConfig, String)>) {
+) -> (Vec<(ClusterConfig, State)>, Vec<(ClusterConfig, ReadError)>) {
     let mut reads = JoinSet::new();
     for cluster in clusters(config, of) {
         let (cluster, topic, dialer) = (cluster.clone(), topic(&of.name), dialer.of(&cluster.name));
         dialer.set_access(cluster.name.clone(), &cluster.access);
         reads.spawn(async move {
             let copy = timeout(limit, Box::pin(copies::read(&cluster, &topic, &dialer))).await;
-            (cluster, copy.unwrap_or_else(|_| Err(format!("no answer within {limit:?}"))))
+            (cluster, copy.unwrap_or_else(|_| Err(ReadError::Silent(format!("no answer within {limit:?}")))))
         });
     }
-    let (mut copies, mut silent) = (Vec::new(), Vec::new());
+    let (mut copies, mut unread) = (Vec::new(), Vec::new());
     for (cluster, copy) in reads.join_all().await {
         match copy {
             Ok(copy) => copies.extend(copy.map(|copy| (cluster, copy))),
-            Err(why) => silent.push((cluster, why)),
+            Err(why) => unread.push((cluster, why)),
         }
     }
-    (copies, silent)
+    (copies, unread)
 }
 
 /// The virtual clusters that can have such copies.

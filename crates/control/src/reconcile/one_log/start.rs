@@ -165,7 +165,7 @@ async fn read(cluster: &ClusterConfig, id: &ChainId, dialer: &Dialer) -> Result<
     dialer.of(&cluster.name).set_access(cluster.name.clone(), &cluster.access);
     let names_it =
         |chain: &ChainState| chain.one_log.as_ref().is_some_and(|logs| logs.ids.contains_key(&cluster.name));
-    match copies::read(cluster, &topic, dialer).await? {
+    match copies::read(cluster, &topic, dialer).await.map_err(|error| error.to_string())? {
         Some(copy) if !copy.chains.get(id).is_some_and(names_it) => {
             Err(format!("{topic} has the state of a chain whose clusters have other names"))
         }
