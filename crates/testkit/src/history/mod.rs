@@ -17,7 +17,7 @@ pub use unread::{Unread, unread};
 
 /// A log with these values in partition 0.
 #[cfg(test)]
-fn log_of(values: &[&str]) -> crate::log::ClusterLog {
+pub(crate) fn log_of(values: &[&str]) -> crate::log::ClusterLog {
     let record = |(offset, value): (u64, &&str)| crate::log::LogRecord {
         partition: 0,
         offset,

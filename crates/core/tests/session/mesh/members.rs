@@ -154,7 +154,7 @@ fn each_chain_gets_its_own_topics_and_commits_with_its_own_epoch() {
 #[test]
 fn offsets_in_a_transaction_get_the_epoch_of_their_chain() {
     let (mut world, client) = World::with_member();
-    let mut request =
+    let request =
         commit(&["apples"]).with("TransactionalId", "tx").with("GenerationIdOrMemberEpoch", client.epoch);
     world.rig.view.home().clusters[0].topology.set_coordinator(Transaction, "tx", Some(1));
     world.rig.ask(28, 3, &request);
