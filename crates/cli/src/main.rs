@@ -56,7 +56,14 @@ fn execute(command: Command) -> Result<ExitCode, Error> {
         Command::Run(args) => Ok(run_proxy(args.config.path()?, args.takeover)),
         Command::Check(args) => check_file(args.config.path()?, args.live),
         Command::Status(args) => say(&status::run(&args)?),
-        Command::Switch(args) => say(&(switch::run(&args)? + "\n")),
+        Command::Switch(args) => match switch::run(&args) {
+            Ok(words) => say(&(words + "\n")),
+            // Its lines are one report, not a fault each.
+            Err(error) => {
+                eprintln!("pointsman: {error}");
+                Ok(error.exit_code().into())
+            }
+        },
         Command::ResetOffsets(args) => reset::run(&args),
         Command::Migrate(args) => say(&migrate::run(&args.job, &args.order())?),
         Command::Evacuate(args) => say(&migrate::run(&args.job, &args.order())?),
