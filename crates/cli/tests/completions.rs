@@ -100,7 +100,7 @@ fn zsh_completes_commands_options_and_files() {
 }
 
 #[test]
-#[ignore = "needs other programs"]
+#[ignore = "needs groff"]
 fn the_manual_page_has_every_command_and_no_faults() {
     let page = printed(&["man"]);
     if let Err(why) = run("groff", Command::new("groff").arg("--version")) {

@@ -114,7 +114,7 @@ fn every_panel_has_an_expression_that_prometheus_reads() {
 }
 
 #[test]
-#[ignore = "needs other programs"]
+#[ignore = "needs systemd"]
 fn the_systemd_unit_is_valid_and_confined() {
     let test = "the_systemd_unit_is_valid_and_confined";
     // The binary and the manual page are not installed where this runs.

@@ -124,7 +124,7 @@ impl Reader {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "needs other programs"]
+#[ignore = "needs curl"]
 async fn the_commands_of_the_documentation_work() {
     let test = "the_commands_of_the_documentation_work";
     let curl = Command::new("curl").arg("--version").stdout(Stdio::null()).status().is_ok();

@@ -68,7 +68,7 @@ fn make_secrets(scratch: &Path) {
 }
 
 #[test]
-#[ignore = "needs client libraries"]
+#[ignore = "needs Helm, Python and npm"]
 fn kubernetes_and_pointsman_take_what_the_chart_renders() {
     let test = "kubernetes_and_pointsman_take_what_the_chart_renders";
     let Some(chart) = Chart::new(test) else { return };

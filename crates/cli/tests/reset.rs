@@ -307,8 +307,8 @@ async fn dry_runs_and_refusals_start_no_reset_by_client_id() {
         ("--to earliest --dry-run", 0, "nothing has changed"),
         ("--to -1", 1, "no committed offset to shift"),
         ("--to offset 99999", 1, "outside of the log"),
-        ("--to earliest --id replay", 2, "neither a group nor"),
-        ("--to earliest billing", 2, "neither a group nor"),
+        ("--to earliest --id replay", 2, "cannot be used with '--id"),
+        ("--to earliest billing", 2, "cannot be used with"),
     ] {
         let (found, text) = run(&ground, &format!("reset-offsets --client-id raw --topic orders {words}"));
         assert!(found == code && text.contains(message), "{words}: {found}: {text}");

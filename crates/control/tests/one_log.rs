@@ -139,7 +139,7 @@ async fn what_groups_go_on_reading_is_stranded_only_when_its_cluster_is_down() {
     let (primary, _secondary, _, mut control) = started(|_| {}).await;
     until_polled(&control, 0, 200).await;
     let since = control.main().home().active.as_ref().map_or(0, |term| term.since);
-    for (partition, offset) in (0..).zip([200, 200, 200, 200, 200, 175]) {
+    for (partition, offset) in (0..).zip([200, 200, 200, 200, 200, 193]) {
         control.main().home().groups.saw("billing", "orders", partition, &"primary".into(), since, offset);
     }
     switch(&mut control, "secondary").await;
@@ -147,7 +147,7 @@ async fn what_groups_go_on_reading_is_stranded_only_when_its_cluster_is_down() {
     let main = &status.virtual_clusters[0];
     assert_eq!((&main.switches[0].stranded, &*main.stranded), (&None, &[][..]));
     let unread = main.one_log.as_ref().map(|one_log| one_log.unread.clone()).expect("one log");
-    assert_eq!((unread.len(), &*unread[0].cluster, unread[0].records), (1, "primary", 25));
+    assert_eq!((unread.len(), &*unread[0].cluster, unread[0].records), (1, "primary", 7));
 
     (0..3).for_each(|node| primary.kill(node));
     let is_stranded = |s: &Status| s.virtual_clusters[0].stranded == unread;

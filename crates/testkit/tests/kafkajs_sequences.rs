@@ -35,7 +35,7 @@ async fn values(cluster: &Cluster) -> Vec<String> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "needs other programs"]
+#[ignore = "needs client libraries"]
 async fn kafkajs_loses_an_acknowledged_record_only_if_idempotent_sends_overlap() {
     let program = match block_in_place(kafkajs_overlap) {
         Ok(program) => program,

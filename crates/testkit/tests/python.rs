@@ -11,7 +11,7 @@ const CHECKS: [(&str, &str); 2] = [
 ];
 
 #[test]
-#[ignore = "needs other programs"]
+#[ignore = "needs Python"]
 fn python_passes_its_linter_and_type_checker() {
     let installed = cache::ensure("python-checks", &PACKAGES, |dir| {
         run("python3 -m venv", Command::new("python3").args(["-m", "venv"]).arg(dir))?;

@@ -22,7 +22,7 @@ use tokio::task::block_in_place;
 use workbench::Workbench;
 
 #[test]
-#[ignore = "needs other programs"]
+#[ignore = "needs npm"]
 fn the_console_passes_lint_and_type_check_and_its_libraries_are_those_of_npm() {
     match Workbench::new() {
         Ok(bench) => drop(
@@ -34,7 +34,7 @@ fn the_console_passes_lint_and_type_check_and_its_libraries_are_those_of_npm() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "needs etcd"]
+#[ignore = "needs npm, Chromium, mdBook and etcd"]
 async fn after_a_failover_the_api_and_the_console_answer_and_the_site_shows_it() {
     let (bench, chromium, screenshots) = (Workbench::new(), browser::chromium(), Scratch::new());
     let mut stage = Stage::after_failover().await;

@@ -346,7 +346,7 @@ async fn the_spans_are_restored_if_the_last_instance_that_knows_them_dies_before
 #[ignore = "needs etcd"]
 async fn offsets_jump_if_a_fleet_starts_on_an_empty_etcd_while_a_cluster_is_down() {
     let Some(mut world) = World::with_one_log("offsets_jump_on_an_empty_etcd").await else { return };
-    let [_, after] = switch_and_lose_etcd(&mut world).await;
+    let [before, after] = switch_and_lose_etcd(&mut world).await;
     (0..3).for_each(|broker| world.primary.kill(broker));
 
     world.spawn_with_one_log();
@@ -357,8 +357,14 @@ async fn offsets_jump_if_a_fleet_starts_on_an_empty_etcd_while_a_cluster_is_down
     let ends = Admin::new(world.client(3)).end_offsets(TOPIC).await.expect("the end offsets");
     assert!(ends.len() == PARTITIONS && ends.values().all(|end| *end > 1 << 40), "{ends:?}");
     let mut following = Following::start(world.client(3));
-    following.until_read(&after).await;
-    following.until_read(&restored).await;
+    // The log begins on the lost cluster, so a new reader waits for it.
+    world.until(3, |s| s["virtual_clusters"][0]["one_log"]["awaited"]["total"] == 1);
+    for broker in 0..3 {
+        world.primary.restart(broker).await.expect("restarts");
+    }
+    for records in [before, after, restored] {
+        following.until_read(&records).await;
+    }
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

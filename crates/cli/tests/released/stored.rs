@@ -133,10 +133,13 @@ fn assert_same_records(raw: &mut Raw, stage: &Stage) {
     }
 }
 
-fn assert_serves(proxy: &Proxy, stage: &Stage) {
+/// `changed`: a line of the transcript, and what is expected in its place.
+fn assert_serves(proxy: &Proxy, stage: &Stage, changed: Option<(&str, &str)>) {
     // A fleet keeps limits and breakers under the leases of its instances.
     let stored =
         transcript(&stage.case).into_iter().filter(|(words, _)| !["limit", "breaker"].contains(&&**words));
+    let expected = |line: String| changed.filter(|(from, _)| *from == line).map_or(line, |(_, to)| to.into());
+    let stored = stored.map(|(words, lines)| (words, lines.into_iter().map(expected).collect()));
     assert_prints(proxy, &stage.case, stored, &[]);
     block_in_place(|| {
         let mut raw = Raw::new(proxy.bootstrap().parse().expect("an address"), None);
@@ -188,7 +191,7 @@ fn the_state_of_every_case_is_imported_and_written_whole() {
         let output = printed(&scratch, "state import old.json -c pointsman.yaml", &[]);
 
         let state =
-            FileStore::shared(&scratch.0.join("new.json")).load().expect("a valid file").expect(&output);
+            FileStore::shared(scratch.0.join("new.json")).load().expect("a valid file").expect(&output);
         let mut lacking = Vec::new();
         lost(&json(&text)["state"], &serde_json::to_value(&state).expect("JSON"), "", &mut lacking);
         assert!(lacking.is_empty(), "{}: {lacking:#?}", case.display());
@@ -199,7 +202,7 @@ fn the_state_of_every_case_is_imported_and_written_whole() {
 async fn a_state_file_gives_the_same_offsets_positions_and_records() {
     for case in cases(&["state.json", "clusters.json"]) {
         let stage = Stage::new(&case).await;
-        assert_serves(&stage.start(&[]), &stage);
+        assert_serves(&stage.start(&[]), &stage, None);
     }
 }
 
@@ -208,7 +211,11 @@ async fn the_copies_on_the_clusters_replace_a_lost_state_file() {
     for case in cases(&["state.json", "clusters.json"]) {
         if read(&case.join("pointsman.yaml")).contains("one_log") {
             let stage = Stage::new(&case).await;
-            assert_serves(&stage.start(&[("state.json", "lost.json")]), &stage);
+            // A cluster that is down may have a newer copy, so the open span ends and offsets jump.
+            let open_span = case
+                .ends_with("one-log-cluster-lost")
+                .then_some(("from 2000000 secondary from 20", "2000000 to 2000009 secondary 20 to 29"));
+            assert_serves(&stage.start(&[("state.json", "lost.json")]), &stage, open_span);
         }
     }
 }
@@ -231,7 +238,7 @@ async fn a_fleet_starts_on_its_stored_keys() {
 
         let proxy = stage.start(&[("127.0.0.1:26800, 127.0.0.1:26801, 127.0.0.1:26802", &etcd.address())]);
 
-        assert_serves(&proxy, &stage);
+        assert_serves(&proxy, &stage, None);
         let stored = json(&read(&case.join("exported-state.json")));
         let status = proxy.status();
         let now = &status["virtual_clusters"][0];

@@ -343,7 +343,14 @@ fn answers_of_every_api_cost_a_small_multiple() {
             let mut rig = Rig::new();
             rig.feed(&frame(rule.key.0, version, &plain(asks)));
             rig.wait(limits::LOOKUP_WAIT);
-            let Some(sent) = rig.sent().into_iter().find(|sent| sent.key == rule.key.0) else { continue };
+            let all = rig.sent();
+            let Some(sent) = all.iter().find(|sent| sent.key == rule.key.0) else { continue };
+            // A broker answers in order, so the look-up that has timed out comes first.
+            for lookup in
+                all.iter().take_while(|other| other.key != sent.key).filter(|other| other.to == sent.to)
+            {
+                rig.answer(lookup, &Struct::new());
+            }
             let answer =
                 value::encode_response(rule.key.0, version, sent.correlation, &body).expect("encodes");
             let used = peak(|| rig.respond(sent.to, &answer));

@@ -30,7 +30,11 @@ impl Watch {
             return vec![format!("cannot read the log: {error}")];
         }
         let text = String::from_utf8_lossy(&bytes);
-        text.lines().filter(|line| line.contains("bad_response")).map(str::to_owned).collect()
+        // A command may have printed the metric.
+        text.lines()
+            .filter(|line| line.contains("bad_response") && !line.ends_with("} 0"))
+            .map(str::to_owned)
+            .collect()
     }
 }
 
