@@ -72,7 +72,7 @@ pub(crate) fn response(
     }
     walk(message, version, body, |event, bytes| match (event.kind, arrays.last_mut()) {
         (Kind::ArrayStart { .. }, _) => {
-            arrays.push(Array { head: *event, element: 0, is_hidden: false, removed: 0 })
+            arrays.push(Array { head: *event, element: 0, is_hidden: false, removed: 0 });
         }
         (Kind::ArrayEnd, _) => arrays.pop().into_iter().for_each(|array| array.recount(flexible, &mut edits)),
         (Kind::ElementStart { .. }, Some(array)) => (array.element, array.is_hidden) = (event.at, false),

@@ -177,7 +177,7 @@ impl Manifest<'_> {
             let Some(name) = text(reference, &["name"]) else { continue };
             match self.data(&kind.text, name) {
                 Some(data) => data.into_iter().for_each(|entry| {
-                    workload.set(Setting { key: format!("{prefix}{}", entry.key), ..entry })
+                    workload.set(Setting { key: format!("{prefix}{}", entry.key), ..entry });
                 }),
                 None => workload.unread.push(format!(
                     "the variables of {name} (line {}): add that resource to the file",

@@ -25,7 +25,7 @@ pub(super) fn workloads(text: &str, directory: &Path) -> Vec<Workload> {
             "COPY" | "ADD" => shell.mount(&words(rest).join(":"), directory),
             // These see the variables of the whole file.
             "ExecStart" | "Exec" | "ENTRYPOINT" | "CMD" => {
-                shell.words.extend(serde_json::from_str(rest).unwrap_or_else(|_| words(rest)))
+                shell.words.extend(serde_json::from_str(rest).unwrap_or_else(|_| words(rest)));
             }
             // Other keys of a unit are no commands.
             _ if is_unit => {}
@@ -131,7 +131,7 @@ fn command(shell: &Workload, words: &[String], line: usize, directory: &Path) ->
             None if workload.words.is_empty() && ["export", "exec", "env", "sudo"].contains(&&*expanded) => {}
             // `$OPTIONS` holds several words.
             None if word.starts_with('$') && expanded.starts_with('-') => {
-                workload.words.extend(self::words(&expanded))
+                workload.words.extend(self::words(&expanded));
             }
             None => workload.words.push(expanded),
         }

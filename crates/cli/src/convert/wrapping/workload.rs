@@ -76,7 +76,7 @@ impl Workload {
         match text_file::read(file) {
             Ok(text) => self.set_all(&text),
             Err(e) => {
-                self.unread.push(format!("the variables in {}, which cannot be read: {e}", file.display()))
+                self.unread.push(format!("the variables in {}, which cannot be read: {e}", file.display()));
             }
         }
     }

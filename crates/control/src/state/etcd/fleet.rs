@@ -295,7 +295,7 @@ async fn make_rounds(
             Err(EtcdProblem::OtherFleet(difference)) => return Some(format!("another fleet ({difference})")),
             // The key may belong to a lease that is about to end. Clients wait meanwhile.
             Err(_) if begun < *contested.get_or_insert(begun) + rounds.space.client.crash_wait() => {
-                report(News::Contested)
+                report(News::Contested);
             }
             Err(EtcdProblem::InUse(holder)) => return Some(holder),
             Err(EtcdProblem::NameTaken(name)) => {

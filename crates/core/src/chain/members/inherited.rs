@@ -45,6 +45,9 @@ pub(crate) struct SavedMember {
     pub(crate) owns: bool,
 }
 
+/// The active cluster of a state, and the generation that took a cluster in last.
+type Home = Option<(Arc<str>, u64)>;
+
 /// What a process notes while it may meet members of a former one.
 #[derive(Debug, Default)]
 pub(super) struct Inheritance {
@@ -55,7 +58,7 @@ pub(super) struct Inheritance {
     /// The stale members may have changed since the state was stored.
     has_news: bool,
     /// The groups that have members in the stored state, and the `home` of that state.
-    stored: (HashSet<Box<str>>, Option<(Arc<str>, u64)>),
+    stored: (HashSet<Box<str>>, Home),
     /// When all clusters have forgotten the stale members.
     expiry: Now,
     /// The groups whose coordinators have listed their members.

@@ -37,11 +37,14 @@ use pointsman_wire::{
 };
 use std::{collections::BTreeMap, num::NonZero, sync::Arc};
 
+/// A batch, with its term and the number of its topic's migrations.
+type LastBatch = (Producer, (i64, u32));
+
 /// What a connection knows of the logs that its producers have moved to.
 #[derive(Debug, Default)]
 pub(crate) struct Arrivals {
-    /// By producer id, partition and topic: the last batch, with its term and the number of migrations of the topic.
-    last: BTreeMap<(i64, i32, Arc<str>), (Producer, (i64, u32))>,
+    /// By producer id, partition and topic.
+    last: BTreeMap<(i64, i32, Arc<str>), LastBatch>,
     /// Until then partitions keep the slots that they had before a switch, so no batch of this connection has passed another instance.
     sole_until: Now,
     lookup: Option<Box<Lookup>>,

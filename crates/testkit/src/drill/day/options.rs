@@ -86,7 +86,7 @@ impl Options {
                 "--events" => options.events = Some(list(name, value()?)?),
                 "--clients" => options.libraries = libraries(value()?)?,
                 "--rate" => {
-                    options.rate = number(name, value()?)?.try_into().map_err(|e| format!("{name}: {e}"))?
+                    options.rate = number(name, value()?)?.try_into().map_err(|e| format!("{name}: {e}"))?;
                 }
                 "--brokers" => options.brokers = number(name, value()?)?,
                 "--patience" => options.patience = seconds(name, value()?)?,
