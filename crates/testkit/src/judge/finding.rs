@@ -78,7 +78,7 @@ impl Kind {
             Self::OffsetReused => (Class::Fault, "offsets with two records"),
             Self::Late => (Class::NeedsCopy, "late records out of order"),
             Self::PassedOver => (Class::NeedsCopy, "values that a running follower passed over"),
-            Self::Waited => (Class::NeedsCopy, "readers that waited during an outage"),
+            Self::Waited => (Class::NeedsCopy, "readers that got no record during an outage"),
             Self::CommitInDoubt => (Class::NeedsCopy, "commits in doubt"),
             Self::Repeated => (Class::Tolerated, "records read again"),
             Self::RetryOutOfOrder => (Class::Tolerated, "records out of order without idempotence"),

@@ -11,8 +11,8 @@ struct Replay<'a> {
     reader: &'a Reader,
     /// The last delivery of each id.
     seen: HashMap<&'a str, &'a Read>,
-    /// For each key the highest index in its writer's records.
-    newest: HashMap<&'a str, usize>,
+    /// For each partition and key the highest index in its writer's records. Keys change their partition when a topic grows.
+    newest: HashMap<(u32, &'a str), usize>,
     /// For each key the index that came last: the reader's table.
     last: HashMap<&'a str, usize>,
     verdict: Verdict,
@@ -52,7 +52,11 @@ impl<'a> Replay<'a> {
             return self.verdict.add(Kind::AbortedRead, || describe(read));
         }
         self.last.insert(&write.key, index);
-        let newest = *self.newest.entry(&write.key).and_modify(|n| *n = index.max(*n)).or_insert(index);
+        let newest = *self
+            .newest
+            .entry((read.partition, &write.key))
+            .and_modify(|n| *n = index.max(*n))
+            .or_insert(index);
         match self.seen.insert(&read.id, read) {
             Some(earlier) if self.counts(earlier) => self.verdict.add(Kind::Repeated, || describe(read)),
             None if index < newest => {

@@ -83,6 +83,7 @@ fn a_reader_that_starts_at_the_end_may_skip_nothing_after_its_first_record() {
 #[test]
 fn order_counts_for_each_key_and_for_first_deliveries() {
     assert_eq!(log("ab", &[1, 0]).found(), []);
+    assert_eq!(log("aa", &[1, 0]).reader(|r| r.reads[0].partition = 1).found(), []);
     assert_eq!(log("aaa", &[2, 0, 1]).found(), [OutOfOrder; 2]);
     assert_eq!(log("aa", &[0, 1, 0, 1]).found(), [Repeated; 2]);
     assert_eq!(log("aa", &[1, 0]).writer(|w| w.is_idempotent = false).found(), [RetryOutOfOrder]);
