@@ -40,6 +40,10 @@ pub(crate) fn feed(rig: &mut Rig, frame: &[u8], cuts: impl IntoIterator<Item = u
             assert!(input.is_empty() && to == frame.len());
             return true;
         }
+        // A connection reads nothing after its session has closed it.
+        if rig.close.is_some() {
+            break;
+        }
     }
     false
 }

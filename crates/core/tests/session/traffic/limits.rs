@@ -134,8 +134,7 @@ fn connections_above_a_limit_are_closed() {
             let open = [(); 2].map(|()| (client.produce(BOTH, 100, None), client.connect("alice")));
             client.send(&batches(ORDERS, 100, None));
             assert_eq!(client.rig.close.as_ref().map(|close| close.reason), Some(CloseReason::Limited));
-            // No broker answers the requests of a closed connection on another one.
-            drop((open, client.rig.sent()));
+            drop(open);
             client.connect("alice");
             client.wait(SECOND);
             assert_eq!(codes(0, &client.produce(ORDERS, 100, None)), [0]);
