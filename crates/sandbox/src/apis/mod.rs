@@ -51,6 +51,9 @@ const SERVED: [i16; 42] = [
 const OLDEST: [(i16, i16); 11] =
     [(0, 3), (1, 4), (2, 1), (8, 2), (9, 1), (19, 2), (20, 1), (23, 2), (27, 1), (32, 1), (35, 1)];
 
+/// The newest versions of Apache Kafka 4.3, which the sandbox follows, where newer ones are described.
+const NEWEST: [(i16, i16); 3] = [(18, 4), (28, 5), (42, 2)];
+
 /// A client's connection.
 #[derive(Debug)]
 pub(crate) struct Client {
@@ -111,7 +114,7 @@ fn versions(key: i16) -> Option<(i16, i16)> {
     let newest = api.requests.first()?.versions;
     let max = api.unstable_from.map_or(newest.max, |unstable| newest.max.min(unstable - 1));
     let oldest = OLDEST.iter().find(|(of, _)| *of == key).map_or(newest.min, |(_, oldest)| *oldest);
-    Some((oldest, max))
+    Some((oldest, NEWEST.iter().find(|(of, _)| *of == key).map_or(max, |(_, newest)| *newest)))
 }
 
 /// Requests that are not decoded: unknown ones, and ApiVersions of a version that is not known.
