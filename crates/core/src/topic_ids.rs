@@ -219,6 +219,8 @@ impl TopicIds {
         seen.push(real);
         self.learned.fetch_add(1, Ordering::Relaxed);
         if made_again {
+            // A topic is usually created again on every cluster. That is one new topic, not another one at the next switch.
+            entry.real.retain(|(on, _)| on == cluster);
             by_id.remove(&entry.virtual_id);
             entry.incarnation += 1;
             self.raised.fetch_add(1, Ordering::Relaxed);
@@ -262,6 +264,20 @@ mod tests {
         assert_eq!((ids.saved().incarnations, ids.raised()), ([("t".into(), 1)].into(), 1));
         let restarted = TopicIds::new("main", ids.saved().incarnations);
         assert_eq!(restarted.name(again).as_deref(), Some("t"));
+    }
+
+    #[test]
+    fn a_topic_that_is_made_again_on_both_clusters_changes_its_id_once_on_every_instance() {
+        let [leader, follower] = [(); 2].map(|()| TopicIds::new("main", []));
+        let see =
+            |ids: &TopicIds, cluster: &str, real| ids.to_virtual(&cluster.into(), "t", Uuid::from_u128(real));
+        for ids in [&leader, &follower] {
+            assert_eq!(see(ids, "a", 1), see(ids, "b", 2));
+        }
+        let again = see(&leader, "b", 3);
+        let saved = leader.saved();
+        follower.adopt(&saved.incarnations, &saved.real);
+        assert_eq!([see(&leader, "a", 4), see(&follower, "a", 4)], [again; 2]);
     }
 
     #[test]

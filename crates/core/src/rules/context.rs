@@ -63,6 +63,11 @@ impl<'a> Context<'a> {
         // An id may become known after its request was authorized.
         let usable = name.as_ref().filter(|name| !reserved::is_topic(&***name));
         let topic = usable.and_then(|name| self.topology.topics.get(name));
+        // A topic that was created again gets its new id here. Java never completes a batch whose response has another id than its request.
+        let Tables { ids, cluster, .. } = self.tables();
+        if topic.is_some_and(|topic| ids.to_virtual(cluster, &topic.name, topic.id) != virtual_id) {
+            return (None, None);
+        }
         if let Some((recent, topic)) = recent.zip(topic) {
             recent.keep(virtual_id, topic, self.tables());
         }

@@ -72,6 +72,10 @@ impl TopicIds {
                 is_ahead |= seen.last() != Some(id);
             }
             let stored = incarnations.get(name).copied().unwrap_or(0);
+            if stored > entry.incarnation {
+                // The leader has forgotten the former topic's ids on other clusters.
+                entry.real.retain(|(on, _)| real.0.get(on).is_some_and(|topics| topics.contains_key(name)));
+            }
             entry.incarnation = if is_ahead { entry.incarnation.max(stored) } else { stored };
             inner.by_id.remove(&entry.virtual_id);
             entry.virtual_id = derive(self.namespace, name, entry.incarnation);

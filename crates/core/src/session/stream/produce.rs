@@ -401,9 +401,12 @@ impl Body {
 /// Notes the topic of a virtual id; returns the real one. In a mesh it is translated by the session with its chain.
 fn identified(mut bytes: BytesMut, scan: &mut Scan, in_mesh: bool, cx: &Context<'_>) -> Bytes {
     let virtual_id = Uuid::from_slice(&bytes).unwrap_or_default();
+    if in_mesh {
+        scan.topics.push(TopicRef { name: cx.virtual_cluster.topic_ids.name(virtual_id), virtual_id });
+        return bytes.freeze();
+    }
     let (topic, known) = TopicRef::identified(virtual_id, cx);
     match known.and_then(Topic::real_id) {
-        _ if in_mesh => {}
         Some(real) => bytes.copy_from_slice(real.as_bytes()),
         None if virtual_id.is_nil() => {}
         None => {
