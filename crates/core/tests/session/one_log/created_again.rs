@@ -48,6 +48,7 @@ fn a_batch_with_the_former_id_is_not_written_to_the_new_topic() {
     let former = rig.topic_ids.to_virtual(&rig.primary.name, "orders", Uuid::from_u128(0xa1)).into_bytes();
     let again = vec![topic("orders", 0xc1, &[2, 1, 2], 5)];
     rig.primary.topology.merge(&observation("primary", again), rig.now);
+    rig.tick();
     let mut body = produce(ONE, -1, None);
     body.structs_mut("TopicData").for_each(|topic| topic.set("TopicId", former));
 
