@@ -32,6 +32,7 @@ pub mod one_log;
 pub mod passthrough;
 pub mod plan;
 pub mod proxy_protocol;
+pub mod refusals;
 pub mod renaming;
 pub mod reserved;
 pub mod reset;

@@ -235,11 +235,11 @@ async fn a_fleet_refuses_copies_and_instances_that_serve_without_etcd() {
     world.primary.create_topic("changelog", 1, 3, &[("cleanup.policy", "compact")]).expect("a topic");
     world.add_mesh(2, FENCE);
 
-    world.until_prints(1, "migrate changelog --to secondary --create", "a fleet cannot copy it");
+    world.until_prints(1, "migrate changelog --to secondary --create", "it is compacted, and `--copy`");
     world.until_prints(
         1,
         "migrate changelog --to secondary --create --copy",
-        "a fleet does not support --copy",
+        "`--copy` or a copied topic in a fleet",
     );
     world.add_mesh(1, "");
     world.until(0, |s| s["fleet"]["instances"][2]["version"].as_str().is_some_and(|text| !text.is_empty()));
@@ -336,7 +336,7 @@ async fn a_topic_with_a_transactional_producer_of_another_instance_is_refused() 
     let end = named.with("ProducerId", id).with("ProducerEpoch", epoch).with("Committed", true);
     succeed(&mut client, 26, &end, code);
 
-    world.until_prints(0, "migrate orders --to secondary", "a fleet cannot move transactional producers");
+    world.until_prints(0, "migrate orders --to secondary", "transactional producers in a fleet");
 
     assert_eq!(world.cluster_of_topic(0), "primary");
 }

@@ -491,7 +491,7 @@ async fn what_is_not_safe_is_refused_and_an_evacuation_moves_the_rest() {
 async fn a_topic_with_tiered_storage_is_refused_before_anything_changes() {
     let ground = ground_with(&[("remote.storage.enable", "true")]).await;
 
-    expect(&ground, "migrate orders --to new --create", 1, "topic orders: it has tiered storage");
+    expect(&ground, "migrate orders --to new --create", 1, "topic orders: a migration with tiered storage");
 
     expect(&ground, "migrate status", 0, "no topic was migrated");
     assert_eq!(ground.secondary.leader(TOPIC, 0), None, "it was not created");

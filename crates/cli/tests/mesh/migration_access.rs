@@ -65,7 +65,7 @@ async fn a_chain_that_renames_topics_is_refused_as_source_and_as_target() {
     ground.secondary.create_topic("a.new-1", 1, 2, &[]).expect("a topic");
 
     for words in ["migrate orders --to tenant --create", "migrate new-1 --to old --create"] {
-        expect(&ground, words, 1, "migrations do not support a route with `as`: new@a. renames topics");
+        expect(&ground, words, 1, "new@a. renames topics");
     }
 
     expect(&ground, "migrate status", 0, "no topic was migrated");

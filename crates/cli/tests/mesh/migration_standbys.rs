@@ -279,7 +279,7 @@ async fn a_span_is_dropped_only_when_the_standby_has_lost_its_records_too() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_copy_and_chains_with_a_common_cluster_are_refused() {
     let (ground, _standbys) = chains(IDENTICAL).await;
-    expect(&ground, "migrate changelog --to new --copy", 1, "--copy does not support a chain with a standby");
+    expect(&ground, "migrate changelog --to new --copy", 1, "`--copy` on a chain that has a standby");
     there(&ground);
     let file = ground.proxy.scratch.0.join("pointsman.yaml");
     let text = std::fs::read_to_string(&file).expect("a file");
@@ -299,7 +299,7 @@ async fn a_standby_with_other_offsets_is_refused() {
         &ground,
         "migrate orders --to new",
         1,
-        "only with `replication: identical_offsets`: [old, old-standby]",
+        "[old, old-standby] has a standby, and a migration on a chain whose offsets change",
     );
 }
 

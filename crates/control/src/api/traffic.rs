@@ -25,7 +25,7 @@ use commands::CloseBreaker;
 use lists::{list_advice, list_breakers, list_limits};
 use pointsman_core::{
     config::traffic::{BreakerRule, Limit, Selector},
-    limits,
+    limits, refusals,
     routes::TopicPattern,
     traffic::Traffic,
 };
@@ -120,7 +120,7 @@ async fn command<T: Serialize>(
     let done = match api.metrics.iter().find(|(known, _)| **known == *name) {
         None => Err((StatusCode::NOT_FOUND, format!("there is no virtual cluster {name:?}"))),
         Some(_) if api.handle.status().await.is_ok_and(is_passthrough) => {
-            Err((StatusCode::CONFLICT, "with `mode: passthrough` Pointsman does not see requests".into()))
+            Err((StatusCode::CONFLICT, refusals::PASSTHROUGH.to_string()))
         }
         Some((_, metrics)) => asked.clone().and_then(|asked| apply(&metrics.traffic, &asked)),
     };

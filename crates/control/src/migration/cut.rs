@@ -21,6 +21,7 @@ use crate::handle::MigrationStep;
 use pointsman_core::{
     limits,
     migration::{Extent, Placements},
+    refusals,
     snapshot::{Barrier, ChainIndex, VirtualCluster},
 };
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
@@ -146,7 +147,7 @@ fn source_of(of: &VirtualCluster, topics: &Topics) -> Result<ChainIndex, Stop> {
     for topic in topics {
         let why = match of.chain_of(topic) {
             _ if topic.starts_with("__") => "it is internal to its cluster",
-            None if of.is_zoned(topic) => "it has a log in each zone",
+            None if of.is_zoned(topic) => &refusals::MIGRATION_OF_ZONE_LOGS.to_string(),
             None => "it does not exist",
             Some(chain) if *from.get_or_insert(chain) != chain => {
                 "it is on another chain than the others: migrate it separately"
@@ -191,9 +192,7 @@ impl Cut<'_> {
         if copies {
             standbys::check_copy([self.from, self.to].map(|chain| self.of.chain(chain)))?;
             if [self.from, self.to].into_iter().any(|chain| one_log::has_log(self.of.chain(chain), topic)) {
-                return refuse(
-                    "--copy does not support a topic whose chain has switched with `positions: one_log`",
-                );
+                return refuse(refusals::COPY_WITH_STANDBY.after("its chain has switched"));
             }
             trial.copy_starts(topic, &from, &name).map_err(Stop::Refused)?;
         }

@@ -6,7 +6,7 @@ use super::{
     requests::{Requests, Settings},
     transactions::Held,
 };
-use pointsman_core::migration::Extent;
+use pointsman_core::{migration::Extent, refusals};
 
 /// Checks a topic before produces are held.
 pub(super) async fn check_topic(
@@ -16,7 +16,7 @@ pub(super) async fn check_topic(
     settings: &Settings,
 ) -> Result<(), Stop> {
     if value(settings, "cleanup.policy").contains("compact") {
-        return refuse("it is compacted, and a fleet cannot copy it");
+        return refuse(refusals::COPY_IN_FLEET.after("it is compacted"));
     }
     check_producers(source, topic, extent).await
 }
@@ -29,9 +29,8 @@ pub(super) async fn check_held(
     ends: &[Extent],
 ) -> Result<(), Stop> {
     if let Some(id) = held.any_producer() {
-        return refuse(format!(
-            "the transactions of {id:?} use these topics, and a fleet cannot move transactional producers"
-        ));
+        let fact = format!("the transactions of {id:?} use these topics");
+        return refuse(refusals::MIGRATION_IN_FLEET_OF_TRANSACTIONS.after(fact));
     }
     for (topic, extent) in topics.iter().zip(ends) {
         check_producers(source, topic, extent).await.map_err(|stop| stop.of(topic))?;
@@ -42,9 +41,10 @@ pub(super) async fn check_held(
 /// Leaders know the producers of all instances.
 async fn check_producers(source: &mut Requests, topic: &str, extent: &Extent) -> Result<(), Stop> {
     match source.transactional_producer(topic, extent.partitions.len(), false).await? {
-        Some(id) => refuse(format!(
-            "the producer with id {id} writes to it in transactions, and a fleet cannot move transactional producers"
-        )),
+        Some(id) => {
+            let fact = format!("the producer with id {id} writes to it in transactions");
+            refuse(refusals::MIGRATION_IN_FLEET_OF_TRANSACTIONS.after(fact))
+        }
         None => Ok(()),
     }
 }

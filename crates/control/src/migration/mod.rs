@@ -31,6 +31,7 @@ use job::{Action, State, Stop, refuse};
 use pointsman_core::{
     limits,
     migration::Placements,
+    refusals,
     snapshot::{ChainIndex, Snapshot, VirtualCluster},
 };
 use pointsman_socket::Dialer;
@@ -185,7 +186,7 @@ impl Run {
 
     async fn act(&self) -> Result<(), Stop> {
         if self.order.copy && self.is_in_fleet() {
-            return refuse("a fleet does not support --copy");
+            return refuse(refusals::COPY_IN_FLEET.to_string());
         }
         let of = self.virtual_cluster()?;
         let to = match self.order.action {

@@ -8,6 +8,7 @@ use super::{
 use pointsman_core::{
     config::split_cluster_name,
     migration::{Extent, Placements},
+    refusals,
 };
 use pointsman_wire::Struct;
 
@@ -25,7 +26,7 @@ pub(super) fn check_not_renamed(
 ) -> Result<(), Stop> {
     match [from, to].into_iter().find(|name| !split_cluster_name(name).1.is_empty()) {
         Some(name) if !topics.iter().all(|topic| placed.holds(topic, to)) => {
-            refuse(format!("migrations do not support a route with `as`: {name} renames topics"))
+            refuse(refusals::MIGRATION_WITH_AS.after(format_args!("{name} renames topics")))
         }
         _ => Ok(()),
     }
@@ -36,7 +37,7 @@ pub(super) async fn source(requests: &mut Requests, topic: &str) -> Result<(Exte
     let extent = transactions::supported_extent(requests, topic).await?;
     let settings = requests.settings(topic).await?;
     if value(&settings, "remote.storage.enable") == "true" {
-        return refuse("it has tiered storage, which is not supported");
+        return refuse(refusals::MIGRATION_WITH_TIERED_STORAGE.to_string());
     }
     for (group, kind) in requests.groups().await? {
         let reads = match &*kind {
@@ -45,9 +46,9 @@ pub(super) async fn source(requests: &mut Requests, topic: &str) -> Result<(Exte
             _ => false,
         };
         if reads {
-            return refuse(format!(
-                "the {kind} group {group} reads it, and cannot follow to another cluster"
-            ));
+            return refuse(
+                refusals::MIGRATION_OF_BROKER_STATE.after(format_args!("the {kind} group {group} reads it")),
+            );
         }
     }
     Ok((extent, settings))
@@ -85,7 +86,7 @@ pub(super) fn needs_copy(source: &Settings, has_copy: bool, may_copy: bool) -> R
     } else if !may_copy {
         refuse("it is compacted, so its old records have to be copied: add --copy")
     } else if value(source, "message.timestamp.type") == "LogAppendTime" {
-        refuse("a copy would get new timestamps: set message.timestamp.type to CreateTime until it has moved")
+        refuse(refusals::COPY_WITH_APPEND_TIME.to_string())
     } else {
         Ok(true)
     }

@@ -4,6 +4,7 @@ use super::job::{Stop, refuse};
 use pointsman_core::{
     migration::{Extent, Placements},
     one_log::ClusterId,
+    refusals::{COPY_WITH_STANDBY, MIGRATION_WITH_OTHER_OFFSETS, MIGRATION_WITH_SHARED_CLUSTER},
     snapshot::{Chain, ChainIndex, Migrated, VirtualCluster},
 };
 use std::sync::Arc;
@@ -15,13 +16,11 @@ pub(super) fn name_of(of: &VirtualCluster, index: ChainIndex) -> Result<Arc<str>
     let mut names = known.into_iter().chain(chain.clusters.iter().map(|cluster| cluster.name.clone()));
     match names.find(|name| Migrated::chain_named(name, &of.chains) == Some(index)) {
         Some(name) => Ok(name),
-        None if chain.replication.keeps_offsets() || chain.one_log.is_some() => {
-            refuse(format!("each cluster of {} is in another chain too: give it one of its own", list(chain)))
-        }
-        None => refuse(format!(
-            "migrations support a chain with a standby only with `replication: identical_offsets`: {}; for independent clusters set `positions: one_log`",
-            list(chain)
-        )),
+        None if chain.replication.keeps_offsets() || chain.one_log.is_some() => refuse(
+            MIGRATION_WITH_SHARED_CLUSTER
+                .after(format_args!("each cluster of {} is in another chain too", list(chain))),
+        ),
+        None => refuse(MIGRATION_WITH_OTHER_OFFSETS.after(format_args!("{} has a standby", list(chain)))),
     }
 }
 
@@ -29,17 +28,16 @@ pub(super) fn name_of(of: &VirtualCluster, index: ChainIndex) -> Result<Arc<str>
 pub(super) fn check_apart(source: &Chain, target: &Chain) -> Result<(), Stop> {
     let common = source.clusters.iter().find(|a| target.clusters.iter().any(|b| a.name == b.name));
     common.map_or(Ok(()), |cluster| {
-        refuse(format!("cluster {} is in both chains: give each a standby of its own", cluster.name))
+        refuse(
+            MIGRATION_WITH_SHARED_CLUSTER.after(format_args!("cluster {} is in both chains", cluster.name)),
+        )
     })
 }
 
 /// Refuses a copy. After a failover its checkpoints and its end could lie behind the end of the log.
 pub(super) fn check_copy(chains: [&Chain; 2]) -> Result<(), Stop> {
     chains.into_iter().find(|chain| chain.clusters.len() > 1).map_or(Ok(()), |chain| {
-        refuse(format!(
-            "--copy does not support a chain with a standby: leave one cluster in {} until the topic is retired",
-            list(chain)
-        ))
+        refuse(COPY_WITH_STANDBY.after(format_args!("{} has a standby", list(chain))))
     })
 }
 

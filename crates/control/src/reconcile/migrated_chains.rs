@@ -6,6 +6,7 @@ use pointsman_core::{
     config::{ChainConfig, Positions, VirtualClusterConfig},
     migration::{Placements, chain_named},
     one_log::ClusterId,
+    refusals,
 };
 use std::{collections::BTreeMap, sync::Arc};
 
@@ -30,16 +31,18 @@ pub(super) fn conflict(of: &VirtualClusterConfig, placements: &Placements) -> Op
                 ));
             };
             if chain.len() > 1 && placement.copied.is_some() {
-                return Some(format!(
-                    "the migrated topic {topic} was copied: run `pointsman migrate retire` before {name} gets a standby"
-                ));
+                return Some(
+                    refusals::COPY_WITH_STANDBY
+                        .after(format_args!("the migrated topic {topic} on {name} was copied")),
+                );
             }
             for cluster in chain {
                 if let Some(other) = holder_of.insert(cluster, *holder).filter(|other| other != holder) {
-                    return Some(format!(
-                        "{name} and {} hold different records of migrated topics: keep their chains without a common cluster",
+                    let fact = format!(
+                        "{name} and {} hold different records of migrated topics",
                         placements.name(other)
-                    ));
+                    );
+                    return Some(refusals::MIGRATION_WITH_SHARED_CLUSTER.after(fact));
                 }
             }
         }

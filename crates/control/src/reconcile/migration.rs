@@ -16,9 +16,10 @@ use crate::{
 };
 use pointsman_core::{
     cluster::topology::Topic,
-    config::{ChainConfig, Config, OnStateLoss, Positions, Replication, StateConfig, VirtualClusterConfig},
+    config::{ChainConfig, Config, OnStateLoss, Positions},
     limits::LOGS_WAIT,
     migration::Placements,
+    refusals,
     snapshot::Barrier,
 };
 use std::{future::Future, sync::Arc};
@@ -30,10 +31,8 @@ impl Reconciler {
     pub(super) fn on_migration_step(&mut self, name: Arc<str>, step: MigrationStep, reply: Reply) {
         let Some(of) = self.virtual_clusters.iter_mut().find(|v| v.config.name == name) else { return };
         match step {
-            MigrationStep::Check => match unsupported(&self.config, &of.config) {
-                Some(what) => {
-                    drop(reply.send(Err(StepError::Refused(format!("migrations do not support {what}")))));
-                }
+            MigrationStep::Check => match self.config.migration_refusal(&of.config) {
+                Some(refusal) => drop(reply.send(Err(StepError::Refused(refusal.to_string())))),
                 None => {
                     let ticket = self.save();
                     self.reply_after(ticket.stored(), reply);
@@ -207,9 +206,10 @@ fn adopt(of: &mut VirtualCluster, next: Arc<Placements>, chains: &[Chain]) {
 pub(super) fn check_start(config: &Config, state: Option<&State>) -> Result<(), String> {
     let mut stored = state.into_iter().flat_map(|state| &state.virtual_clusters);
     // The leader may have all confirmations already.
-    if on_state_loss(config) == Some(OnStateLoss::Serve) && stored.clone().any(|(_, of)| of.barrier.is_some())
+    if config.fleet().is_some_and(|fleet| fleet.on_state_loss == OnStateLoss::Serve)
+        && stored.clone().any(|(_, of)| of.barrier.is_some())
     {
-        return Err("the fleet is migrating topics, which needs `on_state_loss: fence`".into());
+        return Err(refusals::SERVING_WITHOUT_ETCD.after("the fleet is migrating topics"));
     }
     let before = |id: &ChainId, chain: &ChainConfig| {
         let saved = state?.chain(id, &chain.name, &chain.clusters)?;
@@ -226,36 +226,15 @@ pub(super) fn check_start(config: &Config, state: Option<&State>) -> Result<(), 
 
 pub(super) fn conflict(config: &Config, name: &str, placements: &Placements) -> Option<String> {
     let of = config.virtual_clusters.iter().find(|v| *v.name == *name).filter(|_| !placements.is_empty())?;
-    if let Some(what) = unsupported(config, of) {
-        return Some(format!("virtual cluster {name} has migrated topics, which do not support {what}"));
+    if let Some(refusal) = config.migration_refusal(of) {
+        return Some(refusal.after(format_args!("virtual cluster {name} has migrated topics")));
     }
     let copied = placements.topics.keys().find(|topic| placements.copied(topic).is_some());
-    if let Some(topic) = copied.filter(|_| on_state_loss(config).is_some()) {
-        return Some(format!(
-            "virtual cluster {name}: a fleet does not support the copied topic {topic}: run `pointsman migrate retire` on a single instance"
-        ));
+    if let Some(topic) = copied.filter(|_| config.fleet().is_some()) {
+        return Some(
+            refusals::COPY_IN_FLEET
+                .after(format_args!("virtual cluster {name} has the copied topic {topic}")),
+        );
     }
     migrated_chains::conflict(of, placements).map(|why| format!("virtual cluster {name}: {why}"))
-}
-
-pub(super) fn unsupported(config: &Config, of: &VirtualClusterConfig) -> Option<&'static str> {
-    let features = [
-        (of.routes.is_empty(), "a virtual cluster without `routes`"),
-        (matches!(config.state, StateConfig::None), "`state: none`"),
-        (on_state_loss(config) == Some(OnStateLoss::Serve), "a fleet without `on_state_loss: fence`"),
-        (on_state_loss(config).is_some() && of.replication != Replication::None, "`replication` in a fleet"),
-        (of.replication == Replication::MirrorMaker2, "`replication: mirrormaker2`"),
-        (
-            on_state_loss(config).is_some() && of.positions == Positions::OneLog,
-            "`positions: one_log` in a fleet",
-        ),
-        (of.security.sasl.as_ref().is_some_and(|sasl| sasl.forward), "`sasl: forward`"),
-    ];
-    features.into_iter().find_map(|(is_used, name)| is_used.then_some(name))
-}
-
-/// `None`: this is no fleet.
-fn on_state_loss(config: &Config) -> Option<OnStateLoss> {
-    let StateConfig::Etcd(etcd) = &config.state else { return None };
-    etcd.fleet.as_ref().map(|fleet| fleet.on_state_loss)
 }

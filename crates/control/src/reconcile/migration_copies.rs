@@ -6,7 +6,6 @@
 use super::{
     copies::{self, ReadError},
     migrated_chains::places,
-    migration::unsupported,
     reconciler::Reconciler,
 };
 use crate::{chain_id::ChainId, state::State, tasks::Tasks};
@@ -268,7 +267,7 @@ pub(super) fn copied(config: &Config) -> impl Iterator<Item = &VirtualClusterCon
     config
         .virtual_clusters
         .iter()
-        .filter(|of| of.positions != Positions::OneLog && unsupported(config, of).is_none())
+        .filter(|of| of.positions != Positions::OneLog && config.migration_refusal(of).is_none())
 }
 
 fn clusters<'a>(config: &'a Config, of: &VirtualClusterConfig) -> impl Iterator<Item = &'a ClusterConfig> {

@@ -9,6 +9,7 @@ use pointsman_core::{
     Now,
     failover::Input,
     health::{BrokerState, Outcome},
+    refusals,
     signal::Signal,
 };
 use std::time::Duration;
@@ -210,7 +211,8 @@ impl Reconciler {
                     cluster = &**cluster,
                     with_topic = with.as_deref(),
                     transaction_cluster = &**transaction_cluster,
-                    "a transaction was refused: its topics are on several chains, and it can write to one"
+                    "a transaction was refused: {}",
+                    refusals::TRANSACTION_OVER_CHAINS
                 );
             }
             Signal::ZoneRefused { virtual_cluster, client: (address, client_id), why } => {
@@ -219,7 +221,8 @@ impl Reconciler {
             }
             Signal::TransactionsRefused { virtual_cluster } => tracing::error!(
                 virtual_cluster = &**virtual_cluster,
-                "a transactional producer was refused: `replication: identical_offsets` does not support transactions"
+                "a transactional producer was refused: {}",
+                refusals::TRANSACTION_WITH_IDENTICAL_OFFSETS
             ),
         }
     }

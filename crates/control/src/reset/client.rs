@@ -7,22 +7,16 @@ use super::{
     steps::Plan,
 };
 use pointsman_core::{
-    Now, limits,
+    Now, limits, refusals,
     reset::{Seek, Selection, Target},
     snapshot::VirtualCluster,
 };
 
 /// Refuses a reset if its target is undefined, or may not reach the consumer.
 pub(super) fn check(serving: &VirtualCluster, topics: &[Selection], to: &Target) -> Result<(), ResetError> {
-    if serving.home().order_guard.is_shared() {
-        return Err(Code::NotByClientId.because(
-            "a fleet cannot reset by client id: the consumer could ask another instance for its position, and skip records",
-        ));
-    }
-    if let Some(Selection { topic, .. }) = topics.iter().find(|selected| serving.is_zoned(&selected.topic)) {
-        return Err(Code::NotByClientId.because(format!(
-            "topic {topic:?} has a log in each zone, and a client id does not say which one is read"
-        )));
+    let is_zoned = topics.iter().any(|selected| serving.is_zoned(&selected.topic));
+    if is_zoned || serving.home().order_guard.is_shared() {
+        return Err(Code::NotByClientId.because(refusals::RESET_OF_UNKNOWN_CONSUMER.problem()));
     }
     if matches!(to, Target::Shift(_)) {
         return Err(Code::OutOfRange.because("a consumer without a group has no committed offset to shift"));

@@ -19,6 +19,7 @@ use history::{Entry, History, State};
 use pointsman_core::{
     limits,
     metrics::PROCESS,
+    refusals,
     reset::{SeekProgress, Selection, Target},
     snapshot::{Chain, Consumers, Snapshot, VirtualCluster},
 };
@@ -311,7 +312,7 @@ impl Resets {
             chain.switching || chain.settling || !matches!(chain.consumers, Consumers::Together)
         };
         if found.passthrough.is_some() {
-            Err(Code::Unsupported.because("Pointsman sees no groups in passthrough mode"))
+            Err(Code::Unsupported.because(refusals::PASSTHROUGH.problem()))
         } else if found.chains.iter().any(moves) {
             Err(Code::InProgress.because("a switch is in progress"))
         } else if found.chains.iter().all(|chain| chain.active.is_none()) {

@@ -5,6 +5,7 @@ use super::{
     error::Problems,
     read::{Field, Keys},
 };
+use crate::refusals::{self, Refusal};
 use std::{net::IpAddr, sync::Arc};
 
 const FLEET: Keys = Keys { known: &["instance", "advertise", "decide", "on_state_loss"], later: &[] };
@@ -64,23 +65,24 @@ pub(super) fn read_fleet(
     virtual_clusters: &[VirtualClusterConfig],
     problems: &mut Problems,
 ) -> Option<FleetConfig> {
-    for (name, what) in virtual_clusters.iter().filter_map(|v| Some((&v.name, unsupported(v)?))) {
-        let problem = format!("a fleet does not support {what}, which virtual cluster {name} has");
-        problems.add(field.key, &field.path, problem, "remove that, or remove `fleet` and run one instance");
-    }
     let table = field.table(&FLEET, "a mapping", "write fleet: {} for the defaults", problems)?;
     let deciders = [("majority", Decide::Majority), ("leader", Decide::Leader)];
     let losses = [("serve", OnStateLoss::Serve), ("fence", OnStateLoss::Fence)];
     let on_state_loss =
         table.get("on_state_loss").and_then(|f| f.choice(&losses, problems)).unwrap_or_default();
-    let has_one_log =
-        |v: &&VirtualClusterConfig| v.positions == Positions::OneLog && unsupported(v).is_none();
-    for of in virtual_clusters.iter().filter(has_one_log).filter(|_| on_state_loss == OnStateLoss::Serve) {
-        let problem = format!(
-            "virtual cluster {} has `positions: one_log`, and an instance that serves without etcd could give one offset to two records",
-            of.name
-        );
-        problems.add(field.key, &field.path, problem, "add `on_state_loss: fence`");
+    for of in virtual_clusters {
+        let rows = [
+            (of.replication == Replication::MirrorMaker2, &refusals::FLEET_WITH_MIRRORMAKER),
+            (
+                of.mode.passthrough().is_some_and(|rules| rules.scope == Scope::Broker),
+                &refusals::FLEET_WITH_BROKER_SCOPE,
+            ),
+            (
+                of.positions == Positions::OneLog && on_state_loss == OnStateLoss::Serve,
+                &refusals::SERVING_WITHOUT_ETCD,
+            ),
+        ];
+        refuse_first(field, of, &rows, problems);
     }
     Some(FleetConfig {
         instance: table.get("instance").and_then(|field| read_name(field, problems)),
@@ -90,13 +92,17 @@ pub(super) fn read_fleet(
     })
 }
 
-/// What needs tables that instances do not share.
-fn unsupported(config: &VirtualClusterConfig) -> Option<&'static str> {
-    let features = [
-        (config.replication == Replication::MirrorMaker2, "`replication: mirrormaker2`"),
-        (config.mode.passthrough().is_some_and(|rules| rules.scope == Scope::Broker), "`scope: broker`"),
-    ];
-    features.into_iter().find_map(|(is_used, name)| is_used.then_some(name))
+/// Reports the first refusal that applies to a virtual cluster.
+fn refuse_first(
+    field: &Field<'_>,
+    of: &VirtualClusterConfig,
+    rows: &[(bool, &Refusal)],
+    problems: &mut Problems,
+) {
+    if let Some((_, refusal)) = rows.iter().find(|(applies, _)| *applies) {
+        let problem = format!("virtual cluster {}: {}", of.name, refusal.problem());
+        problems.add(field.key, &field.path, problem, refusal.remedy);
+    }
 }
 
 fn read_name(field: &Field<'_>, problems: &mut Problems) -> Option<Arc<str>> {
@@ -115,23 +121,14 @@ fn read_host(
     virtual_clusters: &[VirtualClusterConfig],
     problems: &mut Problems,
 ) -> Option<Arc<str>> {
-    let has_names = |v: &VirtualClusterConfig| v.security.tls.as_ref().is_some_and(|tls| tls.names.is_some());
-    for fixed in virtual_clusters.iter().filter(|v| v.mode.passthrough().is_some() || has_names(v)) {
-        let problem = format!(
-            "the slots of virtual cluster {} cannot be dealt: it has `mode: passthrough` or `listen.sni`",
-            fixed.name
-        );
-        problems.add(field.key, &field.path, problem, "remove this key, and give all instances one address");
-    }
-    for zoned in virtual_clusters.iter().filter(|v| v.traffic.zones.0.iter().any(|z| z.advertise.is_some())) {
-        let problem =
-            format!("the slots of virtual cluster {} cannot be dealt: a zone has `advertise`", zoned.name);
-        problems.add(
-            field.key,
-            &field.path,
-            problem,
-            "remove this key, and give the instances of each zone one address",
-        );
+    for of in virtual_clusters {
+        let has_names = of.security.tls.as_ref().is_some_and(|tls| tls.names.is_some());
+        let has_zone_hosts = of.traffic.zones.0.iter().any(|zone| zone.advertise.is_some());
+        let rows = [
+            (of.mode.passthrough().is_some(), &refusals::PASSTHROUGH),
+            (has_names || has_zone_hosts, &refusals::HOSTS_OF_SLOTS),
+        ];
+        refuse_first(field, of, &rows, problems);
     }
     let (expected, remedy) =
         ("a host that clients can reach, without a port", "write e.g. proxy-1.example.com");

@@ -11,6 +11,7 @@ mod error;
 mod fleet;
 mod listen;
 mod memory;
+mod migration;
 mod parse;
 mod passthrough;
 mod place;

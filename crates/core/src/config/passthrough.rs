@@ -9,6 +9,7 @@ use super::{
     error::Problems,
     read::{Field, Keys, Table},
 };
+use crate::refusals;
 use std::{net::IpAddr, ops::RangeInclusive, sync::Arc, time::Duration};
 
 /// What Pointsman does with the bytes of clients.
@@ -127,12 +128,8 @@ impl Default for OutlierRules {
 
 /// Keys of a virtual cluster that only passthrough has.
 pub(super) const ONLY_HERE: [&str; 4] = ["on_switch", "connect_timeout", "idle_timeout", "outliers"];
-/// Keys that it does not have, and why.
-const NOT_HERE: [(&str, &str); 3] = [
-    ("advertise", "brokers advertise the slots themselves, in advertised.listeners"),
-    ("replication", "Pointsman reads no offsets there"),
-    ("positions", "Pointsman reads no offsets there"),
-];
+/// Keys that it does not have.
+const NOT_HERE: [&str; 3] = ["advertise", "replication", "positions"];
 const SNI: Keys = Keys { known: &["sni", "host", "bootstrap", "port"], later: &[] };
 const OUTLIERS: Keys = Keys { known: &["failures", "eject_for", "max_ejected"], later: &[] };
 const DRAIN: Keys = Keys { known: &["drain"], later: &[] };
@@ -156,11 +153,8 @@ pub(super) fn read_mode(table: &Table<'_>, problems: &mut Problems) -> Mode {
         }
         return Mode::Kafka;
     }
-    for (key, why) in NOT_HERE {
-        if let Some(field) = table.get(key) {
-            let problem = format!("`{key}` cannot be combined with `mode: passthrough`: {why}");
-            problems.add(field.key, &field.path, problem, "remove it");
-        }
+    for field in NOT_HERE.iter().filter_map(|key| table.get(key)) {
+        field.refuse(&refusals::PASSTHROUGH, problems);
     }
     let mut rules = Passthrough::default();
     let duration = |key: &str, range, problems: &mut Problems| {

@@ -7,6 +7,7 @@ use super::{
     shown::is_secret,
     yaml::{Node, Value},
 };
+use crate::refusals::Refusal;
 use std::{ops::RangeInclusive, time::Duration};
 
 /// Longest quotation of a wrong value.
@@ -75,6 +76,11 @@ impl<'a> Table<'a> {
 }
 
 impl<'a> Field<'a> {
+    /// Reports that this key is part of a refused combination.
+    pub(super) fn refuse(&self, refusal: &Refusal, problems: &mut Problems) {
+        problems.add(self.key, &self.path, refusal.problem(), refusal.remedy);
+    }
+
     pub(super) fn root(node: &'a Node) -> Self {
         Self { node, key: node.mark, path: String::new() }
     }

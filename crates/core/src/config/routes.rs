@@ -10,7 +10,10 @@ use super::{
     read::{Field, Keys, Table, words},
     renaming::read_as,
 };
-use crate::routes::{ChainIndex, IdRules, Routes, Target, TopicPattern};
+use crate::{
+    refusals,
+    routes::{ChainIndex, IdRules, Routes, Target, TopicPattern},
+};
 use std::sync::Arc;
 
 /// Topics of a virtual cluster, and the chain that has them.
@@ -141,9 +144,7 @@ pub(super) fn read_chains(
         return (read_chain(table.require("chain", CHAIN, problems), known, problems), Vec::new());
     };
     if mode.passthrough().is_some() {
-        let problem =
-            "`routes` cannot be combined with `mode: passthrough`: Pointsman reads no names of topics there";
-        problems.add(field.key, &field.path, problem, "remove it, or remove `mode: passthrough`");
+        field.refuse(&refusals::PASSTHROUGH, problems);
     }
     let home = table.get("chain").map(|chain| read_chain(Some(chain), known, problems));
     let home = home.map(|clusters| ChainConfig { name: first(&clusters), clusters });

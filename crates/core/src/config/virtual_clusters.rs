@@ -18,6 +18,7 @@ use super::{
 use crate::{
     config::Failback,
     limits::{CONSUMER_DRAIN_MAX, MAX_SLOTS, TRANSACTION_WAIT_MAX},
+    refusals,
 };
 use std::{
     net::{IpAddr, Ipv4Addr},
@@ -197,8 +198,7 @@ fn read_security_of_mode(
         }
         Mode::Passthrough(_) => {
             for field in ["tls", "sasl", "authorization"].iter().filter_map(|key| table.get(key)) {
-                let problem = "with `mode: passthrough` clients authenticate at the brokers";
-                problems.add(field.key, &field.path, problem, "remove it, or remove `mode: passthrough`");
+                field.refuse(&refusals::PASSTHROUGH, problems);
             }
             Security { proxy_protocol: read_proxy_protocol(table, problems), ..Security::default() }
         }
@@ -396,8 +396,7 @@ fn read_waits(
         let drain = field.duration(Duration::ZERO..=CONSUMER_DRAIN_MAX, problems);
         if mode.passthrough().is_some() {
             if drain.is_some_and(|drain| !drain.is_zero()) {
-                let problem = "with `mode: passthrough` Pointsman cannot tell consumers from producers";
-                problems.add(field.key, &field.path, problem, "remove it");
+                field.refuse(&refusals::PASSTHROUGH, problems);
             }
         } else if !replication.keeps_offsets() {
             failover.consumer_drain = drain.unwrap_or(failover.consumer_drain);
@@ -409,17 +408,13 @@ fn read_waits(
     if let Some(field) = table.get("transaction_wait") {
         let wait = field.duration(Duration::ZERO..=TRANSACTION_WAIT_MAX, problems);
         let without = match mode {
-            Mode::Passthrough(_) => Some("with `mode: passthrough` transactions are not seen"),
-            Mode::Kafka if replication.keeps_offsets() => {
-                Some("with `replication: identical_offsets` transactional producers are refused")
-            }
+            Mode::Passthrough(_) => Some(&refusals::PASSTHROUGH),
+            Mode::Kafka if replication.keeps_offsets() => Some(&refusals::TRANSACTION_WITH_IDENTICAL_OFFSETS),
             Mode::Kafka => None,
         };
         match without {
             None => failover.transaction_wait = wait.unwrap_or(failover.transaction_wait),
-            Some(problem) if wait.is_some_and(|wait| !wait.is_zero()) => {
-                problems.add(field.key, &field.path, problem, "remove it");
-            }
+            Some(refusal) if wait.is_some_and(|wait| !wait.is_zero()) => field.refuse(refusal, problems),
             Some(_) => {}
         }
     }

@@ -11,6 +11,7 @@ use super::{
 };
 use crate::{
     limits::MAX_SLOTS,
+    refusals::HOSTS_OF_SLOTS,
     zones::{Zone, Zones},
 };
 use ipnet::IpNet;
@@ -76,10 +77,7 @@ pub(super) fn check_zones(
     for zone in &zones.0 {
         let path = format!("{}.{}", field.path, zone.name);
         if has_names && zone.advertise.is_some() {
-            let problem = "with `listen.sni` a slot has one name, so a zone cannot have `advertise`";
-            let remedy =
-                "remove it and let DNS resolve these names in each zone, or listen on a range of ports";
-            problems.add(field.key, &path, problem, remedy);
+            problems.add(field.key, &path, HOSTS_OF_SLOTS.problem(), HOSTS_OF_SLOTS.remedy);
         }
         let has_chain = routes.iter().flat_map(|route| &route.zones).any(|(name, _)| *name == zone.name);
         let has_rules = !zone.groups.is_empty() || !zone.client_ids.is_empty();

@@ -276,18 +276,18 @@ fn slots_are_dealt_evenly_and_keep_their_ports() {
 fn what_a_fleet_cannot_do_is_refused_by_name() {
     const ETCD: &str = "etcd: { endpoints: [e:2379] }";
     for (state, fleet, main, expected) in [
-        (ETCD, "{}", "chain: [a], positions: one_log", "add `on_state_loss: fence`"),
+        (ETCD, "{}", "chain: [a], positions: one_log", "give all instances `on_state_loss: fence`"),
         (
             ETCD,
             "{}",
             "chain: [a], mode: passthrough, failover: { scope: broker }",
-            "does not support `scope: broker`",
+            "`scope: broker` is not supported yet",
         ),
         (
             ETCD,
             "{ advertise: h }",
             "chain: [a], mode: passthrough",
-            "slots of virtual cluster main cannot be dealt",
+            "virtual cluster main: `mode: passthrough` with",
         ),
         (ETCD, "{ advertise: 'h:1' }", "chain: [a]", "without a port"),
         (ETCD, "{ advertise: 0.0.0.0 }", "chain: [a]", "without a port"),

@@ -10,7 +10,7 @@
 use super::super::{
     events::Event,
     membership::{LedMigration, PendingStep},
-    migration::{Reply, conflict, unsupported},
+    migration::{Reply, conflict},
     reconciler::Reconciler,
 };
 use crate::{
@@ -23,6 +23,7 @@ use pointsman_core::{
     Now,
     fleet::{Lease, Member},
     migration::Placements,
+    refusals,
     snapshot::{Barrier, VirtualCluster},
 };
 use std::sync::Arc;
@@ -72,8 +73,8 @@ impl Reconciler {
         let of = &self.virtual_clusters[at];
         let why = match step {
             MigrationStep::Check => {
-                if let Some(what) = unsupported(&self.config, &of.config) {
-                    return Some(StepError::Refused(format!("migrations do not support {what}")));
+                if let Some(refusal) = self.config.migration_refusal(&of.config) {
+                    return Some(StepError::Refused(refusal.to_string()));
                 }
                 self.unfit_instance(&of.config.name)
             }
@@ -92,7 +93,7 @@ impl Reconciler {
         let view = self.fleet.as_ref()?.member.view();
         view.instances.iter().find_map(|(name, report)| {
             if report.serves_without_etcd {
-                return Some(format!("instance {name} could miss a migration: give it `on_state_loss: fence`"));
+                return Some(refusals::SERVING_WITHOUT_ETCD.after(format_args!("instance {name} could miss a migration")));
             }
             let mut parts = view.differences(report).into_iter();
             let part = parts.find(|of| *of.virtual_cluster == *virtual_cluster)?.part;
@@ -209,7 +210,7 @@ impl Reconciler {
         let names: Vec<Arc<str>> = waiting.map(|of| of.name.clone()).collect();
         let is_supported = |name: &Arc<str>| {
             let mut all = self.config.virtual_clusters.iter();
-            all.any(|of| of.name == *name && unsupported(&self.config, of).is_none())
+            all.any(|of| of.name == *name && self.config.migration_refusal(of).is_none())
         };
         let is_stored = |state: &State| state.virtual_clusters.values().any(|of| of.barrier.is_some());
         // An instance that lacks the virtual cluster confirms at once.

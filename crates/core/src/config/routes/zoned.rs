@@ -7,18 +7,18 @@ use crate::{
         error::{Problems, closest},
         read::{Field, Table, cut, words},
     },
+    refusals,
     routes::{ChainIndex, Routes, TopicPattern, Zoned},
 };
 use std::sync::Arc;
 
 const CHAINS: &str = "write chains: { eu: [eu-1, eu-2], us: [us-1] }";
 /// Keys that need one chain, each with its remedy.
-const OF_ONE_CHAIN: [(&str, &str); 5] = [
+const OF_ONE_CHAIN: [(&str, &str); 4] = [
     ("chain", "remove it; a zone with the networks 0.0.0.0/0 and ::/0 has all other clients"),
     ("name", "remove it, or name the chain in an earlier route with `chain`"),
     ("groups", "write `groups` in the zone that these groups belong to"),
     ("transactions", "move it to a route with `chain`"),
-    ("as", "remove it"),
 ];
 
 impl RouteConfig {
@@ -94,6 +94,9 @@ pub(super) fn read_zone_chains(
         if let Some(field) = route.get(key) {
             problems.add(field.key, &field.path, format!("`{key}` cannot be combined with `chains`"), remedy);
         }
+    }
+    if let Some(field) = route.get("as") {
+        field.refuse(&refusals::ZONE_CHAINS_WITH_AS, problems);
     }
     let table =
         route.get("chains").and_then(|field| field.mapping("a chain for each zone", CHAINS, problems));

@@ -7,13 +7,9 @@ use crate::{
         read::{Field, Table},
         yaml::Value,
     },
+    refusals::FORWARDED_PROOF,
 };
 
-const REMEDY: &str = "use `mode: passthrough`, or let clients log in to Pointsman with `users_file`; `credentials` keep them apart at the cluster";
-const SCRAM: &str =
-    "the client proves its password without sending it, so there is nothing to show to a broker";
-const GSSAPI: &str =
-    "a client's ticket is for the host that it connects to, and no broker takes it from another one";
 /// Keys that make no sense if the cluster checks logins.
 const OWN: [&str; 4] = ["users_file", "user_admins", "oauthbearer", "max_reauth"];
 
@@ -46,14 +42,14 @@ pub(super) fn read(table: &Table<'_>, problems: &mut Problems) -> Option<Vec<Mec
         let name = element.text("a mechanism", remedy, problems)?;
         match Mechanism::named(name) {
             Some(mechanism @ (Mechanism::Plain | Mechanism::OAuthBearer)) => mechanisms.push(mechanism),
-            Some(_) => refuse(&element, name, SCRAM, problems),
-            None if name == "GSSAPI" => refuse(&element, name, GSSAPI, problems),
+            Some(_) => refuse(&element, problems),
+            None if name == "GSSAPI" => refuse(&element, problems),
             None => element.expected("PLAIN or OAUTHBEARER", remedy, problems),
         }
     }
     Some(mechanisms)
 }
 
-fn refuse(field: &Field<'_>, name: &str, why: &str, problems: &mut Problems) {
-    problems.add(field.node.mark, &field.path, format!("{name} cannot be forwarded: {why}"), REMEDY);
+fn refuse(field: &Field<'_>, problems: &mut Problems) {
+    problems.add(field.node.mark, &field.path, FORWARDED_PROOF.problem(), FORWARDED_PROOF.remedy);
 }

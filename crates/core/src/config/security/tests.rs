@@ -160,16 +160,8 @@ fn each_fault_has_its_remedy_and_shows_no_secret() {
             "",
             "a name of letters",
         ),
-        (
-            "",
-            "sasl: { forward: true, mechanisms: [SCRAM-SHA-512] }",
-            "proves its password without sending it",
-        ),
-        (
-            "",
-            "sasl: { forward: true, mechanisms: [GSSAPI] }",
-            "GSSAPI cannot be forwarded: a client's ticket",
-        ),
+        ("", "sasl: { forward: true, mechanisms: [SCRAM-SHA-512] }", "with SCRAM or GSSAPI is not possible"),
+        ("", "sasl: { forward: true, mechanisms: [GSSAPI] }", "with SCRAM or GSSAPI is not possible"),
         ("", "sasl: { forward: true, users_file: u }", "cannot be combined with `forward`"),
         (
             "",
@@ -201,7 +193,7 @@ fn each_fault_has_its_remedy_and_shows_no_secret() {
         ),
         ("", "sasl: { mechanisms: [PLAIN], users_file: u }", "authorization: this key is required"),
         ("", "sasl: { mechanisms: [PLAIN] }, authorization: allow_everything", "pointsman users add"),
-        ("", "mode: passthrough, sasl: { mechanisms: [PLAIN] }", "clients authenticate at the brokers"),
+        ("", "mode: passthrough, sasl: { mechanisms: [PLAIN] }", "clients speak with the brokers"),
     ];
     for (cluster, virtual_cluster, expected) in cases {
         let faults = parse(cluster, virtual_cluster).expect_err(expected).join("\n");

@@ -3,6 +3,7 @@
 mod entrance;
 
 use super::{SMALL, parse};
+use crate::refusals::{PASSTHROUGH, TRANSACTION_WITH_IDENTICAL_OFFSETS};
 
 /// Every fault of the text, one a line, without the name of the file.
 fn faults(text: &str) -> Vec<String> {
@@ -137,10 +138,7 @@ fn a_consumer_drain_is_refused_where_nothing_could_be_drained() {
         faulty("replication: identical_offsets, failover: { consumer_drain: 1s }"),
         "with `replication: identical_offsets` consumers continue on the other cluster and leave nothing unread; remove it"
     );
-    assert_eq!(
-        faulty("mode: passthrough, failover: { consumer_drain: 1s }"),
-        "with `mode: passthrough` Pointsman cannot tell consumers from producers; remove it"
-    );
+    assert_eq!(faulty("mode: passthrough, failover: { consumer_drain: 1s }"), PASSTHROUGH.to_string());
     assert_eq!(
         faulty("failover: { consumer_drain: 31s }"),
         "expected a duration from 0s to 30s, found `31s`; the nearest allowed is 30s"
@@ -161,20 +159,14 @@ fn a_consumer_drain_is_refused_where_nothing_could_be_drained() {
 #[test]
 fn a_transaction_wait_is_refused_where_there_are_no_transactions() {
     for (more, expected) in [
-        ("mode: passthrough", "with `mode: passthrough` transactions are not seen"),
-        (
-            "replication: identical_offsets",
-            "with `replication: identical_offsets` transactional producers are refused",
-        ),
+        ("mode: passthrough", PASSTHROUGH),
+        ("replication: identical_offsets", TRANSACTION_WITH_IDENTICAL_OFFSETS),
     ] {
         let main = format!(
             "  main: {{ listen: 127.0.0.1:9092-9093, chain: [p], {more}, failover: {{ transaction_wait: 1s }} }}"
         );
         let faults = of_virtual_clusters(&main);
-        assert!(
-            faults[0].ends_with(&format!("main.failover.transaction_wait: {expected}; remove it")),
-            "{faults:?}"
-        );
+        assert!(faults[0].ends_with(&format!("main.failover.transaction_wait: {expected}")), "{faults:?}");
     }
 }
 
@@ -523,10 +515,8 @@ fn passthrough_refuses_two_slots_for_one_port_and_one_name() {
 #[test]
 fn keys_that_make_no_sense_in_a_mode_are_refused_by_name() {
     let expected = [
-        "4:66: virtual_clusters.main.advertise: `advertise` cannot be combined with `mode: passthrough`: brokers advertise \
-         the slots themselves, in advertised.listeners; remove it",
-        "4:80: virtual_clusters.main.positions: `positions` cannot be combined with `mode: passthrough`: \
-         Pointsman reads no offsets there; remove it",
+        &format!("4:66: virtual_clusters.main.advertise: {PASSTHROUGH}"),
+        &format!("4:80: virtual_clusters.main.positions: {PASSTHROUGH}"),
         "4:101: virtual_clusters.main.outliers.max_ejected: expected a whole number from 0 to 100, found `200`; \
          write a number, e.g. 3",
         "4:120: virtual_clusters.main.on_switch: expected close or { drain: 10s }, found `never`; \

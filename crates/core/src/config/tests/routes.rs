@@ -111,7 +111,7 @@ fn routes_are_checked() {
         assert!(found.contains(problem), "{route}: {found}");
     }
     let mode = super::routes::faults("mode: passthrough, routes: [{ topics: a, chain: [c1] }]").join("\n");
-    let problem = "routes: `routes` cannot be combined with `mode: passthrough`: Pointsman reads no names of topics there; remove it";
+    let problem = "routes: `mode: passthrough` with a feature that reads or changes requests is not possible";
     assert!(mode.contains(problem), "{mode}");
 }
 

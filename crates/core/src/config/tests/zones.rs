@@ -51,9 +51,9 @@ fn the_host_of_a_zone_is_refused_where_slots_cannot_have_it() {
     for (text, words) in [
         (plain.replace("a.example.com", "a.example.com:1"), "zones.a.advertise: expected a host name or"),
         (plain.replace("networks", "network"), "did you mean `networks`?"),
-        (plain.replace("chain:", "mode: passthrough, chain:"), "main.zones: with `mode: passthrough`"),
-        (file(&format!("{sni}, {zones}")), "main.zones.a: with `listen.sni` a slot has one name"),
-        (format!("{plain}{dealt}"), "cannot be dealt: a zone has `advertise`"),
+        (plain.replace("chain:", "mode: passthrough, chain:"), "main.zones: `mode: passthrough`"),
+        (file(&format!("{sni}, {zones}")), "main.zones.a: more than one of `listen.sni`"),
+        (format!("{plain}{dealt}"), "virtual cluster main: more than one of"),
     ] {
         assert_fault(&text, words);
     }

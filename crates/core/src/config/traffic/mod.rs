@@ -22,7 +22,7 @@ use super::{
     yaml::{self, Value},
     zones::read_zones,
 };
-use crate::{limits::TRAFFIC_RULES, zones::Zones};
+use crate::{limits::TRAFFIC_RULES, refusals, zones::Zones};
 use std::{
     net::IpAddr,
     path::{Path, PathBuf},
@@ -102,8 +102,7 @@ pub(super) fn read_traffic(
 ) -> TrafficConfig {
     if is_passthrough {
         for field in KEYS.iter().filter_map(|key| table.get(key)) {
-            let problem = "with `mode: passthrough` Pointsman does not see requests";
-            problems.add(field.key, &field.path, problem, "remove it, or remove `mode: passthrough`");
+            field.refuse(&refusals::PASSTHROUGH, problems);
         }
         return TrafficConfig::default();
     }

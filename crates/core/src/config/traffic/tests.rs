@@ -70,7 +70,7 @@ fn each_fault_is_named() {
         ("policies: [{ name: a, partitions: 1-48 }]", "numbers or a range"),
         ("policies: [{ name: a, partitions: { min: 3, max: 2 } }]", "`min` is above `max`"),
         ("zones: { a: [10.0.0.0/33] }", "an address or a network"),
-        ("mode: passthrough\nusage: true", "does not see requests"),
+        ("mode: passthrough\nusage: true", "only moves their bytes"),
     ] {
         let error = parse(keys).expect_err(keys);
         assert!(error.contains(words), "{keys}: {error}");
