@@ -16,6 +16,7 @@ mod close_reason;
 pub mod closed;
 pub mod cluster;
 pub mod config;
+mod counter;
 pub mod date;
 pub mod failover;
 pub mod fleet;

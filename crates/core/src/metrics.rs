@@ -1,6 +1,5 @@
 //! Counters that the data plane writes and the control plane shows. They are atomics, so writing them needs no lock.
 
-pub use crate::close_reason::{CloseReason, Refusal};
 use crate::{
     acl::Resource,
     audit::Events,
@@ -9,12 +8,16 @@ use crate::{
     switch_marks::SwitchMarks,
     traffic::Traffic,
 };
+pub use crate::{
+    close_reason::{CloseReason, Refusal},
+    counter::{Counter, Gauge},
+};
 use std::{
     array,
     collections::BTreeMap,
     sync::{
         Arc, Mutex, PoisonError,
-        atomic::{AtomicBool, AtomicU64, Ordering},
+        atomic::AtomicBool,
     },
     time::Duration,
 };
@@ -26,52 +29,6 @@ pub const LATENCY_BOUNDS_US: [u64; 14] = [
     100, 250, 500, 1_000, 2_500, 5_000, 10_000, 25_000, 50_000, 100_000, 250_000, 500_000, 1_000_000,
     5_000_000,
 ];
-
-/// A number that only grows.
-#[derive(Debug, Default)]
-pub struct Counter(AtomicU64);
-
-impl Counter {
-    /// A counter at zero.
-    const fn new() -> Self {
-        Self(AtomicU64::new(0))
-    }
-    /// Adds `n`.
-    pub fn add(&self, n: u64) {
-        self.0.fetch_add(n, Ordering::Relaxed);
-    }
-    /// The value.
-    pub fn value(&self) -> u64 {
-        self.0.load(Ordering::Relaxed)
-    }
-}
-
-/// A number that goes up and down.
-#[derive(Debug, Default)]
-pub struct Gauge(AtomicU64);
-
-impl Gauge {
-    /// Adds one.
-    pub fn inc(&self) {
-        self.0.fetch_add(1, Ordering::Relaxed);
-    }
-    /// Subtracts one.
-    pub fn dec(&self) {
-        self.sub(1);
-    }
-    /// Sets the value.
-    pub fn set(&self, n: u64) {
-        self.0.store(n, Ordering::Relaxed);
-    }
-    /// Subtracts `n`.
-    pub fn sub(&self, n: u64) {
-        self.0.fetch_sub(n, Ordering::Relaxed);
-    }
-    /// The value.
-    pub fn value(&self) -> u64 {
-        self.0.load(Ordering::Relaxed)
-    }
-}
 
 /// Latencies in fixed buckets.
 #[derive(Debug, Default)]
@@ -117,7 +74,7 @@ pub struct ProcessMetrics {
 pub static PROCESS: ProcessMetrics = ProcessMetrics {
     log_lines_dropped: Counter::new(),
     admin_connections_cut: Counter::new(),
-    memory_limit: Gauge(AtomicU64::new(0)),
+    memory_limit: Gauge::new(),
     admin_refused: Counter::new(),
     audit_failures: Counter::new(),
     offset_resets: Counter::new(),

@@ -6,11 +6,13 @@
 mod arrivals;
 mod migrated;
 mod one_log;
+mod side;
 mod zones;
 
 pub use crate::routes::ChainIndex;
 pub use migrated::{Barrier, Migrated};
 pub use one_log::OneLog;
+pub use side::Side;
 
 use crate::{
     acl::AclsCell,
@@ -29,7 +31,6 @@ use crate::{
     offsets::{Groups, Readers, SwitchPoint},
     passthrough::View,
     routes::Routes,
-    rules::Side,
     topic_ids::TopicIds,
 };
 use std::sync::{Arc, OnceLock};

@@ -8,8 +8,8 @@
 
 use crate::{
     Now,
+    counter::{Counter, Gauge},
     limits::{self, Bound},
-    metrics::{Counter, Gauge},
 };
 use std::{
     borrow::Borrow,

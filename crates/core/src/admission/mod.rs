@@ -27,11 +27,12 @@ mod topics;
 mod transactions;
 pub(crate) mod zones;
 
+pub use crate::work::Late;
+pub(crate) use crate::work::UNFINISHED;
 pub use guard::Guard;
 pub(crate) use heartbeats::topics_of as streams_topics;
 pub use partitions::{judge_partitions, may_produce, transactional_id};
-pub(crate) use ruling::UNFINISHED;
-pub use ruling::{Amendment, Late, Ruling};
+pub use ruling::{Amendment, Ruling};
 pub use table::judge;
 pub(crate) use table::{is_local, passes_unread, refusal};
 

@@ -1,19 +1,11 @@
 //! What becomes of a request.
 
-use crate::work::Work;
+use crate::work::{Late, Work};
 use pointsman_wire::value::{Struct, Value};
-use std::{
-    fmt,
-    sync::{Arc, Mutex, MutexGuard, PoisonError},
-    task::Waker,
-};
+use std::{fmt, sync::Arc};
 
 /// Bytes that a refusal takes for each byte that named it: a partition has 4 of them, and takes a structure of two or three fields.
 const PER_BYTE: usize = 64;
-
-/// What clients read if the task that was to answer them has failed.
-pub(crate) const UNFINISHED: &str =
-    "Pointsman failed during this request; its log says why. Check whether the change was made";
 
 /// What becomes of a request.
 #[derive(Debug)]
@@ -33,60 +25,6 @@ pub enum Ruling {
     Later(Arc<Late>),
     /// A local answer that is costly to make.
     Work(Work<Struct>),
-}
-
-/// An answer that comes later, from another thread.
-#[derive(Debug)]
-pub struct Late<T = Struct>(Mutex<Awaited<T>>);
-
-#[derive(Debug)]
-struct Awaited<T> {
-    given: bool,
-    answer: Option<T>,
-    waker: Option<Waker>,
-}
-
-impl<T> Default for Late<T> {
-    fn default() -> Self {
-        Self(Mutex::new(Awaited { given: false, answer: None, waker: None }))
-    }
-}
-
-impl<T> Late<T> {
-    /// Here it is.
-    pub(crate) fn give(&self, answer: T) {
-        self.give_first(|| answer);
-    }
-
-    /// The answer if none was given before. For whoever ends without one, so that no client waits for ever.
-    pub(crate) fn give_first(&self, answer: impl FnOnce() -> T) {
-        let mut late = self.awaited();
-        if late.given {
-            return;
-        }
-        (late.given, late.answer) = (true, Some(answer()));
-        if let Some(waker) = late.waker.take() {
-            waker.wake();
-        }
-    }
-
-    /// Whether it is there. If not, the task is woken by it.
-    pub fn poll(&self, waker: &Waker) -> bool {
-        let mut late = self.awaited();
-        if late.answer.is_none() {
-            late.waker = Some(waker.clone());
-        }
-        late.answer.is_some()
-    }
-
-    /// Takes it, if it is there.
-    pub fn take(&self) -> Option<T> {
-        self.awaited().answer.take()
-    }
-
-    fn awaited(&self) -> MutexGuard<'_, Awaited<T>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
-    }
 }
 
 /// A change of an answer, which is in the client's identifiers.

@@ -5,7 +5,7 @@ use super::{
     scram::{Credential, Hash, allowed},
     users::{User, Users},
 };
-use crate::admission::{Late, UNFINISHED};
+use crate::work::{Late, UNFINISHED};
 use pointsman_wire::{ApiKey, value::Struct};
 use std::{
     collections::{BTreeMap, BTreeSet},

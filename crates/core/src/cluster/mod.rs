@@ -4,7 +4,10 @@
 
 pub mod api_versions;
 pub mod broker_ordinals;
+mod peer;
 pub mod topology;
+
+pub use peer::Peer;
 
 use crate::{config::Address, offsets::LogEndOffsets};
 use std::sync::Arc;

@@ -10,7 +10,7 @@ mod resumptions;
 
 pub use checkpoints::Checkpoints;
 pub use count::{Copied, Copies, Ends};
-pub use resumptions::{Resumption, Resumptions};
+pub use resumptions::{ResumedAt, Resumption, Resumptions};
 
 use std::{
     collections::BTreeMap,

@@ -1,13 +1,36 @@
 //! Where members continued after one switch. Only the first position of a group in a partition counts: later ones follow from it.
 
-use crate::{
-    limits::{MIRROR_BYTES, MIRROR_ENTRY},
-    status::ResumedAt,
-};
+use crate::limits::{MIRROR_BYTES, MIRROR_ENTRY};
+use schemars::JsonSchema;
+use serde::Serialize;
 use std::{
     collections::BTreeSet,
     sync::{Arc, Mutex, MutexGuard, PoisonError},
 };
+
+/// Where a group continues in a copy, from best to worst.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, JsonSchema)]
+#[serde(rename_all = "snake_case")]
+#[schemars(inline)]
+pub enum ResumedAt {
+    /// At its commit on the new cluster.
+    Synced,
+    /// At MirrorMaker's checkpoint.
+    Checkpoint,
+    /// At the first record.
+    Start,
+}
+
+impl ResumedAt {
+    /// As in the status.
+    pub fn word(self) -> &'static str {
+        match self {
+            Self::Synced => "synced",
+            Self::Checkpoint => "checkpoint",
+            Self::Start => "start",
+        }
+    }
+}
 
 /// The position that a group received in one partition.
 #[derive(Debug, Clone, PartialEq, Eq)]

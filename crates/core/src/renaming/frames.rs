@@ -1,7 +1,10 @@
 //! Renaming of the frames on one connection to a broker. Records are never opened.
 
 use super::{fields, names::Renaming};
-use crate::{limits, rules::request::check_entries, session::stream::Intake};
+use crate::{
+    limits,
+    rules::{Intake, request::check_entries},
+};
 use bytes::{Bytes, BytesMut};
 use pointsman_wire::{ApiKey, Cursor, Edits, Kind, Message, Writer, frame::SIZE_LEN, header, value};
 use std::{collections::VecDeque, error::Error, sync::Arc};

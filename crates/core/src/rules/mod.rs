@@ -10,6 +10,7 @@ mod context;
 pub mod error;
 pub(crate) mod error_text;
 pub(crate) mod group_offsets;
+mod intake;
 mod kept_slots;
 pub(crate) mod numbers;
 mod recent_topics;
@@ -58,13 +59,14 @@ mod k89_streams_group_describe;
 mod k90_describe_share_group_offsets;
 
 use crate::cluster::{api_versions::ApiVersions, topology::CoordinatorKind};
+pub use crate::snapshot::Side;
 pub use context::{Context, View, Views};
+pub use intake::Intake;
 pub use k03_metadata::observe;
 pub(crate) use k03_metadata::without_leaders;
 pub use numbers::Asked;
 use pointsman_wire::{ApiKey, tables, value::Struct};
 pub use shape::{Keys, PartitionIds, Partitions};
-pub use side::Side;
 pub use table::rule;
 
 /// Which broker a request is for.

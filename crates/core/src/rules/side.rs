@@ -1,15 +1,7 @@
-//! The two sides of the protocol: while consumers stay on a cluster that produces have left, each request goes where its side is.
+//! The side of each request. While consumers stay on a cluster that produces have left, a request goes where its side is.
 
 use super::k10_find_coordinator;
-
-/// Which side a request belongs to.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Side {
-    /// What is written, and everything that is not [`Side::Consume`]: metadata, transactions, administration.
-    Produce,
-    /// What is read of logs, and everything about groups.
-    Consume,
-}
+use crate::snapshot::Side;
 
 const FIND_COORDINATOR: i16 = 10;
 

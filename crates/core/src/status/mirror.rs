@@ -1,5 +1,6 @@
 //! The status of a chain with `replication: mirrormaker2`.
 
+pub use crate::mirror::ResumedAt;
 use schemars::JsonSchema;
 use serde::Serialize;
 use std::sync::Arc;
@@ -48,28 +49,4 @@ pub struct ReadAgain {
     pub at_least: u64,
     /// All copies from its new position on.
     pub at_most: u64,
-}
-
-/// Where a group continues in a copy, from best to worst.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, JsonSchema)]
-#[serde(rename_all = "snake_case")]
-#[schemars(inline)]
-pub enum ResumedAt {
-    /// At its commit on the new cluster.
-    Synced,
-    /// At MirrorMaker's checkpoint.
-    Checkpoint,
-    /// At the first record.
-    Start,
-}
-
-impl ResumedAt {
-    /// As in the status.
-    pub fn word(self) -> &'static str {
-        match self {
-            Self::Synced => "synced",
-            Self::Checkpoint => "checkpoint",
-            Self::Start => "start",
-        }
-    }
 }

@@ -7,7 +7,7 @@
 use crate::{
     Now, limits,
     rules::{
-        View, error_text,
+        Intake, View, error_text,
         numbers::{self, response::Numbers},
         request::Scan,
     },
@@ -27,19 +27,6 @@ use pointsman_wire::{
     schema::Entity,
 };
 use uuid::Uuid;
-
-/// How a broker's next response is to be taken in.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Intake {
-    /// Whole, then [`Session::response`].
-    Collect,
-    /// By [`Session::begin_stream`], as soon as [`STREAM_HEAD`] bytes are there.
-    Stream,
-    /// Not yet: answers to earlier requests go first.
-    Wait,
-    /// It is larger than any answer to what was asked.
-    TooLarge,
-}
 
 /// Bytes of a frame, size included, that [`Session::begin_stream`] needs.
 pub const STREAM_HEAD: usize = 64;

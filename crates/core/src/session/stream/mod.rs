@@ -4,4 +4,5 @@ mod fetch;
 pub(super) mod produce;
 mod produce_parts;
 
-pub use fetch::{Intake, STREAM_HEAD, Stream};
+pub use crate::rules::Intake;
+pub use fetch::{STREAM_HEAD, Stream};
