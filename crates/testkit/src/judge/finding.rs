@@ -39,13 +39,13 @@ pub enum Kind {
     NeverWritten,
     /// Two different records were read at one offset.
     OffsetReused,
-    /// A record from before an outage came after a newer one. On a table this is [`Self::OutOfOrder`].
+    /// A record that an outage has moved came after a newer one. On a table this is [`Self::OutOfOrder`].
     Late,
     /// A reader of a table ran when a cluster was lost, and never got the last value of a key from before that.
     PassedOver,
     /// A reader started during an outage, and got nothing until its end.
     Waited,
-    /// A transactional producer had to be replaced during an outage: only the lost cluster knows the outcome of its commit.
+    /// A transactional producer had to be replaced, because only the lost cluster knows the outcome of its commit.
     CommitInDoubt,
     /// A reader got a record once more, at any offset.
     Repeated,

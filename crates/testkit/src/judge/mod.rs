@@ -4,6 +4,7 @@
 //! without a proxy. Times count from any origin that all clients share.
 
 mod finding;
+mod outage;
 mod reader;
 #[cfg(test)]
 mod tests;
@@ -14,13 +15,13 @@ use std::collections::{BTreeMap, HashMap};
 use std::ops::Range;
 use std::time::Duration;
 
+use outage::{Outage, Written};
+
 /// All that the applications saw.
 #[derive(Clone, Debug, Default)]
 pub struct Day {
     /// A topic that is deleted and created again has two entries.
     pub topics: Vec<Topic>,
-    /// The times during which a cluster was lost. They excuse the findings of [`Class::NeedsCopy`].
-    pub outages: Vec<Range<Duration>>,
     /// How long a response may take from a broker to the application.
     pub delay: Duration,
 }
@@ -34,6 +35,9 @@ pub struct Topic {
     pub writers: Vec<Writer>,
     /// Its consumers. A group counts as one.
     pub readers: Vec<Reader>,
+    /// The times during which a cluster was lost that may have records of this topic. Each ends before that cluster answers again. They
+    /// can excuse the findings of [`Class::NeedsCopy`].
+    pub outages: Vec<Range<Duration>>,
 }
 
 /// A producer.
@@ -136,24 +140,44 @@ pub struct Verdict {
     pub findings: BTreeMap<Kind, Finding>,
 }
 
+/// A topic, with what the rules for its clients look up.
+struct Evidence<'a> {
+    topic: &'a Topic,
+    written: Written<'a>,
+    outages: Vec<Outage<'a>>,
+    delay: Duration,
+}
+
 impl Day {
     /// Returns a verdict for each client.
     pub fn judge(&self) -> Vec<Verdict> {
         let mut verdicts = Vec::new();
         for topic in &self.topics {
-            verdicts.extend(topic.writers.iter().map(|writer| self.judge_writer(writer)));
-            let mut offsets = HashMap::new();
-            verdicts.extend(topic.readers.iter().map(|each| reader::judge(self, topic, each, &mut offsets)));
+            let (evidence, mut offsets) = (Evidence::new(topic, self.delay), HashMap::new());
+            verdicts.extend(topic.writers.iter().map(|writer| evidence.judge_writer(writer)));
+            verdicts.extend(topic.readers.iter().map(|each| reader::judge(&evidence, each, &mut offsets)));
         }
         verdicts
+    }
+}
+
+impl<'a> Evidence<'a> {
+    fn new(topic: &'a Topic, delay: Duration) -> Self {
+        let mut written = Written::new();
+        for (number, writer) in topic.writers.iter().enumerate() {
+            written
+                .extend(writer.writes.iter().enumerate().map(|(index, write)| (&*write.id, (number, index))));
+        }
+        let outages = topic.outages.iter().map(|time| Outage::new(time, delay, topic, &written)).collect();
+        Self { topic, written, outages, delay }
     }
 
     fn judge_writer(&self, writer: &Writer) -> Verdict {
         let acknowledged = || writer.writes.iter().filter_map(Write::acknowledged);
         let mut verdict = Verdict::new(&writer.name, acknowledged().collect());
-        let is_transactional = writer.writes.iter().any(|write| write.transaction.is_some());
         for error in &writer.errors {
-            let is_in_doubt = error.is_fatal && is_transactional && self.outage_at(error.at).is_some();
+            let is_in_doubt =
+                error.is_fatal && self.outages.iter().any(|outage| outage.explains_doubt(writer, error.at));
             verdict.add(if is_in_doubt { Kind::CommitInDoubt } else { error.kind() }, || error.text());
         }
         if acknowledged().all(|at| at < writer.alive_at) {
@@ -161,19 +185,13 @@ impl Day {
         }
         verdict
     }
-
-    fn outage_at(&self, time: Duration) -> Option<&Range<Duration>> {
-        self.outages.iter().find(|outage| outage.contains(&time))
-    }
-
-    /// The outages whose lost cluster may have the only copy of a record.
-    fn outages_after(&self, write: &Write) -> impl Iterator<Item = &Range<Duration>> {
-        let written = write.acknowledged().unwrap_or_default();
-        self.outages.iter().filter(move |outage| written <= outage.start + self.delay)
-    }
 }
 
 impl Write {
+    fn is_aborted(&self) -> bool {
+        self.outcome == Outcome::Aborted
+    }
+
     fn acknowledged(&self) -> Option<Duration> {
         match self.outcome {
             Outcome::Acknowledged(at) => Some(at),

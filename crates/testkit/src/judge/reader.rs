@@ -2,13 +2,15 @@
 
 use std::collections::{HashMap, HashSet};
 
-use super::{Day, Kind, Outcome, Read, Reader, Topic, Verdict, Write, Writer};
+use super::outage::Place;
+use super::{Evidence, Kind, Read, Reader, Verdict, Write, Writer};
 
 /// A reader's state while its records are replayed.
 struct Replay<'a> {
-    day: &'a Day,
-    topic: &'a Topic,
+    evidence: &'a Evidence<'a>,
     reader: &'a Reader,
+    /// For each [`Place::stream`] the index that came first.
+    first: HashMap<(usize, u32), usize>,
     /// The last delivery of each id.
     seen: HashMap<&'a str, &'a Read>,
     /// For each partition and key the highest index in its writer's records. Keys change their partition when a topic grows.
@@ -20,25 +22,20 @@ struct Replay<'a> {
 
 /// `offsets` has the id that any reader of the topic got at each partition and offset.
 pub(super) fn judge<'a>(
-    day: &'a Day,
-    topic: &'a Topic,
+    evidence: &'a Evidence<'a>,
     reader: &'a Reader,
     offsets: &mut HashMap<(u32, u64), &'a str>,
 ) -> Verdict {
-    let mut written = HashMap::new();
-    for writer in &topic.writers {
-        written.extend(writer.writes.iter().enumerate().map(|(index, write)| (&write.id, (writer, index))));
-    }
     let verdict = Verdict::new(&reader.name, reader.reads.iter().map(|read| read.at).collect());
-    let (seen, newest, last) = Default::default();
-    let mut replay = Replay { day, topic, reader, seen, newest, last, verdict };
+    let (first, seen, newest, last) = Default::default();
+    let mut replay = Replay { evidence, reader, first, seen, newest, last, verdict };
     for read in &reader.reads {
         let other = *offsets.entry((read.partition, read.offset)).or_insert(&read.id);
         if other != read.id {
             replay.verdict.add(Kind::OffsetReused, || format!("{}, and {other}", describe(read)));
         }
-        match written.get(&read.id) {
-            Some(&(writer, index)) => replay.deliver(read, writer, index),
+        match evidence.written.get(&*read.id) {
+            Some(&(writer, index)) => replay.deliver(read, Place { stream: (writer, read.partition), index }),
             None => replay.verdict.add(Kind::NeverWritten, || describe(read)),
         }
     }
@@ -46,11 +43,13 @@ pub(super) fn judge<'a>(
 }
 
 impl<'a> Replay<'a> {
-    fn deliver(&mut self, read: &'a Read, writer: &'a Writer, index: usize) {
+    fn deliver(&mut self, read: &'a Read, place: Place) {
+        let (writer, index) = (&self.evidence.topic.writers[place.stream.0], place.index);
         let write = &writer.writes[index];
-        if write.outcome == Outcome::Aborted {
+        if write.is_aborted() {
             return self.verdict.add(Kind::AbortedRead, || describe(read));
         }
+        self.first.entry(place.stream).or_insert(index);
         self.last.insert(&write.key, index);
         let newest = *self
             .newest
@@ -61,7 +60,7 @@ impl<'a> Replay<'a> {
             Some(earlier) if self.counts(earlier) => self.verdict.add(Kind::Repeated, || describe(read)),
             None if index < newest => {
                 let example = || format!("{}, after {}", describe(read), writer.writes[newest].id);
-                self.verdict.add(self.disorder(read, writer, write), example);
+                self.verdict.add(self.disorder(read, writer, place), example);
             }
             _ => {}
         }
@@ -76,8 +75,12 @@ impl<'a> Replay<'a> {
         self.seen.get(&*write.id).is_some_and(|read| self.counts(read))
     }
 
-    fn disorder(&self, read: &Read, writer: &Writer, write: &Write) -> Kind {
-        if !self.topic.is_table && self.day.outages_after(write).any(|outage| read.at >= outage.start) {
+    fn disorder(&self, read: &Read, writer: &Writer, place: Place) -> Kind {
+        let (write, is_tail) = (&writer.writes[place.index], self.first[&place.stream] < place.index);
+        let Evidence { topic, outages, .. } = self.evidence;
+        if !topic.is_table
+            && outages.iter().any(|outage| outage.explains_late(write, place, read.at, is_tail))
+        {
             Kind::Late
         } else if writer.is_idempotent {
             Kind::OutOfOrder
@@ -87,9 +90,10 @@ impl<'a> Replay<'a> {
     }
 
     fn finish(mut self) -> Verdict {
-        for writer in &self.topic.writers {
-            if self.topic.is_table {
-                self.check_table(writer);
+        let topic = self.evidence.topic;
+        for (number, writer) in topic.writers.iter().enumerate() {
+            if topic.is_table {
+                self.check_table(writer, number);
             } else {
                 self.check_log(writer);
             }
@@ -97,7 +101,7 @@ impl<'a> Replay<'a> {
         for error in &self.reader.errors {
             self.verdict.add(error.kind(), || error.text());
         }
-        if let Some(outage) = self.day.outage_at(self.reader.started)
+        if let Some(outage) = topic.outages.iter().find(|outage| outage.contains(&self.reader.started))
             && let Some(first) = self.reader.reads.first().filter(|first| first.at >= outage.end)
         {
             self.verdict.add(Kind::Waited, || format!("for {:.1?}", first.at - self.reader.started));
@@ -113,7 +117,7 @@ impl<'a> Replay<'a> {
             .reads
             .first()
             .filter(|_| self.reader.starts_at_end)
-            .map(|first| first.at + self.day.delay);
+            .map(|first| first.at + self.evidence.delay);
         let is_needed =
             |write: &&Write| write.partition < self.reader.partitions && write.acknowledged() >= since;
         for write in unread.into_iter().filter(is_needed) {
@@ -125,7 +129,7 @@ impl<'a> Replay<'a> {
         }
     }
 
-    fn check_table(&mut self, writer: &Writer) {
+    fn check_table(&mut self, writer: &Writer, number: usize) {
         let mut keys = HashSet::new();
         for (index, write) in writer.writes.iter().enumerate().rev() {
             let Some(at) = write.acknowledged() else { continue };
@@ -138,8 +142,10 @@ impl<'a> Replay<'a> {
             if last >= Some(index) || (write.is_tombstone && value.is_none()) {
                 continue;
             }
-            let was_running = self.day.outages_after(write).any(|outage| self.reader.started < outage.start);
-            let kind = if was_running && !self.has(write) { Kind::PassedOver } else { Kind::WrongValue };
+            let place = Place { stream: (number, write.partition), index };
+            let is_lost =
+                self.evidence.outages.iter().any(|outage| outage.explains_miss(self.reader, write, place));
+            let kind = if is_lost && !self.has(write) { Kind::PassedOver } else { Kind::WrongValue };
             let held = value.map_or("no value", |held| &held.id);
             let wanted = if write.is_tombstone { "the tombstone " } else { "" };
             let example =

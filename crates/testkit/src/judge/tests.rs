@@ -22,7 +22,7 @@ fn log(keys: &str, reads: &[u64]) -> Day {
     let reads = reads.iter().zip(100..).map(read).collect();
     let writers = vec![Writer { is_idempotent: true, writes, ..Writer::default() }];
     let readers = vec![Reader { partitions: 1, reads, ..Reader::default() }];
-    Day { topics: vec![Topic { is_table: false, writers, readers }], outages: Vec::new(), delay: s(1) }
+    Day { topics: vec![Topic { writers, readers, ..Topic::default() }], delay: s(1) }
 }
 
 fn table(keys: &str, reads: &[u64]) -> Day {
@@ -37,7 +37,7 @@ fn error(at: u64, is_fatal: bool) -> Vec<Error> {
 
 impl Day {
     fn outage(mut self, start: u64, end: u64) -> Self {
-        self.outages.push(s(start)..s(end));
+        self.topics[0].outages.push(s(start)..s(end));
         self
     }
 
@@ -48,6 +48,19 @@ impl Day {
 
     fn reader(mut self, edit: impl FnOnce(&mut Reader)) -> Self {
         edit(&mut self.topics[0].readers[0]);
+        self
+    }
+
+    /// Adds a reader that starts at `started`, and gets records at the given times.
+    fn other(mut self, started: u64, reads: &[(u64, u64)]) -> Self {
+        let read = |&(n, at): &(u64, u64)| Read { at: s(at), id: n.to_string(), partition: 0, offset: n };
+        let reads = reads.iter().map(read).collect();
+        self.topics[0].readers.push(Reader {
+            started: s(started),
+            partitions: 1,
+            reads,
+            ..Reader::default()
+        });
         self
     }
 
@@ -98,6 +111,47 @@ fn a_record_is_late_only_if_an_outage_began_between_its_write_and_its_read() {
     assert_eq!(swapped().outage(200, 210).found(), [OutOfOrder]);
 }
 
+/// Records 0 to 3 are written before an outage, and 4 during it. The reader starts after it.
+fn after_outage(reads: &[u64]) -> Day {
+    log("aaaaa", reads).outage(35, 50).reader(|r| r.started = s(90))
+}
+
+/// A reader that has every record before the next is written.
+const PROMPT: [(u64, u64); 5] = [(0, 1), (1, 11), (2, 21), (3, 31), (4, 41)];
+
+#[test]
+fn a_reader_that_starts_in_lost_history_may_move_none_of_it() {
+    let whole = after_outage(&[4, 0, 1, 2, 3]).other(0, &PROMPT);
+    assert_eq!(whole.found(), [OutOfOrder; 4]);
+    let culprit = [(0, 40), (4, 41), (1, 60), (2, 61), (3, 62)];
+    let rest = after_outage(&[0, 4, 1, 2, 3]).other(0, &PROMPT).other(40, &culprit);
+    assert_eq!(rest.found(), [OutOfOrder; 6]);
+}
+
+#[test]
+fn only_what_a_running_reader_had_not_reached_moves_to_the_end() {
+    let behind = [(0, 1), (1, 11), (4, 41), (2, 60), (3, 61)];
+    let found = after_outage(&[4, 0, 1, 2, 3]).other(0, &behind).found();
+    assert_eq!(found, [OutOfOrder, OutOfOrder, Late, Late, Late, Late]);
+    let mut latest = after_outage(&[4, 0, 1, 2, 3]).other(0, &[(4, 41)]);
+    latest.topics[0].readers[1].starts_at_end = true;
+    assert_eq!(latest.found(), [OutOfOrder; 4], "it never needed them");
+}
+
+#[test]
+fn the_tail_of_a_lost_log_may_move_although_it_was_read() {
+    let waiting = [(0, 60), (1, 61), (2, 62), (4, 63), (3, 64)];
+    let day = after_outage(&[0, 1, 2, 4, 3]).other(0, &PROMPT).other(40, &waiting);
+    assert_eq!(day.found(), [Late, Late, Waited]);
+}
+
+#[test]
+fn an_outage_excuses_nothing_in_other_topics() {
+    let mut day = log("aaa", &[0, 2, 1]).outage(15, 50);
+    day.topics.extend(log("aaa", &[0, 2, 1]).topics.into_iter().chain(table("aab", &[0, 2]).topics));
+    assert_eq!(day.found(), [Late, OutOfOrder, WrongValue]);
+}
+
 #[test]
 fn a_table_needs_only_the_last_value_of_each_key() {
     assert_eq!(table("abaB", &[2]).found(), []);
@@ -123,6 +177,8 @@ fn only_a_running_follower_may_pass_over_a_value() {
     assert_eq!(started(20), [WrongValue, Waited]);
     assert_eq!(started(60), [WrongValue]);
     assert_eq!(table("aab", &[0, 1]).outage(15, 50).found(), [WrongValue]);
+    let skipped = table("aab", &[0, 2]).outage(150, 160);
+    assert_eq!(skipped.found(), [WrongValue], "it had skipped the value before the loss");
 }
 
 #[test]
@@ -168,8 +224,20 @@ fn a_client_is_dead_after_a_fatal_error_or_without_acknowledgements() {
     assert_eq!(day().writer(|w| w.errors = error(20, true)).found(), [Dead]);
     assert_eq!(day().writer(|w| w.alive_at = s(11)).found(), [Dead]);
     assert_eq!(log("", &[]).found(), [Dead]);
-    let fenced = |at| day().transaction(Outcome::Unknown).writer(|w| w.errors = error(at, true)).found();
-    assert_eq!((fenced(20), fenced(60)), (vec![CommitInDoubt], vec![Dead]));
+}
+
+#[test]
+fn an_outage_puts_only_the_commit_in_doubt_that_was_in_flight_at_the_loss() {
+    let fenced = |outcome, times: &[u64]| {
+        let errors = times.iter().flat_map(|at| error(*at, true)).collect();
+        log("aa", &[0, 1]).outage(5, 50).transaction(outcome).writer(|w| w.errors = errors)
+    };
+    assert_eq!(fenced(Outcome::Unknown, &[20]).found(), [CommitInDoubt]);
+    assert_eq!(fenced(Outcome::Unknown, &[4]).found(), [Dead]);
+    assert_eq!(fenced(Outcome::Unknown, &[20, 30]).found(), [Dead, CommitInDoubt]);
+    assert_eq!(fenced(Outcome::Acknowledged(s(30)), &[20]).found(), [Dead], "no outcome is unknown");
+    let on_standby = |w: &mut Writer| w.writes[0].outcome = Outcome::Acknowledged(s(15));
+    assert_eq!(fenced(Outcome::Unknown, &[20]).writer(on_standby).found(), [Dead]);
 }
 
 #[test]

@@ -1,5 +1,6 @@
 //! The clients of a day, by topic.
 
+use std::collections::BTreeSet;
 use std::ops::Range;
 use std::time::Duration;
 
@@ -17,7 +18,8 @@ pub(super) struct Applications<'a> {
     options: &'a Options,
     journal: &'a Journal,
     pub(super) jvm: Jvm,
-    pub(super) outages: Vec<Range<Duration>>,
+    /// Each with the name of a topic that it concerns.
+    outages: Vec<(String, Range<Duration>)>,
     /// A topic that is created again gets another entry.
     topics: Vec<(String, Content)>,
     clients: Vec<Client>,
@@ -44,6 +46,13 @@ impl<'a> Applications<'a> {
 
     pub(super) fn add_topic(&mut self, name: &str, content: Content) {
         self.topics.push((name.to_owned(), content));
+    }
+
+    pub(super) fn add_outage(&mut self, time: &Range<Duration>, has_topic: impl Fn(&str) -> bool) {
+        let names: BTreeSet<&String> = self.topics.iter().map(|(name, _)| name).collect();
+        self.outages.extend(
+            names.into_iter().filter(|name| has_topic(name)).map(|name| (name.clone(), time.clone())),
+        );
     }
 
     pub(super) fn start(&mut self, library: ClientKind, mut spec: DriverSpec) -> Result<(), String> {
@@ -135,8 +144,12 @@ impl<'a> Applications<'a> {
     }
 
     fn history_of(&self, chosen: impl Fn(&Client) -> bool) -> Day {
-        let empty = |content| judge::Topic { is_table: content == Content::Table, ..judge::Topic::default() };
-        let mut topics: Vec<judge::Topic> = self.topics.iter().map(|(_, content)| empty(*content)).collect();
+        let empty = |(name, content): &(String, Content)| judge::Topic {
+            is_table: *content == Content::Table,
+            outages: self.outages.iter().filter(|(of, _)| of == name).map(|(_, time)| time.clone()).collect(),
+            ..judge::Topic::default()
+        };
+        let mut topics: Vec<judge::Topic> = self.topics.iter().map(empty).collect();
         for client in self.clients.iter().filter(|client| chosen(client)) {
             let (events, clock) = (self.events(client), self.journal.clock);
             let (name, errors) = (client.spec.client.clone(), records::errors(&events, clock));
@@ -164,7 +177,7 @@ impl<'a> Applications<'a> {
                 });
             }
         }
-        Day { topics, outages: self.outages.clone(), delay: DELAY }
+        Day { topics, delay: DELAY }
     }
 
     fn events(&self, client: &Client) -> Vec<Event> {

@@ -16,7 +16,6 @@ mod stage;
 pub use options::{Options, USAGE};
 
 use super::traffic::print;
-use crate::judge::Class;
 use crate::process::load_average;
 use journal::Journal;
 use play::Play;
@@ -57,10 +56,9 @@ fn day(options: &Options, setup: &Setup, seed: u64) -> Result<String, String> {
 
     let (failures, logs) = (report.failures(options.exact), format!("logs in {}", journal.dir.display()));
     if !failures.is_empty() {
-        return Err(format!("{}; {logs}", failures.join("; ")));
+        return Err(format!("{}; {}; {logs}", failures.join("; "), report.summary()));
     }
-    let mut summary = vec!["passed".to_owned()];
-    summary.extend(report.counts(|class| class == Class::NeedsCopy));
+    let mut summary = vec!["passed".to_owned(), report.summary()];
     if options.keep {
         summary.push(logs);
     } else {

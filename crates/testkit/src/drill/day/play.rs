@@ -41,6 +41,8 @@ pub(super) struct Play<'a> {
     /// The chain and the index of the cluster that is down, and since when.
     lost: Option<(usize, usize, Duration)>,
     orders_chain: usize,
+    /// Whether both chains have records of the orders.
+    has_migrated: bool,
     seasonal_partitions: u32,
 }
 
@@ -68,6 +70,7 @@ impl<'a> Play<'a> {
             step: 0,
             lost: None,
             orders_chain: 0,
+            has_migrated: false,
             seasonal_partitions: PARTITIONS,
         })
     }
@@ -161,7 +164,7 @@ impl<'a> Play<'a> {
             Event::Crash => self.restart(Process::kill, Duration::ZERO),
             Event::Takeover => self.instance().take_over(),
             Event::Migrate => {
-                self.orders_chain = 1 - self.orders_chain;
+                (self.orders_chain, self.has_migrated) = (1 - self.orders_chain, true);
                 let to = self.stage.chains[self.orders_chain][0].name();
                 self.stage.command(&format!("migrate {} --to {to} --create", self.all_orders().join(" ")))
             }
@@ -228,14 +231,19 @@ impl<'a> Play<'a> {
     /// Starts the lost cluster, if there is one.
     fn bring_back(&mut self) -> Result<(), String> {
         let Some((chain, index, since)) = self.lost.take() else { return Ok(()) };
+        // One cluster has no standby, so its outage excuses nothing.
+        if !self.setup.is_control {
+            let (last, has_migrated) = (self.stage.chains.len() - 1, self.has_migrated);
+            self.applications.add_outage(&(since..self.journal.clock.now()), |topic| match topic {
+                SEASONAL => chain == last,
+                PAYMENTS | PRICES => chain == 0,
+                _ => chain == 0 || has_migrated,
+            });
+        }
         let cluster = &mut self.stage.chains[chain][index];
         cluster.restart(&Vec::from_iter(0..self.options.brokers))?;
         cluster.wait_ready()?;
         self.journal.note(&format!("{} is up", cluster.name()));
-        // One cluster has no standby, so its outage excuses nothing.
-        if !self.setup.is_control {
-            self.applications.outages.push(since..self.journal.clock.now());
-        }
         Ok(())
     }
 

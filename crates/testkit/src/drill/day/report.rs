@@ -24,8 +24,20 @@ impl Report {
         self.problems.iter().take(1).cloned().chain(counts).collect()
     }
 
+    /// The longest silence, and the total of each kind of finding that only a copy can prevent, also if it is 0.
+    pub(super) fn summary(&self) -> String {
+        let longest = self.verdicts.iter().max_by_key(|verdict| verdict.silence.end - verdict.silence.start);
+        let silence = longest.map(|Verdict { client, silence, .. }| {
+            format!("longest silence: {:.1} s ({client})", (silence.end - silence.start).as_secs_f64())
+        });
+        let totals = self.totals(|class| class == Class::NeedsCopy);
+        let counts = [Kind::Late, Kind::PassedOver, Kind::Waited, Kind::CommitInDoubt]
+            .map(|kind| format!("{}: {}", kind.title(), totals.get(&kind).unwrap_or(&0)));
+        silence.into_iter().chain(counts).collect::<Vec<_>>().join("; ")
+    }
+
     /// The total of each kind of finding in some classes.
-    pub(super) fn counts(&self, chosen: impl Fn(Class) -> bool) -> Vec<String> {
+    fn counts(&self, chosen: impl Fn(Class) -> bool) -> Vec<String> {
         self.totals(chosen).iter().map(|(kind, total)| format!("{}: {total}", kind.title())).collect()
     }
 
@@ -58,6 +70,7 @@ impl fmt::Display for Report {
                 }
             }
         }
+        writeln!(f, "\nSummary: {}", self.summary())?;
         self.problems.iter().try_for_each(|problem| writeln!(f, "Problem: {problem}"))
     }
 }
@@ -71,6 +84,17 @@ mod tests {
         let findings = kinds.iter().map(|kind| (*kind, Finding { count: 1, first: String::new() })).collect();
         let verdict = Verdict { client: String::new(), records: 0, silence: Default::default(), findings };
         Report { verdicts: vec![verdict; 2], problems: Vec::new() }
+    }
+
+    #[test]
+    fn the_summary_has_the_longest_silence_and_every_excuse() {
+        let mut report = report(&[Kind::Waited, Kind::Repeated]);
+        report.verdicts[1].client = "slow".into();
+        report.verdicts[1].silence.end = std::time::Duration::from_secs(46);
+        let expected = "longest silence: 46.0 s (slow); late records out of order: 0; values that a running follower \
+                        passed over: 0; readers that got no record during an outage: 2; commits in doubt: 0";
+        assert_eq!(report.summary(), expected);
+        assert!(report.to_string().contains(expected));
     }
 
     #[test]

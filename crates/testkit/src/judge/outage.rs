@@ -1,0 +1,107 @@
+//! What the loss of a cluster explains. The evidence is where readers stood, not how long anything took.
+
+use std::collections::HashMap;
+use std::ops::Range;
+use std::time::Duration;
+
+use super::{Reader, Topic, Write, Writer};
+
+/// A record among those that one writer has sent to one partition.
+#[derive(Clone, Copy)]
+pub(super) struct Place {
+    /// The writer's index, and the partition.
+    pub(super) stream: (usize, u32),
+    /// The index in the writer's records.
+    pub(super) index: usize,
+}
+
+/// For each id the index of its writer, and its index in that writer's records.
+pub(super) type Written<'a> = HashMap<&'a str, (usize, usize)>;
+
+/// An outage of a topic, with the positions of its readers.
+pub(super) struct Outage<'a> {
+    time: &'a Range<Duration>,
+    /// The last time at which the lost cluster's acknowledgement can reach an application.
+    last_answer: Duration,
+    /// The readers that ran at the loss, as they were then.
+    running: Vec<Progress<'a>>,
+    /// The readers that started from the beginning during the outage, as they were at its end.
+    starting: Vec<Progress<'a>>,
+}
+
+/// What a reader had got at some time.
+struct Progress<'a> {
+    reader: &'a Reader,
+    /// The index of the last record of each stream.
+    positions: HashMap<(usize, u32), usize>,
+    /// For each record that it got during the day, whether it had it by then.
+    had: HashMap<&'a str, bool>,
+}
+
+impl<'a> Outage<'a> {
+    pub(super) fn new(time: &'a Range<Duration>, delay: Duration, topic: &'a Topic, ids: &Written) -> Self {
+        let running = topic.readers.iter().filter(|reader| reader.started < time.start);
+        let starting = topic.readers.iter().filter(|r| time.contains(&r.started) && !r.starts_at_end);
+        Self {
+            time,
+            last_answer: time.start + delay,
+            running: running.map(|reader| Progress::new(reader, time.start, ids)).collect(),
+            starting: starting.map(|reader| Progress::new(reader, time.end, ids)).collect(),
+        }
+    }
+
+    /// Whether a record that was read at `at` may stand behind newer ones. `is_tail`: its reader's log begins with an older one.
+    ///
+    /// A record moves if a running reader passes over it. So does the tail of a log, whose end nobody knew at the loss. History that a
+    /// starting reader has skipped is no such tail.
+    pub(super) fn explains_late(&self, write: &Write, place: Place, at: Duration, is_tail: bool) -> bool {
+        let was_needed =
+            |running: &Progress| running.had.contains_key(&*write.id) && running.is_before(place);
+        let has_skipped =
+            |starting: &Progress| !starting.is_before(place) && starting.had.get(&*write.id) != Some(&true);
+        let may_move =
+            self.running.iter().any(was_needed) || (is_tail && !self.starting.iter().any(has_skipped));
+        at >= self.time.start && self.may_hold(write) && may_move
+    }
+
+    /// Whether a reader of a table was running, and had not reached this record at the loss.
+    pub(super) fn explains_miss(&self, reader: &Reader, write: &Write, place: Place) -> bool {
+        let own = self.running.iter().find(|running| std::ptr::eq(running.reader, reader));
+        self.may_hold(write) && own.is_some_and(|own| own.is_before(place))
+    }
+
+    /// Whether a writer's first fatal error since the loss, at `at`, can come from a commit that was in flight then.
+    pub(super) fn explains_doubt(&self, writer: &Writer, at: Duration) -> bool {
+        let since_loss = self.time.start..at;
+        let is_first = !writer.errors.iter().any(|error| error.is_fatal && since_loss.contains(&error.at));
+        let last =
+            writer.writes.iter().rposition(|write| write.acknowledged().is_some_and(|time| time <= at));
+        let next = writer.writes[last.map_or(0, |last| last + 1)..].iter().find(|write| !write.is_aborted());
+        at >= self.time.start
+            && is_first
+            && last.is_none_or(|last| self.may_hold(&writer.writes[last]))
+            && next.is_some_and(|write| write.transaction.is_some() && write.acknowledged().is_none())
+    }
+
+    /// Whether the lost cluster may have the only copy of a record.
+    fn may_hold(&self, write: &Write) -> bool {
+        write.acknowledged().is_none_or(|at| at <= self.last_answer)
+    }
+}
+
+impl<'a> Progress<'a> {
+    fn new(reader: &'a Reader, time: Duration, ids: &Written) -> Self {
+        let (mut positions, mut had) = (HashMap::new(), HashMap::new());
+        for read in &reader.reads {
+            had.entry(&*read.id).or_insert(read.at < time);
+            if let Some(&(writer, index)) = ids.get(&*read.id).filter(|_| read.at < time) {
+                positions.insert((writer, read.partition), index);
+            }
+        }
+        Self { reader, positions, had }
+    }
+
+    fn is_before(&self, place: Place) -> bool {
+        self.positions.get(&place.stream).is_none_or(|position| *position < place.index)
+    }
+}
