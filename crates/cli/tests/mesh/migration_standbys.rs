@@ -284,7 +284,7 @@ async fn a_copy_and_chains_with_a_common_cluster_are_refused() {
     let file = ground.proxy.scratch.0.join("pointsman.yaml");
     let text = std::fs::read_to_string(&file).expect("a file");
     for (from, to, message) in [
-        ("[new, new-standby]", "[new, new-standby, old-standby]", "without a common cluster"),
+        ("[new, new-standby]", "[new, new-standby, old-standby]", "chains that share a cluster"),
         (IDENTICAL, "", "alone, or `replication: identical_offsets`"),
     ] {
         std::fs::write(&file, text.replace(from, to)).expect("a file");
