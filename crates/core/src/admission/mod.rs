@@ -31,7 +31,7 @@ pub use crate::work::Late;
 pub(crate) use crate::work::UNFINISHED;
 pub use guard::Guard;
 pub(crate) use heartbeats::topics_of as streams_topics;
-pub use partitions::{judge_partitions, may_produce, transactional_id};
+pub use partitions::judge_partitions;
 pub use ruling::{Amendment, Ruling};
 pub use table::judge;
 pub(crate) use table::{is_local, passes_unread, refusal};

@@ -19,8 +19,24 @@ use pointsman_wire::{
 };
 use std::num::NonZero;
 
-/// Marks the partitions of a request that the client has no right to. `body`: the request's. Returns whether there are any.
-pub fn judge_partitions(key: ApiKey, version: i16, body: &[u8], scan: &mut Scan, guard: &mut Guard) -> bool {
+impl Scan {
+    /// The topics from that of partition number `first` on. From 0 on they include those without partitions.
+    #[inline]
+    pub(crate) fn topics_from(&self, first: usize) -> &[TopicRef] {
+        let partition = self.partitions.get(first).filter(|_| first > 0);
+        &self.topics[partition.map_or(0, |partition| partition.topic)..]
+    }
+}
+
+/// Marks the partitions from number `first` on that the client has no right to. Returns whether there are any. `body`: the request's; that of a
+/// Produce may end before its topics.
+pub fn judge_partitions(
+    (key, version): (ApiKey, i16),
+    body: &[u8],
+    scan: &mut Scan,
+    first: usize,
+    guard: &mut Guard,
+) -> bool {
     let Some(Check::Topics(operation)) = check(key.0) else { return false };
     // Replicas ask it too.
     let is_reserved = |topic: &TopicRef| topic.name.as_ref().is_some_and(|name| Topic.is_reserved(name));
@@ -30,42 +46,35 @@ pub fn judge_partitions(key: ApiKey, version: i16, body: &[u8], scan: &mut Scan,
     {
         return false;
     }
-    if key == ApiKey::PRODUCE && scan.partitions.iter().any(|partition| partition.transactional) {
-        let id = transactional_id(version, body);
-        if !id.is_some_and(|id| guard.may(Write, TransactionalId, id)) {
-            let code = NonZero::new(error::TRANSACTIONAL_ID);
-            scan.partitions.iter_mut().for_each(|partition| partition.refused = code);
+    if key == ApiKey::PRODUCE {
+        // As in Kafka, one transactional batch without the right refuses the others too.
+        let ((earlier, partitions), code) =
+            (scan.partitions.split_at_mut(first), NonZero::new(error::TRANSACTIONAL_ID));
+        let mut may_write =
+            || transactional_id(version, body).is_some_and(|id| guard.may(Write, TransactionalId, id));
+        if earlier.last().is_some_and(|earlier| earlier.refused == code)
+            || (partitions.iter().any(|partition| partition.transactional) && !may_write())
+        {
+            partitions.iter_mut().for_each(|partition| partition.refused = code);
             return true;
         }
     }
+    let topics = scan.topics_from(first);
+    let from = scan.topics.len() - topics.len();
     // The usual case takes no memory.
     let allowed = |topic: &TopicRef| topic.name.as_ref().is_some_and(|n| guard.has(operation, Topic, n));
-    if scan.topics.iter().all(allowed) {
+    if topics.iter().all(allowed) {
         return false;
     }
-    let codes: Vec<_> = scan.topics.iter().map(|topic| refusal(topic, operation, guard)).collect();
+    let codes: Vec<_> = topics.iter().map(|topic| refusal(topic, operation, guard)).collect();
     let mut refused = false;
-    for partition in &mut scan.partitions {
-        if let Some(code) = codes[partition.topic] {
+    for partition in &mut scan.partitions[first..] {
+        if let Some(code) = codes[partition.topic - from] {
             partition.refused = Some(code);
             refused = true;
         }
     }
     refused
-}
-
-/// The error of a batch that the client may not produce to this topic.
-pub fn may_produce(
-    topic: &TopicRef,
-    transaction: Option<Option<&str>>,
-    guard: &mut Guard,
-) -> Option<NonZero<i16>> {
-    if let Some(id) = transaction
-        && !id.is_some_and(|id| guard.may(Write, TransactionalId, id))
-    {
-        return NonZero::new(error::TRANSACTIONAL_ID);
-    }
-    refusal(topic, Write, guard)
 }
 
 fn refusal(topic: &TopicRef, operation: Operation, guard: &mut Guard) -> Option<NonZero<i16>> {
@@ -79,7 +88,7 @@ fn refusal(topic: &TopicRef, operation: Operation, guard: &mut Guard) -> Option<
 }
 
 /// The transactional id that a Produce request begins with. `body`: its beginning, at least up to the topics.
-pub fn transactional_id(version: i16, body: &[u8]) -> Option<&str> {
+fn transactional_id(version: i16, body: &[u8]) -> Option<&str> {
     let event =
         Cursor::new(tables::request(ApiKey::PRODUCE.0, version)?, version, body.len()).next(body).ok()??;
     match event.kind {

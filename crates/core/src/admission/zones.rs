@@ -16,25 +16,22 @@ use pointsman_wire::{
 use std::sync::Arc;
 use uuid::Uuid;
 
-/// Whether [`judge`] has to see a request of this API.
-pub(crate) fn concerns(key: ApiKey) -> bool {
-    matches!(
-        key,
-        ApiKey::METADATA
-            | ApiKey::OFFSET_COMMIT
-            | ApiKey::OFFSET_FETCH
-            | ApiKey::JOIN_GROUP
-            | ApiKey::HEARTBEAT
-            | ApiKey::TXN_OFFSET_COMMIT
-            | ApiKey::OFFSET_DELETE
-            | ApiKey::CONSUMER_GROUP_HEARTBEAT
-            | ApiKey::SHARE_GROUP_HEARTBEAT
-            | ApiKey::STREAMS_GROUP_HEARTBEAT
-            | ApiKey::DESCRIBE_SHARE_GROUP_OFFSETS
-            | ApiKey::ALTER_SHARE_GROUP_OFFSETS
-            | ApiKey::DELETE_SHARE_GROUP_OFFSETS
-    )
-}
+/// The APIs whose requests [`judge`] has to see.
+pub(crate) const APIS: &[ApiKey] = &[
+    ApiKey::METADATA,
+    ApiKey::OFFSET_COMMIT,
+    ApiKey::OFFSET_FETCH,
+    ApiKey::JOIN_GROUP,
+    ApiKey::HEARTBEAT,
+    ApiKey::TXN_OFFSET_COMMIT,
+    ApiKey::OFFSET_DELETE,
+    ApiKey::CONSUMER_GROUP_HEARTBEAT,
+    ApiKey::SHARE_GROUP_HEARTBEAT,
+    ApiKey::STREAMS_GROUP_HEARTBEAT,
+    ApiKey::DESCRIBE_SHARE_GROUP_OFFSETS,
+    ApiKey::ALTER_SHARE_GROUP_OFFSETS,
+    ApiKey::DELETE_SHARE_GROUP_OFFSETS,
+];
 
 /// Takes refused groups out of a request. `seen`: the virtual cluster as the client sees it. `why` gets the reason for the log.
 pub(crate) fn judge(

@@ -8,6 +8,7 @@ use crate::{
     Now,
     table::{Kind, Table, Usage},
 };
+use pointsman_wire::batch::{BatchHeader, patch_producer};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use uuid::Uuid;
 
@@ -50,4 +51,12 @@ pub(crate) fn opening_id(upstream: i64, batch: Producer, topic: &str, partition:
     let name = format!("pointsman:opening:{upstream}:{}:{}:{topic}:{partition}", batch.epoch, batch.sequence);
     let (_, hash) = Uuid::new_v5(&Uuid::NAMESPACE_URL, name.as_bytes()).as_u64_pair();
     OPENING | hash.cast_signed() & (OPENING - 1)
+}
+
+/// Makes an opening batch of the one whose header is at the start of `records`.
+pub(crate) fn patch_batch(records: &mut [u8], id: i64) {
+    if let Some(header) = BatchHeader::parse(records) {
+        // A batch with an impossible length stays as it is: the broker will refuse it.
+        let _ = patch_producer(records, id, header.producer_epoch, 0);
+    }
 }

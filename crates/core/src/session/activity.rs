@@ -1,6 +1,11 @@
 //! What a session reports for operators: the APIs, topics and groups that its client uses, and the first answers after a switch.
 
-use super::{ExchangeId, Peer, Session, complete::body_at, pipeline::exchange::Exchange};
+use super::{
+    ExchangeId, Peer, Session,
+    complete::body_at,
+    pipeline::exchange::Exchange,
+    stages::{Request, Verdict, Whole},
+};
 use crate::{
     Now,
     clients::{TopicUse, Tracker},
@@ -37,8 +42,8 @@ impl Session {
 
     /// Records the topics or the group of a consumer's translated request.
     #[inline]
-    pub(super) fn track_consumer(&mut self, id: ExchangeId, cx: &Context<'_>) {
-        let Some(exchange) = self.pipeline.get(id) else { return };
+    pub(super) fn track_consumer(&mut self, request: &Request<'_, Whole>, cx: &Context<'_>) -> Verdict {
+        let Some(exchange) = self.pipeline.get(request.id) else { return Ok(()) };
         if is_fetch(exchange.rule.key) {
             track_topics(&mut self.client.tracker, exchange, TopicUse::CONSUME, cx.topology);
         } else if exchange.scan.member.is_some()
@@ -46,12 +51,13 @@ impl Session {
         {
             self.client.tracker.group(group);
         }
+        Ok(())
     }
 
     /// Records the topics of a complete Produce request. Those of a large one are not known earlier.
     #[inline]
     pub(super) fn track_producer(&mut self, done: &Exchange) {
-        if done.rule.key == ApiKey::PRODUCE && self.mesh.is_none() {
+        if self.mesh.is_none() {
             let topology = self.views.topology(ChainIndex::HOME, done.side);
             track_topics(&mut self.client.tracker, done, TopicUse::PRODUCE, topology);
         }

@@ -1,29 +1,21 @@
-//! From a client's request to a translated one that can be routed.
+//! Whole requests: opens their exchanges, takes them through the [stages](super::stages), and carries out what those decide.
 
 use super::{
-    Close, ExchangeId, Output, Session,
-    output::{bad_request, close},
-    pipeline::exchange::{Asked, Exchange, State, Tried, Waiting},
-    refuse::Cause,
+    ExchangeId, Output, Session,
+    output::bad_request,
+    pipeline::exchange::{Exchange, State, Tried},
+    refuse::{self, Cause},
+    stages::{Form, Request, Stop, Verdict, Whole},
 };
 use crate::{
-    Now, limits,
-    metrics::CloseReason,
+    Now,
     rules::{
-        self, Context, Fail, Route, Rule, Side, View, k18_api_versions,
-        request::{self, Scan, ScanError},
-        side,
+        self, Context, Fail, Route, Rule, Side, View, error, k10_find_coordinator, k18_api_versions, side,
     },
     snapshot::ChainIndex,
 };
 use bytes::{Bytes, BytesMut};
-use pointsman_wire::{
-    ApiKey, header,
-    schema::Message,
-    tables,
-    value::{self, Struct},
-};
-use std::mem::take;
+use pointsman_wire::{ApiKey, header, value};
 
 impl Session {
     /// Takes one complete request frame, size included.
@@ -35,36 +27,11 @@ impl Session {
         let (key, version, correlation, len) = header;
         let side = side::of_request(key, &frame);
         let Some((id, rule)) = self.admit(key, version, side, correlation, now, out) else { return };
-        self.begin_reconciliation(rule.key, now);
-        match rule.route {
-            Route::Local if rule.key == ApiKey::SASL_HANDSHAKE => self.handshake(id, &frame, out),
-            Route::Local if rule.key == ApiKey::SASL_AUTHENTICATE => self.authenticate(id, &frame, now, out),
-            Route::Local => {
-                self.note_software(&frame);
-                let request =
-                    self.exchange_of(id).and_then(|exchange| exchange.decode(&frame)).unwrap_or_default();
-                let answer = k18_api_versions::misrouted(&request, &self.virtual_cluster.cluster_id)
-                    .unwrap_or_else(|| {
-                        k18_api_versions::response(&self.virtual_cluster.api_versions, version)
-                    });
-                self.answer(id, &answer, out);
-            }
-            _ if self.is_governed() && !self.meter_request(id, &frame, now, out) => return,
-            _ => {
-                if let Some(frame) = self.authorize(id, frame, 4 + len, out)
-                    && let Some(frame) = self.guard_zone(id, frame, 4 + len, out)
-                    && let Some(frame) = self.attend_seeks((id, rule.key), frame, 4 + len, now, out)
-                    && let Some(frame) = self.govern(id, frame, 4 + len, now, out)
-                {
-                    if self.is_about_users(ApiKey(key)) {
-                        self.manage_users(id, &frame.freeze(), 4 + len, out);
-                    } else if self.mesh.is_some() {
-                        self.distribute(id, frame, 4 + len, now, out);
-                    } else {
-                        self.dispatch(id, frame, 4 + len, now, out);
-                    }
-                }
-            }
+        let mut request = Request::new(id, (rule.key, version), Whole::new(frame, 4 + len), now, out);
+        match self.client_stages(&mut request) {
+            Err(stop) => self.stop(request, stop),
+            Ok(()) if self.mesh.is_some() => self.distribute(id, request.form.frame, 4 + len, now, out),
+            Ok(()) => self.forward(request),
         }
         self.pipeline.weigh(id);
         self.flush(now, out);
@@ -84,26 +51,7 @@ impl Session {
         if let Some(api) = self.api_metrics(key) {
             api.requests.add(1);
         }
-        if let Some(why) = self.keeps_out(key, now) {
-            close(CloseReason::NotAuthenticated, why, out);
-            return None;
-        }
-        let offered = &self.virtual_cluster.api_versions;
-        // Also for ApiVersions: an empty offer would mean that nothing is supported, which some clients take as final.
-        if offered.apis.is_empty() && rules::rule(key).is_some() {
-            close(CloseReason::NoCluster, "no cluster of the chain has been reached yet".into(), out);
-            return None;
-        }
-        let rule =
-            rules::rule(key).filter(|rule| rule.key == ApiKey::API_VERSIONS || offered.allows(key, version));
-        let Some(rule) = rule else {
-            let name = tables::api(key).map_or("an api", |a| a.name);
-            let detail = format!(
-                "api key {key} version {version} ({name}) is not offered; the client must use ApiVersions"
-            );
-            bad_request(detail, out);
-            return None;
-        };
+        let rule = self.header_stages(key, version, now).map_err(|why| out.close_for(why)).ok()?;
         let scan = self.pipeline.spares.take();
         let id = self.pipeline.push(Exchange {
             rule,
@@ -155,115 +103,134 @@ impl Session {
         self.flush(now, out);
     }
 
-    /// Translates a request and routes it. `body_at` counts from the start of the frame.
+    /// Takes a request that has passed the client's stages before: in a branch, or at a replay. Its body starts `at` in its frame.
     pub(crate) fn dispatch(
         &mut self,
         id: ExchangeId,
-        mut frame: BytesMut,
-        body_at: usize,
+        frame: BytesMut,
+        at: usize,
         now: Now,
         out: &mut Output,
     ) {
+        if let Some(api) = self.exchange_of(id).map(Exchange::api) {
+            self.forward(Request::new(id, api, Whole::new(frame, at), now, out));
+        }
+    }
+
+    /// Takes a request through the stages of the chain, and routes it.
+    fn forward(&mut self, mut request: Request<'_, Whole>) {
+        let (id, now) = (request.id, request.now);
         let Some(view) = self.view_of(id) else {
-            return self.dispatch_nowhere(id, frame, body_at, now, out);
+            return self.dispatch_nowhere(id, request.form.frame, request.form.at, now, request.out);
         };
         let cx = view.context();
-        let is_governed = self.is_governed();
-        let rack = if is_governed { self.near_rack(id, &frame, body_at) } else { None };
-        let Some(exchange) = self.exchange(id) else { return };
-        let (rule, version) = (exchange.rule, exchange.version);
-        exchange.since = Some(cx.active.since);
-        exchange.scan.is_governed = is_governed;
-        let is_about_broker = matches!(rule.route, Route::Slot(_) | Route::ConfigResources);
-        let may_replay = cx.chain.one_log.is_some() && is_about_offsets(rule.key);
-        if matches!(rule.fail, Fail::Replay) || is_about_broker || may_replay {
-            exchange.original = Some(Bytes::copy_from_slice(&frame));
+        match self.chain_stages(&mut request, &cx) {
+            Ok(()) => self.route(request, &cx),
+            Err(stop) => {
+                self.stop(request, stop);
+                self.defer_rejoin(id, now);
+            }
         }
-        if let Err(why) = prepare(rule, version, &mut frame, body_at, &cx, &mut exchange.scan) {
-            return out.close_for(why);
-        }
-        self.watch_beginnings(id, rule.key, &frame);
-        if rule.key == ApiKey::PRODUCE {
-            self.order_guard().serves(cx.active.since, now);
-        }
-        if let Err(what) = self.before_send(id, &mut frame, body_at, &cx, now, out) {
-            // Before its answer takes memory.
-            drop(frame);
-            self.intercepted(id, what, out);
-            return self.defer_rejoin(id, now);
-        }
-        if self.reads.followers.is_some() {
-            self.read_near(id, rack, &mut frame, &cx, now);
-        }
-        self.track_consumer(id, &cx);
-        let until = now + limits::LOOKUP_WAIT;
-        self.route(id, Waiting { frame, until, asked: Asked::Nothing }, &cx, now, out);
     }
 
     /// Without a cluster the request is only read, so that its refusal names everything that it is about.
     pub(crate) fn dispatch_nowhere(
         &mut self,
         id: ExchangeId,
-        mut frame: BytesMut,
-        body_at: usize,
+        frame: BytesMut,
+        at: usize,
         now: Now,
         out: &mut Output,
     ) {
-        let Some(side) = self.exchange_of(id).map(|exchange| exchange.side) else { return };
-        let view = View::new(&self.views, ChainIndex::HOME, side);
-        let Some(exchange) = self.exchange(id) else { return };
-        let (rule, version) = (exchange.rule, exchange.version);
-        if rule.key == ApiKey::METADATA {
+        let Some(exchange) = self.pipeline.get_mut(id) else { return };
+        let view = View::new(&self.views, ChainIndex::HOME, exchange.side);
+        if exchange.rule.key == ApiKey::METADATA {
             exchange.original = Some(Bytes::copy_from_slice(&frame));
         }
-        if let Err(why) = prepare(rule, version, &mut frame, body_at, &view.context(), &mut exchange.scan) {
-            return out.close_for(why);
+        // The frame is freed before its answer takes memory.
+        let translated = Whole::new(frame, at).translate(exchange, &view.context());
+        match translated {
+            Ok(()) => self.refuse(id, Cause::Switch, now, out),
+            Err(why) => out.close_for(why),
         }
+    }
+
+    #[cold]
+    fn stop(&mut self, Request { id, form, out, .. }: Request<'_, Whole>, stop: Stop) {
         // Before its answer takes memory.
-        drop(frame);
-        self.refuse(id, Cause::Switch, now, out);
+        drop(form);
+        match stop {
+            Stop::Answer(answer) => self.answer(id, &answer, out),
+            Stop::Encoded(answer) => self.answer_with(id, &answer, out),
+            Stop::Taken => {}
+            Stop::Park => {
+                if let Some(exchange) = self.exchange(id) {
+                    exchange.state = State::Parked;
+                }
+            }
+            Stop::Close(why) => out.close_for(why),
+        }
+    }
+
+    /// Answers ApiVersions and logins, which no broker sees.
+    pub(crate) fn answer_locally(&mut self, request: &mut Request<'_, Whole>) -> Verdict {
+        let (id, frame) = (request.id, &request.form.frame);
+        match request.key {
+            ApiKey::SASL_HANDSHAKE => self.handshake(id, frame, request.out),
+            ApiKey::SASL_AUTHENTICATE => self.authenticate(id, frame, request.now, request.out),
+            _ => {
+                self.note_software(frame);
+                let asked =
+                    self.exchange_of(id).and_then(|exchange| exchange.decode(frame)).unwrap_or_default();
+                let of = &self.virtual_cluster;
+                let offer = || k18_api_versions::response(&of.api_versions, request.version);
+                return Err(Stop::Answer(
+                    k18_api_versions::misrouted(&asked, &of.cluster_id).unwrap_or_else(offer),
+                ));
+            }
+        }
+        Err(Stop::Taken)
+    }
+
+    /// Keeps a request as the client sent it, if it may be replayed or its answer needs it.
+    pub(crate) fn keep_original(&mut self, request: &Request<'_, Whole>, cx: &Context<'_>) -> Verdict {
+        let Some(exchange) = self.exchange(request.id) else { return Ok(()) };
+        let is_about_broker = matches!(exchange.rule.route, Route::Slot(_) | Route::ConfigResources);
+        let may_replay = cx.chain.one_log.is_some() && is_about_offsets(request.key);
+        if matches!(exchange.rule.fail, Fail::Replay) || is_about_broker || may_replay {
+            exchange.original = Some(Bytes::copy_from_slice(&request.form.frame));
+        }
+        Ok(())
+    }
+
+    /// Binds a request to the cluster of `cx`, and translates it.
+    #[inline]
+    pub(crate) fn translate(&mut self, request: &mut Request<'_, impl Form>, cx: &Context<'_>) -> Verdict {
+        let is_governed = self.is_governed();
+        let Some(exchange) = self.exchange(request.id) else { return Err(Stop::Taken) };
+        (exchange.since, exchange.scan.is_governed) = (Some(cx.active.since), is_governed);
+        request.form.translate(exchange, cx).map_err(Stop::Close)
+    }
+
+    /// Only brokers ask for share coordinators, and fetch as replicas: with that they say how far they have copied a log. Others are
+    /// refused, as by Kafka.
+    pub(crate) fn refuse_brokers(&self, request: &Request<'_, Whole>, cx: &Context<'_>) -> Verdict {
+        let Some(exchange) = self.exchange_of(request.id) else { return Ok(()) };
+        if exchange.scan.share_coordinator {
+            let asked = exchange.decode(&request.form.frame).unwrap_or_default();
+            return Err(Stop::Answer(k10_find_coordinator::refusal(&asked)));
+        }
+        match exchange.rule.route {
+            Route::Leaders(shape) if exchange.scan.as_replica => {
+                let code = error::TOPIC_AUTHORIZATION_FAILED;
+                Err(refuse::partitions(exchange.api(), shape, &exchange.scan, None, code, Some(cx)).into())
+            }
+            _ => Ok(()),
+        }
     }
 }
 
 /// Whether a request reads or writes a group's offsets outside a transaction. With one log it means the same before and after a switch.
 pub(super) fn is_about_offsets(key: ApiKey) -> bool {
     matches!(key, ApiKey::OFFSET_COMMIT | ApiKey::OFFSET_FETCH)
-}
-
-/// Edits and translates a request in place, and notes in `scan` what it is about.
-fn prepare(
-    rule: &'static Rule,
-    version: i16,
-    frame: &mut BytesMut,
-    body_at: usize,
-    cx: &Context<'_>,
-    scan: &mut Scan,
-) -> Result<(), Close> {
-    let bad = |detail| Close { reason: CloseReason::BadRequest, detail };
-    let message =
-        tables::request(rule.key.0, version).ok_or_else(|| bad("the tables lack this version".into()))?;
-    let refused = |error: ScanError| Close::of_request(message, version, &error);
-    if let Some(edit) = rule.edit_request {
-        request::check_size(rule, message, version, &frame[body_at..]).map_err(refused)?;
-        *frame = edited(message, version, take(frame), body_at, |body| edit(body, cx)).map_err(bad)?;
-    }
-    request::translate(rule, message, version, &mut frame[body_at..], cx, scan).map_err(refused)
-}
-
-/// A frame with another body.
-fn edited(
-    message: &'static Message,
-    version: i16,
-    frame: BytesMut,
-    body_at: usize,
-    edit: impl FnOnce(&mut Struct),
-) -> Result<BytesMut, String> {
-    let mut edited = frame[..body_at].to_vec();
-    let mut body =
-        value::decode(message, version, &frame.freeze().slice(body_at..)).map_err(|e| e.to_string())?;
-    edit(&mut body);
-    value::encode(message, version, &body, &mut edited).map_err(|e| e.to_string())?;
-    let size = u32::try_from(edited.len() - 4).map_err(|e| e.to_string())?;
-    edited[..4].copy_from_slice(&size.to_be_bytes());
-    Ok(BytesMut::from(Bytes::from(edited)))
 }

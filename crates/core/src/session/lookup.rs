@@ -6,6 +6,7 @@ use super::{
     complete::body_at,
     links::Purpose,
     pipeline::exchange::{Asked, State, Waiting},
+    stages::{Form, Hold, Request},
 };
 use crate::{
     Now,
@@ -19,6 +20,31 @@ use pointsman_wire::{ApiKey, error::DecodeError, header, value};
 use std::sync::Arc;
 
 impl Session {
+    /// Holds a Produce for a topic that the topology lacks. Other requests wait when their brokers are chosen.
+    #[inline]
+    pub(crate) fn await_topics(
+        &self,
+        request: &mut Request<'_, impl Form>,
+        cx: &Context<'_>,
+    ) -> Result<(), Hold> {
+        let Some(scan) = self.exchange_of(request.id).map(|exchange| &exchange.scan) else { return Ok(()) };
+        if matches!(scan.leader, request::Leader::One(_)) || request.is_last_chance() {
+            return Ok(());
+        }
+        let is_unknown = |of_topic: &[request::PartitionRef]| {
+            let name = scan.topics.get(of_topic[0].topic).and_then(|topic| topic.name.as_ref());
+            name.is_some_and(|name| !cx.topology.topics.contains_key(name))
+                && of_topic.iter().any(|partition| partition.refused.is_none())
+        };
+        if !scan.partitions[request.form.first()..].chunk_by(|a, b| a.topic == b.topic).any(is_unknown) {
+            return Ok(());
+        }
+        if request.hold.asked == Asked::Nothing {
+            self.stale_topics(request.id, true, request.out);
+        }
+        Err(Hold { asked: Asked::Topology, ..request.hold })
+    }
+
     /// Reports the metadata of a request's topics as stale. With `unknown`, only that of unknown topics.
     pub(crate) fn stale_topics(&self, id: ExchangeId, unknown: bool, out: &mut Output) {
         let Some(exchange) = self.exchange_of(id) else { return };

@@ -5,7 +5,7 @@
 //! cluster. Large Fetch responses are not collected (see [`stream`]), nor are large Produce requests (see [`Session::receive`]).
 //!
 //! ```text
-//!  request ─▶ translate ─▶ route ─┬─▶ whole ──▶ one broker ────────────▶ translate ─┐
+//!  request ──▶ stages ───▶ route ─┬─▶ whole ──▶ one broker ────────────▶ translate ─┐
 //!                                 ├─▶ split ──▶ several brokers ─▶ merge ───────────┼─▶ in order ─▶ client
 //!                                 ├─▶ answered here ────────────────────────────────┤
 //!                                 └─▶ waits for a topology or a coordinator ─▶ route┘
@@ -18,7 +18,6 @@ mod complete;
 mod dispatch;
 mod fail;
 mod groups;
-mod interceptors;
 mod links;
 mod lookup;
 mod mesh;
@@ -32,6 +31,7 @@ mod refuse;
 mod route;
 mod send;
 mod split;
+mod stages;
 pub mod stream;
 mod traffic;
 mod zone;
@@ -48,10 +48,7 @@ use crate::{
     snapshot::{Chain, ChainIndex, Term, VirtualCluster},
     work::Executor,
 };
-use access::{
-    authentication::Authentication,
-    authorization::{self, Granted},
-};
+use access::{authentication::Authentication, authorization::Granted};
 use groups::{Member, library::Library};
 use links::{BOOTSTRAP, Link};
 use mesh::Mesh;
@@ -61,7 +58,6 @@ use pipeline::{
     Pipeline,
     exchange::{Exchange, ExchangeId, State, Waiting},
 };
-use pointsman_wire::ApiKey;
 use producers::{opening::Arrivals, redirect::Redirects};
 use reads::Reads;
 use std::{collections::BTreeMap, net::Ipv4Addr, sync::Arc};
@@ -483,27 +479,9 @@ impl Session {
             if let Some(api) = self.api_metrics(done.rule.key.0) {
                 api.latency.record(now.saturating_sub(done.received));
             }
-            if let State::Gathered(pieces) = &done.state
-                && self.reads_response(&done)
-            {
-                done.state = State::Ready(pieces.concat().into());
+            if let Err(why) = self.before_reply(&mut done, now) {
+                return out.close_for(why);
             }
-            if self.client.meter.is_some() {
-                self.meter_response(&mut done, now);
-            }
-            if let (State::Ready(frame), Some(amendment)) = (&done.state, done.amendment.take()) {
-                let Some(frame) = authorization::amended(&done, amendment, frame, &self.virtual_cluster)
-                else {
-                    let detail = format!("an answer to api key {} cannot be filtered", done.rule.key);
-                    return close(CloseReason::BadResponse, detail, out);
-                };
-                done.state = State::Ready(frame);
-            }
-            self.track_producer(&done);
-            self.end_reconciliation(&done);
-            self.note_beginnings(&done);
-            self.repeat_group_error(&mut done);
-            self.keep_joining(&mut done);
             self.pipeline.spares.give(done.scan);
             match done.state {
                 State::Ready(frame) => out.replies.push(frame),
@@ -520,12 +498,6 @@ impl Session {
             );
             close(CloseReason::UpstreamFailed, detail, out);
         }
-    }
-
-    /// Whether a complete response is read again before it reaches the client. Only a Fetch response may leave in pieces.
-    fn reads_response(&self, done: &Exchange) -> bool {
-        let is_checked = self.client.meter.is_some() || done.amendment.is_some();
-        is_checked || self.client.is_branch || done.rule.key != ApiKey::FETCH
     }
 
     /// Whether something will still answer the first request: a broker, a deadline, or the end of a switch.

@@ -45,6 +45,12 @@ pub struct Close {
 }
 
 impl Close {
+    /// For a Produce with `acks=0` none of whose topics has a route. Otherwise closing would lose the records of the others too.
+    pub(crate) fn of_unrouted() -> Self {
+        let detail = "a Produce request with acks=0 for a topic that does not exist".to_owned();
+        Self { reason: CloseReason::BadRequest, detail }
+    }
+
     /// For a request that cannot be decoded, or that names too many things.
     pub(crate) fn of_request(message: &Message, version: i16, error: &ScanError) -> Self {
         let is_large = matches!(error, ScanError::TooMany(..));

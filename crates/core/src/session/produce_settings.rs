@@ -1,62 +1,28 @@
 //! The `produce` settings of the active cluster: `acks=1` is raised, and batches that are too large or have another codec are refused.
 //! Only the header of a batch is read. Brokers accept one batch for each partition of a request.
 
-use super::{Close, ExchangeId, Session};
-use crate::{config::ProduceConfig, metrics::CloseReason, rules::request::Scan};
-use pointsman_wire::{
-    ApiKey,
-    batch::{ATTRIBUTES_AT, MAGIC_AT},
-    cursor::Kind,
-    edit::walk,
-    tables::produce_request as ids,
+use super::{
+    Close, Session,
+    stages::{Form, Request, Stop, Verdict},
 };
+use crate::{config::ProduceConfig, metrics::CloseReason, rules::request::Scan};
+use pointsman_wire::batch::{ATTRIBUTES_AT, MAGIC_AT};
 use std::num::NonZero;
 
 const MESSAGE_TOO_LARGE: i16 = 10;
 const UNSUPPORTED_COMPRESSION_TYPE: i16 = 76;
-/// `Acks` and `TimeoutMs` end the part of a request before its topics.
-const ACKS_FROM_END: usize = 6;
 
 impl Session {
-    /// Applies the settings to a complete request.
-    pub(crate) fn apply_produce_settings(&mut self, id: ExchangeId, body: &mut [u8]) -> Result<(), Close> {
-        let Some(settings) = self.virtual_cluster.home().produce else { return Ok(()) };
-        let Some(exchange) =
-            self.pipeline.get_mut(id).filter(|exchange| exchange.rule.key == ApiKey::PRODUCE)
-        else {
-            return Ok(());
-        };
-        let Ok(message) = ApiKey::PRODUCE.request(exchange.version) else { return Ok(()) };
-        let (scan, mut acks_at, mut partitions, mut refused) = (&mut exchange.scan, 0, 0, 0);
-        let walked =
-            walk(message, exchange.version, body, |event, bytes| match (event.field.id, event.kind) {
-                (ids::ACKS, _) => acks_at = event.at,
-                (ids::TOPIC_DATA_PARTITION_DATA_INDEX, _) => partitions += 1,
-                (ids::TOPIC_DATA_PARTITION_DATA_RECORDS, Kind::Chunk { .. }) => {
-                    refused += u64::from(refuse_batch(&settings, scan, partitions - 1, bytes, bytes.len()));
-                }
-                _ => {}
-            });
-        debug_assert!(walked.is_ok(), "it was walked before");
+    #[inline]
+    pub(crate) fn apply_produce_settings(&mut self, request: &mut Request<'_, impl Form>) -> Verdict {
+        let Some(settings) = &self.virtual_cluster.home().produce else { return Ok(()) };
+        let Some(exchange) = self.pipeline.get_mut(request.id) else { return Ok(()) };
+        let (scan, mut refused) = (&mut exchange.scan, 0);
+        request.form.each_batch(request.version, |number, header, len| {
+            refused += u64::from(refuse_batch(settings, scan, number, header, len));
+        });
         self.metrics.refused_batches.add(refused);
-        raise_acks(&settings, &mut body[acks_at..], refused > 0)
-    }
-
-    /// Applies the settings to the next batch of a large request. It has `len` bytes, and begins with `header`.
-    pub(crate) fn apply_produce_settings_to_batch(
-        &mut self,
-        id: ExchangeId,
-        prelude: &mut [u8],
-        header: &[u8],
-        len: usize,
-    ) -> Result<(), Close> {
-        let Some(settings) = self.virtual_cluster.home().produce else { return Ok(()) };
-        let number = self.last_partition(id);
-        let Some(exchange) = self.exchange(id) else { return Ok(()) };
-        let refused = refuse_batch(&settings, &mut exchange.scan, number, header, len);
-        self.metrics.refused_batches.add(refused.into());
-        let acks_at = prelude.len().saturating_sub(ACKS_FROM_END);
-        raise_acks(&settings, &mut prelude[acks_at..], refused)
+        raise_acks(settings, request.form.acks(scan), refused > 0).map_err(Stop::Close)
     }
 }
 

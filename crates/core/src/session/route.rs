@@ -182,6 +182,17 @@ impl Session {
         }
     }
 
+    /// The broker that gets a batch: its leader, or else any, which answers with the right error.
+    pub(crate) fn broker_of_batch(
+        &self,
+        id: ExchangeId,
+        topic: Option<&str>,
+        index: i32,
+        cx: &Context<'_>,
+    ) -> Option<Peer> {
+        topic.and_then(|topic| cx.leader(topic, index)).or_else(|| self.any(id, &[], cx))
+    }
+
     /// A broker for a request that any can serve: the one that served the last, else one that is connected, else the slot's own, else any
     /// listed, else a bootstrap server.
     pub(crate) fn any(&self, id: ExchangeId, tried: &[Peer], cx: &Context<'_>) -> Option<Peer> {

@@ -4,14 +4,13 @@ use super::{
     ExchangeId, Outgoing, Output, Peer, Session,
     links::Purpose,
     pipeline::exchange::{Asked, Exchange, State, Waiting},
-    producers::opening::{self, Checked},
     refuse::Cause,
     route::Target,
+    stages::{Hold, Request, Whole},
 };
 use crate::{
     Now,
     cluster::topology::CoordinatorKind,
-    limits,
     rules::{Context, request::Leader},
 };
 use bytes::BytesMut;
@@ -28,60 +27,32 @@ impl Session {
                 continue;
             }
             let state = self.exchange(id).map(|e| std::mem::replace(&mut e.state, State::Routing));
-            let Some(State::Waiting(mut waiting)) = state else { continue };
+            let Some(State::Waiting(Waiting { mut frame, at, until, asked })) = state else { continue };
             let Some(view) = self.view_of(id) else {
                 self.refuse(id, Cause::Switch, now, out);
                 continue;
             };
             let cx = view.context();
-            if waiting.asked == Asked::Topology {
-                self.complete_ids(id, &mut waiting.frame, &cx);
+            if matches!(asked, Asked::Topology | Asked::Admission) {
+                self.complete_ids(id, &mut frame, &cx);
             }
-            self.route(id, waiting, &cx, now, out);
+            let Some(api) = self.exchange_of(id).map(Exchange::api) else { continue };
+            let mut request = Request::new(id, api, Whole::new(frame, at), now, out);
+            request.hold = Hold { asked, until };
+            self.route(request, &cx);
         }
     }
 
     /// Sends a request, or lets it wait for what it lacks.
-    pub(crate) fn route(
-        &mut self,
-        id: ExchangeId,
-        mut waiting: Waiting,
-        cx: &Context<'_>,
-        now: Now,
-        out: &mut Output,
-    ) {
-        if waiting.asked == Asked::Admission && self.is_settling() {
-            return self.wait(id, Waiting { until: now + limits::HOLD_POLL, ..waiting });
+    pub(crate) fn route(&mut self, mut request: Request<'_, Whole>, cx: &Context<'_>) {
+        let held = self.send_stages(&mut request, cx).err();
+        let (last_chance, Hold { asked, until }) = (request.is_last_chance(), held.unwrap_or(request.hold));
+        let Request { id, form: Whole { frame, at, .. }, now, out, .. } = request;
+        let waiting = Waiting { frame, at, until, asked };
+        if held.is_some() {
+            return self.wait(id, waiting);
         }
-        // First, so that limits and breakers do not count a redirected batch.
-        self.redirect(id, 0, cx, now);
-        if self.is_governed()
-            && let Some(until) = self.govern_produce(id, &waiting.frame, now, out)
-        {
-            return self.wait(id, Waiting { until, asked: Asked::Admission, ..waiting });
-        }
-        if waiting.asked == Asked::Admission {
-            (waiting.until, waiting.asked) = (now + limits::LOOKUP_WAIT, Asked::Nothing);
-            self.complete_ids(id, &mut waiting.frame, cx);
-        }
-        self.refuse_behind(id, 0);
-        self.refuse_replaced(id, 0, cx, out);
-        let last_chance = now >= waiting.until || waiting.asked == Asked::Openings;
-        let mut target = self.target(id, &waiting.frame, cx, last_chance);
-        if opening::has_arrivals(cx) && matches!(target, Target::Whole(_) | Target::Leaders(_)) {
-            match self.check_openings((id, 0), cx, now, out) {
-                Checked::Unchanged => {}
-                Checked::Waits(until) => {
-                    return self.wait(id, Waiting { until, asked: Asked::Openings, ..waiting });
-                }
-                Checked::Opens(opens) => {
-                    let patched = opening::patch_request(&mut waiting.frame, &opens);
-                    debug_assert!(patched.is_ok(), "it was walked before");
-                    target = self.target(id, &waiting.frame, cx, last_chance);
-                }
-            }
-        }
-        let target = self.keep_order(id, target, now);
+        let target = self.target(id, &waiting.frame, cx, last_chance);
         self.carry_out(id, target, waiting, cx, now, out);
     }
 

@@ -3,9 +3,11 @@
 //! The zone follows from the client's address and from the client id of each request. Nothing is learned from earlier requests, because a
 //! consumer fetches on other connections than it commits on, perhaps through other instances.
 
-use super::{ExchangeId, Output, Session};
+use super::{
+    Session,
+    stages::{Request, Verdict, Whole},
+};
 use crate::{admission, rules::Views, signal::Signal, snapshot::VirtualCluster, traffic::label};
-use bytes::BytesMut;
 use std::sync::Arc;
 
 /// What the copy is chosen from.
@@ -49,36 +51,24 @@ impl Session {
         }
     }
 
-    /// Keeps a client from the groups of other zones. The request's body starts `at` in its frame. Returns what is left of it; `None`: it is
-    /// answered.
-    #[inline]
-    pub(super) fn guard_zone(
-        &mut self,
-        id: ExchangeId,
-        frame: BytesMut,
-        at: usize,
-        out: &mut Output,
-    ) -> Option<BytesMut> {
+    /// Keeps a client from the groups of other zones.
+    pub(super) fn guard_zone(&mut self, request: &mut Request<'_, Whole>) -> Verdict {
         if self.virtual_cluster.routes.as_ref().is_none_or(|routes| routes.zoned.is_none()) {
-            return Some(frame);
+            return Ok(());
         }
-        let api = self.exchange_of(id).map(|exchange| (exchange.rule.key, exchange.version))?;
-        if !admission::zones::concerns(api.0) {
-            return Some(frame);
-        }
-        let mut refusal = None;
-        let left = self.apply_ruling(id, frame, at, out, &mut |session, request| {
-            admission::zones::judge(api, request, &session.virtual_cluster, &mut refusal)
+        let (api, mut refusal) = ((request.key, request.version), None);
+        let verdict = self.apply_ruling(request, &mut |session, body| {
+            admission::zones::judge(api, body, &session.virtual_cluster, &mut refusal)
         });
         if let Some(why) = refusal {
             self.metrics.zone_refusals.add(1);
             let client_id = self.client.origin.as_ref().map(|origin| label(&origin.client_id));
-            out.signals.push(Signal::ZoneRefused {
+            request.out.signals.push(Signal::ZoneRefused {
                 virtual_cluster: self.virtual_cluster.name.clone(),
                 client: (self.client.authentication.host(), client_id.unwrap_or_default()),
                 why,
             });
         }
-        left
+        verdict
     }
 }

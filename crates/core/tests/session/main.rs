@@ -54,6 +54,7 @@ mod settling;
 mod share;
 mod sidings;
 mod split;
+mod stages;
 mod standby;
 mod stream;
 mod switch;

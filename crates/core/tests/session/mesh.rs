@@ -18,7 +18,7 @@ mod partitions;
 mod rights;
 mod samples;
 mod share;
-mod standbys;
+pub(crate) mod standbys;
 mod switches;
 mod transactions;
 mod zones;
@@ -61,7 +61,7 @@ fn clusters() -> [Arc<Cluster>; 3] {
 }
 
 /// `app*` is on `c1`, other `a*` on `c2`, `b*` on `c3`, and everything else nowhere.
-fn mesh() -> Rig {
+pub(crate) fn mesh() -> Rig {
     Rig::mesh(&clusters(), routes(&[("app*", 0), ("a*", 1), ("b*", 2)]), SLOTS)
 }
 

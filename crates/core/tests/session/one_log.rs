@@ -65,7 +65,7 @@ pub(crate) fn after_switch(spans: &str) -> Rig {
 }
 
 /// Changes what the control plane says.
-fn change(rig: &mut Rig, change: impl FnOnce(&mut OneLog)) {
+pub(crate) fn change(rig: &mut Rig, change: impl FnOnce(&mut OneLog)) {
     let mut one_log = rig.one_log.as_deref().cloned().expect("there is one");
     change(&mut one_log);
     rig.one_log = Some(Arc::new(one_log));

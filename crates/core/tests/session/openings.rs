@@ -12,7 +12,7 @@ use std::sync::Arc;
 
 const PRODUCER: i64 = 7;
 /// Of sequence 10 in partition 1 of `orders`. Logs keep it, so it must be the same in every release.
-const OPENING: i64 = 0x1ef4_8ec2_d7b8_8d33;
+pub(crate) const OPENING: i64 = 0x1ef4_8ec2_d7b8_8d33;
 const TOPIC_AUTHORIZATION_FAILED: i16 = 29;
 
 /// A process that remembers no opening batch, and a new connection.
@@ -25,7 +25,7 @@ fn restart(rig: &mut Rig) {
 }
 
 /// The connection has lived through the switch.
-fn switched() -> Rig {
+pub(crate) fn switched() -> Rig {
     let mut rig = Rig::new();
     restart(&mut rig);
     rig.switch();

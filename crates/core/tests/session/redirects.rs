@@ -13,7 +13,7 @@ use std::sync::Arc;
 const MOVED: TopicPartitions<'static> = &[("orders", &[0])];
 /// On the secondary it belongs on slot 0, and on the primary on slot 1.
 const HERE: TopicPartitions<'static> = &[("orders", &[1])];
-const JAVA: (&str, &str) = ("apache-kafka-java", "4.3.1");
+pub(crate) const JAVA: (&str, &str) = ("apache-kafka-java", "4.3.1");
 
 fn batch(places: TopicPartitions<'_>, sequence: i32) -> Struct {
     produce(places, -1, Some((7, 0, sequence)))
@@ -39,7 +39,7 @@ fn produce_and_wait(rig: &mut Rig) {
     rig.wait(REDIRECT_DELAY);
 }
 
-fn switched(mut rig: Rig, software: (&str, &str)) -> Rig {
+pub(crate) fn switched(mut rig: Rig, software: (&str, &str)) -> Rig {
     introduce(&mut rig, software);
     rig.switch();
     produce_and_wait(&mut rig);

@@ -102,7 +102,7 @@ impl Governed {
     }
 
     /// Goes on with a new connection, and returns the former one.
-    fn connect(&mut self, user: &str) -> Session {
+    pub(crate) fn connect(&mut self, user: &str) -> Session {
         let session = Session::new(self.rig.view.clone(), Some(0), self.metrics.clone());
         let session =
             session.with_client([10, 0, 0, 1].into(), self.rig.now).with_certified(Some(user.into()));
@@ -114,7 +114,7 @@ impl Governed {
         &self.metrics.traffic
     }
 
-    fn open(&self, command: &str) {
+    pub(crate) fn open(&self, command: &str) {
         self.traffic().open_breaker(BreakerRule::parse(command, &["primary"]).expect("valid")).expect("room");
     }
 

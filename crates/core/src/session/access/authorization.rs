@@ -17,12 +17,10 @@ use crate::{
         request::{self, TopicRef},
     },
     session::{
-        Close, ExchangeId, Output, Session,
+        Close, Output, Session,
         complete::body_at,
-        interceptors::Intercepted,
-        output::{bad_request, close},
         pipeline::exchange::{Exchange, State},
-        stream::produce::Body,
+        stages::{Form, Request, Stop, Verdict, Whole},
     },
     snapshot::VirtualCluster,
     work::Work,
@@ -32,7 +30,7 @@ use pointsman_wire::{
     Edits, tables,
     value::{self, Pieces, Struct},
 };
-use std::sync::Arc;
+use std::{mem::take, sync::Arc};
 
 /// What a client may do, and the revision of the rules that say so.
 #[derive(Debug)]
@@ -42,32 +40,28 @@ pub(crate) struct Granted {
 }
 
 impl Session {
-    /// Judges a request whose body starts `at` in its frame. Returns what is left of it; `None`: it is answered.
-    pub(crate) fn authorize(
-        &mut self,
-        id: ExchangeId,
-        frame: BytesMut,
-        at: usize,
-        out: &mut Output,
-    ) -> Option<BytesMut> {
-        let exchange = self.exchange_of(id)?;
-        let (key, version, side) = (exchange.rule.key, exchange.version, exchange.side);
+    /// Judges a request, and takes out what is refused.
+    pub(crate) fn authorize(&mut self, request: &mut Request<'_, Whole>) -> Verdict {
+        let (key, version) = (request.key, request.version);
         let rights = self.virtual_cluster.acls.clone().map(|acls| self.rights(&acls));
         if admission::passes_unread(key.0) || self.client.is_own {
-            return Some(frame);
+            return Ok(());
         }
         // A malformed request is refused where it is decoded or translated.
         let screened = key
             .request(version)
-            .and_then(|message| screen::request(message, version, &frame[at..], &self.virtual_cluster))
+            .and_then(|message| screen::request(message, version, request.form.head(), &self.virtual_cluster))
             .unwrap_or_default();
-        let mut frame = edited(&frame, at, &screened.edits).map_or(frame, BytesMut::from);
+        if let Some(frame) = edited(&request.form.frame, request.form.at, &screened.edits) {
+            request.form.frame = frame.into();
+        }
         let is_judged = match rights {
             Some(rights) => !rights.is_everything() || screened.is_suspect || admission::is_local(key),
             None => screened.is_suspect && !admission::is_local(key),
         };
         if is_judged {
-            frame = self.apply_ruling(id, frame, at, out, &mut |session, body| {
+            let side = self.exchange_of(request.id).ok_or(Stop::Taken)?.side;
+            self.apply_ruling(request, &mut |session, body| {
                 let mut guard = session.guard(side);
                 let ruling = admission::judge(key.0, version, body, &mut guard);
                 session.note_denials(&mut guard);
@@ -75,9 +69,10 @@ impl Session {
             })?;
         }
         if screen::concerns_response(key, &self.virtual_cluster) {
-            self.exchange(id)?.amendment.get_or_insert(Amendment::SCREEN).screens = true;
+            let exchange = self.exchange(request.id).ok_or(Stop::Taken)?;
+            exchange.amendment.get_or_insert(Amendment::SCREEN).screens = true;
         }
-        Some(frame)
+        Ok(())
     }
 
     /// Makes this a session of Pointsman itself, which may use reserved groups and write stamps.
@@ -89,65 +84,52 @@ impl Session {
 
     /// Whether partitions of these topics may be refused.
     #[inline]
-    fn judges<'a>(&self, topics: impl IntoIterator<Item = &'a TopicRef>) -> bool {
+    fn judges(&self, topics: &[TopicRef]) -> bool {
         let is_reserved = |topic: &TopicRef| match &topic.name {
             Some(name) => reserved::is_topic(&**name),
             None => screen::is_reserved_id(topic.virtual_id, &self.virtual_cluster),
         };
-        self.virtual_cluster.acls.is_some() || topics.into_iter().any(is_reserved)
+        self.virtual_cluster.acls.is_some() || topics.iter().any(is_reserved)
     }
 
-    /// Decodes a request, and carries out what `judge` rules. Returns what is left of it; `None`: it is answered.
+    /// Decodes a request, and carries out what `judge` rules.
     pub(crate) fn apply_ruling(
         &mut self,
-        id: ExchangeId,
-        frame: BytesMut,
-        at: usize,
-        out: &mut Output,
+        request: &mut Request<'_, Whole>,
         judge: &mut dyn FnMut(&mut Self, &mut Struct) -> Ruling,
-    ) -> Option<BytesMut> {
-        let (key, version) = self.exchange_of(id).map(|exchange| (exchange.rule.key.0, exchange.version))?;
-        let frame = frame.freeze();
-        let mut body = match decoded(key, version, &frame, at) {
-            Ok(body) => body,
-            Err(why) => {
-                close(why.reason, why.detail, out);
-                return None;
-            }
-        };
+    ) -> Verdict {
+        let (id, key, version, at) = (request.id, request.key.0, request.version, request.form.at);
+        let frame = take(&mut request.form.frame).freeze();
+        let mut body = decoded(key, version, &frame, at).map_err(Stop::Close)?;
         let (edited, amendment) = match judge(self, &mut body) {
             Ruling::Pass => (false, None),
             Ruling::Change { edited: true, amendment } => (true, Some(amendment.out_of(frame.len()))),
             Ruling::Change { edited: false, amendment } => (false, Some(amendment)),
-            Ruling::Answer(answer) => {
-                self.answer(id, &answer, out);
-                return None;
-            }
+            Ruling::Answer(answer) => return Err(Stop::Answer(answer)),
             Ruling::Work(work) => {
-                self.answer_in_background(id, work, out);
-                return None;
+                self.answer_in_background(id, work, request.out);
+                return Err(Stop::Taken);
             }
             Ruling::Later(answer) => {
-                self.exchange(id)?.state = State::Late(answer);
-                self.complete_late(out);
-                return None;
+                self.exchange(id).ok_or(Stop::Taken)?.state = State::Late(answer);
+                self.complete_late(request.out);
+                return Err(Stop::Taken);
             }
         };
         if let Some((exchange, amendment)) = self.exchange(id).zip(amendment) {
             exchange.amendment = Some(amendment.after(exchange.amendment.take()));
         }
-        if !edited {
+        request.form.frame = if edited {
+            rebuilt(key, version, &frame[..at], &body).ok_or_else(|| {
+                let detail =
+                    format!("a request of api key {key} cannot be written without its refused parts");
+                Stop::Close(Close { reason: CloseReason::BadRequest, detail })
+            })?
+        } else {
             drop(body);
-            return Some(BytesMut::from(frame));
-        }
-        let rebuilt = rebuilt(key, version, &frame[..at], &body);
-        if rebuilt.is_none() {
-            bad_request(
-                format!("a request of api key {key} cannot be written without its refused parts"),
-                out,
-            );
-        }
-        rebuilt
+            frame.into()
+        };
+        Ok(())
     }
 
     /// Gives the answers that were made elsewhere.
@@ -163,34 +145,18 @@ impl Session {
     }
 
     /// Marks the partitions that the client has no right to: they are answered here, and the others go on.
-    pub(crate) fn authorize_partitions(&mut self, id: ExchangeId, body: &[u8]) -> Result<(), Intercepted> {
-        let judged = self.exchange_of(id).filter(|exchange| self.judges(&exchange.scan.topics));
+    #[inline]
+    pub(crate) fn authorize_partitions(&mut self, request: &Request<'_, impl Form>) -> Verdict {
+        let (id, first) = (request.id, request.form.first());
+        let judged = self.exchange_of(id).filter(|exchange| self.judges(exchange.scan.topics_from(first)));
         let Some(side) = judged.map(|exchange| exchange.side) else { return Ok(()) };
         let mut guard = self.guard(side);
         let Some(exchange) = self.exchange(id) else { return Ok(()) };
-        let (key, version) = (exchange.rule.key, exchange.version);
-        let refused = admission::judge_partitions(key, version, body, &mut exchange.scan, &mut guard);
-        let silent = exchange.scan.no_response;
+        let (api, scan) = (exchange.api(), &mut exchange.scan);
+        let refused = admission::judge_partitions(api, request.form.head(), scan, first, &mut guard);
+        let silent = scan.no_response;
         self.note_denials(&mut guard);
-        if refused && silent { Err(Intercepted::Close(silent_refusal())) } else { Ok(()) }
-    }
-
-    /// Authorizes the partition whose records come next in a large Produce request.
-    pub(crate) fn authorize_batch(&mut self, body: &Body, out: &mut Output) {
-        if !self.judges(self.place(body.id).map(|(topic, _)| topic)) {
-            return;
-        }
-        let mut guard = self.guard(Side::Produce);
-        let Some(scan) = self.exchange(body.id).map(|exchange| &mut exchange.scan) else { return };
-        let Some(partition) = scan.partitions.last_mut() else { return };
-        let Some(topic) = scan.topics.get(partition.topic) else { return };
-        let transaction =
-            partition.transactional.then(|| admission::transactional_id(body.version, &body.prelude));
-        partition.refused = admission::may_produce(topic, transaction, &mut guard);
-        if partition.refused.is_some() && scan.no_response {
-            out.close_for(silent_refusal());
-        }
-        self.note_denials(&mut guard);
+        if refused && silent { Err(Stop::Close(silent_refusal())) } else { Ok(()) }
     }
 
     fn guard(&mut self, side: Side) -> Guard {

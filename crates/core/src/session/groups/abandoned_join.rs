@@ -11,16 +11,12 @@ use crate::{
         pipeline::exchange::{Exchange, State},
     },
 };
-use pointsman_wire::{ApiKey, value};
+use pointsman_wire::value;
 
 impl Session {
-    /// Takes an exchange whose answer leaves now.
-    #[inline]
+    /// Takes a JoinGroup or SyncGroup whose answer leaves now.
     pub(crate) fn keep_joining(&self, done: &mut Exchange) {
-        if matches!(done.rule.key, ApiKey::JOIN_GROUP | ApiKey::SYNC_GROUP)
-            && matches!(self.client.library, Library::Unnamed | Library::Silent)
-            && !self.client.is_branch
-        {
+        if matches!(self.client.library, Library::Unnamed | Library::Silent) && !self.client.is_branch {
             replace_error(done);
         }
     }

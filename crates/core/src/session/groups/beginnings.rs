@@ -7,8 +7,9 @@ use crate::{
     config::Positions,
     rules::Side,
     session::{
-        ExchangeId, Session,
+        Session,
         pipeline::exchange::{Exchange, State},
+        stages::{Request, Whole},
     },
     snapshot::{Chain, VirtualCluster},
 };
@@ -23,22 +24,22 @@ use uuid::Uuid;
 const CLIENT_ID: usize = 128;
 
 impl Session {
-    /// Keeps the client id of a request frame whose answer has to be read.
-    #[inline]
-    pub(crate) fn watch_beginnings(&mut self, id: ExchangeId, key: ApiKey, frame: &[u8]) {
+    /// Keeps the client id of a request whose answer has to be read.
+    pub(crate) fn watch_beginnings<E>(&mut self, request: &Request<'_, Whole>) -> Result<(), E> {
         let has_one_log = || self.virtual_cluster.home().positions == Positions::OneLog;
         // A branch or a migration job gets the offsets of one chain, and not those that clients see.
         let sees_one_of_several = || self.client.is_branch || self.virtual_cluster.migrated().is_some();
-        let is_read = match key {
+        let is_read = match request.key {
             ApiKey::OFFSET_FETCH => self.mesh.is_none() && (self.client.is_branch || has_one_log()),
             ApiKey::LIST_OFFSETS => self.mesh.is_some() || (has_one_log() && !sees_one_of_several()),
             _ => false,
         };
-        if is_read && let Some(exchange) = self.exchange(id) {
-            let client = header::client_id(&frame[4..]).unwrap_or_default();
+        if is_read && let Some(exchange) = self.exchange(request.id) {
+            let client = header::client_id(&request.form.frame[4..]).unwrap_or_default();
             let client = String::from_utf8_lossy(&client[..client.len().min(CLIENT_ID)]);
             exchange.scan.client_id = Some(client.into());
         }
+        Ok(())
     }
 
     /// Takes an exchange whose answer leaves now.

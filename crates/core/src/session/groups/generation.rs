@@ -6,7 +6,13 @@
 //! restores the generation in SyncGroup, and refuses heartbeats and commits that have it. The next JoinGroup returns a plain one.
 
 use super::library::Library;
-use crate::session::{ExchangeId, Session};
+use crate::{
+    rules::error,
+    session::{
+        ExchangeId, Session,
+        stages::{Request, Verdict, Whole},
+    },
+};
 use bytes::BytesMut;
 use pointsman_wire::{
     ApiKey,
@@ -35,23 +41,21 @@ impl Session {
         Some(body)
     }
 
-    /// If a request has a marked generation: the request with the real one.
-    pub(super) fn unmarked(&self, id: ExchangeId, frame: &[u8]) -> Option<Struct> {
-        let exchange = self.exchange_of(id)?;
-        let field = match exchange.rule.key {
-            ApiKey::SYNC_GROUP | ApiKey::HEARTBEAT => "GenerationId",
-            ApiKey::OFFSET_COMMIT => "GenerationIdOrMemberEpoch",
-            _ => return None,
-        };
-        if !self.members().is_shared() {
-            return None;
-        }
-        let mut request = exchange.decode(frame)?;
-        let generation = request.i32(field);
+    /// Restores a marked generation in a SyncGroup, and refuses a heartbeat or a commit that has one.
+    pub(crate) fn restore_generation(&mut self, request: &mut Request<'_, Whole>) -> Verdict {
+        let exchange = self.exchange_of(request.id).filter(|_| self.members().is_shared());
+        let Some(mut body) = exchange.and_then(|of| of.decode(&request.form.frame)) else { return Ok(()) };
+        let field =
+            if request.key == ApiKey::OFFSET_COMMIT { "GenerationIdOrMemberEpoch" } else { "GenerationId" };
+        let generation = body.i32(field);
         if generation >= NO_GENERATION {
-            return None;
+            return Ok(());
         }
-        request.set(field, !generation);
-        Some(request)
+        if request.key != ApiKey::SYNC_GROUP {
+            return Err(self.refuse_member(request.id, error::REBALANCE_IN_PROGRESS));
+        }
+        body.set(field, !generation);
+        self.replace_request(request.id, &mut request.form.frame, &body);
+        Ok(())
     }
 }

@@ -20,6 +20,7 @@ use crate::{
     session::{
         ExchangeId, Session,
         pipeline::exchange::{Exchange, State},
+        stages::{Request, Verdict, Whole},
     },
 };
 use bytes::Bytes;
@@ -29,22 +30,20 @@ use pointsman_wire::{
 };
 
 impl Session {
-    /// Takes a client's request. The wait begins before the response is known. It never begins while a cluster settles, because the
+    /// Takes a heartbeat. The wait begins before the response is known. It never begins while a cluster settles, because the
     /// connection may already count as settled.
-    #[inline]
-    pub(crate) fn begin_reconciliation(&mut self, key: ApiKey, now: Now) {
+    pub(crate) fn begin_reconciliation(&mut self, request: &Request<'_, Whole>) -> Verdict {
         // Only a migration and a switch with one log keep positions valid.
         let keeps_positions = || self.mesh.is_some() || self.virtual_cluster.home().one_log.is_some();
-        if key == ApiKey::CONSUMER_GROUP_HEARTBEAT && keeps_positions() && !self.is_settling() {
-            self.member.reconciles_until = Some(now + RECONCILIATION_WAIT);
+        if keeps_positions() && !self.is_settling() {
+            self.member.reconciles_until = Some(request.now + RECONCILIATION_WAIT);
         }
+        Ok(())
     }
 
-    /// Takes an exchange whose answer leaves now.
-    #[inline]
+    /// Takes a heartbeat whose answer leaves now.
     pub(crate) fn end_reconciliation(&mut self, done: &Exchange) {
-        if self.is_reconciling() && done.rule.key == ApiKey::CONSUMER_GROUP_HEARTBEAT && !has_assignment(done)
-        {
+        if self.is_reconciling() && !has_assignment(done) {
             self.member.reconciles_until = None;
         }
     }

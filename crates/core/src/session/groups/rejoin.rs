@@ -25,10 +25,13 @@
 
 use super::library::Library;
 use crate::{
-    Now,
     chain::members::{Place, Standing},
-    rules::{Fail, Rule, Side, error, k11_join_group},
-    session::{ExchangeId, Session, interceptors::Intercepted, refuse, split::parts},
+    rules::{Fail, Side, error, k11_join_group},
+    session::{
+        ExchangeId, Session, refuse,
+        split::parts,
+        stages::{Request, Stop, Verdict, Whole},
+    },
 };
 use bytes::BytesMut;
 use pointsman_wire::{
@@ -37,36 +40,17 @@ use pointsman_wire::{
 };
 
 impl Session {
-    /// Takes a translated request, and may take the claims out of it.
-    pub(crate) fn attend_member(
-        &mut self,
-        id: ExchangeId,
-        frame: &mut BytesMut,
-        now: Now,
-    ) -> Result<(), Intercepted> {
-        let Some(rule) = self.exchange_of(id).map(|exchange| exchange.rule) else { return Ok(()) };
-        if self.validates_early(id, frame, now) {
-            return Err(self.refuse_member(id, rule, error::NOT_LEADER_OR_FOLLOWER));
-        }
-        self.attend_place(id, frame, now)?;
-        let Some(request) = self.unmarked(id, frame) else { return Ok(()) };
-        if rule.key != ApiKey::SYNC_GROUP {
-            return Err(self.refuse_member(id, rule, error::REBALANCE_IN_PROGRESS));
-        }
-        self.replace_request(id, frame, &request);
-        Ok(())
-    }
-
-    /// Acts on what this instance knows of the member.
-    fn attend_place(&mut self, id: ExchangeId, frame: &mut BytesMut, now: Now) -> Result<(), Intercepted> {
+    /// Acts on what this instance knows of the member: answers one that has to join again, or takes the claims out of its JoinGroup.
+    pub(crate) fn check_member(&mut self, request: &mut Request<'_, Whole>) -> Verdict {
+        let (id, key, frame, now) = (request.id, request.key, &mut request.form.frame, request.now);
         let Some(exchange) = self.exchange_of(id) else { return Ok(()) };
-        let (rule, scan) = (exchange.rule, &exchange.scan);
+        let scan = &exchange.scan;
         let (Some(member), Some(group)) = (&scan.member, scan.keys.first()) else { return Ok(()) };
         let Some(serving) = self.serving(Side::Consume) else { return Ok(()) };
-        if rule.key == ApiKey::HEARTBEAT || scan.member_epoch.is_some() {
+        if key == ApiKey::HEARTBEAT || scan.member_epoch.is_some() {
             self.end_sidings(&serving.cluster.name, group);
         }
-        if rule.key == ApiKey::OFFSET_COMMIT && member.is_empty() {
+        if key == ApiKey::OFFSET_COMMIT && member.is_empty() {
             self.members().note_outside_change(group);
         }
         // Its positions in topics of another chain may be those of a former cluster.
@@ -74,20 +58,20 @@ impl Session {
         let place = if member.is_empty() {
             Place::Here(Standing::New)
         } else {
-            if scan.member_epoch.is_none() && rule.key != ApiKey::OFFSET_COMMIT {
+            if scan.member_epoch.is_none() && key != ApiKey::OFFSET_COMMIT {
                 self.members().recall_older(&serving.cluster.name, group, member, elsewhere);
             }
             match self.members().place(&serving.cluster.name, group, member) {
                 // Its id was removed as stale while it tried to join.
                 Place::Unknown
-                    if rule.key == ApiKey::JOIN_GROUP
+                    if key == ApiKey::JOIN_GROUP
                         && self.members().joined_before(group, member, serving.since) =>
                 {
                     Place::Elsewhere
                 }
                 // It sends neither before it has its assignment, so its SyncGroup went through another instance.
                 Place::Here(Standing::NewWithoutClaims)
-                    if matches!(rule.key, ApiKey::OFFSET_COMMIT | ApiKey::HEARTBEAT)
+                    if matches!(key, ApiKey::OFFSET_COMMIT | ApiKey::HEARTBEAT)
                         && self.client.library == Library::KafkaPython
                         && self.members().is_shared() =>
                 {
@@ -98,48 +82,46 @@ impl Session {
         };
         if scan.member_epoch.is_some() {
             let answer = self.answer_heartbeat(exchange, frame, place, now);
-            return answer.map_or(Ok(()), |answer| Err(Intercepted::Answer(answer)));
+            return answer.map_or(Ok(()), |answer| Err(Stop::Answer(answer)));
         }
         // With identical offsets a member goes on where it was.
         let moved = (serving.epoch_base > 0 || elsewhere > 0)
             && !self.virtual_cluster.home().replication.keeps_offsets();
         let (group, member) = (&group.to_owned(), &member.clone());
         self.members().set_time(now);
-        if rule.key == ApiKey::JOIN_GROUP
+        if key == ApiKey::JOIN_GROUP
             && place == Place::Elsewhere
             && (self.begin_succession(id, frame, (group, member)) || self.join_without_id(id, frame, member))
         {
             return Ok(());
         }
-        let hides_positions = rule.key == ApiKey::JOIN_GROUP && self.hides_positions(group);
+        let hides_positions = key == ApiKey::JOIN_GROUP && self.hides_positions(group);
         match place {
-            Place::Elsewhere if rule.key == ApiKey::OFFSET_COMMIT && self.may_commit(group, member) => Ok(()),
-            Place::Elsewhere => Err(self.refuse_former_member(id, rule, (group, member))),
-            Place::Here(Standing::Unassigned)
-                if matches!(rule.key, ApiKey::OFFSET_COMMIT | ApiKey::HEARTBEAT) =>
-            {
+            Place::Elsewhere if key == ApiKey::OFFSET_COMMIT && self.may_commit(group, member) => Ok(()),
+            Place::Elsewhere => Err(self.refuse_former_member(id, key, (group, member))),
+            Place::Here(Standing::Unassigned) if matches!(key, ApiKey::OFFSET_COMMIT | ApiKey::HEARTBEAT) => {
                 self.note_stable(group);
-                Err(self.refuse_member(id, rule, error::REBALANCE_IN_PROGRESS))
+                Err(self.refuse_member(id, error::REBALANCE_IN_PROGRESS))
             }
             Place::Here(Standing::Unassigned | Standing::NewWithoutClaims) if hides_positions => {
                 self.without_claims(id, frame, false);
                 Ok(())
             }
-            Place::Here(Standing::Unassigned) if rule.key == ApiKey::JOIN_GROUP => {
+            Place::Here(Standing::Unassigned) if key == ApiKey::JOIN_GROUP => {
                 if let Some(exchange) = self.exchange(id) {
                     exchange.scan.unassigned = true;
                 }
                 Ok(())
             }
             Place::Here(Standing::New | Standing::NewWithoutClaims)
-                if rule.key == ApiKey::JOIN_GROUP
+                if key == ApiKey::JOIN_GROUP
                     && (moved || self.member.was_removed || self.members().resets.was_reset(group)) =>
             {
                 self.without_claims(id, frame, !hides_positions);
                 Ok(())
             }
             // It may have got its id from another instance a moment ago.
-            Place::Unknown if rule.key == ApiKey::JOIN_GROUP && moved && self.spans_instances() => {
+            Place::Unknown if key == ApiKey::JOIN_GROUP && moved && self.spans_instances() => {
                 self.without_claims(id, frame, true);
                 Ok(())
             }
@@ -167,34 +149,28 @@ impl Session {
     }
 
     /// Answers a member that joined on another cluster.
-    fn refuse_former_member(
-        &mut self,
-        id: ExchangeId,
-        rule: &Rule,
-        (group, member): (&str, &str),
-    ) -> Intercepted {
-        if rule.key == ApiKey::HEARTBEAT && self.members().was_unassigned(group, member) {
+    fn refuse_former_member(&mut self, id: ExchangeId, key: ApiKey, (group, member): (&str, &str)) -> Stop {
+        if key == ApiKey::HEARTBEAT && self.members().was_unassigned(group, member) {
             self.note_stable(group);
         }
-        self.note_removed(rule.key, group);
+        self.note_removed(key, group);
         // From its commits too franz-go concludes that the membership is lost.
-        let commits = rule.key == ApiKey::OFFSET_COMMIT && self.client.library == Library::FranzGo;
+        let commits = key == ApiKey::OFFSET_COMMIT && self.client.library == Library::FranzGo;
         let code = if commits { error::REBALANCE_IN_PROGRESS } else { error::UNKNOWN_MEMBER_ID };
-        self.refuse_member(id, rule, code)
+        self.refuse_member(id, code)
     }
 
-    fn refuse_member(&mut self, id: ExchangeId, rule: &Rule, code: i16) -> Intercepted {
+    pub(super) fn refuse_member(&mut self, id: ExchangeId, code: i16) -> Stop {
         let member = self.exchange_of(id).and_then(|exchange| exchange.scan.member.clone());
         if let Some(member) = member.filter(|_| code == error::UNKNOWN_MEMBER_ID) {
             self.end_membership(&member);
         }
-        if let (Fail::Partitions(shape, _), Some(exchange)) = (rule.fail, self.exchange_of(id)) {
-            let api = (rule.key, exchange.version);
-            return refuse::partitions(api, shape, &exchange.scan, None, code, None).into();
+        let Some(exchange) = self.exchange_of(id) else { return Stop::Taken };
+        if let Fail::Partitions(shape, _) = exchange.rule.fail {
+            return refuse::partitions(exchange.api(), shape, &exchange.scan, None, code, None).into();
         }
-        let code =
-            self.exchange_of(id).map_or(code, |exchange| self.softened(rule.key, &exchange.scan, code));
-        Intercepted::Answer(refuse::no_member(Struct::new().with("ErrorCode", code)))
+        let code = self.softened(exchange.rule.key, &exchange.scan, code);
+        Stop::Answer(refuse::no_member(Struct::new().with("ErrorCode", code)))
     }
 
     /// Takes the claims out of a JoinGroup of a member that is new to the cluster.

@@ -3,7 +3,10 @@
 use crate::{
     Now, limits,
     rules::{Fail, Side, error},
-    session::{ExchangeId, Session, interceptors::Intercepted, refuse},
+    session::{
+        Session, refuse,
+        stages::{Request, Stop, Verdict, Whole},
+    },
 };
 use pointsman_wire::{ApiKey, value::Struct};
 
@@ -21,9 +24,9 @@ impl Session {
     ///
     /// aiokafka forgets its member id when the coordinator does not know it, and then commits its positions without one. An empty group
     /// accepts that. The check needs no knowledge of a reset, so it also works after a restart and on other instances.
-    pub(crate) fn guard_reset(&mut self, id: ExchangeId, now: Now) -> Result<(), Intercepted> {
-        let Some(exchange) = self.pipeline.get(id) else { return Ok(()) };
-        let (rule, scan) = (exchange.rule, &exchange.scan);
+    pub(crate) fn guard_reset(&mut self, request: &Request<'_, Whole>) -> Verdict {
+        let Some(exchange) = self.pipeline.get(request.id) else { return Ok(()) };
+        let (rule, scan, now) = (exchange.rule, &exchange.scan, request.now);
         if rule.key == ApiKey::LEAVE_GROUP {
             self.member.last = None;
             return Ok(());
@@ -33,7 +36,7 @@ impl Session {
         let joins = rule.key == ApiKey::JOIN_GROUP || scan.member_epoch == Some(0);
         if joins && self.members().resets.is_held(group, now) {
             let retry = Struct::new().with("ErrorCode", error::COORDINATOR_LOAD_IN_PROGRESS);
-            return Err(Intercepted::Answer(refuse::no_member(retry.with("MemberId", &**member))));
+            return Err(Stop::Answer(refuse::no_member(retry.with("MemberId", &**member))));
         }
         if scan.member_epoch.is_some_and(|epoch| epoch < 0) {
             self.member.last = None;

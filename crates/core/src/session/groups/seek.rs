@@ -8,10 +8,13 @@ use crate::{
     admission::{Amendment, Ruling},
     reset::{Listed, SeeksByPartition},
     rules::error,
-    session::{ExchangeId, Output, Session},
+    session::{
+        Session,
+        stages::{Request, Verdict, Whole},
+    },
     snapshot::VirtualCluster,
 };
-use bytes::{Bytes, BytesMut};
+use bytes::Bytes;
 use pointsman_wire::{
     ApiKey,
     edit::walk_mut,
@@ -36,38 +39,22 @@ struct Consumer<'a> {
 }
 
 impl Session {
-    /// Takes a request whose body starts `at` in its frame. Returns what is left of it; `None`: it is answered.
+    /// Leads a consumer to the target of its reset.
     #[inline]
-    pub(crate) fn attend_seeks(
-        &mut self,
-        (id, key): (ExchangeId, ApiKey),
-        frame: BytesMut,
-        at: usize,
-        now: Now,
-        out: &mut Output,
-    ) -> Option<BytesMut> {
-        if matches!(key, ApiKey::FETCH | ApiKey::LIST_OFFSETS) && self.members().seeks.is_active() {
-            return self.seek(id, frame, at, now, out);
-        }
-        Some(frame)
+    pub(crate) fn apply_seeks(&mut self, request: &mut Request<'_, Whole>) -> Verdict {
+        if self.members().seeks.is_active() { self.seek(request) } else { Ok(()) }
     }
 
     #[cold]
-    fn seek(
-        &mut self,
-        id: ExchangeId,
-        frame: BytesMut,
-        at: usize,
-        now: Now,
-        out: &mut Output,
-    ) -> Option<BytesMut> {
-        let client_id = header::request_header(&frame[4..]).ok().and_then(|header| header.client_id);
+    fn seek(&mut self, request: &mut Request<'_, Whole>) -> Verdict {
+        let (key, version, now) = (request.key, request.version, request.now);
+        let client_id =
+            header::request_header(&request.form.frame[4..]).ok().and_then(|header| header.client_id);
         let client_id = client_id.filter(|client_id| self.members().seeks.concerns(client_id, now));
-        let Some(client_id) = client_id.map(<[u8]>::to_vec) else { return Some(frame) };
-        let (key, version) = self.exchange_of(id).map(|exchange| (exchange.rule.key, exchange.version))?;
+        let Some(client_id) = client_id.map(<[u8]>::to_vec) else { return Ok(()) };
         let acls = self.virtual_cluster.acls.clone();
         let rights = acls.map(|acls| self.rights(&acls));
-        let mut frame = self.apply_ruling(id, frame, at, out, &mut |session, request| {
+        self.apply_ruling(request, &mut |session, body| {
             let consumer = Consumer {
                 virtual_cluster: &session.virtual_cluster,
                 rights: rights.as_deref(),
@@ -75,21 +62,21 @@ impl Session {
                 now,
             };
             let ruling = session.members().seeks.with(&client_id, |seeks| match key {
-                ApiKey::FETCH => consumer.fetch(request, seeks),
-                _ => consumer.list_offsets(request, seeks),
+                ApiKey::FETCH => consumer.fetch(body, seeks),
+                _ => consumer.list_offsets(body, seeks),
             });
             ruling.unwrap_or(Ruling::Pass)
         })?;
         if let Some(message) = key.request(version).ok().filter(|_| key == ApiKey::FETCH) {
             // Epoch −1 opens no fetch session, which the next Fetch would have to end.
-            let walked = walk_mut(message, version, &mut frame[at..], |event, bytes| {
+            let walked = walk_mut(message, version, request.form.body(), |event, bytes| {
                 if event.field.id == fetch_request::SESSION_EPOCH {
                     bytes.fill(0xff);
                 }
             });
             debug_assert!(walked.is_ok(), "it was decoded before");
         }
-        Some(frame)
+        Ok(())
     }
 }
 

@@ -11,21 +11,19 @@ use crate::{
         pipeline::exchange::{Exchange, State},
     },
 };
-use pointsman_wire::{
-    ApiKey,
-    value::{self, Struct},
-};
+use pointsman_wire::value::{self, Struct};
 use std::ops::RangeInclusive;
 
 /// aiokafka's versions that have an error for the whole response.
 const VERSIONS: RangeInclusive<i16> = 2..=3;
 
 impl Session {
-    /// Takes an exchange whose answer leaves now.
-    #[inline]
+    /// Takes an OffsetFetch whose answer leaves now.
     pub(crate) fn repeat_group_error(&self, done: &mut Exchange) {
-        let is_concerned = done.rule.key == ApiKey::OFFSET_FETCH && VERSIONS.contains(&done.version);
-        if is_concerned && self.client.library == Library::Unnamed && !self.client.is_branch {
+        if VERSIONS.contains(&done.version)
+            && self.client.library == Library::Unnamed
+            && !self.client.is_branch
+        {
             add_partition(done);
         }
     }

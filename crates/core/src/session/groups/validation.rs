@@ -10,26 +10,30 @@
 
 use super::library::Library;
 use crate::{
-    Now,
-    rules::Side,
-    session::{ExchangeId, Session},
+    rules::{Side, error},
+    session::{
+        Session,
+        stages::{Request, Verdict, Whole},
+    },
 };
-use pointsman_wire::{ApiKey, header};
+use pointsman_wire::header;
 
 impl Session {
-    /// Whether a request validates a position that its client is about to give up.
-    pub(super) fn validates_early(&self, id: ExchangeId, frame: &[u8], now: Now) -> bool {
+    /// Refuses the validation of a position that its client is about to give up.
+    pub(crate) fn delay_validation(&mut self, request: &Request<'_, Whole>) -> Verdict {
         // In one log no position moves.
         if self.client.library != Library::FranzGo || self.has_one_log() {
-            return false;
+            return Ok(());
         }
-        let is_of_former_term = self.exchange_of(id).is_some_and(|exchange| {
-            exchange.rule.key == ApiKey::OFFSET_FOR_LEADER_EPOCH
-                && exchange.scan.partitions.iter().any(|partition| partition.older.is_some())
+        let is_of_former_term = self.exchange_of(request.id).is_some_and(|exchange| {
+            exchange.scan.partitions.iter().any(|partition| partition.older.is_some())
         });
-        let Some(term) = self.serving(Side::Consume).filter(|_| is_of_former_term) else { return false };
-        let client = header::request_header(&frame[4..]).ok().and_then(|header| header.client_id);
-        self.members().set_time(now);
-        self.members().awaits_rejoin(term.switch_point.generation, client.unwrap_or_default())
+        let Some(term) = self.serving(Side::Consume).filter(|_| is_of_former_term) else { return Ok(()) };
+        let client = header::client_id(&request.form.frame[4..]).unwrap_or_default();
+        self.members().set_time(request.now);
+        if self.members().awaits_rejoin(term.switch_point.generation, client) {
+            return Err(self.refuse_member(request.id, error::NOT_LEADER_OR_FOLLOWER));
+        }
+        Ok(())
     }
 }

@@ -15,7 +15,11 @@ use crate::{
     chain::{holders::Wait, producer_ids::ProducerIds},
     limits,
     rules::transactions,
-    session::{ExchangeId, Output, Session, pipeline::exchange::State},
+    session::{
+        ExchangeId, Output, Session,
+        pipeline::exchange::{Asked, State},
+        stages::{Form, Hold, Request, Whole},
+    },
     snapshot::{Barrier, ChainIndex},
 };
 use bytes::BytesMut;
@@ -53,19 +57,28 @@ fn transactional_id(key: ApiKey, version: i16, body: &[u8]) -> Option<&str> {
 }
 
 impl Session {
-    /// Returns the request unless it has to wait. Its body starts `at` in its frame.
-    pub(super) fn hold_beginning(
+    /// Holds the first request of a transaction, before any of its partitions has left.
+    pub(crate) fn hold_beginning(&mut self, request: &mut Request<'_, impl Form>) -> Result<(), Hold> {
+        if request.form.first() == 0
+            && self.waits_to_begin(request.id, request.form.head(), request.now, request.out)
+        {
+            return Err(Hold { asked: Asked::Beginning, until: request.now + limits::BEGINNING_POLL });
+        }
+        Ok(())
+    }
+
+    /// Takes a whole request through the stages of a mesh, and returns it unless it has to wait. Its body starts `at` in its frame.
+    pub(super) fn pass_or_park(
         &mut self,
         id: ExchangeId,
         (frame, at): (BytesMut, usize),
         now: Now,
         out: &mut Output,
     ) -> Option<BytesMut> {
-        if !self.waits_to_begin(id, &frame[at..], now, out) {
-            return Some(frame);
-        }
+        let mut request = Request::new(id, self.exchange_of(id)?.api(), Whole::new(frame, at), now, out);
+        let (passed, frame) = (self.mesh_stages(&mut request), request.form.frame);
+        let Err(Hold { until, .. }) = passed else { return Some(frame) };
         self.exchange(id)?.state = State::Parked;
-        let until = now + limits::BEGINNING_POLL;
         self.mesh.as_deref_mut()?.beginning = Some(Beginning { id, frame, at, until });
         None
     }
@@ -108,7 +121,7 @@ impl Session {
     }
 
     /// Whether a request has to wait, by the start of its body. Asks for the renewal that it waits for.
-    pub(super) fn waits_to_begin(&mut self, id: ExchangeId, body: &[u8], now: Now, out: &mut Output) -> bool {
+    fn waits_to_begin(&mut self, id: ExchangeId, body: &[u8], now: Now, out: &mut Output) -> bool {
         let exchange = self.exchange_of(id).filter(|of| now < of.received + limits::BEGINNING_WAIT);
         let Some((key, version)) = exchange.map(|of| (of.rule.key, of.version)) else { return false };
         let Some(name) = transactional_id(key, version, body) else { return false };

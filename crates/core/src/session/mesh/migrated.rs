@@ -18,6 +18,7 @@ use crate::{
         output::bad_request,
         pipeline::exchange::{Part, State},
         split::{Split, merge::Answer},
+        stages::{Form, Hold, Request},
     },
     snapshot::{Barrier, ChainIndex, Migrated, VirtualCluster},
 };
@@ -126,22 +127,26 @@ impl Session {
         self.split_partitions(id, &frame, split, &cx, now, out);
     }
 
-    /// In a branch: refuses the batches whose cluster ends before their open span. Partitions before number `first` are skipped.
+    /// In a branch: refuses the batches whose cluster ends before their open span.
     ///
     /// The session in front cannot decide this: a request may wait in a branch over a switch, and only the branch's order guard keeps later
     /// batches from passing a refused one.
-    pub(crate) fn refuse_behind(&mut self, id: ExchangeId, first: usize) {
-        let Some(migrated) = self.virtual_cluster.migrated() else { return };
-        let Some(exchange) = self.pipeline.get_mut(id).filter(|e| e.rule.key == ApiKey::PRODUCE) else {
-            return;
+    #[inline]
+    pub(crate) fn refuse_behind(&mut self, request: &Request<'_, impl Form>) -> Result<(), Hold> {
+        let Some(migrated) = self.virtual_cluster.migrated() else { return Ok(()) };
+        let Some(exchange) = self.pipeline.get_mut(request.id) else {
+            return Ok(());
         };
         let scan = &mut *exchange.scan;
-        for partition in scan.partitions.iter_mut().skip(first).filter(|of| of.refused.is_none()) {
+        for partition in
+            scan.partitions.iter_mut().skip(request.form.first()).filter(|of| of.refused.is_none())
+        {
             let topic = scan.topics[partition.topic].name.as_deref();
             if topic.is_some_and(|topic| migrated.is_behind(topic, partition.index)) {
                 partition.refused = NonZero::new(error::NOT_LEADER_OR_FOLLOWER);
             }
         }
+        Ok(())
     }
 
     /// The placements that a request was routed by, and the cluster behind a branch.

@@ -213,8 +213,7 @@ impl Session {
         out: &mut Output,
     ) {
         let Some(rule) = self.exchange_of(id).map(|exchange| exchange.rule) else { return };
-        let Some(frame) = self.hold_beginning(id, (frame, at), now, out) else { return };
-        self.watch_beginnings(id, rule.key, &frame);
+        let Some(frame) = self.pass_or_park(id, (frame, at), now, out) else { return };
         match (mesh::way(rule.key.0), rule.route) {
             (Way::Partitions, Route::Leaders(shape)) => self.send_partitions(id, shape, frame, at, now, out),
             (Way::AsIs | Way::Partitions, _) => {

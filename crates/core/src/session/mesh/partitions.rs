@@ -3,16 +3,11 @@
 use super::peer_of;
 use crate::{
     Now,
-    metrics::CloseReason,
     rules::{
         Partitions, View, error,
         request::{self, PartitionRef, Scan, TopicRef},
     },
-    session::{
-        Close, ExchangeId, Output, Session,
-        output::{bad_request, close},
-        split::Split,
-    },
+    session::{Close, ExchangeId, Output, Session, output::bad_request, split::Split},
     snapshot::{ChainIndex, VirtualCluster},
 };
 use bytes::BytesMut;
@@ -144,10 +139,8 @@ impl Session {
             };
             chosen.push(number);
         }
-        // Only a closed connection could report the error. It would also lose the records of topics that have a route.
         if scan.no_response && groups.is_empty() {
-            let detail = "a Produce request with acks=0 for a topic that does not exist".to_owned();
-            return close(CloseReason::BadRequest, detail, out);
+            return out.close_for(Close::of_unrouted());
         }
         let view = View::new(&self.views, ChainIndex::HOME, side);
         let split = Split { shape, groups, refused, answered: Vec::new() };

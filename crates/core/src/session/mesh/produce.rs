@@ -6,6 +6,7 @@ use crate::{
     Now,
     chain::producer_ids::ProducerIds,
     limits,
+    rules::error,
     session::{
         ExchangeId, Output, Peer, Session,
         stream::produce::{Body, Incoming},
@@ -66,19 +67,21 @@ impl Session {
         out: &mut Output,
     ) -> bool {
         let number = self.last_partition(body.id);
-        if number == 0 && self.waits_to_begin(body.id, &body.prelude, now, out) {
+        let passed = self.mesh_stages(&mut body.request(number, &[], now, out));
+        if let Err(hold) = passed {
             if let Some(mesh) = self.mesh.as_deref_mut() {
                 // Nothing of it has left, so a migration must not wait for it.
                 mesh.moves.barrier_at = mesh.moves.barrier_at.min(body.id);
             }
-            incoming.until = Some(now + limits::BEGINNING_POLL);
+            incoming.until = Some(hold.until);
             return false;
         }
         let Some(topic) = self.exchange_of(body.id).and_then(|exchange| exchange.scan.topics.last()) else {
             return true;
         };
-        let (mut chain, code) = (self.virtual_cluster.chain_of_topic(topic), unknown(topic));
+        let (mut chain, mut code) = (self.virtual_cluster.chain_of_topic(topic), unknown(topic));
         incoming.until = None;
+        body.has_route |= chain.is_some();
         if let Some(name) =
             topic.name.as_ref().filter(|name| self.virtual_cluster.is_moved(name, ApiKey::PRODUCE))
             && let Some(migrated) = self.virtual_cluster.migrated().cloned()
@@ -88,8 +91,11 @@ impl Session {
                 incoming.until = Some(now + limits::HOLD_POLL);
                 return false;
             }
-            chain = chain
-                .filter(|_| migrated.get(name).and_then(|of| migrated.is_intact(name, of.on)) != Some(false));
+            if chain.is_some()
+                && migrated.get(name).and_then(|of| migrated.is_intact(name, of.on)) == Some(false)
+            {
+                (chain, code) = (None, error::NOT_LEADER_OR_FOLLOWER);
+            }
             if let Some(exchange) = self.exchange(body.id) {
                 exchange.scan.migrated = Some(migrated);
             }

@@ -120,6 +120,8 @@ pub(crate) enum State {
 #[derive(Debug)]
 pub(crate) struct Waiting {
     pub(crate) frame: BytesMut,
+    /// Where its body starts.
+    pub(crate) at: usize,
     /// It is sent after this, even if its answer may be wrong.
     pub(crate) until: Now,
     pub(crate) asked: Asked,
@@ -137,6 +139,8 @@ pub(crate) enum Asked {
     Admission,
     /// Leaders say whether its batches open their logs, or answer an earlier opening batch.
     Openings,
+    /// In a mesh: a migration or a renewal, before its transaction begins.
+    Beginning,
 }
 
 /// What Pointsman asks itself in the place of a client's request.
@@ -222,6 +226,11 @@ impl Exchange {
         };
         let amendment = self.amendment.as_ref().map_or(0, Amendment::holds);
         self.scan.holds() + self.original.as_ref().map_or(0, Bytes::len) + amendment + answer
+    }
+
+    /// Its API key and version.
+    pub(crate) fn api(&self) -> (ApiKey, i16) {
+        (self.rule.key, self.version)
     }
 
     /// Decodes a frame with this request.

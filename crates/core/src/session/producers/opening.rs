@@ -19,22 +19,14 @@ use crate::{
     session::{
         ExchangeId, Output, Peer, Session,
         links::{Purpose, Question},
-        pipeline::exchange::State,
+        pipeline::exchange::{Asked, State},
+        stages::{Form, Hold, Request},
     },
     snapshot::Chain,
 };
 use bytes::Bytes;
 use lookup::{Candidate, Lookup, Place};
-use pointsman_wire::{
-    ApiKey,
-    batch::{BatchHeader, patch_producer},
-    cursor::Kind,
-    edit::walk_mut,
-    error::DecodeError,
-    header,
-    tables::produce_request::TOPIC_DATA_PARTITION_DATA_RECORDS as RECORDS,
-    value,
-};
+use pointsman_wire::{error::DecodeError, value};
 use std::{collections::BTreeMap, num::NonZero, sync::Arc};
 
 /// A batch, with its term and the number of its topic's migrations.
@@ -52,16 +44,6 @@ pub(crate) struct Arrivals {
     opening: Option<ExchangeId>,
 }
 
-/// What becomes of a Produce request.
-pub(crate) enum Checked {
-    /// No batch needs a lookup.
-    Unchanged,
-    /// It waits for leaders, and is checked again by then.
-    Waits(Now),
-    /// The ids of its opening batches, by their number in the scan. Batches whose leader did not answer are marked as refused.
-    Opens(BTreeMap<usize, i64>),
-}
-
 impl Arrivals {
     /// Notes when a new snapshot begins another term.
     pub(crate) fn adopt(&mut self, before: &Chain, after: &Chain, now: Now) {
@@ -70,11 +52,6 @@ impl Arrivals {
         if before.last.is_some() && ids(before) != ids(after) {
             self.sole_until = now + WATCH;
         }
-    }
-
-    /// Whether a lookup has begun for a partition of a streamed request.
-    pub(crate) fn looks_up(&self, request: (ExchangeId, usize)) -> bool {
-        self.lookup.as_ref().is_some_and(|lookup| lookup.request == request)
     }
 
     /// Notes a batch. Returns whether it follows an earlier one to the same log.
@@ -98,33 +75,46 @@ impl Arrivals {
 
 /// Whether a switch or a migration may have brought producers to the cluster.
 #[inline]
-pub(crate) fn has_arrivals(cx: &Context<'_>) -> bool {
+fn has_arrivals(cx: &Context<'_>) -> bool {
     let ids = &cx.active.producer_ids;
     !ids.pass() && (!ids.is_first_term() || cx.virtual_cluster.migrated().is_some())
 }
 
 impl Session {
-    /// Checks the batches of a request from number `first` on, right before they are sent. While it waits, this is called again.
+    /// Finds the opening batches, and gives them their ids. Batches whose leader did not answer are marked as refused.
+    #[inline]
     pub(crate) fn check_openings(
+        &mut self,
+        request: &mut Request<'_, impl Form>,
+        cx: &Context<'_>,
+    ) -> Result<(), Hold> {
+        if has_arrivals(cx) && cx.chain.openings.is_some() {
+            let opens = self.find_openings((request.id, request.form.first()), cx, request.now, request.out);
+            let opens = opens.map_err(|until| Hold { asked: Asked::Openings, until })?;
+            if !opens.is_empty() {
+                request.form.open_logs(request.version, &opens);
+            }
+        }
+        Ok(())
+    }
+
+    /// The ids of the opening batches from number `first` on, by their number in the scan. Or until when the request waits for leaders.
+    fn find_openings(
         &mut self,
         (id, first): (ExchangeId, usize),
         cx: &Context<'_>,
         now: Now,
         out: &mut Output,
-    ) -> Checked {
-        if cx.chain.openings.is_none() || self.exchange_of(id).is_none_or(|of| of.rule.key != ApiKey::PRODUCE)
-        {
-            return Checked::Unchanged;
-        }
+    ) -> Result<BTreeMap<usize, i64>, Now> {
         if self.follows_opening(id) {
-            return Checked::Waits(now + limits::LOOKUP_WAIT);
+            return Err(now + limits::LOOKUP_WAIT);
         }
         let running = self.client.arrivals.lookup.take().filter(|lookup| lookup.request == (id, first));
         let Some(lookup) = running.or_else(|| self.begin_lookup((id, first), cx, now, out)) else {
-            return Checked::Unchanged;
+            return Ok(BTreeMap::new());
         };
         if now < lookup.until && self.links.keys().any(|peer| self.owes(*peer, &lookup)) {
-            return Checked::Waits(self.client.arrivals.lookup.insert(lookup).until);
+            return Err(self.client.arrivals.lookup.insert(lookup).until);
         }
         let opens = self.end_lookup(&lookup, cx, now, out);
         if let Some(exchange) = self.exchange_of(id).filter(|_| !opens.is_empty()) {
@@ -132,7 +122,7 @@ impl Session {
             self.note_failed(&exchange.scan, Some(&opens.keys().copied().collect::<Vec<_>>()), now);
             self.client.arrivals.opening = Some(id);
         }
-        Checked::Opens(opens)
+        Ok(opens)
     }
 
     /// Whether an earlier request with an opening batch is in flight.
@@ -195,7 +185,7 @@ impl Session {
             {
                 continue;
             }
-            let leader = cx.leader(topic, index).or_else(|| self.any(id, &[], cx))?;
+            let leader = self.broker_of_batch(id, Some(topic), index, cx)?;
             let upstream = moves.map_or_else(|| ids.upstream(batch.id), |of| ids.after_moves(batch.id, of));
             let had_records = cx.active.switch_point.ends.get(topic, index).is_some_and(|end| end > 0);
             let is_sole = now < self.client.arrivals.sole_until;
@@ -240,27 +230,4 @@ impl Session {
         }
         opens
     }
-}
-
-/// Makes an opening batch of the one whose header is at the start of `records`.
-pub(crate) fn patch_batch(records: &mut [u8], id: i64) {
-    if let Some(header) = BatchHeader::parse(records) {
-        // A batch with an impossible length stays as it is: the broker will refuse it.
-        let _ = patch_producer(records, id, header.producer_epoch, 0);
-    }
-}
-
-/// Patches the opening batches of a complete Produce request.
-pub(crate) fn patch_request(frame: &mut [u8], opens: &BTreeMap<usize, i64>) -> Result<(), DecodeError> {
-    let (version, at) = header::request_header(&frame[4..]).map(|header| (header.version, 4 + header.len))?;
-    let (mut numbers, mut id) = (0_usize.., None);
-    walk_mut(ApiKey::PRODUCE.request(version)?, version, &mut frame[at..], |event, bytes| match event.kind {
-        Kind::Blob { .. } if event.field.id == RECORDS => id = numbers.next().and_then(|at| opens.get(&at)),
-        Kind::Chunk { .. } if event.field.id == RECORDS => {
-            if let Some(id) = id.take() {
-                patch_batch(bytes, *id);
-            }
-        }
-        _ => {}
-    })
 }

@@ -4,18 +4,18 @@ use crate::{
     Now,
     chain::order_guard::{OrderGuard, Producer, Way},
     cluster::topology::Topology,
-    rules::{Route, Side, error, request::Scan, response::Translated},
+    rules::{Context, Side, error, request::Scan, response::Translated},
     session::{
-        ExchangeId, Peer, Session,
+        ExchangeId, Session,
         pipeline::exchange::Exchange,
         refuse::is_chosen,
-        route::Target,
-        split::{Split, layout::Key, merge::Spots},
+        split::{layout::Key, merge::Spots},
+        stages::{Form, Hold, Request, Verdict},
     },
 };
 use bytes::Bytes;
 use pointsman_wire::{ApiKey, error::DecodeError, value};
-use std::{collections::BTreeMap, sync::Arc};
+use std::{collections::BTreeMap, num::NonZero, sync::Arc};
 use uuid::Uuid;
 
 impl Session {
@@ -23,39 +23,40 @@ impl Session {
         &self.virtual_cluster.home().order_guard
     }
 
-    /// Takes those batches out of a routed request that must not overtake others: they are refused, and their producers send them again.
-    /// Only a batch that would be sent may open the order guard.
-    pub(crate) fn keep_order(&self, id: ExchangeId, target: Target, now: Now) -> Target {
-        if self.order_guard().is_open() {
-            return target;
-        }
-        let produce = self.exchange_of(id).filter(|e| e.rule.key == ApiKey::PRODUCE);
-        let Some((route, scan)) = produce.map(|e| (e.rule.route, &e.scan)) else { return target };
-        if scan.partitions.is_empty() {
-            return target;
-        }
-        let Split { shape, groups, mut refused, answered } = match (target, route) {
-            (Target::Whole(peer), Route::Leaders(shape)) => Split::whole(shape, peer, scan),
-            (Target::Leaders(split), _) => split,
-            (other, _) => return other,
-        };
-        let mut sent: BTreeMap<Peer, Vec<usize>> = BTreeMap::new();
-        for (peer, chosen) in groups {
-            for number in chosen {
-                match self.refusal(scan, number, peer, now) {
-                    Some(code) => refused.entry(code).or_default().push(number),
-                    None => sent.entry(peer).or_default().push(number),
-                }
-            }
-        }
-        refused.values_mut().for_each(|chosen| chosen.sort_unstable());
-        Target::of_split(Split { shape, groups: sent, refused, answered }, scan)
+    /// Tells the order guard in which term batches pass.
+    #[inline]
+    pub(crate) fn note_term(&self, request: &Request<'_, impl Form>, cx: &Context<'_>) -> Verdict {
+        self.order_guard().serves(cx.active.since, request.now);
+        Ok(())
     }
 
-    /// The error for a batch that must not go to this broker now.
-    pub(crate) fn refusal(&self, scan: &Scan, number: usize, peer: Peer, now: Now) -> Option<i16> {
-        let partition = scan.partitions.get(number)?;
+    /// Marks the batches as refused that must not overtake others. Their producers resend them.
+    #[inline]
+    pub(crate) fn keep_order(
+        &mut self,
+        request: &Request<'_, impl Form>,
+        cx: &Context<'_>,
+    ) -> Result<(), Hold> {
+        if self.order_guard().is_open() {
+            return Ok(());
+        }
+        let count = self.exchange_of(request.id).map_or(0, |exchange| exchange.scan.partitions.len());
+        for number in request.form.first()..count {
+            if let Some(code) = self.order_refusal(request.id, number, cx, request.now)
+                && let Some(exchange) = self.exchange(request.id)
+            {
+                exchange.scan.partitions[number].refused = NonZero::new(code);
+            }
+        }
+        Ok(())
+    }
+
+    /// The error for a batch that must not go to its broker now.
+    fn order_refusal(&self, id: ExchangeId, number: usize, cx: &Context<'_>, now: Now) -> Option<i16> {
+        let scan = &self.exchange_of(id)?.scan;
+        let partition = scan.partitions.get(number).filter(|partition| partition.refused.is_none())?;
         let (producer, topic) = partition.producer.zip(scan.topics[partition.topic].name.as_ref())?;
+        let peer = self.broker_of_batch(id, Some(topic), partition.index, cx)?;
         let way = Way { session: self.client.number, peer };
         self.order_guard().admit(producer, topic, partition.index, way, now).refusal()
     }

@@ -11,9 +11,13 @@ use crate::{
         Context, error,
         request::{Leader, PartitionRef, Scan},
     },
-    session::{ExchangeId, Session, groups::library::LEADER_HINTS, refuse::current_leader},
+    session::{
+        Session,
+        groups::library::LEADER_HINTS,
+        refuse::current_leader,
+        stages::{Form, Hold, Request},
+    },
 };
-use pointsman_wire::ApiKey;
 use std::{collections::BTreeSet, num::NonZero, sync::Arc};
 
 /// The redirects of a connection in one term.
@@ -28,19 +32,24 @@ pub(crate) struct Redirects {
 }
 
 impl Session {
-    /// Marks the batches of a Produce request as refused that belong on another slot. Partitions before number `first` are skipped.
-    pub(crate) fn redirect(&mut self, id: ExchangeId, first: usize, cx: &Context<'_>, now: Now) {
+    /// Marks the batches as refused that belong on another slot.
+    #[inline]
+    pub(crate) fn redirect(
+        &mut self,
+        request: &Request<'_, impl Form>,
+        cx: &Context<'_>,
+    ) -> Result<(), Hold> {
         if !self.client.follows_leader_hint || cx.active.producer_ids.is_first_term() {
-            return;
+            return Ok(());
         }
-        let Some(slot) = self.client.slot.and_then(|slot| i32::try_from(slot).ok()) else { return };
-        let Some(exchange) = self.pipeline.get_mut(id) else { return };
-        let gets_hint = exchange.rule.key == ApiKey::PRODUCE && exchange.version >= LEADER_HINTS;
+        let Some(slot) = self.client.slot.and_then(|slot| i32::try_from(slot).ok()) else { return Ok(()) };
+        let Some(exchange) = self.pipeline.get_mut(request.id) else { return Ok(()) };
+        let gets_hint = exchange.version >= LEADER_HINTS;
         // In a fleet the retry may pass another instance, and this order guard would keep waiting for it.
         if !gets_hint || exchange.scan.no_response || cx.chain.order_guard.is_shared() {
-            return;
+            return Ok(());
         }
-        let since = cx.active.since;
+        let (since, first, now) = (cx.active.since, request.form.first(), request.now);
         self.client.redirects.take_if(|redirects| redirects.since != since);
         let redirects = self.client.redirects.get_or_insert_with(|| {
             Box::new(Redirects { since, from: now + limits::REDIRECT_DELAY, done: BTreeSet::new() })
@@ -49,6 +58,7 @@ impl Session {
         if now >= redirects.from && !is_in_place {
             self.metrics.redirects.add(redirects.refuse(&mut exchange.scan, first, slot, cx));
         }
+        Ok(())
     }
 }
 

@@ -17,10 +17,10 @@ use crate::{
     session::{
         ExchangeId, Output, Peer, Session,
         groups::library::LEADER_HINTS,
-        interceptors::Intercepted,
         links::{Purpose, Renewal},
         output::close,
         refuse,
+        stages::{Form, Request, Stop, Verdict, Whole},
     },
     signal::Signal,
 };
@@ -42,23 +42,24 @@ fn wake(out: &mut Output) {
 }
 
 impl Session {
-    /// Takes a translated request, and may put something else in its place.
-    pub(crate) fn attend_transaction(
-        &mut self,
-        id: ExchangeId,
-        frame: &mut BytesMut,
-        now: Now,
-        out: &mut Output,
-    ) -> Result<(), Intercepted> {
-        let Some(exchange) = self.exchange_of(id) else { return Ok(()) };
-        let (key, version, scan) = (exchange.rule.key, exchange.version, &exchange.scan);
-        if key == ApiKey::PRODUCE {
-            if scan.partitions.iter().any(|partition| partition.transactional) {
-                let count = scan.partitions.len();
-                (0..count).for_each(|number| self.attend_batch(id, number, now, out));
+    /// Marks the batches as refused whose transaction must not reach the active cluster now.
+    #[inline]
+    pub(crate) fn check_transactional_batches(&mut self, request: &mut Request<'_, impl Form>) -> Verdict {
+        let Some(exchange) = self.exchange_of(request.id) else { return Ok(()) };
+        let (partitions, first) = (&exchange.scan.partitions, request.form.first());
+        if partitions[first..].iter().any(|partition| partition.transactional) {
+            for number in first..partitions.len() {
+                self.check_batch(request.id, number, request.now, request.out);
             }
-            return Ok(());
         }
+        Ok(())
+    }
+
+    /// Decides whether a request about a transaction goes to the active cluster. It may put another request in its place.
+    pub(crate) fn check_transaction(&mut self, request: &mut Request<'_, Whole>) -> Verdict {
+        let (id, frame, now, out) = (request.id, &mut request.form.frame, request.now, &mut *request.out);
+        let Some(exchange) = self.exchange_of(id) else { return Ok(()) };
+        let (key, version, scan) = (request.key, request.version, &exchange.scan);
         let chain = self.virtual_cluster.home();
         if let (ApiKey::INIT_PRODUCER_ID, Some(name)) = (key, scan.keys.first()) {
             if chain.replication.keeps_offsets() {
@@ -86,13 +87,8 @@ impl Session {
     }
 
     /// Answers a request of a transaction that the active cluster does not know.
-    fn end_lost_transaction(
-        &mut self,
-        id: ExchangeId,
-        frame: &mut BytesMut,
-        out: &mut Output,
-    ) -> Result<(), Intercepted> {
-        let Some(exchange) = self.exchange_of(id) else { return Err(Intercepted::Answer(Struct::new())) };
+    fn end_lost_transaction(&mut self, id: ExchangeId, frame: &mut BytesMut, out: &mut Output) -> Verdict {
+        let Some(exchange) = self.exchange_of(id) else { return Err(Stop::Answer(Struct::new())) };
         let (key, version, scan) = (exchange.rule.key, exchange.version, &exchange.scan);
         let commits = &self.virtual_cluster.home().commits;
         let code = match scan.ends_for {
@@ -119,19 +115,19 @@ impl Session {
     }
 
     /// The answer with this error, at each partition where there are some.
-    fn refuse_transaction(&self, id: ExchangeId, code: i16) -> Intercepted {
+    fn refuse_transaction(&self, id: ExchangeId, code: i16) -> Stop {
         let exchange = self.exchange_of(id).filter(|exchange| !exchange.scan.partitions.is_empty());
         match exchange.map(|exchange| (exchange, exchange.rule.fail)) {
             Some((exchange, Fail::Partitions(shape, _))) => {
                 let api = (exchange.rule.key, exchange.version);
                 refuse::partitions(api, shape, &exchange.scan, None, code, None).into()
             }
-            _ => Intercepted::Answer(Struct::new().with("ErrorCode", code)),
+            _ => Stop::Answer(Struct::new().with("ErrorCode", code)),
         }
     }
 
     /// Decides whether the batch of a partition may go to the active cluster, if it belongs to a transaction.
-    pub(crate) fn attend_batch(&mut self, id: ExchangeId, number: usize, now: Now, out: &mut Output) {
+    fn check_batch(&mut self, id: ExchangeId, number: usize, now: Now, out: &mut Output) {
         let Some(exchange) = self.exchange_of(id) else { return };
         let concerned = |p: &&PartitionRef| p.transactional && p.refused.is_none();
         let Some(partition) = exchange.scan.partitions.get(number).filter(concerned) else { return };
@@ -320,22 +316,22 @@ impl Session {
 
     /// Each cluster assigns its own producer ids for transactions, and must get them back unchanged. In a log that is copied byte for byte,
     /// two producers could then share one id.
-    fn refuse_transactions(&self, out: &mut Output) -> Intercepted {
+    fn refuse_transactions(&self, out: &mut Output) -> Stop {
         out.signals.push(Signal::TransactionsRefused { virtual_cluster: self.virtual_cluster.name.clone() });
         let answer = Struct::new()
             .with("ErrorCode", transactions::TRANSACTIONAL_ID_AUTHORIZATION_FAILED)
             .with("ProducerId", -1)
             .with("ProducerEpoch", -1);
-        Intercepted::Answer(answer)
+        Stop::Answer(answer)
     }
 
     /// The answer to an abort names the producer id to go on with, so the active cluster is asked for one.
-    fn renew(&mut self, id: ExchangeId, frame: &[u8]) -> Result<BytesMut, Intercepted> {
+    fn renew(&mut self, id: ExchangeId, frame: &[u8]) -> Result<BytesMut, Stop> {
         let offered = self.virtual_cluster.api_versions.newest(ApiKey::INIT_PRODUCER_ID).unwrap_or(-1);
         let commits = self.virtual_cluster.home().commits.clone();
         let client = header::request_header(&frame[4..]).ok().and_then(|h| h.client_id);
         let client = client.and_then(|id| std::str::from_utf8(id).ok());
-        let nothing = || Intercepted::Answer(Struct::new());
+        let nothing = || Stop::Answer(Struct::new());
         let exchange = self.exchange(id).ok_or_else(nothing)?;
         let transactional_id = exchange.scan.keys.first().unwrap_or_default();
         let body = init_producer_id(transactional_id, commits.timeout(transactional_id));

@@ -4,7 +4,11 @@
 use crate::{
     offsets::{Groups, Readers},
     rules::{Context, Side, error, request::PartitionRef},
-    session::{ExchangeId, Peer, Session, interceptors::Intercepted, pipeline::exchange::Exchange},
+    session::{
+        ExchangeId, Peer, Session,
+        pipeline::exchange::Exchange,
+        stages::{Request, Stop, Verdict, Whole},
+    },
 };
 use pointsman_wire::{ApiKey, cursor::Kind, edit::walk, header, value::Struct};
 
@@ -25,16 +29,10 @@ impl Session {
         self.reads.drain = Some(Readers::enter(&readers, fetching || self.may_be_kept_from_fetching()));
     }
 
-    /// Takes a translated request of a consumer.
-    pub(crate) fn attend_drain(
-        &mut self,
-        id: ExchangeId,
-        frame: &[u8],
-        cx: &Context<'_>,
-    ) -> Result<(), Intercepted> {
-        let consumes = |exchange: &&Exchange| exchange.side == Side::Consume;
-        let Some(exchange) = self.exchange_of(id).filter(consumes) else { return Ok(()) };
-        let key = exchange.rule.key;
+    /// Reports what a consumer fetches, and asks members to leave when their groups have to.
+    pub(crate) fn apply_drain(&mut self, request: &Request<'_, Whole>, cx: &Context<'_>) -> Verdict {
+        let (id, key, frame) = (request.id, request.key, &request.form.frame);
+        let Some(exchange) = self.exchange_of(id) else { return Ok(()) };
         if key == ApiKey::FETCH {
             self.note_fetch(id, cx);
         }
@@ -47,10 +45,10 @@ impl Session {
                     self.note_interruption(&group);
                 }
                 let answer = Struct::new().with("ErrorCode", error::REBALANCE_IN_PROGRESS);
-                Err(Intercepted::Answer(answer))
+                Err(Stop::Answer(answer))
             }
             // It is answered when consumers follow, and joins there.
-            ApiKey::JOIN_GROUP if leaving => Err(Intercepted::Hold),
+            ApiKey::JOIN_GROUP if leaving => Err(Stop::Park),
             _ => Ok(()),
         }
     }

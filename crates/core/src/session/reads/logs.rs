@@ -13,6 +13,7 @@ use crate::{
         pipeline::exchange::{Exchange, Part, State},
         refuse,
         split::{Split, merge::Answer},
+        stages::{Form, Hold, Request, Verdict, Whole},
     },
     signal::Signal,
     snapshot::VirtualCluster,
@@ -36,17 +37,20 @@ enum Way {
 }
 
 impl Session {
-    /// Takes the body of a translated request.
-    pub(crate) fn attend_logs(&mut self, id: ExchangeId, body: &mut [u8], cx: &Context<'_>, now: Now) {
+    /// Translates the offsets of a request to those of the clusters that hold them.
+    pub(crate) fn translate_offsets(
+        &mut self,
+        request: &mut Request<'_, Whole>,
+        cx: &Context<'_>,
+    ) -> Verdict {
+        let (id, now, body) = (request.id, request.now, request.form.body());
         let spares_errors = self.spares_fetch_errors(id);
-        let Some(exchange) = self.pipeline.get_mut(id) else { return };
+        let Some(exchange) = self.pipeline.get_mut(id) else { return Ok(()) };
         let api = (exchange.rule.key, exchange.version);
         if api.0 == ApiKey::FETCH {
             self.reads.reader.since.get_or_insert(now);
         }
-        // The others name no offset.
-        let names_offsets = matches!(api.0, ApiKey::FETCH | ApiKey::LIST_OFFSETS | ApiKey::DELETE_RECORDS);
-        if names_offsets && numbers::logs(api.0, cx).is_some() {
+        if numbers::logs(api.0, cx).is_some() {
             let asked = numbers::request::ask(api, body, &mut exchange.scan, &mut self.reads.reader, cx);
             debug_assert!(asked.is_ok(), "it was walked before");
             if spares_errors {
@@ -56,20 +60,24 @@ impl Session {
                 }
             }
         }
+        Ok(())
     }
 
     /// Refuses the partitions of a topic that was created again, until the control plane has dropped the spans of the former one.
-    /// Partitions before number `first` are skipped.
+    #[inline]
     pub(crate) fn refuse_replaced(
         &mut self,
-        id: ExchangeId,
-        first: usize,
+        request: &mut Request<'_, impl Form>,
         cx: &Context<'_>,
-        out: &mut Output,
-    ) {
-        if cx.chain.one_log.is_none() || self.mesh.is_some() {
-            return;
+    ) -> Result<(), Hold> {
+        if cx.chain.one_log.is_some() {
+            self.mark_replaced(request.id, request.form.first(), cx, request.out);
         }
+        Ok(())
+    }
+
+    /// Partitions before number `first` are skipped.
+    fn mark_replaced(&mut self, id: ExchangeId, first: usize, cx: &Context<'_>, out: &mut Output) {
         // With `acks=0` a producer gets no offset, and does not retry.
         let Some(exchange) = self.pipeline.get_mut(id).filter(|e| !e.scan.no_response) else { return };
         let Some(one_log) = numbers::logs(exchange.rule.key, cx) else { return };

@@ -24,12 +24,6 @@ pub(crate) struct Split {
 }
 
 impl Split {
-    /// All partitions go to one broker.
-    pub(crate) fn whole(shape: &'static Partitions, peer: Peer, scan: &Scan) -> Self {
-        let groups = BTreeMap::from([(peer, (0..scan.partitions.len()).collect())]);
-        Self { shape, groups, refused: BTreeMap::new(), answered: Vec::new() }
-    }
-
     /// The broker that all of the request goes to. `None`: there are several, or a part of it is answered here.
     pub(crate) fn only_broker(&self, scan: &Scan) -> Option<Peer> {
         let whole = self.refused.is_empty()

@@ -10,6 +10,7 @@
 
 use crate::{
     Now,
+    chain::openings,
     cluster::topology::Topic,
     limits,
     rules::{
@@ -20,8 +21,8 @@ use crate::{
         ExchangeId, Output, Peer, Session,
         links::Purpose,
         output::bad_request,
-        pipeline::exchange::{Merge, State},
-        producers::opening,
+        pipeline::exchange::{Asked, Merge, State},
+        stages::Hold,
     },
     snapshot::ChainIndex,
 };
@@ -69,8 +70,12 @@ pub(crate) struct Body {
     pub(crate) length: Bytes,
     /// Records of this partition have begun, and where they go is not decided.
     pub(crate) undecided: bool,
-    /// A limit or a circuit breaker holds them.
-    pub(crate) held: bool,
+    /// Why a stage holds them.
+    pub(crate) hold: Option<Hold>,
+    /// Until when the partitions of this topic wait for a topology that has it.
+    pub(crate) lookup_until: Option<Now>,
+    /// In a mesh: one of the topics so far has a route.
+    pub(crate) has_route: bool,
     /// What comes next is of a partition's records.
     pub(crate) amid_records: bool,
     /// The number of topics; none until it has been read from the request.
@@ -126,7 +131,7 @@ impl Incoming {
     }
 
     pub(crate) fn is_held(&self) -> bool {
-        self.body.as_ref().is_some_and(|body| body.held)
+        self.body.as_ref().and_then(|body| body.hold).is_some_and(|hold| hold.asked == Asked::Admission)
     }
 
     pub(crate) fn waits(&self) -> bool {
@@ -241,14 +246,8 @@ impl Session {
         let Some((id, rule)) = self.admit(key, version, Side::Produce, correlation, now, out) else {
             return Ok(None);
         };
-        if self.is_governed() && !self.client.is_branch && !self.meter_request(id, input, now, out) {
-            return Ok(None);
-        }
         let Route::Leaders(shape) = rule.route else { return Err("not a Produce request".into()) };
         let since = self.serving(Side::Produce).map(|a| a.since).filter(|_| self.mesh.is_none());
-        if let Some(since) = since {
-            self.order_guard().serves(since, now);
-        }
         if let Some(exchange) = self.exchange(id) {
             exchange.since = since;
             let (outstanding, parts) = (VecDeque::new(), Vec::new());
@@ -267,7 +266,9 @@ impl Session {
             index: Bytes::new(),
             length: Bytes::new(),
             undecided: false,
-            held: false,
+            hold: None,
+            lookup_until: None,
+            has_route: false,
             amid_records: false,
             topics: None,
             partitions: 0,
@@ -302,6 +303,11 @@ impl Session {
             }
             let bytes = input.split_to(event.len);
             self.event(incoming, body, &event, bytes, &cx, out)?;
+            let is_at_topics =
+                event.field.id == ids::TOPIC_DATA && matches!(event.kind, Kind::ArrayStart { .. });
+            if is_at_topics && !self.pass_client_stages(incoming, body, now, out) {
+                return Ok(Stop::Suspended);
+            }
         }
     }
 
@@ -334,7 +340,7 @@ impl Session {
             }
             (ids::TOPIC_DATA_TOPIC_ID, Kind::Scalar) => body.topic = identified(bytes, scan, in_mesh, cx),
             (ids::TOPIC_DATA_PARTITION_DATA, Kind::ArrayStart { count }) => {
-                body.partitions = body.limited(count)?;
+                (body.partitions, body.lookup_until) = (body.limited(count)?, None);
                 body.whole = body.topics == Some(1) && body.partitions == 1;
             }
             (ids::TOPIC_DATA_PARTITION_DATA_INDEX, Kind::Scalar) => {
@@ -375,7 +381,7 @@ impl Body {
             Ok(None) => None,
             Ok(Some(BatchEvent::Header { len, header, .. })) => {
                 if let Some(id) = self.opening.take() {
-                    opening::patch_batch(input, id);
+                    openings::patch_batch(input, id);
                 } else if let Some(header) = header {
                     request::patch_batch(input, &header, place, cx);
                 }

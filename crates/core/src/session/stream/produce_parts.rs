@@ -1,17 +1,18 @@
-//! The parts of a Produce request that is cut through: where the records of each partition go, and the frame around them.
+//! The parts of a Produce request that is cut through: each batch passes the [stages](crate::session::stages), and gets a frame of its own.
 
 use crate::{
-    Now, limits,
+    Now,
+    cluster::topology::Topic,
     rules::{
         Context, Side, View, error,
         request::{Scan, TopicRef},
     },
     session::{
-        ExchangeId, Outgoing, Output, Peer, Session,
+        Close, ExchangeId, Outgoing, Output, Peer, Session,
         links::Purpose,
         pipeline::exchange::{Part, State},
-        producers::opening::{self, Checked},
         refuse::{self, Cause},
+        stages::{Form, Hold, Request, Stop, Streamed},
         stream::produce::{Body, Incoming},
     },
 };
@@ -22,18 +23,22 @@ use pointsman_wire::{
     write::Writer,
 };
 
-/// Where the records of a partition go.
-enum Decision {
-    Broker(Peer),
-    Refused(i16),
-    Nowhere,
-    /// For a topology.
-    Wait,
-    /// For the leader to say whether they open its log, at most until then.
-    Lookup(Now),
-}
-
 impl Session {
+    /// Runs the client's stages, once everything before the topics has come. Returns whether the request goes on.
+    pub(crate) fn pass_client_stages(
+        &mut self,
+        incoming: &mut Incoming,
+        body: &mut Body,
+        now: Now,
+        out: &mut Output,
+    ) -> bool {
+        if self.client.is_branch {
+            return true;
+        }
+        let verdict = self.client_stages(&mut body.request(0, &[], now, out));
+        verdict.map_err(|stop| incoming.stop(stop, out)).is_ok()
+    }
+
     /// Decides where the records go that come next, when enough of them is there. Returns whether it is decided.
     pub(crate) fn settle(
         &mut self,
@@ -47,58 +52,28 @@ impl Session {
         if self.mesh.is_some() {
             return self.settle_in_mesh(incoming, body, now, out);
         }
-        let Some(first) = input.get(..HEADER_LEN.min(body.cursor.blob_left())) else { return false };
-        if let Some(partition) = self.exchange(body.id).and_then(|e| e.scan.partitions.last_mut()) {
-            partition.note_batch(first);
-        }
-        self.authorize_batch(body, out);
-        if let Err(why) =
-            self.apply_produce_settings_to_batch(body.id, &mut body.prelude, first, body.cursor.blob_left())
-        {
-            out.close_for(why);
-            return false;
-        }
-        self.attend_batch(body.id, self.last_partition(body.id), now, out);
-        if body.held && self.is_settling() {
-            incoming.until = Some(now + limits::HOLD_POLL);
-            return false;
-        }
-        if !incoming.expired {
-            self.redirect(body.id, self.last_partition(body.id), cx, now);
-        }
-        if self.is_governed()
-            && !incoming.expired
-            && let Some(until) = self.govern_batch(body, first, now, out)
-        {
-            (incoming.until, body.held) = (Some(until), true);
-            return false;
-        }
-        if std::mem::take(&mut body.held) {
-            incoming.until = None;
-        }
-        self.refuse_behind(body.id, self.last_partition(body.id));
-        self.refuse_replaced(body.id, self.last_partition(body.id), cx, out);
-        match self.decide(incoming, body, cx, now, out) {
-            Decision::Lookup(until) => {
-                incoming.until = Some(until);
+        let Some(records) = input.get(..HEADER_LEN.min(body.cursor.blob_left())) else { return false };
+        let (id, number, held) = (body.id, self.last_partition(body.id), body.hold.take());
+        let lookup = Hold::lookup(now);
+        let lookup = Hold { until: *body.lookup_until.get_or_insert(lookup.until), ..lookup };
+        let mut request = body.request(number, records, now, out);
+        request.hold = held.unwrap_or(lookup);
+        if incoming.expired {
+            // It is only read, so that the order guard learns of its batches.
+            let _ = self.exchange(id).map(|exchange| request.form.translate(exchange, cx));
+        } else {
+            if held.is_none()
+                && let Err(stop) = self.chain_stages(&mut request, cx)
+            {
+                incoming.stop(stop, out);
                 return false;
             }
-            Decision::Wait => {
-                if incoming.until.is_none() {
-                    incoming.until = Some(now + limits::LOOKUP_WAIT);
-                    self.stale_topics(body.id, true, out);
-                }
+            if let Err(hold) = self.send_stages(&mut request, cx) {
+                (body.hold, incoming.until) = (Some(hold), Some(hold.until));
                 return false;
             }
-            Decision::Broker(to) => {
-                let patched = self.views.of(to).is_some_and(|cx| !cx.active.producer_ids.pass());
-                body.batches = patched.then(|| Batches::new(body.cursor.blob_left()));
-                self.begin_part(incoming, body, to, out);
-            }
-            Decision::Refused(code) => {
-                body.refused.entry(code).or_default().push(self.last_partition(body.id));
-            }
-            Decision::Nowhere => {}
+            body.opening = request.form.opening;
+            self.send_or_refuse(incoming, body, cx, out);
         }
         incoming.until = None;
         body.undecided = false;
@@ -108,47 +83,36 @@ impl Session {
         true
     }
 
-    fn decide(
+    /// Begins the frame for records that have passed the stages, unless those have refused them.
+    fn send_or_refuse(
         &mut self,
-        incoming: &Incoming,
+        incoming: &mut Incoming,
         body: &mut Body,
         cx: &Context<'_>,
-        now: Now,
         out: &mut Output,
-    ) -> Decision {
-        if incoming.expired {
-            return Decision::Nowhere;
-        }
-        let Some(scan) = self.scan(body.id) else { return Decision::Nowhere };
-        let Some(partition) = scan.partitions.last() else { return Decision::Nowhere };
-        if let Some(code) = partition.refused {
-            return Decision::Refused(code.get());
-        }
-        let Some(topic) = scan.topics.get(partition.topic) else { return Decision::Nowhere };
-        let topic = topic.name.as_ref();
-        let leader = topic.and_then(|t| cx.leader(t, partition.index));
-        let missing = leader.is_none() && topic.is_some_and(|t| !cx.topology.topics.contains_key(t));
+    ) {
+        let Some((scan, (topic, index))) = self.scan(body.id).zip(self.place(body.id)) else { return };
         let number = scan.partitions.len() - 1;
-        if missing
-            && !self.client.arrivals.looks_up((body.id, number))
-            && incoming.until.is_none_or(|until| now < until)
-        {
-            return Decision::Wait;
-        }
-        let Some(peer) = leader.or_else(|| self.any(body.id, &[], cx)) else {
-            return Decision::Refused(error::NOT_LEADER_OR_FOLLOWER);
+        let broker = match scan.partitions[number].refused {
+            Some(code) => Err(code.get()),
+            None => self
+                .broker_of_batch(body.id, topic.name.as_deref(), index, cx)
+                .ok_or(error::NOT_LEADER_OR_FOLLOWER),
         };
-        if opening::has_arrivals(cx) {
-            body.opening = match self.check_openings((body.id, number), cx, now, out) {
-                Checked::Unchanged => None,
-                Checked::Waits(until) => return Decision::Lookup(until),
-                Checked::Opens(opens) => opens.get(&number).copied(),
-            };
+        let to = match broker {
+            Ok(to) => to,
+            Err(code) => return body.refused.entry(code).or_default().push(number),
+        };
+        // The topic may have become known while its records waited.
+        if topic.name.is_some()
+            && scan.foreign_ids.binary_search(&topic.virtual_id).is_ok()
+            && let Some(real) = TopicRef::identified(topic.virtual_id, cx).1.and_then(Topic::real_id)
+        {
+            body.topic = Bytes::copy_from_slice(real.as_bytes());
         }
-        let Some(scan) = self.scan(body.id) else { return Decision::Nowhere };
-        let refused = scan.partitions[number].refused.map(i16::from);
-        let refusal = refused.or_else(|| self.refusal(scan, number, peer, now));
-        refusal.map_or(Decision::Broker(peer), Decision::Refused)
+        let patched = self.views.of(to).is_some_and(|cx| !cx.active.producer_ids.pass());
+        body.batches = patched.then(|| Batches::new(body.cursor.blob_left()));
+        self.begin_part(incoming, body, to, out);
     }
 
     fn scan(&self, id: ExchangeId) -> Option<&Scan> {
@@ -187,6 +151,7 @@ impl Session {
         let id = body.id;
         self.metrics.splits.add(u64::from(!body.whole));
         self.note_received(id, now);
+        self.pipeline.weigh(id);
         let Some(scan) = self.scan(id).cloned() else { return };
         if incoming.expired && self.mesh.is_none() && self.virtual_cluster.home().waits(Side::Produce) {
             // It is refused with everything else when the switch is over.
@@ -195,7 +160,10 @@ impl Session {
             }
             return;
         }
-        if incoming.expired || (scan.no_response && !body.refused.is_empty()) {
+        if self.mesh.is_some() && scan.no_response && !body.has_route && !body.refused.is_empty() {
+            return out.close_for(Close::of_unrouted());
+        }
+        if incoming.expired {
             self.refuse(id, Cause::Switch, now, out);
             return self.flush(now, out);
         }
@@ -222,6 +190,14 @@ impl Session {
 }
 
 impl Incoming {
+    /// A stage has ended the request. Nothing more of it goes anywhere.
+    fn stop(&mut self, stop: Stop, out: &mut Output) {
+        self.expire();
+        if let Stop::Close(why) = stop {
+            out.close_for(why);
+        }
+    }
+
     /// A piece of the frame in progress, if there is one.
     pub(crate) fn piece(&self, bytes: Bytes, out: &mut Output) {
         if let Some(to) = self.to.filter(|_| !bytes.is_empty()) {
@@ -240,6 +216,19 @@ impl Incoming {
 }
 
 impl Body {
+    /// The request as stages see it, at the partition with this number. `records`: the start of its records.
+    pub(crate) fn request<'a>(
+        &'a mut self,
+        number: usize,
+        records: &'a [u8],
+        now: Now,
+        out: &'a mut Output,
+    ) -> Request<'a, Streamed<'a>> {
+        let (header, prelude, len) = (&self.header[..], &mut self.prelude[..], self.cursor.blob_left());
+        let form = Streamed { header, prelude, number, records, len, opening: None };
+        Request::new(self.id, (ApiKey::PRODUCE, self.version), form, now, out)
+    }
+
     /// The head of the frame for the partition whose records come next.
     fn head(&self, correlation: i32) -> Vec<u8> {
         let mut head = self.header.to_vec();

@@ -15,10 +15,13 @@ use crate::{
     config::traffic::{Flow, Quantity},
     limits,
     rules::error,
-    session::{ExchangeId, Output, Session},
+    session::{
+        Session,
+        stages::{Request, Stop, Verdict, Whole},
+    },
     traffic::usage::Measure,
 };
-use bytes::{Bytes, BytesMut};
+use bytes::Bytes;
 use pointsman_wire::{
     ApiKey,
     cursor::Kind,
@@ -56,45 +59,39 @@ impl Session {
             .any(|selector| selector.matches_client(principal, client_id))
     }
 
-    pub(super) fn govern_fetch(
-        &mut self,
-        id: ExchangeId,
-        mut frame: BytesMut,
-        at: usize,
-        now: Now,
-        out: &mut Output,
-    ) -> Option<BytesMut> {
-        let (scope, state, exchange) = self.metered(id)?;
+    /// Applies limits and breakers to a Fetch.
+    pub(crate) fn limit_fetch(&mut self, request: &mut Request<'_, Whole>) -> Verdict {
+        let Some((scope, state)) = self.meter() else { return Ok(()) };
+        let (version, now, body) = (request.version, request.now, request.form.body());
         // A request that cannot be read is refused when it is translated.
-        let Some(terms) = state.read_fetch(&scope, exchange.version, &frame[at..], now) else {
-            return Some(frame);
+        let Some(terms) = state.read_fetch(&scope, version, body, now) else {
+            return Ok(());
         };
         // A shorter debt is paid by the pause after each response.
         let is_in_debt = scope.binding.debt(Quantity::Fetch, now) > limits::MUTE && !scope.is_draining();
         let is_restricted = state.read.is_restricted();
         let is_stale = std::mem::take(&mut state.has_stale_session);
         if terms.in_session && (is_in_debt || is_restricted || is_stale) {
-            self.answer(id, &Struct::new().with("ErrorCode", error::FETCH_SESSION_ID_NOT_FOUND), out);
-            return None;
+            return Err(Stop::Answer(Struct::new().with("ErrorCode", error::FETCH_SESSION_ID_NOT_FOUND)));
         }
         if is_restricted {
-            lower(&mut frame[at..], terms.epoch_at, -1);
+            lower(body, terms.epoch_at, -1);
         }
         // One response takes half a second's worth at most. Brokers return one batch in any case.
         let rates = scope.binding.quotas(Quantity::Fetch).iter().map(|quota| quota.value);
         if let Some(rate) = rates.chain((terms.rate > 0).then_some(terms.rate)).min()
             && !scope.is_draining()
         {
-            lower(&mut frame[at..], terms.max_bytes_at, i32::try_from(rate.div_ceil(2)).unwrap_or(i32::MAX));
+            lower(body, terms.max_bytes_at, i32::try_from(rate.div_ceil(2)).unwrap_or(i32::MAX));
         }
-        self.client.meter.as_mut()?.binding.note_rack(&frame[at..][terms.rack]);
+        if let Some(meter) = &mut self.client.meter {
+            meter.binding.note_rack(&body[terms.rack]);
+        }
         if !is_in_debt && !terms.defers {
-            return Some(frame);
+            return Ok(());
         }
-        self.apply_ruling(id, frame, at, out, &mut |session, request| {
-            session
-                .meter()
-                .map_or(Ruling::Pass, |(scope, state)| state.defer(&scope, request, is_in_debt, now))
+        self.apply_ruling(request, &mut |session, body| {
+            session.meter().map_or(Ruling::Pass, |(scope, state)| state.defer(&scope, body, is_in_debt, now))
         })
     }
 

@@ -18,14 +18,14 @@ mod topics;
 pub(super) use meter::Meter;
 
 use super::{
-    ExchangeId, Output, Session,
+    Close, ExchangeId, Session,
     complete::body_at,
     groups::library::Library,
-    output::close,
     pipeline::{
         Pipeline,
         exchange::{Asked, Exchange, State},
     },
+    stages::{Form, Request, Stop, Verdict},
 };
 use crate::{Now, limits, metrics::CloseReason};
 use bytes::BytesMut;
@@ -77,47 +77,21 @@ impl Session {
         }
     }
 
-    /// Counts a request of the client; `frame` has at least its header. Returns false if the connection is refused.
-    pub(crate) fn meter_request(&mut self, id: ExchangeId, frame: &[u8], now: Now, out: &mut Output) -> bool {
-        let is_new = self.bind(frame);
-        let is_established = is_new && std::mem::take(&mut self.client.predates_rules);
-        let Some((scope, state, exchange)) = self.metered(id) else { return true };
-        if is_new
-            && !is_established
-            && let Err(detail) = state.connect(&scope, now)
-        {
-            close(CloseReason::Limited, detail, out);
-            return false;
-        }
-        state.request(&scope, exchange.rule.key, exchange.version, now);
-        true
-    }
-
-    /// Takes an authorised request in the client's identifiers, whose body starts `at`. Returns what is left of it; `None`: it is answered.
+    /// Counts a request of the client, and closes a new connection that is above a limit.
     #[inline]
-    pub(crate) fn govern(
-        &mut self,
-        id: ExchangeId,
-        frame: BytesMut,
-        at: usize,
-        now: Now,
-        out: &mut Output,
-    ) -> Option<BytesMut> {
-        if self.client.meter.is_none() {
-            return Some(frame);
+    pub(crate) fn meter_request(&mut self, request: &Request<'_, impl Form>) -> Verdict {
+        if !self.is_governed() {
+            return Ok(());
         }
-        match self.exchange_of(id)?.rule.key {
-            ApiKey::PRODUCE => Some(frame),
-            ApiKey::FETCH => self.govern_fetch(id, frame, at, now, out),
-            ApiKey::DESCRIBE_CLIENT_QUOTAS | ApiKey::ALTER_CLIENT_QUOTAS => {
-                self.serve_quotas(id, frame, at, out)
-            }
-            _ => {
-                let frame = self.apply_policies(id, frame, at, out)?;
-                self.note_groups(id, &frame[at..]);
-                Some(frame)
-            }
+        let is_new = self.bind(request.form.header());
+        let is_established = is_new && std::mem::take(&mut self.client.predates_rules);
+        let Some((scope, state)) = self.meter() else { return Ok(()) };
+        if is_new && !is_established {
+            let limited = |detail| Stop::Close(Close { reason: CloseReason::Limited, detail });
+            state.connect(&scope, request.now).map_err(limited)?;
         }
+        state.request(&scope, request.key, request.version, request.now);
+        Ok(())
     }
 
     /// Counts a response that is about to leave, and reports throttling in it.

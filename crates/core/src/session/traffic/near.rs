@@ -2,11 +2,14 @@
 
 use super::tally::walk;
 use crate::{
-    Now,
     rules::{Context, request::Leader},
-    session::{ExchangeId, Peer, Session, complete::body_at, links::Purpose},
+    session::{
+        Peer, Session,
+        complete::body_at,
+        links::Purpose,
+        stages::{Request, Verdict, Whole},
+    },
 };
-use bytes::BytesMut;
 use pointsman_wire::{ApiKey, cursor::Kind, edit::walk_mut, tables::fetch_request, write::Writer};
 use std::ops::Range;
 
@@ -14,10 +17,16 @@ use std::ops::Range;
 const FLEXIBLE: i16 = 12;
 
 impl Session {
-    /// Takes a request before its translation hides the rack. Returns where the rack stands in the frame, if it is a Fetch that is to be
-    /// read near its client.
-    pub(crate) fn near_rack(&mut self, id: ExchangeId, frame: &[u8], at: usize) -> Option<Range<usize>> {
-        let version = self.exchange_of(id).filter(|exchange| exchange.rule.key == ApiKey::FETCH)?.version;
+    /// Notes the rack of a Fetch before its translation hides it.
+    pub(crate) fn find_rack(&mut self, request: &mut Request<'_, Whole>) -> Verdict {
+        if self.is_governed() {
+            request.form.rack = self.near_rack(request.version, &request.form.frame, request.form.at);
+        }
+        Ok(())
+    }
+
+    /// Where the rack stands in the frame of a Fetch, if that is to be read near its client.
+    fn near_rack(&mut self, version: i16, frame: &[u8], at: usize) -> Option<Range<usize>> {
         self.bind(frame);
         self.client.meter.as_mut()?.state.has_fetched = true;
         let binding =
@@ -35,16 +44,10 @@ impl Session {
     }
 
     /// Chooses the followers for a translated Fetch, and puts the zone in the place of its rack.
-    pub(crate) fn read_near(
-        &mut self,
-        id: ExchangeId,
-        rack: Option<Range<usize>>,
-        frame: &mut BytesMut,
-        cx: &Context<'_>,
-        now: Now,
-    ) {
-        let fetch = self.pipeline.get_mut(id).filter(|exchange| exchange.rule.key == ApiKey::FETCH);
-        let Some((exchange, followers)) = fetch.zip(self.reads.followers.clone()) else { return };
+    pub(crate) fn read_near(&mut self, request: &mut Request<'_, Whole>, cx: &Context<'_>) -> Verdict {
+        let Some(followers) = self.reads.followers.clone() else { return Ok(()) };
+        let Some(exchange) = self.pipeline.get_mut(request.id) else { return Ok(()) };
+        let (frame, rack, now) = (&mut request.form.frame, request.form.rack.take(), request.now);
         let (mut table, scan) = (followers.table(), &mut exchange.scan);
         // Only leaders know where a log ends that is drained, or that goes on elsewhere.
         let is_on =
@@ -52,7 +55,9 @@ impl Session {
         if std::mem::take(&mut table.has_changed) {
             self.reads.end_fetch_sessions();
         }
-        let Some((place, meter)) = rack.filter(|_| is_on).zip(self.client.meter.as_ref()) else { return };
+        let Some((place, meter)) = rack.filter(|_| is_on).zip(self.client.meter.as_ref()) else {
+            return Ok(());
+        };
         let chosen =
             scan.partitions.iter().map(|p| table.follower(scan.topics.get(p.topic)?.name.as_ref()?, p.index));
         (scan.followers, scan.leader) = (chosen.collect(), Leader::Several);
@@ -63,6 +68,7 @@ impl Session {
         frame.extend_from_slice(&rest);
         let size = u32::try_from(frame.len() - 4).unwrap_or(u32::MAX);
         frame[..4].copy_from_slice(&size.to_be_bytes());
+        Ok(())
     }
 
     /// Takes a broker's response before anything else reads it.

@@ -26,7 +26,8 @@ use crate::{
         groups::library::{LEADER_HINTS, Library},
         output::close,
         pipeline::exchange::{Asked, Exchange, State},
-        stream::produce::{Body, Incoming},
+        stages::{Form, Hold, Request},
+        stream::produce::Incoming,
     },
 };
 use bytes::Buf;
@@ -57,35 +58,33 @@ struct Judge<'a> {
 }
 
 impl Session {
-    /// Judges a request before it is routed. Returns when to try again, if it is a Produce that has to wait.
-    pub(crate) fn govern_produce(
-        &mut self,
-        id: ExchangeId,
-        frame: &[u8],
-        now: Now,
-        out: &mut Output,
-    ) -> Option<Now> {
-        let exchange = self.exchange_of(id).filter(|exchange| exchange.rule.key == ApiKey::PRODUCE)?;
-        // A request that came before the first rule is not subject to it.
-        let from_end = exchange.scan.is_governed.then_some(exchange.scan.acks_from_end)?;
-        self.bind(frame);
-        let terms = frame.get(frame.len().checked_sub(from_end)?..)?;
-        self.judge_batches(id, 0, read_terms(terms), now, out)
+    /// A request that a limit holds does not leave while its cluster settles, because the connection already counts as settled.
+    #[inline]
+    pub(crate) fn hold_while_settling(&self, request: &Request<'_, impl Form>) -> Result<(), Hold> {
+        if request.hold.asked == Asked::Admission && self.is_settling() {
+            return Err(Hold { until: request.now + limits::HOLD_POLL, ..request.hold });
+        }
+        Ok(())
     }
 
-    /// Applies limits and breakers to the next records of a streamed request, which begin with `first`.
-    pub(crate) fn govern_batch(
-        &mut self,
-        body: &Body,
-        first: &[u8],
-        now: Now,
-        out: &mut Output,
-    ) -> Option<Now> {
-        self.bind(&body.header);
-        // The prelude ends with the acks and the time-out.
-        let terms = read_terms(&body.prelude[body.prelude.len().saturating_sub(6)..]);
-        self.exchange(body.id)?.scan.note_produced(body.cursor.blob_left(), first);
-        self.judge_batches(body.id, self.last_partition(body.id), terms, now, out)
+    /// Applies limits and breakers to batches.
+    #[inline]
+    pub(crate) fn limit_batches(&mut self, request: &mut Request<'_, impl Form>) -> Result<(), Hold> {
+        let (id, now) = (request.id, request.now);
+        // A request that came before the first rule is not subject to it.
+        if self.is_governed()
+            && let Some(exchange) = self.exchange_of(id).filter(|of| of.scan.is_governed)
+        {
+            let terms = read_terms(request.form.acks(&exchange.scan));
+            self.bind(request.form.header());
+            if let Some(until) = self.judge_batches(id, request.form.first(), terms, now, request.out) {
+                return Err(Hold { asked: Asked::Admission, until });
+            }
+        }
+        if request.hold.asked == Asked::Admission {
+            request.hold = Hold::lookup(now);
+        }
+        Ok(())
     }
 
     /// Whether a request is held, and no broker has seen any of it.

@@ -9,27 +9,24 @@ use crate::{
     audit::QuotaChange,
     config::traffic::{Limit, Policy},
     rules::{error, k11_join_group::subscribed_topics},
-    session::{ExchangeId, Output, Session},
+    session::{
+        Session,
+        stages::{Form, Request, Verdict, Whole},
+    },
     traffic::{client_quotas, label},
 };
-use bytes::BytesMut;
 use pointsman_wire::{ApiKey, cursor::Kind, edit::walk, schema::Entity};
 use uuid::Uuid;
 
 impl Session {
-    pub(super) fn apply_policies(
-        &mut self,
-        id: ExchangeId,
-        frame: BytesMut,
-        at: usize,
-        out: &mut Output,
-    ) -> Option<BytesMut> {
-        let (scope, _, exchange) = self.metered(id)?;
-        let key = exchange.rule.key.0;
+    /// Applies the policies for names and settings.
+    pub(crate) fn apply_policies(&mut self, request: &mut Request<'_, Whole>) -> Verdict {
+        let Some((scope, _)) = self.meter() else { return Ok(()) };
+        let key = request.key.0;
         if policies(&scope, key).is_empty() {
-            return Some(frame);
+            return Ok(());
         }
-        self.apply_ruling(id, frame, at, out, &mut |session, request| {
+        self.apply_ruling(request, &mut |session, body| {
             let Some((scope, _)) = session.meter() else { return Ruling::Pass };
             let [principal, client_id] = scope.binding.application.names();
             let report = |policy: &Policy, message: &str| {
@@ -39,39 +36,34 @@ impl Session {
             };
             let topic_exists = |name: &str| scope.known_topic(name).is_some();
             Policies { policies: policies(&scope, key), topic_exists: &topic_exists, report: &report }
-                .judge(key, request)
+                .judge(key, body)
         })
     }
 
     /// Serves the quota APIs where Pointsman knows the client and can keep the changes. ACLs, if there are any, have allowed the request.
-    pub(super) fn serve_quotas(
-        &mut self,
-        id: ExchangeId,
-        frame: BytesMut,
-        at: usize,
-        out: &mut Output,
-    ) -> Option<BytesMut> {
-        let is_kept = self.meter()?.0.binding.rules.config.overrides_file.is_some();
+    pub(crate) fn serve_quotas(&mut self, request: &mut Request<'_, Whole>) -> Verdict {
+        let is_kept =
+            self.meter().is_some_and(|(scope, _)| scope.binding.rules.config.overrides_file.is_some());
         let is_forwarded = self.client.authentication.credentials.is_some();
-        let Some(identity) = self.identity().filter(|_| is_kept && !is_forwarded) else { return Some(frame) };
+        let Some(identity) = self.identity().filter(|_| is_kept && !is_forwarded) else { return Ok(()) };
         let is_admin = self
             .virtual_cluster
             .realm
             .as_ref()
             .is_some_and(|realm| realm.load().admins.contains(&identity.name));
         let may_alter = is_admin || self.virtual_cluster.acls.is_some();
-        let key = self.exchange_of(id)?.rule.key;
-        self.apply_ruling(id, frame, at, out, &mut |session, request| {
+        let key = request.key;
+        self.apply_ruling(request, &mut |session, body| {
             let traffic = &session.metrics.traffic;
             Ruling::Answer(match key {
-                ApiKey::DESCRIBE_CLIENT_QUOTAS => client_quotas::describe(traffic, request),
+                ApiKey::DESCRIBE_CLIENT_QUOTAS => client_quotas::describe(traffic, body),
                 _ if may_alter => {
-                    client_quotas::alter(traffic, request, &|before, after| session.note_quota(before, after))
+                    client_quotas::alter(traffic, body, &|before, after| session.note_quota(before, after))
                 }
                 _ => {
                     let why = "only `sasl.user_admins` may change quotas";
                     session.audit_denial(&why);
-                    admission::refusal(key.0, request, error::CLUSTER_AUTHORIZATION_FAILED, why)
+                    admission::refusal(key.0, body, error::CLUSTER_AUTHORIZATION_FAILED, why)
                 }
             })
         })
@@ -87,13 +79,14 @@ impl Session {
     }
 
     /// Learns from offsets which group reads a topic, and from joins what a member subscribes to.
-    pub(super) fn note_groups(&mut self, id: ExchangeId, body: &[u8]) {
-        let Some((scope, state, exchange)) = self.metered(id) else { return };
-        let (key, version, config) = (exchange.rule.key, exchange.version, &scope.binding.rules.config);
+    pub(crate) fn note_groups(&mut self, request: &Request<'_, Whole>) -> Verdict {
+        let Some((scope, state)) = self.meter() else { return Ok(()) };
+        let (key, version, body) = (request.key, request.version, request.form.head());
+        let config = &scope.binding.rules.config;
         let reads = matches!(key, ApiKey::OFFSET_FETCH | ApiKey::OFFSET_COMMIT | ApiKey::SHARE_FETCH)
             && config.usage.is_some();
         let joins = matches!(key, ApiKey::JOIN_GROUP | ApiKey::CONSUMER_GROUP_HEARTBEAT) && config.advice;
-        let Some(message) = key.request(version).ok().filter(|_| reads || joins) else { return };
+        let Some(message) = key.request(version).ok().filter(|_| reads || joins) else { return Ok(()) };
         let (mut group, mut subscribed) = (&body[..0], std::collections::BTreeSet::new());
         let application = &scope.binding.application;
         let mut note = |group: &[u8], topic: &[u8]| match str::from_utf8(topic)
@@ -122,6 +115,7 @@ impl Session {
         if joins {
             application.observed().subscribe(label(group), subscribed.into_iter());
         }
+        Ok(())
     }
 }
 

@@ -22,7 +22,7 @@ fn set_end(cluster: &Cluster, end: i64) {
 }
 
 /// The topic has migrated from `c1` to `c2`, whose standby lacks a record from before the span.
-fn migrated() -> (Rig, Arc<Cluster>) {
+pub(crate) fn migrated() -> (Rig, Arc<Cluster>) {
     let (mut rig, standby) = (mesh(), cluster("c2b", Some(vec![topic(TOPIC, 0xd1, &[3, 3], 1)])));
     for number in 0..3 {
         rig.change_chain(number, |chain| chain.replication = Replication::IdenticalOffsets);

@@ -1,0 +1,84 @@
+//! What looks at every answer, in a fixed order: once when a broker has given it, and once when it leaves for the client.
+
+use crate::{
+    Now,
+    metrics::CloseReason,
+    rules::{Context, Route},
+    session::{
+        Close, ExchangeId, Session,
+        access::authorization,
+        pipeline::exchange::{Exchange, State},
+    },
+};
+use bytes::BytesMut;
+use pointsman_wire::{ApiKey, error::DecodeError, value::Struct};
+
+impl Session {
+    /// Takes the answer to a request that was sent whole. Returns the answer for the client where it is another one.
+    pub(crate) fn after_answer(
+        &mut self,
+        id: ExchangeId,
+        frame: &BytesMut,
+        cx: &Context<'_>,
+        now: Now,
+    ) -> Result<Option<Struct>, DecodeError> {
+        if self.exchange_of(id).is_some_and(|exchange| matches!(exchange.rule.route, Route::Leaders(_))) {
+            // Leaders say nothing of other brokers, groups and transactions.
+            return Ok(None);
+        }
+        self.learn(id, frame, cx, now)?;
+        if let Some(answer) = self.recall_unassigned(id, frame) {
+            return Ok(Some(answer));
+        }
+        self.note_member(id, frame, now);
+        if let Some(answer) = self.inherit_refused(id, frame) {
+            return Ok(Some(answer));
+        }
+        if let Some(answer) = self.mark_generation(id, frame).or_else(|| self.retry_id_request(id, frame)) {
+            return Ok(Some(answer));
+        }
+        if let Some(answer) = self.note_heartbeat(id, frame)? {
+            return Ok(Some(answer));
+        }
+        self.note_transaction(id, frame, now);
+        Ok(self.hasten_heartbeat(id, frame))
+    }
+
+    /// Takes an exchange whose answer leaves now, whoever has given it.
+    #[inline]
+    pub(crate) fn before_reply(&mut self, done: &mut Exchange, now: Now) -> Result<(), Close> {
+        if let State::Gathered(pieces) = &done.state
+            && self.reads_response(done)
+        {
+            done.state = State::Ready(pieces.concat().into());
+        }
+        if self.client.meter.is_some() {
+            self.meter_response(done, now);
+        }
+        if let (State::Ready(frame), Some(amendment)) = (&done.state, done.amendment.take()) {
+            let Some(frame) = authorization::amended(done, amendment, frame, &self.virtual_cluster) else {
+                let detail = format!("an answer to api key {} cannot be filtered", done.rule.key);
+                return Err(Close { reason: CloseReason::BadResponse, detail });
+            };
+            done.state = State::Ready(frame);
+        }
+        match done.rule.key {
+            ApiKey::PRODUCE => self.track_producer(done),
+            ApiKey::CONSUMER_GROUP_HEARTBEAT => self.end_reconciliation(done),
+            ApiKey::LIST_OFFSETS => self.note_beginnings(done),
+            ApiKey::OFFSET_FETCH => {
+                self.note_beginnings(done);
+                self.repeat_group_error(done);
+            }
+            ApiKey::JOIN_GROUP | ApiKey::SYNC_GROUP => self.keep_joining(done),
+            _ => {}
+        }
+        Ok(())
+    }
+
+    /// Whether a complete response is read again before it reaches the client. Only a Fetch response may leave in pieces.
+    fn reads_response(&self, done: &Exchange) -> bool {
+        let is_checked = self.client.meter.is_some() || done.amendment.is_some();
+        is_checked || self.client.is_branch || done.rule.key != ApiKey::FETCH
+    }
+}
