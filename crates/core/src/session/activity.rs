@@ -4,6 +4,7 @@ use super::{
     ExchangeId, Peer, Session,
     complete::body_at,
     pipeline::exchange::Exchange,
+    quirks::Quirks,
     stages::{Request, Verdict, Whole},
 };
 use crate::{
@@ -16,7 +17,7 @@ use crate::{
 use foldhash::quality::FixedState;
 use pointsman_wire::{
     ApiKey, cursor::Kind, edit::walk, error::DecodeError, header::RequestHeader,
-    tables::produce_response as ids,
+    tables::produce_response as ids, value::Struct,
 };
 use std::hash::BuildHasher;
 use uuid::Uuid;
@@ -38,6 +39,16 @@ impl Session {
         if let Some(identity) = self.identity() {
             self.client.tracker.principal(&identity.name);
         }
+    }
+
+    /// Records the client's library from an ApiVersions request, and takes its quirks.
+    pub(super) fn note_software(&mut self, request: Option<&Struct>) {
+        let software =
+            request.map(|body| (body.str("ClientSoftwareName"), body.str("ClientSoftwareVersion")));
+        if let Some((name, version)) = software {
+            self.client.tracker.software(name, version);
+        }
+        self.client.quirks = Quirks::of_software(software);
     }
 
     /// Records the topics or the group of a consumer's translated request.

@@ -179,9 +179,9 @@ impl Session {
             ApiKey::SASL_HANDSHAKE => self.handshake(id, frame, request.out),
             ApiKey::SASL_AUTHENTICATE => self.authenticate(id, frame, request.now, request.out),
             _ => {
-                self.note_software(frame);
-                let asked =
-                    self.exchange_of(id).and_then(|exchange| exchange.decode(frame)).unwrap_or_default();
+                let asked = self.exchange_of(id).and_then(|exchange| exchange.decode(frame));
+                self.note_software(asked.as_ref());
+                let asked = asked.unwrap_or_default();
                 let of = &self.virtual_cluster;
                 let offer = || k18_api_versions::response(&of.api_versions, request.version);
                 return Err(Stop::Answer(

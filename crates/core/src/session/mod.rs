@@ -26,6 +26,7 @@ mod output;
 mod pipeline;
 mod produce_settings;
 mod producers;
+mod quirks;
 mod reads;
 mod refuse;
 mod route;
@@ -49,7 +50,7 @@ use crate::{
     work::Executor,
 };
 use access::{authentication::Authentication, authorization::Granted};
-use groups::{Member, library::Library};
+use groups::Member;
 use links::{BOOTSTRAP, Link};
 use mesh::Mesh;
 use output::close;
@@ -59,6 +60,7 @@ use pipeline::{
     exchange::{Exchange, ExchangeId, State, Waiting},
 };
 use producers::{opening::Arrivals, redirect::Redirects};
+use quirks::Quirks;
 use reads::Reads;
 use std::{collections::BTreeMap, net::Ipv4Addr, sync::Arc};
 use stream::produce::Incoming;
@@ -118,13 +120,8 @@ struct Client {
     slot: Option<usize>,
     /// This connection's number at the order guard.
     number: u64,
-    library: Library,
-    /// It retries a batch sooner after a leader hint than after NOT_ENOUGH_REPLICAS.
-    needs_leader_hint: bool,
-    /// It resends a refused batch to the slot that the response names, and has retries to spare.
-    follows_leader_hint: bool,
-    /// By its name, it reads at a position on a siding.
-    takes_sidings: bool,
+    /// How its library behaves.
+    quirks: &'static Quirks,
     /// `None` until it produces after a switch.
     redirects: Option<Box<Redirects>>,
     arrivals: Arrivals,
@@ -162,10 +159,7 @@ impl Session {
                 chain_apis: None,
                 slot,
                 number,
-                library: Library::default(),
-                needs_leader_hint: false,
-                follows_leader_hint: false,
-                takes_sidings: false,
+                quirks: &quirks::SILENT,
                 redirects: None,
                 arrivals: Arrivals::default(),
                 tracker: Tracker::default(),

@@ -92,7 +92,8 @@ impl Session {
                 || self.retries_join(rule.key, &scan)
                 || self.commits_first(rule.key, &scan)
         };
-        let is_switch = cause == Cause::Switch || (self.pauses_joining(rule.key) && self.is_orphan(id));
+        let is_switch =
+            cause == Cause::Switch || (self.client.quirks.pauses_joining(rule.key) && self.is_orphan(id));
         let cause = if is_switch && !keeps_id() { Cause::Switch } else { Cause::Broker };
         if let Some(group) = scan.keys.first().filter(|_| cause == Cause::Switch && !scan.unassigned) {
             self.note_removed(rule.key, group);

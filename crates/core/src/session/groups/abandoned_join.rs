@@ -3,26 +3,14 @@
 //!
 //! The error may come from a broker or from Pointsman. Other libraries without a name retry NOT_COORDINATOR too.
 
-use super::library::Library;
 use crate::{
     rules::error,
-    session::{
-        Session,
-        pipeline::exchange::{Exchange, State},
-    },
+    session::pipeline::exchange::{Exchange, State},
 };
 use pointsman_wire::value;
 
-impl Session {
-    /// Takes a JoinGroup or SyncGroup whose answer leaves now.
-    pub(crate) fn keep_joining(&self, done: &mut Exchange) {
-        if matches!(self.client.library, Library::Unnamed | Library::Silent) && !self.client.is_branch {
-            replace_error(done);
-        }
-    }
-}
-
-fn replace_error(done: &mut Exchange) {
+/// Takes a JoinGroup or SyncGroup whose answer leaves now.
+pub(crate) fn replace_error(done: &mut Exchange) {
     let (State::Ready(frame), key) = (&done.state, done.rule.key.0) else { return };
     let Ok((correlation, mut body)) = value::decode_response(key, done.version, &frame.slice(4..)) else {
         return;

@@ -31,6 +31,19 @@ impl Session {
         }
     }
 
+    /// Whether a planned switch gives this request no error if it is a Fetch. With one log positions stay valid, and any slot serves any
+    /// partition. Other libraries retry at once, and should learn the new leader epoch before they commit.
+    pub(crate) fn spares_fetch_errors(&self, id: ExchangeId) -> bool {
+        self.validates_nothing(id)
+            && self.has_one_log()
+            && self.virtual_cluster.home().one_log.as_ref().is_some_and(|one_log| one_log.is_whole())
+    }
+
+    fn validates_nothing(&self, id: ExchangeId) -> bool {
+        self.exchange_of(id)
+            .is_some_and(|exchange| self.client.quirks.of_request(exchange.api()).validates_nothing)
+    }
+
     /// Releases the answers that are held until this time or an earlier one.
     pub(crate) fn release_deferred(&mut self, time: Now) {
         for id in self.pipeline.ids() {

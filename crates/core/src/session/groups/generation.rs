@@ -5,7 +5,6 @@
 //! itself: the response to a JoinGroup without its claims has the bitwise complement of the generation, which is below -1. Every instance
 //! restores the generation in SyncGroup, and refuses heartbeats and commits that have it. The next JoinGroup returns a plain one.
 
-use super::library::Library;
 use crate::{
     rules::error,
     session::{
@@ -25,7 +24,7 @@ const NO_GENERATION: i32 = -1;
 impl Session {
     /// Whether the requests of this client's member may reach several instances at the same time.
     pub(super) fn spans_instances(&self) -> bool {
-        self.client.library == Library::FranzGo && self.members().is_shared()
+        self.client.quirks.commits_on_other_connection && self.members().is_shared()
     }
 
     /// The response to a JoinGroup with its generation marked, if it needs that.

@@ -12,10 +12,7 @@
 //!
 //! An unknown member of kafka-python may hold the empty assignment of `rejoin.rs`, and would keep it for ever. So it is asked to join again.
 
-use super::{
-    heartbeats::{SOON_MS, code_for},
-    library::Library,
-};
+use super::heartbeats::{SOON_MS, code_for};
 use crate::{
     chain::members::{Place, inherited::SavedMember},
     rules::{Side, error},
@@ -108,7 +105,7 @@ impl Session {
     /// Takes the active cluster's response, before the member becomes known by it. Returns another one if the member may wait in vain for
     /// a former process to end its empty assignment.
     pub(crate) fn recall_unassigned(&self, id: ExchangeId, frame: &BytesMut) -> Option<Struct> {
-        let waits = self.client.library == Library::KafkaPython && self.has_one_log();
+        let waits = self.client.quirks.hides_positions && self.has_one_log();
         let exchange = self.exchange_of(id).filter(|e| waits && e.rule.key == ApiKey::HEARTBEAT)?;
         let (member, group) = (exchange.scan.member.as_deref()?, exchange.scan.keys.first()?);
         self.inheriting().filter(|serving| self.is_unknown(serving, group, member))?;

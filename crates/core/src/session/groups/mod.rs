@@ -1,12 +1,11 @@
 //! Members of groups: after a switch they join the group of the other cluster, and begin at a position there.
 
-mod abandoned_join;
+pub(super) mod abandoned_join;
 mod beginnings;
 mod deferral;
 mod generation;
 pub(super) mod heartbeats;
 mod inherited;
-pub(super) mod library;
 pub(super) mod members;
 mod one_log;
 mod pending_ids;
@@ -18,7 +17,7 @@ mod same_member;
 mod seek;
 mod stale_positions;
 mod succession;
-mod unread_error;
+pub(super) mod unread_error;
 mod validation;
 
 use crate::Now;

@@ -87,7 +87,8 @@ impl Session {
             Ok((_, version, _, client, request)) => {
                 let (mut work, next) = Work::begin((key, version), request, producer, one_log, cx, now);
                 if let Work::Fetch(fetch) = &mut work {
-                    fetch.gives_sidings = self.takes_sidings(client.as_deref().unwrap_or_default());
+                    fetch.gives_sidings =
+                        self.client.quirks.fetches_past_log_end(client.as_deref().unwrap_or_default());
                 }
                 let asking = Asking { work, client, answers: Vec::new(), due: 0, until: None };
                 self.go_on(id, Box::new(asking), next, cx, now, out);

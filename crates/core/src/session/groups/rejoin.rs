@@ -23,10 +23,9 @@
 //! is forwarded without the former id, and the cluster gives it a new one. Other libraries retry sooner, and not all of them accept
 //! MEMBER_ID_REQUIRED for a request that had an id.
 
-use super::library::Library;
 use crate::{
     chain::members::{Place, Standing},
-    rules::{Fail, Side, error, k11_join_group},
+    rules::{Fail, Side, error, k11_join_group, request::Scan},
     session::{
         ExchangeId, Session, refuse,
         split::parts,
@@ -72,7 +71,7 @@ impl Session {
                 // It sends neither before it has its assignment, so its SyncGroup went through another instance.
                 Place::Here(Standing::NewWithoutClaims)
                     if matches!(key, ApiKey::OFFSET_COMMIT | ApiKey::HEARTBEAT)
-                        && self.client.library == Library::KafkaPython
+                        && self.client.quirks.hides_positions
                         && self.members().is_shared() =>
                 {
                     Place::Here(Standing::Unassigned)
@@ -131,7 +130,7 @@ impl Session {
 
     /// Turns the JoinGroup of a former member into the one that librdkafka would send after its pause. Returns whether it has done so.
     fn join_without_id(&mut self, id: ExchangeId, frame: &mut BytesMut, member: &str) -> bool {
-        if self.client.library != Library::Librdkafka || !self.has_one_log() {
+        if !self.client.quirks.pauses_at_unknown_member || !self.has_one_log() {
             return false;
         }
         let Some(mut request) = self.exchange_of(id).and_then(|exchange| exchange.decode(frame)) else {
@@ -154,8 +153,8 @@ impl Session {
             self.note_stable(group);
         }
         self.note_removed(key, group);
-        // From its commits too franz-go concludes that the membership is lost.
-        let commits = key == ApiKey::OFFSET_COMMIT && self.client.library == Library::FranzGo;
+        // From its commits too such a client concludes that the membership is lost.
+        let commits = key == ApiKey::OFFSET_COMMIT && self.client.quirks.reports_lost_membership;
         let code = if commits { error::REBALANCE_IN_PROGRESS } else { error::UNKNOWN_MEMBER_ID };
         self.refuse_member(id, code)
     }
@@ -171,6 +170,23 @@ impl Session {
         }
         let code = self.softened(exchange.rule.key, &exchange.scan, code);
         Stop::Answer(refuse::no_member(Struct::new().with("ErrorCode", code)))
+    }
+
+    /// The error for a member that a switch has left behind: one that its library handles internally.
+    pub(crate) fn softened(&self, key: ApiKey, scan: &Scan, code: i16) -> i16 {
+        let softens = code == error::UNKNOWN_MEMBER_ID
+            && matches!(key, ApiKey::HEARTBEAT | ApiKey::SYNC_GROUP)
+            && !self.client.quirks.pauses_joining(key)
+            && (self.client.quirks.reports_lost_membership || self.may_save_positions(scan));
+        if softens { error::REBALANCE_IN_PROGRESS } else { code }
+    }
+
+    /// Whether a member may commit or keep its positions before it joins again. It can do neither if its cluster is left out, and the attempt
+    /// would cost kafka-python a heartbeat (`stale_positions.rs`). In a mesh it may still commit on other chains.
+    fn may_save_positions(&self, scan: &Scan) -> bool {
+        let member = scan.keys.first().zip(scan.member.as_deref());
+        let is_live = member.and_then(|(group, member)| self.joined_on_live(group, member));
+        self.has_one_log() && (self.client.is_branch || is_live != Some(false))
     }
 
     /// Takes the claims out of a JoinGroup of a member that is new to the cluster.

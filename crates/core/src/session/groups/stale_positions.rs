@@ -4,7 +4,6 @@
 //! these partitions. It discards an assignment that arrives between two polls and joins again, so sending an empty one proves nothing.
 //! A heartbeat or commit of the new member is the proof: it sends neither before it has applied an assignment.
 
-use super::library::Library;
 use crate::session::Session;
 use pointsman_wire::ApiKey;
 
@@ -20,7 +19,7 @@ pub(crate) struct SinceHeartbeat {
 impl Session {
     /// Records that the member is not in a rebalance.
     pub(super) fn note_stable(&mut self, group: &str) {
-        if self.client.library != Library::KafkaPython {
+        if !self.client.quirks.hides_positions {
             return;
         }
         let interruption = self.members().last_interruption(group);
@@ -42,7 +41,7 @@ impl Session {
     /// Records that the member loses its membership during a rebalance. The group records it too, because the member may look for its
     /// coordinator and continue on another connection.
     pub(crate) fn note_interruption(&mut self, group: &str) {
-        if self.client.library == Library::KafkaPython {
+        if self.client.quirks.hides_positions {
             self.note_rebalance();
             self.members().interrupt(group);
         }
@@ -51,7 +50,7 @@ impl Session {
     /// Whether a joining member may hold positions that it does not report.
     pub(super) fn hides_positions(&self, group: &str) -> bool {
         let since = &self.member.since_heartbeat;
-        self.client.library == Library::KafkaPython
+        self.client.quirks.hides_positions
             && (since.rebalances || self.members().last_interruption(group) > since.interruption)
     }
 }

@@ -13,7 +13,6 @@
 //!
 //! A member that has missed a rebalance must not do this, because others may have its partitions. That is checked again at the response.
 
-use super::library::Library;
 use crate::{
     Now,
     chain::members::Round,
@@ -73,7 +72,7 @@ impl Session {
         let successor = self.members().successor(group, member, serving.since);
         let earlier = self.member.succession.as_ref().and_then(|earlier| self.exchange_of(earlier.id));
         // kafka-python keeps positions that it does not report.
-        let reports_claims = self.client.library != Library::KafkaPython;
+        let reports_claims = !self.client.quirks.hides_positions;
         let keeps = earlier.is_none_or(Exchange::is_complete) && self.may_keep(group, member, None);
         let request = self.exchange_of(id).filter(|_| keeps).and_then(|exchange| exchange.decode(frame));
         let is_forwarded = request

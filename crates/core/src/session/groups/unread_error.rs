@@ -3,13 +3,9 @@
 //!
 //! The partition's name is not looked at. Other libraries read the error of the response first.
 
-use super::library::Library;
 use crate::{
     rules::error,
-    session::{
-        Session,
-        pipeline::exchange::{Exchange, State},
-    },
+    session::pipeline::exchange::{Exchange, State},
 };
 use pointsman_wire::value::{self, Struct};
 use std::ops::RangeInclusive;
@@ -17,19 +13,11 @@ use std::ops::RangeInclusive;
 /// aiokafka's versions that have an error for the whole response.
 const VERSIONS: RangeInclusive<i16> = 2..=3;
 
-impl Session {
-    /// Takes an OffsetFetch whose answer leaves now.
-    pub(crate) fn repeat_group_error(&self, done: &mut Exchange) {
-        if VERSIONS.contains(&done.version)
-            && self.client.library == Library::Unnamed
-            && !self.client.is_branch
-        {
-            add_partition(done);
-        }
+/// Takes an OffsetFetch whose answer leaves now.
+pub(crate) fn add_partition(done: &mut Exchange) {
+    if !VERSIONS.contains(&done.version) {
+        return;
     }
-}
-
-fn add_partition(done: &mut Exchange) {
     let (State::Ready(frame), key) = (&done.state, done.rule.key.0) else { return };
     let Ok((correlation, body)) = value::decode_response(key, done.version, &frame.slice(4..)) else {
         return;

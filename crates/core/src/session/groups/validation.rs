@@ -8,7 +8,6 @@
 //! The request names no group. A consumer without one waits too, but only while members with its client id have to rejoin.
 //! After a failover nobody waits: records matter more than the notice.
 
-use super::library::Library;
 use crate::{
     rules::{Side, error},
     session::{
@@ -22,7 +21,7 @@ impl Session {
     /// Refuses the validation of a position that its client is about to give up.
     pub(crate) fn delay_validation(&mut self, request: &Request<'_, Whole>) -> Verdict {
         // In one log no position moves.
-        if self.client.library != Library::FranzGo || self.has_one_log() {
+        if !self.client.quirks.reports_truncation || self.has_one_log() {
             return Ok(());
         }
         let is_of_former_term = self.exchange_of(request.id).is_some_and(|exchange| {

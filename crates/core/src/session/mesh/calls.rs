@@ -53,7 +53,7 @@ impl Session {
             slot: self.client.slot,
             connection: self.client.number,
             rights,
-            full_heartbeat_error: self.client.library.full_heartbeat_error(),
+            full_heartbeat_error: self.client.quirks.full_heartbeat_error,
             recovered: None,
             now,
         };

@@ -241,10 +241,7 @@ impl Session {
             let name = self.virtual_cluster.routes.as_ref().and_then(|routes| routes.chain_names.get(&chain));
             session.client.chain_apis = name.map(|name| self.metrics.chain_apis.of(name));
             session.client.tracker = self.client.tracker.clone();
-            session.client.library = self.client.library;
-            session.client.needs_leader_hint = self.client.needs_leader_hint;
-            session.client.follows_leader_hint = self.client.follows_leader_hint;
-            session.client.takes_sidings = self.client.takes_sidings;
+            session.client.quirks = self.client.quirks;
             session.client.authentication = self.client.authentication.of_branch();
             *place = Some(Box::new(Branch {
                 session,

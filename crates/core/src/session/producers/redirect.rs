@@ -13,7 +13,7 @@ use crate::{
     },
     session::{
         Session,
-        groups::library::LEADER_HINTS,
+        quirks::LEADER_HINTS,
         refuse::current_leader,
         stages::{Form, Hold, Request},
     },
@@ -39,7 +39,7 @@ impl Session {
         request: &Request<'_, impl Form>,
         cx: &Context<'_>,
     ) -> Result<(), Hold> {
-        if !self.client.follows_leader_hint || cx.active.producer_ids.is_first_term() {
+        if !self.client.quirks.follows_leader_hint || cx.active.producer_ids.is_first_term() {
             return Ok(());
         }
         let Some(slot) = self.client.slot.and_then(|slot| i32::try_from(slot).ok()) else { return Ok(()) };

@@ -16,7 +16,6 @@ use crate::{
     },
     session::{
         ExchangeId, Output, Peer, Session,
-        groups::library::LEADER_HINTS,
         links::{Purpose, Renewal},
         output::close,
         refuse,
@@ -151,7 +150,7 @@ impl Session {
     /// The error that the client gets for a refused batch. After CONCURRENT_TRANSACTIONS franz-go resends only at its next metadata
     /// refresh, every 5 s. After an error that names the leader (KIP-951) it only backs off.
     fn batch_error(&self, code: i16, version: i16) -> i16 {
-        let gets_hint = self.client.needs_leader_hint && version >= LEADER_HINTS;
+        let gets_hint = self.client.quirks.needs_leader_hint(version);
         if gets_hint && code == transactions::later(ApiKey::PRODUCE) {
             rules::error::NOT_LEADER_OR_FOLLOWER
         } else {

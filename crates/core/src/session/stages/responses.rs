@@ -7,6 +7,7 @@ use crate::{
     session::{
         Close, ExchangeId, Session,
         access::authorization,
+        groups::{abandoned_join, unread_error},
         pipeline::exchange::{Exchange, State},
     },
 };
@@ -68,9 +69,15 @@ impl Session {
             ApiKey::LIST_OFFSETS => self.note_beginnings(done),
             ApiKey::OFFSET_FETCH => {
                 self.note_beginnings(done);
-                self.repeat_group_error(done);
+                if self.client.quirks.misses_group_error && !self.client.is_branch {
+                    unread_error::add_partition(done);
+                }
             }
-            ApiKey::JOIN_GROUP | ApiKey::SYNC_GROUP => self.keep_joining(done),
+            ApiKey::JOIN_GROUP | ApiKey::SYNC_GROUP
+                if self.client.quirks.abandons_join && !self.client.is_branch =>
+            {
+                abandoned_join::replace_error(done);
+            }
             _ => {}
         }
         Ok(())

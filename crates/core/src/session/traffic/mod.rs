@@ -20,7 +20,6 @@ pub(super) use meter::Meter;
 use super::{
     Close, ExchangeId, Session,
     complete::body_at,
-    groups::library::Library,
     pipeline::{
         Pipeline,
         exchange::{Asked, Exchange, State},
@@ -97,7 +96,7 @@ impl Session {
     /// Counts a response that is about to leave, and reports throttling in it.
     pub(crate) fn meter_response(&mut self, done: &mut Exchange, now: Now) {
         let (id, is_branch) = (self.pipeline.ids().start - 1, self.client.is_branch);
-        let library = self.client.library;
+        let quirks = self.client.quirks.of_request(done.api());
         let Some((scope, state)) = self.meter() else { return };
         match done.rule.key {
             ApiKey::PRODUCE => state.count_produced(&scope, id, done, now),
@@ -109,8 +108,7 @@ impl Session {
             }
             _ => {}
         }
-        let library = library.of_request(done.rule.key, done.version);
-        let time = throttle_time(library, done.rule.key, state.mute.throttled_until.saturating_sub(now));
+        let time = quirks.throttle_time(done.rule.key, state.mute.throttled_until.saturating_sub(now));
         if !time.is_zero() {
             report_throttle(done, time);
         }
@@ -153,19 +151,6 @@ impl Session {
         let Meter { binding, state } = client.meter.as_deref_mut()?;
         let (traffic, followers, mesh) = (&metrics.traffic, reads.followers.as_ref(), mesh.as_deref());
         Some((Scope { binding, traffic, virtual_cluster, views, followers, mesh }, state, pipeline))
-    }
-}
-
-/// The part of a pause that a response reports.
-fn throttle_time(library: Library, key: ApiKey, pause: Duration) -> Duration {
-    match library {
-        // kafkajs lets a new request overtake those that it has delayed for a throttle time.
-        Library::Unnamed => Duration::ZERO,
-        // Mostly kafkajs too. But any other library would time out in a long pause that it is not told of, and write records twice.
-        Library::Silent => pause.saturating_sub(limits::UNREAD_WAIT),
-        // sarama would sleep on after the limit has ended. Its next request can wait in the socket for this long without a time-out.
-        Library::Sarama if key == ApiKey::PRODUCE => pause.saturating_sub(limits::UNREAD_WAIT),
-        _ => pause,
     }
 }
 

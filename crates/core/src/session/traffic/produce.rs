@@ -23,7 +23,6 @@ use crate::{
     },
     session::{
         ExchangeId, Output, Session,
-        groups::library::{LEADER_HINTS, Library},
         output::close,
         pipeline::exchange::{Asked, Exchange, State},
         stages::{Form, Hold, Request},
@@ -31,7 +30,6 @@ use crate::{
     },
 };
 use bytes::Buf;
-use pointsman_wire::ApiKey;
 use std::{num::NonZero, ops::Range, sync::Arc, time::Duration};
 
 /// Every library retries after it, and knows that nothing was written.
@@ -113,18 +111,15 @@ impl Session {
         now: Now,
         out: &mut Output,
     ) -> Option<Now> {
-        let library = self.client.library.of_request(ApiKey::PRODUCE, self.exchange_of(id)?.version);
-        let gives_up = matches!(library, Library::Sarama | Library::Unnamed | Library::Silent);
-        // sarama gives brokers 10 s, but waits for 30 s itself.
-        let timeout = if library == Library::Sarama { Duration::MAX } else { timeout };
-        let needs_hint = self.client.needs_leader_hint;
+        let quirks = self.client.quirks.of_request(self.exchange_of(id)?.api());
+        let timeout = if quirks.outwaits_timeout { Duration::MAX } else { timeout };
         let (scope, state, exchange) = self.metered(id)?;
         let last = Some((id, exchange.scan.partitions.len().checked_sub(1)?));
         if state.judged == last {
             return None;
         }
-        let retries = !gives_up && !exchange.scan.no_response;
-        let gets_hint = needs_hint && exchange.version >= LEADER_HINTS;
+        let retries = !quirks.gives_up_batches && !exchange.scan.no_response;
+        let gets_hint = quirks.needs_leader_hint(exchange.version);
         let resend = if gets_hint { NOT_LEADER_OR_FOLLOWER } else { NOT_ENOUGH_REPLICAS };
         let scan = &mut *exchange.scan;
         let mut judge = Judge { scope, state, scan, request: id, acks, retries, resend, refusal: None, now };
