@@ -15,10 +15,7 @@ pub use crate::{
 use std::{
     array,
     collections::BTreeMap,
-    sync::{
-        Arc, Mutex, PoisonError,
-        atomic::AtomicBool,
-    },
+    sync::{Arc, Mutex, PoisonError, atomic::AtomicBool},
     time::Duration,
 };
 

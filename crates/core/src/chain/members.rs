@@ -6,16 +6,17 @@
 //! a failback. A broker may refuse that, most of all after an outage, when coordinators move. Then the next join tries again. Static members
 //! replace themselves.
 //!
-//! The same table says whether a member belongs to another cluster than the one it asks, and how far it is with joining this one: see
-//! `session/groups/rejoin.rs`. With `positions: one_log` it also has the positions that members of a group received.
+//! The same table says whether a member belongs to another cluster than the one it asks, and how far it is with joining this one. `life.rs` has
+//! its states, and `session/groups/rejoin.rs` acts on them. With `positions: one_log` it also has the positions that members of a group received.
 
 mod arrivals;
 mod drained;
 mod fleet;
 pub mod inherited;
 mod interruptions;
+mod life;
 mod owners;
-mod parting;
+mod revocation;
 #[cfg(test)]
 mod tests;
 
@@ -28,9 +29,9 @@ use crate::{
     reset::{Holds, Seeks},
     table::{self, Kind, Usage},
 };
+use life::Member;
+pub(crate) use life::{Join, Standing, Step};
 pub(crate) use owners::Round;
-use parting::Holding;
-pub(crate) use parting::Parting;
 use pointsman_wire::ApiKey;
 use std::{
     collections::HashMap,
@@ -138,59 +139,6 @@ fn without_cluster(group: &str) -> Key {
     ("".into(), group.into())
 }
 
-#[derive(Debug, Clone, PartialEq, Eq)]
-struct Member {
-    id: String,
-    /// Generation of the switch that made the cluster active when the member joined.
-    since: u64,
-    standing: Standing,
-    /// It has to join again although its cluster was not left.
-    recalled: bool,
-    holding: Holding,
-}
-
-impl Member {
-    /// Whether it joined before its cluster was left in this generation, or has to join again for another reason.
-    fn is_over(&self, left: u64) -> bool {
-        self.recalled || self.since < left
-    }
-}
-
-/// How a member joins.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Join {
-    /// Without a member id.
-    WithoutId,
-    /// Pointsman has removed the partitions that it claimed.
-    WithoutClaims,
-    /// With a member id.
-    WithId,
-    /// By a heartbeat of this API (see `heartbeats.rs`). `owns`: whether it has partitions, if the answer says so.
-    Heartbeat { api: ApiKey, owns: Option<bool> },
-}
-
-/// How far a member is with joining a group of its cluster.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Standing {
-    /// It has an id, and no assignment yet.
-    New,
-    /// As [`New`](Self::New), and Pointsman has removed the partitions that its JoinGroup claimed.
-    NewWithoutClaims,
-    /// So its first assignment is empty: it gives up what it had on another cluster.
-    Unassigned,
-    /// It has joined, or the group knew it before.
-    Joined,
-    /// It has joined by a heartbeat of this API, and will do so again under the same id: it is not stale where it comes back.
-    Heartbeats(ApiKey),
-}
-
-impl Standing {
-    /// Whether the member may still have partitions of another cluster.
-    fn has_claims(self) -> bool {
-        matches!(self, Self::NewWithoutClaims | Self::Unassigned)
-    }
-}
-
 /// Where a member is, seen from the cluster that serves its group.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Place {
@@ -246,19 +194,9 @@ impl Members {
         let mut of_group = table.take(&key);
         let members = &mut of_group.members;
         let before = members.iter().position(|m| m.id == id).map(|at| members.remove(at));
-        let new = match &before {
-            Some(before) => matches!(before.standing, Standing::New | Standing::NewWithoutClaims),
-            None => join != Join::WithId,
-        };
-        let holding = Holding::seen(before.as_ref(), join, table.now);
-        let standing = match join {
-            Join::Heartbeat { api, .. } => Standing::Heartbeats(api),
-            Join::WithoutClaims => Standing::NewWithoutClaims,
-            _ if !new => Standing::Joined,
-            _ => Standing::New,
-        };
-        if before.is_none_or(|old| old.since != since || old.standing.has_claims() != standing.has_claims()) {
-            table.share_join(&key, id, since, standing);
+        let member = Member::join(before.as_ref(), id, since, join, table.now);
+        if before.is_none_or(|old| old.since != since || old.has_claims() != member.has_claims()) {
+            table.share_join(&key, &member);
             table.inheritance.note_change(group);
         }
         if members.len() >= limits::MEMBERS_OF_GROUP {
@@ -266,7 +204,7 @@ impl Members {
             members.remove(0);
             table.groups.usage().evicted.add(1);
         }
-        members.push(Member { id: id.to_owned(), since, standing, recalled: false, holding });
+        members.push(member);
         table.keep(key, of_group);
     }
 
@@ -275,8 +213,7 @@ impl Members {
         let mut table = self.table();
         let of_group = table.groups.get(&(cluster.clone(), group.into()));
         if let Some(member) = of_group.and_then(|of| of.members.iter_mut().find(|m| m.id == id)) {
-            let without_claims = member.standing == Standing::NewWithoutClaims;
-            member.standing = if without_claims { Standing::Unassigned } else { Standing::Joined };
+            member.assign();
         }
     }
 
@@ -290,7 +227,7 @@ impl Members {
         let mut table = self.table();
         let left = table.left(cluster);
         if let Some(member) = table.find(cluster, group, id) {
-            return if member.is_over(left) { Place::Elsewhere } else { Place::Here(member.standing) };
+            return if member.is_stale(left) { Place::Elsewhere } else { Place::Here(member.standing()) };
         }
         let others: Vec<Arc<str>> = table.left.keys().cloned().collect();
         let is_elsewhere = others.iter().any(|other| table.find(other, group, id).is_some());
@@ -317,15 +254,16 @@ impl Members {
     pub(crate) fn has_former_positions(&self, serving: &Arc<str>, group: &str, id: &str, since: u64) -> bool {
         let Some((cluster, joined)) = self.joined_on(serving, group, id) else { return false };
         joined < since
-            || self.table().find(&cluster, group, id).is_some_and(|m| m.standing == Standing::Unassigned)
+            || self.table().find(&cluster, group, id).is_some_and(|m| m.standing() == Standing::Unassigned)
     }
 
     /// Whether a member had the empty assignment when its cluster was left.
     pub(crate) fn was_unassigned(&self, group: &str, id: &str) -> bool {
         let mut table = self.table();
         let left: Vec<Arc<str>> = table.left.keys().cloned().collect();
-        left.iter()
-            .any(|cluster| table.find(cluster, group, id).is_some_and(|m| m.standing == Standing::Unassigned))
+        left.iter().any(|cluster| {
+            table.find(cluster, group, id).is_some_and(|m| m.standing() == Standing::Unassigned)
+        })
     }
 
     /// Whether a cluster's group has a member that need not join again.
@@ -333,7 +271,7 @@ impl Members {
         let mut table = self.table();
         let left = table.left(cluster);
         let group = table.groups.get(&(cluster.clone(), group.into()));
-        group.is_some_and(|group| group.members.iter().any(|member| !member.is_over(left)))
+        group.is_some_and(|group| group.members.iter().any(|member| !member.is_stale(left)))
     }
 
     /// All who joined on a cluster before this generation have to join again.
@@ -351,15 +289,17 @@ impl Members {
     /// A member that joined before this generation has to join its group again. Returns whether it has to, for this or another reason.
     pub(crate) fn recall_older(&self, cluster: &Arc<str>, group: &str, id: &str, since: u64) -> bool {
         self.table().find(cluster, group, id).is_some_and(|member| {
-            member.recalled |= member.since < since;
-            member.recalled
+            if member.since < since {
+                member.recall();
+            }
+            member.is_recalled()
         })
     }
 
     /// A member has to join its group again.
     pub(crate) fn recall(&self, cluster: &Arc<str>, group: &str, id: &str) {
         if let Some(member) = self.table().find(cluster, group, id) {
-            member.recalled = true;
+            member.recall();
         }
     }
 
@@ -373,7 +313,7 @@ impl Members {
         if let Some(group) = self.table().groups.get(&(cluster.clone(), group.into()))
             && group.reported.take_finished(is_finished)
         {
-            group.members.iter_mut().for_each(|member| member.recalled = true);
+            group.members.iter_mut().for_each(Member::recall);
         }
     }
 
@@ -454,12 +394,9 @@ impl Members {
         let is_active = table.is_active(cluster);
         let key = (cluster.clone(), group.into());
         let Group { members, reported, .. } = table.take(&key);
-        let is_gone = |member: &Member| match member.standing {
-            Standing::Heartbeats(_) => !is_active && member.holding.is_empty(),
-            _ => true,
-        };
+        let is_gone = |member: &Member| member.heartbeat_api().is_none() || !(is_active || member.owns());
         let (stale, members): (Vec<Member>, _) =
-            members.into_iter().partition(|member| member.is_over(left) && is_gone(member));
+            members.into_iter().partition(|member| member.is_stale(left) && is_gone(member));
         table.keep(key.clone(), Group { members, reported, ..Group::default() });
         // A cluster that is not active loses its members because somebody else commits for their group.
         for member in stale.iter().filter(|member| !is_active || member.must_give_up()) {
@@ -488,10 +425,7 @@ impl StaleMember {
 
     /// The API by which it leaves.
     pub(crate) fn leaves_by(&self) -> ApiKey {
-        match self.member.as_ref().map(|member| member.standing) {
-            Some(Standing::Heartbeats(api)) => api,
-            _ => ApiKey::LEAVE_GROUP,
-        }
+        self.member.as_ref().and_then(Member::heartbeat_api).map_or(ApiKey::LEAVE_GROUP, ApiKey)
     }
 
     /// Its cluster has no such member any more.

@@ -30,7 +30,7 @@ impl Table {
         let mut awaited = BTreeSet::new();
         for ((cluster, name), group) in self.groups.iter() {
             let left = self.left(cluster);
-            let members = group.members.iter().filter(|m| m.is_over(left) || m.standing.has_claims());
+            let members = group.members.iter().filter(|m| m.is_stale(left) || m.has_claims());
             awaited.extend(members.map(|member| (member.id.clone(), name.clone())));
         }
         awaited
@@ -43,9 +43,9 @@ impl Table {
         for cluster in self.left.keys().chain(active.filter(|active| !self.left.contains_key(*active))) {
             let Some(of_group) = self.groups.peek(&(cluster.clone(), group.into())) else { continue };
             for member in of_group.members.iter().filter(|member| member.id.starts_with(prefix)) {
-                if member.is_over(self.left(cluster)) {
+                if member.is_stale(self.left(cluster)) {
                     stale += 1;
-                } else if member.standing.has_claims() {
+                } else if member.has_claims() {
                     return true;
                 } else {
                     joined += 1;

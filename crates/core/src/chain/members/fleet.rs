@@ -1,13 +1,12 @@
 //! Group members in a fleet. A member may join through one instance, and come back after a switch through another.
 
-use super::{Group, Holding, Member, Members, Standing, Table};
+use super::{Group, Member, Members, Standing, Table};
 use crate::{
     chain::reported::Reported,
     journal::{Fact, GroupPartition, Journal, MemberPosition},
     limits,
     one_log::{self, ClusterId, Position},
 };
-use pointsman_wire::ApiKey;
 use std::sync::Arc;
 
 impl Members {
@@ -27,13 +26,13 @@ impl Members {
         let Some(journal) = &table.journal else { return };
         for ((cluster, name), group) in table.groups.iter() {
             group.owners.facts(name).into_iter().for_each(|fact| journal.note(fact));
-            for Member { id, since, standing, .. } in &group.members {
-                let member = (cluster.clone(), name.clone(), id.as_str().into());
+            for member in &group.members {
+                let named = (cluster.clone(), name.clone(), member.id.as_str().into());
                 // A stale member must not look like a sign of life.
-                journal.note(if standing.has_claims() && *since >= table.left(cluster) {
-                    Fact::Joining(member, *since)
+                journal.note(if member.has_claims() && member.since >= table.left(cluster) {
+                    Fact::Joining(named, member.since)
                 } else {
-                    Fact::JoinedEarlier(member, *since, heartbeat_api(*standing))
+                    Fact::JoinedEarlier(named, member.since, member.heartbeat_api())
                 });
             }
         }
@@ -82,12 +81,12 @@ impl Members {
         let mut of_group = table.take(&key);
         match *fact {
             Fact::Joining(_, since) => of_group.learn_join(id, since, Standing::NewWithoutClaims),
-            Fact::JoinedEarlier(_, since, api) => of_group.learn_join(id, since, joined_by(api)),
+            Fact::JoinedEarlier(_, since, api) => of_group.learn_join(id, since, Standing::joined_by(api)),
             Fact::Joined(_, since, api) => {
-                of_group.learn_join(id, since, joined_by(api));
+                of_group.learn_join(id, since, Standing::joined_by(api));
                 let known = of_group.members.iter_mut().find(|m| *m.id == **id && m.since == since);
-                if let Some(member) = known.filter(|member| member.standing.has_claims()) {
-                    member.standing = joined_by(api);
+                if let Some(member) = known {
+                    member.confirm(Standing::joined_by(api));
                 }
             }
             _ => of_group.members.retain(|m| *m.id != **id),
@@ -106,8 +105,7 @@ impl Group {
         if self.members.len() >= limits::MEMBERS_OF_GROUP {
             self.members.remove(0);
         }
-        let holding = Holding::default();
-        self.members.push(Member { id: id.to_owned(), since, standing, recalled: false, holding });
+        self.members.push(Member::of_other_instance(id, since, standing));
         // The group gets new positions, perhaps through another instance.
         self.reported.forget_before(since);
     }
@@ -152,13 +150,13 @@ impl Table {
         self.keep(key, of_group);
     }
 
-    pub(super) fn share_join(&self, (cluster, group): &super::Key, id: &str, since: u64, standing: Standing) {
+    pub(super) fn share_join(&self, (cluster, group): &super::Key, member: &Member) {
         let Some(journal) = &self.journal else { return };
-        let member = (cluster.clone(), group.clone(), id.into());
-        journal.note(if standing.has_claims() {
-            Fact::Joining(member, since)
+        let named = (cluster.clone(), group.clone(), member.id.as_str().into());
+        journal.note(if member.has_claims() {
+            Fact::Joining(named, member.since)
         } else {
-            Fact::Joined(member, since, heartbeat_api(standing))
+            Fact::Joined(named, member.since, member.heartbeat_api())
         });
     }
 
@@ -167,14 +165,6 @@ impl Table {
             journal.note(Fact::Left((cluster.clone(), group.clone(), id.into())));
         }
     }
-}
-
-fn joined_by(api: Option<i16>) -> Standing {
-    api.map_or(Standing::Joined, |api| Standing::Heartbeats(ApiKey(api)))
-}
-
-fn heartbeat_api(standing: Standing) -> Option<i16> {
-    if let Standing::Heartbeats(api) = standing { Some(api.0) } else { None }
 }
 
 #[cfg(test)]

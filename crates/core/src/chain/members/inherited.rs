@@ -8,12 +8,11 @@
 //!
 //! Nothing of this happens in a fleet. Its instances share their members, and an unknown member may belong to another instance.
 
-use super::{Holding, Join, Key, Member, Members, Standing, Table};
+use super::{Key, Member, Members, Standing, Table};
 use crate::{
     Now,
     limits::{INHERITED_MEMBERS, LONGEST_SESSION, MEMBERS_OF_GROUP, SAVED_MEMBERS},
 };
-use pointsman_wire::ApiKey;
 use serde::{Deserialize, Serialize};
 use std::{
     collections::{BTreeMap, HashSet},
@@ -130,12 +129,12 @@ impl Members {
             let at_home = table.groups.peek(&(home.clone(), name.clone()));
             // A member that joins by heartbeats has the same id on all clusters.
             let is_valid = |member: &Member| {
-                at_home.is_some_and(|of| of.members.iter().any(|m| m.id == member.id && !m.is_over(left)))
+                at_home.is_some_and(|of| of.members.iter().any(|m| m.id == member.id && !m.is_stale(left)))
             };
             let stale = group
                 .members
                 .iter()
-                .filter(|member| if cluster == home { member.is_over(left) } else { !is_valid(member) });
+                .filter(|member| if cluster == home { member.is_stale(left) } else { !is_valid(member) });
             let stale: Vec<SavedMember> = stale.take(room).map(Member::saved).collect();
             room -= stale.len();
             if !stale.is_empty() {
@@ -199,7 +198,7 @@ impl Members {
         let table = self.table();
         let has_stale = |cluster: &Arc<str>| {
             let of_group = table.groups.peek(&(cluster.clone(), group.into()));
-            of_group.is_some_and(|of| of.members.iter().any(|member| member.is_over(table.left(cluster))))
+            of_group.is_some_and(|of| of.members.iter().any(|member| member.is_stale(table.left(cluster))))
         };
         let described = &table.inheritance.described;
         described.len() < SAVED_MEMBERS
@@ -226,7 +225,6 @@ impl Table {
         self.inheritance.expiry = self.now + INHERITED_MEMBERS;
     }
 
-    /// It is recalled, because the positions that it received are not known: it may be on a siding.
     fn inherit(&mut self, cluster: &Arc<str>, group: &str, saved: &SavedMember) {
         self.keep_stale();
         // Members are looked for on the clusters that were left.
@@ -235,15 +233,8 @@ impl Table {
         let mut of_group = self.take(&key);
         let members = &mut of_group.members;
         if members.len() < MEMBERS_OF_GROUP && members.iter().all(|member| member.id != saved.id) {
-            let api = saved.api.map(ApiKey);
-            let join = Join::Heartbeat { api: api.unwrap_or(ApiKey::HEARTBEAT), owns: Some(saved.owns) };
-            members.push(Member {
-                id: saved.id.clone(),
-                since: saved.since,
-                standing: api.map_or(Standing::Joined, Standing::Heartbeats),
-                recalled: true,
-                holding: Holding::seen(None, join, self.now),
-            });
+            let standing = Standing::joined_by(saved.api);
+            members.push(Member::of_former_process(&saved.id, saved.since, standing, saved.owns, self.now));
         }
         self.keep(key, of_group);
     }
@@ -251,14 +242,14 @@ impl Table {
 
 impl Member {
     fn saved(&self) -> SavedMember {
-        let api = if let Standing::Heartbeats(api) = self.standing { Some(api.0) } else { None };
-        SavedMember { id: self.id.clone(), since: self.since, api, owns: !self.holding.is_empty() }
+        SavedMember { id: self.id.clone(), since: self.since, api: self.heartbeat_api(), owns: self.owns() }
     }
 }
 
 #[cfg(test)]
 mod tests {
-    use super::*;
+    use super::{super::Join, *};
+    use pointsman_wire::ApiKey;
 
     #[test]
     fn only_stale_members_are_stored() {

@@ -3,7 +3,7 @@
 //! Nobody else has got their partitions, so they may keep them over a planned switch (`session/groups/succession.rs`). The list belongs to
 //! no cluster. A member stays in it while switches interrupt its joins, although its id is removed as stale meanwhile.
 
-use super::{Member, Members, Table, without_cluster};
+use super::{Members, Table, without_cluster};
 use crate::{journal::Fact, limits};
 use std::sync::Arc;
 
@@ -80,13 +80,6 @@ impl Owners {
     /// The list, for another instance.
     pub(super) fn facts(&self, group: &str) -> Vec<Fact> {
         self.members.iter().filter(|owner| !owner.is_disowned).map(|owner| owner.fact(group)).collect()
-    }
-}
-
-impl Member {
-    /// Whether it has to give its positions up, whatever happens to the logs.
-    pub(super) fn must_give_up(&self) -> bool {
-        self.recalled || self.standing.has_claims()
     }
 }
 

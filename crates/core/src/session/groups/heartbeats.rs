@@ -17,7 +17,7 @@
 
 use crate::{
     Now,
-    chain::members::{Join, Parting, Place},
+    chain::members::{Join, Place, Step},
     limits::REJOIN_DELAY,
     rules::{Side, error, request::Scan},
     session::{ExchangeId, Session, pipeline::exchange::Exchange},
@@ -64,7 +64,7 @@ impl Session {
         let epoch = scan.member_epoch.filter(|epoch| *epoch != 0 && place == Place::Elsewhere)?;
         let (group, member) = (scan.keys.first()?, scan.member.as_deref()?);
         let known = Struct::new().with("MemberId", member).with("MemberEpoch", epoch);
-        let parting = if self.commits_first(exchange.rule.key, scan) {
+        let step = if self.commits_first(exchange.rule.key, scan) {
             let owned = |request: Struct| match request.get("TopicPartitions") {
                 Value::Array(owned) => Some(!owned.is_empty()),
                 _ => None,
@@ -76,16 +76,16 @@ impl Session {
             {
                 return Some(known.with("HeartbeatIntervalMs", ms));
             }
-            self.members().part(serving, group, member, owns, now)
+            self.members().revoke(serving, group, member, owns, now)
         } else {
-            Parting::Joins
+            Step::Rejoin
         };
         let known = known.with("HeartbeatIntervalMs", SOON_MS);
         let nothing = || Struct::new().with("TopicPartitions", Vec::<Value>::new());
-        let answer = match parting {
-            Parting::Joins => Struct::new().with("ErrorCode", error::UNKNOWN_MEMBER_ID),
-            Parting::GivesUp { again: false } => known.with("Assignment", nothing()),
-            Parting::GivesUp { again: true } | Parting::Waits => known,
+        let answer = match step {
+            Step::Rejoin => Struct::new().with("ErrorCode", error::UNKNOWN_MEMBER_ID),
+            Step::Revoke { is_repeated: false } => known.with("Assignment", nothing()),
+            Step::Revoke { is_repeated: true } | Step::Wait => known,
         };
         (epoch > 0).then_some(answer)
     }
