@@ -16,7 +16,7 @@ use crate::{
 use bytes::Bytes;
 use pointsman_core::{
     config::ProduceConfig,
-    limits::{HOLD_WAIT, LOOKUP_WAIT},
+    limits::{self, HOLD_WAIT, LOOKUP_WAIT},
     metrics::CloseReason,
     migration::{Extent, Placements},
     routes::ChainIndex,
@@ -348,4 +348,18 @@ fn during_a_migration() {
         rig.set_barrier(None);
     });
     assert_eq!(outcome.codes, [0]);
+}
+
+#[test]
+fn requests_without_answers_hold_limited_memory() {
+    let partitions = vec![0; limits::STREAMED_PARTITIONS];
+    let body = produce_records(&[("orders", &partitions)], &Bytes::new());
+    let (mut rig, whole) = (Rig::new(), frame(BY_NAME, &body));
+    for _ in 0..30 {
+        if rig.session.accepts() {
+            assert!(feed(&mut rig, &whole, []));
+            rig.sent_bytes();
+        }
+    }
+    assert!(!rig.session.accepts());
 }
