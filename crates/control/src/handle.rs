@@ -11,6 +11,7 @@ use pointsman_core::{
     failover::{Command, Refusal},
     limits::SURVEY_WAIT,
     migration::Placements,
+    snapshot::VirtualCluster,
     snapshot::{Barrier, OneLog, Snapshot},
     status::Status,
 };
@@ -44,6 +45,10 @@ pub enum Request {
     Save(oneshot::Sender<Ticket>),
     /// Asks the other instances of a fleet for their usage, with these parameters at this Unix time.
     Usage(Box<str>, u64, oneshot::Sender<UsageAnswers>),
+    /// A virtual cluster as it would be with a chain of this cluster. `None`: the cluster is not up.
+    PreviewChain(Arc<str>, Arc<str>, oneshot::Sender<Result<Option<Arc<VirtualCluster>>, String>>),
+    /// Gives a virtual cluster a chain of this cluster, without a route.
+    AddChain(Arc<str>, Arc<str>, oneshot::Sender<Result<(), String>>),
     /// A step of a migration in a virtual cluster. The answer comes when it is complete or refused.
     Migrate(Arc<str>, MigrationStep, oneshot::Sender<Result<(), StepError>>),
 }
@@ -329,6 +334,16 @@ impl Handle {
     ) -> Result<Result<(), StepError>, ShuttingDown> {
         let (reply, answer) = oneshot::channel();
         self.requests.send(Request::Migrate(name, step, reply)).await.map_err(|_| ShuttingDown)?;
+        answer.await.map_err(|_| ShuttingDown)
+    }
+
+    /// Sends a request, and waits for its answer.
+    pub(crate) async fn ask<T>(
+        &self,
+        request: impl FnOnce(oneshot::Sender<T>) -> Request,
+    ) -> Result<T, ShuttingDown> {
+        let (reply, answer) = oneshot::channel();
+        self.requests.send(request(reply)).await.map_err(|_| ShuttingDown)?;
         answer.await.map_err(|_| ShuttingDown)
     }
 

@@ -56,6 +56,12 @@ pub struct State {
 }
 
 impl State {
+    /// The chains that migrations have added, each with its virtual cluster.
+    pub fn unrouted(&self) -> impl Iterator<Item = (&str, &Arc<str>)> {
+        let all = self.virtual_clusters.iter();
+        all.flat_map(|(name, of)| of.unrouted.iter().map(move |cluster| (&**name, cluster)))
+    }
+
     /// What is known of a chain of these clusters, which the configuration calls so. Another chain may have been the home chain when this was
     /// stored, and before there were several none had a name.
     pub fn chain(&self, id: &ChainId, name: &str, clusters: &[Arc<str>]) -> Option<&ChainState> {
@@ -92,6 +98,8 @@ pub struct VirtualClusterState {
     pub topic_ids: Arc<RealIds>,
     /// What the configuration called the home chain, if there were others.
     pub home: Option<Arc<str>>,
+    /// The clusters that migrations have added as chains, in their order.
+    pub unrouted: Vec<Arc<str>>,
     /// Its migrated topics.
     pub migrated: Arc<Placements>,
     /// Only in a fleet: what the migration in progress waits for.

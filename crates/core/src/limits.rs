@@ -231,6 +231,8 @@ pub const COPY_CHUNK: usize = 512 << 10;
 pub const COPY_RETENTION: usize = 2 * MAX_STATE;
 /// Deadline of one request for a copy of the state. A silent cluster delays a start by this.
 pub const COPY_TIMEOUT: Duration = Duration::from_secs(3);
+/// How long clients get to reconnect and resend when a migration has added a chain. franz-go may wait 5 s for its next metadata.
+pub const MIGRATION_RECONNECT: Duration = Duration::from_secs(6);
 /// How long a start without a state file waits until a cluster says whether it has a copy.
 pub const COPY_START_WAIT: Duration = Duration::from_secs(60);
 /// How long a start with a stored state waits for the copies of migrations. Slower clusters are checked while clients are served.

@@ -67,6 +67,7 @@ impl Seeded {
             slots: 1 + u16::try_from(self.below(2)).expect("small"),
             advertise: self.pick(&["a", "b"]).into(),
             chain: self.names(&["p", "q", "r"]),
+            unrouted: Vec::new(),
             routes: self.names(&["a*", "b", "/c/"]).into_iter().map(|topics| self.route(&topics)).collect(),
             failover: FailoverConfig {
                 automatic: self.below(2) == 0,

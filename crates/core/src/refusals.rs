@@ -107,16 +107,6 @@ table! {
         why: "a copy would get new timestamps",
         remedy: "set message.timestamp.type to CreateTime until the topic has moved",
     }
-    MIGRATION_WITHOUT_ROUTES: NotYet {
-        what: "a migration without `routes`",
-        why: "only a mesh has a session for the target",
-        remedy: "add a route to the target",
-    }
-    MIGRATION_WITH_AS: NotYet {
-        what: "a migration on a route with `as`",
-        why: "a target is not renamed",
-        remedy: "leave the topic where it is",
-    }
     MIGRATION_OF_ZONE_LOGS: NotYet {
         what: "a migration of a topic with a log in each zone",
         why: "the state has one place for a topic",

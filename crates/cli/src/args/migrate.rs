@@ -22,7 +22,7 @@ pub(crate) struct MigrateArgs {
     /// The topics. With `--to` every word is a topic, also `status`
     #[arg(value_name = "TOPIC", required = true)]
     words: Vec<String>,
-    /// The chain that gets the topics
+    /// The chain or cluster that gets the topics
     #[arg(long, value_name = "CHAIN")]
     to: Option<String>,
     /// With `retire`: give up the records and committed offsets on former clusters
@@ -42,7 +42,7 @@ pub(crate) struct MigrateArgs {
 pub(crate) struct EvacuateArgs {
     /// The cluster that the topics leave
     cluster: String,
-    /// The chain that gets the topics
+    /// The chain or cluster that gets the topics
     #[arg(long, value_name = "CHAIN")]
     to: String,
     /// Time between two topics: seconds, or a duration such as 2m [default: 1]

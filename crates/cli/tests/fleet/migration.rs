@@ -362,3 +362,43 @@ async fn a_fleet_on_an_empty_etcd_gets_its_migrations_from_the_clusters() {
 
     world.until_prints(1, "migrate status", "orders is on secondary");
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs etcd"]
+async fn all_instances_add_the_chain_of_a_target_without_a_route() {
+    migrate_without_a_route("all_instances_add_the_chain_of_a_target_without_a_route", "chain: [primary]")
+        .await;
+}
+
+async fn migrate_without_a_route(test: &str, chains: &str) {
+    let Some(mut world) = World::new(test).await else { return };
+    (0..2).for_each(|_| _ = world.add_with_chains(FENCE, chains));
+    let traffic = Traffic::start(&world, 0, 1);
+    grows(&world.primary).await;
+
+    world.until_prints(1, "migrate orders --to secondary", "done");
+    grows(&world.secondary).await;
+    let joined = world.add_with_chains(FENCE, chains);
+    assert_eq!([0, 1, joined].map(|number| world.cluster_of_topic(number)), ["secondary"; 3]);
+    let late = produce(world.client(2), "late", PARTITIONS).await;
+    world.until_prints(joined, "migrate back orders", "done");
+    grows(&world.primary).await;
+
+    traffic.check(&world).await;
+    assert_eq!(log(&world.secondary, 0).await.iter().filter(|value| late.contains(*value)).count(), 1);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs etcd"]
+async fn no_chain_is_added_while_an_instance_could_not_read_it() {
+    let Some(mut world) = World::new("no_chain_is_added_while_an_instance_could_not_read_it").await else {
+        return;
+    };
+    world.add_with_chains(FENCE, "chain: [primary]");
+    world.register("older", "{}");
+    world.until(0, |s| s["fleet"]["instances"][1].is_object());
+
+    world.until_prints(0, "migrate orders --to secondary", "instance older needs a route to the target");
+
+    assert_eq!(world.cluster_of_topic(0), "primary");
+}

@@ -22,6 +22,8 @@ mod standbys;
 mod switch_checks;
 #[path = "migration_transactions.rs"]
 mod transactions;
+#[path = "migration_unrouted.rs"]
+mod unrouted;
 
 use super::{
     direct,

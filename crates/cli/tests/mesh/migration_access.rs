@@ -1,7 +1,7 @@
-//! Migrations with ACLs, and with chains that rename topics.
+//! Migrations with ACLs.
 
 use super::{
-    Ground, Load, ROUTES, Struct, TOPIC, about, back, call, expect, fs, ground_of, grows, offset_at,
+    Ground, Load, ROUTES, Struct, TOPIC, about, back, call, fs, ground_of, grows, offset_at,
     settings::{alter, settings},
     there, write,
 };
@@ -56,17 +56,4 @@ async fn acls_hold_for_every_span_of_a_migrated_topic() {
     let before = settings(&ground, "retention.ms");
     assert_eq!(alter(&ground, "retention.ms", "1"), TOPIC_AUTHORIZATION_FAILED);
     assert_eq!(settings(&ground, "retention.ms"), before);
-}
-
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_chain_that_renames_topics_is_refused_as_source_and_as_target() {
-    let ground =
-        ground_of(&[], "routes: [{ topics: 'new-*', as: 'a.new-*', chain: [new], name: tenant }]").await;
-    ground.secondary.create_topic("a.new-1", 1, 2, &[]).expect("a topic");
-
-    for words in ["migrate orders --to tenant --create", "migrate new-1 --to old --create"] {
-        expect(&ground, words, 1, "new@a. renames topics");
-    }
-
-    expect(&ground, "migrate status", 0, "no topic was migrated");
 }

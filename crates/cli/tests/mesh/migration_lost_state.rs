@@ -21,7 +21,7 @@ async fn migrate(ground: &Ground) {
 }
 
 /// Starts Pointsman again with this state file, or without one.
-fn restart(ground: &mut Ground, state: Option<Vec<u8>>) {
+pub(super) fn restart(ground: &mut Ground, state: Option<Vec<u8>>) {
     ground.proxy.process.kill();
     let directory = &ground.proxy.scratch.0;
     let file = directory.join("state.json");
@@ -29,11 +29,11 @@ fn restart(ground: &mut Ground, state: Option<Vec<u8>>) {
     ground.proxy.process = spawn(&directory.join("pointsman.yaml"), directory);
 }
 
-fn stored(ground: &Ground) -> Option<Vec<u8>> {
+pub(super) fn stored(ground: &Ground) -> Option<Vec<u8>> {
     Some(fs::read(ground.proxy.scratch.0.join("state.json")).expect("a state"))
 }
 
-fn assert_stops(ground: &mut Ground) {
+pub(super) fn assert_stops(ground: &mut Ground) {
     assert_stops_with(ground, "misses a migration of topic orders");
 }
 

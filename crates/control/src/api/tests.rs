@@ -67,6 +67,7 @@ async fn given_for(name: &str, status: Status, applied: Applied, access: Access)
                 }
                 Request::Snapshot(reply) => drop(reply),
                 Request::Migrate(.., reply) => drop(reply),
+                Request::PreviewChain(..) | Request::AddChain(..) => {}
                 Request::RollCall(reply) => drop(reply.send(vec!["proxy-3".into()])),
                 Request::Usage(_, _, reply) => drop(reply.send(Vec::new())),
                 Request::Save(reply) => drop(reply),

@@ -46,6 +46,8 @@ struct Cut<'a> {
 /// How far an attempt goes.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Goal {
+    /// Nothing changes.
+    Check,
     Copy,
     Cut,
 }
@@ -55,17 +57,34 @@ pub(super) async fn migrate(run: &Run, topics: &Topics, to: ChainIndex) -> Resul
     let mut copies = run.order.copy && !run.order.dry_run;
     while copies {
         let before = run.copied_bytes();
-        match run.retry(|| attempt(run, topics, to, Goal::Copy)).await {
+        match run.retry(|| async { attempt(run, run.virtual_cluster()?, topics, to, Goal::Copy).await }).await
+        {
             Ok(()) => copies = false,
             Err(Stop::Failed(_)) if run.copied_bytes() > before => {}
             Err(stop) => return Err(stop),
         }
     }
-    run.retry(|| attempt(run, topics, to, Goal::Cut)).await
+    let goal = if run.order.dry_run { Goal::Check } else { Goal::Cut };
+    run.retry(|| async { attempt(run, run.virtual_cluster()?, topics, to, goal).await }).await
 }
 
-async fn attempt(run: &Run, topics: &Topics, to: ChainIndex, goal: Goal) -> Result<(), Stop> {
-    let of = run.virtual_cluster()?;
+/// Fails unless topics could move in this virtual cluster, which need not be the published one.
+pub(super) async fn check(
+    run: &Run,
+    of: Arc<VirtualCluster>,
+    topics: &Topics,
+    to: ChainIndex,
+) -> Result<(), Stop> {
+    attempt(run, of, topics, to, Goal::Check).await
+}
+
+async fn attempt(
+    run: &Run,
+    of: Arc<VirtualCluster>,
+    topics: &Topics,
+    to: ChainIndex,
+    goal: Goal,
+) -> Result<(), Stop> {
     let from = source_of(&of, topics)?;
     let (source, target) = (run.requests(&of, from)?, run.requests(&of, to)?);
     let (old, new) = (source.name.clone(), target.name.clone());
@@ -76,7 +95,7 @@ async fn attempt(run: &Run, topics: &Topics, to: ChainIndex, goal: Goal) -> Resu
     };
     let mut warnings = BTreeMap::new();
     if from != to {
-        preflight::check_not_renamed(&placements(&of), topics, [&*old, &*new])?;
+        preflight::check_names(topics, &new)?;
         standbys::check_apart(of.chain(from), of.chain(to))?;
         one_log::check_steady(of.chain(from), topics)?;
         one_log::check_steady(of.chain(to), topics)?;
@@ -87,7 +106,7 @@ async fn attempt(run: &Run, topics: &Topics, to: ChainIndex, goal: Goal) -> Resu
         let is_complete = cut.preflight(true).await?;
         warnings = Box::pin(direct::check(run, &cut.of, (from, &mut cut.source), topics)).await?;
         Box::pin(warn_of_standbys(run, &cut.of, (from, to), topics, &mut warnings)).await?;
-        if !run.order.dry_run {
+        if goal != Goal::Check {
             if !is_complete {
                 cut.preflight(false).await?;
                 return Err(Stop::Failed(format!("topics are being created on {new}")));
@@ -103,7 +122,7 @@ async fn attempt(run: &Run, topics: &Topics, to: ChainIndex, goal: Goal) -> Resu
             Box::pin(cut.copier.clean_up(&mut cut.target)).await;
         }
     }
-    for topic in topics {
+    for topic in topics.iter().filter(|_| goal == Goal::Cut || run.order.dry_run) {
         let warning = warnings.get(topic).map(|text| format!("; warning: {text}")).unwrap_or_default();
         run.report(topic, &format!("{outcome}{warning}"));
     }
@@ -142,7 +161,7 @@ async fn await_fetches(run: &Run, to: ChainIndex) -> Result<(), Stop> {
     fetched.map_err(|_| Stop::Failed("a Fetch from before the last migration is still in flight".into()))?
 }
 
-fn source_of(of: &VirtualCluster, topics: &Topics) -> Result<ChainIndex, Stop> {
+pub(super) fn source_of(of: &VirtualCluster, topics: &Topics) -> Result<ChainIndex, Stop> {
     let mut from = None;
     for topic in topics {
         let why = match of.chain_of(topic) {

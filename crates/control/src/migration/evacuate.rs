@@ -1,22 +1,33 @@
 //! The migration of all topics of a cluster.
 
 use super::{
-    Run, cut,
+    Run,
     job::{Stop, Topics, refuse},
+    target::Target,
     transactions,
 };
-use pointsman_core::snapshot::{ChainIndex, Migrated, VirtualCluster};
+use pointsman_core::{
+    config::split_cluster_name,
+    snapshot::{ChainIndex, Migrated, VirtualCluster},
+};
 use std::time::Duration;
 
 impl Run {
     /// Migrates one topic after the other, each with those that share its transactions. Refused ones stay, and the first failure ends it.
     pub(super) async fn evacuate(&self, of: &VirtualCluster) -> Result<(), Stop> {
-        let (name, to) = (self.order.from.as_deref().unwrap_or_default(), self.named_chain(of)?);
-        let Some(from) = Migrated::chain_named(name, &of.chains).filter(|from| *from != to) else {
+        let name = self.order.from.as_deref().unwrap_or_default();
+        let Some(from) = chain_of_cluster(of, name) else {
             return refuse(format!(
-                "no other chain than the target consists of cluster {name:?} alone, or is the only one that has it with `replication: identical_offsets` or `positions: one_log`"
+                "no chain consists of cluster {name:?} alone, or is the only one that has it with `replication: identical_offsets` or `positions: one_log`"
             ));
         };
+        match self.target(of, from)? {
+            Target::Chain(to) if to == from => {
+                return refuse(format!("cluster {name} is in the target: name another one"));
+            }
+            Target::Chain(_) => {}
+            Target::Cluster(cluster) => drop(self.retry(|| self.preview(&cluster)).await?),
+        }
         let all =
             self.retry(|| async { self.requests(&*self.virtual_cluster()?, from)?.topics().await }).await?;
         self.edit(|job| job.topics_total = all.len());
@@ -35,7 +46,7 @@ impl Run {
             let more = transactions::companions(&*self.virtual_cluster()?, &set, from, self.all.clock.now());
             set.extend(more.topics);
             tried.extend(set.iter().cloned());
-            match cut::migrate(self, &set, to).await {
+            match Box::pin(self.move_topics(&set)).await {
                 Ok(()) => moved.extend(set),
                 Err(Stop::Refused(why)) => self.report_refusal(&set, &why),
                 Err(stop) => return Err(stop),
@@ -78,4 +89,11 @@ impl Run {
             self.report(topic, &outcome);
         }
     }
+}
+
+/// The chain of a cluster. A renamed one may be named without its prefixes, unless it has several.
+fn chain_of_cluster(of: &VirtualCluster, name: &str) -> Option<ChainIndex> {
+    let all = of.chains.iter().flat_map(|chain| &chain.clusters).map(|cluster| &*cluster.name);
+    let mut renamed = all.filter(|known| split_cluster_name(known).0 == name);
+    Migrated::chain_named(renamed.next().filter(|_| renamed.next().is_none()).unwrap_or(name), &of.chains)
 }

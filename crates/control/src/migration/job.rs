@@ -21,7 +21,7 @@ pub(crate) struct Order {
     pub(crate) topics: Topics,
     /// The cluster that is evacuated.
     pub(crate) from: Option<Arc<str>>,
-    /// The name of a chain.
+    /// The name of a chain or a cluster.
     pub(crate) to: Option<Arc<str>>,
     #[serde(default)]
     pub(crate) dry_run: bool,

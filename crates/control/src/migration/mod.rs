@@ -1,4 +1,4 @@
-//! Migration of topics between the chains of a mesh. See `docs/decisions/0027-migration.md`.
+//! Migration of topics between chains. See `docs/decisions/0027-migration.md`.
 //!
 //! A command is a job that runs in a task of its own, one at a time. Jobs are not stored: only their results are.
 
@@ -16,6 +16,7 @@ mod requests;
 mod retire;
 mod standbys;
 mod status;
+mod target;
 mod transactions;
 
 pub(crate) use job::{Job, Order};
@@ -38,7 +39,7 @@ use pointsman_socket::Dialer;
 use relay::Relay;
 use requests::Requests;
 use std::{
-    collections::{BTreeMap, VecDeque},
+    collections::VecDeque,
     future::Future,
     pin::Pin,
     sync::{Arc, Mutex, MutexGuard, PoisonError},
@@ -189,23 +190,12 @@ impl Run {
             return refuse(refusals::COPY_IN_FLEET.to_string());
         }
         let of = self.virtual_cluster()?;
-        let to = match self.order.action {
-            Action::Retire => return self.retry(|| retire::attempt(self)).await,
-            Action::Evacuate => return self.evacuate(&of).await,
-            Action::Move => self.named_chain(&of)?,
-            Action::Back => self.previous_chain(&of)?,
-        };
-        cut::migrate(self, &self.order.topics, to).await
-    }
-
-    fn named_chain(&self, of: &VirtualCluster) -> Result<ChainIndex, Stop> {
-        let names = of.routes.iter().flat_map(|routes| &routes.chain_names);
-        let chains: BTreeMap<&str, ChainIndex> = names.map(|(chain, name)| (&**name, *chain)).collect();
-        let name = self.order.to.as_deref().unwrap_or_default();
-        let known: Vec<&str> = chains.keys().copied().collect();
-        chains.get(name).copied().ok_or_else(|| {
-            Stop::Refused(format!("there is no chain {name:?}: name one of {}", known.join(", ")))
-        })
+        match self.order.action {
+            Action::Retire => self.retry(|| retire::attempt(self)).await,
+            Action::Evacuate => Box::pin(self.evacuate(&of)).await,
+            Action::Move => Box::pin(self.move_topics(&self.order.topics)).await,
+            Action::Back => cut::migrate(self, &self.order.topics, self.previous_chain(&of)?).await,
+        }
     }
 
     fn previous_chain(&self, of: &VirtualCluster) -> Result<ChainIndex, Stop> {

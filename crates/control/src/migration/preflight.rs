@@ -5,11 +5,7 @@ use super::{
     requests::{Requests, Settings},
     transactions,
 };
-use pointsman_core::{
-    config::split_cluster_name,
-    migration::{Extent, Placements},
-    refusals,
-};
+use pointsman_core::{config::can_hold, migration::Extent, refusals};
 use pointsman_wire::Struct;
 
 /// Settings that must not be lower on the target. −1 is no limit.
@@ -18,18 +14,13 @@ const AT_LEAST: [&str; 4] = ["min.insync.replicas", "max.message.bytes", "retent
 const AT_LEAST_COPIED: [&str; 2] = ["delete.retention.ms", "min.compaction.lag.ms"];
 const EQUAL: [&str; 3] = ["unclean.leader.election.enable", "cleanup.policy", "message.timestamp.type"];
 
-/// Refuses chains that rename topics, unless the topics only return to a cluster that they were on.
-pub(super) fn check_not_renamed(
-    placed: &Placements,
-    topics: &Topics,
-    [from, to]: [&str; 2],
-) -> Result<(), Stop> {
-    match [from, to].into_iter().find(|name| !split_cluster_name(name).1.is_empty()) {
-        Some(name) if !topics.iter().all(|topic| placed.holds(topic, to)) => {
-            refuse(refusals::MIGRATION_WITH_AS.after(format_args!("{name} renames topics")))
-        }
-        _ => Ok(()),
-    }
+/// Refuses a topic that would have no name on a renamed cluster.
+pub(super) fn check_names(topics: &Topics, cluster: &str) -> Result<(), Stop> {
+    topics.iter().find(|topic| !can_hold(cluster, topic)).map_or(Ok(()), |topic| {
+        refuse(format!(
+            "topic {topic}: it lacks the prefix that `as` strips on {cluster}: name another target"
+        ))
+    })
 }
 
 /// Checks a topic where it is.

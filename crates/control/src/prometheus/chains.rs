@@ -64,7 +64,9 @@ pub(super) fn awaited(input: &Input<'_>, page: &mut Page) {
 }
 
 pub(super) fn shadowed(input: &Input<'_>, page: &mut Page) {
-    for mesh in input.status.virtual_clusters.iter().filter(|v| !v.routes.is_empty()) {
+    for mesh in
+        input.status.virtual_clusters.iter().filter(|v| !v.routes.is_empty() || !v.further_chains.is_empty())
+    {
         page.sample(&[("virtual_cluster", &mesh.name)], count(mesh.shadowed_topics.total));
     }
 }

@@ -9,7 +9,8 @@ use pointsman_core::{
 };
 
 impl Reconciler {
-    pub(super) fn configure(&mut self, new: Config) -> Applied {
+    pub(super) fn configure(&mut self, new: &Config) -> Applied {
+        let new = new.with_unrouted(self.config.unrouted());
         let plan = plan(&self.config, &new);
         let mut refused = plan.refused();
         refused.extend(self.reroutes(&new));
@@ -23,12 +24,7 @@ impl Reconciler {
             return Applied::Changed(Vec::new());
         }
         self.config = new;
-        crate::traffic::configure(&self.config, &self.around.metrics);
-        self.update_clusters();
-        self.update_uses();
-        self.update_virtual_clusters();
-        self.drop_clusters();
-        self.fleet.iter_mut().for_each(|fleet| fleet.note_reload(&self.config));
+        self.apply_config();
         if self.follows() {
             // A chain may have got the active cluster only now.
             self.adopt_decisions();
@@ -39,6 +35,16 @@ impl Reconciler {
             tracing::info!("configuration: {change}");
         }
         Applied::Changed(plan.words())
+    }
+
+    /// Makes clusters and chains fit the configuration.
+    pub(super) fn apply_config(&mut self) {
+        crate::traffic::configure(&self.config, &self.around.metrics);
+        self.update_clusters();
+        self.update_uses();
+        self.update_virtual_clusters();
+        self.drop_clusters();
+        self.fleet.iter_mut().for_each(|fleet| fleet.note_reload(&self.config));
     }
 
     /// Starts new clusters and updates known ones. Removed clusters stay until no chain names them.
@@ -74,7 +80,10 @@ impl Reconciler {
         for chain in &chains[1..] {
             let id = ChainId::further(&config.name, &chain.name);
             if self.find(&id).is_none() {
-                self.chains.push(Chain::new(config, chain.clusters.clone(), None, id, now));
+                let stored = self.fleet.as_ref().and_then(|fleet| fleet.state.chains.get(&id));
+                let mut chain = Chain::new(config, chain.clusters.clone(), stored, id, now);
+                self.fleet.iter_mut().for_each(|fleet| fleet.add_chain(&mut chain, now));
+                self.chains.push(chain);
             }
         }
         for at in 0..self.chains.len() {

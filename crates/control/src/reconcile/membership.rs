@@ -1,5 +1,6 @@
 //! What the reconcile loop keeps as a member of a fleet. `fleet/` has what it does with it.
 
+use super::chain::Chain;
 use crate::{
     handle::{CommandError, Decision, Handle, Request, StepError, UsageAnswers},
     migration::Migrations,
@@ -205,6 +206,20 @@ impl Fleet {
     pub(super) fn prepare_leaving(&mut self) {
         self.is_leaving = true;
         self.journals.values().for_each(|journal| journal.release(usize::MAX));
+    }
+
+    /// Shares the facts of a chain, which is the last one of this instance.
+    pub(super) fn add_chain(&mut self, chain: &mut Chain, now: Now) {
+        let journal = chain.handover.share();
+        if let Some(logs) = &mut chain.one_log {
+            logs.share(journal.clone());
+            if self.leading.is_some() {
+                logs.lead(now);
+            }
+        }
+        self.link.add_journal(chain.id.name().into(), journal.clone());
+        self.journals.insert(chain.id.name().into(), journal);
+        self.chains.push(ChainNotes::default());
     }
 
     /// Chains may have other topics and clusters now.

@@ -204,6 +204,7 @@ fn adopt(of: &mut VirtualCluster, next: Arc<Placements>, chains: &[Chain]) {
 
 /// Fails if a configuration cannot serve the migrated topics of the stored state.
 pub(super) fn check_start(config: &Config, state: Option<&State>) -> Result<(), String> {
+    let config = &super::unrouted::completed(config, state);
     let mut stored = state.into_iter().flat_map(|state| &state.virtual_clusters);
     // The leader may have all confirmations already.
     if config.fleet().is_some_and(|fleet| fleet.on_state_loss == OnStateLoss::Serve)

@@ -68,10 +68,22 @@ pub(super) async fn restore(
     dialer: &Dialer,
 ) -> Result<Vec<Source>, String> {
     let mut unchecked = Vec::new();
-    for of in copied(config) {
+    'all: for of in copied(config) {
         let is_stored = state.as_ref().is_some_and(|state| state.virtual_clusters.contains_key(&of.name));
         let limit = if is_stored { COPY_CHECK_WAIT } else { COPY_START_WAIT };
-        let (copies, unread) = read_all(config, of, limit, dialer).await;
+        let (mut config, name) = (config.with_unrouted(state.iter().flat_map(State::unrouted)), &of.name);
+        let (of, copies, unread) = loop {
+            let Some(of) = copied(&config).find(|of| of.name == *name).cloned() else { continue 'all };
+            let (copies, unread) = read_all(&config, &of, limit, dialer).await;
+            // A cluster that a copy has added may have a newer one.
+            let named = copies.iter().filter(|_| !is_stored).flat_map(|(_, copy)| copy.unrouted());
+            let wider = config.with_unrouted(named);
+            if wider == config {
+                break (of, copies, unread);
+            }
+            config = wider;
+        };
+        let of = &of;
         let newest = copies.iter().max_by_key(|(_, copy)| copy.generation);
         if let Some((cluster, copy)) = newest.filter(|_| !is_stored) {
             Source::new(of, cluster.clone(), None).check_names(copy)?;
@@ -107,6 +119,7 @@ pub(super) async fn restore(
 
 /// All clusters that may have a copy which contradicts this state.
 pub(super) fn sources(config: &Config, state: &State) -> Vec<Source> {
+    let config = &config.with_unrouted(state.unrouted());
     let each = copied(config).flat_map(|of| clusters(config, of).map(move |cluster| (of, cluster)));
     each.map(|(of, cluster)| Source::new(of, cluster.clone(), Some(state))).collect()
 }
@@ -191,7 +204,10 @@ impl Source {
         let (name, cluster) = (&self.virtual_cluster, &self.cluster.name);
         let knows_holders = copy.virtual_clusters.get(name).is_some_and(|of| {
             let mut holders = of.migrated.topics.values().flat_map(|placement| placement.holders.keys());
-            holders.all(|holder| self.names.contains(&of.migrated.name(*holder)))
+            holders.all(|holder| {
+                let name = of.migrated.name(*holder);
+                self.names.contains(&name) || of.unrouted.contains(&name)
+            })
         });
         if knows_holders && copy.clusters.contains_key(cluster) {
             return Ok(());
@@ -264,10 +280,7 @@ async fn read_all(
 
 /// The virtual clusters that can have such copies.
 pub(super) fn copied(config: &Config) -> impl Iterator<Item = &VirtualClusterConfig> {
-    config
-        .virtual_clusters
-        .iter()
-        .filter(|of| of.positions != Positions::OneLog && config.migration_refusal(of).is_none())
+    config.virtual_clusters.iter().filter(|of| of.positions != Positions::OneLog && config.may_migrate(of))
 }
 
 fn clusters<'a>(config: &'a Config, of: &VirtualClusterConfig) -> impl Iterator<Item = &'a ClusterConfig> {

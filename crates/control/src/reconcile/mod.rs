@@ -38,6 +38,7 @@ mod tables;
 #[cfg(test)]
 mod tests;
 mod transactions;
+mod unrouted;
 mod virtual_cluster;
 
 use crate::{
@@ -268,7 +269,7 @@ async fn launch(
     let tasks = Tasks::default();
     let (handle, requests) = Handle::new();
     let (mut reconciler, events, snapshots) = Reconciler::new(
-        startup.config,
+        unrouted::completed(&startup.config, state),
         startup.ours,
         Surroundings {
             clock: startup.clock,

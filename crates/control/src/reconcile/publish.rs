@@ -31,7 +31,7 @@ pub(crate) fn snapshot(
     }
 }
 
-fn virtual_cluster(
+pub(super) fn virtual_cluster(
     generation: u64,
     of: &VirtualCluster,
     chains: &[&Chain],

@@ -23,7 +23,8 @@ impl Reconciler {
     pub(super) fn reroutes(&self, new: &Config) -> Vec<String> {
         let changed = self.virtual_clusters.iter().filter_map(|v| {
             let new = new.virtual_clusters.iter().find(|new| new.name == v.config.name)?;
-            let topics = (new.routes != v.config.routes).then(|| self.reroutes_of(v, new));
+            let differs = new.routes != v.config.routes || new.unrouted != v.config.unrouted;
+            let topics = differs.then(|| self.reroutes_of(v, new));
             Some(topics.into_iter().flatten().chain(moved_clients(&v.config, new)))
         });
         let how = if self.fleet.is_some() { "; stop all instances first" } else { "" };

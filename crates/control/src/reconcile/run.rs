@@ -247,7 +247,7 @@ impl Reconciler {
                 let _ = reply.send(self.logs(&chain));
             }
             Request::Apply(config, reply) => {
-                let _ = reply.send(self.configure(*config));
+                let _ = reply.send(self.configure(&config));
             }
             Request::Survey(chain, command, reply) => {
                 let _ = reply.send(self.survey(&chain, &command));
@@ -264,6 +264,10 @@ impl Reconciler {
                 self.lead_migration(&name, step, reply);
             }
             Request::Migrate(name, step, reply) => self.on_migration_step(name, step, reply),
+            Request::PreviewChain(name, cluster, reply) => {
+                drop(reply.send(self.preview_chain(&name, &cluster)))
+            }
+            Request::AddChain(name, cluster, reply) => drop(reply.send(self.propose_chain(&name, cluster))),
             Request::Usage(parameters, now_ms, reply) => self.ask_usage(parameters, now_ms, reply),
             Request::Save(reply) => {
                 let _ = reply.send(self.save_all());

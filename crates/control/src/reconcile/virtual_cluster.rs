@@ -40,6 +40,8 @@ pub(crate) struct VirtualCluster {
     /// `None`: the home chain has all topics.
     pub(crate) routes: Option<Arc<Routes>>,
     pub(crate) mesh: Arc<MeshState>,
+    /// The cluster that a migration adds as a chain, until that is decided.
+    pub(crate) proposed_chain: Option<Arc<str>>,
     /// Its migrated topics.
     pub(crate) placements: Arc<Placements>,
     /// Placements that are being stored, and are not published yet.
@@ -88,6 +90,7 @@ impl VirtualCluster {
             acls: rules.map(|rules| acls::watch(name.clone(), rules, audit, *clock, tasks)),
             routes: None,
             mesh: Arc::default(),
+            proposed_chain: None,
             // Readers may have offsets of a copy that began to serve just before a crash.
             placements: placements.with_due_copies(Clock::unix_ms()).map_or(placements, Arc::new),
             next_placements: None,
@@ -110,7 +113,11 @@ impl VirtualCluster {
             // The home chain is known by its place.
             place.map_or(ChainIndex::HOME, ChainIndex)
         };
-        let mut routes = self.config.topic_routes(index);
+        // Only a mesh translates migrated topics, also if it has one chain left.
+        let mut routes = match self.placements.is_empty() {
+            true => self.config.topic_routes(index),
+            false => Some(self.config.route_table(index)),
+        };
         let places = migrated_chains::places(&self.placements, &own);
         for (topic, placement) in &self.placements.topics {
             let chain = places.get(&placement.on).copied();
@@ -155,6 +162,7 @@ impl VirtualCluster {
         let is_mesh = self.config.chains().len() > 1;
         let home = is_mesh.then(|| self.config.home().name);
         let migrated = self.next_placements.as_ref().unwrap_or(&self.placements).clone();
-        VirtualClusterState { incarnations, topic_ids: real, home, migrated, barrier: None }
+        let unrouted = self.config.unrouted.iter().chain(&self.proposed_chain).cloned().collect();
+        VirtualClusterState { incarnations, topic_ids: real, home, unrouted, migrated, barrier: None }
     }
 }

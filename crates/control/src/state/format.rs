@@ -1,7 +1,7 @@
 //! The content of the state file. It keeps a virtual cluster and its home chain in one object.
 //!
-//! Format 2 also has further chains, format 3 migrated topics, and format 4 stale members. A state without these is written in format 1,
-//! which every release reads.
+//! Format 2 also has further chains, format 3 migrated topics, format 4 stale members, and format 5 chains without a route. A state without
+//! these is written in format 1, which every release reads.
 
 use super::{ChainState, ClusterState, State, VirtualClusterState};
 use crate::chain_id::ChainId;
@@ -19,7 +19,7 @@ use serde::{Deserialize, Serialize};
 use std::{collections::BTreeMap, sync::Arc};
 
 /// The newest format that this release reads.
-pub(super) const NEWEST: u64 = 4;
+pub(super) const NEWEST: u64 = 5;
 
 /// The content of the file.
 #[derive(Serialize, Deserialize)]
@@ -55,6 +55,8 @@ struct Entry {
     stale_members: Arc<SavedMembers>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     home: Option<Arc<str>>,
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    unrouted: Vec<Arc<str>>,
     #[serde(default, skip_serializing_if = "Placements::is_unused")]
     migrated: Arc<Placements>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -70,8 +72,11 @@ fn is_empty(groups: &SavedGroups) -> bool {
 impl State {
     /// The oldest format that has everything of it.
     pub(super) fn format(&self) -> u64 {
-        if self.chains.values().any(|chain| !chain.stale_members.is_empty()) {
+        if self.unrouted().next().is_some() {
             return NEWEST;
+        }
+        if self.chains.values().any(|chain| !chain.stale_members.is_empty()) {
+            return 4;
         }
         if self.virtual_clusters.values().any(|of| !of.migrated.is_unused() || of.barrier.is_some()) {
             return 3;
@@ -124,6 +129,7 @@ impl From<Content> for State {
                 incarnations: std::mem::take(&mut entry.incarnations),
                 topic_ids: entry.topic_ids.clone(),
                 home: entry.home.take(),
+                unrouted: std::mem::take(&mut entry.unrouted),
                 migrated: entry.migrated.clone(),
                 barrier: entry.barrier.take(),
             };
@@ -137,11 +143,13 @@ impl From<Content> for State {
 impl From<State> for Content {
     fn from(State { generation, clusters, virtual_clusters, chains }: State) -> Self {
         let mut entries: BTreeMap<Arc<str>, Entry> = BTreeMap::new();
-        for (name, VirtualClusterState { incarnations, topic_ids, home, migrated, barrier }) in
+        for (name, VirtualClusterState { incarnations, topic_ids, home, unrouted, migrated, barrier }) in
             virtual_clusters
         {
-            entries
-                .insert(name, Entry { incarnations, topic_ids, home, migrated, barrier, ..Entry::default() });
+            entries.insert(
+                name,
+                Entry { incarnations, topic_ids, home, unrouted, migrated, barrier, ..Entry::default() },
+            );
         }
         // The home chain comes before the others of its virtual cluster.
         for (id, chain) in chains {
@@ -150,9 +158,9 @@ impl From<State> for Content {
             match id.own_name() {
                 Some(name) => drop(entry.further_chains.insert(name.into(), chain)),
                 None => {
-                    let Entry { incarnations, topic_ids, home, migrated, barrier, .. } =
+                    let Entry { incarnations, topic_ids, home, unrouted, migrated, barrier, .. } =
                         std::mem::take(entry);
-                    *entry = Entry { incarnations, topic_ids, home, migrated, barrier, ..chain };
+                    *entry = Entry { incarnations, topic_ids, home, unrouted, migrated, barrier, ..chain };
                 }
             }
         }

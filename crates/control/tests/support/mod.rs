@@ -93,6 +93,7 @@ pub(crate) fn config(primary: &Brokers, secondary: &Brokers) -> Config {
             ports: (9092, 9094),
             slots: 3,
             advertise: "kafka.example.com".into(),
+            unrouted: Vec::new(),
             routes: Vec::new(),
             chain: vec!["primary".into(), "secondary".into()],
             failover: FailoverConfig {

@@ -43,7 +43,7 @@ pub use passthrough::{Mode, OnSwitch, OutlierRules, Passthrough, Scope, SniNames
 pub use place::{fault_at, place};
 pub use produce::ProduceConfig;
 pub use read::{duration_text, parse_duration};
-pub use renaming::split_cluster_name;
+pub use renaming::{can_hold, split_cluster_name};
 pub use routes::{ChainConfig, RouteConfig};
 pub use security::{
     AclRules, AdminConfig, Authorization, AwsMskIam, ClientAuth, ClientTls, ClusterAccess, ClusterSasl,
@@ -287,6 +287,8 @@ pub struct VirtualClusterConfig {
     pub chain: Vec<Arc<str>>,
     /// Which chain has which topics; the first route that matches counts. Empty: `chain` has all of them.
     pub routes: Vec<RouteConfig>,
+    /// Clusters that migrations have added, each as a chain without a route. They come from the state: see [`Config::with_unrouted`].
+    pub unrouted: Vec<Arc<str>>,
     /// When and how the active cluster changes.
     pub failover: FailoverConfig,
     /// What copies records between the clusters of the chain. Default none.

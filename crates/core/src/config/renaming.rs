@@ -27,6 +27,18 @@ fn renaming_of(cluster: &str) -> Renaming {
     Renaming { strip: strip.trim_start_matches(STRIPPED).into(), add: add.into() }
 }
 
+/// Whether a topic has a name on a cluster. It has none if it lacks the prefix that is stripped.
+pub fn can_hold(cluster: &str, topic: &str) -> bool {
+    renaming_of(cluster).stripped(topic).is_some()
+}
+
+/// A cluster of the file, or another renaming of it, under this name.
+pub(super) fn renamed(cluster: &ClusterConfig, name: &Arc<str>) -> ClusterConfig {
+    let mut renamed = ClusterConfig { name: name.clone(), health_listeners: Vec::new(), ..cluster.clone() };
+    renamed.access.renaming = name.contains([STRIPPED, ADDED]).then(|| Arc::new(renaming_of(name)));
+    renamed
+}
+
 /// The clusters of a route, renamed if it has `as`.
 pub(super) fn read_as(
     route: &Table<'_>,
@@ -84,13 +96,7 @@ pub(super) fn with_renamed(
     for cluster in clusters {
         let names =
             used.iter().filter(|name| **name != cluster.name && *split_cluster_name(name).0 == *cluster.name);
-        let renamed = names.map(|name| {
-            let mut renamed =
-                ClusterConfig { name: name.clone(), health_listeners: Vec::new(), ..cluster.clone() };
-            renamed.access.renaming = Some(Arc::new(renaming_of(name)));
-            renamed
-        });
-        let renamed: Vec<ClusterConfig> = renamed.collect();
+        let renamed: Vec<ClusterConfig> = names.map(|name| renamed(&cluster, name)).collect();
         let stays =
             renamed.is_empty() || used.contains(&cluster.name) || !cluster.health_listeners.is_empty();
         all.extend(stays.then_some(cluster).into_iter().chain(renamed));
@@ -117,7 +123,8 @@ pub(super) fn check_prefixes(
     }
 }
 
-fn conflict(one: &str, other: &str, in_one_mesh: bool) -> Option<String> {
+/// Why two uses of a cluster do not keep their names apart.
+pub(super) fn conflict(one: &str, other: &str, in_one_mesh: bool) -> Option<String> {
     let cluster = split_cluster_name(one).0;
     if one == other || cluster != split_cluster_name(other).0 {
         return None;

@@ -67,6 +67,8 @@ impl VirtualClusterConfig {
                 chains.push(chain.clone());
             }
         }
+        let alone = |name: &Arc<str>| ChainConfig { name: name.clone(), clusters: vec![name.clone()] };
+        chains.extend(self.unrouted.iter().map(alone));
         chains
     }
 
@@ -80,7 +82,7 @@ impl VirtualClusterConfig {
     /// The clusters of all chains, each once.
     pub fn clusters(&self) -> Vec<Arc<str>> {
         let mut clusters = self.chain.clone();
-        for cluster in route_chains(&self.routes).flat_map(|chain| &chain.clusters) {
+        for cluster in self.members() {
             if !clusters.contains(cluster) {
                 clusters.push(cluster.clone());
             }
@@ -90,13 +92,22 @@ impl VirtualClusterConfig {
 
     /// Whether a cluster is in one of its chains.
     pub fn uses(&self, cluster: &str) -> bool {
-        let mut clusters =
-            self.chain.iter().chain(route_chains(&self.routes).flat_map(|chain| &chain.clusters));
-        clusters.any(|name| **name == *cluster)
+        self.members().any(|name| **name == *cluster)
+    }
+
+    /// The clusters of all chains, perhaps several times.
+    fn members(&self) -> impl Iterator<Item = &Arc<str>> {
+        let routed = route_chains(&self.routes).flat_map(|chain| &chain.clusters);
+        self.chain.iter().chain(routed).chain(&self.unrouted)
     }
 
     /// What finds the chain of a topic, by the index that each chain has; `None`: the home chain has all topics.
     pub fn topic_routes(&self, index: impl Fn(&ChainConfig) -> ChainIndex) -> Option<Routes> {
+        (!self.routes.is_empty() || !self.unrouted.is_empty()).then(|| self.route_table(index))
+    }
+
+    /// Like [`Self::topic_routes`]. Without `routes` the table has one route, to the home chain.
+    pub fn route_table(&self, index: impl Fn(&ChainConfig) -> ChainIndex) -> Routes {
         let rules = |patterns: fn(&RouteConfig) -> &[TopicPattern]| {
             let mut rules = Vec::new();
             for route in &self.routes {
@@ -104,7 +115,8 @@ impl VirtualClusterConfig {
             }
             rules
         };
-        let mut topics = Vec::new();
+        let rest = self.routes.is_empty().then(|| (TopicPattern::all(), Target::Chain(ChainIndex::HOME)));
+        let mut topics = Vec::from_iter(rest);
         for (at, route) in self.routes.iter().enumerate() {
             let target =
                 if route.zones.is_empty() { Target::Chain(index(&route.chain)) } else { Target::ByZone(at) };
@@ -115,7 +127,7 @@ impl VirtualClusterConfig {
         routes.transactions = IdRules(rules(|route| &route.transactions));
         routes.chain_names = self.chains().into_iter().map(|chain| (index(&chain), chain.name)).collect();
         self.add_zones(&mut routes, &index);
-        (!self.routes.is_empty()).then_some(routes)
+        routes
     }
 }
 

@@ -70,6 +70,7 @@ fn the_small_example_has_the_documented_defaults() {
             ports: (9092, 9096),
             slots: 5,
             advertise: "kafka.example.com".into(),
+            unrouted: Vec::new(),
             routes: Vec::new(),
             chain: vec!["primary".into(), "secondary".into()],
             failover: FailoverConfig {

@@ -172,6 +172,7 @@ fn read_virtual_cluster(
         advertise,
         chain,
         routes,
+        unrouted: Vec::new(),
         failover,
         replication,
         positions,

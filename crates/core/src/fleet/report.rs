@@ -34,6 +34,8 @@ pub struct Report {
     pub answers: BTreeMap<Arc<str>, Answer>,
     /// It has `on_state_loss: serve`, so it could miss a migration.
     pub serves_without_etcd: bool,
+    /// Its release knows chains without a route, and reads the state that has them.
+    pub adds_chains: bool,
     /// The last generation with the barrier of a migration that all its connections have passed.
     pub passed_barrier: u64,
     /// The highest roll call that it has begun or read; `None`: its release answers none.

@@ -44,11 +44,16 @@ impl Renaming {
         }
     }
 
-    /// Internal topics match no route, so they have no prefix to strip.
-    fn cluster_topic(&self, name: &str) -> String {
+    /// A topic without the stripped prefix; `None`: it is internal, or has no name on the cluster.
+    pub(crate) fn stripped<'a>(&self, name: &'a str) -> Option<&'a str> {
         let is_plain =
             |rest: &&str| !(rest.is_empty() || rest.starts_with(ESCAPE) || rest.starts_with(INTERNAL));
-        match name.strip_prefix(&*self.strip).filter(is_plain) {
+        name.strip_prefix(&*self.strip).filter(is_plain)
+    }
+
+    /// Internal topics match no route, so they have no prefix to strip.
+    fn cluster_topic(&self, name: &str) -> String {
+        match self.stripped(name) {
             Some(rest) => [&self.add, rest].concat(),
             None if name.starts_with(INTERNAL) => [&self.add, name].concat(),
             None => format!("{}{ESCAPE}{name}", self.add),

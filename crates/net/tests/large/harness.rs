@@ -118,6 +118,7 @@ impl World {
             ports: (0, 0),
             slots: 2,
             advertise: "127.0.0.1".into(),
+            unrouted: Vec::new(),
             routes: Vec::new(),
             chain: vec!["primary".into(), "secondary".into()],
             failover: FailoverConfig::default(),

@@ -201,6 +201,7 @@ fn listen(slots: u16, rules: Passthrough) -> (VirtualClusterConfig, VirtualListe
         ports: (0, 0),
         slots,
         advertise: "127.0.0.1".into(),
+        unrouted: Vec::new(),
         routes: Vec::new(),
         chain: vec!["primary".into(), "secondary".into()],
         failover: FailoverConfig::default(),

@@ -167,6 +167,7 @@ fn listen(first: u16, last: u16) -> Option<VirtualListener> {
         ports: (first, last),
         slots: SLOTS,
         advertise: "127.0.0.1".into(),
+        unrouted: Vec::new(),
         routes: Vec::new(),
         chain: vec!["primary".into()],
         failover: FailoverConfig::default(),

@@ -82,6 +82,7 @@ impl World {
             ports: (0, 0),
             slots: SLOTS,
             advertise: "127.0.0.1".into(),
+            unrouted: Vec::new(),
             routes: Vec::new(),
             chain: vec!["primary".into(), "secondary".into()],
             failover: FailoverConfig::default(),

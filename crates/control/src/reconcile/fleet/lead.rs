@@ -113,7 +113,11 @@ impl Reconciler {
             }
             fleet.state = state.clone();
             self.install(snapshot);
-            return self.copy_state(&state);
+            self.copy_state(&state);
+            if self.start_unrouted() {
+                self.publish_next();
+            }
+            return;
         }
         self.stop_leading();
         self.adopt(state);

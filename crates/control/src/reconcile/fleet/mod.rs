@@ -17,7 +17,7 @@ use super::{
     chain::Chain,
     cluster::ClusterMonitor,
     events::Event,
-    membership::{ChainNotes, Commands, Figures, Fleet, MigrationNotes, RollCalls, TrafficNotes},
+    membership::{Commands, Figures, Fleet, MigrationNotes, RollCalls, TrafficNotes},
     one_log::ChainLogs,
     reconciler::Reconciler,
 };
@@ -51,23 +51,17 @@ impl Reconciler {
     ) -> Arc<Permit> {
         let member =
             Member::new(joined.name().clone(), config.decide, config.on_state_loss, Clock::boot_time());
-        let mut journals = Journals::new();
-        for chain in &mut self.chains {
-            let journal = chain.handover.share();
-            chain.one_log.iter_mut().for_each(|logs| logs.share(journal.clone()));
-            journals.insert(chain.id.name().into(), journal);
-        }
         let events = self.events.clone();
         let report = Arc::new(move |news| events.send(Event::Fleet(Box::new(news))));
-        let (link, first) = joined.start(journals.clone(), &self.around.tasks, report);
+        let (link, first) = joined.start(&self.around.tasks, report);
         let permit = Arc::<Permit>::default();
-        self.fleet = Some(Box::new(Fleet {
+        let fleet = self.fleet.insert(Box::new(Fleet {
             config,
             digests: Digests::of(&self.config),
             member,
             link,
             permit: permit.clone(),
-            journals,
+            journals: Journals::new(),
             state: first.stored.state.clone(),
             revision: String::new(),
             confirmed: 0,
@@ -77,7 +71,7 @@ impl Reconciler {
             proposed: 0,
             retry_at: Now::ZERO,
             wake_at: Now::ZERO,
-            chains: self.chains.iter().map(|_| ChainNotes::default()).collect(),
+            chains: Vec::new(),
             commands: Commands::default(),
             roll_calls: RollCalls::default(),
             traffic: TrafficNotes::default(),
@@ -85,6 +79,7 @@ impl Reconciler {
             deferred: Vec::new(),
             figures: Figures::default(),
         }));
+        self.chains.iter_mut().for_each(|chain| fleet.add_chain(chain, self.around.clock.now()));
         self.adopt_decisions();
         self.on_reading(first);
         permit
@@ -343,6 +338,7 @@ impl Reconciler {
             commands: addressed.map(|(id, waiting)| (id.clone(), waiting.command.clone())).collect(),
             answers: stored.map(|(id, (_, answer))| (id.clone(), answer.clone())).collect(),
             serves_without_etcd: fleet.config.on_state_loss == OnStateLoss::Serve,
+            adds_chains: true,
             passed_barrier: fleet.migrations.passed,
             roll_call: Some(fleet.roll_calls.newest),
             migrations: fleet.migrations.notice.clone(),

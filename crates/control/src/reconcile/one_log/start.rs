@@ -53,9 +53,12 @@ pub(in super::super) async fn restore(
 ) -> Result<Option<State>, String> {
     let reads_copies = stored.is_none() || !matches!(config.state, StateConfig::Etcd(_));
     let mut state = stored.clone();
-    for of in &config.virtual_clusters {
+    for (at, of) in config.virtual_clusters.iter().enumerate() {
         let mut shared = stored.as_ref().map_or(0, |stored| stored.generation);
-        for (place, chain) in of.chains().into_iter().enumerate() {
+        for place in 0.. {
+            // A copy may name further chains.
+            let config = &config.with_unrouted(state.iter().flat_map(State::unrouted));
+            let Some(chain) = config.virtual_clusters[at].chains().into_iter().nth(place) else { break };
             let id =
                 if place == 0 { ChainId::home(&of.name) } else { ChainId::further(&of.name, &chain.name) };
             let own = stored.as_ref().and_then(|state| state.chain(&id, &chain.name, &chain.clusters));

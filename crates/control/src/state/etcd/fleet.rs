@@ -110,6 +110,7 @@ pub(crate) struct Joined {
 /// The running link. The instance leaves the fleet when this is dropped.
 #[derive(Debug)]
 pub(crate) struct Link {
+    journals: watch::Sender<Journals>,
     outbox: watch::Sender<Outbox>,
     proposals: watch::Sender<Option<Arc<Proposal>>>,
     wake: Arc<Notify>,
@@ -189,22 +190,18 @@ impl Joined {
     }
 
     /// Starts the tasks of the link. Returns it with the first reading.
-    pub(crate) fn start(
-        self,
-        journals: Journals,
-        tasks: &Tasks,
-        report: Arc<dyn Fn(News) + Send + Sync>,
-    ) -> (Link, Reading) {
+    pub(crate) fn start(self, tasks: &Tasks, report: Arc<dyn Fn(News) + Send + Sync>) -> (Link, Reading) {
         let Self { mut rounds, first, lost } = self;
         let (outbox, wanted) = watch::channel(Outbox::default());
+        let (journals, shared) = watch::channel(Journals::new());
         let (proposals, proposed) = watch::channel(None);
         let wake = Arc::new(Notify::new());
         tasks.spawn(watch_keys(rounds.space.clone(), wake.clone()));
-        let link = Link { outbox, proposals, wake: wake.clone() };
+        let link = Link { journals, outbox, proposals, wake: wake.clone() };
         // Not ended by the token: the last state and the last facts are written before the instance leaves.
         let writer = tasks.tracker.spawn(store(rounds.space.clone(), proposed, wake.clone(), report.clone()));
         tasks.tracker.spawn(async move {
-            if let Some(by) = make_rounds(&mut rounds, wanted, &journals, &wake, &*report).await {
+            if let Some(by) = make_rounds(&mut rounds, wanted, &shared, &wake, &*report).await {
                 lost.send_replace(Some(by));
             }
             drop(writer.await);
@@ -221,6 +218,11 @@ impl Link {
         if *self.outbox.borrow() != new {
             self.outbox.send_replace(new);
         }
+    }
+
+    /// Sends the facts of a further chain too.
+    pub(crate) fn add_journal(&self, chain: Arc<str>, journal: Arc<Journal>) {
+        self.journals.send_modify(|all| drop(all.insert(chain, journal)));
     }
 
     /// Starts a round, because facts wait.
@@ -263,7 +265,7 @@ fn start_error(rounds: &Rounds, problem: EtcdProblem) -> StateError {
 async fn make_rounds(
     rounds: &mut Rounds,
     mut wanted: watch::Receiver<Outbox>,
-    journals: &Journals,
+    journals: &watch::Receiver<Journals>,
     wake: &Notify,
     report: &(dyn Fn(News) + Send + Sync),
 ) -> Option<String> {
@@ -275,7 +277,8 @@ async fn make_rounds(
             () = sleep(rounds.until_renewal()) => {}
         }
         let (outbox, begun) = (wanted.borrow_and_update().clone(), Clock::boot_time());
-        match rounds.run(&outbox, journals).await {
+        let journals = journals.borrow().clone();
+        match rounds.run(&outbox, &journals).await {
             Ok(reading) => {
                 (contested, failures) = (None, 0);
                 report(News::Read(reading));

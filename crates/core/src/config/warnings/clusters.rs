@@ -55,7 +55,7 @@ fn unused(config: &Config, cluster: &ClusterConfig) -> Option<String> {
     // Others may want to know its health.
     (!used && cluster.health_listeners.is_empty()).then(|| {
         format!(
-            "clusters.{}: it is in no `chain`, so it never serves clients; add it to one, or remove it",
+            "clusters.{}: it is in no `chain`, so it serves only topics that are migrated to it",
             cluster.name
         )
     })
@@ -167,7 +167,7 @@ mod tests {
         let unused = of("a0:9092", "b0:9092", "listen: 127.0.0.1:9092, chain: [a]");
         assert_eq!(
             unused,
-            ["clusters.b: it is in no `chain`, so it never serves clients; add it to one, or remove it"]
+            ["clusters.b: it is in no `chain`, so it serves only topics that are migrated to it"]
         );
     }
 
