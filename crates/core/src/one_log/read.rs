@@ -56,6 +56,13 @@ impl Log {
     }
 }
 
+impl Reading {
+    /// The numbers that a reader at `number` skips to get to the section.
+    pub fn skipped(&self, number: i64) -> Range<i64> {
+        number..self.section.map_or(OPEN, |section| section.number(section.offset))
+    }
+}
+
 impl Section {
     /// The cluster to fetch from.
     pub fn cluster(&self) -> ClusterId {

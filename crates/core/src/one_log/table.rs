@@ -5,7 +5,7 @@
 use super::{ClusterId, Clusters, Log, OPEN, Span, switch::ROOM};
 
 /// No failover with a known end leaves a gap like this.
-const GAP_OF_DOUBT: i64 = 1_000 * ROOM;
+const GAP_OF_DOUBT: i64 = 2 * ROOM;
 /// Each span takes one number more than it has records. So a few dropped spans without records leave a gap below this.
 const GAP_OF_EMPTY_SPANS: i64 = 10;
 
@@ -30,10 +30,12 @@ impl Log {
         Self::of(spans).unwrap_or_else(|| self.clone())
     }
 
-    /// The first cluster, if it was left before anything was known of its log. Its empty span may stand for the whole history.
-    pub fn unmeasured(&self) -> Option<ClusterId> {
-        let [first, next, ..] = self.spans() else { return None };
-        (first.first == 0 && first.end == 0 && next.first > GAP_OF_DOUBT).then_some(first.cluster)
+    /// The spans that were closed before anything was known of their end. They are empty, but may stand for any number of records.
+    pub fn unmeasured(&self) -> impl Iterator<Item = &Span> {
+        let pairs = self.spans().iter().zip(&self.spans()[1..]);
+        pairs
+            .filter(|(span, next)| span.is_empty() && next.first - span.first > GAP_OF_DOUBT)
+            .map(|(span, _)| span)
     }
 
     /// Where a reader starts for which the live clusters have found this number by time. If it follows lost records directly, any of them

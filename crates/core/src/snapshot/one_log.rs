@@ -11,7 +11,7 @@ use crate::{
         Reading, Tails, Topics,
     },
 };
-use std::{collections::BTreeMap, sync::Arc};
+use std::{collections::BTreeMap, ops::Range, sync::Arc};
 
 /// One log per partition over the clusters of a chain, at one moment. The rules are in [`one_log`](crate::one_log).
 #[derive(Debug, Clone, Default)]
@@ -85,12 +85,16 @@ impl OneLog {
             .passed
             .iter()
             .find_map(holds)
-            .or_else(|| self.unmeasured(topic, log).filter(|_| at.number == 0))
+            .or_else(|| Some(self.unmeasured(topic, log, reading.skipped(at.number))?.1))
     }
 
-    /// The outage that hides an unknown number of records at the start of a compacted log.
-    pub fn unmeasured(&self, topic: &str, log: &Log) -> Option<&Outage> {
-        self.outages.get(&log.unmeasured()?).filter(|_| self.topics.is_table(topic)).map(|outage| &**outage)
+    /// The first of these numbers at which an outage hides an unknown number of records of a compacted log, and that outage.
+    pub fn unmeasured(&self, topic: &str, log: &Log, numbers: Range<i64>) -> Option<(i64, &Outage)> {
+        if self.outages.is_empty() || !self.topics.is_table(topic) {
+            return None;
+        }
+        let mut spans = log.unmeasured().filter(|span| numbers.contains(&span.first));
+        spans.find_map(|span| Some((span.first, &**self.outages.get(&span.cluster)?)))
     }
 
     /// Whether a group goes on behind the records of a cluster that is left out.

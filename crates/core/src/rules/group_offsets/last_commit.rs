@@ -30,7 +30,7 @@ impl LastCommit<'_> {
         let ((group, topic, index), one_log) = (self.pair, self.one_log);
         let (number, is_exact) = self.number(entries, began)?;
         let reading = self.read(number);
-        let is_unmeasured = number == 0 && one_log.unmeasured(topic, self.log).is_some();
+        let is_unmeasured = one_log.unmeasured(topic, self.log, reading.skipped(number)).is_some();
         // Members can have read far without a commit.
         let passes_all = self.runs_elsewhere && !one_log.topics.is_table(topic);
         let passes = |record: &(ClusterId, i64)| {

@@ -190,9 +190,9 @@ impl Asker<'_> {
     fn time(&mut self, time: i64) {
         let Some((one_log, log, topic, partition)) = self.log() else { return };
         let asked = match time {
-            EARLIEST if one_log.unmeasured(topic, log).is_some() => Asked::Known(0),
             EARLIEST => {
-                let first = log.earliest(start(one_log, topic, partition));
+                let known = log.earliest(start(one_log, topic, partition));
+                let first = one_log.unmeasured(topic, log, 0..known).map_or(known, |(first, _)| first);
                 // Where the open span begins its cluster knows best.
                 if first < log.open().first { Asked::Known(first) } else { Asked::Time(EARLIEST) }
             }

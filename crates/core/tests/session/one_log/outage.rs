@@ -102,6 +102,22 @@ fn a_table_whose_end_was_never_known_begins_on_the_lost_cluster() {
 }
 
 #[test]
+fn a_reader_of_a_table_waits_before_a_later_span_whose_end_was_never_known() {
+    // The second log was in doubt a minute before, so its gap is small.
+    for (log, next) in [
+        ("0:1:0:50;10051:0:0:0;220000000000000:1:50:", 220_000_000_000_000),
+        ("0:1:0:50;10051:0:0:0;60000000:1:50:", 60_000_000),
+    ] {
+        for is_table in [false, true] {
+            let mut rig = after_switch(log);
+            change(&mut rig, |one_log| lose(one_log, is_table, &[]));
+            let passes = [49, 50, 10_051, 10_058, next].map(|position| goes_on(&mut rig, position));
+            assert_eq!(passes, [true, !is_table, !is_table, true, true], "{log} {is_table}");
+        }
+    }
+}
+
+#[test]
 fn a_running_group_passes_over_a_table_and_never_goes_back() {
     let mut world = World::new();
     world.switch(FAILED_OVER, |one_log| lose(one_log, true, &["g"]));
