@@ -31,6 +31,7 @@ Tasks:
   matrix           Real clients through Pointsman; --help lists clients and options
   messages [--check]  Write the snapshot of all messages, or list those that differ from it
   release          Build the binary that is shipped, guided by a profile
+  simulate         Pointsman, brokers and clients on a virtual clock, by seed; --help lists options
   tables [--check] Write the tables of Kafka's messages, or say whether they are stale
   test [FILTER]... Run the tests of both tiers as the gate does; their output stays in target/ci
   tidy             House rules that neither rustfmt nor clippy knows
@@ -40,7 +41,7 @@ fn main() -> ExitCode {
     let args: Vec<String> = std::env::args().skip(1).collect();
     let (name, rest) = args.split_first().map_or(("", &[][..]), |(name, rest)| (name.as_str(), rest));
     // These are programs of their own, with a help of their own.
-    let passed_on = matches!(name, "bench" | "drill" | "fuzz" | "matrix");
+    let passed_on = matches!(name, "bench" | "drill" | "fuzz" | "matrix" | "simulate");
     if name == "help" || !passed_on && args.iter().any(|arg| arg == "--help" || arg == "-h") {
         print!("{HELP}");
         return ExitCode::SUCCESS;
@@ -57,6 +58,7 @@ fn main() -> ExitCode {
         "matrix" => testkit::matrix(rest),
         "messages" => messages::run(rest),
         "release" => release::run(rest),
+        "simulate" => testkit::simulate(rest),
         "tables" => tables::run(rest),
         "test" => ci::run_tests(rest),
         "tidy" => tidy::run(rest),

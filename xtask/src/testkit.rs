@@ -1,4 +1,4 @@
-//! `cargo xtask drill` and `cargo xtask matrix`: drills and the client matrix on real Kafka, which live in the testkit.
+//! `cargo xtask drill`, `matrix` and `simulate`: drills and the client matrix on real Kafka, and the simulator.
 //!
 //! Started as programs of their own, so that the gate and the generators never need the testkit to compile.
 
@@ -12,6 +12,11 @@ pub(crate) fn drill(args: &[String]) -> Result<(), String> {
 /// Passes everything on to the client matrix.
 pub(crate) fn matrix(args: &[String]) -> Result<(), String> {
     run("matrix", args)
+}
+
+/// Passes everything on to the simulator. It is built fast, with every assertion in it.
+pub(crate) fn simulate(args: &[String]) -> Result<(), String> {
+    pass_on("simulate", "run --quiet --profile fuzz --package pointsman-simulator", args)
 }
 
 fn run(program: &str, args: &[String]) -> Result<(), String> {

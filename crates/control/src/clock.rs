@@ -5,8 +5,14 @@
 
 use pointsman_core::Now;
 use rustix::time::{ClockId, clock_gettime};
-use std::time::{SystemTime, UNIX_EPOCH};
+use std::{
+    sync::OnceLock,
+    time::{SystemTime, UNIX_EPOCH},
+};
 use tokio::time::Instant;
+
+/// The simulator's source of [`Clock::boot_time`].
+static BOOT_TIME: OnceLock<fn() -> Now> = OnceLock::new();
 
 /// The clock of the process.
 #[derive(Debug, Clone, Copy)]
@@ -37,7 +43,16 @@ impl Clock {
 
     /// Time since the machine started, for leases. Unlike the monotonic clock it goes on while the machine is suspended.
     pub fn boot_time() -> Now {
-        Now::try_from(clock_gettime(ClockId::Boottime)).unwrap_or_default()
+        match BOOT_TIME.get() {
+            Some(simulated) => simulated(),
+            None => Now::try_from(clock_gettime(ClockId::Boottime)).unwrap_or_default(),
+        }
+    }
+
+    /// For the simulator. It replaces the clocks of the C library, and rustix does not use that.
+    #[doc(hidden)]
+    pub fn simulate_boot_time(source: fn() -> Now) {
+        BOOT_TIME.get_or_init(|| source);
     }
 
     /// Unix time in milliseconds.

@@ -22,7 +22,7 @@ use pointsman_socket::{Dialer, Ports, tls::Watched};
 use std::{
     fmt, io,
     net::{SocketAddr, TcpListener},
-    sync::Arc,
+    sync::{Arc, OnceLock},
     time::Duration,
 };
 use tokio::{
@@ -100,7 +100,8 @@ impl VirtualListener {
 /// All client connections of the process.
 pub struct DataPlane {
     tasks: TaskTracker,
-    workers: Arc<WorkerPool>,
+    /// The threads start at their first use.
+    workers: OnceLock<Arc<WorkerPool>>,
     stop: CancellationToken,
     abort: CancellationToken,
     wake_list: Arc<WakeList>,
@@ -138,11 +139,10 @@ impl DataPlane {
         // Not one of `tasks`: it has to run until the last of them has ended.
         let waking = wake_list.clone().run(snapshots.clone(), stop.clone(), abort.clone());
         let _waking = AbortOnDropHandle::new(tokio::spawn(waking));
-        let workers = Arc::new(WorkerPool::start());
         let pipes = Pipes::default();
         Self {
             tasks,
-            workers,
+            workers: OnceLock::new(),
             stop,
             abort,
             wake_list,
@@ -202,7 +202,7 @@ impl DataPlane {
                 max_connections: [listener.max_connections, self.max_connections],
                 memory: self.memory.clone(),
                 tasks: self.tasks.clone(),
-                workers: self.workers.clone(),
+                workers: self.workers().clone(),
                 stop: self.stop.clone(),
                 wake_list: self.wake_list.clone(),
                 generations: self.generations.clone(),
@@ -217,27 +217,31 @@ impl DataPlane {
     #[doc(hidden)]
     #[must_use]
     pub fn on_current_runtime(self) -> Self {
-        Self { workers: Arc::new(WorkerPool::on_current_runtime()), ..self }
+        Self { workers: Arc::new(WorkerPool::on_current_runtime()).into(), ..self }
+    }
+
+    fn workers(&self) -> &Arc<WorkerPool> {
+        self.workers.get_or_init(|| Arc::new(WorkerPool::start()))
     }
 
     /// Makes connections change their thread after each round of work, for tests.
     #[doc(hidden)]
     pub fn move_always(&self) {
-        self.workers.set_always_move();
+        self.workers().set_always_move();
     }
 
     /// How often connections have changed their thread, for tests.
     #[doc(hidden)]
     #[must_use]
     pub fn moves(&self) -> u64 {
-        self.workers.moves()
+        self.workers().moves()
     }
 
     /// How many connections have begun on the login thread, for tests.
     #[doc(hidden)]
     #[must_use]
     pub fn assigned_for_login(&self) -> u64 {
-        self.workers.assigned_for_login()
+        self.workers().assigned_for_login()
     }
 
     /// Stops accepting, waits for requests in flight, and closes the remaining connections at the deadline. Returns

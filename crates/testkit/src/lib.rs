@@ -31,7 +31,6 @@ pub mod fuzz;
 pub mod help;
 #[cfg(feature = "drills")]
 pub mod history;
-#[cfg(feature = "drills")]
 pub mod judge;
 #[cfg(feature = "drills")]
 pub mod matrix;
@@ -43,8 +42,7 @@ pub mod overlay;
 pub mod pointsman;
 #[cfg(feature = "launch")]
 mod proxies;
-#[cfg(any(feature = "drills", feature = "fuzz"))]
-mod rng;
+pub mod rng;
 #[cfg(feature = "launch")]
 pub mod security;
 #[cfg(feature = "sim")]

@@ -122,7 +122,7 @@ impl Plan {
         if name == "testkit lib" && filters.is_empty() {
             self.background.push(job(" simulators", Priority::Idle, &[SIMULATORS]));
             self.timed.push(job("", Priority::Normal, &["--skip", SIMULATORS]));
-        } else if name == "testkit fuzz" || PURE.contains(&program.package()) {
+        } else if name == "testkit fuzz" || name == "simulator seeds" || PURE.contains(&program.package()) {
             self.background.push(job("", Priority::Idle, &[]));
         } else {
             self.timed.push(job(

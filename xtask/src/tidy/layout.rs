@@ -4,7 +4,7 @@ use super::{Faults, File};
 use std::path::Path;
 
 /// What each crate may depend on, besides crates that are not ours. `net` and `control` never import each other.
-const MAY_USE: [(&str, &[&str]); 8] = [
+const MAY_USE: [(&str, &[&str]); 9] = [
     ("wire", &[]),
     ("core", &["wire"]),
     ("socket", &["core", "wire"]),
@@ -12,6 +12,7 @@ const MAY_USE: [(&str, &[&str]); 8] = [
     ("control", &["core", "socket", "wire"]),
     ("sandbox", &["wire"]),
     ("testkit", &["core", "sandbox", "socket", "wire"]),
+    ("simulator", &["control", "net", "socket", "core", "wire", "sandbox", "testkit"]),
     ("cli", &["control", "net", "socket", "core", "wire", "sandbox"]),
 ];
 

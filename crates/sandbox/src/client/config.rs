@@ -33,6 +33,8 @@ pub struct ClientConfig {
     pub max_response: usize,
     /// Requests that may wait for their answers on one connection. Default 32; above 0.
     pub max_in_flight: usize,
+    /// Whether to find out when answers arrive, for [`Acked::after`](super::Acked::after). That takes a timer of 5 ms. Default true.
+    pub dates_answers: bool,
 }
 
 impl ClientConfig {
@@ -51,6 +53,7 @@ impl ClientConfig {
             backoff_max: Duration::from_secs(1),
             max_response: MAX_FRAME,
             max_in_flight: 32,
+            dates_answers: true,
         }
     }
 

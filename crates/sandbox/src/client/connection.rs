@@ -121,7 +121,7 @@ impl Connection {
     async fn dial(address: &str, config: &ClientConfig) -> Result<Self, ClientError> {
         let stream = connect(address, config.source).await.map_err(|e| connect_failed(address, &e))?;
         stream.set_nodelay(true).map_err(|e| connect_failed(address, &e))?;
-        let inbox = Inbox::of(&stream);
+        let inbox = if config.dates_answers { Inbox::of(&stream) } else { Inbox::default() };
         let mut connection = match &config.tls {
             None => {
                 let (reader, writer) = stream.into_split();
@@ -344,6 +344,9 @@ async fn run(
         error = write(&mut writer, &mut queue, &sent, &peer) => error,
         error = read(&mut reader, &mut expected, &mut late, &peer) => error,
     };
+    if matches!(error, ClientError::Protocol { .. }) {
+        tracing::warn!("{error}");
+    }
     // Only the first failure counts, and there is no other writer.
     let _ = failure.set(error);
     drop((queue, expected, late));

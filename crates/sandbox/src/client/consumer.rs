@@ -19,11 +19,11 @@ use tokio::{
 };
 
 use self::{
-    fetch::Position,
+    fetch::{Fetcher, Position},
     member::Member,
     progress::{Progress, Round},
 };
-use super::{ClientConfig, ClientError};
+use super::{ClientConfig, ClientError, cluster::Cluster};
 
 pub use super::batch::StoredRecord;
 
@@ -143,6 +143,16 @@ impl Consumer {
         let mut task = JoinSet::new();
         task.spawn(Member::new(config, teller, Arc::clone(&progress), stopped).run());
         Self { events, progress, stop, task }
+    }
+
+    /// Starts a consumer of these partitions that joins no group and commits nothing. With an empty group it reads no commit either.
+    #[must_use]
+    pub fn assign(config: ConsumerConfig, partitions: &[i32]) -> Self {
+        let (teller, events) = mpsc::channel(EVENTS);
+        let (progress, cluster) = (Arc::new(Progress::default()), Cluster::new(config.client.clone()));
+        let mut task = JoinSet::new();
+        task.spawn(Fetcher::new(config, Arc::new(cluster), teller, progress.round(), partitions).run());
+        Self { events, progress, stop: watch::Sender::new(false), task }
     }
 
     /// The next event. Asking for it says that the records of the last one are processed. Cancel-safe.

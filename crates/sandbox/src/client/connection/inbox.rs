@@ -21,7 +21,7 @@ pub(super) struct Arrival {
 }
 
 /// What the kernel has received of a connection and nobody has read.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub(super) struct Inbox(Option<TcpStream>);
 
 impl Inbox {
@@ -45,7 +45,7 @@ impl Inbox {
                 // What was received is read first: then an empty inbox means that the answer is still on its way.
                 biased;
                 frame = &mut answer => return Ok(Arrival { frame: frame?, after }),
-                _ = looks.tick() => {
+                _ = looks.tick(), if self.0.is_some() => {
                     let now = Instant::now();
                     if self.is_empty() {
                         after = now;

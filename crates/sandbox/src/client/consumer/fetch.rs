@@ -122,7 +122,7 @@ impl Fetcher {
     async fn begin_at_committed(&mut self) {
         let indexes: Vec<i32> = self.partitions.keys().copied().collect();
         let mut backoff = self.cluster.backoff();
-        while !indexes.is_empty() {
+        while !indexes.is_empty() && !self.config.group.is_empty() {
             match self.committed(&indexes).await {
                 Ok(found) => {
                     for (index, position) in found {

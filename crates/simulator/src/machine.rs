@@ -1,0 +1,175 @@
+//! The scheduler: simulated processes take turns on one thread, in an order that only the seed decides.
+//!
+//! A process is a tokio runtime. It runs until it has no work, and that takes no virtual time. When a message wakes it, its next turn comes after a
+//! random latency. The clock jumps from one turn to the next.
+
+use crate::{log, sys};
+use pointsman_testkit::rng::Rng;
+use std::{
+    collections::BTreeMap,
+    future::poll_fn,
+    os::fd::RawFd,
+    sync::{
+        Arc, Barrier,
+        atomic::{AtomicBool, Ordering::Relaxed},
+    },
+    task::Poll,
+    time::Duration,
+};
+use tokio::{
+    runtime::{Builder, Runtime},
+    sync::oneshot,
+};
+
+/// All processes, by name.
+pub(crate) struct Machine {
+    processes: BTreeMap<String, Process>,
+    rng: Rng,
+    /// The longest usual latency.
+    latency: Duration,
+}
+
+struct Process {
+    runtime: Runtime,
+    blocking: Arc<Blocking>,
+    epoll: RawFd,
+    /// The time of its next turn.
+    due: Duration,
+    /// It has work, and `due` includes the latency.
+    is_woken: bool,
+    frozen_until: Duration,
+}
+
+/// The thread of `spawn_blocking`. It runs only while the scheduler waits for it, and ends when its queue is empty.
+struct Blocking {
+    is_waiting: AtomicBool,
+    /// The thread and the scheduler meet before and after its work.
+    meeting: Barrier,
+}
+
+/// The result of a task, once it has ended.
+pub(crate) type Task<T> = oneshot::Receiver<T>;
+
+impl Machine {
+    pub(crate) fn new(rng: Rng, latency: Duration) -> Self {
+        Self { processes: BTreeMap::new(), rng, latency }
+    }
+
+    /// Starts a task in a process, and the process if it does not run.
+    pub(crate) fn spawn<T: Send + 'static>(
+        &mut self,
+        process: &str,
+        task: impl Future<Output = T> + Send + 'static,
+    ) -> Task<T> {
+        let ((result, receiver), task) = (oneshot::channel(), Box::pin(task));
+        let process = self.processes.entry(process.to_owned()).or_insert_with(Process::new);
+        process.runtime.spawn(async move { drop(result.send(task.await)) });
+        receiver
+    }
+
+    /// Runs all processes until a task has ended, or for `limit`.
+    pub(crate) fn finish<T>(&mut self, task: &mut Task<T>, limit: Duration) -> Option<T> {
+        let deadline = sys::now() + limit;
+        while task.is_empty() && self.next_turn(deadline) {}
+        task.try_recv().ok()
+    }
+
+    pub(crate) fn run_for(&mut self, time: Duration) {
+        let deadline = sys::now() + time;
+        while self.next_turn(deadline) {}
+    }
+
+    /// Stops a process for a time, as SIGSTOP does. Zero lets it continue.
+    pub(crate) fn freeze(&mut self, process: &str, time: Duration) {
+        if let Some(process) = self.processes.get_mut(process) {
+            process.frozen_until = sys::now().saturating_add(time);
+        }
+    }
+
+    /// Drops all tasks of a process, which closes its sockets.
+    pub(crate) fn kill(&mut self, name: &str) {
+        if let Some(Process { runtime, blocking, .. }) = self.processes.remove(name) {
+            log::as_process(name, || {
+                runtime.shutdown_background();
+                blocking.run();
+            });
+        }
+    }
+
+    /// Runs the process that is due first. If there is none until the deadline, it moves the clock there and returns false.
+    fn next_turn(&mut self, deadline: Duration) -> bool {
+        let readable = sys::readable(self.processes.values().map(|process| process.epoll));
+        for (process, is_readable) in self.processes.values_mut().zip(readable) {
+            if !process.is_woken && (is_readable || process.blocking.is_waiting.load(Relaxed)) {
+                process.is_woken = true;
+                process.due = process.due.min(sys::now() + draw_latency(&mut self.rng, self.latency));
+            }
+        }
+        let start = |process: &Process| process.due.max(process.frozen_until);
+        let first = self.processes.iter_mut().min_by_key(|(_, process)| start(process));
+        let Some((name, process)) = first.filter(|(_, process)| start(process) <= deadline) else {
+            sys::advance_to(deadline);
+            return false;
+        };
+        sys::advance_to(start(process));
+        log::as_process(name, || process.take_turn());
+        true
+    }
+}
+
+/// Dropping a runtime would wait for its blocking thread.
+impl Drop for Machine {
+    fn drop(&mut self) {
+        while let Some(name) = self.processes.keys().next().cloned() {
+            self.kill(&name);
+        }
+    }
+}
+
+/// One latency in a hundred is up to ten times as long.
+fn draw_latency(rng: &mut Rng, usual: Duration) -> Duration {
+    let most = if rng.chance(1) { usual * 10 } else { usual };
+    most / 100 * u32::try_from(1 + rng.below(100)).unwrap_or(1)
+}
+
+impl Process {
+    fn new() -> Self {
+        let blocking = Arc::new(Blocking { is_waiting: AtomicBool::new(false), meeting: Barrier::new(2) });
+        let (named, started, stopped) = (blocking.clone(), blocking.clone(), blocking.clone());
+        let runtime = Builder::new_current_thread()
+            .enable_all()
+            .max_blocking_threads(1)
+            .thread_keep_alive(Duration::ZERO)
+            // Tokio asks for the name in the call of `spawn_blocking` that starts the thread.
+            .thread_name_fn(move || {
+                named.is_waiting.store(true, Relaxed);
+                "blocking".into()
+            })
+            .on_thread_start(move || started.meet())
+            .on_thread_stop(move || stopped.meet())
+            .build()
+            .expect("descriptors for a runtime");
+        Self { runtime, blocking, epoll: -1, due: sys::now(), is_woken: true, frozen_until: Duration::ZERO }
+    }
+
+    fn take_turn(&mut self) {
+        self.blocking.run();
+        let idle = poll_fn(|context| sys::take_idle(context.waker()).map_or(Poll::Pending, Poll::Ready));
+        let idle = self.runtime.block_on(idle);
+        (self.epoll, self.is_woken) = (idle.epoll, false);
+        self.due = idle.timer.map_or(Duration::MAX, |timer| sys::now() + timer);
+    }
+}
+
+impl Blocking {
+    fn meet(&self) {
+        self.meeting.wait();
+    }
+
+    fn run(&self) {
+        if self.is_waiting.swap(false, Relaxed) {
+            self.meet();
+            self.meet();
+        }
+    }
+}

@@ -1,0 +1,193 @@
+//! What the operator does. Only the admin API and Kafka's protocol are used, and a refused command is repeated.
+
+use crate::{
+    applications::{Topic, client},
+    http, log,
+    machine::Task,
+    setup,
+    stage::{PATIENCE, Stage},
+    sys,
+};
+use pointsman_sandbox::client::{ClientError, connection::Connection};
+use pointsman_wire::{Struct, Value as Field};
+use serde_json::{Value, json};
+use std::time::Duration;
+
+const PROCESS: &str = "operator";
+const POLL: Duration = Duration::from_millis(400);
+const SWITCH: &str = "/v1/virtual-clusters/main/switch";
+const MIGRATIONS: &str = "/v1/virtual-clusters/main/migrations";
+const CREATE_PARTITIONS: i16 = 37;
+const INVALID_PARTITIONS: i16 = 37;
+
+/// A command that was sent to an instance.
+pub(crate) struct Command {
+    instance: usize,
+    path: String,
+    body: Value,
+    answer: Option<Task<Result<Value, String>>>,
+}
+
+impl Stage {
+    /// Repeats an attempt until it succeeds.
+    pub(crate) fn poll<T>(
+        &mut self,
+        mut attempt: impl FnMut(&mut Self) -> Result<T, String>,
+    ) -> Result<T, String> {
+        let (deadline, mut last) = (sys::now() + PATIENCE, String::new());
+        loop {
+            self.check_instances()?;
+            match attempt(self) {
+                Err(why) if sys::now() < deadline => {
+                    if why != last {
+                        log::note(&format!("waiting: {why}"));
+                    }
+                    last = why;
+                }
+                result => return result,
+            }
+            self.machine.run_for(POLL);
+        }
+    }
+
+    /// The active cluster of a chain, once all instances agree.
+    pub(crate) fn active(&mut self, chain: usize) -> Result<&'static str, String> {
+        self.poll(|stage| stage.agreed_active(chain))
+    }
+
+    /// Waits until another cluster is active.
+    pub(crate) fn await_leaving(&mut self, chain: usize, old: &str) -> Result<(), String> {
+        self.poll(|stage| {
+            if stage.agreed_active(chain)? == old { Err(format!("{old} is still active")) } else { Ok(()) }
+        })
+    }
+
+    /// Waits until every cluster has quorum, and none is left out.
+    pub(crate) fn await_complete(&mut self) -> Result<(), String> {
+        self.poll(|stage| {
+            (0..stage.setup.instances).try_for_each(|instance| {
+                let status = stage.get(instance, "/v1/status")?;
+                let mut shown = stage.setup.clusters().map(|name| stage.setup.shown(name));
+                let has_quorum = shown.all(|name| {
+                    items(&status["clusters"]).any(|of| of["name"] == name && of["quorum"] == true)
+                });
+                let is_whole = |chain: &Value| {
+                    chain["active"].is_string() && items(&chain["one_log"]["left_out"]).count() == 0
+                };
+                (has_quorum && chains(&status).all(is_whole))
+                    .then_some(())
+                    .ok_or("a cluster is missing".into())
+            })
+        })
+    }
+
+    pub(crate) fn begin_switch(&mut self, to: &str) -> Command {
+        self.begin(SWITCH, json!({ "to": self.setup.shown(to) }))
+    }
+
+    pub(crate) fn begin_migration(&mut self, topic: &str, chain: usize) -> Command {
+        let to = self.setup.chains[chain][0];
+        self.begin(MIGRATIONS, json!({ "action": "move", "topics": [topic], "to": to, "create": true }))
+    }
+
+    pub(crate) fn begin_reset(&mut self, group: &str, topic: &str) -> Command {
+        let path = format!("/v1/virtual-clusters/main/groups/{group}/reset");
+        self.begin(&path, json!({ "topics": [topic], "to": "earliest" }))
+    }
+
+    /// Waits until a command has been accepted, and for a migration until its job has ended.
+    pub(crate) fn complete(&mut self, mut command: Command) -> Result<(), String> {
+        self.poll(|stage| {
+            let Command { instance, path, body, answer } = &mut command;
+            let mut answer = answer.take().unwrap_or_else(|| stage.send(*instance, path, Some(body.clone())));
+            match stage.answer(&mut answer) {
+                Ok(job) if *path == MIGRATIONS => stage.await_job(*instance, &job["id"]),
+                Err(why) if !why.contains("already_active") => Err(why),
+                _ => Ok(()),
+            }
+        })
+    }
+
+    /// Gives a topic its number of partitions: on the standbys directly, and then at the applications' address.
+    pub(crate) fn grow(&mut self, chain: usize, topic: &Topic) -> Result<(), String> {
+        let (active, real) = (self.active(chain)?, format!("{}{}", self.setup.prefix, topic.name));
+        for standby in self.setup.chains[chain].iter().filter(|cluster| **cluster != active) {
+            self.grow_at(&format!("127.0.0.1:{}", self.setup.ports(standby)[0]), &real, topic.partitions)?;
+        }
+        self.grow_at(&self.setup.bootstrap()[0], &topic.name, topic.partitions)
+    }
+
+    fn grow_at(&mut self, address: &str, topic: &str, partitions: u16) -> Result<(), String> {
+        self.poll(|stage| {
+            let request = create_partitions(address.to_owned(), topic.to_owned(), partitions);
+            let mut answer =
+                stage.machine.spawn(PROCESS, async { request.await.map_err(|error| error.to_string()) });
+            match stage.answer(&mut answer)? {
+                0 | INVALID_PARTITIONS => Ok(()),
+                code => Err(format!("{address} answers CreatePartitions with error {code}")),
+            }
+        })
+    }
+
+    fn await_job(&mut self, instance: usize, id: &Value) -> Result<(), String> {
+        let job = self.poll(|stage| {
+            let overview = stage.get(instance, MIGRATIONS)?;
+            let job = items(&overview["jobs"]).find(|job| job["id"] == *id).cloned().unwrap_or_default();
+            if job["state"] == "running" { Err(format!("the job runs: {}", job["reason"])) } else { Ok(job) }
+        })?;
+        let why = || format!("the job is {}: {} {}", job["state"], job["reason"], job["topics"]);
+        (job["state"] == "done").then_some(()).ok_or_else(why)
+    }
+
+    fn agreed_active(&mut self, chain: usize) -> Result<&'static str, String> {
+        let mut clusters = self.setup.chains[chain].to_vec();
+        for instance in 0..self.setup.instances {
+            let status = self.get(instance, "/v1/status")?;
+            clusters
+                .retain(|cluster| chains(&status).any(|chain| chain["active"] == self.setup.shown(cluster)));
+        }
+        clusters.pop().ok_or_else(|| "no cluster is active on all instances".into())
+    }
+
+    fn begin(&mut self, path: &str, body: Value) -> Command {
+        let instance = self.rng.below(self.setup.instances);
+        Command {
+            instance,
+            path: path.to_owned(),
+            answer: Some(self.send(instance, path, Some(body.clone()))),
+            body,
+        }
+    }
+
+    fn get(&mut self, instance: usize, path: &str) -> Result<Value, String> {
+        let mut answer = self.send(instance, path, None);
+        self.answer(&mut answer)
+    }
+
+    fn send(&mut self, instance: usize, path: &str, body: Option<Value>) -> Task<Result<Value, String>> {
+        self.machine.spawn(PROCESS, http::call(setup::admin(instance), path.to_owned(), body))
+    }
+
+    fn answer<T>(&mut self, answer: &mut Task<Result<T, String>>) -> Result<T, String> {
+        self.machine.finish(answer, PATIENCE / 4).unwrap_or_else(|| Err("no answer".into()))
+    }
+}
+
+/// Returns the error code.
+async fn create_partitions(address: String, topic: String, count: u16) -> Result<i16, ClientError> {
+    let connection = Connection::open(&address, &client(vec![address.clone()], PROCESS)).await?;
+    let topic =
+        Struct::new().with("Name", topic).with("Count", i32::from(count)).with("Assignments", Field::Null);
+    let request = Struct::new().with("Topics", vec![topic]).with("TimeoutMs", 10_000);
+    let answer = connection.call(CREATE_PARTITIONS, 3, &request).await?;
+    Ok(answer.structs("Results").next().map_or(-1, |result| result.i16("ErrorCode")))
+}
+
+fn chains(status: &Value) -> impl Iterator<Item = &Value> {
+    let main = &status["virtual_clusters"][0];
+    [main].into_iter().chain(items(&main["further_chains"]))
+}
+
+fn items(list: &Value) -> impl Iterator<Item = &Value> {
+    list.as_array().into_iter().flatten()
+}

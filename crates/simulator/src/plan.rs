@@ -1,0 +1,123 @@
+//! What a seed draws next: the events of the day, and the faults that strike during them.
+
+use crate::setup::Setup;
+use pointsman_testkit::rng::Rng;
+use std::time::Duration;
+
+/// The longest [`Fault::Stall`]. It is too short to look like an outage.
+pub(crate) const STALL_MS: usize = 700;
+
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Step {
+    pub(crate) event: Event,
+    /// It strikes this long after the event has begun.
+    pub(crate) fault: Option<(Duration, Fault)>,
+    /// The time until the next step.
+    pub(crate) pause: Duration,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Event {
+    /// Nothing but the fault.
+    Quiet,
+    Switch {
+        chain: usize,
+    },
+    /// The active cluster is killed, or stops answering.
+    Lose {
+        chain: usize,
+        hangs: bool,
+    },
+    Return,
+    /// The topic `orders` moves to the other chain.
+    Migrate,
+    /// A group of `orders` is reset to the beginning.
+    Reset,
+    Create,
+    /// The newest topic gets another partition.
+    Grow,
+}
+
+#[derive(Clone, Copy, Debug)]
+pub(crate) enum Fault {
+    /// SIGTERM, and a start after this time.
+    Restart {
+        instance: usize,
+        down: Duration,
+    },
+    /// SIGKILL, and a start after this time.
+    Crash {
+        instance: usize,
+        down: Duration,
+    },
+    /// This share of all connections breaks.
+    Cut {
+        percent: usize,
+    },
+    /// A process of any kind stops for a moment.
+    Stall(Duration),
+    /// An instance of a fleet stops, often for longer than its lease.
+    Pause {
+        instance: usize,
+        time: Duration,
+    },
+    LoseEtcd(Duration),
+    /// One of three brokers is down for this time.
+    KillBroker(Duration),
+}
+
+pub(crate) fn draw(setup: &Setup, rng: &mut Rng) -> Vec<Step> {
+    let (mut steps, mut is_lost) = (Vec::new(), false);
+    let count = 3 + rng.below(6);
+    while steps.len() < count || is_lost {
+        let event = match is_lost {
+            true if rng.chance(35) => Event::Quiet,
+            true => Event::Return,
+            false => draw_event(setup, rng),
+        };
+        is_lost = matches!(event, Event::Lose { .. }) || is_lost && event != Event::Return;
+        // Most steps of a switch follow each other within a few latencies.
+        let delay = if rng.chance(70) {
+            setup.latency * u32::try_from(rng.below(40)).unwrap_or(0)
+        } else {
+            rng.ms(0, 3_000)
+        };
+        let fault = (event == Event::Quiet || rng.chance(35)).then(|| (delay, draw_fault(setup, rng)));
+        let pause = if rng.chance(25) { rng.ms(0, 300) } else { rng.ms(1_000, 7_000) };
+        steps.push(Step { event, fault, pause });
+    }
+    steps
+}
+
+fn draw_event(setup: &Setup, rng: &mut Rng) -> Event {
+    let chain = rng.below(setup.chains.len());
+    loop {
+        return match rng.below(15) {
+            0..4 if setup.has_standbys() => Event::Switch { chain },
+            4..7 => Event::Lose { chain, hangs: rng.chance(30) },
+            7..10 if setup.can_migrate() => Event::Migrate,
+            10 => Event::Create,
+            11 => Event::Grow,
+            12 | 13 => Event::Quiet,
+            14 if !setup.strands_records() => Event::Reset,
+            _ => continue,
+        };
+    }
+}
+
+fn draw_fault(setup: &Setup, rng: &mut Rng) -> Fault {
+    let (instance, time) = (rng.below(setup.instances), rng.ms(0, 5_000));
+    let down = if rng.chance(60) { Duration::ZERO } else { time };
+    loop {
+        return match rng.below(12) {
+            0 | 1 => Fault::Restart { instance, down },
+            2..5 => Fault::Crash { instance, down },
+            5 | 6 => Fault::Cut { percent: 10 + rng.below(91) },
+            7 => Fault::Stall(rng.ms(50, STALL_MS)),
+            8 | 9 if setup.is_fleet() => Fault::Pause { instance, time },
+            10 if setup.is_fleet() => Fault::LoseEtcd(time),
+            11 if setup.brokers > 1 => Fault::KillBroker(time),
+            _ => continue,
+        };
+    }
+}

@@ -1,0 +1,238 @@
+//! The course of a day: which applications run, what each event does, and what the judge finds.
+
+use crate::{
+    applications::{Applications, READERS, Topic},
+    log,
+    plan::{Event, STALL_MS, Step},
+    setup::Setup,
+    stage::{PATIENCE, Stage},
+    sys,
+};
+use pointsman_testkit::{judge::Kind, rng::Rng};
+use std::{iter, time::Duration};
+
+const PARTITIONS: u16 = 2;
+/// How long readers go on after they have everything. An old value of a key could still arrive.
+const AFTERMATH: Duration = Duration::from_secs(4);
+
+pub(crate) struct Play {
+    stage: Stage,
+    applications: Applications,
+    /// The topic that migrates, and the compacted one. Readers join them all day.
+    orders: Topic,
+    prices: Topic,
+    /// The newest topic. It is on the last chain.
+    seasonal: Topic,
+    migrations: usize,
+    /// The chain that has lost a cluster, and when.
+    lost: Option<(usize, Duration)>,
+}
+
+impl Play {
+    pub(crate) fn new(setup: &Setup, rng: Rng) -> Result<Self, String> {
+        let mut stage = Stage::new(setup, rng)?;
+        let applications =
+            Applications::new(setup, Duration::from_millis(STALL_MS as u64) + setup.latency * 20);
+        let mut create = |chain, name, is_table| {
+            stage.create_topic(chain, name, PARTITIONS, is_table)?;
+            Ok::<_, String>(applications.add_topic(name, PARTITIONS, is_table))
+        };
+        // Pointsman keeps a table in order over a switch only with one log.
+        let (orders, prices) = (create(0, "orders", false)?, create(0, "prices", !setup.strands_records())?);
+        let seasonal = create(setup.chains.len() - 1, "b-0", false)?;
+        Ok(Self { stage, applications, orders, prices, seasonal, migrations: 0, lost: None })
+    }
+
+    pub(crate) fn run(&mut self, steps: &[Step]) -> Result<(), String> {
+        (0..self.stage.setup.instances).for_each(|instance| self.stage.start_instance(instance));
+        self.stage.await_complete()?;
+        for topic in [self.orders.clone(), self.prices.clone(), self.seasonal.clone()] {
+            self.open(&topic);
+        }
+        self.start_further_readers();
+        self.stage.machine.run_for(Duration::from_secs(2));
+        for (step, number) in steps.iter().zip(1..) {
+            log::note(&format!("step {number}: {step:?}"));
+            self.apply(step).map_err(|why| format!("step {number}: {why}"))?;
+            self.applications.resume_writers();
+            self.stage.machine.run_for(step.pause);
+        }
+        self.finish()
+    }
+
+    /// Some of the judge's findings, one line for each client and kind.
+    pub(crate) fn findings(&self, is_meant: impl Fn(Kind) -> bool) -> Vec<String> {
+        let mut lines = Vec::new();
+        for verdict in self.applications.day().judge() {
+            for (kind, found) in verdict.findings.iter().filter(|(kind, _)| is_meant(**kind)) {
+                lines.push(format!("{}: {}: {}; {}", verdict.client, kind.title(), found.count, found.first));
+            }
+        }
+        lines
+    }
+
+    /// The numbers of records that were written and read.
+    pub(crate) fn records(&self) -> (usize, usize) {
+        let day = self.applications.day();
+        let written = day.topics.iter().flat_map(|topic| &topic.writers).map(|writer| writer.writes.len());
+        let read = day.topics.iter().flat_map(|topic| &topic.readers).map(|reader| reader.reads.len());
+        (written.sum(), read.sum())
+    }
+
+    fn apply(&mut self, step: &Step) -> Result<(), String> {
+        match step.event {
+            Event::Quiet => {
+                self.burst();
+                self.strike(step)
+            }
+            Event::Switch { chain } => self.switch(chain, step),
+            Event::Lose { chain, hangs } => self.lose(chain, hangs, step),
+            Event::Return => self.bring_back(step),
+            Event::Migrate => {
+                self.migrations += 1;
+                self.burst();
+                let command = self.stage.begin_migration(&self.orders.name, self.migrations % 2);
+                self.strike(step)?;
+                self.stage.complete(command)
+            }
+            Event::Reset => {
+                self.burst();
+                let group = self.applications.mark_rewound(&self.orders);
+                let command = self.stage.begin_reset(&group, &self.orders.name);
+                self.strike(step)?;
+                self.stage.complete(command)
+            }
+            Event::Create => {
+                let name = format!("b-{}", self.applications.day().topics.len());
+                self.stage.create_topic(self.stage.setup.chains.len() - 1, &name, PARTITIONS, false)?;
+                self.seasonal = self.applications.add_topic(&name, PARTITIONS, false);
+                self.open(&self.seasonal.clone());
+                self.strike(step)
+            }
+            Event::Grow => {
+                self.seasonal.partitions += 1;
+                self.stage.grow(self.stage.setup.chains.len() - 1, &self.seasonal)?;
+                self.open(&self.seasonal.clone());
+                self.strike(step)
+            }
+        }
+    }
+
+    /// Puts requests in flight.
+    fn burst(&mut self) {
+        self.applications.burst();
+        self.stage.machine.run_for(self.stage.setup.latency * 10);
+    }
+
+    fn strike(&mut self, step: &Step) -> Result<(), String> {
+        let Some((delay, fault)) = step.fault else { return Ok(()) };
+        self.stage.machine.run_for(delay);
+        log::note(&format!("{fault:?}"));
+        self.stage.strike(fault)
+    }
+
+    fn switch(&mut self, chain: usize, step: &Step) -> Result<(), String> {
+        if self.stage.setup.strands_records() {
+            self.catch_up();
+        }
+        let active = self.stage.active(chain)?;
+        // Only a drain that nothing disturbs has to deliver the last records.
+        if !self.stage.setup.strands_records() || step.fault.is_none() {
+            self.burst();
+        }
+        let standby = self.stage.setup.chains[chain].iter().find(|cluster| **cluster != active);
+        let command = self.stage.begin_switch(standby.ok_or("there is no standby")?);
+        self.strike(step)?;
+        self.stage.complete(command)?;
+        if self.stage.setup.strands_records() {
+            self.stage.active(chain)?;
+            self.catch_up();
+        }
+        Ok(())
+    }
+
+    fn lose(&mut self, chain: usize, hangs: bool, step: &Step) -> Result<(), String> {
+        if self.stage.setup.strands_records() {
+            self.catch_up();
+        } else {
+            // The lost cluster gets records that nobody has read.
+            let backlog = self.stage.rng.ms(0, 2_000);
+            self.stage.machine.freeze(READERS, backlog + self.stage.setup.latency * 20);
+            self.stage.machine.run_for(backlog);
+        }
+        let active = self.stage.active(chain)?;
+        if !self.stage.setup.strands_records() {
+            self.burst();
+        }
+        log::note(&format!("{active} is lost"));
+        self.stage.lose(active, hangs);
+        self.lost = Some((chain, sys::now()));
+        self.applications.resume_writers();
+        self.strike(step)?;
+        if self.stage.setup.has_standbys() {
+            self.stage.await_leaving(chain, active)?;
+        }
+        self.start_further_readers();
+        Ok(())
+    }
+
+    fn bring_back(&mut self, step: &Step) -> Result<(), String> {
+        // Without a standby an outage excuses nothing.
+        if let Some((chain, since)) = self.lost.take().filter(|_| self.stage.setup.has_standbys()) {
+            let (last, has_migrated) = (self.stage.setup.chains.len() - 1, self.migrations > 0);
+            // The day has `orders`, `prices`, and then the seasonal topics.
+            let is_on_chain =
+                [chain == 0 || has_migrated, chain == 0].into_iter().chain(iter::repeat(chain == last));
+            for (topic, is_on_chain) in self.applications.day().topics.iter_mut().zip(is_on_chain) {
+                topic.outages.extend(is_on_chain.then_some(since..sys::now()));
+            }
+        }
+        self.stage.bring_back()?;
+        self.start_further_readers();
+        self.strike(step)?;
+        self.stage.await_complete()
+    }
+
+    /// Starts a writer and a group.
+    fn open(&mut self, topic: &Topic) {
+        let Stage { machine, rng, .. } = &mut self.stage;
+        self.applications.start_writer(machine, topic, Rng::new(rng.bits()));
+        self.applications.start_reader(machine, topic, 1 + usize::from(rng.chance(30)));
+    }
+
+    /// Starts readers that need the whole history, most of them with `assign`.
+    fn start_further_readers(&mut self) {
+        let Stage { machine, rng, setup, .. } = &mut self.stage;
+        for topic in [&self.orders, &self.prices].into_iter().filter(|_| !setup.strands_records()) {
+            self.applications.start_reader(machine, topic, usize::from(rng.chance(30)));
+        }
+    }
+
+    fn finish(&mut self) -> Result<(), String> {
+        log::note("last readers");
+        self.stage.await_complete()?;
+        self.start_further_readers();
+        self.applications.expect_progress();
+        self.wait(|play| play.findings(|kind| kind == Kind::Dead).is_empty());
+        self.catch_up();
+        self.stage.machine.run_for(AFTERMATH);
+        self.stage.check_instances()
+    }
+
+    /// Stops the writers, and waits until the readers have all records.
+    fn catch_up(&mut self) {
+        self.applications.stop_writers();
+        self.wait(|play| !play.applications.has_records_in_flight());
+        self.wait(|play| {
+            play.findings(|kind| matches!(kind, Kind::Unconsumed | Kind::WrongValue)).is_empty()
+        });
+    }
+
+    /// What is still missing after the wait is left to the judge.
+    fn wait(&mut self, is_done: impl Fn(&Self) -> bool) {
+        let deadline = sys::now() + PATIENCE;
+        while sys::now() < deadline && !is_done(self) {
+            self.stage.machine.run_for(Duration::from_secs(1));
+        }
+    }
+}

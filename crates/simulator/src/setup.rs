@@ -1,0 +1,134 @@
+//! What a seed draws first: the clusters, the configuration of Pointsman, and the traffic.
+
+use pointsman_testkit::rng::Rng;
+use std::time::Duration;
+
+/// The ports of each instance.
+const SLOTS: [u16; 3] = [9092, 9093, 9094];
+pub(crate) const ETCD: &str = "127.0.0.1:2379";
+pub(crate) const STATE_FILE: &str = "state.json";
+/// The clusters of each chain. The second chain has the topics `b-*`.
+static CHAINS: [[&str; 2]; 2] = [["a1", "a2"], ["b1", "b2"]];
+
+#[derive(Clone, Debug)]
+pub(crate) struct Setup {
+    /// More than one are a fleet.
+    pub(crate) instances: usize,
+    /// The names of each chain's clusters.
+    pub(crate) chains: Vec<&'static [&'static str]>,
+    pub(crate) brokers: u16,
+    pub(crate) is_one_log: bool,
+    /// What `as` adds to names.
+    pub(crate) prefix: &'static str,
+    pub(crate) fails_back: bool,
+    /// Brokers have the rule of Kafka 4.5 for empty logs.
+    pub(crate) strict_first_sequence: bool,
+    /// Some records are large enough to be streamed.
+    pub(crate) has_large_records: bool,
+    pub(crate) latency: Duration,
+}
+
+impl Setup {
+    pub(crate) fn draw(rng: &mut Rng) -> Self {
+        let (is_one_log, is_mesh) = (rng.chance(75), rng.chance(60));
+        let has_standbys = !is_mesh || rng.chance(if is_one_log { 90 } else { 50 });
+        let chains = CHAINS.iter().take(1 + usize::from(is_mesh));
+        Self {
+            instances: if rng.chance(25) { 3 } else { 1 },
+            chains: chains.map(|chain| &chain[..=usize::from(has_standbys)]).collect(),
+            brokers: if rng.chance(25) { 3 } else { 1 },
+            is_one_log,
+            prefix: if rng.chance(20) { "team." } else { "" },
+            fails_back: rng.chance(30) && is_one_log,
+            strict_first_sequence: rng.chance(50),
+            has_large_records: rng.chance(20),
+            latency: Duration::from_micros([200, 2_000, 10_000][rng.below(3)]),
+        }
+    }
+
+    pub(crate) fn is_fleet(&self) -> bool {
+        self.instances > 1
+    }
+
+    pub(crate) fn has_standbys(&self) -> bool {
+        self.chains[0].len() > 1
+    }
+
+    /// Whether clients see only the active cluster's records. The rest is stranded by design.
+    pub(crate) fn strands_records(&self) -> bool {
+        !self.is_one_log && self.has_standbys()
+    }
+
+    /// Whether Pointsman accepts a migration between the chains.
+    pub(crate) fn can_migrate(&self) -> bool {
+        let is_possible = if self.is_one_log { !self.is_fleet() } else { !self.has_standbys() };
+        self.chains.len() > 1 && self.prefix.is_empty() && is_possible
+    }
+
+    pub(crate) fn clusters(&self) -> impl Iterator<Item = &'static str> {
+        self.chains.iter().flat_map(|chain| chain.iter().copied())
+    }
+
+    pub(crate) fn ports(&self, cluster: &str) -> Vec<u16> {
+        let place = self.clusters().zip(0..).find(|(name, _)| *name == cluster).map_or(0, |(_, place)| place);
+        (0..self.brokers).map(|broker| 10_000 + 100 * place + broker).collect()
+    }
+
+    /// The name of a cluster in the status and in commands.
+    pub(crate) fn shown(&self, cluster: &str) -> String {
+        if self.prefix.is_empty() { cluster.to_owned() } else { format!("{cluster}@{}", self.prefix) }
+    }
+
+    /// The addresses that applications start with.
+    pub(crate) fn bootstrap(&self) -> Vec<String> {
+        (0..self.instances).map(|instance| format!("{}:{}", host(instance), SLOTS[0])).collect()
+    }
+
+    /// The configuration file of an instance.
+    pub(crate) fn config(&self, instance: usize) -> String {
+        let (host, admin, [first, .., last]) = (host(instance), admin(instance), SLOTS);
+        let state = if self.is_fleet() {
+            let fleet = format!("{{ instance: i{instance}, advertise: {host}, on_state_loss: fence }}");
+            format!("{{ etcd: {{ endpoints: ['http://{ETCD}'] }}, fleet: {fleet} }}")
+        } else {
+            format!("{{ file: {STATE_FILE} }}")
+        };
+        let clusters: String = self.clusters().map(|name| self.cluster_line(name)).collect();
+        let positions = if self.is_one_log { "one_log" } else { "switch_point" };
+        let failback = if self.fails_back { "automatic" } else { "manual" };
+        format!(
+            "admin: {{ listen: {admin} }}\nstate: {state}\nclusters:\n{clusters}virtual_clusters:\n  main:\n    \
+             listen: {host}:{first}-{last}\n    positions: {positions}\n    failover: {{ failback: {failback}, hold: 2s }}\n{}",
+            self.routes()
+        )
+    }
+
+    fn cluster_line(&self, name: &str) -> String {
+        let servers: Vec<String> = self.ports(name).iter().map(|port| format!("127.0.0.1:{port}")).collect();
+        format!("  {name}: {{ bootstrap_servers: {servers:?} }}\n")
+    }
+
+    fn routes(&self) -> String {
+        let route = |topics: &str, chain: &[&str]| match self.prefix {
+            "" => format!("      - {{ topics: '{topics}', chain: {chain:?} }}\n"),
+            prefix => format!("      - {{ topics: '{topics}', as: '{prefix}{topics}', chain: {chain:?} }}\n"),
+        };
+        let second = self.chains.get(1).map(|chain| route("b-*", chain));
+        match (self.prefix, second) {
+            ("", None) => format!("    chain: {:?}\n", self.chains[0]),
+            ("", Some(second)) => format!("    chain: {:?}\n    routes:\n{second}", self.chains[0]),
+            (_, second) => {
+                format!("    routes:\n{}{}", second.unwrap_or_default(), route("*", self.chains[0]))
+            }
+        }
+    }
+}
+
+fn host(instance: usize) -> String {
+    format!("127.0.1.{}", instance + 1)
+}
+
+/// The address of an instance's admin API.
+pub(crate) fn admin(instance: usize) -> String {
+    format!("{}:9901", host(instance))
+}

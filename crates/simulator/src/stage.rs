@@ -1,0 +1,189 @@
+//! The servers of a day, and what can happen to them: clusters, etcd and the instances of Pointsman.
+
+use crate::{
+    applications::{READERS, WRITERS},
+    etcd,
+    instance::{self, Exit},
+    machine::{Machine, Task},
+    plan::Fault,
+    setup::{ETCD, STATE_FILE, Setup},
+    sys::network,
+};
+use pointsman_sandbox::{BrokerState, Cluster, ClusterSpec};
+use pointsman_testkit::rng::Rng;
+use std::{collections::BTreeMap, fs, io, sync::Arc, time::Duration};
+use tokio::time::sleep;
+use tokio_util::sync::CancellationToken;
+
+/// How long anything may take, in virtual time. It covers a session timeout and a rebalance.
+pub(crate) const PATIENCE: Duration = Duration::from_secs(120);
+const COMPACTION_INTERVAL: Duration = Duration::from_secs(3);
+
+pub(crate) struct Stage {
+    pub(crate) setup: Setup,
+    pub(crate) machine: Machine,
+    pub(crate) rng: Rng,
+    clusters: BTreeMap<&'static str, Arc<Cluster>>,
+    /// The signal and the exit of each instance.
+    instances: BTreeMap<usize, (CancellationToken, Task<Exit>)>,
+    /// The cluster that is lost.
+    lost: Option<&'static str>,
+}
+
+impl Stage {
+    /// Starts the clusters and etcd.
+    pub(crate) fn new(setup: &Setup, mut rng: Rng) -> Result<Self, String> {
+        let mut machine = Machine::new(Rng::new(rng.bits()), setup.latency);
+        let mut clusters = BTreeMap::new();
+        if setup.is_fleet() {
+            machine.spawn("etcd", etcd::serve(ETCD));
+        }
+        for name in setup.clusters() {
+            let (ports, strict_first_sequence) = (setup.ports(name), setup.strict_first_sequence);
+            let spec =
+                ClusterSpec { ports, strict_first_sequence, ..ClusterSpec::new(name, setup.brokers.into()) };
+            clusters.insert(name, Arc::new(complete(&mut machine, name, Cluster::start(spec))?));
+        }
+        Ok(Self { setup: setup.clone(), machine, rng, clusters, instances: BTreeMap::new(), lost: None })
+    }
+
+    /// Creates a topic on all clusters of a chain. They compact a table every few seconds.
+    pub(crate) fn create_topic(
+        &mut self,
+        chain: usize,
+        name: &str,
+        partitions: u16,
+        is_table: bool,
+    ) -> Result<(), String> {
+        let policy = [("cleanup.policy", if is_table { "compact" } else { "delete" })];
+        for on in self.setup.chains[chain] {
+            let (cluster, name) = (self.clusters[on].clone(), format!("{}{name}", self.setup.prefix));
+            cluster.create_topic(&name, partitions.into(), self.setup.brokers.into(), &policy)?;
+            if is_table {
+                self.machine.spawn(on, compact(cluster, name));
+            }
+        }
+        Ok(())
+    }
+
+    pub(crate) fn start_instance(&mut self, instance: usize) {
+        let terminate = CancellationToken::new();
+        let run = instance::run(self.setup.config(instance), terminate.clone());
+        self.instances.insert(instance, (terminate, self.machine.spawn(&process(instance), run)));
+    }
+
+    /// Fails if an instance has ended by itself.
+    pub(crate) fn check_instances(&mut self) -> Result<(), String> {
+        let exit = self.instances.values_mut().find_map(|(_, exit)| exit.try_recv().ok()?.err());
+        exit.map_or(Ok(()), |why| Err(format!("Pointsman has ended: {why}")))
+    }
+
+    pub(crate) fn lose(&mut self, name: &'static str, hangs: bool) {
+        self.lost = Some(name);
+        if hangs {
+            self.machine.freeze(name, Duration::MAX);
+        } else {
+            (0..self.setup.brokers.into()).for_each(|broker| self.clusters[name].kill(broker));
+        }
+    }
+
+    pub(crate) fn bring_back(&mut self) -> Result<(), String> {
+        let Some(name) = self.lost.take() else { return Ok(()) };
+        self.machine.freeze(name, Duration::ZERO);
+        self.restart_brokers(name)
+    }
+
+    /// Returns when the fault is over.
+    pub(crate) fn strike(&mut self, fault: Fault) -> Result<(), String> {
+        let live: Vec<&str> = self.setup.clusters().filter(|name| self.lost != Some(name)).collect();
+        match fault {
+            Fault::Restart { instance, down } => {
+                self.terminate(instance)?;
+                self.replace(instance, down)?;
+            }
+            Fault::Crash { instance, down } => self.replace(instance, down)?,
+            Fault::Cut { percent } => {
+                network::connections()
+                    .into_iter()
+                    .filter(|_| self.rng.chance(percent))
+                    .for_each(network::cut);
+            }
+            Fault::Stall(time) => {
+                let instance = process(self.rng.below(self.setup.instances));
+                let processes = [&live[..], &[&instance, WRITERS, READERS]].concat();
+                let chosen = processes[self.rng.below(processes.len())];
+                self.pause(chosen, time);
+            }
+            Fault::Pause { instance, time } => self.pause(&process(instance), time),
+            Fault::LoseEtcd(time) => self.pause("etcd", time),
+            Fault::KillBroker(time) => {
+                let name = live[self.rng.below(live.len())];
+                self.clusters[name].kill(self.rng.below(self.setup.brokers.into()));
+                self.machine.run_for(time);
+                self.restart_brokers(name)?;
+            }
+        }
+        Ok(())
+    }
+
+    fn pause(&mut self, process: &str, time: Duration) {
+        self.machine.freeze(process, time);
+        self.machine.run_for(time);
+    }
+
+    fn terminate(&mut self, instance: usize) -> Result<(), String> {
+        let (terminate, exit) = self.instances.get_mut(&instance).ok_or("no such instance")?;
+        terminate.cancel();
+        let exit = self.machine.finish(exit, PATIENCE).ok_or("Pointsman does not end")?;
+        exit.map_err(|why| format!("Pointsman has ended: {why}"))
+    }
+
+    fn replace(&mut self, instance: usize, down: Duration) -> Result<(), String> {
+        self.check_instances()?;
+        // Killing finishes the work of the blocking thread, which a real crash does not.
+        let stored = fs::read(STATE_FILE);
+        self.machine.kill(&process(instance));
+        if let Ok(stored) = stored {
+            fs::write(STATE_FILE, stored).map_err(|error| error.to_string())?;
+        }
+        self.machine.run_for(down);
+        self.start_instance(instance);
+        Ok(())
+    }
+
+    fn restart_brokers(&mut self, name: &str) -> Result<(), String> {
+        let cluster = self.clusters[name].clone();
+        complete(&mut self.machine, name, async move {
+            for (broker, state) in cluster.states().into_iter().enumerate() {
+                if state == BrokerState::Down {
+                    cluster.restart(broker).await?;
+                }
+            }
+            while cluster.states().iter().any(|state| *state != BrokerState::Up) {
+                sleep(Duration::from_millis(20)).await;
+            }
+            Ok(())
+        })
+    }
+}
+
+fn process(instance: usize) -> String {
+    format!("i{instance}")
+}
+
+fn complete<T: Send + 'static>(
+    machine: &mut Machine,
+    cluster: &str,
+    start: impl Future<Output = io::Result<T>> + Send + 'static,
+) -> Result<T, String> {
+    let mut task = machine.spawn(cluster, start);
+    let result = machine.finish(&mut task, PATIENCE).unwrap_or_else(|| Err(io::ErrorKind::TimedOut.into()));
+    result.map_err(|error| format!("{cluster} does not start: {error}"))
+}
+
+async fn compact(cluster: Arc<Cluster>, topic: String) {
+    loop {
+        sleep(COMPACTION_INTERVAL).await;
+        cluster.compact(&topic);
+    }
+}

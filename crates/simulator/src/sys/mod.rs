@@ -1,0 +1,191 @@
+//! The simulator's versions of the functions of the C library through which time, chance and the network reach a program.
+//!
+//! The linker prefers them to the library's, so the standard library, tokio and all other code use them unchanged. Until [`enter`] the clock and
+//! chance are the kernel's.
+
+#![allow(unsafe_code, reason = "a function of the C library cannot be replaced without it")]
+
+pub(crate) mod network;
+
+use libc::{c_int, c_long, c_uint, c_void, clockid_t, epoll_event, pollfd, size_t, ssize_t, timespec};
+use pointsman_testkit::rng::Rng;
+use std::{
+    cell::RefCell,
+    hash::{DefaultHasher, Hash, Hasher},
+    os::fd::RawFd,
+    ptr, slice,
+    sync::{
+        Mutex, MutexGuard, OnceLock, PoisonError,
+        atomic::{AtomicU64, Ordering::Relaxed},
+    },
+    task::Waker,
+    time::Duration,
+};
+
+/// The Unix time at which each simulation begins.
+const EPOCH: Duration = Duration::from_secs(1_800_000_000);
+/// A runtime that is still busy after so many rounds has used up a millisecond. So a loop that waits for the clock ends.
+const BUSY_ROUNDS: u32 = 200;
+/// Real seconds after which the kernel ends a simulation that hangs.
+const REAL_LIMIT: c_uint = 1_800;
+
+static SIMULATION: OnceLock<Mutex<Simulation>> = OnceLock::new();
+static NANOSECONDS: AtomicU64 = AtomicU64::new(0);
+
+thread_local! {
+    static TURN: RefCell<Turn> = RefCell::default();
+}
+
+struct Simulation {
+    rng: Rng,
+    digest: DefaultHasher,
+}
+
+/// The time during which one runtime runs.
+#[derive(Default)]
+struct Turn {
+    waker: Option<Waker>,
+    rounds: u32,
+    idle: Option<Idle>,
+}
+
+/// What a runtime without work waits for.
+#[derive(Clone, Copy)]
+pub(crate) struct Idle {
+    /// It is readable when the runtime has work again.
+    pub(crate) epoll: RawFd,
+    /// The time to its next timer.
+    pub(crate) timer: Option<Duration>,
+}
+
+/// Begins the one simulation of this process. Call it on a new thread: hash maps take their keys once for each thread.
+pub(crate) fn enter(seed: u64) {
+    network::draw_id();
+    // SAFETY: it takes a number.
+    unsafe { libc::alarm(REAL_LIMIT) };
+    SIMULATION.get_or_init(|| Mutex::new(Simulation { rng: Rng::new(!seed), digest: DefaultHasher::new() }));
+}
+
+fn simulation() -> Option<MutexGuard<'static, Simulation>> {
+    SIMULATION.get().map(|simulation| simulation.lock().unwrap_or_else(PoisonError::into_inner))
+}
+
+fn is_simulated() -> bool {
+    SIMULATION.get().is_some()
+}
+
+/// The virtual time since [`enter`].
+pub(crate) fn now() -> Duration {
+    Duration::from_nanos(NANOSECONDS.load(Relaxed))
+}
+
+pub(crate) fn advance_to(time: Duration) {
+    NANOSECONDS.fetch_max(u64::try_from(time.as_nanos()).unwrap_or(u64::MAX), Relaxed);
+}
+
+/// A hash of what has been read from sockets, and when.
+pub(crate) fn digest() -> u64 {
+    simulation().map_or(0, |simulation| simulation.digest.finish())
+}
+
+fn add_to_digest(bytes: &[u8]) {
+    if let Some(mut simulation) = simulation() {
+        (NANOSECONDS.load(Relaxed), bytes).hash(&mut simulation.digest);
+    }
+}
+
+/// Whether the runtime on this thread has run out of work. If not, `waker` is woken when it has.
+pub(crate) fn take_idle(waker: &Waker) -> Option<Idle> {
+    let idle = TURN.take().idle;
+    TURN.set(Turn { waker: idle.is_none().then(|| waker.clone()), ..Turn::default() });
+    idle
+}
+
+/// Which of these descriptors are readable. Negative ones are not.
+pub(crate) fn readable(descriptors: impl Iterator<Item = RawFd>) -> Vec<bool> {
+    let mut polled: Vec<pollfd> =
+        descriptors.map(|fd| pollfd { fd, events: libc::POLLIN, revents: 0 }).collect();
+    // SAFETY: the pointer and the length are those of the vector.
+    unsafe { libc::poll(polled.as_mut_ptr(), polled.len() as libc::nfds_t, 0) };
+    polled.iter().map(|polled| polled.revents != 0).collect()
+}
+
+fn narrow(result: c_long) -> c_int {
+    c_int::try_from(result).unwrap_or(-1)
+}
+
+#[unsafe(no_mangle)]
+unsafe extern "C" fn clock_gettime(clock: clockid_t, time: *mut timespec) -> c_int {
+    if !is_simulated() {
+        // SAFETY: the caller's arguments.
+        return narrow(unsafe { libc::syscall(libc::SYS_clock_gettime, clock, time) });
+    }
+    let now = if clock == libc::CLOCK_REALTIME { EPOCH + now() } else { now() };
+    let now = timespec { tv_sec: now.as_secs().cast_signed(), tv_nsec: now.subsec_nanos().into() };
+    // SAFETY: the caller provides room for the result.
+    unsafe { time.write(now) };
+    0
+}
+
+#[unsafe(no_mangle)]
+unsafe extern "C" fn getrandom(buffer: *mut c_void, length: size_t, flags: c_uint) -> ssize_t {
+    let Some(mut simulation) = simulation() else {
+        // SAFETY: the caller's arguments.
+        return narrow(unsafe { libc::syscall(libc::SYS_getrandom, buffer, length, flags) }) as ssize_t;
+    };
+    for at in 0..length {
+        // SAFETY: the caller provides `length` bytes.
+        unsafe { buffer.cast::<u8>().add(at).write(simulation.rng.bits().to_le_bytes()[0]) };
+    }
+    length.cast_signed()
+}
+
+/// It never waits, but ends the turn of the runtime. Only simulations have runtimes.
+#[unsafe(no_mangle)]
+unsafe extern "C" fn epoll_wait(
+    epoll: c_int,
+    events: *mut epoll_event,
+    most: c_int,
+    timeout: c_int,
+) -> c_int {
+    // SAFETY: the caller's arguments, and no signal mask.
+    let found = unsafe { libc::epoll_pwait(epoll, events, most, 0, ptr::null()) };
+    let waker = TURN.with_borrow_mut(|turn| {
+        turn.rounds += 1;
+        let timer = match (found, timeout) {
+            (0, _) if timeout != 0 => u64::try_from(timeout).ok(),
+            _ if turn.rounds >= BUSY_ROUNDS => Some(1),
+            _ => return None,
+        };
+        turn.idle = Some(Idle { epoll, timer: timer.map(Duration::from_millis) });
+        turn.waker.take()
+    });
+    waker.into_iter().for_each(Waker::wake);
+    found
+}
+
+#[unsafe(no_mangle)]
+unsafe extern "C" fn recv(socket: c_int, buffer: *mut c_void, length: size_t, flags: c_int) -> ssize_t {
+    /// More would only take time.
+    const HASHED: usize = 128;
+    // SAFETY: the caller's arguments, and no address.
+    let read = unsafe { libc::recvfrom(socket, buffer, length, flags, ptr::null_mut(), ptr::null_mut()) };
+    if let Ok(read @ 1..) = usize::try_from(read) {
+        // SAFETY: the kernel has filled that much of the buffer.
+        add_to_digest(unsafe { slice::from_raw_parts(buffer.cast(), read.min(length).min(HASHED)) });
+    }
+    read
+}
+
+/// Pointsman writes it into the copies of its state.
+#[unsafe(no_mangle)]
+extern "C" fn getpid() -> libc::pid_t {
+    // SAFETY: it takes nothing.
+    if is_simulated() { 1 } else { narrow(unsafe { libc::syscall(libc::SYS_getpid) }) }
+}
+
+/// The simulated machine never loses power.
+#[unsafe(no_mangle)]
+extern "C" fn fsync(_: c_int) -> c_int {
+    0
+}

@@ -1,0 +1,22 @@
+//! The share of seeds that every test run includes, and the proof that a seed repeats.
+
+use std::process::Command;
+
+fn simulate(args: &[&str]) -> String {
+    let output =
+        Command::new(env!("CARGO_BIN_EXE_simulate")).args(args).output().expect("the simulator starts");
+    let text = String::from_utf8_lossy(&output.stdout).into_owned();
+    assert!(output.status.success(), "{text}{}", String::from_utf8_lossy(&output.stderr));
+    text
+}
+
+#[test]
+fn the_first_seeds_have_no_violation() {
+    assert!(simulate(&["--seeds", "0..10"]).starts_with("0 of 10 seeds failed"));
+}
+
+#[test]
+fn a_seed_gives_the_same_history_again() {
+    let run = || simulate(&["--seed", "1", "--log", "debug"]);
+    assert_eq!(run(), run());
+}
