@@ -169,6 +169,27 @@ tests:
       - eval_time: 15m
         alertname: ReadersWaitForLostCluster
         exp_alerts: []
+  - name: "SpansNearLimit fires"
+    interval: 1m
+    input_series:
+      - { series: 'pointsman_spans_used_ratio{job="pointsman",instance="a",virtual_cluster="main"}', values: '0.85+0x20' }
+    alert_rule_test:
+      - eval_time: 15m
+        alertname: SpansNearLimit
+        exp_alerts:
+          - exp_labels: { severity: warning, job: pointsman, instance: a, virtual_cluster: main }
+            exp_annotations:
+              summary: "the logs of main have 85% of the spans that are allowed"
+              description: "At 100 % planned switches, failbacks and migrations are refused. `pointsman status` names the topic."
+              runbook: "docs/reference/runbook.md#spansnearlimit"
+  - name: "SpansNearLimit stays silent"
+    interval: 1m
+    input_series:
+      - { series: 'pointsman_spans_used_ratio{job="pointsman",instance="a",virtual_cluster="main"}', values: '0.79+0x20' }
+    alert_rule_test:
+      - eval_time: 15m
+        alertname: SpansNearLimit
+        exp_alerts: []
   - name: "GroupsNotBackAfterSwitch fires"
     interval: 1m
     input_series:

@@ -58,6 +58,14 @@ groups:
           summary: "readers of {{ $value }} topics of {{ $labels.virtual_cluster }} have had to wait for a lost cluster"
           description: "They get no records and no error. `pointsman status` names the topics. Bring the cluster back."
           runbook: "docs/reference/runbook.md#readerswaitforlostcluster"
+      - alert: SpansNearLimit
+        expr: pointsman_spans_used_ratio >= 0.8
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "the logs of {{ $labels.virtual_cluster }} have {{ $value | humanizePercentage }} of the spans that are allowed"
+          description: "At 100 % planned switches, failbacks and migrations are refused. `pointsman status` names the topic."
+          runbook: "docs/reference/runbook.md#spansnearlimit"
       - alert: GroupsNotBackAfterSwitch
         expr: pointsman_groups_absent > 0
         for: 5m

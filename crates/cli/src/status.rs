@@ -12,6 +12,7 @@ use crossterm::{
 };
 pub(crate) use fleet::fleet_words;
 use paint::{Colour, Line, Table};
+use pointsman_core::limits::SPANS_WARNING_PERCENT;
 use serde_json::Value;
 use std::{
     io::{self, IsTerminal, Write},
@@ -195,6 +196,7 @@ fn render_virtual(virtual_cluster: &Value, now_ms: u64, table: &mut Table) {
     if let Some(fault) = virtual_cluster["acls"]["fault"].as_str() {
         table.push(Line::new(format!("  ACLs are not up to date: {fault}"), Colour::Bad));
     }
+    render_spans(&virtual_cluster["spans"], table);
     for fault in list(&virtual_cluster["migration_copy_faults"]) {
         let words =
             format!("  no copy of the state on {}: {}", text(&fault["cluster"]), text(&fault["error"]));
@@ -208,6 +210,17 @@ fn render_virtual(virtual_cluster: &Value, now_ms: u64, table: &mut Table) {
         let missing: Vec<&str> = list(&lacking["missing"]).iter().map(text).collect();
         let line = format!("  {} lacks features: {}", text(&lacking["cluster"]), missing.join(", "));
         table.push(Line::new(line, Colour::Plain));
+    }
+}
+
+/// A warning before the logs reach a limit on spans.
+fn render_spans(spans: &Value, table: &mut Table) {
+    let (used, topic) = (number(&spans["used_percent"]), text(&spans["topic"]));
+    let words = format!("  spans at {used} % of their limit, most in topic {topic}");
+    if used >= 100 {
+        table.push(Line::new(format!("{words}: planned moves are refused"), Colour::Bad));
+    } else if used >= SPANS_WARNING_PERCENT as u64 {
+        table.push(Line::new(words, Colour::Warn));
     }
 }
 

@@ -10,8 +10,8 @@ use pointsman_core::{
         AbsentGroups, AclStatus, BrokerStatus, CertificateStatus, ChainStatus, ClusterStatus,
         CompactedTopics, DrainStatus, DrainingStatus, FailbackStatus, FurtherChainStatus, OneLogStatus,
         OpenBreakerStatus, PrincipalStatus, RouteStatus, ShadowedTopic, ShadowedTopics, SlotStatus,
-        StandbyDifferences, Status, Stranded, StrandedTopic, SwitchPointStatus, SwitchStatus, TableStatus,
-        TokenKeysStatus, VirtualClusterStatus, WaitStatus,
+        SpanUsage, StandbyDifferences, Status, Stranded, StrandedTopic, SwitchPointStatus, SwitchStatus,
+        TableStatus, TokenKeysStatus, VirtualClusterStatus, WaitStatus,
     },
 };
 use std::sync::Arc;
@@ -266,6 +266,7 @@ fn virtual_cluster() -> VirtualClusterStatus {
         }],
         acls: Some(AclStatus { entries: 12, fault: Some("acls.yaml cannot be read".into()) }),
         migration_copy_faults: Vec::new(),
+        spans: SpanUsage { used_percent: 85, topic: Some("orders".into()), longest: 850, total: 5_100 },
         token_keys: Some(TokenKeysStatus { known: 2, fault: Some("HTTP status 503".into()) }),
     }
 }

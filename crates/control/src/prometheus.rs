@@ -333,6 +333,12 @@ pub const FAMILIES: &[Family] = &[
         chains::awaited,
     ),
     family(
+        "pointsman_spans_used_ratio",
+        "gauge",
+        "Spans of the logs as a share of their limit. At 1 planned moves are refused.",
+        |i, p| virtuals(i, p, |v| Some(count(v.spans.used_percent) / 100.0)),
+    ),
+    family(
         "pointsman_groups_absent",
         "gauge",
         "Groups that were there at the last switch and have not come back.",

@@ -1,5 +1,7 @@
 //! `positions: one_log`: which cluster holds which part of a log, over switches and restarts.
 
+#[path = "one_log/span_limit.rs"]
+mod span_limit;
 mod support;
 
 use pointsman_control::{

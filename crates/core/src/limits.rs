@@ -22,12 +22,14 @@ mod admission;
 mod http;
 mod migration;
 mod producers;
+mod spans;
 mod tables;
 
 pub use self::http::*;
 pub use admission::*;
 pub use migration::*;
 pub use producers::*;
+pub use spans::*;
 use std::{num::NonZeroU32, time::Duration};
 pub use tables::*;
 
@@ -296,12 +298,9 @@ pub const SAVED_TOPIC_IDS: usize = 40_000;
 pub const READER_PARTITIONS: usize = 20_000;
 /// Partitions of a share session: about 200 bytes each while brokers are asked, so 4 MiB for each connection of a share consumer.
 pub const SHARE_PARTITIONS: usize = 20_000;
-/// Spans of a partition's log, with `positions: one_log`. Each switch adds one, and those without records are forgotten. The oldest ones beyond
-/// this are forgotten with what nobody has read there. Up to 40 bytes each in the state file: 96 MB for 60,000 partitions with all of them.
-pub const LOG_SPANS: usize = 40;
 /// Bytes of the state that are stored and read: some 10 MB for each virtual cluster whose tables ([`SWITCH_POINT`], [`SAVED_POSITIONS`],
-/// [`SAVED_TOPIC_IDS`]) are full, so twelve of them. Beyond it the tables of groups and topics are left out, and then old spans
-/// ([`LOG_SPANS`]).
+/// [`SAVED_TOPIC_IDS`]) are full, so twelve of them. Beyond it the tables of groups and topics are left out. Spans never are:
+/// see [`STATE_SPANS`].
 pub const MAX_STATE: usize = 128 << 20;
 /// The highest generation that can be: a number that every reader of JSON keeps exactly. At a thousand a second it takes 285,000 years.
 pub const MAX_GENERATION: u64 = (1 << 53) - 1;

@@ -6,10 +6,12 @@ mod compacted;
 mod counts;
 mod fleet;
 mod mirror;
+mod spans;
 
 pub use compacted::{CompactedTopics, TopicNames};
 pub use fleet::{FleetStatus, InstanceStatus};
 pub use mirror::{AfterSwitch, CheckpointsStatus, ReadAgain, ResumedAt};
+pub use spans::SpanUsage;
 
 use crate::{
     cluster::{api_versions::FeatureDifferences, topology::TopicDifference},
@@ -181,6 +183,8 @@ pub struct VirtualClusterStatus {
     pub token_keys: Option<TokenKeysStatus>,
     /// Without one log: the clusters to which the state of its migrated topics cannot be copied.
     pub migration_copy_faults: Vec<CopyFault>,
+    /// How near its logs are to the limits on spans.
+    pub spans: SpanUsage,
 }
 
 impl Deref for VirtualClusterStatus {

@@ -80,7 +80,7 @@ pub(super) struct NotDone {
     #[schemars(extend("enum" = [
         "bad_body", "no_virtual_cluster", "no_cluster", "no_chain", "several_chains", "not_in_chain",
         "already_active", "no_quorum", "topics_differ", "outdated", "nothing_preferred", "switching",
-        "not_pinned", "each_slot_alone", "no_leader", "no_answer",
+        "not_pinned", "each_slot_alone", "too_many_spans", "no_leader", "no_answer",
     ]))]
     code: &'static str,
     /// What to do about it.

@@ -14,7 +14,7 @@ use super::{
     job::{Stop, Topics, refuse},
     one_log, placements, preflight,
     requests::Requests,
-    standbys,
+    span_limit, standbys,
     transactions::{self, Held},
 };
 use crate::handle::MigrationStep;
@@ -96,6 +96,7 @@ async fn attempt(
     let mut warnings = BTreeMap::new();
     if from != to {
         preflight::check_names(topics, &new)?;
+        Box::pin(span_limit::check(run, &of)).await?;
         standbys::check_apart(of.chain(from), of.chain(to))?;
         one_log::check_steady(of.chain(from), topics)?;
         one_log::check_steady(of.chain(to), topics)?;

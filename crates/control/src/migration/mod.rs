@@ -14,6 +14,7 @@ mod preflight;
 mod relay;
 mod requests;
 mod retire;
+mod span_limit;
 mod standbys;
 mod status;
 mod target;

@@ -7,6 +7,7 @@ use super::{
     events::{Event, Events},
     membership::Fleet,
     migrated_logs,
+    one_log::SpanLimit,
     passthrough::is_forwarded_only,
     publish, tables,
     virtual_cluster::VirtualCluster,
@@ -51,6 +52,7 @@ pub(crate) struct Reconciler {
     /// `None`: this is the only instance.
     pub(super) fleet: Option<Box<Fleet>>,
     pub(super) evictions: tables::EvictionLog,
+    pub(super) span_limit: SpanLimit,
 }
 
 impl Reconciler {
@@ -97,6 +99,7 @@ impl Reconciler {
             snapshots,
             fleet: None,
             evictions: tables::EvictionLog::default(),
+            span_limit: SpanLimit::default(),
         };
         reconciler.update_uses();
         (0..reconciler.chains.len()).for_each(|at| reconciler.note_term(at));

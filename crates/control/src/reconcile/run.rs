@@ -74,6 +74,7 @@ impl Reconciler {
             virtual_cluster.topic_ids.set_time(now, exists);
             virtual_cluster.mesh.note_placements(&virtual_cluster.placements, now);
         }
+        self.check_spans(now);
         self.begin_fleet_tick();
         for at in 0..self.chains.len() {
             self.chains[at].set_time(now);

@@ -48,17 +48,6 @@ impl State {
         }
         state
     }
-
-    /// A copy in which each log has only its newest spans: one for each cluster, and those between them. Offsets that clients hold still lead
-    /// to records, but past the unread ones of the others. Compacted topics stay whole, unless `with_tables` is set.
-    #[must_use]
-    pub fn with_short_logs(mut self, with_tables: bool) -> Self {
-        for logs in self.chains.values_mut().filter_map(|chain| chain.one_log.as_mut()) {
-            let logs = Arc::make_mut(logs);
-            logs.logs = logs.logs.shortened(|topic| with_tables || !logs.topics.is_table(topic));
-        }
-        self
-    }
 }
 
 /// The highest generation in the state of a chain.

@@ -54,7 +54,8 @@ impl State {
     }
 }
 
-/// The text of a state. If it is longer than `limit`, its tables are left out, the least important first.
+/// The text of a state. If it is longer than `limit`, the tables of groups and topics are left out. Spans never are, because
+/// readers would skip their records.
 ///
 /// # Errors
 /// It is too long without them.
@@ -66,21 +67,6 @@ pub(crate) fn encode(state: &State, limit: usize) -> io::Result<String> {
             text.len()
         );
         text = self::text(&state.essential())?;
-    }
-    if text.len() > limit {
-        tracing::error!(
-            "without them the state has {} bytes: what is left unread in the oldest parts of logs is left out, too",
-            text.len()
-        );
-        text = self::text(&state.essential().with_short_logs(false))?;
-    }
-    if text.len() > limit {
-        tracing::error!(
-            "the state still has {} bytes: the oldest parts of compacted topics are left out, so readers can miss keys. Write the \
-             current value of each key again",
-            text.len()
-        );
-        text = self::text(&state.essential().with_short_logs(true))?;
     }
     if text.len() > limit {
         // It could not be read again. The former state is better than that.

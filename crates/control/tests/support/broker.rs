@@ -51,8 +51,10 @@ struct Shared {
     /// Whether a telemetry plugin is installed.
     telemetry: AtomicBool,
     mood: Mutex<Mood>,
-    /// The end of every log; its start is 10 before.
+    /// The end of every log.
     end: AtomicI64,
+    /// How many records before that end are not deleted.
+    retained: AtomicI64,
     metadata_offset: AtomicI64,
     /// How often all topics were deleted and made again.
     incarnation: AtomicU8,
@@ -89,6 +91,7 @@ impl Brokers {
             telemetry: AtomicBool::new(false),
             mood: Mutex::new(Mood::Well),
             end: AtomicI64::new(0),
+            retained: AtomicI64::new(10),
             metadata_offset: AtomicI64::new(1),
             incarnation: AtomicU8::new(0),
             asked_for: Mutex::default(),
@@ -141,6 +144,11 @@ impl Brokers {
     /// So many records were ever written to each partition.
     pub(crate) fn set_end(&self, end: i64) {
         self.shared.end.store(end, Ordering::Relaxed);
+    }
+
+    /// Each partition keeps so many records.
+    pub(crate) fn retain(&self, records: i64) {
+        self.shared.retained.store(records, Ordering::Relaxed);
     }
 
     /// What Metadata requests have asked for: topics, or all of them.
@@ -258,7 +266,8 @@ impl Shared {
         let brokers = self.addresses.lock().unwrap().len();
         let partition = |p: &Struct| {
             let (index, end) = (p.i32("PartitionIndex"), self.end.load(Ordering::Relaxed));
-            let offset = if p.int("Timestamp") == -1 { end } else { (end - 10).max(0) };
+            let start = (end - self.retained.load(Ordering::Relaxed)).max(0);
+            let offset = if p.int("Timestamp") == -1 { end } else { start };
             let led = *self.mood.lock().unwrap() != Mood::LedInName;
             let leads = led && usize::try_from(index).unwrap() % brokers == node;
             Struct::new()

@@ -67,6 +67,9 @@ pub enum Refusal {
     /// With `scope: broker` there is no cluster to switch to.
     #[error("with `scope: broker` each slot follows its own brokers")]
     EachSlotAlone,
+    /// The logs have reached a limit on spans, most of all those of this topic.
+    #[error("the logs have too many spans, most of all in topic {0}")]
+    TooManySpans(Arc<str>),
     /// No leader of the fleet can take the command.
     #[error("no leader of the fleet can take the command")]
     NoLeader,
@@ -87,6 +90,7 @@ impl Refusal {
             Self::Switching => "switching",
             Self::NotPinned => "not_pinned",
             Self::EachSlotAlone => "each_slot_alone",
+            Self::TooManySpans(_) => "too_many_spans",
             Self::NoLeader => "no_leader",
             Self::NoAnswer => "no_answer",
         }
@@ -103,6 +107,7 @@ impl Refusal {
             Self::Switching => "ask again in a moment",
             Self::NotPinned => "nothing to do: the policy decides already",
             Self::EachSlotAlone => "use `scope: cluster` to switch by command",
+            Self::TooManySpans(_) => "wait for the retention of that topic, or delete its oldest records",
             Self::NoLeader => "see the fleet in the status, and check etcd",
             Self::NoAnswer => "see in the status whether the command was carried out",
         }

@@ -46,7 +46,8 @@ impl Machine {
         }
         let activated = if saved.since == self.since { self.activated } else { now };
         let restored = Self::restore(saved, self.chain.clone(), self.rules.clone(), activated);
-        *self = Self { seen: std::mem::take(&mut self.seen), settles: self.settles, ..restored };
+        let (seen, full_topic) = (std::mem::take(&mut self.seen), self.full_topic.take());
+        *self = Self { seen, full_topic, settles: self.settles, ..restored };
         self.forced &= saved.active.as_ref().is_none_or(|active| self.standing(active) != Standing::Quorum);
         let Some(phases) = saved.phases.clone() else { return };
         let Phases { last, epoch_base, parting, settling, pending, fence, drain } = *phases;

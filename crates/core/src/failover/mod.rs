@@ -156,6 +156,8 @@ pub struct Machine {
     seen: HashMap<Arc<str>, Seen>,
     /// See [`Machine::set_unready`].
     unready: Vec<Arc<str>>,
+    /// See [`Machine::set_full_topic`].
+    full_topic: Option<Arc<str>>,
     phase: Phase,
     /// A planned move that waits for transactions or produces.
     parting: Option<Parting>,
@@ -238,6 +240,7 @@ impl Machine {
             rules,
             seen: HashMap::new(),
             unready: Vec::new(),
+            full_topic: None,
             phase: Phase::Closed(None),
             parting: None,
             settles: false,

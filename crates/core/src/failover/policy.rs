@@ -36,9 +36,14 @@ impl Machine {
         self.unready = clusters;
     }
 
+    /// Sets the topic whose logs have no room for more spans. While there is one, only a failover or a forced switch moves the chain.
+    pub fn set_full_topic(&mut self, topic: Option<Arc<str>>) {
+        self.full_topic = topic;
+    }
+
     /// When to fail back, and to which cluster, if everything stays as it is.
     pub(super) fn failback_at(&self, active: &str) -> Option<(Now, Arc<str>)> {
-        let unwanted = self.rules.failback == Failback::Manual || self.pinned;
+        let unwanted = self.rules.failback == Failback::Manual || self.pinned || self.full_topic.is_some();
         if unwanted || self.trailing() || self.standing(active) == Standing::Lost {
             return None;
         }
@@ -72,6 +77,9 @@ impl Machine {
         if self.standing(&to) != Standing::Quorum && !force {
             return Err(Refusal::NoQuorum(to));
         }
+        if !force {
+            self.check_spans()?;
+        }
         Ok(to)
     }
 
@@ -79,7 +87,17 @@ impl Machine {
         self.check_phase()?;
         let preferred = self.chain.iter().take_while(|c| Some(*c) != self.active());
         let mut with_quorum = preferred.filter(|c| self.standing(c) == Standing::Quorum);
-        with_quorum.next().cloned().ok_or(Refusal::NothingPreferred)
+        let to = with_quorum.next().cloned().ok_or(Refusal::NothingPreferred)?;
+        self.check_spans().map(|()| to)
+    }
+
+    /// A command that leaves a lost cluster is a failover, so it needs no room.
+    fn check_spans(&self) -> Result<(), Refusal> {
+        let is_planned = self.active().is_some_and(|active| self.standing(active) != Standing::Lost);
+        self.full_topic
+            .clone()
+            .filter(|_| is_planned)
+            .map_or(Ok(()), |topic| Err(Refusal::TooManySpans(topic)))
     }
 
     pub(super) fn unpin(&mut self) -> Result<(), Refusal> {

@@ -446,3 +446,19 @@ fn a_chain_without_the_active_cluster_leaves_it() {
     world.fenced();
     assert_eq!(world.active(), Some("b"));
 }
+
+#[test]
+fn full_logs_refuse_a_command_only_while_the_active_cluster_can_serve() {
+    let mut world = World::serving_by(FailoverConfig { automatic: false, ..rules() });
+    let switch = || Command::Switch { to: "b".into(), seen: None, force: false };
+    world.machine.set_full_topic(Some("orders".into()));
+    // An instance of a fleet copies a stored state.
+    world.machine.adopt(&Saved { pinned: true, ..world.machine.saved_for_fleet() }, Now::ZERO);
+    assert_eq!(world.command(switch()), Err(Refusal::TooManySpans("orders".into())));
+
+    world.standing("a", Standing::Lost);
+
+    world.command(switch()).expect("a failover by hand");
+    world.fenced();
+    assert_eq!(world.active(), Some("b"));
+}

@@ -1,10 +1,7 @@
 //! A switch of a whole chain: what is known of its clusters becomes the [`Switch`] of each partition.
 
 use super::{ClusterId, Generation, Log, Logs, Rest, Returned, Switch};
-use crate::{
-    limits::{LOG_SPANS, TABLE_ROOM},
-    offsets::LogOffsets,
-};
+use crate::{limits::TABLE_ROOM, offsets::LogOffsets};
 use std::{
     collections::{BTreeMap, BTreeSet},
     sync::Arc,
@@ -159,11 +156,10 @@ impl ChainSwitch {
             return log.clone();
         }
         if !is_table {
-            return log.switched(&switch).without_deleted(start, LOG_SPANS);
+            return log.switched(&switch).without_deleted(start);
         }
         let first = switch.first.max(log.behind(switch.end).saturating_add(TABLE_ROOM));
-        // The oldest span can have the only record of a key.
-        let log = log.switched(&Switch { first, ..switch }).without_deleted(start, usize::MAX);
+        let log = log.switched(&Switch { first, ..switch }).without_deleted(start);
         if self.in_doubt.is_empty() { log } else { log.with_room_before_open() }
     }
 

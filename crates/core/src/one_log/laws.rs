@@ -3,7 +3,7 @@
 use super::*;
 use crate::offsets::LogOffsets;
 use proptest::prelude::*;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 const TOPIC: &str = "t";
 
@@ -27,13 +27,17 @@ struct History {
     lost: Option<(ClusterId, i64)>,
     generation: u64,
     is_table: bool,
+    /// For each cluster: the first offset that it has not deleted.
+    starts: [i64; 3],
+}
+
+fn step() -> impl Strategy<Value = Step> {
+    let step = (0..6_usize, 0..3_usize, 0..3_u16, any::<bool>(), 0..4_i64);
+    step.prop_map(|(written, late, to, is_failover, lag)| Step { written, late, to, is_failover, lag })
 }
 
 fn steps() -> impl Strategy<Value = Vec<Step>> {
-    let step = (0..6_usize, 0..3_usize, 0..3_u16, any::<bool>(), 0..4_i64);
-    let step =
-        step.prop_map(|(written, late, to, is_failover, lag)| Step { written, late, to, is_failover, lag });
-    prop::collection::vec(step, 1..10)
+    prop::collection::vec(step(), 1..10)
 }
 
 fn offsets(offset: i64) -> LogOffsets {
@@ -43,10 +47,14 @@ fn offsets(offset: i64) -> LogOffsets {
 }
 
 impl History {
+    fn new(is_table: bool) -> Self {
+        let (records, starts) = Default::default();
+        Self { logs: Logs::default(), records, lost: None, generation: 1, is_table, starts }
+    }
+
     /// Plays the steps, and takes the last lost cluster in. `check` sees each state.
     fn play(steps: &[Step], is_table: bool, mut check: impl FnMut(&Self)) -> Self {
-        let records = [Vec::new(), Vec::new(), Vec::new()];
-        let mut history = Self { logs: Logs::default(), records, lost: None, generation: 1, is_table };
+        let mut history = Self::new(is_table);
         for step in steps {
             history.step(step);
             check(&history);
@@ -70,6 +78,10 @@ impl History {
         self.records[usize::from(cluster.0)].len().try_into().unwrap()
     }
 
+    fn start(&self, cluster: ClusterId) -> i64 {
+        self.starts[usize::from(cluster.0)]
+    }
+
     fn written(&self) -> Vec<usize> {
         (0..self.records.iter().map(Vec::len).sum()).collect()
     }
@@ -87,7 +99,7 @@ impl History {
         let holding = |cluster| {
             let (ends, lost) = (offsets(self.end(cluster)), self.lost.filter(|(lost, _)| *lost == cluster));
             let returned = lost.map(|(_, passed)| Back { passed: offsets(passed), kept: ends.clone() });
-            (cluster, Holding { ends, returned, ..Holding::default() })
+            (cluster, Holding { starts: offsets(self.start(cluster)), ends, returned, ..Holding::default() })
         };
         self.logs = self.logs.switched(&ChainSwitch {
             generation: self.generation,
@@ -106,9 +118,10 @@ impl History {
 
     /// What a reader from the beginning gets if all clusters answer, by number.
     fn read(&self) -> BTreeMap<i64, usize> {
-        let (log, mut read, mut next) = (self.log(), BTreeMap::new(), 0);
+        let (log, mut read) = (self.log(), BTreeMap::new());
         let clusters = Clusters::new(log.open().cluster, (0..3).map(ClusterId));
-        while let Some(section) = log.read(Position::main(next), &clusters, |_| 0).section
+        let mut next = log.earliest(|on| self.start(on));
+        while let Some(section) = log.read(Position::main(next), &clusters, |on| self.start(on)).section
             && let Some(record) =
                 self.records[usize::from(section.cluster().0)].get(usize::try_from(section.offset).unwrap())
         {
@@ -134,6 +147,25 @@ proptest! {
         let mut read: Vec<usize> = history.read().into_values().collect();
         read.sort_unstable();
         prop_assert_eq!(read, history.written());
+    }
+
+    #[test]
+    fn no_switch_makes_a_readable_record_unreachable(
+        steps in prop::collection::vec((step(), 0..3_usize), 1..80),
+        is_table: bool,
+    ) {
+        let mut history = History::new(is_table);
+        for (step, deleted) in steps {
+            // Retention deletes the oldest record of one cluster.
+            let end = history.records[deleted].len().try_into().unwrap();
+            history.starts[deleted] = (history.starts[deleted] + 1).min(end);
+            let before = history.read();
+
+            history.step(&step);
+
+            let after: BTreeSet<usize> = history.read().into_values().collect();
+            prop_assert!(before.values().all(|record| after.contains(record)), "{}", history.log());
+        }
     }
 
     #[test]
@@ -194,10 +226,12 @@ proptest! {
 }
 
 #[test]
-fn a_table_keeps_its_oldest_span_over_any_number_of_switches() {
+fn a_log_keeps_its_oldest_span_beyond_the_limit_of_planned_moves() {
     let steps: Vec<Step> =
-        (1..60).map(|to| Step { written: 1, late: 0, to: to % 2, is_failover: false, lag: 0 }).collect();
-    assert_eq!(History::play(&steps, true, |_| {}).read().len(), 59);
+        (1..=1_100).map(|to| Step { written: 1, late: 0, to: to % 2, is_failover: true, lag: 0 }).collect();
+    for is_table in [false, true] {
+        assert_eq!(History::play(&steps, is_table, |_| {}).read().len(), steps.len());
+    }
 }
 
 #[test]

@@ -23,7 +23,7 @@ impl Log {
         let Some(closed) = self.migrated(end, open.cluster, end).filter(|_| number > open.first) else {
             return self.clone();
         };
-        // Stays without a switch between them share a span: a log keeps only so many.
+        // Stays without a switch between them share a span, because spans are limited.
         let mut spans = closed.spans().to_vec();
         if let [.., earlier, later, _] = &mut spans[..]
             && (earlier.cluster, earlier.end, earlier.number(earlier.end))

@@ -29,16 +29,6 @@ impl Logs {
         self.0.insert_mut(topic, logs);
     }
 
-    /// The logs in which the chosen topics have only their newest spans: see [`Log::without_deleted`].
-    #[must_use]
-    pub fn shortened(&self, is_chosen: impl Fn(&str) -> bool) -> Self {
-        let mut short = self.clone();
-        for (topic, logs) in self.iter().filter(|(topic, _)| is_chosen(topic)) {
-            short.set(topic.clone(), logs.iter().map(|log| log.without_deleted(|_| 0, 1)).collect());
-        }
-        short
-    }
-
     /// Forgets a topic that no cluster has any more.
     pub fn remove(&mut self, topic: &str) {
         self.0.remove_mut(topic);

@@ -48,6 +48,7 @@ mod switch;
 mod table;
 mod tails;
 mod topics;
+mod usage;
 
 pub use chain_switch::{Back, ChainSwitch, Holding};
 pub use clusters::{ClusterId, Clusters, Generation};
@@ -67,6 +68,7 @@ pub use standing::Standing;
 pub use switch::{Rest, Returned, Switch};
 pub use tails::Tails;
 pub use topics::Topics;
+pub use usage::TopicSpans;
 
 #[cfg(test)]
 mod laws;

@@ -1,6 +1,7 @@
 //! Switches: the open span ends, and a new one begins on the cluster that producers go to.
 
 use super::{ClusterId, Generation, Log, Span, span::OPEN};
+use smallvec::SmallVec;
 
 /// Numbers left free by a failover: more than a partition takes between two polls of its end.
 pub(super) const ROOM: i64 = 1_000_000;
@@ -131,30 +132,35 @@ impl Log {
         Self::of(without_empty(spans)).unwrap_or_else(|| self.clone())
     }
 
-    /// The log without the spans whose records are all deleted, and without the oldest ones if there are more than `most`. `start` is where a
-    /// cluster's log of this partition begins. The last span of each cluster stays, because it says where the next one begins. The numbers of
-    /// a dropped span lead on, as those between two spans do.
+    /// The log without the spans whose records are all deleted. `start` is where a cluster's log of this partition begins. The last span of
+    /// each cluster stays, because it says where the next one begins. The numbers of a dropped span lead on, as those between two spans do.
     #[must_use]
-    pub fn without_deleted(&self, start: impl Fn(ClusterId) -> i64, most: usize) -> Self {
-        let mut spans = self.spans().to_vec();
-        let mut index = 0;
-        while index < spans.len() {
-            let Span { cluster, end, since, .. } = spans[index];
-            let is_first = spans[..index].iter().all(|span| span.cluster != cluster);
-            let goes = is_first && (end <= start(cluster) || spans.len() > most);
-            match spans[index + 1..].iter_mut().find(|span| goes && span.cluster == cluster) {
-                Some(next) => {
-                    // What was committed before `since` may lie in the next span too.
-                    next.since = next.since.max(since);
-                    spans.remove(index);
-                }
-                None => index += 1,
-            }
-        }
+    pub fn without_deleted(&self, start: impl Fn(ClusterId) -> i64) -> Self {
+        let spans: Vec<Span> = self.undeleted(start).collect();
         if spans.len() == self.spans().len() {
             return self.clone();
         }
         Self::of(spans).unwrap_or_else(|| self.clone())
+    }
+
+    /// The spans of [`Log::without_deleted`].
+    pub(super) fn undeleted(&self, start: impl Fn(ClusterId) -> i64) -> impl Iterator<Item = Span> {
+        // For each cluster: the newest `since` of its dropped spans, until one of its spans is kept.
+        let mut leading: SmallVec<[(ClusterId, Option<Generation>); 4]> = SmallVec::new();
+        let spans = self.spans();
+        spans.iter().enumerate().filter_map(move |(index, span)| {
+            let at = leading.iter().position(|(cluster, _)| *cluster == span.cluster).unwrap_or_else(|| {
+                leading.push((span.cluster, Some(0)));
+                leading.len() - 1
+            });
+            let Some(dropped) = leading[at].1.take() else { return Some(*span) };
+            // What was committed before `since` may lie in the next span too.
+            let since = dropped.max(span.since);
+            let has_next = spans[index + 1..].iter().any(|later| later.cluster == span.cluster);
+            let is_dropped = has_next && span.end <= start(span.cluster);
+            leading[at].1 = is_dropped.then_some(since);
+            (!is_dropped).then_some(Span { since, ..*span })
+        })
     }
 }
 

@@ -202,16 +202,11 @@ fn offsets_that_a_cluster_gives_again_are_not_taken_for_read() {
 fn spans_without_records_are_forgotten_but_for_the_last_of_each_cluster() {
     let log: Log = "0:0:0:100;101:1:0:50;152:0:100:200:4;253:1:50:80;284:0:200:".parse().expect("a log");
     let kept = |log: Log| log.to_string();
-    assert_eq!(kept(log.without_deleted(|_| 0, 5)), log.to_string());
+    assert_eq!(kept(log.without_deleted(|_| 0)), log.to_string());
     let deleted = |cluster| if cluster == A { 150 } else { 90 };
     let expected = "152:0:100:200:4;253:1:50:80;284:0:200:";
-    assert_eq!(
-        kept(log.without_deleted(deleted, 5)),
-        expected,
-        "B has nothing left, and its last span stays"
-    );
-    assert_eq!(kept(log.without_deleted(|_| 0, 3)), expected);
-    assert_eq!(kept(log.without_deleted(|_| 0, 1)), "253:1:50:80;284:0:200::4", "with what was marked there");
+    assert_eq!(kept(log.without_deleted(deleted)), expected, "B has nothing left, and its last span stays");
+    assert_eq!(kept(log.without_deleted(|_| 200)), "253:1:50:80;284:0:200::4", "with what was marked there");
 }
 
 #[test]

@@ -5,10 +5,13 @@ use super::{
     readers::ends,
 };
 use crate::mesh::{
-    migration::until,
+    migration::{run, until},
     support::{ground::TOPIC, raw::Raw},
 };
+use pointsman_control::state::{FileStore, StateStore};
+use pointsman_core::one_log::Log;
 use pointsman_wire::{Struct, Value};
+use std::sync::Arc;
 
 const ALONE: &str = "chain: [old]\n    failover: { failback: manual, hold: 200ms }\n    routes: [\
                      { topics: 'new-*', chain: [new, new-standby] }, { topics: 'moved-*', chain: [new], name: new-alone }]";
@@ -92,4 +95,34 @@ async fn a_group_waits_for_a_former_cluster_that_has_its_only_commit_but_no_reco
     chains.bring_back("old-standby").await;
     let found = chains.positions("idle");
     assert!(found.iter().zip(&positions).all(|(found, end)| (0..=*end).contains(found)), "{found:?}");
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn at_the_limit_of_spans_commands_name_the_topic_and_the_remedy() {
+    let mut chains = Chains::start().await;
+    chains.switch("old-standby");
+    chains.ground.proxy.process.kill();
+    let store = FileStore::shared(chains.file("state.json"));
+    let mut state = store.load().expect("valid").expect("a state");
+    // Records of a cluster that has left the chain.
+    let closed: String = (0..999).map(|n| format!("{}:7:{n}:{};", 2 * n, n + 1)).collect();
+    let log: Log = (closed + "2000:1:0:").parse().expect("a log");
+    let logs = state.chains.get_mut("main").and_then(|chain| chain.one_log.as_mut()).expect("logs");
+    Arc::make_mut(logs).logs.set(TOPIC.into(), [log].into());
+    // It is newer than every copy.
+    state.generation += 1_000;
+    store.store(&state).expect("stored");
+
+    chains.spawn();
+
+    chains.until_settled();
+    for words in ["migrate orders --to new --create", "switch --to old"] {
+        for dry_run in [" --dry-run", ""] {
+            let text = chains.exits(&format!("{words}{dry_run}"), 1);
+            assert!(text.contains("too many spans, most of all in topic orders"), "{text}");
+            assert!(text.contains("delete its oldest records"), "{text}");
+        }
+    }
+    let (_, status) = run(chains.ground.proxy.admin, "status");
+    assert!(status.contains("spans at 100 % of their limit, most in topic orders"), "{status}");
 }

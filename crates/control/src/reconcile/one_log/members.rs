@@ -111,6 +111,7 @@ impl Reconciler {
         if is_replicated {
             self.measure_lag(at, now);
         }
+        let has_room = self.span_limit.allows_switch_in_place(&self.chains[at]);
         let Chain { handover, machine, one_log: Some(logs), clusters, rules, .. } = &mut self.chains[at]
         else {
             return;
@@ -155,7 +156,7 @@ impl Reconciler {
                 continue;
             }
             changes.push(check(logs, cluster, rules.hold, next, now));
-            if checks_ends && has_changed(logs, cluster) {
+            if checks_ends && has_room && has_changed(logs, cluster) {
                 changes.push(Change::Returned);
             }
         }
@@ -163,7 +164,7 @@ impl Reconciler {
             self.publish_next();
             self.save();
         }
-        if changes.contains(&Change::Returned) && !is_parting {
+        if changes.contains(&Change::Returned) && has_room && !is_parting {
             self.generation += 1;
             self.await_answers(at, self.generation);
         }

@@ -8,6 +8,7 @@ mod members;
 mod mirroring;
 mod plan;
 mod replica;
+mod span_limit;
 mod start;
 mod switch;
 mod switched;
@@ -20,6 +21,7 @@ use pointsman_core::{
     config::{Config, Positions},
     snapshot::OneLog,
 };
+pub(super) use span_limit::SpanLimit;
 pub(super) use start::restore;
 pub(crate) use switched::SwitchedLogs;
 

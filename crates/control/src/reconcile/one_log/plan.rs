@@ -114,7 +114,7 @@ fn add_tables(logs: &ChainLogs, clusters: &[ClusterMonitor], switch: &mut ChainS
 }
 
 /// Whether some cluster has a topic. Every topic counts as existing until all clusters have listed theirs.
-fn exists(members: &[&ClusterMonitor]) -> impl Fn(&str) -> bool + use<> {
+pub(super) fn exists(members: &[&ClusterMonitor]) -> impl Fn(&str) -> bool + use<> {
     let is_known = members.iter().all(|cluster| cluster.has_topics);
     let known: Vec<_> = members.iter().map(|cluster| cluster.shared.topology.load()).collect();
     move |topic| !is_known || known.iter().any(|topology| topology.topics.contains_key(topic))

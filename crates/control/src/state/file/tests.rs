@@ -274,9 +274,10 @@ fn a_state_that_is_too_large_is_stored_without_its_tables() {
 }
 
 #[test]
-fn a_state_that_is_still_too_large_keeps_the_newest_span_on_each_cluster() {
+fn a_state_whose_spans_are_too_large_does_not_replace_the_stored_one() {
     let (_directory, mut store) = store("spans");
     store.limit = 10_000;
+    store.store(&state()).unwrap();
     let span = |n: i64| format!("{}:{}:{}:{};", 10 * n, n % 2, n / 2 * 5, n / 2 * 5 + 5);
     let log: Log = ((0..1000).map(span).collect::<String>() + "10000:0:2500:").parse().unwrap();
     let mut logs = SavedLogs::default();
@@ -284,36 +285,10 @@ fn a_state_that_is_still_too_large_keeps_the_newest_span_on_each_cluster() {
     let mut grown = state();
     grown.chains.get_mut("main").unwrap().one_log = Some(Arc::new(logs));
 
-    store.store(&grown).unwrap();
+    let error = store.store(&grown).unwrap_err().to_string();
 
-    let stored = store.load().unwrap().unwrap();
-    let logs = &stored.chains["main"].one_log.as_ref().unwrap().logs;
-    assert_eq!(logs.get("orders", 0).unwrap().to_string(), "9990:1:2495:2500;10000:0:2500:");
-
-    store.limit = 100;
-    assert!(store.store(&state()).unwrap_err().to_string().contains("at most 100 are read again"));
-}
-
-#[test]
-fn compacted_topics_are_shortened_last() {
-    let (_directory, mut store) = store("tables");
-    let span = |n: i64| format!("{}:{}:{}:{};", 10 * n, n % 2, n / 2 * 5, n / 2 * 5 + 5);
-    let log: Log = ((0..1000).map(span).collect::<String>() + "10000:0:2500:").parse().unwrap();
-    let mut logs = SavedLogs::default();
-    logs.logs.set("orders".into(), [log.clone()].into());
-    logs.logs.set("prices".into(), [log].into());
-    Arc::make_mut(&mut logs.topics).set_table(&"prices".into(), true);
-    let mut grown = state();
-    grown.chains.get_mut("main").unwrap().one_log = Some(Arc::new(logs));
-
-    for (limit, spans) in [(30_000, [2, 1001]), (10_000, [2, 2])] {
-        store.limit = limit;
-        store.store(&grown).unwrap();
-
-        let stored = store.load().unwrap().unwrap();
-        let logs = &stored.chains["main"].one_log.as_ref().unwrap().logs;
-        assert_eq!(["orders", "prices"].map(|topic| logs.get(topic, 0).unwrap().spans().len()), spans);
-    }
+    assert!(error.contains("at most 10000 are read again"), "{error}");
+    assert_eq!(store.load().unwrap(), Some(state()));
 }
 
 #[test]

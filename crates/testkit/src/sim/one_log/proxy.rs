@@ -195,7 +195,7 @@ impl Proxy {
             }
             let start = |cluster| clusters[index(cluster)].partitions[partition].start;
             let log = log.switched(&Switch { to, end, first, rest });
-            self.logs[partition] = log.without_deleted(start, usize::MAX);
+            self.logs[partition] = log.without_deleted(start);
         }
         for cluster in returned {
             self.clusters.take_in(cluster, self.generation);
