@@ -7,6 +7,7 @@ mod migration;
 mod one_log;
 mod peers;
 mod rejoin;
+mod replicated;
 mod reset;
 mod sharing;
 mod store;

@@ -5,7 +5,7 @@ mod cooperative;
 mod crashes;
 mod exactly_once;
 mod figures;
-mod replicated;
+pub(crate) mod replicated;
 mod tables;
 mod uncommitted;
 

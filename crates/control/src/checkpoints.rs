@@ -28,6 +28,8 @@ pub(crate) struct Reader {
     pub(crate) dialer: Dialer,
     pub(crate) checkpoints: Arc<Checkpoints>,
     pub(crate) error: watch::Sender<Option<String>>,
+    /// Set when the end of the topic is first reached, or reading fails.
+    pub(crate) has_read: watch::Sender<bool>,
 }
 
 #[derive(Default)]
@@ -55,6 +57,7 @@ impl Reader {
                 );
             }
             if !has_more {
+                self.has_read.send_replace(true);
                 sleep(CHECKPOINTS_INTERVAL).await;
             }
         }

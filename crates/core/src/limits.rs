@@ -225,6 +225,8 @@ pub const MIRROR_ENTRY: usize = 128;
 pub const CHECKPOINTS_FETCH: i32 = 1 << 20;
 /// Time between two fetches of checkpoints at the end of their topic, and between two counts of what groups read again.
 pub const CHECKPOINTS_INTERVAL: Duration = Duration::from_secs(1);
+/// Longest time after a start in which groups without a commit wait for the checkpoints: [`MIRROR_BYTES`] take 16 fetches.
+pub const CHECKPOINTS_WAIT: Duration = Duration::from_secs(10);
 /// Subjects of a schema registry that `check --live` compares, with one request each.
 pub const COMPARED_SUBJECTS: usize = 1_000;
 /// Bytes of one record of a copy of the state: half of what brokers accept by default (`message.max.bytes`).

@@ -157,11 +157,6 @@ table! {
         why: "the copy reads one cluster and fills one",
         remedy: "keep one cluster in each chain until `pointsman migrate retire`",
     }
-    FLEET_WITH_MIRRORMAKER: NotYet {
-        what: "a fleet with `replication: mirrormaker2`",
-        why: "instances do not share what they know of the replication",
-        remedy: "remove `fleet`, and run one instance",
-    }
     FLEET_WITH_BROKER_SCOPE: NotYet {
         what: "a fleet with `scope: broker`",
         why: "instances do not share where each slot leads",

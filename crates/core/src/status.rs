@@ -324,7 +324,7 @@ pub struct OneLogStatus {
     pub uncopied: Vec<Uncopied>,
     /// With `replication: mirrormaker2`: the checkpoints on each cluster that has copies.
     pub checkpoints: Vec<CheckpointsStatus>,
-    /// With `replication: mirrormaker2`: what the last switch of this process has cost.
+    /// With `replication: mirrormaker2`: what the last switch that this process has seen has cost.
     #[schemars(with = "AfterSwitch")]
     pub after_switch: Option<AfterSwitch>,
 }

@@ -26,7 +26,7 @@ fn secondary(ground: &Ground) -> ClientConfig {
     ClientConfig::new(ground.secondary.bootstrap().split(',').map(str::to_owned))
 }
 
-fn member(client: ClientConfig, group: &str) -> Consumer {
+pub(crate) fn member(client: ClientConfig, group: &str) -> Consumer {
     let mut config = ConsumerConfig::new(client, group, TOPIC);
     (config.reset, config.commit_interval) = (Reset::Earliest, Duration::from_millis(50));
     config.heartbeat_interval = Duration::from_millis(500);
@@ -119,7 +119,7 @@ async fn what_is_not_copied_is_reported_and_stops_a_planned_switch() {
     lacks("secondary");
 }
 
-const CHECKPOINTS: &str = "a.checkpoints.internal";
+pub(crate) const CHECKPOINTS: &str = "a.checkpoints.internal";
 
 /// Pointsman lists new topics only every 30 s, so that of the checkpoints is there before it.
 async fn with_checkpoints() -> Ground {
@@ -138,7 +138,7 @@ async fn write(client: ClientConfig, topic: &str, records: Vec<(i32, Record)>) {
 }
 
 /// Writes these numbers to each partition. A number has the same timestamp on both clusters.
-async fn write_numbers(client: ClientConfig, name: &str, numbers: Range<i64>) -> BTreeSet<String> {
+pub(crate) async fn write_numbers(client: ClientConfig, name: &str, numbers: Range<i64>) -> BTreeSet<String> {
     let (mut records, mut values) = (Vec::new(), BTreeSet::new());
     for (partition, number) in
         (0..3).flat_map(|partition| numbers.clone().map(move |number| (partition, number)))
@@ -153,7 +153,7 @@ async fn write_numbers(client: ClientConfig, name: &str, numbers: Range<i64>) ->
 }
 
 /// Writes a checkpoint for each partition, with its upstream and its downstream offset.
-async fn checkpoint(ground: &Ground, group: &str, version: i16, offsets: [i64; 2]) {
+pub(crate) async fn checkpoint(standby: ClientConfig, group: &str, version: i16, offsets: [i64; 2]) {
     let string = |text: &str| [&[0, u8::try_from(text.len()).expect("short")][..], text.as_bytes()].concat();
     let value =
         [&version.to_be_bytes()[..], offsets.map(i64::to_be_bytes).as_flattened(), &string("")].concat();
@@ -161,7 +161,7 @@ async fn checkpoint(ground: &Ground, group: &str, version: i16, offsets: [i64; 2
         let key = [string(group), string(TOPIC), partition.to_be_bytes().to_vec()].concat();
         (0, Record::now(Some(key.into()), Some(value.clone().into())))
     };
-    write(secondary(ground), CHECKPOINTS, (0..3).map(record).collect()).await;
+    write(standby, CHECKPOINTS, (0..3).map(record).collect()).await;
 }
 
 fn until_logs(ground: &Ground, what: &str, good: impl Fn(&serde_json::Value) -> bool) {
@@ -182,11 +182,11 @@ async fn groups_continue_at_their_checkpoints_and_a_failover_reports_its_cost() 
         consumer.close(LIMIT).await.expect("closed");
     }
     write_numbers(ground.client("producer"), "copy", 8..12).await;
-    checkpoint(&ground, "behind", 0, [2, 4]).await;
-    checkpoint(&ground, "behind", 0, [6, 8]).await;
+    checkpoint(secondary(&ground), "behind", 0, [2, 4]).await;
+    checkpoint(secondary(&ground), "behind", 0, [6, 8]).await;
     // It is ahead of the group's last commit.
-    checkpoint(&ground, "reset", 0, [10, 12]).await;
-    checkpoint(&ground, "newer", 1, [6, 8]).await;
+    checkpoint(secondary(&ground), "reset", 0, [10, 12]).await;
+    checkpoint(secondary(&ground), "newer", 1, [6, 8]).await;
     until_logs(&ground, "the lag and the checkpoints", |logs| {
         let (lag, read) = (&logs["uncopied"][0], &logs["checkpoints"][0]);
         lag["records"] == 6
@@ -204,7 +204,7 @@ async fn groups_continue_at_their_checkpoints_and_a_failover_reports_its_cost() 
     });
     ground.produce("third", 30).await;
     // A late copy can move a checkpoint behind records that were written after the switch.
-    checkpoint(&ground, "late", 0, [8, 20]).await;
+    checkpoint(secondary(&ground), "late", 0, [8, 20]).await;
     until_logs(&ground, "the late checkpoints", |logs| logs["checkpoints"][1]["positions"] == 9);
     ground.until_polled(&[1]);
     for (group, copies, resumed_at, at_least, at_most) in [

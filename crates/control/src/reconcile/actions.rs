@@ -2,7 +2,7 @@
 
 use super::{
     catch_up::CatchUp, chain::Chain, cluster::ClusterMonitor, events::Event, handover::Progress,
-    reconciler::Reconciler,
+    one_log::copies_caught_up, reconciler::Reconciler,
 };
 use crate::state::Ticket;
 use pointsman_core::{
@@ -10,6 +10,7 @@ use pointsman_core::{
     failover::{Action, Consumers, Input, Machine, Moment},
     limits::FENCE_WAIT,
 };
+use std::pin::Pin;
 use tokio::time::timeout;
 
 impl Reconciler {
@@ -191,7 +192,7 @@ impl Reconciler {
     }
 
     /// Starts the second phase of a switch when no connection uses an older snapshot and the state is stored. A planned switch also waits for
-    /// new end offsets, or until both clusters have the same. The wait is bounded. `generation`: that of the switch.
+    /// new end offsets, or until the target has all records. The wait is bounded. `generation`: that of the switch.
     pub(super) fn await_fence(&self, at: usize, generation: u64, ticket: Ticket) {
         self.poll_planned(at);
         // A fleet first waits for all its instances.
@@ -225,7 +226,12 @@ impl Reconciler {
         if let [from, to] = planned[..]
             && !patience.is_zero()
         {
-            let catch_up = CatchUp::new([from, to], patience);
+            let caught_up: Pin<Box<dyn Future<Output = bool> + Send>> = if chain.is_replicated() {
+                Box::pin(copies_caught_up([from, to], patience, &self.around.dialer, id.clone()))
+            } else {
+                let (catch_up, id) = (CatchUp::new([from, to], patience), id.clone());
+                Box::pin(async move { catch_up.reached(&id).await })
+            };
             self.around.tasks.spawn(async move {
                 let all = async { tokio::join!(fence.passed(id.virtual_cluster(), published), ticket.stored()) };
                 if timeout(FENCE_WAIT, all).await.is_err() {
@@ -235,7 +241,7 @@ impl Reconciler {
                         "connections or the state store did not follow within {FENCE_WAIT:?}; the switch goes on"
                     );
                 }
-                let event = if catch_up.reached(&id).await { Event::Fenced } else { Event::Behind };
+                let event = if caught_up.await { Event::Fenced } else { Event::Behind };
                 events.send(event(id, generation));
             });
             return;

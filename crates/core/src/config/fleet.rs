@@ -1,7 +1,7 @@
 //! `state.fleet`: several instances share the state in etcd, and decide as one.
 
 use super::{
-    Address, Positions, Replication, Scope, VirtualClusterConfig,
+    Address, Positions, Scope, VirtualClusterConfig,
     error::Problems,
     read::{Field, Keys},
 };
@@ -72,7 +72,6 @@ pub(super) fn read_fleet(
         table.get("on_state_loss").and_then(|f| f.choice(&losses, problems)).unwrap_or_default();
     for of in virtual_clusters {
         let rows = [
-            (of.replication == Replication::MirrorMaker2, &refusals::FLEET_WITH_MIRRORMAKER),
             (
                 of.mode.passthrough().is_some_and(|rules| rules.scope == Scope::Broker),
                 &refusals::FLEET_WITH_BROKER_SCOPE,

@@ -67,6 +67,9 @@ pub struct ChainReport {
     /// Only with `positions: one_log`: none of its group members reads at a position from before this generation.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub rejoined: Option<u64>,
+    /// It has `replication: mirrormaker2`.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub is_replicated: bool,
 }
 
 /// The progress of a consumer drain.

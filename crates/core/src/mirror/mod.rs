@@ -26,6 +26,7 @@ struct Shared {
     /// By the cluster that has them.
     checkpoints: BTreeMap<Arc<str>, Arc<Checkpoints>>,
     resumptions: Option<Arc<Resumptions>>,
+    is_loading: bool,
 }
 
 impl Mirror {
@@ -43,7 +44,17 @@ impl Mirror {
         self.shared().checkpoints = all;
     }
 
-    /// The report of the last switch; `None`: this process has made none.
+    /// Whether this process has just started, and may lack checkpoints.
+    pub fn is_loading(&self) -> bool {
+        self.shared().is_loading
+    }
+
+    /// Sets that.
+    pub fn set_loading(&self, is_loading: bool) {
+        self.shared().is_loading = is_loading;
+    }
+
+    /// The report of the last switch; `None`: this process has seen none.
     pub fn resumptions(&self) -> Option<Arc<Resumptions>> {
         self.shared().resumptions.clone()
     }

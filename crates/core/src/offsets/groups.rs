@@ -430,7 +430,9 @@ impl Table {
             entry.ran = Some(now);
         }
         let heap = grows.then(|| heap(group, entry));
-        self.sightings += u64::from(before.since != spot.since || before.offset < 0);
+        // An instance that starts later would keep the higher commit, and trust a checkpoint from before the reset.
+        let is_reset = self.journal.is_some() && spot.offset < before.offset;
+        self.sightings += u64::from(before.since != spot.since || before.offset < 0 || is_reset);
         if let Some(heap) = heap {
             self.groups.weigh(group, heap);
         }

@@ -320,7 +320,13 @@ impl Reconciler {
                 let rejoined = chain.one_log.as_ref().map(ChainLogs::rejoined);
                 (
                     chain.id.name().into(),
-                    ChainReport { transactions_ended, settled: chain.settled, drain: notes.drain, rejoined },
+                    ChainReport {
+                        transactions_ended,
+                        settled: chain.settled,
+                        drain: notes.drain,
+                        rejoined,
+                        is_replicated: chain.is_replicated(),
+                    },
                 )
             },
         );

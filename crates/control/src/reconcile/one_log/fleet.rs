@@ -17,7 +17,7 @@ use super::{
 use crate::state::ChainState;
 use pointsman_core::{
     Now,
-    config::{Config, Positions},
+    config::{Config, Positions, Replication},
     fleet::View,
     limits::SETTLE_WAIT,
     one_log::{Clusters, SavedLogs},
@@ -109,7 +109,7 @@ impl Reconciler {
     }
 }
 
-/// Checks that the running instances have one log where this one has it, and nowhere else.
+/// Checks that the running instances have one log and MirrorMaker 2 where this one has them, and nowhere else.
 ///
 /// # Errors
 /// One of them differs.
@@ -119,6 +119,14 @@ pub(in super::super) fn check_others(config: &Config, view: &View) -> Result<(),
             let theirs = report.chains.get(&of.name).map(|chain| chain.rejoined.is_some());
             if theirs.is_some_and(|theirs| theirs != (of.positions == Positions::OneLog)) {
                 return Err(format!("{} (instance {instance} differs)", must_agree(&of.name)));
+            }
+            let theirs = report.chains.get(&of.name).map(|chain| chain.is_replicated);
+            if theirs.is_some_and(|theirs| theirs != (of.replication == Replication::MirrorMaker2)) {
+                return Err(format!(
+                    "virtual cluster {}: replication: all instances of a fleet must agree on mirrormaker2; stop all of them before you \
+                     change it (instance {instance} differs)",
+                    of.name
+                ));
             }
         }
     }

@@ -128,7 +128,7 @@ impl ChainLogs {
             copies: Copies::default(),
             uncopied: watch::Sender::default(),
             lag_due: now,
-            mirroring: Mirroring::default(),
+            mirroring: Mirroring::loading(),
             blocked: BTreeMap::new(),
             joined_check,
             started: now,

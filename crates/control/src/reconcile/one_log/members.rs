@@ -98,6 +98,7 @@ impl Reconciler {
     /// Leaves out clusters that are down, and takes them in again when they have been back for `hold`. Producers stay where they are.
     pub(in super::super) fn check_logs(&mut self, at: usize, now: Now) {
         self.check_shared_logs(at, now);
+        self.watch_copies(at, now);
         if !self.follows() && self.chains[at].one_log.is_some() {
             self.decide_logs(at, self.have_others_rejoined(at), now);
             self.chains[at].note_unready(&self.clusters);
@@ -107,10 +108,6 @@ impl Reconciler {
     /// `elsewhere`: the members on all other instances have joined again.
     fn decide_logs(&mut self, at: usize, elsewhere: bool, now: Now) {
         let is_replicated = self.chains[at].is_replicated();
-        self.read_checkpoints(at);
-        if is_replicated {
-            self.measure_lag(at, now);
-        }
         let has_room = self.span_limit.allows_switch_in_place(&self.chains[at]);
         let Chain { handover, machine, one_log: Some(logs), clusters, rules, .. } = &mut self.chains[at]
         else {

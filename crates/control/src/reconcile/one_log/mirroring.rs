@@ -9,6 +9,7 @@ use pointsman_core::{
     health::Standing,
     limits::{CHECKPOINTS_INTERVAL, ENDS_WAIT},
     mirror::{Checkpoints, Copies, Ends, Mirror, Resumption, Resumptions},
+    one_log::ClusterId,
     status::{AfterSwitch, CheckpointsStatus, ReadAgain, Uncopied},
 };
 use pointsman_socket::Dialer;
@@ -33,6 +34,8 @@ type Measured = BTreeMap<[Arc<str>; 2], Arc<Copies>>;
 pub(crate) struct Mirroring {
     pub(super) shared: Arc<Mirror>,
     pub(super) measured: watch::Sender<Measured>,
+    /// The cluster that a switch of another instance has left, until its report begins.
+    pub(super) left: Option<ClusterId>,
     readers: BTreeMap<Arc<str>, Reading>,
     report: Option<(watch::Receiver<Option<AfterSwitch>>, DropGuard)>,
 }
@@ -43,6 +46,7 @@ struct Reading {
     topology: Arc<TopologyCell>,
     checkpoints: Arc<Checkpoints>,
     error: watch::Receiver<Option<String>>,
+    has_read: watch::Receiver<bool>,
     _task: DropGuard,
 }
 
@@ -56,6 +60,18 @@ struct Report {
 }
 
 impl Mirroring {
+    /// That of a process that has read no checkpoint yet.
+    pub(super) fn loading() -> Self {
+        let mirroring = Self::default();
+        mirroring.shared.set_loading(true);
+        mirroring
+    }
+
+    /// Whether the checkpoints on a cluster were read to their end once, or cannot be read.
+    pub(super) fn has_read(&self, cluster: &str) -> bool {
+        self.readers.get(cluster).is_some_and(|reading| *reading.has_read.borrow())
+    }
+
     /// The cluster whose checkpoints are being read on this one.
     pub(super) fn source_of(&self, cluster: &str) -> Option<&Arc<str>> {
         self.readers.get(cluster).map(|reading| &reading.source)
@@ -81,11 +97,13 @@ impl Mirroring {
         self.shared.set_checkpoints(all.collect());
     }
 
-    /// Begins the report of a switch, which does not wait for it. `lags` gets the loss of a failover.
+    /// Begins the report of a switch, which does not wait for it. It counts with the end offsets after `polled`. `lags` gets
+    /// the loss of a failover.
     pub(super) fn report(
         &mut self,
         virtual_cluster: &str,
         [from, to]: [&ClusterMonitor; 2],
+        polled: impl Future<Output = ()> + Send + 'static,
         lags: watch::Sender<Vec<Uncopied>>,
         tasks: &Tasks,
     ) {
@@ -96,8 +114,6 @@ impl Mirroring {
         self.shared.set_resumptions(resumptions.clone());
         let has_failed = from.health.verdict().standing != Standing::Quorum;
         let (source, target) = (from.shared.ends.clone(), to.shared.ends.clone());
-        // The switch stores its logs meanwhile, so the answer usually comes before the first new record.
-        let polled = to.poller.asker().poll();
         let (virtual_cluster, (status, reported)) = (virtual_cluster.to_owned(), watch::channel(None));
         let task = spawn(tasks, async move {
             let _ = timeout(ENDS_WAIT, polled).await;
@@ -130,7 +146,7 @@ impl Mirroring {
 impl Reading {
     fn start(on: &ClusterMonitor, source: &Arc<str>, dialer: &Dialer, tasks: &Tasks) -> Self {
         let (topology, checkpoints) = (on.shared.topology.clone(), Arc::<Checkpoints>::default());
-        let (sender, error) = watch::channel(None);
+        let ((sender, error), (read, has_read)) = (watch::channel(None), watch::channel(false));
         let reader = Reader {
             cluster: on.config.name.clone(),
             source: source.clone(),
@@ -138,8 +154,16 @@ impl Reading {
             dialer: dialer.of(&on.config.name),
             checkpoints: checkpoints.clone(),
             error: sender,
+            has_read: read,
         };
-        Self { source: source.clone(), topology, checkpoints, error, _task: spawn(tasks, reader.run()) }
+        Self {
+            source: source.clone(),
+            topology,
+            checkpoints,
+            error,
+            has_read,
+            _task: spawn(tasks, reader.run()),
+        }
     }
 }
 

@@ -21,6 +21,7 @@ use pointsman_core::{
     config::{Config, Positions},
     snapshot::OneLog,
 };
+pub(super) use replica::copies_caught_up;
 pub(super) use span_limit::SpanLimit;
 pub(super) use start::restore;
 pub(crate) use switched::SwitchedLogs;

@@ -1,16 +1,18 @@
 //! Chains with `replication: mirrormaker2`: only the active cluster is read, and the lag of the copies is watched.
+//!
+//! Each instance of a fleet reads the checkpoints and measures the lag itself: its sessions need the former, and it may be the next leader.
 
-use super::super::{chain::Chain, cluster::ClusterMonitor, events::Event, reconciler::Reconciler};
+use super::super::{chain::Chain, cluster::ClusterMonitor, reconciler::Reconciler};
 use crate::{
+    chain_id::ChainId,
     clock::Clock,
     replication::{Lag, Leaders, lag, measure},
-    state::Ticket,
 };
 use pointsman_core::{
     Now,
     config::Replication,
     health::Standing,
-    limits::{FENCE_WAIT, UNCOPIED_BOUND, UNCOPIED_INTERVAL},
+    limits::{CHECKPOINTS_WAIT, UNCOPIED_BOUND, UNCOPIED_INTERVAL},
     status::Uncopied,
 };
 use pointsman_socket::Dialer;
@@ -35,8 +37,31 @@ fn leaders(clusters: [&ClusterMonitor; 2], dialer: &Dialer) -> [Leaders; 2] {
 }
 
 impl Reconciler {
+    /// The work of each round on a chain with a replication.
+    pub(super) fn watch_copies(&mut self, at: usize, now: Now) {
+        if !self.chains[at].is_replicated() {
+            return;
+        }
+        self.report_followed_switch(at);
+        self.read_checkpoints(at);
+        self.end_loading(at, now);
+        self.measure_lag(at, now);
+    }
+
+    /// After a start, lets groups continue once the checkpoints and the end offsets of the active cluster are known.
+    fn end_loading(&self, at: usize, now: Now) {
+        let Some(logs) = &self.chains[at].one_log else { return };
+        let active = self.clusters.iter().find(|cluster| logs.is_on(&cluster.config.name));
+        let is_loaded = active.is_some_and(|active| {
+            logs.mirroring.has_read(&active.config.name) && active.shared.ends.polled().is_some()
+        });
+        if is_loaded || logs.logs().is_empty() || now >= logs.started + CHECKPOINTS_WAIT {
+            logs.mirroring.shared.set_loading(false);
+        }
+    }
+
     /// Measures the lag of each standby, if it is time. The last result for a lost cluster stays until that is back.
-    pub(super) fn measure_lag(&mut self, at: usize, now: Now) {
+    fn measure_lag(&mut self, at: usize, now: Now) {
         let Chain { machine, one_log: Some(logs), clusters, .. } = &mut self.chains[at] else { return };
         let is_up = |c: &&ClusterMonitor| c.has_topics && c.health.verdict().standing == Standing::Quorum;
         let up = || self.clusters.iter().filter(|c| clusters.contains(&c.config.name)).filter(is_up);
@@ -78,8 +103,7 @@ impl Reconciler {
     }
 
     /// Reads the checkpoints on each standby, and after a switch on the active cluster too: groups may come late.
-    pub(super) fn read_checkpoints(&mut self, at: usize) {
-        let is_replicated = self.chains[at].is_replicated();
+    fn read_checkpoints(&mut self, at: usize) {
         let Chain { machine, one_log: Some(logs), clusters, switches, .. } = &mut self.chains[at] else {
             return;
         };
@@ -92,11 +116,7 @@ impl Reconciler {
         });
         let former = former.filter(|_| !logs.logs().is_empty()).cloned();
         let mut wanted = Vec::new();
-        for on in self
-            .clusters
-            .iter()
-            .filter(|c| is_replicated && c.has_topics && clusters.contains(&c.config.name))
-        {
+        for on in self.clusters.iter().filter(|c| c.has_topics && clusters.contains(&c.config.name)) {
             let source = if on.config.name == *active { former.clone() } else { Some(active.clone()) };
             wanted.extend(source.map(|source| (on, source)));
         }
@@ -114,40 +134,78 @@ impl Reconciler {
         if let (Some(from), Some(to)) =
             (from, self.clusters.iter().find(|cluster| *cluster.config.name == *to))
         {
-            logs.mirroring.report(id.name(), [from, to], logs.uncopied.clone(), &self.around.tasks);
+            // The switch stores its logs meanwhile, so the answer usually comes before the first new record.
+            let polled = to.poller.asker().poll();
+            logs.mirroring.report(id.name(), [from, to], polled, logs.uncopied.clone(), &self.around.tasks);
         }
     }
 
-    /// Ends the fence of a planned switch. With a replication the target has to catch up first, or the switch is aborted.
-    pub(super) fn await_target(&mut self, at: usize, generation: u64, ticket: Ticket) {
-        let chain = &self.chains[at];
-        let find = |name| self.clusters.iter().find(|cluster| cluster.config.name == name);
-        let planned =
-            chain.machine.planned().and_then(|[from, to]| Some([find(from.clone())?, find(to.clone())?]));
-        let (id, patience) = (chain.id.clone(), chain.rules.catch_up);
-        let Some(planned) = planned.filter(|_| chain.is_replicated() && !patience.is_zero()) else {
-            return self.await_fence(at, generation, ticket);
-        };
-        let leaders = leaders(planned, &self.around.dialer);
-        let (fence, events, published) = (self.around.fence.clone(), self.events.clone(), self.generation);
-        self.chains[at].machine.extend_fence(self.around.clock.now() + 4 * FENCE_WAIT + patience);
-        self.around.tasks.spawn(async move {
-            // Connections that have not followed by then are cut off.
-            let _ = timeout(FENCE_WAIT, async { tokio::join!(fence.passed(id.virtual_cluster(), published), ticket.stored()) }).await;
-            let Err(why) = caught_up(leaders, patience).await else { return events.send(Event::Fenced(id, generation)) };
-            tracing::error!(
-                virtual_cluster = id.name(),
-                "the switch was cancelled after {patience:?}: {why}; check the replication, or force the switch"
+    /// Begins the report of a switch that the leader of a fleet has made. A new poll would count new records as copies.
+    fn report_followed_switch(&mut self, at: usize) {
+        let Chain { id, one_log: Some(logs), .. } = &mut self.chains[at] else { return };
+        let Some(left) = logs.mirroring.left.take() else { return };
+        let from = self.clusters.iter().find(|cluster| logs.id(&cluster.config.name) == Some(left));
+        if let Some(both) = from.zip(self.clusters.iter().find(|cluster| logs.is_home(&cluster.config.name)))
+        {
+            logs.mirroring.report(
+                id.name(),
+                both.into(),
+                async {},
+                logs.uncopied.clone(),
+                &self.around.tasks,
             );
-            events.send(Event::Behind(id, generation));
-        });
+        }
+    }
+}
+
+/// Waits until the target of a planned switch has the copies. Returns whether that was within `patience`.
+pub(in super::super) fn copies_caught_up(
+    clusters: [&ClusterMonitor; 2],
+    patience: Duration,
+    dialer: &Dialer,
+    chain: ChainId,
+) -> impl Future<Output = bool> + Send + use<> {
+    let [source, target] = clusters.map(|cluster| fresh_leaders(cluster, dialer));
+    async move {
+        let Err(why) = caught_up(async { tokio::try_join!(source, target) }, patience).await else {
+            return true;
+        };
+        tracing::error!(
+            virtual_cluster = chain.name(),
+            "the switch was cancelled after {patience:?}: {why}; check the replication, or force the switch"
+        );
+        false
+    }
+}
+
+/// Lists the topics first. This instance may have just started, or another one may have created a topic.
+fn fresh_leaders(
+    cluster: &ClusterMonitor,
+    dialer: &Dialer,
+) -> impl Future<Output = Result<Leaders, String>> + Send + use<> {
+    let (listed, topology) = (cluster.refresher.poll(), cluster.shared.topology.clone());
+    let (name, dialer) = (cluster.config.name.clone(), dialer.of(&cluster.config.name));
+    async move {
+        listed.await;
+        let topology = topology.load();
+        if topology.brokers.is_empty() {
+            return Err(format!("{name} has not listed its topics"));
+        }
+        Ok(Leaders::new(topology, dialer))
     }
 }
 
 /// Waits until the target lacks nothing. A lag up to [`UNCOPIED_BOUND`] is accepted if it stays.
-async fn caught_up([mut source, mut target]: [Leaders; 2], patience: Duration) -> Result<(), String> {
+async fn caught_up(
+    leaders: impl Future<Output = Result<(Leaders, Leaders), String>>,
+    patience: Duration,
+) -> Result<(), String> {
     let mut last = Err("no answer in time".to_owned());
     let measuring = async {
+        let (mut source, mut target) = match leaders.await {
+            Ok(leaders) => leaders,
+            Err(why) => return last = Err(why),
+        };
         let mut unchanged = 0;
         while unchanged < STEADY && !matches!(last, Ok(Lag { records: 0, .. })) {
             sleep(INTERVAL).await;

@@ -84,7 +84,10 @@ impl Reconciler {
             return self.make_logs(at, &active, generation);
         }
         logs.settling = None;
-        chain.machine.extend_fence(now + FENCE_WAIT);
+        let catch_up = chain.rules.catch_up;
+        chain
+            .machine
+            .extend_fence(now + if catch_up.is_zero() { FENCE_WAIT } else { 4 * FENCE_WAIT + catch_up });
         if chain.machine.active().is_some() {
             // Another time: nothing urges.
             logs.retry_at = now + hold;
@@ -93,7 +96,7 @@ impl Reconciler {
         }
         self.publish_next();
         let ticket = self.save();
-        self.await_target(at, generation, ticket);
+        self.await_fence(at, generation, ticket);
     }
 
     /// Opens the logs on the cluster that has just become active, if they are open on another one. Until that is stored, no cluster serves.

@@ -105,3 +105,28 @@ impl Table {
         }
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_reset_is_stored_for_new_instances_but_a_further_commit_is_not() {
+        let groups = Groups::default();
+        groups.share(Arc::default());
+        let (key, commit) = (|| ("g".into(), "orders".into(), 0), |offset| ("a".into(), 1, offset));
+        let facts = [
+            Fact::Committed(key(), commit(5)),
+            Fact::Committed(key(), commit(9)),
+            Fact::Rewound(key(), commit(2)),
+        ];
+
+        let sightings = facts.map(|fact| {
+            let before = groups.sightings();
+            groups.learn(&fact);
+            groups.sightings() > before
+        });
+
+        assert_eq!(sightings, [true, false, true]);
+    }
+}

@@ -173,6 +173,11 @@ impl Fetch {
                 }
             }
         }
+        let lacks_commit =
+            || found.values().flatten().any(|(_, partition)| entries::read(partition).is_none());
+        if replicated::must_wait(&self.one_log, cx) && lacks_commit() {
+            return self.refused(asked, error::COORDINATOR_LOAD_IN_PROGRESS, cx);
+        }
         let topics = if asked.get("Topics").is_null() {
             self.all(id, &found, cx)
         } else {

@@ -15,6 +15,13 @@ use crate::{
 /// A group, a topic and a partition.
 type Pair<'a> = (&'a str, &'a str, i32);
 
+/// Whether a group without a commit has to retry, because its checkpoint may not be read yet. It would get the whole copy.
+pub(super) fn must_wait(one_log: &OneLog, cx: &Context<'_>) -> bool {
+    cx.chain.replication == Replication::MirrorMaker2
+        && !one_log.logs.is_empty()
+        && one_log.mirror.is_loading()
+}
+
 /// The number at which a group continues by its checkpoint.
 pub(super) fn checkpoint(one_log: &OneLog, pair: Pair<'_>, log: &Log, cx: &Context<'_>) -> Option<i64> {
     if cx.chain.replication != Replication::MirrorMaker2 {

@@ -71,6 +71,9 @@ impl ChainLogs {
         let [before, after] = [&self.clusters, &saved.clusters].map(|of| of.as_ref().map(|of| of.home));
         if before != after {
             self.moved_at = Some(now);
+            // An older version undoes a switch that this instance could not store.
+            let is_newer = self.shared.as_ref().is_some_and(|shared| version > shared.version);
+            self.mirroring.left = before.filter(|_| is_newer);
         }
         self.interrupt();
         self.settling = settling;
