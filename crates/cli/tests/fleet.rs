@@ -136,10 +136,11 @@ impl World {
         self.register("mute", "no report");
     }
 
-    /// Registers an instance that is only this report. Its lease cannot end on a busy machine.
-    fn register(&self, name: &str, report: &str) {
+    /// Registers an instance that is only this report. Returns its lease, which cannot end on a busy machine.
+    fn register(&self, name: &str, report: &str) -> Value {
         let lease = self.etcd[0].call("/v3/lease/grant", &json!({ "TTL": "900" })).expect("a lease");
         self.put(&format!("/pointsman/fleet/instances/{name}"), report, &lease["ID"]);
+        lease["ID"].clone()
     }
 
     fn put(&self, key: &str, value: &str, lease: &Value) {
@@ -159,6 +160,14 @@ fn consumer(client: ClientConfig, reset: Reset) -> Consumer {
         commit_interval,
         heartbeat_interval,
         ..ConsumerConfig::new(client, "billing", TOPIC)
+    })
+}
+
+/// Whether each of so many live records came once, and in the order of its partition.
+fn is_exact(got: &[String], count: usize) -> bool {
+    (0..PARTITIONS).all(|partition| {
+        let numbers = got.iter().filter_map(|value| value.strip_prefix("live-")?.parse::<usize>().ok());
+        numbers.filter(|number| number % PARTITIONS == partition).eq((partition..count).step_by(PARTITIONS))
     })
 }
 

@@ -132,16 +132,6 @@ table! {
         why: "the state knows a chain by one of its clusters, and a cluster holds one log of a topic",
         remedy: "give each chain clusters of its own",
     }
-    MIGRATION_IN_FLEET_WITH_ONE_LOG: NotYet {
-        what: "a migration in a fleet with `positions: one_log`",
-        why: "a fleet stores the logs of chains and those of migrations in separate steps",
-        remedy: "run one instance",
-    }
-    MIGRATION_IN_FLEET_WITH_REPLICATION: NotYet {
-        what: "a migration in a fleet with `replication`",
-        why: "only the leader would check the standbys",
-        remedy: "run one instance",
-    }
     MIGRATION_IN_FLEET_OF_TRANSACTIONS: NotYet {
         what: "a migration of transactional producers in a fleet",
         why: "instances do not share their producers, so none can give them ids of the new cluster",

@@ -1,5 +1,7 @@
 //! `pointsman migrate` and `evacuate` in a fleet.
 
+mod standbys;
+
 use super::{support::raw::Raw, *};
 use pointsman_testkit::process::wait_for;
 use pointsman_wire::Struct;

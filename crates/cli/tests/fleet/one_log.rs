@@ -29,7 +29,7 @@ impl World {
     }
 
     /// Whether the machine was too busy for a deadline. Records may then come twice or late. `switches`: how many were asked for.
-    fn missed_a_deadline(&self, switches: usize) -> bool {
+    pub(super) fn missed_a_deadline(&self, switches: usize) -> bool {
         let signs = [
             "produces may be in flight",
             "the lease has ended",
@@ -47,16 +47,16 @@ impl World {
 }
 
 /// A member of a group that reads all the time.
-struct Following {
+pub(super) struct Following {
     /// What it got, in order.
-    got: watch::Receiver<Vec<String>>,
+    pub(super) got: watch::Receiver<Vec<String>>,
     /// Changes when it gets partitions.
-    assigned: watch::Receiver<()>,
+    pub(super) assigned: watch::Receiver<()>,
     task: JoinHandle<()>,
 }
 
 impl Following {
-    fn start(client: ClientConfig) -> Self {
+    pub(super) fn start(client: ClientConfig) -> Self {
         let (mut member, (to, got)) = (consumer(client, Reset::Earliest), watch::channel(Vec::new()));
         let (joins, assigned) = watch::channel(());
         let task = tokio::spawn(async move {
@@ -75,7 +75,7 @@ impl Following {
         Self { got, assigned, task }
     }
 
-    async fn until_read(&mut self, wanted: &BTreeSet<String>) {
+    pub(super) async fn until_read(&mut self, wanted: &BTreeSet<String>) {
         let (mut missing, mut checked) = (wanted.clone(), 0);
         let has_all = |all: &Vec<String>| {
             for value in &all[checked..] {
@@ -96,13 +96,17 @@ impl Following {
     }
 
     /// Ends the member without a leave.
-    async fn end(mut self) {
+    pub(super) async fn end(mut self) {
         self.task.abort();
         drop((&mut self.task).await);
     }
 
     /// Ends a live producer, and waits for all its records. Returns how many there are.
-    async fn until_live_read(&mut self, stop: &watch::Sender<bool>, producing: JoinHandle<usize>) -> usize {
+    pub(super) async fn until_live_read(
+        &mut self,
+        stop: &watch::Sender<bool>,
+        producing: JoinHandle<usize>,
+    ) -> usize {
         stop.send_replace(true);
         let count = producing.await.expect("all are acknowledged");
         self.until_read(&(0..count).map(|number| format!("live-{number}")).collect()).await;
@@ -117,7 +121,7 @@ impl Drop for Following {
 }
 
 /// Waits until the group has committed everything, as tools see it.
-async fn until_committed(client: ClientConfig) {
+pub(super) async fn until_committed(client: ClientConfig) {
     let (admin, mut tick) = (Admin::new(client), interval(Duration::from_millis(50)));
     let committed = async {
         loop {
@@ -139,13 +143,7 @@ async fn a_group_gets_each_record_once_and_in_order_over_planned_switches() {
             return;
         };
         let (count, got) = Box::pin(read_over_three_switches(&world)).await;
-        let is_in_order = (0..PARTITIONS).all(|partition| {
-            let numbers = got.iter().filter_map(|value| value.strip_prefix("live-")?.parse::<usize>().ok());
-            numbers
-                .filter(|number| number % PARTITIONS == partition)
-                .eq((partition..count).step_by(PARTITIONS))
-        });
-        if is_in_order {
+        if is_exact(&got, count) {
             return;
         }
         // Such a switch was no planned one, so the run is repeated.

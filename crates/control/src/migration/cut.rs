@@ -9,6 +9,7 @@
 
 use super::{
     Run,
+    clients::objection,
     copy::{Copier, Side},
     direct, fleet,
     job::{Stop, Topics, refuse},
@@ -328,7 +329,9 @@ impl Cut<'_> {
         self.run
             .step(MigrationStep::Await(Barrier::Produces(self.from, Arc::new(self.topics.clone()))))
             .await?;
-        self.check_no_retries()?;
+        if let Some(why) = objection(self.of.chain(self.from), self.topics, self.run.all.clock.now()) {
+            return Err(Stop::Failed(why));
+        }
         held.check_ended(&mut self.source).await?;
         let ends = loop {
             if let Some(ends) = self.final_ends().await? {
@@ -395,14 +398,6 @@ impl Cut<'_> {
             now.map_or(Ok(()), |now| one_log::check_unchanged(before, now, self.topics))
         };
         check(self.from).and_then(|()| check(self.to))
-    }
-
-    fn check_no_retries(&self) -> Result<(), Stop> {
-        let (guard, now) = (&self.of.chain(self.from).order_guard, self.run.all.clock.now());
-        let awaited = self.topics.iter().find(|topic| guard.awaits(topic, now));
-        awaited.map_or(Ok(()), |topic| {
-            Err(Stop::Failed("a producer has yet to resend a failed batch".into()).of(topic))
-        })
     }
 
     fn prepare_target(&self, before: &Placements) {

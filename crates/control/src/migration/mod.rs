@@ -2,6 +2,7 @@
 //!
 //! A command is a job that runs in a task of its own, one at a time. Jobs are not stored: only their results are.
 
+mod clients;
 mod copy;
 mod cut;
 mod direct;
@@ -20,6 +21,7 @@ mod status;
 mod target;
 mod transactions;
 
+pub(crate) use clients::objection;
 pub(crate) use job::{Job, Order};
 pub(crate) use relay::Peers;
 pub(crate) use status::{Overview, remains};

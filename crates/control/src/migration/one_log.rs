@@ -7,6 +7,7 @@ use super::{
     requests::Requests,
 };
 use pointsman_core::{
+    Now,
     migration::Extent,
     one_log::{ClusterId, Log, OPEN},
     snapshot::{Chain, ChainIndex, OneLog, Term, VirtualCluster},
@@ -82,6 +83,13 @@ fn has_removed_holder(logs: &OneLog, topic: &str) -> bool {
     all.flat_map(Log::holders).any(|holder| logs.term(holder).is_none())
 }
 
+/// Why a member on this instance keeps a topic on its chain: its next commit would count for the records that it has passed over.
+pub(super) fn awaited_rejoin(source: &Chain, topic: &str, now: Now) -> Option<&'static str> {
+    let taken_in = source.one_log.as_ref()?.clusters.newest();
+    (taken_in > 0 && has_log(source, topic) && !source.members.have_rejoined(taken_in, now))
+        .then_some("a group has not joined again since a cluster came back")
+}
+
 /// Fails until the standbys of the source answer, their spans end where their logs do, and all members know these spans.
 pub(super) async fn check_source(
     run: &Run,
@@ -96,13 +104,8 @@ pub(super) async fn check_source(
             "a cluster with its records or committed offsets is no longer in its chain: add it again",
         );
     }
-    let taken_in = logs.clusters.newest();
-    if taken_in > 0
-        && has_log(of.chain(from), topic)
-        && !of.chain(from).members.have_rejoined(taken_in, run.all.clock.now())
-    {
-        // Its next commit would count for the records that it has passed over.
-        return Err(Stop::Failed("a group has not joined again since a cluster came back".into()));
+    if let Some(why) = awaited_rejoin(of.chain(from), topic, run.all.clock.now()) {
+        return Err(Stop::Failed(why.into()));
     }
     for (id, mut standby) in standbys(run, of, from) {
         let found = standby.extent(topic).await?.unwrap_or_default();

@@ -25,9 +25,11 @@ pub(crate) enum Event {
     Witnessed(ChainId, Arc<str>, u64, bool),
     /// News of the link to the fleet.
     Fleet(Box<News>),
+    /// The store of a single instance has the decision of this generation.
+    Stored(u64),
     /// In a fleet: no connection of this instance uses a snapshot that is older than this generation.
     Passed(u64),
-    /// In a fleet: all connections of this instance have passed the barriers in the snapshot of this generation.
+    /// All connections of this instance have passed the barriers in the snapshot of this generation.
     PassedBarrier(u64),
     /// The cluster that the fence of this generation was meant for lacks records.
     Behind(ChainId, u64),

@@ -2,7 +2,7 @@
 
 use super::chain::Chain;
 use crate::{
-    handle::{CommandError, Decision, Handle, Request, StepError, UsageAnswers},
+    handle::{CommandError, Decision, Handle, Request, UsageAnswers},
     migration::Migrations,
     state::{Journals, Link, State},
 };
@@ -66,33 +66,12 @@ pub(super) struct Leading {
     pub(super) proposal: Option<Snapshot>,
     /// The proposal counts as failed after this time.
     pub(super) deadline: Now,
-    pub(super) migration: LedMigration,
-}
-
-/// What a leader knows of the migration in progress. It ends with its time as the leader, and so does the job.
-#[derive(Default)]
-pub(super) struct LedMigration {
-    /// The stored generation at the step up, until the barriers of former leaders are ended.
-    pub(super) inherited: Option<u64>,
-    /// A job has made its first step. No other job gets further steps.
-    pub(super) has_begun: bool,
-    pub(super) step: Option<PendingStep>,
-}
-
-/// A step of a migration that is complete when all instances have confirmed its generation.
-pub(super) struct PendingStep {
-    pub(super) generation: u64,
-    /// Each of them has to report that it has passed the barrier. None is waited out while it is registered.
-    pub(super) has_barrier: bool,
-    pub(super) reply: oneshot::Sender<Result<(), StepError>>,
 }
 
 pub(super) struct MigrationNotes {
     pub(super) jobs: Migrations,
     /// For the jobs that this instance runs.
     pub(super) handle: Handle,
-    /// The last generation whose barriers all connections have passed.
-    pub(super) passed: u64,
     /// What the report says of jobs.
     pub(super) notice: serde_json::Value,
     /// Why the configuration cannot serve the stored placements. Clients are refused while it is set.
@@ -101,7 +80,7 @@ pub(super) struct MigrationNotes {
 
 impl MigrationNotes {
     pub(super) fn new(jobs: Migrations, handle: Handle) -> Self {
-        Self { jobs, handle, passed: 0, notice: serde_json::Value::Null, conflict: None }
+        Self { jobs, handle, notice: serde_json::Value::Null, conflict: None }
     }
 }
 

@@ -1,103 +1,25 @@
-//! The reconcile loop's part in migrations: it publishes barriers, and stores placements before it publishes them.
+//! Migrated topics in the reconcile loop: the configurations that can serve them, and their upkeep between jobs.
+
+mod barrier;
+mod progress;
+mod steps;
+
+pub(super) use progress::Progress;
 
 use super::{
-    chain::Chain,
     migrated_chains::{self, Before},
-    migrated_logs,
-    one_log::ChainLogs,
     reconciler::Reconciler,
-    virtual_cluster::VirtualCluster,
 };
-use crate::{
-    chain_id::ChainId,
-    clock::Clock,
-    handle::{MigrationStep, StepError},
-    state::State,
-};
+use crate::{chain_id::ChainId, clock::Clock, state::State};
 use pointsman_core::{
     cluster::topology::Topic,
-    config::{ChainConfig, Config, OnStateLoss, Positions},
-    limits::LOGS_WAIT,
+    config::{ChainConfig, Config, OnStateLoss},
     migration::Placements,
     refusals,
-    snapshot::Barrier,
 };
-use std::{future::Future, sync::Arc};
-use tokio::{sync::oneshot, time::timeout};
-
-pub(super) type Reply = oneshot::Sender<Result<(), StepError>>;
+use std::sync::Arc;
 
 impl Reconciler {
-    pub(super) fn on_migration_step(&mut self, name: Arc<str>, step: MigrationStep, reply: Reply) {
-        let Some(of) = self.virtual_clusters.iter_mut().find(|v| v.config.name == name) else { return };
-        match step {
-            MigrationStep::Check => match self.config.migration_refusal(&of.config) {
-                Some(refusal) => drop(reply.send(Err(StepError::Refused(refusal.to_string())))),
-                None => {
-                    let ticket = self.save();
-                    self.reply_after(ticket.stored(), reply);
-                }
-            },
-            MigrationStep::Await(barrier) => {
-                if matches!(barrier, Barrier::Produces(..)) {
-                    let own = self.chains.iter_mut().filter(|chain| chain.is_of(&name));
-                    own.filter_map(|chain| chain.one_log.as_mut()).for_each(|logs| logs.has_switched = false);
-                }
-                of.barrier = Some(barrier);
-                self.publish_next();
-                let (fence, generation) = (self.around.fence.clone(), self.generation);
-                self.reply_after(async move { fence.passed(&name, generation).await }, reply);
-            }
-            MigrationStep::Store { before, after } => {
-                let involved = migrated_logs::involved(&name, [&*before, &*after], &self.chains);
-                let mut logs = involved.iter().filter_map(|at| self.chains[*at].one_log.as_ref());
-                if before != of.placements || !logs.all(ChainLogs::allows_cut) {
-                    return drop(reply.send(Err(StepError::Stale)));
-                }
-                if let Some(why) = conflict(&self.config, &name, &after) {
-                    return drop(reply.send(Err(StepError::Refused(why))));
-                }
-                of.next_placements = Some(after);
-                of.refresh_state(self.around.clock.now());
-                if !involved.is_empty() {
-                    // This seals the source before it can switch, and gives the copies of the state a new generation.
-                    self.publish_next();
-                }
-                let ticket = self.save();
-                let logs = involved.iter().filter_map(|at| self.chains[*at].one_log.as_ref());
-                let copies: Vec<_> = logs.map(ChainLogs::copied).collect();
-                self.reply_after(stored_and_copied(name, ticket.stored(), copies), reply);
-            }
-            MigrationStep::Release => {
-                of.barrier = None;
-                let needs_copy = of.next_placements.is_some() && of.config.positions != Positions::OneLog;
-                if let Some(next) = of.next_placements.take() {
-                    adopt(of, next, &self.chains);
-                    of.set_routes(&self.chains);
-                    of.watch_order(&self.chains, self.around.clock.now());
-                }
-                self.publish_next();
-                if !needs_copy {
-                    return drop(reply.send(Ok(())));
-                }
-                // Clients go on, and only the job waits.
-                self.save();
-                let own = self.virtual_clusters.iter().filter(|of| of.config.name == name);
-                let copies = own.map(|of| of.copies.written()).collect();
-                self.reply_after(stored_and_copied(name, async {}, copies), reply);
-            }
-        }
-    }
-
-    fn reply_after(&self, event: impl Future<Output = ()> + Send + 'static, mut reply: Reply) {
-        self.around.tasks.spawn(async move {
-            tokio::select! {
-                () = event => drop(reply.send(Ok(()))),
-                () = reply.closed() => {}
-            }
-        });
-    }
-
     /// Drops the spans of retired topics that were deleted and created again. Sessions refuse such a topic until then.
     ///
     /// Lets copies serve whose time has come. That need not be stored first, because a process that starts does the same.
@@ -112,7 +34,7 @@ impl Reconciler {
                     virtual_cluster = &*of.config.name,
                     "readers of a migrated topic now get its copy"
                 );
-                adopt(of, Arc::new(next), &self.chains);
+                of.set_placements(Arc::new(next), &self.chains, self.around.clock.now());
                 has_changed = true;
             }
             has_changed |= migrated_chains::follow_switches(
@@ -155,50 +77,6 @@ impl Reconciler {
             conflict(new, name, placements).or_else(|| migrated_chains::misplaced(config, placements, before))
         })
         .collect()
-    }
-}
-
-/// Waits until the store has new placements, and for a limited time until the clusters have them. A start may restore them from there.
-async fn stored_and_copied(
-    name: Arc<str>,
-    stored: impl Future<Output = ()>,
-    copies: Vec<impl Future<Output = ()>>,
-) {
-    stored.await;
-    let copied = async move {
-        for copy in copies {
-            copy.await;
-        }
-    };
-    if timeout(LOGS_WAIT, copied).await.is_err() {
-        tracing::warn!(
-            virtual_cluster = &*name,
-            "the migration was not copied to all clusters within {LOGS_WAIT:?}; it goes on"
-        );
-    }
-}
-
-/// Takes new placements. Where a copy begins to serve, the lag of groups no longer counts what the former cluster has.
-fn adopt(of: &mut VirtualCluster, next: Arc<Placements>, chains: &[Chain]) {
-    let before = std::mem::replace(&mut of.placements, next);
-    for (topic, placement) in &before.topics {
-        if !before.has_hidden_copy(topic) || of.placements.has_hidden_copy(topic) {
-            continue;
-        }
-        let former = before.name(placement.before);
-        for chain in
-            chains.iter().filter(|chain| chain.is_of(&of.config.name) && chain.clusters.contains(&former))
-        {
-            let groups = &chain.handover.groups;
-            groups.visit(
-                |_| true,
-                |group, _, positions| {
-                    for at in positions.iter().filter(|at| at.topic == *topic) {
-                        groups.forget_partition(group, topic, at.partition);
-                    }
-                },
-            );
-        }
     }
 }
 

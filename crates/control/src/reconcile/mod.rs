@@ -12,6 +12,7 @@ mod compacted;
 mod comparison;
 mod configure;
 mod copies;
+mod decision;
 mod events;
 mod fleet;
 mod handover;

@@ -7,6 +7,7 @@ use super::{
     events::{Event, Events},
     membership::Fleet,
     migrated_logs,
+    migration::Progress,
     one_log::SpanLimit,
     passthrough::is_forwarded_only,
     publish, tables,
@@ -47,6 +48,9 @@ pub(crate) struct Reconciler {
     pub(super) generation: u64,
     pub(super) events: Events,
     reserved: u64,
+    /// The last decision that the store of a single instance has confirmed.
+    pub(super) stored: u64,
+    pub(super) migration: Progress,
     pub(super) writer: Writer,
     pub(super) snapshots: watch::Sender<Arc<Snapshot>>,
     /// `None`: this is the only instance.
@@ -95,6 +99,8 @@ impl Reconciler {
             generation,
             events,
             reserved: 0,
+            stored: 0,
+            migration: Progress::default(),
             writer,
             snapshots,
             fleet: None,
@@ -160,8 +166,10 @@ impl Reconciler {
 
     pub(super) fn publish(&mut self, generation: u64) {
         debug_assert_eq!(generation, self.generation, "actions are carried out before the next step");
-        migrated_logs::prepare(&self.virtual_clusters, &mut self.chains);
-        if !self.note_change() {
+        if self.note_change() {
+            // A switch may need the seals before the next proposal is made.
+            migrated_logs::prepare(&self.virtual_clusters, &mut self.chains);
+        } else {
             let snapshot = self.snapshot();
             self.send_snapshot(snapshot);
         }
@@ -171,9 +179,12 @@ impl Reconciler {
     pub(super) fn send_snapshot(&self, snapshot: Snapshot) {
         super::marks::observe(&snapshot, &self.around.metrics, self.around.clock.now());
         self.snapshots.send_replace(Arc::new(snapshot));
+        self.await_barriers();
     }
 
+    /// Seals are derived here, so all instances of a fleet have the same ones for a generation.
     pub(super) fn snapshot(&mut self) -> Snapshot {
+        migrated_logs::prepare(&self.virtual_clusters, &mut self.chains);
         for chain in &mut self.chains {
             if let Some(logs) = &mut chain.one_log {
                 logs.note_outages(&self.clusters, &chain.handover.groups, self.around.clock.now());

@@ -89,6 +89,7 @@ impl Reconciler {
             self.step_slot_timers(at, now);
         }
         self.check_migrated_topics();
+        self.check_migration();
         self.want_spares();
         self.evictions.update(now, tables::all(&self.clusters, &self.virtual_clusters, &self.chains));
         self.save_news();
@@ -131,6 +132,7 @@ impl Reconciler {
                 self.with_chain(&id, |this, at| this.on_witnessed(at, &cluster, known, has_later));
             }
             Event::Fleet(news) => self.on_news(*news),
+            Event::Stored(generation) => self.stored = self.stored.max(generation),
             Event::Passed(generation) => self.on_passed(generation),
             Event::PassedBarrier(generation) => self.on_passed_barrier(generation),
             Event::Behind(id, generation) => {
@@ -261,9 +263,6 @@ impl Reconciler {
             }
             Request::RollCall(reply) => self.begin_roll_call(reply),
             Request::Snapshot(reply) => drop(reply.send(self.snapshots.borrow().clone())),
-            Request::Migrate(name, step, reply) if self.fleet.is_some() => {
-                self.lead_migration(&name, step, reply);
-            }
             Request::Migrate(name, step, reply) => self.on_migration_step(name, step, reply),
             Request::PreviewChain(name, cluster, reply) => {
                 drop(reply.send(self.preview_chain(&name, &cluster)))

@@ -46,10 +46,7 @@ impl Reconciler {
 
     /// Fails while an instance of the fleet could not read a state with such a chain.
     fn check_releases(&self) -> Result<(), String> {
-        let mut instances = self.fleet.iter().flat_map(|fleet| {
-            fleet.member.view().instances.iter().filter(|(name, _)| *name != fleet.member.name())
-        });
-        instances.find(|(_, report)| !report.adds_chains).map_or(Ok(()), |(name, _)| {
+        self.others().find(|(_, report)| !report.serves_all_migrations).map_or(Ok(()), |(name, _)| {
             Err(format!("instance {name} needs a route to the target: upgrade it, or add a route"))
         })
     }

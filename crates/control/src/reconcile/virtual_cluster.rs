@@ -44,7 +44,7 @@ pub(crate) struct VirtualCluster {
     pub(crate) proposed_chain: Option<Arc<str>>,
     /// Its migrated topics.
     pub(crate) placements: Arc<Placements>,
-    /// Placements that are being stored, and are not published yet.
+    /// Placements that a single instance is storing, and has not published yet.
     pub(crate) next_placements: Option<Arc<Placements>>,
     pub(crate) barrier: Option<Barrier>,
     /// Copies its state once it has migrated topics. With one log its chains do that.
@@ -126,6 +126,30 @@ impl VirtualCluster {
             }
         }
         self.routes = routes.map(Arc::new);
+    }
+
+    /// Takes new placements. Where a copy begins to serve, the lag of groups no longer counts what the former cluster has.
+    pub(crate) fn set_placements(&mut self, next: Arc<Placements>, chains: &[Chain], now: Now) {
+        let before = std::mem::replace(&mut self.placements, next);
+        self.set_routes(chains);
+        self.watch_order(chains, now);
+        for (topic, placement) in &before.topics {
+            if !before.has_hidden_copy(topic) || self.placements.has_hidden_copy(topic) {
+                continue;
+            }
+            let former = before.name(placement.before);
+            let own = chains.iter().filter(|chain| chain.is_of(&self.config.name));
+            for groups in own.filter(|chain| chain.clusters.contains(&former)).map(|of| &of.handover.groups) {
+                groups.visit(
+                    |_| true,
+                    |group, _, positions| {
+                        for at in positions.iter().filter(|at| at.topic == *topic) {
+                            groups.forget_partition(group, topic, at.partition);
+                        }
+                    },
+                );
+            }
+        }
     }
 
     /// Keeps batches in order on the chains of migrated topics, whose brokers may not know the producers yet.

@@ -1,7 +1,7 @@
 //! What a configuration means for migrations: which virtual clusters can migrate, and the chains that migrations add to them.
 
 use super::{
-    Config, FleetConfig, OnStateLoss, Positions, Replication, StateConfig, VirtualClusterConfig,
+    Config, FleetConfig, OnStateLoss, Replication, StateConfig, VirtualClusterConfig,
     renaming::{conflict, renamed, split_cluster_name},
 };
 use crate::refusals::{self, Refusal};
@@ -22,14 +22,6 @@ impl Config {
             (self.state == StateConfig::None, &refusals::MIGRATION_WITHOUT_STATE),
             (fleet.is_some_and(|of| of.on_state_loss == OnStateLoss::Serve), &refusals::SERVING_WITHOUT_ETCD),
             (of.replication == Replication::MirrorMaker2, &refusals::MIGRATION_WITH_MIRRORMAKER),
-            (
-                fleet.is_some() && of.replication != Replication::None,
-                &refusals::MIGRATION_IN_FLEET_WITH_REPLICATION,
-            ),
-            (
-                fleet.is_some() && of.positions == Positions::OneLog,
-                &refusals::MIGRATION_IN_FLEET_WITH_ONE_LOG,
-            ),
             (of.security.sasl.as_ref().is_some_and(|sasl| sasl.forward), &refusals::MIGRATION_WITH_FORWARD),
         ];
         rows.into_iter().find_map(|(applies, refusal)| applies.then_some(refusal))

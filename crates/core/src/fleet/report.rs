@@ -34,10 +34,10 @@ pub struct Report {
     pub answers: BTreeMap<Arc<str>, Answer>,
     /// It has `on_state_loss: serve`, so it could miss a migration.
     pub serves_without_etcd: bool,
-    /// Its release knows chains without a route, and reads the state that has them.
-    pub adds_chains: bool,
     /// The last generation with the barrier of a migration that all its connections have passed.
     pub passed_barrier: u64,
+    /// Its release serves migrated topics wherever they are allowed. Others need a route to the target, and neither one log nor `replication`.
+    pub serves_all_migrations: bool,
     /// The highest roll call that it has begun or read; `None`: its release answers none.
     pub roll_call: Option<u64>,
     /// The migration jobs that it asks for or runs. Only the control plane reads them.

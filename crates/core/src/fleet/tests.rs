@@ -235,6 +235,21 @@ fn the_order_guard_does_not_wait_for_a_batch_that_has_passed_another_instance() 
 }
 
 #[test]
+fn a_migrated_topic_keeps_its_slots_over_the_retries_of_a_later_switch() {
+    let guard = OrderGuard::default();
+    guard.share();
+    guard.keep_migrated_slots("t".into(), [Some(2)].into(), ms(0));
+
+    guard.keep_slots(Arc::default(), ms(29_900));
+
+    let is_kept = |now| {
+        guard.release_slots(ms(now));
+        guard.migrated_slots().is_some()
+    };
+    assert_eq!([30_000, 59_900].map(is_kept), [true, false]);
+}
+
+#[test]
 fn no_transactional_id_is_renewed_in_a_fleet() {
     let (holders, producer) = (Holders::default(), Identity { id: 7, epoch: 0 });
     holders.holds("t", producer, ms(60_000), ms(0));

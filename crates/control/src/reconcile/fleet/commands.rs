@@ -8,6 +8,7 @@ use super::super::{
 use crate::{
     chain_id::ChainId,
     handle::{CommandError, Decision, Order},
+    migration::Peers,
 };
 use pointsman_core::{
     failover::{Command, Refusal},
@@ -87,14 +88,28 @@ impl Reconciler {
         });
         for (id, command) in new.map(|(id, command)| (id.clone(), command.clone())).collect::<Vec<_>>() {
             let answer = self.carry_out_command(command);
-            if answer.is_ok() {
-                // A generation that no proposal in flight has.
-                self.publish_next();
-            }
-            let generation = if answer.is_ok() { self.generation } else { 0 };
+            let generation = if answer.is_ok() { self.decide() } else { 0 };
             if let Some(fleet) = &mut self.fleet {
                 fleet.commands.answers.insert(id, (generation, answer));
             }
+        }
+    }
+
+    /// Passes orders for migrations to the leader, and its jobs to the others. The leader starts the job of a new order.
+    pub(super) fn exchange_jobs(&mut self) {
+        let Some(fleet) = self.fleet.as_deref_mut() else { return };
+        // What an instance without etcd last read of a job may never change again.
+        let is_lost = matches!(fleet.member.lease(), Lease::ServingWithout | Lease::Fenced);
+        let reports = fleet.member.view().instances.values().filter(|_| !is_lost);
+        let peers = Peers {
+            notices: reports.map(|report| &report.migrations).collect(),
+            election: fleet.member.leader().map(|leader| leader.election),
+            leads: fleet.leading.is_some(),
+        };
+        let (notice, run) = fleet.migrations.jobs.exchange(&peers, &fleet.migrations.handle);
+        fleet.migrations.notice = notice;
+        if let Some(run) = run {
+            self.around.tasks.spawn(Box::pin(run.complete()));
         }
     }
 

@@ -102,7 +102,6 @@ impl Reconciler {
         let (fence, events, generation) =
             (self.around.fence.clone(), self.events.clone(), snapshot.generation);
         self.send_snapshot(snapshot);
-        self.await_barriers();
         self.around.tasks.spawn(async move {
             let all = async {
                 for name in &names {

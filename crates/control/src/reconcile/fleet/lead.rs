@@ -1,10 +1,7 @@
 //! The leader of a fleet: it proposes what its machines decide, and notifies them when all instances have
 //! followed.
 
-use super::super::{
-    membership::{Leading, LedMigration},
-    reconciler::Reconciler,
-};
+use super::super::{membership::Leading, reconciler::Reconciler};
 use crate::state::{Proposal, State};
 use pointsman_core::{
     failover::Refusal,
@@ -20,9 +17,9 @@ const RETRY: Duration = Duration::from_secs(1);
 impl Reconciler {
     pub(super) fn step_up(&mut self, election: u64) {
         let Some(fleet) = &mut self.fleet else { return };
-        let migration = LedMigration { inherited: Some(fleet.state.generation), ..LedMigration::default() };
+        self.migration.lead(fleet.state.generation);
         fleet.leading =
-            Some(Leading { election, has_changes: true, proposal: None, deadline: Duration::MAX, migration });
+            Some(Leading { election, has_changes: true, proposal: None, deadline: Duration::MAX });
         fleet.chains.iter_mut().for_each(|notes| notes.passed = 0);
         self.generation = self.generation.max(fleet.proposed);
         let now = self.around.clock.now();
@@ -49,6 +46,7 @@ impl Reconciler {
             );
         }
         self.stop_copying();
+        self.migration.abandon();
         // Only the leader keeps this up to date.
         self.chains.iter_mut().for_each(|chain| chain.machine.set_unready(Vec::new()));
         let Some(fleet) = &mut self.fleet else { return };

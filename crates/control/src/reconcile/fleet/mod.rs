@@ -7,8 +7,8 @@
 mod commands;
 mod follow;
 mod lead;
-mod migration;
 mod peers;
+mod placements;
 mod roll_call;
 mod traffic;
 mod witness;
@@ -202,7 +202,6 @@ impl Reconciler {
             return;
         }
         (0..self.chains.len()).for_each(|at| self.check_fleet(at));
-        self.check_migration();
         self.exchange_jobs();
         if !self.awaits_logs() {
             self.propose();
@@ -344,8 +343,8 @@ impl Reconciler {
             commands: addressed.map(|(id, waiting)| (id.clone(), waiting.command.clone())).collect(),
             answers: stored.map(|(id, (_, answer))| (id.clone(), answer.clone())).collect(),
             serves_without_etcd: fleet.config.on_state_loss == OnStateLoss::Serve,
-            adds_chains: true,
-            passed_barrier: fleet.migrations.passed,
+            passed_barrier: self.migration.agreed(),
+            serves_all_migrations: true,
             roll_call: Some(fleet.roll_calls.newest),
             migrations: fleet.migrations.notice.clone(),
         };

@@ -49,8 +49,8 @@ impl Reconciler {
     /// unless they have news: that would delay the switch, and the copy of its logs.
     pub(in super::super) fn copy_state(&mut self, state: &State) {
         self.copy_migrations(state);
-        // A migration waits for the copies of its placements, also during a fence.
-        let migrates = self.virtual_clusters.iter().any(|of| of.next_placements.is_some());
+        // A migration waits for the copies of its placements, also during a switch.
+        let migrates = self.virtual_clusters.iter().any(|of| of.barrier.is_some());
         for chain in &mut self.chains {
             let is_replicated = chain.is_replicated();
             let Some(logs) = &mut chain.one_log else { continue };
@@ -59,9 +59,9 @@ impl Reconciler {
             let is_planned = chain.machine.settling().is_some() || chain.machine.planned().is_some();
             // Without new logs, clients get the next epochs before any further copy is written.
             let moves_logs = chain.machine.heading().is_some_and(|to| !logs.is_on(to));
-            let is_fenced = chain.machine.switching() && moves_logs && !migrates;
+            let is_fenced = chain.machine.switching() && moves_logs;
             let is_step = logs.is_making() || if self.fleet.is_some() { is_planned } else { is_fenced };
-            if !logs.copies.is_due(version, chain.handover.saved_beginnings, is_step) {
+            if !logs.copies.is_due(version, chain.handover.saved_beginnings, is_step && !migrates) {
                 continue;
             }
             let live = saved.and_then(|saved| saved.clusters.as_ref());

@@ -42,10 +42,11 @@ impl OrderGuard {
         self.fleet.get().map(|kept| kept.lock().unwrap_or_else(PoisonError::into_inner))
     }
 
-    /// Producers leave the cluster with this topology. Slots that are still kept from an earlier switch stay.
+    /// Producers leave the cluster with this topology. Slots that are still kept from an earlier switch or a migration stay.
     pub fn keep_slots(&self, left: Arc<Topology>, now: Now) {
         if let Some(mut kept) = self.kept() {
             kept.switched.get_or_insert((left, now)).1 = now + WATCH;
+            Arc::make_mut(&mut kept.migrated).values_mut().for_each(|(_, until)| *until = now + WATCH);
         }
     }
 

@@ -126,9 +126,7 @@ impl Event {
         match self {
             Self::Lose(0) | Self::Return | Self::Delete | Self::Create | Self::Grow => true,
             Self::Switch(0) | Self::Restart | Self::Crash | Self::Takeover | Self::Reset => !setup.is_control,
-            Self::Switch(_) | Self::Lose(_) => setup.is_mesh,
-            // A fleet refuses migrations between chains with standbys.
-            Self::Migrate => setup.is_mesh && !setup.is_fleet,
+            Self::Switch(_) | Self::Lose(_) | Self::Migrate => setup.is_mesh,
             Self::KillLeader | Self::PauseInstance | Self::LoseEtcd => setup.is_fleet,
         }
     }
@@ -150,7 +148,7 @@ mod tests {
 
     #[test]
     fn every_seed_gives_a_possible_order_of_every_kind_of_event() {
-        for (name, kinds) in [("control", 5), ("secure", 10), ("mesh", 13), ("fleet", 13), ("fleet+mesh", 15)]
+        for (name, kinds) in [("control", 5), ("secure", 10), ("mesh", 13), ("fleet", 13), ("fleet+mesh", 16)]
         {
             let setup = name.parse().unwrap();
             for seed in 0..200 {

@@ -1,0 +1,67 @@
+//! The stored placements of migrated topics, as an instance of a fleet adopts them.
+
+use super::super::{
+    chain::Chain, cluster::ClusterMonitor, migrated_chains::places, migration::conflict,
+    reconciler::Reconciler, virtual_cluster::VirtualCluster,
+};
+use crate::clock::Clock;
+use pointsman_core::{Now, migration::Placements};
+use std::collections::BTreeSet;
+
+impl Reconciler {
+    /// Sets barriers and placements to the stored ones.
+    pub(super) fn adopt_placements(&mut self) {
+        self.check_placements();
+        let Some(fleet) = &self.fleet else { return };
+        for of in &mut self.virtual_clusters {
+            let stored = fleet.state.virtual_clusters.get(&of.config.name).cloned().unwrap_or_default();
+            of.barrier = stored.barrier;
+            // Sessions tell placements apart by their address.
+            if stored.migrated != of.placements {
+                let before = of.placements.clone();
+                of.set_placements(stored.migrated, &self.chains, self.around.clock.now());
+                refresh_chains(of, &before, &self.chains, &self.clusters);
+            }
+        }
+    }
+
+    /// Ends the permit if the configuration cannot serve the stored placements. The leader cannot compare the digests of an instance that
+    /// reloads, joins or has no lease while it stores them.
+    fn check_placements(&mut self) {
+        let Some(fleet) = self.fleet.as_deref_mut() else { return };
+        let mut stored = fleet.state.virtual_clusters.iter();
+        let found = stored.find_map(|(name, of)| conflict(&self.config, name, &of.migrated));
+        if let Some(why) = found.as_ref().filter(|_| found != fleet.migrations.conflict) {
+            tracing::error!("{why}. Clients are refused: give this instance the configuration of the leader");
+            fleet.permit.set(Now::ZERO, true, Clock::boot_time);
+        }
+        fleet.migrations.conflict = found;
+    }
+}
+
+/// Asks all clusters of the chains that topics have left or entered: only the leader's job has seen their ids and offsets. Standbys count too,
+/// because this instance may have to decide the next switch.
+fn refresh_chains(of: &VirtualCluster, before: &Placements, chains: &[Chain], clusters: &[ClusterMonitor]) {
+    let own: Vec<&Chain> = chains.iter().filter(|chain| chain.is_of(&of.config.name)).collect();
+    let after = &of.placements;
+    let has_moved = |topic: &str, moves| before.topics.get(topic).is_none_or(|old| old.moves != moves);
+    for (holder, at) in places(after, &own) {
+        let held = after.topics.iter().filter(|(_, placement)| placement.holders.contains_key(&holder));
+        let moved: Vec<&str> =
+            held.filter(|(topic, placement)| has_moved(topic, placement.moves)).map(|of| &**of.0).collect();
+        if moved.is_empty() {
+            continue;
+        }
+        // What this instance has seen on a chain that held no span may be a former topic of the same name.
+        let new: BTreeSet<&str> =
+            moved.into_iter().filter(|topic| !before.holds(topic, &after.name(holder))).collect();
+        for cluster in clusters.iter().filter(|cluster| own[at].clusters.contains(&cluster.config.name)) {
+            for topic in new.iter().filter(|topic| after.topics[**topic].on == holder) {
+                of.topic_ids.forget_real(&cluster.config.name, topic);
+            }
+            cluster.shared.ends.retain(|topic| !new.contains(topic));
+            cluster.refresher.refresh();
+            drop(cluster.poller.asker().poll());
+        }
+    }
+}

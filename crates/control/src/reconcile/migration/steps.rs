@@ -1,0 +1,199 @@
+//! The steps of a migration, on a single instance and on the leader of a fleet. See `docs/decisions/0027-migration.md`.
+//!
+//! ```text
+//!  check ─▶ hold ─▶ every instance has passed the barrier ─▶ store the placements ─▶ confirmed and copied ─▶ release
+//! ```
+//!
+//! No session sees placements before they are stored, and no record is written by them before every instance has them. A fleet stores its
+//! barriers too, so an instance that starts or returns has them before it serves. A new leader continues no job: it ends the hold, with
+//! whatever placements are stored.
+
+use super::{
+    super::{migrated_logs, one_log::ChainLogs, reconciler::Reconciler},
+    conflict,
+    progress::{Awaits, PendingStep, Reply},
+};
+use crate::handle::{MigrationStep, StepError};
+use pointsman_core::{
+    config::{Positions, Replication, VirtualClusterConfig},
+    limits::LOGS_WAIT,
+    migration::Placements,
+    refusals,
+    snapshot::Barrier,
+};
+use std::{collections::BTreeSet, future::Future, sync::Arc};
+use tokio::time::timeout;
+
+impl Reconciler {
+    /// Makes a step of a job. Its reply is dropped, now or later, unless this instance has decided since the job began.
+    pub(in super::super) fn on_migration_step(&mut self, name: Arc<str>, step: MigrationStep, reply: Reply) {
+        let Some(at) = self.virtual_clusters.iter().position(|v| v.config.name == name) else { return };
+        self.migration.has_begun |= matches!(step, MigrationStep::Check) && !self.follows();
+        if !self.migration.has_begun {
+            return;
+        }
+        self.give_up_step();
+        let begun = match step {
+            MigrationStep::Check => {
+                self.check_support(at).map(|()| (self.decide(), Awaits::Store([].into())))
+            }
+            MigrationStep::Await(barrier) => Ok((self.raise(at, barrier), Awaits::Barrier)),
+            MigrationStep::Store { before, after } => self
+                .check_store(at, &before, &after)
+                .map(|chains| (self.store_placements(at, after), Awaits::Store(chains))),
+            MigrationStep::Release => return self.release(at, reply),
+        };
+        match begun {
+            Ok((generation, awaits)) => {
+                self.migration.step = Some(PendingStep { virtual_cluster: name, generation, awaits, reply });
+            }
+            Err(why) => drop(reply.send(Err(why))),
+        }
+    }
+
+    /// The job has stopped waiting for its last step.
+    fn give_up_step(&mut self) {
+        let step = self.migration.step.take().filter(|step| matches!(step.awaits, Awaits::Barrier));
+        for instance in step.iter().flat_map(|step| self.before_barrier(step.generation)) {
+            tracing::warn!(
+                "instance {instance} has not confirmed that its requests for a migration have ended"
+            );
+        }
+    }
+
+    fn check_support(&self, at: usize) -> Result<(), StepError> {
+        let of = &self.virtual_clusters[at].config;
+        let why = self.config.migration_refusal(of).map(ToString::to_string);
+        why.or_else(|| self.unfit_instance(of)).map_or(Ok(()), |why| Err(StepError::Refused(why)))
+    }
+
+    /// Why another instance might go on writing to the old cluster, or would have to refuse its clients.
+    fn unfit_instance(&self, of: &VirtualClusterConfig) -> Option<String> {
+        let view = self.fleet.as_ref()?.member.view();
+        let is_basic =
+            !of.routes.is_empty() && of.replication == Replication::None && of.positions != Positions::OneLog;
+        self.others().find_map(|(name, report)| {
+            if report.serves_without_etcd {
+                return Some(refusals::SERVING_WITHOUT_ETCD.after(format_args!("instance {name} could miss a migration")));
+            }
+            // An instance that has not reported yet passes no barrier.
+            if !is_basic && !report.serves_all_migrations && !report.version.is_empty() {
+                return Some(format!(
+                    "instance {name} runs a release that cannot serve migrated topics with this configuration: upgrade all instances first"
+                ));
+            }
+            let mut parts = view.differences(report).into_iter();
+            let part = parts.find(|part| part.virtual_cluster == of.name)?.part;
+            Some(format!(
+                "instance {name} differs from the leader in `{part}`: give all instances the same configuration"
+            ))
+        })
+    }
+
+    /// Returns the generation of the barrier. A single instance does not store it: a restart ends the job.
+    fn raise(&mut self, at: usize, barrier: Barrier) -> u64 {
+        let of = &mut self.virtual_clusters[at];
+        if matches!(barrier, Barrier::Produces(..)) {
+            let own = self.chains.iter_mut().filter(|chain| chain.is_of(&of.config.name));
+            own.filter_map(|chain| chain.one_log.as_mut()).for_each(|logs| logs.has_switched = false);
+        }
+        of.barrier = Some(barrier);
+        self.publish_next();
+        self.generation
+    }
+
+    /// Returns the chains with one log that topics leave or enter. The job has seen only published switches, and these may have later ones.
+    fn check_store(
+        &self,
+        at: usize,
+        before: &Arc<Placements>,
+        after: &Placements,
+    ) -> Result<BTreeSet<usize>, StepError> {
+        let of = &self.virtual_clusters[at];
+        let involved = migrated_logs::involved(&of.config.name, [before, after], &self.chains);
+        let mut logs = involved.iter().filter_map(|at| self.chains[*at].one_log.as_ref());
+        if *before != of.placements || !logs.all(ChainLogs::allows_cut) {
+            return Err(StepError::Stale);
+        }
+        let why = conflict(&self.config, &of.config.name, after).or_else(|| self.unfit_instance(&of.config));
+        why.map_or(Ok(involved), |why| Err(StepError::Refused(why)))
+    }
+
+    /// Returns the generation of the new placements. It seals the source before that can switch.
+    fn store_placements(&mut self, at: usize, after: Arc<Placements>) -> u64 {
+        let (of, now) = (&mut self.virtual_clusters[at], self.around.clock.now());
+        if self.fleet.is_some() {
+            of.set_placements(after, &self.chains, now);
+        } else {
+            // Its snapshots do not wait for the store.
+            of.next_placements = Some(after);
+        }
+        of.refresh_state(now);
+        self.decide()
+    }
+
+    /// Clients go on at once, and only the job waits for the copies of the placements.
+    fn release(&mut self, at: usize, reply: Reply) {
+        let of = &mut self.virtual_clusters[at];
+        of.barrier = None;
+        if let Some(next) = of.next_placements.take() {
+            of.set_placements(next, &self.chains, self.around.clock.now());
+            self.decide();
+        } else {
+            self.publish_next();
+        }
+        let of = &self.virtual_clusters[at];
+        self.reply_when_copied(of.config.name.clone(), vec![of.copies.written()], reply);
+    }
+
+    /// Completes the step that all instances have confirmed.
+    pub(in super::super) fn check_migration(&mut self) {
+        self.end_inherited_barriers();
+        let is_complete = self.migration.step.as_ref().is_some_and(|step| match step.awaits {
+            Awaits::Barrier => self.has_passed_barrier(step.generation),
+            Awaits::Store(_) => self.is_confirmed(step.generation),
+        });
+        let Some(step) = self.migration.step.take_if(|_| is_complete) else { return };
+        let Awaits::Store(chains) = step.awaits else { return drop(step.reply.send(Ok(()))) };
+        let logs = chains.iter().filter_map(|at| self.chains[*at].one_log.as_ref());
+        self.reply_when_copied(step.virtual_cluster, logs.map(ChainLogs::copied).collect(), step.reply);
+    }
+
+    /// No record may be written by the stored placements while an instance has older ones.
+    fn end_inherited_barriers(&mut self) {
+        if !self.migration.inherited.is_some_and(|generation| self.is_confirmed(generation)) {
+            return;
+        }
+        self.migration.inherited = None;
+        if self.virtual_clusters.iter().any(|of| of.barrier.is_some()) {
+            tracing::warn!(
+                "a migration was interrupted; its topics continue where the stored state has them"
+            );
+            self.virtual_clusters.iter_mut().for_each(|of| of.barrier = None);
+            self.publish_next();
+        }
+    }
+
+    /// Waits for a limited time until the clusters have the placements. A start may restore them from there.
+    fn reply_when_copied(
+        &self,
+        name: Arc<str>,
+        copies: Vec<impl Future<Output = ()> + Send + 'static>,
+        reply: Reply,
+    ) {
+        self.around.tasks.spawn(async move {
+            let copied = async move {
+                for copy in copies {
+                    copy.await;
+                }
+            };
+            if timeout(LOGS_WAIT, copied).await.is_err() {
+                tracing::warn!(
+                    virtual_cluster = &*name,
+                    "the migration was not copied to all clusters within {LOGS_WAIT:?}; it goes on"
+                );
+            }
+            drop(reply.send(Ok(())));
+        });
+    }
+}
