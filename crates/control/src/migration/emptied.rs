@@ -174,8 +174,9 @@ mod tests {
     #[test]
     fn in_a_fleet_only_the_leader_looks() {
         let instance = Migrations { relay: Some(Arc::default()), ..Migrations::default() };
-        let looks = |leads| {
-            let peers = crate::migration::Peers { notices: Vec::new(), election: Some(1), leads };
+        let looks = |is_self| {
+            let leader = pointsman_core::fleet::Addressee { election: Some(1), is_recent: true, is_self };
+            let peers = crate::migration::Peers { notices: Vec::new(), leader };
             instance.exchange(&peers, &Handle::new().0);
             instance.leads()
         };

@@ -1,13 +1,16 @@
-//! Jobs in a fleet. The instance that gets an order puts it into its report, and the leader shows the job in its own.
-//!
-//! An order is addressed to one election, so it is carried out at most once. A job whose instance is gone has failed.
+//! Jobs in a fleet. An order is [relayed](Relayed) to the leader, which shows the job in its report. A job whose instance is gone has failed.
 
 use super::{
     Migrations, Run,
     job::{Job, State},
 };
 use crate::handle::Handle;
-use pointsman_core::{Now, limits};
+use pointsman_core::{
+    Now,
+    failover::Refusal,
+    fleet::{Addressee, Inbox, Relayed},
+    limits,
+};
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use std::{
@@ -23,17 +26,12 @@ const SHOWN: Duration = Duration::from_secs(15);
 /// Jobs in a report, and outcomes of topics for each: some 10 KB a job.
 const SHOWN_JOBS: usize = 4;
 const SHOWN_TOPICS: usize = 200;
-/// Ids of orders that a leader keeps. An instance that was paused may ask again.
-const REMEMBERED: usize = 1_000;
 
 /// The fleet, as an instance has last read it.
 pub(crate) struct Peers<'a> {
     /// What the reports say of jobs, this instance's too.
     pub(crate) notices: Vec<&'a Value>,
-    /// That of the leader.
-    pub(crate) election: Option<u64>,
-    /// This instance is the leader.
-    pub(crate) leads: bool,
+    pub(crate) leader: Addressee,
 }
 
 /// What a report says of jobs.
@@ -52,21 +50,13 @@ struct Notice {
 pub(super) struct Relay {
     /// The jobs of all instances, the newest first.
     known: VecDeque<Job>,
-    asked: Option<Asked>,
+    /// An order that no leader has taken yet.
+    asked: Option<(Job, Relayed)>,
     cancels: Option<String>,
-    taken: VecDeque<String>,
+    inbox: Inbox,
     shown_until: Now,
     /// This instance is the leader.
     pub(super) leads: bool,
-}
-
-/// An order that no leader has taken yet.
-#[derive(Debug)]
-struct Asked {
-    job: Job,
-    /// `None`: there is no leader yet.
-    election: Option<u64>,
-    until: Now,
 }
 
 impl Relay {
@@ -76,7 +66,7 @@ impl Relay {
             return false;
         }
         self.note(std::slice::from_ref(&job));
-        self.asked = Some(Asked { job, election: None, until: now + limits::FLEET_COMMAND_WAIT });
+        self.asked = Some((job, Relayed::new(now)));
         true
     }
 
@@ -100,20 +90,16 @@ impl Relay {
     }
 
     /// Copies the jobs of the reports, and ends those that nobody has.
-    fn follow(&mut self, notices: &[Notice], election: Option<u64>, now: Now) {
+    fn follow(&mut self, notices: &[Notice], leader: Addressee, now: Now) {
         let is_shown = |id: &str| notices.iter().flat_map(|notice| &notice.jobs).any(|job| job.id == id);
         notices.iter().for_each(|notice| self.note(&notice.jobs));
-        if let Some(asked) = &mut self.asked {
-            asked.election = asked.election.or(election);
-        }
-        let ended = self.asked.take_if(|asked| is_shown(&asked.job.id) || now >= asked.until);
-        let why = match ended {
-            Some(Asked { election: None, .. }) => {
-                "this instance knows no leader of the fleet, so nothing has changed"
-            }
+        let refusal = self.asked.as_mut().and_then(|(_, relayed)| relayed.wait(leader, now).err());
+        self.asked.take_if(|(job, _)| is_shown(&job.id) || refusal.is_some());
+        let why = match refusal {
+            Some(Refusal::NoLeader) => "this instance knows no leader of the fleet, so nothing has changed",
             _ => INTERRUPTED,
         };
-        let asked = self.asked.as_ref().map(|asked| &asked.job.id);
+        let asked = self.asked.as_ref().map(|(job, _)| &job.id);
         for job in &mut self.known {
             if is_running(job) && !is_shown(&job.id) && Some(&job.id) != asked {
                 (job.state, job.reason) = (State::Failed, Some(why.into()));
@@ -145,12 +131,10 @@ impl Migrations {
         let (now, mut run) = (self.clock.now(), None);
         let notices: Vec<Notice> =
             peers.notices.iter().filter_map(|text| Notice::deserialize(*text).ok()).collect();
-        relay.follow(&notices, peers.election, now);
-        relay.leads = peers.leads;
+        relay.follow(&notices, peers.leader, now);
+        relay.leads = peers.leader.is_self;
         for (election, job) in notices.iter().filter_map(|notice| notice.asks.as_ref()) {
-            if peers.leads && peers.election == Some(*election) && !relay.taken.contains(&job.id) {
-                relay.taken.push_front(job.id.clone());
-                relay.taken.truncate(REMEMBERED);
+            if relay.inbox.take(&job.id, *election, peers.leader) {
                 relay.shown_until = now + SHOWN;
                 run = self.take_or_refuse(job, handle).or(run);
             }
@@ -164,7 +148,7 @@ impl Migrations {
         }
         let count = if now < relay.shown_until { SHOWN_JOBS } else { 0 };
         let notice = Notice {
-            asks: relay.asked.as_ref().and_then(|asked| Some((asked.election?, asked.job.clone()))),
+            asks: relay.asked.as_ref().and_then(|(job, relayed)| Some((relayed.election()?, job.clone()))),
             cancels: relay.cancels.clone(),
             jobs: own.iter().take(count).map(|(job, _)| shortened(job)).collect(),
         };
@@ -236,11 +220,9 @@ mod tests {
             for _ in 0..count {
                 let read: Vec<Value> = self.instances.iter().map(|(_, notice)| notice.clone()).collect();
                 for (at, (instance, notice)) in self.instances.iter_mut().enumerate() {
-                    let peers = Peers {
-                        notices: read.iter().collect(),
-                        election: Some(self.election),
-                        leads: at == 0,
-                    };
+                    let leader =
+                        Addressee { election: Some(self.election), is_recent: true, is_self: at == 0 };
+                    let peers = Peers { notices: read.iter().collect(), leader };
                     let (next, run) = instance.exchange(&peers, &Handle::new().0);
                     *notice = next;
                     self.runs.extend(run);

@@ -9,13 +9,15 @@ use crate::{
 use pointsman_core::{
     Now,
     config::{Config, FleetConfig},
-    fleet::{Answer, DifferingPart, Digests, Forwarded, Lease, Member, Permit, Progress},
+    fleet::{
+        Addressee, Answer, DifferingPart, Digests, Forwarded, Inbox, Lease, Member, Permit, Progress, Relayed,
+    },
     snapshot::Snapshot,
     status::{FleetStatus, InstanceStatus},
     traffic::fleet::{SharedRules, Update},
 };
 use std::{
-    collections::{BTreeMap, BTreeSet, VecDeque},
+    collections::{BTreeMap, BTreeSet},
     sync::Arc,
 };
 use tokio::sync::oneshot;
@@ -111,14 +113,13 @@ pub(super) struct Commands {
     pub(super) waiting: BTreeMap<Arc<str>, Waiting>,
     /// Those that it has carried out as the leader. An answer is sent when its generation is stored.
     pub(super) answers: BTreeMap<Arc<str>, (u64, Answer)>,
-    /// The last of those whose answers are no longer asked for. An instance that was paused may ask again.
-    pub(super) done: VecDeque<Arc<str>>,
+    pub(super) inbox: Inbox,
 }
 
 pub(super) struct Waiting {
-    /// Its election is 0 until there is a leader.
+    /// The report gives it the election of `relayed`.
     pub(super) command: Forwarded,
-    pub(super) until: Now,
+    pub(super) relayed: Relayed,
     pub(super) reply: oneshot::Sender<Result<Decision, CommandError>>,
 }
 
@@ -181,6 +182,19 @@ pub(super) struct Figures {
 }
 
 impl Fleet {
+    pub(super) fn addressee(&self) -> Addressee {
+        Addressee {
+            election: self.member.view().leader.as_ref().map(|leader| leader.election),
+            is_recent: self.member.lease() == Lease::Held,
+            is_self: self.leading.is_some(),
+        }
+    }
+
+    /// Whether etcd counts as lost, so that no other instance can be asked.
+    pub(super) fn is_cut_off(&self) -> bool {
+        matches!(self.member.lease(), Lease::ServingWithout | Lease::Fenced)
+    }
+
     /// Gives the slots of this instance and its last commits to the others.
     pub(super) fn prepare_leaving(&mut self) {
         self.is_leaving = true;

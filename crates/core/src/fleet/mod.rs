@@ -14,6 +14,7 @@
 
 mod digests;
 mod permit;
+mod relay;
 mod report;
 mod slots;
 #[cfg(test)]
@@ -21,6 +22,7 @@ mod tests;
 
 pub use digests::{DifferingPart, Digests};
 pub use permit::{Permission, Permit};
+pub use relay::{Addressee, Inbox, Relayed};
 pub use report::{Answer, ChainReport, Forwarded, Outcome, Progress, Report, Vote};
 pub use slots::deal;
 

@@ -29,7 +29,7 @@ use pointsman_core::{
     Now,
     config::{FleetConfig, OnStateLoss},
     failover::Input,
-    fleet::{ChainReport, Digests, Lease, Member, Permit, Report, Vote},
+    fleet::{ChainReport, Digests, Forwarded, Lease, Member, Permit, Report, Vote},
     journal::Fact,
 };
 use std::{sync::Arc, time::Duration};
@@ -330,7 +330,9 @@ impl Reconciler {
             },
         );
         let Commands { waiting, answers, .. } = &fleet.commands;
-        let addressed = waiting.iter().filter(|(_, waiting)| waiting.command.election > 0);
+        let addressed = waiting.iter().filter_map(|(id, waiting)| {
+            Some((id.clone(), Forwarded { election: waiting.relayed.election()?, ..waiting.command.clone() }))
+        });
         let stored = answers.iter().filter(|(_, (generation, _))| *generation <= fleet.state.generation);
         let report = Report {
             version: env!("CARGO_PKG_VERSION").into(),
@@ -340,7 +342,7 @@ impl Reconciler {
             connections: fleet.figures.connections,
             clusters: self.clusters.iter().map(|c| (c.config.name.clone(), vote(c))).collect(),
             chains: chains.collect(),
-            commands: addressed.map(|(id, waiting)| (id.clone(), waiting.command.clone())).collect(),
+            commands: addressed.collect(),
             answers: stored.map(|(id, (_, answer))| (id.clone(), answer.clone())).collect(),
             serves_without_etcd: fleet.config.on_state_loss == OnStateLoss::Serve,
             passed_barrier: self.migration.agreed(),

@@ -74,8 +74,8 @@ impl Reconciler {
     ) {
         let Some(fleet) = &mut self.fleet else { return drop(reply.send(UsageAnswers::new())) };
         let (id, mut until): (Arc<str>, _) = (Uuid::new_v4().to_string().into(), self.around.clock.now());
-        let is_lost = matches!(fleet.member.lease(), Lease::ServingWithout | Lease::Fenced);
-        if let Some(journal) = fleet.journals.values().next().filter(|_| !is_lost && parameters.len() <= PART)
+        if let Some(journal) =
+            fleet.journals.values().next().filter(|_| !fleet.is_cut_off() && parameters.len() <= PART)
         {
             journal.note(Fact::UsageAsked(id.clone(), parameters, now_ms));
             until += FLEET_COMMAND_WAIT;
