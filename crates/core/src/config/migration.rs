@@ -1,7 +1,7 @@
 //! What a configuration means for migrations: which virtual clusters can migrate, and the chains that migrations add to them.
 
 use super::{
-    Config, FleetConfig, OnStateLoss, Replication, StateConfig, VirtualClusterConfig,
+    Config, FleetConfig, OnStateLoss, Positions, Replication, StateConfig, VirtualClusterConfig,
     renaming::{conflict, renamed, split_cluster_name},
 };
 use crate::refusals::{self, Refusal};
