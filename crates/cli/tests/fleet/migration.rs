@@ -372,6 +372,13 @@ async fn all_instances_add_the_chain_of_a_target_without_a_route() {
         .await;
 }
 
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs etcd"]
+async fn a_fleet_with_one_log_migrates_to_a_target_without_a_route() {
+    let chains = "chain: [primary]\n    positions: one_log";
+    migrate_without_a_route("a_fleet_with_one_log_migrates_to_a_target_without_a_route", chains).await;
+}
+
 async fn migrate_without_a_route(test: &str, chains: &str) {
     let Some(mut world) = World::new(test).await else { return };
     (0..2).for_each(|_| _ = world.add_with_chains(FENCE, chains));

@@ -1,8 +1,8 @@
 //! Migrations to clusters that no route leads to, and with routes that rename topics.
 
 use super::{
-    Cluster, ClusterSpec, Ground, LIMIT, Load, PARTITIONS, Proxy, TOPIC, back, block_in_place, commit,
-    committed, expect, free_ports, fs, grows,
+    Cluster, ClusterSpec, Ground, LIMIT, Load, PARTITIONS, Proxy, Raw, Struct, TOPIC, Value, back,
+    block_in_place, commit, committed, expect, free_ports, fs, grows,
     lost_state::{assert_stops, restart, stored},
     member, offset_at, read, shows, there, write, written,
 };
@@ -206,4 +206,21 @@ async fn a_topic_migrates_to_and_from_a_route_that_renames_it_if_it_has_a_name_t
 
     load.finish(&ground).await;
     assert_eq!(["idle", "young"].map(|group| committed(&ground, group)), [1, 2]);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_topic_migrates_after_the_only_migrated_one_was_deleted_and_forgotten() {
+    let (ground, _third) = ground(TOPIC, PLAIN).await;
+    ground.primary.create_topic("gone", 1, 1, &[]).expect("a topic");
+    expect(&ground, "migrate gone --to new --create", 0, "gone moved from old to new");
+    let deletion = Struct::new().with("TopicNames", vec![Value::from("gone")]).with("TimeoutMs", 10_000);
+    block_in_place(|| Raw::new(ground.secondary.addresses()[0], None).call(20, 4, &deletion))
+        .expect("an answer");
+    expect(&ground, "migrate retire gone --force", 0, "");
+    expect(&ground, "migrate status", 0, "no topic was migrated");
+    write(&ground, &[10]).await;
+
+    there(&ground);
+
+    assert_eq!((write(&ground, &[20]).await, written(&ground.secondary, TOPIC).await), (vec![1], 1));
 }
