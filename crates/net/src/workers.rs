@@ -91,8 +91,11 @@ pub(crate) struct WorkerSlot {
 impl WorkerPool {
     /// Starts one thread for each core. If that fails, the connections use the present runtime.
     pub(crate) fn start() -> Self {
+        Self::for_cores(thread::available_parallelism().map_or(1, NonZero::get))
+    }
+
+    fn for_cores(cores: usize) -> Self {
         let end = CancellationToken::new();
-        let cores = thread::available_parallelism().map_or(1, NonZero::get);
         let worker = |core| start_thread(format!("connections-{core}"), &end).map(Worker::new);
         let started: io::Result<Vec<Worker>> = (0..cores).map(worker).collect();
         let workers = started.unwrap_or_else(|error| {
@@ -126,7 +129,7 @@ impl WorkerPool {
         WorkerSlot { pool: self.pool.clone(), number: None, stays: Now::ZERO }
     }
 
-    /// Makes connections move after each round of work.
+    /// Makes connections move after each round of work. With one thread they move to the same one.
     pub(crate) fn set_always_move(&self) {
         self.pool.always_move.store(true, Ordering::Relaxed);
     }
@@ -231,11 +234,9 @@ impl WorkerSlot {
     pub(crate) fn less_busy(&self, now: Now) -> Option<WorkerSlot> {
         let Some(own) = self.number else { return Some(self.pool.assign(PACKED - 1)) };
         let threads = self.pool.workers.len();
-        let (number, stays) = if threads == 1 {
-            return None;
-        } else if self.pool.always_move.load(Ordering::Relaxed) {
+        let (number, stays) = if self.pool.always_move.load(Ordering::Relaxed) {
             ((own + 1) % threads, now)
-        } else if now < self.stays {
+        } else if threads == 1 || now < self.stays {
             return None;
         } else {
             let (since, loads) = self.pool.sample(now)?;
@@ -270,7 +271,7 @@ mod tests {
 
     #[tokio::test]
     async fn few_connections_are_kept_together_and_many_are_spread_evenly() {
-        let workers = WorkerPool::start();
+        let workers = WorkerPool::for_cores(3);
         let cores = workers.pool.workers.len();
         let mut slots: Vec<WorkerSlot> = (0..PACKED).map(|_| workers.assign()).collect();
         assert_eq!((loads(&workers)[0], loads(&workers).iter().sum::<usize>()), (PACKED, PACKED));
@@ -292,7 +293,7 @@ mod tests {
 
     #[tokio::test]
     async fn those_that_cannot_move_are_spread_evenly() {
-        let workers = WorkerPool::start();
+        let workers = WorkerPool::for_cores(3);
         let cores = workers.pool.workers.len();
         let _places: Vec<WorkerSlot> = (0..3 * cores).map(|_| workers.assign_fixed()).collect();
         assert_eq!(loads(&workers), vec![3; cores]);
@@ -315,11 +316,8 @@ mod tests {
 
     #[tokio::test]
     async fn places_move_from_a_thread_that_has_been_busy_since_the_last_look() {
-        let workers = WorkerPool::start();
+        let workers = WorkerPool::for_cores(2);
         let pool = &workers.pool;
-        if pool.workers.len() == 1 {
-            return;
-        }
         let slots = [workers.assign(), workers.assign()];
         let began = Duration::from_secs(3600);
         assert!(slots[0].less_busy(began).is_none(), "an hour of little work");

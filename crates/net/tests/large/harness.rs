@@ -172,10 +172,9 @@ impl World {
         self.plane.move_always();
     }
 
-    /// How often connections have moved, if there is a second thread.
-    pub(crate) fn moves(&self) -> Option<u64> {
-        let threads = std::thread::available_parallelism().map_or(1, std::num::NonZero::get);
-        (threads > 1).then(|| self.plane.moves())
+    /// How often connections have moved.
+    pub(crate) fn moves(&self) -> u64 {
+        self.plane.moves()
     }
 
     /// See [`DataPlane::assigned_for_login`].
