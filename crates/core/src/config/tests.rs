@@ -468,8 +468,11 @@ fn docs_quick_start_md_shows_the_recommended_set_up_with_no_warning_but_those_th
         let set = |name: &str| Some(format!("value of {name}"));
         let config = Config::parse_with(file, "pointsman.yaml", Path::new("/etc/pointsman"), &set);
         let config = config.unwrap_or_else(|e| panic!("{e}\n{file}"));
-        let mut warnings = config.warnings();
-        warnings.retain(|warning| !warning.contains("clients need no login"));
+        let (warnings, security) = (config.warnings(), &config.virtual_clusters[0].security);
+        assert!(
+            security.tls.is_some() && security.sasl.is_some() && security.authorization.rules().is_some(),
+            "{file}"
+        );
         assert!(
             matches!(&warnings[..], [only] if only.contains("positions: one_log")),
             "{warnings:?}\n{file}"
