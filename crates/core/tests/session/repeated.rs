@@ -1,12 +1,16 @@
 //! Requests that name something twice: each entry is authorized and answered by itself.
 
 use crate::{
-    authorization::codes,
+    authorization::{codes, texts},
     harness::{Rig, cluster, primary_topics, secondary_topics},
     mesh::routes,
+    reserved::{EVERYTHING, apis, filled, with_state},
 };
-use pointsman_core::cluster::topology::CoordinatorKind;
-use pointsman_wire::value::{Struct, Value};
+use pointsman_core::{cluster::topology::CoordinatorKind, limits};
+use pointsman_wire::{
+    Entity, tables,
+    value::{Struct, Value},
+};
 
 const ACLS: &str = "
 - { allow: 'User:*', operations: READ, topic: orders }
@@ -89,4 +93,83 @@ fn in_a_mesh_each_entry_of_a_group_gets_its_own_offsets() {
         let answers = offsets(rig, api, &[Some(&["lines"]), Some(&[]), None, Some(&["orders"])]);
         assert_eq!(answers, ["lines", "", "orders lines", "orders"], "{api:?}");
     }
+}
+
+/// Topic, group and transactional id.
+type Names = [&'static str; 3];
+
+const ALLOWED: Names = ["orders", "g", "tx"];
+const HIDDEN: Names = ["lines", "hidden-group", "hidden-transaction"];
+const LINES: u128 = 0xa2;
+const ONLY_ALLOWED: &str = "
+- { allow: 'User:*', operations: ALL, topic: orders }
+- { allow: 'User:*', operations: ALL, group: g }
+- { allow: 'User:*', operations: ALL, transactional_id: tx }";
+
+fn ruled(acls: &str) -> Rig {
+    let rig = with_state(Rig::ruled(acls));
+    let topology = &rig.view.home().clusters[0].topology;
+    topology.set_coordinator(CoordinatorKind::Group, HIDDEN[1], Some(1));
+    topology.set_coordinator(CoordinatorKind::Transaction, HIDDEN[2], Some(1));
+    rig
+}
+
+fn request(rig: &Rig, api: (i16, i16), [topic, group, transaction]: Names) -> (Struct, Vec<Entity>) {
+    let message = tables::request(api.0, api.1).expect("offered");
+    filled(message, api, (topic, rig.virtual_id(topic).into_bytes()), [group, transaction])
+}
+
+/// Sends a request whose arrays have two entries for each of `order`. Returns whether a hidden name reaches a broker.
+fn reveals(acls: &str, api: (i16, i16), order: [Names; 3]) -> bool {
+    let mut rig = ruled(acls);
+    let [mut body, second, third] = order.map(|names| request(&rig, api, names).0);
+    for (field, more) in second.fields().chain(third.fields()) {
+        if let (Some(entries), Value::Array(more)) = (body.array_mut(field), more) {
+            entries.extend(more.iter().cloned());
+        }
+    }
+    rig.ask(api.0, api.1, &body);
+    rig.wait(limits::LOOKUP_WAIT);
+    let (sent, id) = (rig.sent_bytes().concat(), LINES.to_be_bytes());
+    let mut hidden = HIDDEN.iter().map(|name| name.as_bytes()).chain([&id[..]]);
+    hidden.any(|hidden| sent.windows(hidden.len()).any(|bytes| bytes == hidden))
+}
+
+#[test]
+fn no_api_passes_a_hidden_name_that_is_repeated_among_allowed_ones() {
+    let (mut open, mut tried) = (Vec::new(), 0);
+    let cases = apis().flat_map(|api| [0, 1, 2].map(|kind| (api, kind)));
+    // The description of a topology is only text. As in Kafka, the transactional id of a Produce counts only with transactional batches.
+    for (api, kind) in cases.filter(|((key, _), kind)| !matches!((key, kind), (93, _) | (0, 2))) {
+        let mut other = ALLOWED;
+        other[kind] = HIDDEN[kind];
+        for order in [[ALLOWED, other, ALLOWED], [other, ALLOWED, other]] {
+            tried += usize::from(reveals(EVERYTHING, api, order));
+            open.extend(reveals(ONLY_ALLOWED, api, order).then_some((api, order)));
+        }
+    }
+    assert!(tried > 300 && open.is_empty(), "{} of {tried}: {open:?}", open.len());
+}
+
+/// Asks twice about an allowed group or transaction. Returns whether the client learns of the hidden topic in the broker's answers.
+fn shows(acls: &str, api: (i16, i16)) -> bool {
+    let mut rig = ruled(acls);
+    let (body, asked) = request(&rig, api, ALLOWED);
+    let message = tables::response(api.0, api.1).expect("offered");
+    let (answer, told) = filled(message, api, (HIDDEN[0], LINES.to_be_bytes()), [ALLOWED[1], ALLOWED[2]]);
+    if asked.is_empty() || asked.contains(&Entity::TopicName) || !told.contains(&Entity::TopicName) {
+        return false;
+    }
+    rig.ask(api.0, api.1, &body);
+    for sent in rig.sent() {
+        rig.answer(&sent, &answer);
+    }
+    texts(&Value::from(rig.reply())).contains(&HIDDEN[0])
+}
+
+#[test]
+fn no_description_of_a_repeated_group_or_transaction_shows_a_hidden_topic() {
+    let describing: Vec<_> = apis().filter(|api| shows(EVERYTHING, *api)).collect();
+    assert!([65, 69, 77, 89].iter().all(|key| describing.contains(&(*key, 0))), "{describing:?}");
+    assert_eq!(Vec::from_iter(describing.into_iter().filter(|api| shows(ONLY_ALLOWED, *api))), []);
 }

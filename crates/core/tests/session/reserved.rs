@@ -17,6 +17,7 @@ use pointsman_core::{
 use pointsman_wire::{
     Entity,
     sample::sample,
+    schema::Message,
     tables,
     value::{Struct, Value},
 };
@@ -25,7 +26,7 @@ use proptest::{prelude::*, test_runner::RngSeed};
 const STATE: &str = "__pointsman-main";
 const REAL_ID: u128 = 0xee;
 const GROUPS: [&str; 2] = ["pointsman-reset-00", "pointsman-copy"];
-const EVERYTHING: &str = "
+pub(crate) const EVERYTHING: &str = "
 - { allow: 'User:*', operations: ALL, topic: '*' }
 - { allow: 'User:*', operations: ALL, group: '*' }
 - { allow: 'User:*', operations: ALL, transactional_id: '*' }
@@ -37,7 +38,7 @@ const SETUPS: [fn() -> Rig; 3] = [
     || with_state(Rig::mesh(&[cluster("primary", None)], routes(&[("*", 0)]), 3)),
 ];
 
-fn with_state(mut rig: Rig) -> Rig {
+pub(crate) fn with_state(mut rig: Rig) -> Rig {
     let topology = rig.view.home().clusters[0].topology.clone();
     let topics = [primary_topics(), vec![topic(STATE, REAL_ID, &[1, 1], 3)]].concat();
     topology.merge(&observation("primary", topics), rig.now);
@@ -48,13 +49,25 @@ fn with_state(mut rig: Rig) -> Rig {
 }
 
 /// A request whose arrays all name this topic or group twice. Also returns the kinds of names in it.
-fn naming(key: i16, version: i16, (topic, id): (&str, [u8; 16]), group: &str) -> (Struct, Vec<Entity>) {
-    let (message, mut named) = (tables::request(key, version).expect("offered"), Vec::new());
+fn naming(key: i16, version: i16, topic: (&str, [u8; 16]), group: &str) -> (Struct, Vec<Entity>) {
+    filled(tables::request(key, version).expect("offered"), (key, version), topic, [group, "tx"])
+}
+
+/// The same for any message and transactional id.
+pub(crate) fn filled(
+    message: &'static Message,
+    (key, version): (i16, i16),
+    (topic, id): (&str, [u8; 16]),
+    [group, transaction]: [&str; 2],
+) -> (Struct, Vec<Entity>) {
+    let mut named = Vec::new();
     let resource = if group == "g" { (2, Entity::TopicName) } else { (32, Entity::GroupId) };
     let body = sample(message, version, &mut |_, field| {
         let entity = match field.name {
             "ReplicaId" | "Acks" | "CurrentLeaderEpoch" => return Some((-1).into()),
-            "KeyType" | "SessionId" | "SessionEpoch" | "ShareSessionEpoch" => return Some(0.into()),
+            "ErrorCode" | "KeyType" | "SessionId" | "SessionEpoch" | "ShareSessionEpoch" => {
+                return Some(0.into());
+            }
             "ResourceType" => return Some(resource.0.into()),
             "ForgottenTopicsData" => return Some(Value::Array(Vec::new())),
             "Name" if key == 20 => return Some(Value::Null),
@@ -66,7 +79,7 @@ fn naming(key: i16, version: i16, (topic, id): (&str, [u8; 16]), group: &str) ->
             Entity::TopicName => Value::from(topic),
             Entity::TopicId => Value::Uuid(id),
             Entity::GroupId => group.into(),
-            Entity::TransactionalId => "tx".into(),
+            Entity::TransactionalId => transaction.into(),
             _ => return None,
         };
         named.push(if entity == Entity::TopicId { Entity::TopicName } else { entity });
@@ -77,7 +90,7 @@ fn naming(key: i16, version: i16, (topic, id): (&str, [u8; 16]), group: &str) ->
 }
 
 /// Each API and version, except logins, ACLs and DescribeQuorum, which is about the metadata log only.
-fn apis() -> impl Iterator<Item = (i16, i16)> {
+pub(crate) fn apis() -> impl Iterator<Item = (i16, i16)> {
     let apis = rules::ours().apis.into_iter().filter(|(key, _)| !matches!(key, 17 | 18 | 29..=31 | 36 | 55));
     apis.flat_map(|(key, (min, max))| (min..=max).map(move |version| (key, version)))
 }
