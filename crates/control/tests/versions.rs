@@ -109,3 +109,16 @@ async fn a_topic_that_is_made_again_while_pointsman_is_down_has_another_id_then(
     assert_eq!(seen(&control, "primary", 2), again);
     control.stop().await;
 }
+
+/// Such a broker accepts any first sequence. An opening batch that is resent after a restart would be written twice there.
+#[tokio::test]
+async fn a_cluster_without_describe_producers_gets_no_opening_batches() {
+    let (primary, secondary) = (Brokers::start("a", 1).await, Brokers::start("b", 1).await);
+    let mut control = Control::start(config(&primary, &secondary)).await;
+    control.until_active("primary").await;
+
+    let snapshot = control.until("an offer", |s| offered(s).0.is_some()).await;
+
+    assert!(snapshot.virtual_clusters[0].home().openings.is_none());
+    control.stop().await;
+}

@@ -307,7 +307,8 @@ pub struct Chain {
     pub commits: Arc<Commits>,
     /// Keeps batches in order over a switch. Shared between snapshots.
     pub order_guard: Arc<OrderGuard>,
-    /// The batches that opened empty logs. Shared between snapshots. `None`: batches are sent without a look at their log.
+    /// The batches that opened empty logs. Shared between snapshots. `None`: the active cluster has no DescribeProducers. Then it
+    /// is older than the rule for empty logs, and batches are sent without a look at their log.
     pub openings: Option<Arc<Openings>>,
     /// Who joined which group where. Shared between snapshots.
     pub members: Arc<Members>,

@@ -8,6 +8,7 @@ use pointsman_core::{
     failover,
     snapshot::{self, Branches, Consumers, Migrated, OneLog, Snapshot, Term},
 };
+use pointsman_wire::ApiKey;
 use std::sync::Arc;
 
 /// The snapshot of this generation. `ours`: the API versions that Pointsman supports.
@@ -75,6 +76,8 @@ fn chain(chain: &Chain, clusters: &[ClusterMonitor]) -> snapshot::Chain {
     let active = settling.or_else(|| serving.and_then(term));
     let is_active =
         |of: &&ClusterMonitor| active.as_ref().is_some_and(|term| term.cluster.name == of.config.name);
+    let versions = monitors.iter().find(is_active).and_then(ClusterMonitor::api_versions);
+    let lists_producers = versions.is_none_or(|of| of.newest(ApiKey::DESCRIBE_PRODUCERS).is_some());
     snapshot::Chain {
         produce: monitors.iter().find(is_active).and_then(|of| of.config.produce),
         last: machine.last().and_then(term),
@@ -88,7 +91,7 @@ fn chain(chain: &Chain, clusters: &[ClusterMonitor]) -> snapshot::Chain {
         groups: handover.groups.clone(),
         commits: handover.commits.clone(),
         order_guard: handover.order_guard.clone(),
-        openings: Some(handover.openings.clone()),
+        openings: lists_producers.then(|| handover.openings.clone()),
         members: handover.members.clone(),
         clusters,
     }

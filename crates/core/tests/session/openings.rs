@@ -2,11 +2,11 @@
 
 use crate::{
     bodies::{TopicPartitions, errors, good},
-    harness::{Rig, Sent},
+    harness::{Rig, Sent, cluster, primary_topics},
     produce_stream::{ONE, feed, frame},
     producer_ids::{id_of, produce_records, records, sound},
 };
-use pointsman_core::{chain::producer_ids::ProducerIds, limits, snapshot::VirtualCluster};
+use pointsman_core::{chain::producer_ids::ProducerIds, limits, rules, snapshot::VirtualCluster};
 use pointsman_wire::{batch::BatchHeader, value::Struct};
 use std::sync::Arc;
 
@@ -170,6 +170,20 @@ fn what_the_leader_knows_decides_for_whole_and_streamed_requests() {
         assert!(rig.receive(&mut rest));
         assert_eq!((written(&mut rig), codes(&mut rig)), (vec![expected], vec![0]), "{end:?} {producers:?}");
     }
+}
+
+#[test]
+fn an_opening_batch_is_recognised_although_another_cluster_lacks_describe_producers() {
+    let mut offered = rules::ours();
+    offered.apis.remove(&61);
+    let mut rig = Rig::offering(cluster("primary", Some(primary_topics())), offered);
+    rig.switch();
+    restart(&mut rig);
+
+    rig.ask(0, 9, &batch(ONE, 10));
+
+    describe(&mut rig, Ok(1), Ok(&[OPENING]));
+    assert_eq!(written(&mut rig), [(OPENING, 0)]);
 }
 
 #[test]

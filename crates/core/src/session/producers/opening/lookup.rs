@@ -63,8 +63,13 @@ impl Lookup {
     /// The requests to send, which count as due from here on.
     pub(super) fn questions(&mut self, offered: &ApiVersions) -> Vec<(Peer, (ApiKey, i16), Struct)> {
         let mut questions = Vec::new();
-        for key in [ApiKey::LIST_OFFSETS, ApiKey::DESCRIBE_PRODUCERS] {
-            let Some(version) = offered.newest(key) else { continue };
+        // Clients are not offered DescribeProducers if any cluster lacks it, but one that gets opening batches has it.
+        let apis = [
+            (ApiKey::LIST_OFFSETS, offered.newest(ApiKey::LIST_OFFSETS)),
+            (ApiKey::DESCRIBE_PRODUCERS, Some(0)),
+        ];
+        for (key, version) in apis {
+            let Some(version) = version else { continue };
             let mut leaders: BTreeMap<Peer, BTreeMap<&str, Vec<i32>>> = BTreeMap::new();
             for ((topic, index), candidate) in &mut self.candidates {
                 if key == ApiKey::LIST_OFFSETS || candidate.needs_producers {
