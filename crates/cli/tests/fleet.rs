@@ -6,6 +6,7 @@ mod identical;
 mod migration;
 mod one_log;
 mod peers;
+mod recreated;
 mod rejoin;
 mod replicated;
 mod reset;

@@ -31,6 +31,8 @@ pub enum Request {
     Status(oneshot::Sender<Status>),
     /// The logs of a chain with `positions: one_log`.
     Logs(ChainId, oneshot::Sender<Result<OneLog, NoLogs>>),
+    /// Polls the topics of a cluster. The answer comes after that.
+    PollTopics(Arc<str>, oneshot::Sender<()>),
     /// The snapshot that was published last.
     Snapshot(oneshot::Sender<Arc<Snapshot>>),
     /// Plans and applies a valid configuration.
@@ -228,6 +230,14 @@ impl Handle {
         let (reply, answer) = oneshot::channel();
         self.requests.send(Request::Logs(ChainId::home(&name), reply)).await.map_err(|_| ShuttingDown)?;
         answer.await.map_err(|_| ShuttingDown)
+    }
+
+    /// Polls the topics of a cluster, and waits for that up to [`SURVEY_WAIT`].
+    pub(crate) async fn poll_topics(&self, cluster: Arc<str>) {
+        let (reply, answer) = oneshot::channel();
+        if self.requests.send(Request::PollTopics(cluster, reply)).await.is_ok() {
+            let _ = timeout(SURVEY_WAIT, answer).await;
+        }
     }
 
     pub(crate) async fn usage_of_others(

@@ -291,3 +291,22 @@ async fn a_forced_cluster_serves_without_quorum_over_a_restart_too() {
     operated.control.until_active("primary").await;
     operated.stop().await;
 }
+
+#[tokio::test]
+async fn offsets_looks_again_before_it_says_that_there_is_no_topic() {
+    let (primary, secondary) = (Brokers::start("a", 1).await, Brokers::start("b", 1).await);
+    let mut config = config(&primary, &secondary);
+    config.virtual_clusters[0].positions = pointsman_core::config::Positions::OneLog;
+    let mut operated = Operated::start(config, TestFence(true)).await;
+    operated.control.until_active("primary").await;
+    let ends = operated.control.snapshots.borrow().clusters[0].ends.clone();
+    operated.control.until_status("a poll", |_| ends.end("orders", 0).is_some()).await;
+
+    primary.set_topics(&[("orders", 6), ("new", 1)]);
+
+    for (topic, expected) in [("new", 200), ("missing", 404)] {
+        let (code, body) = operated.ask(&format!("GET /v1/virtual-clusters/main/offsets/{topic}"), "").await;
+        assert_eq!(code, expected, "{body}");
+    }
+    operated.stop().await;
+}

@@ -46,7 +46,13 @@ pub(super) async fn offsets(State(api): State<Api>, path: Result<Path<Names>, Pa
         Ok(Err(why)) => return refusal(&name, &why),
         Err(error) => return shutting_down(error),
     };
-    match (TopicOffsets::of(&topic, &logs), group) {
+    let mut offsets = TopicOffsets::of(&topic, &logs);
+    if let (None, Some(home)) = (&offsets, logs.term(logs.clusters.home)) {
+        // It may be new, and used only through other instances.
+        api.handle.poll_topics(home.cluster.name.clone()).await;
+        offsets = TopicOffsets::of(&topic, &logs);
+    }
+    match (offsets, group) {
         (Some(offsets), None) => Json(offsets).into_response(),
         (Some(offsets), Some(group)) => match api.resets.committed(&name, &group).await {
             Ok(all) => {

@@ -66,6 +66,7 @@ async fn given_for(name: &str, status: Status, applied: Applied, access: Access)
                     drop(reply.send(obey(name.virtual_cluster(), order.command)));
                 }
                 Request::Snapshot(reply) => drop(reply),
+                Request::PollTopics(_, reply) => drop(reply),
                 Request::Migrate(.., reply) => drop(reply),
                 Request::PreviewChain(..) | Request::AddChain(..) => {}
                 Request::RollCall(reply) => drop(reply.send(vec!["proxy-3".into()])),

@@ -249,6 +249,13 @@ impl Reconciler {
             Request::Logs(chain, reply) => {
                 let _ = reply.send(self.logs(&chain));
             }
+            Request::PollTopics(cluster, reply) => {
+                let Some(poll) = self.cluster(&cluster).map(|of| of.refresher.poll()) else { return };
+                self.around.tasks.spawn(async move {
+                    poll.await;
+                    let _ = reply.send(());
+                });
+            }
             Request::Apply(config, reply) => {
                 let _ = reply.send(self.configure(&config));
             }

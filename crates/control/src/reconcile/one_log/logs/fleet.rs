@@ -171,3 +171,40 @@ impl ChainLogs {
         self.shared.as_ref().map_or(0, |shared| shared.rejoined)
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use pointsman_core::{
+        cluster::topology::{Observation, Partition, Topic},
+        one_log::ChainSwitch,
+    };
+
+    #[test]
+    fn a_follower_notifies_the_fleet_once_of_a_topic_that_was_created_again() {
+        let (orders, name) = (Arc::<str>::from("orders"), Arc::<str>::from("b"));
+        let (cluster, journal) =
+            (Cluster { name: name.clone(), ..Cluster::default() }, Arc::new(Journal::default()));
+        let observe = |id| {
+            let (id, partitions) = (uuid::Uuid::from_u128(id), vec![Partition::UNKNOWN]);
+            let topics = vec![Topic { name: orders.clone(), id, partitions }];
+            let brokers = vec![(0, "127.0.0.1:1".parse().expect("an address"), None)];
+            let seen = Observation { brokers, topics, all_topics: true, ..Observation::default() };
+            cluster.topology.merge(&seen, Now::ZERO);
+        };
+        let mut logs = ChainLogs::new(None, Some(&name), &["a".into(), name.clone()], Now::ZERO);
+        let topics = Some([(orders.clone(), 1)].into());
+        logs.logs = logs.logs.switched(&ChainSwitch { to: ClusterId(1), topics, ..ChainSwitch::default() });
+        logs.share(journal.clone());
+        observe(1);
+        logs.compare_topics(&cluster, 1, Now::ZERO);
+
+        let facts = [1, 2, 2].map(|id| {
+            observe(id);
+            logs.share_replaced(&cluster);
+            journal.take(&mut 1_000)
+        });
+
+        assert_eq!(facts, [vec![], vec![Fact::TopicReplaced(name, orders)], vec![]]);
+    }
+}
