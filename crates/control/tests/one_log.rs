@@ -3,6 +3,8 @@
 #[path = "one_log/span_limit.rs"]
 mod span_limit;
 mod support;
+#[path = "one_log/tables.rs"]
+mod tables;
 
 use pointsman_control::{
     handle::Applied,

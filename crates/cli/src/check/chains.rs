@@ -7,7 +7,7 @@ use pointsman_core::{
         api_versions::{FeatureDifferences, compare_offers},
         topology::{TopicDifference, compare_topics},
     },
-    config::{Replication, VirtualClusterConfig},
+    config::{Positions, Replication, VirtualClusterConfig},
     offsets::CleanupPolicies,
     rules,
 };
@@ -39,7 +39,27 @@ fn chain_lines(v: &VirtualClusterConfig, chain: &[Arc<str>], reports: &Reports, 
     for (name, standby) in standbys.iter().filter_map(|name| Some((name, report(name)?))) {
         good &= standby_lines(v, (first, preferred), (name, standby), out);
     }
+    if v.positions == Positions::OneLog && v.replication == Replication::None && !standbys.is_empty() {
+        for (name, report) in chain.iter().filter_map(|name| Some((name, report(name)?))) {
+            good &= policy_lines(v, name, report, out);
+        }
+    }
     good
+}
+
+/// Returns whether a cluster says which of its topics are compacted. One log would treat the others as plain ones.
+fn policy_lines(v: &VirtualClusterConfig, name: &str, report: &Report, out: &mut String) -> bool {
+    let topics = report.topology.iter().flat_map(|topology| topology.topics.keys());
+    let is_known =
+        |topic: &str| report.settings.get(topic).is_some_and(|of| of.contains_key("cleanup.policy"));
+    let is_good = topics.filter(|topic| !topic.starts_with("__")).all(|topic| is_known(topic));
+    if !is_good {
+        let title = format!(
+            "{name} does not say which topics are compacted, so a failover can reorder them; give its user DescribeConfigs on all topics"
+        );
+        listed(v, &title, &[], out);
+    }
+    is_good
 }
 
 /// Compares a standby with the first cluster of the chain.

@@ -221,6 +221,32 @@ async fn a_live_check_shows_who_answers_and_what_a_standby_lacks() {
 }
 
 #[tokio::test]
+async fn one_log_fails_the_live_check_unless_each_cluster_says_which_topics_are_compacted() {
+    let one_log = FILE.replace("listen:", "positions: one_log, listen:");
+    for (text, silent, expected) in
+        [(&*one_log, "secondary", false), (&one_log, "", true), (FILE, "secondary", true)]
+    {
+        let file = given("policies", text);
+        let (config, _) = check(&file).expect("a valid file");
+        let policy = || ("orders".into(), BTreeMap::from([("cleanup.policy", "delete".to_owned())]));
+        let ask = async |cluster: &ClusterConfig| Report {
+            topology: Some(Arc::new(topology(&[("orders", 1), ("__consumer_offsets", 1)]))),
+            settings: (*cluster.name != *silent).then(policy).into_iter().collect(),
+            ..Report::default()
+        };
+
+        let (report, good) = ask_live(&config, ask, async |_| None).await;
+
+        assert_eq!(
+            (good, !report.contains("give its user DescribeConfigs")),
+            (expected, expected),
+            "{report}"
+        );
+        std::fs::remove_file(file).expect("the file");
+    }
+}
+
+#[tokio::test]
 async fn advertised_names_that_do_not_resolve_are_warned_of() {
     let file = given("names", &FILE.replace("listen:", "advertise: 'b{slot}.example.com', listen:"));
     let (config, _) = check(&file).expect("a valid file");

@@ -61,6 +61,8 @@ struct Shared {
     /// The topics that each Metadata request with topics asked for; none: all.
     asked_for: Mutex<Vec<Vec<String>>>,
     paused: Vec<watch::Sender<bool>>,
+    /// The partition for which ListOffsets is refused.
+    withheld: Mutex<Option<i32>>,
 }
 
 pub(crate) struct Brokers {
@@ -96,6 +98,7 @@ impl Brokers {
             incarnation: AtomicU8::new(0),
             asked_for: Mutex::default(),
             paused: (0..count).map(|_| watch::channel(false).0).collect(),
+            withheld: Mutex::default(),
         });
         Self { shared, running: Mutex::new((0..count).map(|_| None).collect()) }
     }
@@ -125,6 +128,11 @@ impl Brokers {
     /// As SIGSTOP and SIGCONT.
     pub(crate) fn pause(&self, node: usize, paused: bool) {
         self.shared.paused[node].send_replace(paused);
+    }
+
+    /// No broker reports the offsets of this partition.
+    pub(crate) fn withhold(&self, partition: Option<i32>) {
+        *self.shared.withheld.lock().unwrap() = partition;
     }
 
     pub(crate) fn set_mood(&self, mood: Mood) {
@@ -270,6 +278,7 @@ impl Shared {
             let offset = if p.int("Timestamp") == -1 { end } else { start };
             let led = *self.mood.lock().unwrap() != Mood::LedInName;
             let leads = led && usize::try_from(index).unwrap() % brokers == node;
+            let leads = leads && *self.withheld.lock().unwrap() != Some(index);
             Struct::new()
                 .with("PartitionIndex", index)
                 .with("ErrorCode", if leads { 0i64 } else { 6 })

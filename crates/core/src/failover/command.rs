@@ -47,6 +47,9 @@ pub enum Refusal {
     /// It has no quorum.
     #[error("{0} has no quorum")]
     NoQuorum(Arc<str>),
+    /// It was lost, and has not reported since where a compacted log ends.
+    #[error("{0} has not reported the end offsets of its compacted topics since its return")]
+    EndsUnknown(Arc<str>),
     /// There was another switch since the generation that the operator looked at.
     #[error("decided for generation {seen}, but generation {since} switched")]
     Outdated {
@@ -85,6 +88,7 @@ impl Refusal {
             Self::NotInChain(_) => "not_in_chain",
             Self::AlreadyActive(_) => "already_active",
             Self::NoQuorum(_) => "no_quorum",
+            Self::EndsUnknown(_) => "ends_unknown",
             Self::Outdated { .. } => "outdated",
             Self::NothingPreferred => "nothing_preferred",
             Self::Switching => "switching",
@@ -102,6 +106,9 @@ impl Refusal {
             Self::NotInChain(_) => "name a cluster of its chain; the status lists them",
             Self::AlreadyActive(_) => "nothing to do",
             Self::NoQuorum(_) => "see its brokers in the status; `force` switches to it all the same",
+            Self::EndsUnknown(_) => {
+                "ask again when their partitions have leaders; `force` can put old values last"
+            }
             Self::Outdated { .. } => "look at the status again, and decide anew",
             Self::NothingPreferred => "see the brokers of the preferred clusters in the status",
             Self::Switching => "ask again in a moment",

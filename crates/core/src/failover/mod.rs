@@ -33,6 +33,7 @@ mod tests;
 
 pub use command::{Command, Refusal};
 pub use drain::{Consumers, Drained, Ended, Term};
+pub use policy::Unready;
 pub use saved::{Phases, Saved};
 pub use switch::{Reason, Switch};
 
@@ -155,7 +156,7 @@ pub struct Machine {
     rules: FailoverConfig,
     seen: HashMap<Arc<str>, Seen>,
     /// See [`Machine::set_unready`].
-    unready: Vec<Arc<str>>,
+    unready: Vec<(Arc<str>, Unready)>,
     /// See [`Machine::set_full_topic`].
     full_topic: Option<Arc<str>>,
     phase: Phase,

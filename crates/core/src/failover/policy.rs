@@ -4,6 +4,15 @@ use super::{Failback, Machine, Reason, Refusal, Standing};
 use crate::{Now, limits::RETURN_WAIT};
 use std::sync::Arc;
 
+/// What a cluster has not reported since its return.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Unready {
+    /// Some end offsets. An automatic failback waits for `hold` plus [`RETURN_WAIT`].
+    Ends,
+    /// The end of a compacted log. No planned move goes there: the last records of that log would follow newer ones.
+    TableEnds,
+}
+
 impl Machine {
     /// The standing of a cluster, as the machine knows it.
     pub fn standing(&self, cluster: &str) -> Standing {
@@ -31,9 +40,17 @@ impl Machine {
         (now >= at).then_some((Some(to), Reason::Failback))
     }
 
-    /// Sets the clusters whose automatic failback waits for `hold` plus [`RETURN_WAIT`]. They may still be lost.
-    pub fn set_unready(&mut self, clusters: Vec<Arc<str>>) {
+    /// Sets the clusters that planned moves wait for. They may still be lost.
+    pub fn set_unready(&mut self, clusters: Vec<(Arc<str>, Unready)>) {
         self.unready = clusters;
+    }
+
+    fn unready(&self, cluster: &str) -> Option<Unready> {
+        self.unready.iter().find(|(name, _)| **name == *cluster).map(|(_, why)| *why)
+    }
+
+    fn check_ends(&self, to: Arc<str>) -> Result<Arc<str>, Refusal> {
+        if self.unready(&to) == Some(Unready::TableEnds) { Err(Refusal::EndsUnknown(to)) } else { Ok(to) }
     }
 
     /// Sets the topic whose logs have no room for more spans. While there is one, only a failover or a forced switch moves the chain.
@@ -50,7 +67,11 @@ impl Machine {
         let preferred = self.chain.iter().take_while(|c| &***c != active);
         let ripe = preferred.filter_map(|c| {
             let seen = self.seen.get(c).filter(|s| s.standing == Standing::Quorum)?;
-            let ready = if self.unready.contains(c) { seen.since + RETURN_WAIT } else { seen.since };
+            let ready = match self.unready(c) {
+                None => seen.since,
+                Some(Unready::Ends) => seen.since + RETURN_WAIT,
+                Some(Unready::TableEnds) => return None,
+            };
             Some((ready.max(self.activated) + self.rules.hold, c.clone()))
         });
         ripe.min_by_key(|(at, _)| *at)
@@ -77,10 +98,7 @@ impl Machine {
         if self.standing(&to) != Standing::Quorum && !force {
             return Err(Refusal::NoQuorum(to));
         }
-        if !force {
-            self.check_spans()?;
-        }
-        Ok(to)
+        if force { Ok(to) } else { self.check_spans().and_then(|()| self.check_ends(to)) }
     }
 
     pub(super) fn check_failback(&self) -> Result<Arc<str>, Refusal> {
@@ -88,7 +106,7 @@ impl Machine {
         let preferred = self.chain.iter().take_while(|c| Some(*c) != self.active());
         let mut with_quorum = preferred.filter(|c| self.standing(c) == Standing::Quorum);
         let to = with_quorum.next().cloned().ok_or(Refusal::NothingPreferred)?;
-        self.check_spans().map(|()| to)
+        self.check_spans().and_then(|()| self.check_ends(to))
     }
 
     /// A command that leaves a lost cluster is a failover, so it needs no room.

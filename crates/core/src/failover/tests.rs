@@ -171,21 +171,34 @@ fn a_failback_waits_longer_for_each_cluster_that_is_not_ready() {
     world.standing("c", Standing::Quorum);
     world.fenced();
     world.standing("b", Standing::Quorum);
-    world.machine.set_unready(vec!["b".into()]);
+    world.machine.set_unready(vec![("b".into(), Unready::Ends)]);
     assert_eq!(world.machine.failback(), Some((40 * S, "b".into())));
 
     world.now = S;
     world.standing("a", Standing::Quorum);
     assert_eq!(world.machine.failback(), Some((31 * S, "a".into())));
-    world.machine.set_unready(vec!["a".into(), "b".into()]);
+    world.machine.set_unready(vec![("a".into(), Unready::Ends), ("b".into(), Unready::Ends)]);
     assert_eq!(world.machine.failback(), Some((40 * S, "b".into())));
 
     world.standing("a", Standing::Lost);
     world.standing("a", Standing::Quorum);
     assert_eq!(world.machine.failback(), Some((40 * S, "b".into())), "a return changes nothing");
 
-    world.machine.set_unready(vec!["b".into()]);
+    world.machine.set_unready(vec![("b".into(), Unready::Ends)]);
     assert_eq!(world.machine.failback(), Some((31 * S, "a".into())));
+}
+
+#[test]
+fn only_force_or_a_failover_goes_to_a_cluster_whose_tables_have_unknown_ends() {
+    let mut world = World::serving();
+    world.machine.set_unready(vec![("b".into(), Unready::TableEnds)]);
+    let checked = [false, true].map(|force| world.machine.check_switch("b".into(), None, force));
+    assert_eq!(checked, [Err(Refusal::EndsUnknown("b".into())), Ok("b".into())]);
+
+    world.standing("a", Standing::Lost);
+    world.fenced();
+
+    assert_eq!(world.machine.active(), Some(&"b".into()));
 }
 
 #[test]

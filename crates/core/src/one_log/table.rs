@@ -2,12 +2,29 @@
 //!
 //! What a cluster brings late gets the free numbers behind its own span. Readers that have gone on do not get it.
 
-use super::{ClusterId, Clusters, Log, OPEN, Span, switch::ROOM};
+use super::{ChainSwitch, ClusterId, Clusters, Log, Logs, OPEN, Span, switch::ROOM};
+use crate::offsets::LogOffsets;
 
 /// No failover with a known end leaves a gap like this.
 const GAP_OF_DOUBT: i64 = 2 * ROOM;
 /// Each span takes one number more than it has records. So a few dropped spans without records leave a gap below this.
 const GAP_OF_EMPTY_SPANS: i64 = 10;
+
+impl ChainSwitch {
+    /// Whether producers return to a cluster that has a span of a table. Its records behind the last poll would then follow newer ones.
+    pub fn returns_tables(&self, logs: &Logs) -> bool {
+        let mut tables = self.tables.iter().filter_map(|topic| logs.of(topic)).flatten();
+        self.to != self.from && tables.any(|log| log.end_on(self.to).is_some())
+    }
+
+    /// Replaces the polled ends of the tables on `to` by those that were read for this switch.
+    pub fn take_table_ends(&mut self, ends: &LogOffsets) {
+        let Some(holding) = self.live.get_mut(&self.to) else { return };
+        for topic in &self.tables {
+            ends.of(topic).for_each(|(partition, end)| holding.ends.set(topic, partition, end));
+        }
+    }
+}
 
 impl Log {
     /// The log in which the last span of a standby ends at `end`, as far as the free numbers behind it allow.

@@ -74,6 +74,8 @@ pub(crate) struct ChainLogs {
     blocked: BTreeMap<ClusterId, (Now, Now)>,
     /// For each cluster that came back and is not live yet.
     kept: BTreeMap<ClusterId, Kept>,
+    /// The reads of each cluster's ends at its return, until all its compacted logs have a later one. It may be live by then.
+    returned_at: BTreeMap<ClusterId, i64>,
     /// When clusters that are back may be taken in, if that was tried in vain before.
     pub(super) retry_at: Now,
     /// When readers no longer wait for groups to join again.
@@ -133,6 +135,7 @@ impl ChainLogs {
             joined_check,
             started: now,
             kept: BTreeMap::new(),
+            returned_at: BTreeMap::new(),
             retry_at: Now::ZERO,
             settling: None,
             settled: None,
@@ -221,11 +224,11 @@ impl ChainLogs {
 
     /// Where the logs of a cluster ended that came back at `back`.
     pub(super) fn note_return(&mut self, id: ClusterId, back: Now, cluster: &Cluster) -> &mut Kept {
-        let kept = self.kept.entry(id).or_insert_with(|| Kept::new(back, cluster));
-        if kept.back != back {
-            *kept = Kept::new(back, cluster);
+        if self.kept.get(&id).is_none_or(|kept| kept.back != back) {
+            self.kept.remove(&id);
+            self.returned_at.insert(id, cluster.ends.reads());
         }
-        kept
+        self.kept.entry(id).or_insert_with(|| Kept::new(back, cluster))
     }
 
     /// Whether all partitions of a cluster have reported their end offsets since it came back at `back`.

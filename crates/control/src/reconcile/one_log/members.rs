@@ -27,19 +27,14 @@ enum Change {
 }
 
 impl Chain {
-    /// Tells the machine which clusters are left out and have not reported their end offsets yet. It must know that before each step,
+    /// Tells the machine which clusters were left out and have not reported their end offsets yet. It must know that before each step,
     /// because the step that reports a return can already fail back.
     pub(in super::super) fn note_unready(&mut self, clusters: &[ClusterMonitor]) {
-        let logs = self.one_log.as_ref().filter(|_| !self.is_replicated());
-        let is_unready = |cluster: &&ClusterMonitor| {
-            let name = &cluster.config.name;
-            logs.is_some_and(|logs| {
-                self.clusters.contains(name)
-                    && !logs.is_live(name)
-                    && !logs.knows_ends(name, cluster.health.verdict().since)
-            })
-        };
-        let unready = clusters.iter().filter(is_unready).map(|cluster| cluster.config.name.clone()).collect();
+        let is_replicated = self.is_replicated();
+        let mut logs = self.one_log.as_mut().filter(|_| !is_replicated);
+        let members = clusters.iter().filter(|cluster| self.clusters.contains(&cluster.config.name));
+        let unready =
+            members.filter_map(|of| Some((of.config.name.clone(), logs.as_mut()?.unready(of)?))).collect();
         self.machine.set_unready(unready);
     }
 }

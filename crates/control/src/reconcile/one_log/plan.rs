@@ -7,7 +7,7 @@ use super::{
 use crate::clock::Clock;
 use pointsman_core::{
     health::Standing,
-    one_log::{ChainSwitch, ClusterId, Clusters, Holding, Topics},
+    one_log::{ChainSwitch, ClusterId, Clusters, Holding, Logs, Topics},
 };
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -96,14 +96,18 @@ impl Plan {
     }
 }
 
-/// Tells a switch which topics are compacted, and reports the records that their running readers will not get.
+/// Tells a switch which topics are compacted.
 fn add_tables(logs: &ChainLogs, clusters: &[ClusterMonitor], switch: &mut ChainSwitch, known: &mut Topics) {
     for policies in logs.policies(clusters) {
         policies.topics(Some(true)).for_each(|topic| known.set_table(topic, true));
     }
     switch.tables = known.tables().cloned().collect();
+}
+
+/// Reports the records of compacted topics that their running readers will not get.
+pub(super) fn report_passed_over(switch: &ChainSwitch, before: &Logs, known: &mut Topics) {
     for topic in &switch.tables {
-        if let records @ 1.. = switch.passed_over(logs.logs(), topic) {
+        if let records @ 1.. = switch.passed_over(before, topic) {
             known.add_passed_over(topic, records, Clock::unix_ms() / 1000);
             tracing::warn!(
                 "running consumers of the compacted topic {topic} may have passed over up to {records} records; let them read it \

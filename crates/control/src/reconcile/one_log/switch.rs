@@ -13,7 +13,7 @@
 use super::{
     super::{chain::Chain, events::Event, publish, reconciler::Reconciler},
     members::can_switch,
-    plan::Plan,
+    plan::{Plan, report_passed_over},
     switched::SwitchedLogs,
 };
 use pointsman_core::{
@@ -132,7 +132,7 @@ impl Reconciler {
         let chain = &self.chains[at];
         let Some(logs) = &chain.one_log else { return };
         let plan = Plan::new(logs, &self.clusters, chain, to, generation);
-        let Some(Plan { mut switch, clusters, returned, gone, topics }) = plan else { return };
+        let Some(Plan { mut switch, clusters, returned, gone, mut topics }) = plan else { return };
         let old = self.clusters.iter().find(|c| logs.id(&c.config.name) == Some(switch.from));
         let verdict = old.filter(|_| self.fleet.is_some()).map(|old| old.health.verdict());
         // A new leader does not know whether the cluster has settled.
@@ -142,6 +142,8 @@ impl Reconciler {
         let ends = old.zip(settled).map(|(old, is_exact)| {
             (old.poller.asker().final_ends(logs.quiet_since), old.shared.ends.clone(), is_exact)
         });
+        let new = self.clusters.iter().find(|c| *c.config.name == *to && switch.returns_tables(logs.logs()));
+        let new_ends = new.map(|new| new.poller.asker().final_ends(None));
         let (mut before, id, events) = (logs.logs().clone(), chain.id.clone(), self.events.clone());
         gone.iter().for_each(|topic| before.remove(topic));
         self.around.tasks.spawn(async move {
@@ -161,6 +163,10 @@ impl Reconciler {
             if is_blind {
                 switch.forget_ends();
             }
+            if let Some(ends) = new_ends {
+                switch.take_table_ends(&timeout(2 * ENDS_WAIT, ends).await.unwrap_or_default());
+            }
+            report_passed_over(&switch, &before, &mut topics);
             let logs = tokio::task::spawn_blocking(move || before.switched(&switch)).await;
             let logs = logs.unwrap_or_else(|error| {
                 // Clients would wait for ever.

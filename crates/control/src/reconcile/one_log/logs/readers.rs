@@ -4,6 +4,7 @@ use super::ChainLogs;
 use crate::reconcile::cluster::ClusterMonitor;
 use pointsman_core::{
     Now,
+    failover::Unready,
     health::Standing,
     offsets::{CleanupPolicies, Groups},
     one_log::{ClusterId, Outage},
@@ -48,6 +49,31 @@ impl ChainLogs {
             return false;
         }
         self.topics.learn_policies(&policies, &self.logs)
+    }
+
+    /// What a cluster that was left out has not reported since its return.
+    pub(in super::super) fn unready(&mut self, cluster: &ClusterMonitor) -> Option<Unready> {
+        let (name, back) = (&cluster.config.name, cluster.health.verdict().since);
+        let (id, is_live) = (self.id(name)?, self.is_live(name));
+        let is_noted = is_live || self.kept.get(&id).is_some_and(|kept| kept.back == back);
+        let reads = if is_noted { self.returned_at.get(&id).copied() } else { Some(i64::MAX) };
+        if reads.is_some_and(|reads| self.lacks_table_end(id, cluster, reads)) {
+            return Some(Unready::TableEnds);
+        }
+        self.returned_at.remove(&id);
+        (!is_live && !self.knows_ends(name, back)).then_some(Unready::Ends)
+    }
+
+    /// Whether a compacted log has a span on a cluster, whose end was not read there after `reads`.
+    fn lacks_table_end(&self, id: ClusterId, cluster: &ClusterMonitor, reads: i64) -> bool {
+        let topology = cluster.shared.topology.load();
+        self.topics.tables().any(|topic| {
+            let listed = topology.topics.get(topic).map_or(0, |topic| topic.partitions.len());
+            let logs = (0..).map_while(|partition| Some((partition, self.logs.get(topic, partition)?)));
+            logs.take(if cluster.has_topics { listed } else { usize::MAX }).any(|(partition, log)| {
+                log.end_on(id).is_some() && cluster.shared.ends.end_after(topic, partition, reads).is_none()
+            })
+        })
     }
 
     /// Notes the spans that a cluster has emptied, so that nobody waits for them after a restart. Returns whether that has changed.
