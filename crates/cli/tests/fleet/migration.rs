@@ -110,8 +110,15 @@ async fn with_stalled_instance(test: &str, report: &str) -> Option<(World, [u8; 
 
 /// Waits until a cluster has got further records.
 async fn grows(cluster: &Cluster) {
-    let goal = log(cluster, 0).await.len() + 10;
-    timeout(LIMIT, async { while log(cluster, 0).await.len() < goal {} }).await.expect("records arrive");
+    let admin = Admin::new(ClientConfig::new(cluster.bootstrap().split(',')));
+    let records = async || admin.end_offsets(TOPIC).await.expect("the end offsets").values().sum::<i64>();
+    let (goal, mut looks) = (records().await + 10, interval(Duration::from_millis(50)));
+    let grown = async {
+        while records().await < goal {
+            looks.tick().await;
+        }
+    };
+    timeout(LIMIT, Box::pin(grown)).await.expect("records arrive");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

@@ -129,9 +129,18 @@ pub(crate) fn produce_until(ground: &Ground, stopped: watch::Receiver<bool>) -> 
 
 /// Like [`produce_until`], with any client.
 pub(crate) fn produce_live(client: ClientConfig, stopped: watch::Receiver<bool>) -> JoinHandle<usize> {
+    produce_every(Duration::from_millis(2), client, stopped)
+}
+
+/// Like [`produce_live`], with this time between two records.
+pub(crate) fn produce_every(
+    pace: Duration,
+    client: ClientConfig,
+    stopped: watch::Receiver<bool>,
+) -> JoinHandle<usize> {
     let producer = Producer::start(ProducerConfig::new(client, TOPIC));
     tokio::spawn(async move {
-        let (mut tick, mut deliveries) = (interval(Duration::from_millis(2)), Vec::new());
+        let (mut tick, mut deliveries) = (interval(pace), Vec::new());
         while !*stopped.borrow() {
             tick.tick().await;
             let number = deliveries.len();

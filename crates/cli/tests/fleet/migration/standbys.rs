@@ -11,6 +11,8 @@ use pointsman_sandbox::{
 
 const ONE_LOG: &str = "failover: { failback: manual, hold: 1s }\n    positions: one_log";
 const IDENTICAL: &str = "failover: { failback: manual, catch_up: 20s }\n    replication: identical_offsets";
+/// Between two records. Tests with several instances last long, and read everything again at their end.
+const PACE: Duration = Duration::from_millis(40);
 const NAMES: [&str; 4] = ["primary", "secondary", "primary-b", "secondary-b"];
 
 /// A fleet with the chains `[primary, primary-b]` and `[secondary, secondary-b]`. Each cluster has one broker and the topic.
@@ -114,7 +116,7 @@ impl Load {
         let ((stop, stopped), mut following) = (watch::channel(false), Following::start(world.client(group)));
         following.until_read(&produce(world.client(producer), "before", PARTITIONS).await).await;
         until_committed(world.client(producer)).await;
-        Self { stop, producing: ground::produce_live(world.client(producer), stopped), following }
+        Self { stop, producing: ground::produce_every(PACE, world.client(producer), stopped), following }
     }
 
     /// Waits until the group has every record. Returns their number, and what it got.
