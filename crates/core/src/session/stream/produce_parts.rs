@@ -62,6 +62,7 @@ impl Session {
             // It is only read, so that the order guard learns of its batches.
             let _ = self.exchange(id).map(|exchange| request.form.translate(exchange, cx));
         } else {
+            // As for a whole request, only the send stages run again after a hold.
             if held.is_none()
                 && let Err(stop) = self.chain_stages(&mut request, cx)
             {
