@@ -17,8 +17,6 @@ use std::sync::Arc;
 use tokio::{sync::watch, time::sleep};
 use uuid::Uuid;
 
-const LEADER_NOT_AVAILABLE: i16 = 5;
-
 /// What is read, and where the results go.
 pub(crate) struct Reader {
     pub(crate) cluster: Arc<str>,
@@ -102,7 +100,7 @@ impl Reader {
                 let servers: Vec<_> =
                     topology.brokers.values().map(|broker| broker.address.clone()).collect();
                 let opened = Partition::open(&self.dialer, &servers, topic).await?;
-                let mut partition = opened.ok_or(CallError::Code(LEADER_NOT_AVAILABLE))?;
+                let mut partition = opened.ok_or_else(CallError::no_leader)?;
                 let offsets = partition.offsets().await?;
                 if !(offsets.start..=offsets.end).contains(&progress.next) {
                     progress.next = offsets.start;
@@ -136,7 +134,7 @@ fn choose<'a>(topology: &'a Topology, source: &str) -> Result<&'a Arc<Topic>, St
 
 fn unreadable(topic: &str, error: &CallError) -> String {
     match error {
-        CallError::Code(TOPIC_AUTHORIZATION_FAILED) => {
+        CallError::Code { code: TOPIC_AUTHORIZATION_FAILED, .. } => {
             format!("{topic} cannot be read; allow Pointsman's user to read it")
         }
         _ => format!("{topic} cannot be read: {error}"),
@@ -185,6 +183,9 @@ mod tests {
 
     #[test]
     fn a_missing_permission_is_named() {
-        assert!(unreadable("a", &CallError::Code(29)).ends_with("allow Pointsman's user to read it"));
+        assert!(
+            unreadable("a", &CallError::code(pointsman_wire::ApiKey::FETCH, 29))
+                .ends_with("allow Pointsman's user to read it")
+        );
     }
 }

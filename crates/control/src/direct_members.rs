@@ -4,16 +4,19 @@
 //! other member that Pointsman has not seen may have joined before a restart, so it is only a reason for a warning. The client's host says
 //! nothing, because NAT and fleets make it ambiguous.
 
-use crate::{clock::Clock, own_client::OwnClient};
+use crate::{
+    clock::Clock,
+    kafka::{
+        Admin, OwnClient,
+        admin::groups::{Group, Member, Protocol},
+    },
+};
 use pointsman_core::{
     cluster::Cluster,
     snapshot::{Chain, ChainIndex, VirtualCluster},
 };
 use pointsman_socket::Dialer;
-use pointsman_wire::{ApiKey, Struct, Value};
 
-const DESCRIBE_GROUPS: ApiKey = ApiKey(15);
-const CONSUMER_GROUP_DESCRIBE: ApiKey = ApiKey(69);
 const GROUPS_PER_REQUEST: usize = 100;
 
 /// A group with members that Pointsman has not seen.
@@ -36,15 +39,10 @@ pub(crate) async fn find(
     let mut findings = Vec::new();
     let Some(term) = &of.chain(chain).active else { return findings };
     let mut client = OwnClient::new(of.branch(chain), dialer.clone(), clock);
-    for (key, newest, field) in [(DESCRIBE_GROUPS, 5, "Groups"), (CONSUMER_GROUP_DESCRIBE, 1, "GroupIds")] {
-        let Some(version) = client.version(key, 0..=newest) else { continue };
+    for protocol in [Protocol::Classic, Protocol::Heartbeat] {
         for some in groups.chunks(GROUPS_PER_REQUEST) {
-            let ids: Vec<Value> = some.iter().map(|group| Value::from(group.as_str())).collect();
-            let request = Struct::new().with(field, ids);
-            let Ok(answer) = Box::pin(client.call(key, version, &request)).await else { return findings };
-            for group in answer.structs("Groups") {
-                findings.extend(judge(of, &term.cluster, group, key == DESCRIBE_GROUPS));
-            }
+            let Ok(all) = Admin::Session(&mut client).describe(protocol, some).await else { return findings };
+            findings.extend(all.iter().flatten().filter_map(|group| judge(of, &term.cluster, group)));
         }
     }
     findings
@@ -64,13 +62,12 @@ fn is_apart(home: &Chain, cluster: &Cluster) -> bool {
         && home.clusters.iter().all(|other| id(other) != own)
 }
 
-fn judge(of: &VirtualCluster, cluster: &Cluster, described: &Struct, is_classic: bool) -> Option<Finding> {
-    let group = described.str("GroupId");
-    let is_seen =
-        |member: &Struct| of.chains.iter().any(|chain| has_seen(chain, group, member.str("MemberId")));
-    let unseen = described.structs("Members").find(|member| !is_seen(member))?;
-    let is_certain = is_classic && is_apart(of.chain(home_of(of, group)), cluster);
-    let (client, host) = (unseen.str("ClientId"), unseen.str("ClientHost"));
+fn judge(of: &VirtualCluster, cluster: &Cluster, described: &Group) -> Option<Finding> {
+    let group = described.id.as_str();
+    let is_seen = |member: &Member| of.chains.iter().any(|chain| has_seen(chain, group, &member.id));
+    let Member { client_id: client, host, .. } = described.members.iter().find(|member| !is_seen(member))?;
+    let is_certain =
+        described.protocol == Protocol::Classic && is_apart(of.chain(home_of(of, group)), cluster);
     let member = format!("group {group:?} has a member on {} (client {client:?} at {host})", cluster.name);
     let text = if is_certain {
         format!("{member} that does not use this virtual cluster: connect it through Pointsman, or stop it")

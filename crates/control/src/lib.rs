@@ -27,7 +27,6 @@ pub mod live;
 mod metadata;
 pub mod migration;
 mod offsets;
-mod own_client;
 pub mod preview;
 mod probe;
 pub mod prometheus;

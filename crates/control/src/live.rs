@@ -8,7 +8,7 @@ mod settings;
 use crate::{
     cluster_id::cluster_id,
     discovery,
-    kafka::{CallError, Connection},
+    kafka::{Admin, CallError, Connection},
     replication::{Lag, Leaders, lag},
     rights,
     tasks::Tasks,
@@ -269,11 +269,10 @@ impl Report {
         let topics: Vec<Arc<str>> =
             topology.topics.keys().filter(|t| !t.starts_with("__")).cloned().collect();
         let ask = async {
-            let mut connection = Connection::from(dialer.open(server, DEADLINE).await?);
-            connection.api_versions().await?;
+            let mut connection = Connection::open(dialer, server, DEADLINE).await?;
             let mut settings = Settings::new();
             for topics in topics.chunks(settings::AT_ONCE) {
-                settings.extend(settings::ask(&mut connection, topics).await?);
+                settings.extend(settings::ask(Admin::Broker(&mut connection), topics).await?);
             }
             Ok::<_, CallError>(settings)
         };
@@ -317,9 +316,10 @@ async fn speaks_tls(dialer: &Dialer, server: &Address) -> bool {
 async fn ask_broker(dialer: &Dialer, server: &Address, all_topics: bool) -> Result<Answer, CallError> {
     let mut connection = Connection::from(dialer.open(server, DEADLINE).await?);
     let api_versions = connection.api_versions().await?;
-    let observation = connection.metadata(all_topics).await?;
-    let missing = if all_topics { rights::missing(&mut connection).await? } else { Vec::new() };
-    let note = match connection.quorum_leader().await {
+    let mut admin = Admin::Broker(&mut connection);
+    let observation = admin.observe((!all_topics).then_some(&[])).await?;
+    let missing = if all_topics { rights::missing(&mut admin).await? } else { Vec::new() };
+    let note = match admin.quorum_leader().await {
         Ok(Some(leader)) if leader >= 0 => None,
         Ok(Some(_)) => Some("it has no metadata quorum".into()),
         Ok(None) => Some("its brokers cannot be asked for the metadata quorum".into()),

@@ -6,7 +6,7 @@
 
 use crate::{
     clock::Clock,
-    kafka::{CallError, Connection},
+    kafka::{Admin, CallError, Connection},
     tasks::Tasks,
 };
 use pointsman_core::{
@@ -241,10 +241,8 @@ impl Task {
         topics: &[Arc<str>],
     ) -> Result<(ApiVersions, Observation), CallError> {
         let api_versions = connection.api_versions().await?;
-        let some = !topics.is_empty();
-        let observation =
-            if some { connection.metadata_of(topics).await } else { connection.metadata(true).await };
-        Ok((api_versions, observation?))
+        let topics = Some(topics).filter(|topics| !topics.is_empty());
+        Ok((api_versions, Admin::Broker(connection).observe(topics).await?))
     }
 
     fn take(&self, broker: Address, api_versions: ApiVersions, observation: &Observation) -> Refreshed {

@@ -9,7 +9,10 @@ mod policies;
 
 use crate::{
     clock::Clock,
-    kafka::{CallError, Connection, Log, LogPlace, Offsets},
+    kafka::{
+        Admin, CallError, Connection, Log,
+        admin::offsets::{END, Offsets, START},
+    },
     tasks::Tasks,
 };
 use pointsman_core::{
@@ -297,23 +300,10 @@ async fn ask(
     kept: Option<Connection>,
     (ends, starts): (&[Log], &[Log]),
 ) -> Result<Answer, CallError> {
-    let mut connection = connected(broker, dialer, kept).await?;
-    let ends = connection.offsets(ends, LogPlace::End).await?;
-    let starts = connection.offsets(starts, LogPlace::Start).await?;
+    let mut connection = Connection::reopen(kept, dialer, broker, OFFSETS_INTERVAL).await?;
+    let ends = Admin::Broker(&mut connection).poll(ends, END).await?;
+    let starts = Admin::Broker(&mut connection).poll(starts, START).await?;
     Ok(Answer { connection, ends, starts })
-}
-
-async fn connected(
-    broker: &Address,
-    dialer: &Dialer,
-    kept: Option<Connection>,
-) -> Result<Connection, CallError> {
-    if let Some(connection) = Connection::renew(kept, dialer).await {
-        return Ok(connection);
-    }
-    let mut connection = Connection::from(dialer.open(broker, OFFSETS_INTERVAL).await?);
-    connection.api_versions().await?;
-    Ok(connection)
 }
 
 #[cfg(test)]

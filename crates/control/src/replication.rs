@@ -3,7 +3,10 @@
 //! Copies keep their timestamps. So the target lacks what the source has from the first record on that is newer than the target's newest one.
 //! This needs nothing of the replication's own topics. It counts too few if timestamps do not rise with offsets.
 
-use crate::kafka::{CallError, Connection, Log};
+use crate::kafka::{
+    Admin, CallError, Connection, Log,
+    admin::offsets::{END, Found, MAX_TIMESTAMP, Reader},
+};
 use pointsman_core::{
     cluster::topology::{Topology, checkpoints_source, is_internal},
     config::Address,
@@ -11,12 +14,9 @@ use pointsman_core::{
     mirror::{Copied, Copies},
 };
 use pointsman_socket::Dialer;
-use pointsman_wire::{ApiKey, Struct};
+use pointsman_wire::ApiKey;
 use std::{collections::BTreeMap, sync::Arc};
 
-/// Times of ListOffsets that stand for a place.
-const LATEST: i64 = -1;
-const MAX_TIMESTAMP: i64 = -3;
 /// The first version of ListOffsets with [`MAX_TIMESTAMP`] (KIP-734).
 const MAX_TIMESTAMP_SINCE: i16 = 7;
 /// MirrorMaker 2 writes this topic on each cluster, and renames its copies under every policy.
@@ -29,13 +29,6 @@ pub struct Lag {
     pub records: u64,
     /// The most of one partition, and its topic.
     pub worst: (u64, Arc<str>),
-}
-
-/// A record, as ListOffsets finds it. Both fields are −1 if there is none.
-#[derive(Debug, Clone, Copy)]
-struct Found {
-    offset: i64,
-    timestamp: i64,
 }
 
 /// Connections to the leaders of one cluster.
@@ -94,7 +87,7 @@ async fn lacking(
         newest.iter().map(|(log, copy)| (log.clone(), copy.timestamp.saturating_add(1).max(0))).collect();
     let mut first = source.list(after).await?;
     first.retain(|_, first| first.offset >= 0);
-    let ends = source.list(first.keys().map(|log| (log.clone(), LATEST)).collect()).await?;
+    let ends = source.list(first.keys().map(|log| (log.clone(), END)).collect()).await?;
     let records = |(log, first): (Log, Found)| {
         let records =
             ends.get(&log).and_then(|end| u64::try_from(end.offset.saturating_sub(first.offset)).ok());
@@ -148,20 +141,8 @@ impl Leaders {
                 Some(open) => open,
                 None => connect(&self.dialer, address).await?,
             };
-            let version = connection.version(ApiKey::LIST_OFFSETS.0)?;
             for times in times.chunks(OFFSETS_POLL) {
-                let answer = connection.call(ApiKey::LIST_OFFSETS.0, version, &request(times)).await?;
-                let topics = answer.structs("Topics");
-                for (topic, partition) in
-                    topics.flat_map(|t| t.structs("Partitions").map(|p| (t.str("Name"), p)))
-                {
-                    let record =
-                        Found { offset: partition.int("Offset"), timestamp: partition.int("Timestamp") };
-                    match partition.i16("ErrorCode") {
-                        0 => found.insert((topic.into(), partition.i32("PartitionIndex")), record),
-                        code => return Err(CallError::Code(code)),
-                    };
-                }
+                found.extend(Admin::Broker(&mut connection).find(Reader::Consumer, times).await?);
             }
             self.open.insert(address.clone(), connection);
         }
@@ -170,23 +151,9 @@ impl Leaders {
 }
 
 async fn connect(dialer: &Dialer, address: &Address) -> Result<Connection, CallError> {
-    let mut connection = Connection::from(dialer.open(address, CONNECT_TIMEOUT).await?);
-    connection.api_versions().await?;
-    if connection.version(ApiKey::LIST_OFFSETS.0)? < MAX_TIMESTAMP_SINCE {
+    let mut connection = Connection::open(dialer, address, CONNECT_TIMEOUT).await?;
+    if !Admin::Broker(&mut connection).offers(ApiKey::LIST_OFFSETS, MAX_TIMESTAMP_SINCE..=i16::MAX) {
         return Err(CallError::Protocol(format!("{address} lacks ListOffsets version 7 (Kafka 3.0)")));
     }
     Ok(connection)
-}
-
-fn request(times: &[(Log, i64)]) -> Struct {
-    let partition = |((_, index), time): &(Log, i64)| {
-        Struct::new().with("PartitionIndex", *index).with("Timestamp", *time)
-    };
-    let topics = times.chunk_by(|(a, _), (b, _)| a.0 == b.0).map(|times| {
-        let ((name, _), _) = &times[0];
-        Struct::new()
-            .with("Name", &**name)
-            .with("Partitions", times.iter().map(partition).collect::<Vec<_>>())
-    });
-    Struct::new().with("ReplicaId", -1).with("Topics", topics.collect::<Vec<_>>())
 }

@@ -3,10 +3,9 @@
 //! Requests of clients reach the cluster as this user, so it needs their rights. Metadata does not show topics without
 //! the right Describe. `live::coordinated` checks groups and transactional ids.
 
-use crate::kafka::{CallError, Connection};
-use pointsman_wire::value::{Struct, Value};
+use crate::kafka::{Admin, CallError};
+use pointsman_wire::{ApiKey, Struct, Value};
 
-const METADATA: i16 = 3;
 /// The last version that reports rights on the cluster.
 const VERSION: i16 = 10;
 /// The numbers of operations in Kafka (`AclOperation`), which are also their bit positions.
@@ -22,8 +21,8 @@ const NAMED: usize = 5;
 ///
 /// # Errors
 /// There was no valid response.
-pub(crate) async fn missing(connection: &mut Connection) -> Result<Vec<String>, CallError> {
-    if !connection.supports(METADATA, VERSION) {
+pub(crate) async fn missing(admin: &mut Admin<'_>) -> Result<Vec<String>, CallError> {
+    if !admin.offers(ApiKey::METADATA, VERSION..=VERSION) {
         return Ok(Vec::new());
     }
     let request = Struct::new()
@@ -31,7 +30,7 @@ pub(crate) async fn missing(connection: &mut Connection) -> Result<Vec<String>, 
         .with("AllowAutoTopicCreation", false)
         .with("IncludeClusterAuthorizedOperations", true)
         .with("IncludeTopicAuthorizedOperations", true);
-    Ok(missing_in(&connection.call(METADATA, VERSION, &request).await?))
+    Ok(missing_in(&admin.send(ApiKey::METADATA, VERSION..=VERSION, request).await?))
 }
 
 fn missing_in(answer: &Struct) -> Vec<String> {

@@ -55,10 +55,10 @@ pub(super) async fn offsets(State(api): State<Api>, path: Result<Path<Names>, Pa
     match (offsets, group) {
         (Some(offsets), None) => Json(offsets).into_response(),
         (Some(offsets), Some(group)) => match api.resets.committed(&name, &group).await {
-            Ok(all) => {
-                Json(offsets.with_group(group, &logs, |index| all.get(&(topic.clone(), index)).copied()))
-                    .into_response()
-            }
+            Ok(all) => Json(
+                offsets.with_group(group, &logs, |index| all.get(&(topic.as_str().into(), index)).copied()),
+            )
+            .into_response(),
             Err(error) => super::reset::refusal(&error),
         },
         (None, _) => {

@@ -6,7 +6,7 @@
 
 use super::{DEADLINE, Report, no_answer};
 use crate::{
-    kafka::{CallError, Connection},
+    kafka::{Admin, CallError, Connection, admin::ANY},
     rights::lacking,
 };
 use pointsman_core::config::{Address, ClusterConfig, Config, VirtualClusterConfig};
@@ -26,8 +26,6 @@ struct Kind {
     noun: &'static str,
     /// The right that clients need.
     right: &'static str,
-    /// The API that lists the names, with the array and the field that have them.
-    list: (ApiKey, &'static str, &'static str),
     /// An API that needs the right.
     probe: ApiKey,
     /// A request of that API that cannot succeed.
@@ -38,18 +36,10 @@ struct Kind {
 
 /// In the order of [`Names`].
 const KINDS: [Kind; 2] = [
-    Kind {
-        noun: "group",
-        right: "Read",
-        list: (ApiKey::LIST_GROUPS, "Groups", "GroupId"),
-        probe: ApiKey::HEARTBEAT,
-        request: heartbeat,
-        denied: 30,
-    },
+    Kind { noun: "group", right: "Read", probe: ApiKey::HEARTBEAT, request: heartbeat, denied: 30 },
     Kind {
         noun: "transactional id",
         right: "Write",
-        list: (ApiKey::LIST_TRANSACTIONS, "TransactionStates", "TransactionalId"),
         probe: ApiKey::ADD_OFFSETS_TO_TXN,
         request: add_offsets,
         denied: 53,
@@ -101,23 +91,14 @@ impl Report {
     }
 }
 
-async fn connect(dialer: &Dialer, broker: &Address) -> Result<Connection, CallError> {
-    let mut connection = Connection::from(dialer.open(broker, DEADLINE).await?);
-    connection.api_versions().await?;
-    Ok(connection)
-}
-
 async fn list(dialer: &Dialer, broker: &Address) -> Result<Names, CallError> {
-    let (mut connection, mut names) = (connect(dialer, broker).await?, Names::default());
-    for (kind, names) in KINDS.iter().zip(&mut names) {
-        let (key, array, field) = kind.list;
-        // Kafka has ListTransactions since 3.0.
-        let Ok(version) = connection.version(key.0) else { continue };
-        let answer = connection.call(key.0, version, &Struct::new()).await?;
-        match answer.i16("ErrorCode") {
-            0 => names.extend(answer.structs(array).map(|listed| listed.str(field).to_owned())),
-            code => return Err(CallError::Code(code)),
-        }
+    let mut connection = Connection::open(dialer, broker, DEADLINE).await?;
+    let (mut admin, mut names) = (Admin::Broker(&mut connection), Names::default());
+    if admin.offers(ApiKey::LIST_GROUPS, ANY) {
+        names[0].extend(admin.groups().await?.into_iter().map(|(group, _)| group));
+    }
+    if admin.offers(ApiKey::LIST_TRANSACTIONS, ANY) {
+        names[1].extend(admin.transactional_ids(&[]).await?);
     }
     Ok(names)
 }
@@ -157,10 +138,10 @@ impl Kind {
         dialer.set_access(cluster.name.clone(), &cluster.access);
         let (mut tried, mut denied) = (0_usize, Vec::new());
         let ask = async {
-            let mut connection = connect(&dialer, server).await?;
-            let version = connection.version(self.probe.0)?;
+            let mut connection = Connection::open(&dialer, server, DEADLINE).await?;
             for name in names {
-                let answer = connection.call(self.probe.0, version, &(self.request)(name)).await?;
+                let answer =
+                    Admin::Broker(&mut connection).send(self.probe, ANY, (self.request)(name)).await?;
                 if answer.i16("ErrorCode") == self.denied {
                     denied.push(name.as_str());
                 }

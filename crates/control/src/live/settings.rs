@@ -1,17 +1,12 @@
 //! Topic settings whose differences clients notice after a switch.
 
-use crate::kafka::{CallError, Connection};
-use pointsman_wire::{Struct, Value};
+use crate::kafka::{Admin, CallError};
 use std::{collections::BTreeMap, sync::Arc};
 
 /// Settings by topic and name.
 pub type Settings = BTreeMap<Arc<str>, BTreeMap<&'static str, String>>;
 
-const METADATA: i16 = 3;
-const DESCRIBE_CONFIGS: i16 = 32;
-/// The resource type of topics in DescribeConfigs.
-const TOPIC: i8 = 2;
-/// Topics in one request, so that the response stays far below the limit of [`Connection`].
+/// Topics in one request, so that the response stays far below the limit of a connection.
 pub(super) const AT_ONCE: usize = 500;
 const REPLICATION: &str = "replication.factor";
 const NOTICED: [&str; 9] = [
@@ -27,36 +22,15 @@ const NOTICED: [&str; 9] = [
 ];
 
 /// Asks for the settings of at most [`AT_ONCE`] topics.
-pub(super) async fn ask(connection: &mut Connection, topics: &[Arc<str>]) -> Result<Settings, CallError> {
+pub(super) async fn ask(mut admin: Admin<'_>, topics: &[Arc<str>]) -> Result<Settings, CallError> {
     let mut settings = Settings::new();
-    let named = |name: &Arc<str>| Value::Struct(Struct::new().with("Name", &**name));
-    let request = Struct::new()
-        .with("Topics", Value::Array(topics.iter().map(named).collect()))
-        .with("AllowAutoTopicCreation", false);
-    let answer = connection.call(METADATA, connection.version(METADATA)?, &request).await?;
-    for topic in answer.structs("Topics").filter(|t| t.i16("ErrorCode") == 0) {
-        let replicas = topic.structs("Partitions").map(|p| p.array("ReplicaNodes").len()).min().unwrap_or(0);
-        let known = BTreeMap::from([(REPLICATION, replicas.to_string())]);
-        settings.insert(topic.str("Name").into(), known);
+    for (topic, factor) in admin.metadata(0, Some(topics)).await?.replicas() {
+        settings.insert(topic.into(), BTreeMap::from([(REPLICATION, factor.to_string())]));
     }
-    let keys = || Value::Array(NOTICED.iter().map(|key| Value::from(*key)).collect());
-    let resource = |name: &Arc<str>| {
-        let resource = Struct::new().with("ResourceType", TOPIC).with("ResourceName", &**name);
-        Value::Struct(resource.with("ConfigurationKeys", keys()))
-    };
-    let request = Struct::new().with("Resources", Value::Array(topics.iter().map(resource).collect()));
-    let answer = connection.call(DESCRIBE_CONFIGS, connection.version(DESCRIBE_CONFIGS)?, &request).await?;
-    for topic in answer.structs("Results") {
-        if topic.i16("ErrorCode") != 0 {
-            return Err(CallError::Code(topic.i16("ErrorCode")));
-        }
-        let Some(known) = settings.get_mut(topic.str("ResourceName")) else { continue };
-        for config in topic.structs("Configs") {
-            let noticed = NOTICED.iter().find(|key| **key == config.str("Name"));
-            if let Some((key, value)) = noticed.copied().zip(config.opt_str("Value")) {
-                known.insert(key, value.to_owned());
-            }
-        }
+    for (topic, found) in admin.settings(topics, Some(&NOTICED)).await? {
+        let found = found?.into_iter();
+        let noticed = found.filter_map(|of| NOTICED.into_iter().find(|key| *key == of.name).zip(of.value));
+        settings.entry(topic).and_modify(|known| known.extend(noticed));
     }
     Ok(settings)
 }

@@ -6,7 +6,6 @@ use super::{
     transactions,
 };
 use pointsman_core::{config::can_hold, migration::Extent, refusals};
-use pointsman_wire::Struct;
 
 /// Settings that must not be lower on the target. −1 is no limit.
 const AT_LEAST: [&str; 4] = ["min.insync.replicas", "max.message.bytes", "retention.ms", "retention.bytes"];
@@ -60,14 +59,14 @@ pub(super) fn compare(source: &Settings, target: &Settings, copies: bool) -> Res
 }
 
 /// The settings for CreateTopics: the topic's own, and those that [`compare`] looks at. Throttles name brokers of the source.
-pub(super) fn inherited(source: &Settings, copies: bool) -> Vec<Struct> {
+pub(super) fn inherited(source: &Settings, copies: bool) -> Vec<(String, String)> {
     let is_kept = |name: &str, is_own: bool| {
         (is_own && !name.ends_with("throttled.replicas"))
             || at_least(copies).any(|known| known == name)
             || EQUAL.contains(&name)
     };
     let kept = source.iter().filter(|(name, (_, is_own))| is_kept(name, *is_own));
-    kept.map(|(name, (value, _))| Struct::new().with("Name", &**name).with("Value", &**value)).collect()
+    kept.map(|(name, (value, _))| (name.clone(), value.clone())).collect()
 }
 
 /// Whether a topic has to be copied. Fails if the order does not allow that, or the copy would differ.

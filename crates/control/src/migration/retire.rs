@@ -8,13 +8,15 @@ use super::{
     requests::Requests,
     standbys,
 };
-use crate::handle::MigrationStep;
+use crate::{
+    handle::MigrationStep,
+    kafka::admin::groups::{Commit, Commits},
+};
 use pointsman_core::{
     migration::{Committed, Extent, Placement, Placements},
     one_log::ClusterId,
     snapshot::VirtualCluster,
 };
-use pointsman_wire::Struct;
 use std::collections::{BTreeMap, BTreeSet};
 
 pub(super) async fn attempt(run: &Run) -> Result<(), Stop> {
@@ -147,15 +149,14 @@ impl Retiring<'_> {
             let partitions = requests.committed(group, self.topic).await?;
             found.extend(partitions.into_iter().map(|partition| (*cluster, partition)));
         }
-        let commits = found.iter().filter_map(|(cluster, partition)| {
-            let (index, offset) = (partition.i32("PartitionIndex"), partition.int("CommittedOffset"));
+        let commits = found.iter().filter_map(|(cluster, (index, commit))| {
             let commit =
-                of.migrated()?.committed((self.topic, index), *cluster, offset, partition.str("Metadata"))?;
-            Some(Found { cluster: *cluster, index, commit })
+                of.migrated()?.committed((self.topic, *index), *cluster, commit.offset, &commit.metadata)?;
+            Some(Found { cluster: *cluster, index: *index, commit })
         });
         let copies = copies(self.placements, (self.topic, self.placement), &commits.collect::<Vec<_>>());
         match clusters.last_mut() {
-            Some((_, present)) if !copies.is_empty() => present.commit(group, self.topic, copies).await,
+            Some((_, present)) if !copies.is_empty() => present.commit(group, &copies).await,
             _ => Ok(()),
         }
     }
@@ -170,7 +171,7 @@ struct Found<'a> {
 }
 
 /// The newest commits that the present cluster lacks, chosen as for the OffsetFetch of a client. Its own are the last of `all`.
-fn copies(placements: &Placements, (topic, placement): (&str, &Placement), all: &[Found<'_>]) -> Vec<Struct> {
+fn copies(placements: &Placements, (topic, placement): (&str, &Placement), all: &[Found<'_>]) -> Commits {
     let mut newest: BTreeMap<i32, (ClusterId, Committed<'_>)> = BTreeMap::new();
     for &Found { cluster, index, commit } in all {
         if newest
@@ -184,10 +185,8 @@ fn copies(placements: &Placements, (topic, placement): (&str, &Placement), all: 
     let copy = |(index, (_, commit)): (i32, (ClusterId, Committed<'_>))| {
         let offset =
             placements.logs.get(topic, index).and_then(|log| log.unread_on(placement.on, commit.number));
-        Struct::new()
-            .with("PartitionIndex", index)
-            .with("CommittedOffset", offset.unwrap_or(commit.number))
-            .with("CommittedMetadata", placement.stamped(commit.number, commit.metadata))
+        let metadata = placement.stamped(commit.number, commit.metadata);
+        ((topic.into(), index), Commit { offset: offset.unwrap_or(commit.number), metadata })
     };
     newest.into_iter().map(copy).collect()
 }

@@ -84,11 +84,11 @@ impl Held {
         }
         let incomplete = Box::pin(source.incomplete_transactions()).await?;
         // A coordinator does not know of which topics a transaction commits offsets.
-        let ours = incomplete.iter().filter(|of| {
-            held.iter().any(|(id, _)| **id == *of.str("TransactionalId"))
-                || of.structs("Topics").any(|topic| self.topics.contains(topic.str("Topic")))
+        let ours = incomplete.into_iter().filter(|(id, topics)| {
+            held.iter().any(|(held, _)| held == id)
+                || topics.iter().any(|topic| self.topics.contains(&**topic))
         });
-        Ok(ours.map(|of| Arc::from(of.str("TransactionalId"))).collect())
+        Ok(ours.map(|(id, _)| id).collect())
     }
 
     /// The transactional id of a held producer.

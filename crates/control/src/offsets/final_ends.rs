@@ -1,11 +1,11 @@
 //! The end offsets of all partitions of a cluster at one moment, for a switch that needs them exact.
 
-use super::{Task, connected};
-use crate::kafka::{CallError, Connection, Log, LogPlace};
+use super::Task;
+use crate::kafka::{Admin, CallError, Connection, Log, admin::offsets::END};
 use pointsman_core::{
     Now,
     config::Address,
-    limits::{ENDS_WAIT, OFFSETS_POLL},
+    limits::{ENDS_WAIT, OFFSETS_INTERVAL, OFFSETS_POLL},
     offsets::LogOffsets,
 };
 use pointsman_socket::Dialer;
@@ -71,10 +71,10 @@ async fn poll(
     kept: Option<Connection>,
     logs: &[Log],
 ) -> Result<(Connection, Vec<(usize, i64)>), CallError> {
-    let mut connection = connected(broker, dialer, kept).await?;
+    let mut connection = Connection::reopen(kept, dialer, broker, OFFSETS_INTERVAL).await?;
     let mut found = Vec::new();
     for (part, logs) in logs.chunks(OFFSETS_POLL).enumerate() {
-        let ends = connection.offsets(logs, LogPlace::End).await?;
+        let ends = Admin::Broker(&mut connection).poll(logs, END).await?;
         found.extend(ends.found.into_iter().map(|(number, end)| (part * OFFSETS_POLL + number, end)));
     }
     Ok((connection, found))

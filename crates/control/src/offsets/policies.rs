@@ -1,21 +1,18 @@
 //! Polls `cleanup.policy`: that of a new topic at once, the others every [`POLICIES_INTERVAL`]. A failover cannot ask the lost cluster.
 
-use crate::kafka::{CallError, Connection};
+use crate::kafka::{Admin, CallError, Connection, admin::ANY};
 use pointsman_core::{
     Now,
     cluster::topology::Topology,
     limits::{POLICIES_INTERVAL, POLICIES_POLL},
     offsets::{CleanupPolicies, LogEndOffsets},
+    rules::error::UNKNOWN_TOPIC_OR_PARTITION,
 };
-use pointsman_wire::{ApiKey, Struct, Value};
+use pointsman_wire::ApiKey;
 use std::{collections::BTreeMap, sync::Arc};
 use uuid::Uuid;
 
 const KEY: &str = "cleanup.policy";
-/// The resource type of topics in DescribeConfigs.
-const TOPIC: i8 = 2;
-/// The broker has not learned of a new topic yet.
-const UNKNOWN_TOPIC_OR_PARTITION: i16 = 3;
 
 /// Which topics are still to be asked for.
 #[derive(Default)]
@@ -60,7 +57,7 @@ impl Policies {
             // A request that fails takes its connection with it, so it is repeated less and less often.
             self.retry_at = now + POLICIES_INTERVAL.min(Now::from_secs(2_u64.saturating_pow(self.failures)));
             self.failures = self.failures.saturating_add(1);
-            let found = ask(connection, topics).await?;
+            let found = ask(Admin::Broker(connection), topics).await?;
             (self.failures, self.retry_at) = (0, now);
             self.take(found, topology, ends);
         }
@@ -80,26 +77,17 @@ impl Policies {
     }
 }
 
-async fn ask(
-    connection: &mut Connection,
-    topics: &[Arc<str>],
-) -> Result<Vec<(Arc<str>, Option<bool>)>, CallError> {
-    let key = ApiKey::DESCRIBE_CONFIGS.0;
-    let Ok(version) = connection.version(key) else {
+async fn ask(mut admin: Admin<'_>, topics: &[Arc<str>]) -> Result<Vec<(Arc<str>, Option<bool>)>, CallError> {
+    if !admin.offers(ApiKey::DESCRIBE_CONFIGS, ANY) {
         return Ok(topics.iter().map(|topic| (topic.clone(), None)).collect());
-    };
-    let resource = |name: &Arc<str>| {
-        let resource = Struct::new().with("ResourceType", TOPIC).with("ResourceName", &**name);
-        resource.with("ConfigurationKeys", vec![Value::from(KEY)])
-    };
-    let request = Struct::new().with("Resources", topics.iter().map(resource).collect::<Vec<_>>());
-    let answer = connection.call(key, version, &request).await?;
-    let read = |topic: &Struct| {
-        let config = topic.structs("Configs").find(|config| config.str("Name") == KEY);
-        let policy = config.and_then(|config| config.opt_str("Value"));
-        (topic.str("ResourceName").into(), policy.map(CleanupPolicies::compacts))
-    };
-    let known =
-        answer.structs("Results").filter(|topic| topic.i16("ErrorCode") != UNKNOWN_TOPIC_OR_PARTITION);
-    Ok(known.map(read).collect())
+    }
+    let mut found = Vec::new();
+    for (topic, settings) in admin.settings(topics, Some(&[KEY])).await? {
+        // The broker may not have learned of a new topic yet.
+        if !matches!(settings, Err(CallError::Code { code: UNKNOWN_TOPIC_OR_PARTITION, .. })) {
+            let policy = settings.into_iter().flatten().find(|setting| setting.name == KEY);
+            found.push((topic, policy.and_then(|of| of.value).as_deref().map(CleanupPolicies::compacts)));
+        }
+    }
+    Ok(found)
 }

@@ -9,7 +9,7 @@ mod quorum;
 mod simple;
 
 use crate::{
-    kafka::{CallError, Connection},
+    kafka::{Admin, CallError, Connection},
     tasks::Tasks,
 };
 use fair::{Timed, fair};
@@ -237,7 +237,7 @@ impl Asker {
         if let Some(offset) = connection.metadata_offset() {
             self.watch.saw_offset(offset);
         }
-        let observation = connection.metadata(false).await?;
+        let observation = Admin::Broker(&mut connection).observe(Some(&[])).await?;
         let note = match self.watch.reach() {
             Reach::Unsupported => Some("its brokers cannot be asked for the metadata quorum"),
             Reach::NotAllowed => Some("the metadata quorum cannot be asked with these credentials"),

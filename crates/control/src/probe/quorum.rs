@@ -10,7 +10,7 @@
 //! has succeeded. These requests use their own connection, because a broker answers one request after the other.
 
 use super::fair::{Timed, fair};
-use crate::kafka::{CallError, Connection};
+use crate::kafka::{Admin, CallError, Connection};
 use pointsman_core::{config::Address, limits::METADATA_QUORUM_GRACE};
 use pointsman_socket::Dialer;
 use std::{
@@ -144,11 +144,13 @@ impl QuorumWatch {
                 self.set(Reach::Unsupported);
                 return ASK_AGAIN;
             }
-            Err(CallError::Code(TOPIC_AUTHORIZATION_FAILED | CLUSTER_AUTHORIZATION_FAILED)) => {
+            Err(CallError::Code {
+                code: TOPIC_AUTHORIZATION_FAILED | CLUSTER_AUTHORIZATION_FAILED, ..
+            }) => {
                 self.set(Reach::NotAllowed);
                 return ASK_AGAIN;
             }
-            Err(CallError::Code(_)) => self.lost(asked),
+            Err(CallError::Code { .. }) => self.lost(asked),
             // The broker does not answer at all. The other probes notice that.
             Err(_) => {}
         }
@@ -161,16 +163,9 @@ async fn ask(
     dialer: &Dialer,
     kept: &mut Option<Connection>,
 ) -> Result<Option<i32>, CallError> {
-    let mut connection = match Connection::renew(kept.take(), dialer).await {
-        Some(connection) => connection,
-        None => {
-            let mut new = Connection::from(dialer.open(broker, DEADLINE).await?);
-            new.api_versions().await?;
-            new
-        }
-    };
-    let answer = connection.quorum_leader().await;
-    if matches!(answer, Ok(_) | Err(CallError::Code(_))) {
+    let mut connection = Connection::reopen(kept.take(), dialer, broker, DEADLINE).await?;
+    let answer = Admin::Broker(&mut connection).quorum_leader().await;
+    if matches!(answer, Ok(_) | Err(CallError::Code { .. })) {
         *kept = Some(connection);
     }
     answer
@@ -229,7 +224,14 @@ mod tests {
         let watch = QuorumWatch::new();
         assert_eq!(watch.take(&Ok(None), Instant::now(), SECOND), ASK_AGAIN);
         assert_eq!(watch.reach(), Reach::Unsupported);
-        assert_eq!(watch.take(&Err(CallError::Code(31)), Instant::now(), SECOND), ASK_AGAIN);
+        assert_eq!(
+            watch.take(
+                &Err(CallError::code(pointsman_wire::ApiKey::DESCRIBE_QUORUM, 31)),
+                Instant::now(),
+                SECOND
+            ),
+            ASK_AGAIN
+        );
         advance(METADATA_QUORUM_GRACE * 2).await;
         assert_eq!((watch.reach(), watch.cut_off()), (Reach::NotAllowed, None));
     }

@@ -164,7 +164,7 @@ pub(super) async fn read(
     let text = match Partition::open(&dialer, &servers, topic).await {
         Ok(Some(mut partition)) => partition.read_copy().await,
         // Without any right no copy was written. The writer reports that.
-        Ok(None) | Err(CallError::Code(error::TOPIC_AUTHORIZATION_FAILED)) => Ok(None),
+        Ok(None) | Err(CallError::Code { code: error::TOPIC_AUTHORIZATION_FAILED, .. }) => Ok(None),
         Err(error) => Err(error),
     };
     let text = text.map_err(|error| ReadError::Silent(error.to_string()))?;
@@ -272,7 +272,7 @@ impl Writer {
 
     fn explain(&self, error: &CallError) -> String {
         match error {
-            CallError::Code(error::TOPIC_AUTHORIZATION_FAILED) => {
+            CallError::Code { code: error::TOPIC_AUTHORIZATION_FAILED, .. } => {
                 format!("Pointsman's user needs Create, Read and Write on the topic {}", self.topic)
             }
             _ => format!("topic {}: {error}", self.topic),
@@ -289,7 +289,7 @@ impl Writer {
 
 /// Whether a retry will not help, so that no switch should wait for one.
 fn is_lasting(error: &CallError) -> bool {
-    matches!(error, CallError::Protocol(_) | CallError::Code(error::TOPIC_AUTHORIZATION_FAILED))
+    matches!(error, CallError::Protocol(_) | CallError::Code { code: error::TOPIC_AUTHORIZATION_FAILED, .. })
 }
 
 #[cfg(test)]

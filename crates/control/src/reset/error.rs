@@ -1,5 +1,10 @@
 //! Why an offset reset was refused or has failed.
 
+use crate::kafka::CallError;
+use pointsman_core::rules::error::{TOPIC_AUTHORIZATION_FAILED, UNKNOWN_MEMBER_ID};
+
+const GROUP_AUTHORIZATION_FAILED: i16 = 30;
+
 /// The kind of an error.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, serde::Serialize, schemars::JsonSchema)]
 #[serde(rename_all = "snake_case")]
@@ -26,6 +31,24 @@ pub(crate) enum Code {
 pub(crate) struct ResetError {
     pub(crate) code: Code,
     pub(crate) message: String,
+}
+
+impl From<CallError> for ResetError {
+    fn from(error: CallError) -> Self {
+        let (code, api) = match error {
+            CallError::Code { code, api, .. } => (code, api),
+            CallError::Unsupported(_) => return Code::Unsupported.because(error.to_string()),
+            _ => return Code::Unavailable.because(error.to_string()),
+        };
+        let (kind, meaning) = match code {
+            TOPIC_AUTHORIZATION_FAILED | GROUP_AUTHORIZATION_FAILED => {
+                (Code::RefusedByCluster, ": Pointsman's user is not authorised")
+            }
+            UNKNOWN_MEMBER_ID => (Code::Unavailable, ": the group has members that were not removed"),
+            _ => (Code::Unavailable, ""),
+        };
+        kind.because(format!("{api} was answered with error code {code}{meaning}"))
+    }
 }
 
 impl Code {

@@ -14,7 +14,7 @@ mod steps;
 pub(crate) use error::{Code, ResetError};
 pub(crate) use steps::Plan;
 
-use crate::{clock::Clock, direct_members, own_client::OwnClient, tasks::catch_panic};
+use crate::{clock::Clock, direct_members, kafka::OwnClient, tasks::catch_panic};
 use history::{Entry, History, State};
 use pointsman_core::{
     limits,

@@ -7,8 +7,12 @@ use super::{
     Order, Plan,
     distances::Distances,
     error::{Code, ResetError},
-    requests::{Notes, Offsets, Requests},
+    requests::Requests,
     steps::Move,
+};
+use crate::kafka::{
+    CallError,
+    admin::groups::{Commit, Commits},
 };
 use pointsman_core::reserved::RESET_GROUP_PREFIX;
 use pointsman_core::{reset::Target, snapshot::VirtualCluster};
@@ -78,7 +82,7 @@ impl Record {
     }
 
     pub(super) async fn read(&self, requests: &mut Requests<'_>) -> Result<Earlier, ResetError> {
-        let notes = requests.notes().await.map_err(|error| self.named_in(&error))?;
+        let notes = requests.admin().committed(&self.group).await.map_err(|error| self.named_in(error))?;
         self.judge(notes)
     }
 
@@ -90,7 +94,7 @@ impl Record {
         done: bool,
     ) -> Result<(), ResetError> {
         for moves in plan.partitions.chunks(PARTITIONS_PER_COMMIT) {
-            let (mut targets, mut notes) = (Offsets::new(), Notes::new());
+            let mut commits = Commits::new();
             for moved in moves {
                 let note = Note {
                     order: self.order.clone(),
@@ -102,23 +106,30 @@ impl Record {
                     end: moved.end,
                     done,
                 };
-                targets.insert((moved.topic.clone(), moved.partition), moved.target);
-                notes.insert((moved.topic.clone(), moved.partition), json!(note).to_string());
+                commits
+                    .insert(moved.log(), Commit { offset: moved.target, metadata: json!(note).to_string() });
             }
-            requests.commit(&targets, &notes).await.map_err(|error| self.named_in(&error))?;
+            requests.admin().commit(&self.group, &commits).await.map_err(|error| self.named_in(error))?;
         }
         Ok(())
     }
 
-    fn judge(&self, notes: Notes) -> Result<Earlier, ResetError> {
+    fn judge(&self, notes: Commits) -> Result<Earlier, ResetError> {
         let (mut plan, mut found) = (Plan::default(), Vec::new());
         let mut distances = Distances::new(&self.view);
-        for ((topic, partition), text) in notes {
-            let Ok(note) = serde_json::from_str::<Note>(&text) else { continue };
+        for ((topic, partition), commit) in notes {
+            let Ok(note) = serde_json::from_str::<Note>(&commit.metadata) else { continue };
             let Note { members, committed, target, end, .. } = note;
             plan.members = members;
             let figures = distances.figures((&topic, partition), committed, target, end);
-            plan.partitions.push(Move { topic, partition, committed, target, end, figures });
+            plan.partitions.push(Move {
+                topic: topic.to_string(),
+                partition,
+                committed,
+                target,
+                end,
+                figures,
+            });
             found.push(note);
         }
         if found.iter().any(|note| note.order != self.order) {
@@ -134,7 +145,8 @@ impl Record {
         }
     }
 
-    fn named_in(&self, error: &ResetError) -> ResetError {
+    fn named_in(&self, error: CallError) -> ResetError {
+        let error = ResetError::from(error);
         error.code.because(format!("group {}, which records the id: {}", self.group, error.message))
     }
 }

@@ -3,9 +3,18 @@
 use super::{
     distances::{Distances, Figures},
     error::{Code, ResetError},
-    requests::{Notes, Offsets, Partition, Requests},
+    requests::{Offsets, Requests},
 };
-use crate::clock::Clock;
+use crate::{
+    clock::Clock,
+    kafka::{
+        Log,
+        admin::{
+            groups::Commit,
+            offsets::{END, START},
+        },
+    },
+};
 use pointsman_core::{
     limits,
     reset::{Known, Selection, Target},
@@ -13,9 +22,6 @@ use pointsman_core::{
 use schemars::JsonSchema;
 use serde::Serialize;
 use std::collections::BTreeSet;
-
-const LOG_START: i64 = -2;
-const LOG_END: i64 = -1;
 
 /// What a reset changes.
 #[derive(Debug, Clone, Default, Serialize, JsonSchema)]
@@ -47,14 +53,17 @@ pub(crate) struct Move {
     pub(super) figures: Figures,
 }
 
+impl Move {
+    pub(super) fn log(&self) -> Log {
+        (self.topic.as_str().into(), self.partition)
+    }
+}
+
 impl Plan {
     /// The number of partitions whose committed offset is not their target.
     pub(super) fn overwritten(&self, committed: &Offsets) -> usize {
-        let differs = |moved: &&Move| {
-            committed
-                .get(&(moved.topic.clone(), moved.partition))
-                .is_some_and(|offset| *offset != moved.target)
-        };
+        let differs =
+            |moved: &&Move| committed.get(&moved.log()).is_some_and(|offset| *offset != moved.target);
         self.partitions.iter().filter(differs).count()
     }
 }
@@ -86,7 +95,7 @@ pub(super) async fn plan_without_group(
 
 async fn moves(
     requests: &mut Requests<'_>,
-    partitions: Vec<Partition>,
+    partitions: Vec<Log>,
     committed: &Offsets,
     to: &Target,
 ) -> Result<Vec<Move>, ResetError> {
@@ -94,15 +103,15 @@ async fn moves(
         (Target::AsGroup(other), _) => requests.committed(other).await?,
         (_, Some(time)) => {
             // If no record is new enough, the target is the end before the lookup. A later end would skip new records.
-            let ends = requests.offsets_at(LOG_END, &partitions).await?;
+            let ends = requests.offsets_at(END, &partitions).await?;
             ends.into_iter().chain(requests.offsets_at(time, &partitions).await?).collect()
         }
         _ => Offsets::new(),
     };
-    let starts = requests.offsets_at(LOG_START, &partitions).await?;
-    let ends = requests.offsets_at(LOG_END, &partitions).await?;
+    let starts = requests.offsets_at(START, &partitions).await?;
+    let ends = requests.offsets_at(END, &partitions).await?;
     let mut distances = Distances::new(requests.client.virtual_cluster());
-    let plan = |key: Partition| {
+    let plan = |key: Log| {
         let [start, end, committed, looked_up] =
             [&starts, &ends, committed, &looked_up].map(|of| of.get(&key).copied());
         let (topic, partition) = key;
@@ -121,17 +130,17 @@ async fn moves(
         });
         let target = target.map_err(|why| Code::OutOfRange.because(format!("{topic}:{partition}: {why}")))?;
         let figures = distances.figures((&topic, partition), committed, target, end);
-        Ok(Move { topic, partition, committed, target, end, figures })
+        Ok(Move { topic: topic.to_string(), partition, committed, target, end, figures })
     };
     partitions.into_iter().map(plan).collect()
 }
 
-async fn select(requests: &mut Requests<'_>, topics: &[Selection]) -> Result<Vec<Partition>, ResetError> {
+async fn select(requests: &mut Requests<'_>, topics: &[Selection]) -> Result<Vec<Log>, ResetError> {
     let mut selected = BTreeSet::new();
     for selection in topics {
         let count = requests.partitions(&selection.topic).await?;
         let indexes = selection.partitions(count).map_err(|why| Code::NoTopic.because(why))?;
-        selected.extend(indexes.into_iter().map(|index| (selection.topic.clone(), index)));
+        selected.extend(indexes.into_iter().map(|index| (selection.topic.as_str().into(), index)));
         if selected.len() > limits::RESET_PARTITIONS {
             return Err(Code::BadBody
                 .because(format!("a reset can have {} partitions at most", limits::RESET_PARTITIONS)));
@@ -154,7 +163,7 @@ pub(super) async fn check_no_joins(requests: &mut Requests<'_>) -> Result<(), Re
 pub(super) async fn commit(requests: &mut Requests<'_>, plan: &Plan) -> Result<(), ResetError> {
     let group = requests.describe().await?;
     if !group.members.is_empty() {
-        requests.remove_members(&group).await?;
+        requests.admin().remove_members(&group, "offset reset").await?;
         // In a mesh the cluster of a topic may not be the one that knows the members, so it would accept the commit anyway.
         if !requests.describe().await?.members.is_empty() {
             return Err(
@@ -162,7 +171,7 @@ pub(super) async fn commit(requests: &mut Requests<'_>, plan: &Plan) -> Result<(
             );
         }
     }
-    let targets: Offsets =
-        plan.partitions.iter().map(|m| ((m.topic.clone(), m.partition), m.target)).collect();
-    requests.commit(&targets, &Notes::new()).await
+    let commit = |moved: &Move| (moved.log(), Commit { offset: moved.target, metadata: String::new() });
+    let (group, commits) = (requests.group, plan.partitions.iter().map(commit).collect());
+    Ok(requests.admin().commit(group, &commits).await?)
 }

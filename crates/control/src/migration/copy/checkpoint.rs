@@ -1,7 +1,9 @@
 //! How far the copy of a partition is. A checkpoint is a committed offset on the target, so it ends with the topic there.
 
-use crate::migration::{job::Stop, requests::Requests};
-use pointsman_wire::Struct;
+use crate::{
+    kafka::admin::groups::Commit,
+    migration::{job::Stop, requests::Requests},
+};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 
@@ -35,9 +37,9 @@ pub(super) async fn load(
     topic: &str,
     moves: u32,
 ) -> Result<BTreeMap<i32, Checkpoint>, Stop> {
-    let parse = |commit: &Struct| {
-        let checkpoint: Checkpoint = serde_json::from_str(commit.str("Metadata")).ok()?;
-        (checkpoint.moves == moves).then(|| (commit.i32("PartitionIndex"), checkpoint))
+    let parse = |(index, commit): &(i32, Commit)| {
+        let checkpoint: Checkpoint = serde_json::from_str(&commit.metadata).ok()?;
+        (checkpoint.moves == moves).then_some((*index, checkpoint))
     };
     Ok(target.committed(GROUP, topic).await?.iter().filter_map(parse).collect())
 }
@@ -52,12 +54,7 @@ pub(in crate::migration) async fn exists(
 }
 
 impl Checkpoint {
-    /// As a partition of an OffsetCommit request.
-    pub(super) fn commit(&self, index: i32) -> Struct {
-        let metadata = serde_json::to_string(self).unwrap_or_default();
-        Struct::new()
-            .with("PartitionIndex", index)
-            .with("CommittedOffset", self.end)
-            .with("CommittedMetadata", metadata)
+    pub(super) fn commit(&self) -> Commit {
+        Commit { offset: self.end, metadata: serde_json::to_string(self).unwrap_or_default() }
     }
 }

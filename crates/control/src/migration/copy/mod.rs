@@ -19,7 +19,10 @@ use super::{
     preflight::value,
     requests::{Requests, Settings},
 };
-use crate::{clock::Clock, kafka::Log};
+use crate::{
+    clock::Clock,
+    kafka::{Log, admin::groups::Commits},
+};
 use batches::Format;
 use checkpoint::{Checkpoint, GROUP};
 use leaders::Leaders;
@@ -243,9 +246,7 @@ impl Copier {
                 return Ok(written);
             }
             let answers = self.target.produce(batches).await?;
-            if let Some((log, _)) =
-                offsets.iter().find(|(log, offset)| answers[log].int("BaseOffset") != *offset)
-            {
+            if let Some((log, _)) = offsets.iter().find(|(log, offset)| answers[log] != *offset) {
                 return Err(Stop::Failed(format!("partition {} has got other records on the target", log.1))
                     .of(&log.0));
             }
@@ -254,10 +255,10 @@ impl Copier {
 
     async fn commit(&mut self, target: &mut Requests) -> Result<(), Stop> {
         for same in self.partitions.chunk_by_mut(is_same_topic) {
-            let commits: Vec<_> =
-                same.iter().filter(|of| of.has_changed).map(|of| of.at.commit(of.log.1)).collect();
+            let commits: Commits =
+                same.iter().filter(|of| of.has_changed).map(|of| (of.log.clone(), of.at.commit())).collect();
             if !commits.is_empty() {
-                target.commit(GROUP, &same[0].log.0, commits).await?;
+                target.commit(GROUP, &commits).await?;
             }
             same.iter_mut().for_each(|partition| partition.has_changed = false);
         }

@@ -3,10 +3,11 @@
 //! Requests pass a [`Session`], so they see the topics, offsets and groups that clients see, whichever clusters hold them. The client
 //! keeps the snapshot that it was made with: a caller that writes has to check that no switch came between.
 
-use crate::{
-    clock::Clock,
-    kafka::{CLIENT, CallError, Connection},
+use super::{
+    connection::{CLIENT, Connection},
+    error::{CallError, api_name},
 };
+use crate::clock::Clock;
 use bytes::{Bytes, BytesMut};
 use pointsman_core::{
     config::Address,
@@ -49,17 +50,23 @@ impl OwnClient {
     }
 
     /// The newest of these versions that the virtual cluster offers.
-    pub(crate) fn version(&self, key: ApiKey, versions: RangeInclusive<i16>) -> Option<i16> {
-        versions.rev().find(|version| self.virtual_cluster.api_versions.allows(key.0, *version))
+    pub(super) fn version(&self, key: ApiKey, wanted: RangeInclusive<i16>) -> Option<i16> {
+        let (oldest, newest) = *self.virtual_cluster.api_versions.apis.get(&key.0)?;
+        Some(newest.min(*wanted.end())).filter(|version| *version >= oldest.max(*wanted.start()))
     }
 
     /// Sends a request, and returns its response. After an error the client must not be used again.
-    pub(crate) async fn call(
+    pub(super) async fn call(
         &mut self,
         key: ApiKey,
-        version: i16,
+        versions: RangeInclusive<i16>,
         request: &Struct,
-    ) -> Result<Struct, String> {
+    ) -> Result<Struct, CallError> {
+        let version = self.version(key, versions).ok_or(CallError::Unsupported(api_name(key)))?;
+        self.serve(key, version, request).await.map_err(CallError::Unanswered)
+    }
+
+    async fn serve(&mut self, key: ApiKey, version: i16, request: &Struct) -> Result<Struct, String> {
         let frame = encode_request(key.0, version, 0, Some(CLIENT), request).map_err(|e| e.to_string())?;
         let mut out = Output::default();
         self.session.tick(self.clock.now(), &mut out);

@@ -1,0 +1,147 @@
+//! Requests about groups, their members and their committed offsets.
+
+use super::{ANY, Admin, TOPICS, check, check_complete, strings};
+use crate::kafka::{CallError, Log};
+use pointsman_wire::{ApiKey, Struct, Value};
+use std::collections::BTreeMap;
+
+const DESCRIBE_GROUPS: ApiKey = ApiKey(15);
+
+/// The protocol of a consumer group.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Protocol {
+    Classic,
+    /// That of KIP-848.
+    Heartbeat,
+}
+
+/// A group as its coordinator describes it.
+#[derive(Debug)]
+pub(crate) struct Group {
+    pub(crate) id: String,
+    pub(crate) protocol: Protocol,
+    /// Such as `consumer` or `connect`; only classic groups have one.
+    pub(crate) protocol_type: String,
+    pub(crate) state: String,
+    pub(crate) members: Vec<Member>,
+}
+
+#[derive(Debug)]
+pub(crate) struct Member {
+    pub(crate) id: String,
+    /// That of a static member.
+    instance_id: Option<String>,
+    pub(crate) client_id: String,
+    pub(crate) host: String,
+}
+
+/// A committed offset.
+#[derive(Debug)]
+pub(crate) struct Commit {
+    pub(crate) offset: i64,
+    pub(crate) metadata: String,
+}
+
+pub(crate) type Commits = BTreeMap<Log, Commit>;
+
+impl Admin<'_> {
+    /// All groups with their protocol types.
+    pub(crate) async fn groups(&mut self) -> Result<Vec<(String, String)>, CallError> {
+        let answer = self.call(ApiKey::LIST_GROUPS, ANY, Struct::new()).await?;
+        Ok(answer
+            .structs("Groups")
+            .map(|of| (of.str("GroupId").into(), of.str("ProtocolType").into()))
+            .collect())
+    }
+
+    /// Describes groups as those of one protocol.
+    pub(crate) async fn describe(
+        &mut self,
+        protocol: Protocol,
+        groups: &[String],
+    ) -> Result<Vec<Result<Group, CallError>>, CallError> {
+        let (key, newest, field) = match protocol {
+            Protocol::Classic => (DESCRIBE_GROUPS, 5, "Groups"),
+            Protocol::Heartbeat => (ApiKey::CONSUMER_GROUP_DESCRIBE, 1, "GroupIds"),
+        };
+        let answer = self.send(key, 0..=newest, Struct::new().with(field, strings(groups))).await?;
+        let member = |of: &Struct| Member {
+            id: of.str("MemberId").into(),
+            instance_id: of.opt_str("GroupInstanceId").or(of.opt_str("InstanceId")).map(Into::into),
+            client_id: of.str("ClientId").into(),
+            host: of.str("ClientHost").into(),
+        };
+        let group = |of: &Struct| Group {
+            id: of.str("GroupId").into(),
+            protocol,
+            protocol_type: of.str("ProtocolType").into(),
+            state: of.str("GroupState").into(),
+            members: of.structs("Members").map(member).collect(),
+        };
+        Ok(answer.structs("Groups").map(|of| check(key, of).map(|()| group(of))).collect())
+    }
+
+    /// Removes all members. Whether that has worked shows in the next description.
+    pub(crate) async fn remove_members(&mut self, group: &Group, reason: &str) -> Result<(), CallError> {
+        let request = Struct::new().with("GroupId", &*group.id);
+        if group.protocol == Protocol::Heartbeat {
+            for Member { id, instance_id, .. } in &group.members {
+                let leave =
+                    request.clone().with("MemberId", &**id).with("InstanceId", instance_id.as_deref());
+                self.call(ApiKey::CONSUMER_GROUP_HEARTBEAT, 0..=1, leave.with("MemberEpoch", -1)).await?;
+            }
+            return Ok(());
+        }
+        // In one request, so that no member sees a rebalance, in which it could keep its positions.
+        let member = |of: &Member| {
+            let member = Struct::new().with("MemberId", &*of.id).with("Reason", reason);
+            member.with("GroupInstanceId", of.instance_id.as_deref())
+        };
+        let request = request.with("Members", group.members.iter().map(member).collect::<Vec<_>>());
+        check(ApiKey::LEAVE_GROUP, &self.send(ApiKey::LEAVE_GROUP, 3..=5, request).await?)
+    }
+
+    pub(crate) async fn share_group_reads(&mut self, group: &str, topic: &str) -> Result<bool, CallError> {
+        let request = Struct::new().with("Groups", vec![all_topics_of(group)]);
+        let answer = self.call(ApiKey::DESCRIBE_SHARE_GROUP_OFFSETS, 0..=1, request).await?;
+        Ok(answer
+            .structs("Groups")
+            .flat_map(|of| of.structs("Topics"))
+            .any(|of| of.str("TopicName") == topic))
+    }
+
+    /// All that a group has committed.
+    pub(crate) async fn committed(&mut self, group: &str) -> Result<Commits, CallError> {
+        // Ask for all topics, as tools do. A session takes a request that names partitions for that of a member, and notes its positions.
+        let answer = self.call(ApiKey::OFFSET_FETCH, 2..=7, all_topics_of(group)).await?;
+        Ok(TOPICS.read(&answer, |p| Commit {
+            offset: p.int("CommittedOffset"),
+            metadata: p.str("Metadata").into(),
+        }))
+    }
+
+    /// Commits without a member. The coordinator accepts that only while the group is empty.
+    pub(crate) async fn commit(&mut self, group: &str, commits: &Commits) -> Result<(), CallError> {
+        let entry = |of: &Commit| {
+            Struct::new().with("CommittedOffset", of.offset).with("CommittedMetadata", &*of.metadata)
+        };
+        let request = TOPICS.request(commits.iter().map(|(log, commit)| (log, entry(commit))));
+        let request = request.with("GroupId", group).with("GenerationIdOrMemberEpoch", -1);
+        let answer = self.call(ApiKey::OFFSET_COMMIT, 2..=8, request).await?;
+        check_complete(ApiKey::OFFSET_COMMIT, commits.keys(), &TOPICS.read(&answer, |_| ()))
+    }
+
+    pub(crate) async fn delete_commits(&mut self, group: &str, logs: &[Log]) -> Result<(), CallError> {
+        let request = TOPICS.request(logs.iter().map(|log| (log, Struct::new())));
+        self.call(ApiKey::OFFSET_DELETE, 0..=0, request.with("GroupId", group)).await.map(drop)
+    }
+
+    /// Makes a cluster that has never had a group create `__consumer_offsets`, by asking for the coordinator of any.
+    pub(crate) async fn prepare_groups(&mut self, group: &str) -> Result<(), CallError> {
+        self.send(ApiKey::FIND_COORDINATOR, 0..=3, Struct::new().with("Key", group)).await.map(drop)
+    }
+}
+
+fn all_topics_of(group: &str) -> Struct {
+    Struct::new().with("GroupId", group).with("Topics", Value::Null)
+}

@@ -1,0 +1,75 @@
+//! Requests for the offsets of logs (ListOffsets).
+
+use super::{Admin, TOPICS, check_complete};
+use crate::kafka::{CallError, Log};
+use pointsman_core::rules::error::{LEADER_NOT_AVAILABLE, NOT_LEADER_OR_FOLLOWER};
+use pointsman_wire::{ApiKey, Struct};
+use std::collections::{BTreeMap, HashMap};
+
+/// Times that stand for a place: the first record, behind the last one, and the one with the highest timestamp (version 7, KIP-734).
+pub(crate) const START: i64 = -2;
+pub(crate) const END: i64 = -1;
+pub(crate) const MAX_TIMESTAMP: i64 = -3;
+
+/// Who asks, as its replica id.
+#[derive(Debug, Clone, Copy)]
+pub(crate) enum Reader {
+    Consumer = -1,
+    /// It also sees records that are not replicated yet.
+    Debugger = -2,
+}
+
+/// A record. Both fields are −1 if there is none.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct Found {
+    pub(crate) offset: i64,
+    pub(crate) timestamp: i64,
+}
+
+/// The result of a poll.
+#[derive(Debug, Default)]
+pub(crate) struct Offsets {
+    /// The index of the requested partition, and the offset.
+    pub(crate) found: Vec<(usize, i64)>,
+    /// Number of partitions that the broker does not lead.
+    pub(crate) refused: usize,
+}
+
+impl Admin<'_> {
+    /// The first record of each log at or after its time. Fails if one has an error. The partitions of a topic must be adjacent.
+    pub(crate) async fn find(
+        &mut self,
+        reader: Reader,
+        times: &[(Log, i64)],
+    ) -> Result<BTreeMap<Log, Found>, CallError> {
+        let request = request(reader, times.iter().map(|(log, time)| (log, *time)));
+        let answer = self.call(ApiKey::LIST_OFFSETS, 1..=7, request).await?;
+        let found =
+            TOPICS.read(&answer, |p| Found { offset: p.int("Offset"), timestamp: p.int("Timestamp") });
+        check_complete(ApiKey::LIST_OFFSETS, times.iter().map(|(log, _)| log), &found).map(|()| found)
+    }
+
+    /// As [`find`](Self::find) for one time, but leaves out the logs that have an error.
+    pub(crate) async fn poll(&mut self, logs: &[Log], time: i64) -> Result<Offsets, CallError> {
+        let request = request(Reader::Consumer, logs.iter().map(|log| (log, time)));
+        let answer = self.send(ApiKey::LIST_OFFSETS, 1..=7, request).await?;
+        let asked: HashMap<(&str, i32), usize> =
+            logs.iter().enumerate().map(|(number, (topic, index))| ((&**topic, *index), number)).collect();
+        let mut offsets = Offsets::default();
+        for (topic, p) in
+            answer.structs("Topics").flat_map(|t| t.structs("Partitions").map(|p| (t.str("Name"), p)))
+        {
+            match (p.i16("ErrorCode"), asked.get(&(topic, p.i32("PartitionIndex")))) {
+                (0, Some(number)) if p.int("Offset") >= 0 => offsets.found.push((*number, p.int("Offset"))),
+                (LEADER_NOT_AVAILABLE | NOT_LEADER_OR_FOLLOWER, _) => offsets.refused += 1,
+                _ => {}
+            }
+        }
+        Ok(offsets)
+    }
+}
+
+fn request<'a>(reader: Reader, times: impl Iterator<Item = (&'a Log, i64)>) -> Struct {
+    let entries = times.map(|(log, time)| (log, Struct::new().with("Timestamp", time)));
+    TOPICS.request(entries).with("ReplicaId", reader as i32)
+}

@@ -1,0 +1,57 @@
+//! Requests that read and write records. The partitions of a topic must be adjacent in them.
+
+use super::{ANY, Admin, Layout, check};
+use crate::kafka::{CallError, Log};
+use bytes::Bytes;
+use pointsman_wire::{ApiKey, Struct, Value};
+use std::collections::BTreeMap;
+
+/// The last version of Produce and Fetch that names topics.
+const BY_NAME: i16 = 12;
+const FETCH: Layout = Layout(["Topics", "Topic", "Partitions", "Partition"]);
+const FETCHED: Layout = Layout(["Responses", "Topic", "Partitions", "PartitionIndex"]);
+const PRODUCE: Layout = Layout(["TopicData", "Name", "PartitionData", "Index"]);
+const PRODUCED: Layout = Layout(["Responses", "Name", "PartitionResponses", "Index"]);
+
+/// The result of each partition.
+pub(crate) type Results<T> = BTreeMap<Log, Result<T, CallError>>;
+
+impl Admin<'_> {
+    /// Reads from these offsets on, without waiting for records. Returns the entries of the response. Brokers return the first batch
+    /// whatever its size.
+    pub(crate) async fn fetch(
+        &mut self,
+        offsets: &[(Log, i64)],
+        [partition_bytes, total_bytes]: [i32; 2],
+        only_committed: bool,
+    ) -> Result<Results<Struct>, CallError> {
+        let entry = |offset: i64| {
+            Struct::new().with("FetchOffset", offset).with("PartitionMaxBytes", partition_bytes)
+        };
+        let request = FETCH
+            .request(offsets.iter().map(|(log, offset)| (log, entry(*offset))))
+            .with("ReplicaId", -1)
+            .with("MaxBytes", total_bytes)
+            .with("IsolationLevel", i8::from(only_committed));
+        let answer = self.send(ApiKey::FETCH, 0..=BY_NAME, request).await?;
+        Ok(FETCHED.read(&answer, |entry| check(ApiKey::FETCH, entry).map(|()| entry.clone())))
+    }
+
+    /// Appends a batch to each log on all in-sync replicas, for which a leader may wait so long. Returns their base offsets.
+    pub(crate) async fn produce(
+        &mut self,
+        batches: &[(Log, Bytes)],
+        wait_ms: i32,
+    ) -> Result<Results<i64>, CallError> {
+        let entries = batches.iter().map(|(log, batch)| (log, Struct::new().with("Records", batch.clone())));
+        let request = PRODUCE.request(entries).with("Acks", -1).with("TimeoutMs", wait_ms);
+        let answer = self.send(ApiKey::PRODUCE, 0..=BY_NAME, request).await?;
+        Ok(PRODUCED.read(&answer, |entry| check(ApiKey::PRODUCE, entry).map(|()| entry.int("BaseOffset"))))
+    }
+
+    /// The id of a new idempotent producer.
+    pub(crate) async fn new_producer(&mut self) -> Result<i64, CallError> {
+        let request = Struct::new().with("TransactionalId", Value::Null);
+        Ok(self.call(ApiKey::INIT_PRODUCER_ID, ANY, request).await?.int("ProducerId"))
+    }
+}

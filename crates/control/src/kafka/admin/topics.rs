@@ -1,0 +1,198 @@
+//! Requests about a cluster and its topics: metadata, settings and creation.
+
+use super::{ANY, Admin, check, check_all, strings};
+use crate::kafka::CallError;
+use pointsman_core::{
+    cluster::topology::{Observation, Partition, Topic},
+    config::Address,
+    rules::error::UNKNOWN_TOPIC_OR_PARTITION,
+};
+use pointsman_wire::{ApiKey, Struct, Value};
+use std::sync::Arc;
+use uuid::Uuid;
+
+const INVALID_TOPIC: i16 = 17;
+/// The resource type of topics, and the source of a setting that a topic has itself.
+const TOPIC: i8 = 2;
+const SET_ON_TOPIC: i64 = 1;
+
+/// The answer to a Metadata request.
+pub(crate) struct Metadata(Struct);
+
+/// A setting of a topic.
+pub(crate) struct Setting {
+    pub(crate) name: String,
+    pub(crate) value: Option<String>,
+    /// The topic has it itself, and not as a default.
+    pub(crate) is_own: bool,
+}
+
+/// A topic to create.
+pub(crate) struct NewTopic<'a> {
+    pub(crate) name: &'a str,
+    pub(crate) partitions: usize,
+    pub(crate) replicas: usize,
+    pub(crate) settings: Vec<(String, String)>,
+    /// How long the broker may wait for its controller.
+    pub(crate) wait_ms: i32,
+}
+
+impl Admin<'_> {
+    /// The brokers and these topics, or with `None` all topics. It creates none. `since`: the oldest version that will do.
+    pub(crate) async fn metadata(
+        &mut self,
+        since: i16,
+        topics: Option<&[Arc<str>]>,
+    ) -> Result<Metadata, CallError> {
+        let named = |name: &Arc<str>| Struct::new().with("Name", &**name);
+        let mut topics = Value::from(topics.map(|topics| topics.iter().map(named).collect::<Vec<_>>()));
+        if topics.is_null() && !self.offers(ApiKey::METADATA, 1..=i16::MAX) {
+            // In version 0 an empty list means all topics.
+            topics = Value::Array(Vec::new());
+        }
+        let request = Struct::new().with("Topics", topics).with("AllowAutoTopicCreation", false);
+        let answer = self.send(ApiKey::METADATA, since..=i16::MAX, request).await?;
+        check(ApiKey::METADATA, &answer).map(|()| Metadata(answer))
+    }
+
+    /// [`metadata`](Self::metadata) for a topology. Missing topics are left out.
+    pub(crate) async fn observe(&mut self, topics: Option<&[Arc<str>]>) -> Result<Observation, CallError> {
+        let is_version_0 = !self.offers(ApiKey::METADATA, 1..=i16::MAX);
+        let all_topics = topics.is_none_or(|topics| topics.is_empty() && is_version_0);
+        Ok(self.metadata(0, topics).await?.observation(all_topics))
+    }
+
+    /// The leader of the metadata quorum, or −1 if there is none. `None`: the broker does not support the request.
+    pub(crate) async fn quorum_leader(&mut self) -> Result<Option<i32>, CallError> {
+        if !self.offers(ApiKey::DESCRIBE_QUORUM, ANY) {
+            return Ok(None);
+        }
+        let partitions = vec![Struct::new().with("PartitionIndex", 0)];
+        let topic = Struct::new().with("TopicName", "__cluster_metadata").with("Partitions", partitions);
+        let answer =
+            self.call(ApiKey::DESCRIBE_QUORUM, ANY, Struct::new().with("Topics", vec![topic])).await?;
+        let partition = answer.structs("Topics").flat_map(|t| t.structs("Partitions")).next();
+        Ok(Some(partition.map_or(-1, |p| p.i32("LeaderId"))))
+    }
+
+    /// These settings of each topic, or with `None` all.
+    pub(crate) async fn settings(
+        &mut self,
+        topics: &[Arc<str>],
+        names: Option<&[&str]>,
+    ) -> Result<Vec<(Arc<str>, Result<Vec<Setting>, CallError>)>, CallError> {
+        let resource = |topic: &Arc<str>| {
+            let resource = Struct::new().with("ResourceType", TOPIC).with("ResourceName", &**topic);
+            resource.with("ConfigurationKeys", names.map(strings))
+        };
+        let request = Struct::new().with("Resources", topics.iter().map(resource).collect::<Vec<_>>());
+        let answer = self.send(ApiKey::DESCRIBE_CONFIGS, ANY, request).await?;
+        let setting = |of: &Struct| Setting {
+            name: of.str("Name").into(),
+            value: of.opt_str("Value").map(Into::into),
+            is_own: of.int("ConfigSource") == SET_ON_TOPIC,
+        };
+        let read = |of: &Struct| {
+            check(ApiKey::DESCRIBE_CONFIGS, of).map(|()| of.structs("Configs").map(setting).collect())
+        };
+        Ok(answer.structs("Results").map(|topic| (topic.str("ResourceName").into(), read(topic))).collect())
+    }
+
+    pub(crate) async fn create(&mut self, topic: NewTopic<'_>, validate_only: bool) -> Result<(), CallError> {
+        let setting = |(name, value): (String, String)| Struct::new().with("Name", name).with("Value", value);
+        let new = Struct::new()
+            .with("Name", topic.name)
+            .with("NumPartitions", i32::try_from(topic.partitions).unwrap_or(0))
+            .with("ReplicationFactor", i16::try_from(topic.replicas).unwrap_or(0))
+            .with("Configs", topic.settings.into_iter().map(setting).collect::<Vec<_>>());
+        let request = Struct::new().with("Topics", vec![new]).with("timeoutMs", topic.wait_ms);
+        self.call(ApiKey::CREATE_TOPICS, 2..=7, request.with("validateOnly", validate_only)).await.map(drop)
+    }
+
+    /// Raises the number of partitions of a topic.
+    pub(crate) async fn grow(
+        &mut self,
+        topic: &str,
+        count: usize,
+        validate_only: bool,
+    ) -> Result<(), CallError> {
+        const CREATE_PARTITIONS: ApiKey = ApiKey(37);
+        const INVALID_PARTITIONS: i16 = 37;
+        let count = i32::try_from(count).unwrap_or(0);
+        let grown = Struct::new().with("Name", topic).with("Count", count).with("Assignments", Value::Null);
+        let request = Struct::new().with("Topics", vec![grown]).with("ValidateOnly", validate_only);
+        match self.call(CREATE_PARTITIONS, 0..=3, request.with("TimeoutMs", 10_000)).await {
+            // An earlier attempt has added them, and the metadata does not show that yet.
+            Err(CallError::Code { code: INVALID_PARTITIONS, .. }) => Ok(()),
+            result => result.map(drop),
+        }
+    }
+}
+
+impl Metadata {
+    /// The names of all topics, also of those with an error.
+    pub(crate) fn names(&self) -> Vec<Arc<str>> {
+        self.0.structs("Topics").map(|topic| topic.str("Name").into()).collect()
+    }
+
+    /// The one topic that was asked for; `None`: it does not exist.
+    pub(crate) fn topic(&self) -> Result<Option<Topic>, CallError> {
+        let exists = |t: &&Struct| !matches!(t.i16("ErrorCode"), UNKNOWN_TOPIC_OR_PARTITION | INVALID_TOPIC);
+        let found = self.0.structs("Topics").find(exists);
+        found.map(|found| check(ApiKey::METADATA, found).map(|()| topic(found))).transpose()
+    }
+
+    /// Fails if the cluster calls a name invalid. For [`topic`](Self::topic) that one does not exist.
+    pub(crate) fn check_names(&self) -> Result<(), CallError> {
+        let invalid = self.0.structs("Topics").find(|topic| topic.i16("ErrorCode") == INVALID_TOPIC);
+        invalid.map_or(Ok(()), |topic| check(ApiKey::METADATA, topic))
+    }
+
+    /// Fails unless a topic is described, or if one that exists has an error in any partition.
+    pub(crate) fn check(&self) -> Result<(), CallError> {
+        if self.0.array("Topics").is_empty() {
+            return Err(CallError::Unanswered("it was not described".into()));
+        }
+        self.topic()?.map_or(Ok(()), |_| check_all(ApiKey::METADATA, &self.0))
+    }
+
+    /// The replication factor of each topic. A partition has more replicas while it is reassigned.
+    pub(crate) fn replicas(&self) -> impl Iterator<Item = (&str, usize)> {
+        let factor = |t: &Struct| t.structs("Partitions").map(|p| p.array("ReplicaNodes").len()).min();
+        self.sound_topics().map(move |topic| (topic.str("Name"), factor(topic).unwrap_or(0)))
+    }
+
+    /// `all_topics`: all were asked for.
+    pub(crate) fn observation(&self, all_topics: bool) -> Observation {
+        let Self(answer) = self;
+        let broker = |b: &Struct| {
+            let port = u16::try_from(b.int("Port")).ok().filter(|p| *p > 0)?;
+            let address = Address { host: b.str("Host").into(), port };
+            Some((b.i32("NodeId"), address, b.opt_str("Rack").map(Arc::from)))
+        };
+        Observation {
+            cluster_id: answer.opt_str("ClusterId").map(Arc::from),
+            controller: answer.has("ControllerId").then(|| answer.i32("ControllerId")).filter(|n| *n >= 0),
+            brokers: answer.structs("Brokers").filter_map(broker).collect(),
+            topics: self.sound_topics().map(topic).collect(),
+            all_topics,
+        }
+    }
+
+    fn sound_topics(&self) -> impl Iterator<Item = &Struct> {
+        self.0.structs("Topics").filter(|t| t.i16("ErrorCode") == 0 && t.opt_str("Name").is_some())
+    }
+}
+
+fn topic(t: &Struct) -> Topic {
+    // A topic has at most as many partitions as the response lists, so a higher index is ignored.
+    let mut partitions = vec![Partition::UNKNOWN; t.array("Partitions").len()];
+    for p in t.structs("Partitions") {
+        let index = usize::try_from(p.i32("PartitionIndex")).ok();
+        if let Some(slot) = index.and_then(|i| partitions.get_mut(i)) {
+            let epoch = if p.has("LeaderEpoch") { p.i32("LeaderEpoch") } else { -1 };
+            *slot = Partition { leader: p.i32("LeaderId"), epoch };
+        }
+    }
+    Topic { name: t.str("Name").into(), id: Uuid::from_bytes(t.uuid("TopicId")), partitions }
+}

@@ -1,0 +1,75 @@
+//! Requests about transactions and their producers (KIP-664).
+
+use super::{Admin, strings};
+use crate::kafka::CallError;
+use pointsman_core::rules::error::{
+    COORDINATOR_LOAD_IN_PROGRESS, COORDINATOR_NOT_AVAILABLE, NOT_COORDINATOR,
+};
+use pointsman_wire::{ApiKey, Struct, Value};
+use std::sync::Arc;
+
+/// The states of a transaction that is open, or whose markers are being written.
+const INCOMPLETE: [&str; 4] = ["Ongoing", "PrepareCommit", "PrepareAbort", "PrepareEpochFence"];
+const NOT_READY: [i16; 3] = [COORDINATOR_LOAD_IN_PROGRESS, COORDINATOR_NOT_AVAILABLE, NOT_COORDINATOR];
+
+impl Admin<'_> {
+    /// Whether coordinators can be asked for their transactions (Kafka 3.0).
+    pub(crate) fn lists_transactions(&self) -> bool {
+        self.offers(ApiKey::LIST_TRANSACTIONS, 0..=0) && self.offers(ApiKey::DESCRIBE_TRANSACTIONS, 0..=0)
+    }
+
+    /// The transactional ids in these states; without any, all.
+    pub(crate) async fn transactional_ids(&mut self, states: &[&str]) -> Result<Vec<String>, CallError> {
+        let request = Struct::new().with("StateFilters", strings(states));
+        let listed = self.call(ApiKey::LIST_TRANSACTIONS, 0..=0, request).await?;
+        Ok(listed.structs("TransactionStates").map(|of| of.str("TransactionalId").into()).collect())
+    }
+
+    /// The transactional ids whose transactions are incomplete, each with its topics.
+    pub(crate) async fn incomplete_transactions(
+        &mut self,
+    ) -> Result<Vec<(Arc<str>, Vec<String>)>, CallError> {
+        let ids = self.transactional_ids(&INCOMPLETE).await?;
+        if ids.is_empty() {
+            return Ok(Vec::new());
+        }
+        let request = Struct::new().with("TransactionalIds", strings(&ids));
+        let described = self.call(ApiKey::DESCRIBE_TRANSACTIONS, 0..=0, request).await?;
+        let topics = |of: &Struct| of.structs("Topics").map(|topic| topic.str("Topic").into()).collect();
+        let open = described
+            .structs("TransactionStates")
+            .filter(|of| INCOMPLETE.contains(&of.str("TransactionState")));
+        Ok(open.map(|of| (of.str("TransactionalId").into(), topics(of))).collect())
+    }
+
+    /// The first of these transactional ids that no coordinator serves yet. Asking makes a cluster create its transaction log.
+    pub(crate) async fn without_coordinator(
+        &mut self,
+        ids: &[Arc<str>],
+    ) -> Result<Option<String>, CallError> {
+        let request = Struct::new().with("TransactionalIds", strings(ids));
+        let described = self.send(ApiKey::DESCRIBE_TRANSACTIONS, 0..=0, request).await?;
+        let found =
+            described.structs("TransactionStates").find(|of| NOT_READY.contains(&of.i16("ErrorCode")));
+        Ok(found.map(|of| of.str("TransactionalId").into()))
+    }
+
+    /// The id of a producer that has written to the first `count` partitions of a topic in a transaction, as far as their leaders
+    /// remember. With `only_open` that transaction has no marker yet.
+    pub(crate) async fn transactional_producer(
+        &mut self,
+        topic: &str,
+        count: usize,
+        only_open: bool,
+    ) -> Result<Option<i64>, CallError> {
+        let indexes: Vec<Value> = (0_i32..).take(count).map(Value::from).collect();
+        let topics = vec![Struct::new().with("Name", topic).with("PartitionIndexes", indexes)];
+        let answer =
+            self.call(ApiKey::DESCRIBE_PRODUCERS, 0..=0, Struct::new().with("Topics", topics)).await?;
+        let partitions = answer.structs("Topics").flat_map(|topic| topic.structs("Partitions"));
+        let found = partitions.flat_map(|partition| partition.structs("ActiveProducers")).find(|of| {
+            of.int("CurrentTxnStartOffset") >= 0 || (!only_open && of.int("CoordinatorEpoch") >= 0)
+        });
+        Ok(found.map(|of| of.int("ProducerId")))
+    }
+}

@@ -1,0 +1,239 @@
+//! A connection to one broker, with one request at a time.
+//!
+//! It has no deadlines: each caller sets its own. It allocates memory only for data that has arrived, never because of
+//! a length in a response.
+
+use super::error::CallError;
+use bytes::{Bytes, BytesMut};
+use pointsman_core::{
+    cluster::api_versions::ApiVersions,
+    config::Address,
+    limits::{MAX_CONTROL_RESPONSE, READ_CHUNK},
+    renaming::Renamer,
+    rules::error::UNSUPPORTED_VERSION,
+};
+use pointsman_socket::{Dialer, Opened, Transport};
+use pointsman_wire::{
+    ApiKey, Struct, decode_response, encode_request,
+    frame::{SIZE_LEN, frame_size},
+    tables,
+};
+use std::{io, ops::RangeInclusive, sync::Arc, time::Duration};
+use tokio::{
+    io::{AsyncReadExt, AsyncWriteExt},
+    time::Instant,
+};
+
+pub(super) const CLIENT: &str = "pointsman";
+
+/// A connection to a broker.
+#[derive(Debug)]
+pub(crate) struct Connection {
+    stream: Transport,
+    /// When the login has to be renewed.
+    until: Option<Instant>,
+    received: BytesMut,
+    correlation: i32,
+    /// The API versions of the broker.
+    api_versions: ApiVersions,
+    metadata_offset: Option<i64>,
+    renamer: Option<Box<Renamer>>,
+}
+
+impl From<Opened> for Connection {
+    fn from(opened: Opened) -> Self {
+        Self {
+            until: opened.renews_after().map(|time| Instant::now() + time),
+            stream: opened.transport,
+            received: BytesMut::new(),
+            correlation: 0,
+            api_versions: ApiVersions::default(),
+            metadata_offset: None,
+            renamer: opened.renaming.map(|renaming| Box::new(Renamer::new(renaming))),
+        }
+    }
+}
+
+impl Connection {
+    /// Connects, logs in and asks for the API versions. `patience`: see [`Dialer::open`].
+    pub(crate) async fn open(
+        dialer: &Dialer,
+        broker: &Address,
+        patience: Duration,
+    ) -> Result<Self, CallError> {
+        let mut connection = Self::from(Box::pin(dialer.open(broker, patience)).await?);
+        connection.api_versions().await.map(|_| connection)
+    }
+
+    /// The kept connection if it can be [renewed](Self::renew), or else a new one.
+    pub(crate) async fn reopen(
+        kept: Option<Self>,
+        dialer: &Dialer,
+        broker: &Address,
+        patience: Duration,
+    ) -> Result<Self, CallError> {
+        match Self::renew(kept, dialer).await {
+            Some(connection) => Ok(connection),
+            None => Self::open(dialer, broker, patience).await,
+        }
+    }
+
+    /// Returns a kept connection. If its login expires soon, it logs in again first (KIP-368). `None`: there is none, or that failed.
+    pub(crate) async fn renew(kept: Option<Self>, dialer: &Dialer) -> Option<Self> {
+        let kept = kept?;
+        if kept.until.is_none_or(|until| Instant::now() < until) {
+            return Some(kept);
+        }
+        let Self { stream, until, .. } = dialer.renew(kept.stream).await.ok()?.into();
+        Some(Self { stream, until, ..kept })
+    }
+
+    /// Waits until the broker closes the connection.
+    pub(crate) async fn ended(&mut self) {
+        // No request is in flight, so any data is an error too.
+        let _ = self.stream.read(&mut [0]).await;
+    }
+
+    /// Asks for the API versions, which also determine the versions of later requests.
+    pub(crate) async fn api_versions(&mut self) -> Result<ApiVersions, CallError> {
+        let ours = tables::api(ApiKey::API_VERSIONS.0).map_or(0, |a| a.versions.max).min(4);
+        let version =
+            self.api_versions.apis.get(&ApiKey::API_VERSIONS.0).map_or(ours, |(_, max)| ours.min(*max));
+        let answer = match self.ask_versions(version).await? {
+            Versions::Answer(answer) => answer,
+            Versions::Unsupported(max) => match self.ask_versions(max.clamp(0, ours)).await? {
+                Versions::Answer(answer) => answer,
+                Versions::Unsupported(_) => {
+                    return Err(CallError::code(ApiKey::API_VERSIONS, UNSUPPORTED_VERSION));
+                }
+            },
+        };
+        self.api_versions = parse_versions(&answer);
+        self.metadata_offset = Some(answer.int("FinalizedFeaturesEpoch")).filter(|epoch| *epoch > 0);
+        Ok(self.api_versions.clone())
+    }
+
+    /// How far the broker has read the metadata of the cluster, as of the last [`api_versions`](Self::api_versions). In
+    /// KRaft this is the epoch of the finalized features, which grows every half second while there is a metadata
+    /// quorum (KIP-835).
+    pub(crate) fn metadata_offset(&self) -> Option<i64> {
+        self.metadata_offset
+    }
+
+    /// The newest of these versions that both sides support.
+    pub(super) fn version(&self, key: ApiKey, wanted: RangeInclusive<i16>) -> Option<i16> {
+        let (ours, theirs) = (tables::api(key.0)?.versions, self.api_versions.apis.get(&key.0)?);
+        let newest = ours.max.min(theirs.1).min(*wanted.end());
+        (newest >= ours.min.max(theirs.0).max(*wanted.start())).then_some(newest)
+    }
+
+    pub(super) async fn call(
+        &mut self,
+        key: ApiKey,
+        versions: RangeInclusive<i16>,
+        request: &Struct,
+    ) -> Result<Struct, CallError> {
+        let missing = || CallError::Protocol(format!("api {key} has no version in common"));
+        let version = self.version(key, versions).ok_or_else(missing)?;
+        let frame = self.exchange(key, version, request).await?;
+        self.decode(key, version, &frame)
+    }
+
+    fn decode(&self, key: ApiKey, version: i16, frame: &Bytes) -> Result<Struct, CallError> {
+        let (correlation, answer) =
+            decode_response(key.0, version, frame).map_err(|e| CallError::Protocol(e.to_string()))?;
+        if correlation != self.correlation {
+            return Err(CallError::Protocol(format!(
+                "correlation id {correlation}, expected {}",
+                self.correlation
+            )));
+        }
+        Ok(answer)
+    }
+
+    async fn exchange(&mut self, key: ApiKey, version: i16, request: &Struct) -> Result<Bytes, CallError> {
+        self.correlation = self.correlation.wrapping_add(1);
+        let frame = encode_request(key.0, version, self.correlation, Some(CLIENT), request);
+        let frame = frame.map_err(|e| CallError::Protocol(e.to_string()))?;
+        // ApiVersions has no names, and its response may have another version than its request.
+        if self.renamer.is_some() && key != ApiKey::API_VERSIONS {
+            return Ok(self.relay(&frame).await?.freeze().slice(SIZE_LEN..));
+        }
+        self.stream.write_all(&frame).await?;
+        self.read_frame().await
+    }
+
+    /// Sends a frame that a session has made, and returns the response. Both include their size.
+    pub(super) async fn relay(&mut self, frame: &[u8]) -> Result<BytesMut, CallError> {
+        let renamed =
+            self.renamer.as_mut().map(|renamer| renamer.request(Bytes::copy_from_slice(frame), true));
+        let renamed = renamed.transpose().map_err(CallError::Protocol)?;
+        self.stream.write_all(renamed.as_deref().unwrap_or(frame)).await?;
+        let body = self.read_frame().await?;
+        let mut response = BytesMut::from(&u32::try_from(body.len()).unwrap_or(u32::MAX).to_be_bytes()[..]);
+        response.extend_from_slice(&body);
+        match &mut self.renamer {
+            Some(renamer) => renamer.response(response).map_err(CallError::Protocol),
+            None => Ok(response),
+        }
+    }
+
+    async fn read_frame(&mut self) -> Result<Bytes, CallError> {
+        let mut prefix = [0; SIZE_LEN];
+        self.stream.read_exact(&mut prefix).await?;
+        let size =
+            frame_size(prefix, MAX_CONTROL_RESPONSE).map_err(|e| CallError::Protocol(e.to_string()))?;
+        self.received.clear();
+        while self.received.len() < size {
+            let wanted = (size - self.received.len()).min(READ_CHUNK);
+            self.received.reserve(wanted);
+            let mut part = (&mut self.stream).take(u64::try_from(wanted).unwrap_or(0));
+            if part.read_buf(&mut self.received).await? == 0 {
+                return Err(CallError::Io(io::ErrorKind::UnexpectedEof.into()));
+            }
+        }
+        Ok(self.received.split().freeze())
+    }
+
+    async fn ask_versions(&mut self, version: i16) -> Result<Versions, CallError> {
+        let request = Struct::new()
+            .with("ClientSoftwareName", CLIENT)
+            .with("ClientSoftwareVersion", env!("CARGO_PKG_VERSION"));
+        let frame = self.exchange(ApiKey::API_VERSIONS, version, &request).await?;
+        // A broker that does not support the version answers in version 0 with its own versions.
+        let code = frame.get(4..6).map_or(0, |b| i16::from_be_bytes([b[0], b[1]]));
+        if code == UNSUPPORTED_VERSION {
+            let answer = self.decode(ApiKey::API_VERSIONS, 0, &frame)?;
+            let max = parse_versions(&answer).apis.get(&ApiKey::API_VERSIONS.0).map_or(0, |(_, max)| *max);
+            return Ok(Versions::Unsupported(max));
+        }
+        let answer = self.decode(ApiKey::API_VERSIONS, version, &frame)?;
+        if code == 0 {
+            Ok(Versions::Answer(answer))
+        } else {
+            Err(CallError::code(ApiKey::API_VERSIONS, code))
+        }
+    }
+}
+
+enum Versions {
+    Answer(Struct),
+    Unsupported(i16),
+}
+
+fn parse_versions(answer: &Struct) -> ApiVersions {
+    let range = |s: &Struct, min, max| (s.i16(min), s.i16(max));
+    let features = |list: &str, min, max| {
+        answer.structs(list).map(|f| (Arc::from(f.str("Name")), range(f, min, max))).collect()
+    };
+    ApiVersions {
+        apis: answer
+            .structs("ApiKeys")
+            .map(|a| (a.i16("ApiKey"), range(a, "MinVersion", "MaxVersion")))
+            .collect(),
+        supported: features("SupportedFeatures", "MinVersion", "MaxVersion"),
+        finalized: features("FinalizedFeatures", "MinVersionLevel", "MaxVersionLevel"),
+        // The epoch of one cluster could go back at a switch.
+        finalized_epoch: 0,
+    }
+}

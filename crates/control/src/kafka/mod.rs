@@ -1,0 +1,14 @@
+//! Pointsman as a Kafka client. An [`Admin`] makes requests, over a [`Connection`] to one broker or over an [`OwnClient`] of a virtual cluster.
+
+pub(crate) mod admin;
+mod connection;
+mod error;
+mod own_client;
+
+pub(crate) use admin::Admin;
+pub(crate) use connection::Connection;
+pub use error::CallError;
+pub(crate) use own_client::OwnClient;
+
+/// The log of a partition: topic and partition.
+pub(crate) type Log = (std::sync::Arc<str>, i32);
