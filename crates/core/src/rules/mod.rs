@@ -5,6 +5,7 @@
 //! says what is special about its api. An api without a rule is not offered to clients.
 
 mod acknowledgement;
+pub(crate) mod commits;
 mod configs;
 mod context;
 pub mod error;
@@ -16,6 +17,7 @@ pub(crate) mod numbers;
 mod recent_topics;
 pub mod request;
 pub mod response;
+pub(crate) mod round;
 mod shape;
 pub(crate) mod side;
 mod table;

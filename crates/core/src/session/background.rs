@@ -3,13 +3,13 @@
 use super::{
     ExchangeId, Output, Session,
     output::close,
-    pipeline::exchange::{State, Working},
+    pipeline::exchange::{Asker, State, Working},
 };
 use crate::{
     Now,
     admission::{Late, UNFINISHED},
     metrics::CloseReason,
-    rules::mesh::{Next, Then},
+    rules::round::{Next, Then},
     work::{Executor, Work},
 };
 use pointsman_wire::value::{Pieces, Struct};
@@ -37,25 +37,25 @@ impl Session {
             let next = encoded.map_or(Next::Answer(answer), Next::Encoded);
             Then::new(|_| next)
         });
-        self.start_work(id, encode, None, (0, received), out);
+        self.start_work(id, encode, Asker::default(), received, out);
     }
 
-    /// Continues a request with the result of `work`. The other arguments are those of [`follow`](Self::follow).
+    /// Continues a request with the result of `work`.
     pub(crate) fn start_work(
         &mut self,
         id: ExchangeId,
         work: Work<Then>,
-        client: Option<String>,
-        (first, now): (usize, Now),
+        asker: Asker,
+        now: Now,
         out: &mut Output,
     ) {
         let Some(executor) = self.client.executor.clone() else {
-            return self.follow(id, work.run(&|| false).run(Vec::new()), client, None, (first, now), out);
+            return self.follow(id, work.run(&|| false).run(Vec::new()), asker, None, now, out);
         };
         let Some(exchange) = self.exchange(id) else { return };
         let result = Arc::default();
         let outcome = Outcome(Arc::downgrade(&result));
-        exchange.state = State::Working(Box::new(Working { result, client, first }));
+        exchange.state = State::Working(Box::new(Working { result, asker }));
         self.pipeline.weigh(id);
         executor.submit(Work::new(move |is_overdue| outcome.give(|| Some(work.run(is_overdue)))));
     }
@@ -67,9 +67,9 @@ impl Session {
             let State::Working(working) = &mut exchange.state else { continue };
             let Some(result) = working.result.take() else { continue };
             let Some(then) = result else { return close(CloseReason::BadRequest, UNFINISHED.into(), out) };
-            let (client, first) = (working.client.take(), working.first);
+            let asker = std::mem::take(&mut working.asker);
             exchange.state = State::Routing;
-            self.follow(id, then.run(Vec::new()), client, None, (first, now), out);
+            self.follow(id, then.run(Vec::new()), asker, None, now, out);
             self.pipeline.weigh(id);
         }
     }

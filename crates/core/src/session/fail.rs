@@ -123,7 +123,6 @@ impl Session {
                 State::Whole
                 | State::Merging(_)
                 | State::Asking(_)
-                | State::Calling(_)
                 | State::Held { .. }
                 | State::Routing
                 | State::Waiting(_)

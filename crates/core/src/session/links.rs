@@ -66,7 +66,7 @@ pub(crate) enum Purpose {
     Renew(Renewal),
     /// Pointsman asked a leader about the logs that batches may open.
     Opening(Question),
-    /// A call in the place of a client's request: its number, what was asked, and the group whose coordinator was.
+    /// A call in the place of a client's request: its number, what was asked, and the group whose coordinator was, if any.
     Call { id: ExchangeId, number: usize, api: (ApiKey, i16), group: Box<str> },
     /// A call whose deadline has passed.
     Expired,

@@ -29,6 +29,7 @@ mod producers;
 mod quirks;
 mod reads;
 mod refuse;
+mod round;
 mod route;
 mod send;
 mod split;
@@ -306,7 +307,6 @@ impl Session {
         let exchanges = self.pipeline.iter().filter_map(|e| match &e.state {
             State::Merging(merge) => merge.deadline,
             State::Asking(asking) => asking.until,
-            State::Calling(calling) => calling.until,
             State::Held { until, .. }
             | State::Deferred { until, .. }
             | State::Waiting(Waiting { until, .. }) => Some(*until),
@@ -358,7 +358,7 @@ impl Session {
             self.refresh();
             self.on_branches(out, |branch, _, out| branch.tick(now, out));
             self.retry_beginning(now, out);
-            self.end_late_calls(now, out);
+            self.expire_calls(now, out);
             self.complete_due(now, out);
             self.flush(now, out);
             return self.deliver(now, out);
@@ -507,9 +507,7 @@ impl Session {
                 let timed = merge.open || merge.deadline.is_some();
                 timed || merge.outstanding.iter().any(|part| asked(&part.peer))
             }
-            State::Asking(_) | State::Calling(_) => {
-                self.links.values().any(|link| link.exchanges().any(|asked| asked == id))
-            }
+            State::Asking(_) => self.links.values().any(|link| link.exchanges().any(|asked| asked == id)),
             State::Waiting(_)
             | State::Parked
             | State::Held { .. }

@@ -3,7 +3,9 @@
 //!
 //! After a planned switch a member commits on the cluster that it comes from, until it has joined on the new one. So what it has read counts.
 
-use super::{Call, Next, answered, changed, entries, generation, is_unavailable, name_of};
+use super::{
+    Call, Next, Request, Then, answered, call, changed, entries, generation, is_unavailable, name_of,
+};
 use crate::{
     Now,
     chain::{
@@ -12,8 +14,9 @@ use crate::{
         reported::Reported,
     },
     config::Replication,
+    limits::STANDBY_TIMEOUT,
     one_log::{self, ClusterId, Generation, Log, Member, Position},
-    rules::{Context, error},
+    rules::{Context, commits, error},
     snapshot::OneLog,
 };
 use pointsman_wire::{ApiKey, value::Struct};
@@ -24,13 +27,13 @@ const REFRESH: Duration = Duration::from_secs(86_400);
 
 /// An OffsetCommit that is being carried out.
 #[derive(Debug)]
-pub(crate) struct Commit {
+pub(super) struct Commit {
     version: i16,
     request: Struct,
     pub(super) one_log: Arc<OneLog>,
     by: Committer,
     parts: Vec<Part>,
-    /// The clusters that are written on in the second round; none: it has not begun.
+    /// The clusters that are written on in the second round.
     others: Vec<ClusterId>,
 }
 
@@ -75,20 +78,15 @@ pub(super) struct Plan {
 }
 
 impl Commit {
-    /// Takes a translated request, and says what is asked first.
-    pub(super) fn begin(
-        (request, version): (Struct, i16),
-        producer: Option<Identity>,
-        one_log: &Arc<OneLog>,
-        cx: &Context<'_>,
-        now: Now,
-    ) -> (Self, Next) {
-        let by = Committer::of(&request, producer, one_log, cx);
+    pub(super) fn begin(request: Request, one_log: Arc<OneLog>, cx: &Context<'_>, now: Now) -> Next {
+        let Request { version, body: request, producer, .. } = request;
+        let key = if producer.is_some() { ApiKey::TXN_OFFSET_COMMIT } else { ApiKey::OFFSET_COMMIT };
+        let by = Committer::of(&request, producer, &one_log, cx);
         let mut parts = Vec::new();
         for (topic, asked) in request.structs("Topics").enumerate() {
             let name = name_of(asked, cx);
             for partition in asked.structs("Partitions") {
-                parts.push(by.part(topic, name.as_ref(), partition, one_log, cx, now));
+                parts.push(by.part(topic, name.as_ref(), partition, &one_log, cx, now));
             }
         }
         let refused = parts.iter().map(|part| part.code).find(|code| producer.is_some() && *code != 0);
@@ -96,16 +94,18 @@ impl Commit {
             // A transaction is committed whole or not at all.
             parts.iter_mut().for_each(|part| part.code = code);
         }
-        let commit = Self { version, request, one_log: one_log.clone(), by, parts, others: Vec::new() };
-        let topics = entries::by_topic(commit.accepted().map(|part| (&*part.name, part.home.clone())));
-        if topics.is_empty() {
-            let answer = commit.answer(cx);
-            return (commit, Next::Answer(answer));
+        let commit = Self { version, request, one_log, by, parts, others: Vec::new() };
+        let Some(home) = commits::by_topic(commit.accepted().map(|part| (&*part.name, part.home.clone())))
+        else {
+            return Next::Answer(commit.answer(cx));
+        };
+        let body = commit.request.clone().with("Topics", home.get("Topics").clone());
+        let mut call = call(commit.by.home.0, &commit.by.group, key, body, STANDBY_TIMEOUT);
+        if key == ApiKey::TXN_OFFSET_COMMIT {
+            // It says whether the request may begin the transaction.
+            call.version = version;
         }
-        let body = commit.request.clone().with("Topics", topics);
-        let key = if producer.is_some() { ApiKey::TXN_OFFSET_COMMIT } else { ApiKey::OFFSET_COMMIT };
-        let call = Call { cluster: commit.by.home.0, group: commit.by.group.clone(), key, body };
-        (commit, Next::Ask(vec![call]))
+        Next::Ask(vec![call], Then::in_chain(|answers, cx, now| commit.spread(answers, cx, now)))
     }
 
     /// The transaction of these offsets has been committed: what is left is to write them on other clusters.
@@ -146,26 +146,24 @@ impl Commit {
         self.others.len()
     }
 
-    pub(super) fn next(&mut self, answers: &[Option<Struct>], cx: &Context<'_>, now: Now) -> Next {
-        if self.others.is_empty() {
-            self.take_home(answers.first().and_then(Option::as_ref));
-            if let Some(producer) = self.by.producer {
-                self.pend(producer, cx, now);
-                return Next::Answer(self.answer(cx));
-            }
-            let calls = self.write_others();
-            if !calls.is_empty() {
-                return Next::Ask(calls);
-            }
-        } else {
-            self.take_others(answers);
+    /// Takes the answer of the member's cluster, and writes on the others.
+    fn spread(mut self, answers: &[Option<Struct>], cx: &Context<'_>, now: Now) -> Next {
+        self.take_home(answers.first().and_then(Option::as_ref));
+        if let Some(producer) = self.by.producer {
+            self.pend(producer, cx, now);
+            return Next::Answer(self.answer(cx));
         }
-        self.remember(cx, now);
-        Next::Answer(self.answer(cx))
+        let calls = self.write_others();
+        let then = Then::in_chain(move |answers, cx, now| {
+            self.take_others(answers);
+            self.remember(cx, now);
+            Next::Answer(self.answer(cx))
+        });
+        Next::Ask(calls, then)
     }
 
     fn take_home(&mut self, answer: Option<&Struct>) {
-        let codes = answer.map(entries::codes).unwrap_or_default();
+        let codes = answer.map(commits::codes).unwrap_or_default();
         for part in self.parts.iter_mut().filter(|part| part.code == 0 && !part.is_ignored) {
             part.code = match codes.get(&(&*part.name, part.index)) {
                 // To clients this is the end of the group; it only has to be joined again.
@@ -184,9 +182,8 @@ impl Commit {
                 Some(entries::partition(part.index, entry, &part.metadata))
             };
             let written = self.accepted().filter_map(|part| Some((&*part.name, entry(part)?)));
-            let topics = entries::by_topic(written);
-            if !topics.is_empty() {
-                calls.push(entries::write(cluster, &self.by.group, topics));
+            if let Some(call) = entries::write(cluster, &self.by.group, written) {
+                calls.push(call);
                 others.push(cluster);
             }
         }
@@ -196,7 +193,7 @@ impl Commit {
 
     pub(super) fn take_others(&mut self, answers: &[Option<Struct>]) {
         for (cluster, answer) in self.others.iter().zip(answers) {
-            let codes = answer.as_ref().map(entries::codes).unwrap_or_default();
+            let codes = answer.as_ref().map(commits::codes).unwrap_or_default();
             for part in self.parts.iter_mut().filter(|part| part.code == 0) {
                 let Some(plan) = &mut part.plan else { continue };
                 if !plan.commit.others.iter().any(|(on, _)| on == cluster) {

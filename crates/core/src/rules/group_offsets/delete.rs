@@ -2,26 +2,23 @@
 //!
 //! The active cluster knows whether a group has members, so nothing is deleted elsewhere before it has agreed.
 
-use super::{Call, Next, entries};
+use super::{Next, Then, call};
 use crate::{
+    limits::STANDBY_TIMEOUT,
     one_log::ClusterId,
-    rules::{Context, error},
+    rules::{Context, commits, error},
     snapshot::OneLog,
 };
 use pointsman_wire::{
     ApiKey,
     value::{Struct, Value},
 };
-use std::{mem::take, ops::Range, sync::Arc};
 
 /// A DeleteGroups or OffsetDelete that is being carried out.
 #[derive(Debug)]
-pub(crate) struct Delete {
+struct Delete {
     key: ApiKey,
-    one_log: Arc<OneLog>,
     items: Vec<Item>,
-    /// The items of each call of this round.
-    asked: Vec<Range<usize>>,
 }
 
 /// A whole group, or its offset of a partition.
@@ -34,30 +31,42 @@ struct Item {
     code: Option<i16>,
 }
 
-impl Delete {
-    pub(super) fn begin(key: ApiKey, request: &Struct, one_log: &Arc<OneLog>) -> (Self, Next) {
-        let items = if key == ApiKey::DELETE_GROUPS { groups(request) } else { offsets(request) };
-        let mut delete = Self { key, one_log: one_log.clone(), items, asked: Vec::new() };
-        let calls = delete.calls(&[one_log.clusters.home]);
-        let next = if calls.is_empty() { Next::Answer(delete.answer()) } else { Next::Ask(calls) };
-        (delete, next)
-    }
+pub(super) fn begin(key: ApiKey, request: &Struct, one_log: &OneLog) -> Next {
+    let items = if key == ApiKey::DELETE_GROUPS { groups(request) } else { offsets(request) };
+    let home = one_log.clusters.home;
+    let others: Vec<ClusterId> = one_log.clusters.live().filter(|cluster| *cluster != home).collect();
+    Delete { key, items }.ask(&[home], move |delete, _| {
+        delete.ask(&others, |delete, cx| {
+            delete.items.iter().filter(|item| item.code == Some(0)).for_each(|item| item.forget(cx));
+            Next::Answer(delete.answer())
+        })
+    })
+}
 
-    /// One call for each cluster and group of which something is left to delete.
-    fn calls(&mut self, clusters: &[ClusterId]) -> Vec<Call> {
+impl Delete {
+    /// Makes one call for each cluster and group of which something is left to delete, and continues with their results.
+    fn ask(
+        mut self,
+        clusters: &[ClusterId],
+        next: impl FnOnce(Self, &Context<'_>) -> Next + Send + 'static,
+    ) -> Next {
         let (mut calls, mut asked, mut first) = (Vec::new(), Vec::new(), 0);
         for of_group in self.items.chunk_by(|a, b| a.group == b.group) {
             let range = first..first + of_group.len();
             first = range.end;
             let Some(body) = self.body(of_group) else { continue };
             for cluster in clusters {
-                let group = of_group[0].group.clone();
-                calls.push(Call { cluster: *cluster, group, key: self.key, body: body.clone() });
+                calls.push(call(*cluster, &of_group[0].group, self.key, body.clone(), STANDBY_TIMEOUT));
                 asked.push(range.clone());
             }
         }
-        self.asked = asked;
-        calls
+        let then = Then::in_chain(move |answers, cx, _| {
+            for (range, answer) in asked.into_iter().zip(answers) {
+                take_codes(&mut self.items[range], answer.as_ref());
+            }
+            next(self, cx)
+        });
+        Next::Ask(calls, then)
     }
 
     /// The request for what is left of one group; `None`: nothing is.
@@ -69,22 +78,7 @@ impl Delete {
         }
         let offsets = left.iter().filter_map(|item| item.offset.as_ref());
         let offsets = offsets.map(|(topic, index)| (&**topic, Struct::new().with("PartitionIndex", *index)));
-        Some(Struct::new().with("GroupId", group).with("Topics", entries::by_topic(offsets)))
-    }
-
-    pub(super) fn next(&mut self, answers: &[Option<Struct>], cx: &Context<'_>) -> Next {
-        let is_first = self.items.iter().all(|item| item.code.is_none());
-        for (range, answer) in take(&mut self.asked).into_iter().zip(answers) {
-            take_codes(&mut self.items[range], answer.as_ref());
-        }
-        let clusters = &self.one_log.clusters;
-        let others: Vec<ClusterId> = clusters.live().filter(|cluster| *cluster != clusters.home).collect();
-        let calls = if is_first { self.calls(&others) } else { Vec::new() };
-        if !calls.is_empty() {
-            return Next::Ask(calls);
-        }
-        self.items.iter().filter(|item| item.code == Some(0)).for_each(|item| item.forget(cx));
-        Next::Answer(self.answer())
+        Some(commits::by_topic(offsets)?.with("GroupId", group))
     }
 
     fn answer(&self) -> Struct {
@@ -102,7 +96,7 @@ impl Delete {
             let (topic, index) = item.offset.as_ref()?;
             Some((&**topic, Struct::new().with("PartitionIndex", *index).with("ErrorCode", code(item))))
         });
-        Struct::new().with("Topics", entries::by_topic(reported))
+        commits::by_topic(reported).unwrap_or_default()
     }
 }
 
@@ -112,13 +106,11 @@ fn groups(request: &Struct) -> Vec<Item> {
 }
 
 fn offsets(request: &Struct) -> Vec<Item> {
-    let places = request.structs("Topics").flat_map(|topic| {
-        let partitions = topic.structs("Partitions").map(|partition| partition.i32("PartitionIndex"));
-        partitions.map(|index| (topic.str("Name").into(), index))
-    });
-    places
-        .map(|place| Item { group: request.str("GroupId").into(), offset: Some(place), code: None })
-        .collect()
+    let item = |(topic, partition): (&str, &Struct)| {
+        let offset = Some((topic.into(), partition.i32("PartitionIndex")));
+        Item { group: request.str("GroupId").into(), offset, code: None }
+    };
+    commits::partitions(request).map(item).collect()
 }
 
 /// Takes in what a cluster says of items of one group; `None`: it did not answer.
@@ -126,7 +118,7 @@ fn take_codes(items: &mut [Item], answer: Option<&Struct>) {
     let of_group = answer.map_or(error::NOT_COORDINATOR, |answer| {
         answer.structs("Results").next().unwrap_or(answer).i16("ErrorCode")
     });
-    let codes = answer.map(entries::codes).unwrap_or_default();
+    let codes = answer.map(commits::codes).unwrap_or_default();
     for item in items.iter_mut().filter(|item| item.is_left()) {
         let code = match &item.offset {
             Some((topic, index)) if of_group == 0 => codes.get(&(&**topic, *index)).copied(),

@@ -4,47 +4,41 @@
 //! names partitions and its group has members. Others receive what was committed last: tools, and consumers that never join.
 
 use super::{
-    Call, Next, answered, changed, entries, generation, is_unavailable, last_commit::LastCommit, name_of,
-    replicated, uncommitted,
+    Call, Next, Request, Then, answered, call, changed, entries, generation, is_unavailable,
+    last_commit::LastCommit, name_of, replicated, uncommitted,
 };
 use crate::{
     Now,
     chain::{members, reported::Reported},
     config::Replication,
+    limits::STANDBY_WAIT,
     offsets::Place,
     one_log::{ClusterId, Entry, Log, Member, Position, Standing},
-    rules::{Context, error},
+    rules::{
+        Context,
+        commits::{self, fetched, indexes, is_all},
+        error,
+    },
+    signal::Signal,
     snapshot::OneLog,
 };
-use pointsman_wire::{
-    ApiKey,
-    value::{Struct, Value},
-};
+use pointsman_wire::{ApiKey, value::Struct};
 use std::{
     collections::{BTreeMap, BTreeSet},
     iter::once,
     sync::Arc,
 };
 
-/// From this version on an answer has an error for a whole group.
-const GROUP_ERROR_SINCE: i16 = 2;
-
 /// An OffsetFetch that is being answered.
 #[derive(Debug)]
-pub(crate) struct Fetch {
+struct Fetch {
     version: i16,
     one_log: Arc<OneLog>,
     /// The clusters that are asked, the active one first.
     clusters: Vec<ClusterId>,
     /// What is asked of each group. Topics have their names, if these are known.
     groups: Vec<Struct>,
-    require_stable: Value,
-    /// The answer, while missing entries are written.
-    answer: Option<Struct>,
-    /// A standby cluster without which a group could not be answered.
-    pub(super) blocked_by: Option<ClusterId>,
-    /// Without sidings a member reads again what its group has committed later in the log.
-    pub(crate) gives_sidings: bool,
+    gives_sidings: bool,
 }
 
 /// The partitions that clusters returned, each with the clusters that did.
@@ -54,54 +48,34 @@ type Found<'a> = BTreeMap<(&'a str, i32), Vec<(ClusterId, &'a Struct)>>;
 struct Taking<'a> {
     cx: &'a Context<'a>,
     now: Now,
-    missing: Vec<Missing<'a>>,
+    /// The entries that clusters lack, by cluster and group.
+    missing: BTreeMap<(ClusterId, &'a str), Vec<(&'a str, Struct)>>,
     /// Clusters whose coordinators are not available.
     silent: Vec<ClusterId>,
+    /// A standby cluster without which a group could not be answered.
     blocked_by: Option<ClusterId>,
 }
 
-/// An entry that a cluster lacks.
-struct Missing<'a> {
-    cluster: ClusterId,
-    group: &'a str,
-    topic: &'a str,
-    partition: Struct,
+/// Asks all clusters about all groups.
+pub(super) fn begin(request: &Request, one_log: Arc<OneLog>, cx: &Context<'_>) -> Next {
+    let home = one_log.clusters.home;
+    let clusters = once(home).chain(one_log.clusters.live().filter(|cluster| *cluster != home)).collect();
+    let mut groups: Vec<Struct> = commits::groups(&request.body).cloned().collect();
+    for topic in groups.iter_mut().flat_map(|group| group.structs_mut("Topics")) {
+        topic.set("Name", name_of(topic, cx).as_deref());
+    }
+    let fetch =
+        Fetch { version: request.version, one_log, clusters, groups, gives_sidings: request.takes_sidings };
+    let pairs =
+        fetch.groups.iter().flat_map(|group| fetch.clusters.iter().map(move |cluster| (group, *cluster)));
+    let calls = pairs
+        .map(|(group, cluster)| fetch.call(group, cluster, request.body.bool("RequireStable")))
+        .collect();
+    Next::Ask(calls, Then::in_chain(move |answers, cx, now| fetch.answer(answers, cx, now)))
 }
 
 impl Fetch {
-    pub(super) fn new(request: &Struct, version: i16, one_log: &Arc<OneLog>, cx: &Context<'_>) -> Self {
-        let home = one_log.clusters.home;
-        let clusters = once(home).chain(one_log.clusters.live().filter(|cluster| *cluster != home)).collect();
-        let single = || {
-            let topics = request.get("Topics").clone();
-            vec![Struct::new().with("GroupId", request.str("GroupId")).with("Topics", topics)]
-        };
-        let mut groups: Vec<Struct> =
-            if request.has("Groups") { request.structs("Groups").cloned().collect() } else { single() };
-        for topic in groups.iter_mut().flat_map(|group| group.structs_mut("Topics")) {
-            let name = name_of(topic, cx).map(|name| name.to_string());
-            topic.set("Name", name);
-        }
-        let require_stable = Value::Bool(request.bool("RequireStable"));
-        Self {
-            version,
-            one_log: one_log.clone(),
-            clusters,
-            groups,
-            require_stable,
-            answer: None,
-            blocked_by: None,
-            gives_sidings: false,
-        }
-    }
-
-    /// All clusters are asked about all groups.
-    pub(super) fn calls(&self) -> Vec<Call> {
-        let clusters = |group| self.clusters.iter().map(move |cluster| self.call(group, *cluster));
-        self.groups.iter().flat_map(clusters).collect()
-    }
-
-    fn call(&self, group: &Struct, cluster: ClusterId) -> Call {
+    fn call(&self, group: &Struct, cluster: ClusterId, require_stable: bool) -> Call {
         let mut asked = group.clone();
         if let Some(topics) = asked.array_mut("Topics") {
             topics.retain(|topic| topic.as_struct().is_some_and(|topic| topic.opt_str("Name").is_some()));
@@ -111,40 +85,39 @@ impl Fetch {
             asked.remove("MemberId");
             asked.remove("MemberEpoch");
         }
-        let body =
-            asked.clone().with("Groups", vec![asked]).with("RequireStable", self.require_stable.clone());
-        Call { cluster, group: group.str("GroupId").into(), key: ApiKey::OFFSET_FETCH, body }
+        let body = commits::of_groups(vec![asked]).with("RequireStable", require_stable);
+        call(cluster, group.str("GroupId"), ApiKey::OFFSET_FETCH, body, STANDBY_WAIT)
     }
 
-    pub(super) fn next(&mut self, answers: &[Option<Struct>], cx: &Context<'_>, now: Now) -> Next {
-        if let Some(answer) = self.answer.take() {
-            // An entry that could not be written is written with the first commit.
-            return Next::Answer(answer);
-        }
-        let mut taking = Taking { cx, now, missing: Vec::new(), silent: Vec::new(), blocked_by: None };
+    /// Writes the entries that clusters lack, and answers. One that cannot be written is written with the first commit.
+    fn answer(&self, answers: &[Option<Struct>], cx: &Context<'_>, now: Now) -> Next {
+        let mut taking = Taking { cx, now, missing: BTreeMap::new(), silent: Vec::new(), blocked_by: None };
         let each = self.groups.iter().zip(answers.chunks(self.clusters.len()));
-        let reported: Vec<Struct> =
-            each.map(|(group, answers)| self.group(group, answers, &mut taking)).collect();
-        taking.missing.retain(|missing| !taking.silent.contains(&missing.cluster));
-        let (calls, blocked_by) = (writes(&taking.missing), taking.blocked_by);
-        self.blocked_by = blocked_by;
-        let first = reported.first().cloned().unwrap_or_default();
-        let answer = first.with("Groups", reported);
-        if calls.is_empty() {
-            return Next::Answer(answer);
-        }
-        self.answer = Some(answer);
-        Next::Ask(calls)
+        let answer = commits::of_groups(
+            each.map(|(group, answers)| self.group(group, answers, &mut taking)).collect(),
+        );
+        let missing = taking.missing.into_iter().filter(|((cluster, _), _)| !taking.silent.contains(cluster));
+        let calls =
+            missing.filter_map(|((cluster, group), all)| entries::write(cluster, group, all)).collect();
+        let next = match taking.blocked_by.and_then(|cluster| cx.on_cluster(cluster)) {
+            Some(on) => Next::Refuse(
+                answer,
+                Box::new(Signal::GroupBlocked { cluster: on.active.cluster.name.clone() }),
+            ),
+            None => Next::Answer(answer),
+        };
+        Next::Ask(calls, Then::new(|_| next))
     }
 
     /// The answer about one group.
     fn group<'a>(&'a self, asked: &'a Struct, answers: &[Option<Struct>], taking: &mut Taking<'a>) -> Struct {
         let (id, cx) = (asked.str("GroupId"), taking.cx);
+        let refused = |code| commits::failed_group(id, asked.array("Topics"), code, self.version);
         let place = |member| cx.chain.members.place(&cx.active.cluster.name, id, member);
         if asked.opt_str("MemberId").map(place) == Some(members::Place::Elsewhere) {
             // It retries until it has joined again. Java would pass the coordinator's UNKNOWN_MEMBER_ID on to its application.
             cx.chain.members.stall(&cx.active.cluster.name, id, asked.str("MemberId"));
-            return self.refused(asked, error::COORDINATOR_LOAD_IN_PROGRESS, cx);
+            return refused(error::COORDINATOR_LOAD_IN_PROGRESS);
         }
         let mut found = Found::new();
         for (cluster, answer) in self.clusters.iter().zip(answers) {
@@ -153,7 +126,7 @@ impl Fetch {
             if is_unavailable(code) && *cluster != self.one_log.clusters.home {
                 taking.silent.push(*cluster);
                 // Only tools ask for all topics, and no cluster is left out for them.
-                let is_consumer = !asked.get("Topics").is_null();
+                let is_consumer = !is_all(asked);
                 if is_consumer && self.is_conclusive(&found) {
                     continue;
                 }
@@ -161,24 +134,24 @@ impl Fetch {
                 taking.blocked_by = taking.blocked_by.or(is_consumer.then_some(*cluster));
             }
             if code != 0 {
-                return self.refused(asked, code, cx);
+                return refused(code);
             }
-            for topic in reported.into_iter().flat_map(|reported| reported.structs("Topics")) {
-                for partition in topic.structs("Partitions") {
-                    let place = (topic.str("Name"), partition.i32("PartitionIndex"));
-                    let is_stale = |(entry, _)| self.one_log.topics.is_stale(place.0, *cluster, &entry);
-                    if !entries::read(partition).is_some_and(is_stale) {
-                        found.entry(place).or_default().push((*cluster, partition));
-                    }
+            for (topic, partition) in reported.into_iter().flat_map(commits::partitions) {
+                let is_stale = |(entry, _)| self.one_log.topics.is_stale(topic, *cluster, &entry);
+                if !entries::read(partition).is_some_and(is_stale) {
+                    found
+                        .entry((topic, partition.i32("PartitionIndex")))
+                        .or_default()
+                        .push((*cluster, partition));
                 }
             }
         }
         let lacks_commit =
             || found.values().flatten().any(|(_, partition)| entries::read(partition).is_none());
         if replicated::must_wait(&self.one_log, cx) && lacks_commit() {
-            return self.refused(asked, error::COORDINATOR_LOAD_IN_PROGRESS, cx);
+            return refused(error::COORDINATOR_LOAD_IN_PROGRESS);
         }
-        let topics = if asked.get("Topics").is_null() {
+        let topics = if is_all(asked) {
             self.all(id, &found, cx)
         } else {
             let is_member =
@@ -198,18 +171,6 @@ impl Fetch {
         })
     }
 
-    fn refused(&self, asked: &Struct, code: i16, cx: &Context<'_>) -> Struct {
-        let refused = Struct::new().with("GroupId", asked.str("GroupId")).with("ErrorCode", code);
-        if self.version >= GROUP_ERROR_SINCE {
-            return refused;
-        }
-        let topics = asked.structs("Topics").map(|topic| {
-            let partitions = indexes(topic).map(|index| reported(index, -1, "").with("ErrorCode", code));
-            self.topic(topic, cx).with("Partitions", partitions.collect::<Vec<_>>())
-        });
-        refused.with("Topics", topics.collect::<Vec<_>>())
-    }
-
     /// A topic that the client named.
     fn topic(&self, asked: &Struct, cx: &Context<'_>) -> Struct {
         let unknown = || Struct::new().with("TopicId", asked.get("TopicId").clone());
@@ -225,7 +186,7 @@ impl Fetch {
     ) -> Struct {
         let mut partition = |index| {
             let Some(name) = asked.opt_str("Name") else {
-                return reported(index, -1, "").with("ErrorCode", error::UNKNOWN_TOPIC_ID);
+                return fetched(index, -1, "").with("ErrorCode", error::UNKNOWN_TOPIC_ID);
             };
             let (place, on) = ((name, index), found.get(&(name, index)).map_or(&[][..], Vec::as_slice));
             match changed(&self.one_log, name, index) {
@@ -273,13 +234,13 @@ impl Fetch {
         if self.one_log.is_incomplete(topic, index)
             || (is_unknown && self.one_log.may_lack_group(topic, index))
         {
-            return Some(reported(index, -1, "").with("ErrorCode", error::COORDINATOR_LOAD_IN_PROGRESS));
+            return Some(fetched(index, -1, "").with("ErrorCode", error::COORDINATOR_LOAD_IN_PROGRESS));
         }
         let changed = changed(&self.one_log, topic, index).is_some();
         let counts = |cluster: ClusterId| changed || cluster == self.one_log.clusters.home;
         let codes = found.iter().filter(|(cluster, _)| counts(*cluster)).map(|(_, p)| p.i16("ErrorCode"));
         let code = codes.into_iter().find(|code| *code != 0)?;
-        Some(reported(index, -1, "").with("ErrorCode", code))
+        Some(fetched(index, -1, "").with("ErrorCode", code))
     }
 
     /// What was committed last.
@@ -299,11 +260,11 @@ impl Fetch {
             let own = found.iter().find(|(cluster, _)| *cluster == self.one_log.clusters.home);
             let Some((own, (entry, metadata))) = own.and_then(|(_, own)| Some((own, entries::read(own)?)))
             else {
-                return reported(index, began().unwrap_or(-1), "");
+                return fetched(index, began().unwrap_or(-1), "");
             };
             let epoch = own.get("CommittedLeaderEpoch").as_int().and_then(|epoch| i32::try_from(epoch).ok());
             let epoch = cx.virtual_epoch(epoch.unwrap_or(-1));
-            return reported(index, entry.offset, &metadata).with("CommittedLeaderEpoch", epoch);
+            return fetched(index, entry.offset, &metadata).with("CommittedLeaderEpoch", epoch);
         };
         let (entries, metadata) = entries_of(found, cx);
         // A sealed log offers nothing again, so the group's first unread record counts. In a compacted one no group goes back.
@@ -314,7 +275,7 @@ impl Fetch {
             let standing = self.standing(group, (topic, index), log, &entries, cx)?;
             Some(self.next_of(log, (topic, index), &standing).number)
         });
-        reported(index, last.or_else(began).unwrap_or(-1), &metadata)
+        fetched(index, last.or_else(began).unwrap_or(-1), &metadata)
     }
 
     fn last_commit<'a>(
@@ -390,7 +351,7 @@ impl Fetch {
         if members.reported(cluster, group, topic, index).filter(same).is_none() {
             members.set_reported(cluster, group, &topic.into(), index, now);
         }
-        let Some((standing, at)) = standing.zip(at) else { return reported(index, -1, "") };
+        let Some((standing, at)) = standing.zip(at) else { return fetched(index, -1, "") };
         replicated::report(one_log, (group, topic, index), log, (at, !entries.is_empty()), cx);
         let repairs = log.repairs(&standing, at, &member, &entries, clusters);
         // On the coordinator only members can write. The first commit does.
@@ -398,9 +359,9 @@ impl Fetch {
             repairs.into_iter().filter(|(cluster, _)| needs_entries && *cluster != clusters.home)
         {
             let partition = entries::partition(index, &entry, &metadata);
-            taking.missing.push(Missing { cluster, group, topic, partition });
+            taking.missing.entry((cluster, group)).or_default().push((topic, partition));
         }
-        reported(index, at.to_client(), &metadata)
+        fetched(index, at.to_client(), &metadata)
     }
 
     /// What the group has read; `None`: it is new.
@@ -448,19 +409,6 @@ impl Fetch {
     }
 }
 
-fn indexes(topic: &Struct) -> impl Iterator<Item = i32> {
-    let numbers = topic.array("PartitionIndexes").iter().filter_map(Value::as_int);
-    numbers.filter_map(|number| i32::try_from(number).ok())
-}
-
-fn reported(index: i32, offset: i64, metadata: &str) -> Struct {
-    Struct::new()
-        .with("PartitionIndex", index)
-        .with("CommittedOffset", offset)
-        .with("CommittedLeaderEpoch", -1)
-        .with("Metadata", metadata)
-}
-
 /// The entries of all clusters, and what the client wrote with the newest.
 fn entries_of(found: &[(ClusterId, &Struct)], cx: &Context<'_>) -> (Vec<(ClusterId, Entry)>, String) {
     let mut read: Vec<_> = found
@@ -474,16 +422,4 @@ fn entries_of(found: &[(ClusterId, &Struct)], cx: &Context<'_>) -> (Vec<(Cluster
     read.sort_by_key(|(_, entry, _)| entry.stamp.map(|stamp| (stamp.generation, stamp.home)));
     let metadata = read.last().map(|(.., text)| text.clone()).unwrap_or_default();
     (read.into_iter().map(|(cluster, entry, _)| (cluster, entry)).collect(), metadata)
-}
-
-/// One request for each cluster and group.
-fn writes(missing: &[Missing<'_>]) -> Vec<Call> {
-    let mut by_call: BTreeMap<(ClusterId, &str), Vec<(&str, Struct)>> = BTreeMap::new();
-    for Missing { cluster, group, topic, partition } in missing {
-        by_call.entry((*cluster, group)).or_default().push((topic, partition.clone()));
-    }
-    let call = |((cluster, group), all): ((ClusterId, &str), Vec<_>)| {
-        entries::write(cluster, group, entries::by_topic(all.into_iter()))
-    };
-    by_call.into_iter().map(call).collect()
 }

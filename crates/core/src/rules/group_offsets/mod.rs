@@ -1,7 +1,7 @@
 //! The offsets of groups where logs lie on several clusters (`positions: one_log`).
 //!
-//! What a group has read is one offset for each cluster. So a request of a client becomes [`Work`]: calls to the coordinators of its group on
-//! all live clusters, in rounds, until there is one answer.
+//! What a group has read is one offset for each cluster. So a request of a client becomes [rounds](super::round) of calls to the coordinators
+//! of its group on all live clusters, until there is one answer.
 //!
 //! ```text
 //!  OffsetFetch  ─▶ ask every live cluster ─────────▶ write missing entries ──▶ answer
@@ -16,7 +16,7 @@
 //! ```
 //!
 //! The rules are in [`one_log`](crate::one_log). Here they meet the messages, and what is remembered of members
-//! ([`Members`](crate::chain::members::Members)). Nothing here sends a request: see `session/groups/one_log.rs`.
+//! ([`Members`](crate::chain::members::Members)).
 
 mod commit;
 mod delete;
@@ -29,31 +29,28 @@ mod settings;
 mod transaction;
 pub(crate) mod uncommitted;
 
-use super::{Context, error};
+use super::{
+    Context, error,
+    round::{Call, Next, Target, Then},
+};
 use crate::{
     Now,
-    chain::{holders::Identity, pending::Pending},
-    limits::{STANDBY_TIMEOUT, STANDBY_WAIT},
+    chain::holders::Identity,
     one_log::{ClusterId, Generation, Log},
     snapshot::OneLog,
 };
-use bytes::Bytes;
 use commit::Commit;
-use delete::Delete;
-use fetch::Fetch;
 use pointsman_wire::{
     ApiKey,
     value::{Struct, Value},
 };
-use recover::Recover;
-use settings::Settings;
 pub(crate) use settings::{alters_sealed, is_alteration};
 use std::{sync::Arc, time::Duration};
-use transaction::Committed;
+pub(crate) use transaction::committed;
 use uuid::Uuid;
 
 /// From this version on requests name topics by ids, which are others on each cluster. Calls use the version before it.
-pub(crate) const IDS_SINCE: i16 = 10;
+const IDS_SINCE: i16 = 10;
 
 /// Whether an API is about the offsets of groups: its answers say where a group is.
 pub(crate) fn concern(key: ApiKey) -> bool {
@@ -73,115 +70,45 @@ pub(crate) fn logs<'a>(key: ApiKey, cx: &Context<'a>) -> Option<&'a Arc<OneLog>>
     (concern(key) || is_alteration(key)).then_some(one_log)
 }
 
-/// A request to the coordinator of a group on one cluster. For a change of settings `group` is a topic, and its first leader is asked.
-#[derive(Debug, PartialEq)]
-pub(crate) struct Call {
-    pub(crate) cluster: ClusterId,
-    pub(crate) group: Box<str>,
+/// A translated request of a client.
+pub(crate) struct Request {
     pub(crate) key: ApiKey,
+    pub(crate) version: i16,
     pub(crate) body: Struct,
+    /// Of a request of a transaction, as its client knows it.
+    pub(crate) producer: Option<Identity>,
+    /// Without sidings a member reads again what its group has committed later in the log.
+    pub(crate) takes_sidings: bool,
 }
 
-/// What follows a round.
-#[derive(Debug, PartialEq)]
-pub(crate) enum Next {
-    Ask(Vec<Call>),
-    /// For the client. Fields that its version does not have are to be left out.
-    Answer(Struct),
-    /// A frame for the client.
-    Reply(Bytes),
+/// Says what is asked first.
+pub(crate) fn begin(request: Request, one_log: Arc<OneLog>, cx: &Context<'_>, now: Now) -> Next {
+    match request.key {
+        ApiKey::OFFSET_FETCH => fetch::begin(&request, one_log, cx),
+        ApiKey::OFFSET_COMMIT | ApiKey::TXN_OFFSET_COMMIT => match recover::call(&request.body, &one_log, cx)
+        {
+            None => Commit::begin(request, one_log, cx, now),
+            Some(call) => {
+                let then = Then::in_chain(move |answers, cx, now| {
+                    recover::remember(request.body.str("GroupId"), answers, &one_log, cx, now);
+                    Commit::begin(request, one_log, cx, now)
+                });
+                Next::Ask(vec![call], then)
+            }
+        },
+        key if is_alteration(key) => settings::begin(key, &request.body, &one_log),
+        key => delete::begin(key, &request.body, &one_log),
+    }
 }
 
-/// A client's request that is being carried out.
-#[derive(Debug)]
-pub(crate) enum Work {
-    Fetch(Fetch),
-    Recover(Recover),
-    Commit(Commit),
-    Delete(Delete),
-    Committed(Committed),
-    Settings(Settings),
-}
-
-impl Work {
-    /// Takes a translated request, and says what is asked first. `producer`: of a request of a transaction, as its client knows it.
-    pub(crate) fn begin(
-        (key, version): (ApiKey, i16),
-        request: Struct,
-        producer: Option<Identity>,
-        one_log: &Arc<OneLog>,
-        cx: &Context<'_>,
-        now: Now,
-    ) -> (Self, Next) {
-        match key {
-            ApiKey::OFFSET_FETCH => {
-                let fetch = Fetch::new(&request, version, one_log, cx);
-                let calls = fetch.calls();
-                (Self::Fetch(fetch), Next::Ask(calls))
-            }
-            ApiKey::OFFSET_COMMIT | ApiKey::TXN_OFFSET_COMMIT => {
-                let mut recover = Recover { request, version, producer, one_log: one_log.clone() };
-                if let Some(call) = recover.call(cx) {
-                    return (Self::Recover(recover), Next::Ask(vec![call]));
-                }
-                let (commit, next) = recover.commit(None, cx, now);
-                (Self::Commit(commit), next)
-            }
-            _ if is_alteration(key) => {
-                let (settings, next) = Settings::begin(key, &request, one_log);
-                (Self::Settings(settings), next)
-            }
-            _ => {
-                let (delete, next) = Delete::begin(key, &request, one_log);
-                (Self::Delete(delete), next)
-            }
-        }
-    }
-
-    /// A transaction was committed, and these offsets with it. `reply`: the answer for its client.
-    pub(crate) fn committed(
-        pending: Vec<Pending>,
-        one_log: &Arc<OneLog>,
-        reply: Bytes,
-        cx: &Context<'_>,
-    ) -> (Self, Next) {
-        let (committed, next) = Committed::begin(pending, one_log, reply, cx);
-        (Self::Committed(committed), next)
-    }
-
-    /// The answer for the client, where it does not depend on the calls.
-    pub(crate) fn reply(&self) -> Option<&Bytes> {
-        if let Self::Committed(committed) = self { Some(committed.reply()) } else { None }
-    }
-
-    /// How long the calls of this round wait for standby clusters.
-    pub(crate) fn standby_wait(&self) -> Duration {
-        match self {
-            Self::Commit(commit) if commit.calls() == 0 => STANDBY_TIMEOUT,
-            Self::Delete(_) | Self::Settings(_) => STANDBY_TIMEOUT,
-            _ => STANDBY_WAIT,
-        }
-    }
-
-    /// The standby cluster without which a group could not get its offsets.
-    pub(crate) fn blocked_by(&self) -> Option<ClusterId> {
-        if let Self::Fetch(fetch) = self { fetch.blocked_by } else { None }
-    }
-
-    /// Takes the answers to all calls of a round, in their order; `None`: there was none.
-    pub(crate) fn next(&mut self, answers: &[Option<Struct>], cx: &Context<'_>, now: Now) -> Next {
-        match self {
-            Self::Fetch(fetch) => fetch.next(answers, cx, now),
-            Self::Recover(recover) => {
-                let (commit, next) = recover.commit(answers.first().and_then(Option::as_ref), cx, now);
-                *self = Self::Commit(commit);
-                next
-            }
-            Self::Commit(commit) => commit.next(answers, cx, now),
-            Self::Delete(delete) => delete.next(answers, cx),
-            Self::Committed(committed) => committed.next(answers, cx, now),
-            Self::Settings(settings) => settings.next(answers),
-        }
+/// A call to the coordinator of a group on one cluster. A standby has `wait` for its answer.
+fn call(cluster: ClusterId, group: &str, key: ApiKey, body: Struct, wait: Duration) -> Call {
+    Call {
+        to: Target::Coordinator(cluster, group.into()),
+        key,
+        version: IDS_SINCE - 1,
+        body,
+        wait: Some(wait),
     }
 }
 

@@ -2,8 +2,9 @@
 //!
 //! The mesh sends one such request for each topic: see `rules/mesh/migrated_settings.rs`.
 
-use super::{Call, Next};
+use super::{Call, Next, Target, Then};
 use crate::{
+    limits::STANDBY_TIMEOUT,
     rules::{Context, error},
     snapshot::OneLog,
 };
@@ -25,41 +26,37 @@ pub(crate) fn alters_sealed(request: &Struct, cx: &Context<'_>) -> bool {
     request.array("Resources").len() == 1 && request.structs("Resources").all(is_sealed)
 }
 
-/// A change that is being carried out.
-#[derive(Debug)]
-pub(crate) struct Settings {
-    topic: String,
-    /// For each call: its cluster's name, if the change fails without it.
-    needed: Vec<Option<String>>,
+pub(super) fn begin(key: ApiKey, request: &Struct, one_log: &OneLog) -> Next {
+    let topic = request.structs("Resources").next().map_or("", |resource| resource.str("ResourceName"));
+    let (mut calls, mut needed) = (Vec::new(), Vec::new());
+    for (cluster, term) in &one_log.terms {
+        let is_live = one_log.clusters.is_live(*cluster);
+        let is_deleted = is_live && !term.cluster.topology.load().topics.contains_key(topic);
+        if !is_deleted && !one_log.is_replaced(*cluster, topic) {
+            let to = Target::Leader(*cluster, topic.into());
+            calls.push(Call {
+                to,
+                key,
+                version: i16::MAX,
+                body: request.clone(),
+                wait: Some(STANDBY_TIMEOUT),
+            });
+            needed.push(one_log.holds(*cluster, topic).then(|| term.cluster.name.to_string()));
+        }
+    }
+    let result = Struct::new().with("ResourceType", TOPIC).with("ResourceName", topic);
+    Next::Ask(calls, Then::new(move |answers| Next::Answer(answer(result, &needed, &answers))))
 }
 
-impl Settings {
-    pub(super) fn begin(key: ApiKey, request: &Struct, one_log: &OneLog) -> (Self, Next) {
-        let topic = request.structs("Resources").next().map_or("", |resource| resource.str("ResourceName"));
-        let (mut calls, mut needed) = (Vec::new(), Vec::new());
-        for (cluster, term) in &one_log.terms {
-            let is_live = one_log.clusters.is_live(*cluster);
-            let is_deleted = is_live && !term.cluster.topology.load().topics.contains_key(topic);
-            if !is_deleted && !one_log.is_replaced(*cluster, topic) {
-                calls.push(Call { cluster: *cluster, group: topic.into(), key, body: request.clone() });
-                needed.push(one_log.holds(*cluster, topic).then(|| term.cluster.name.to_string()));
-            }
-        }
-        (Self { topic: topic.to_owned(), needed }, Next::Ask(calls))
-    }
-
-    pub(super) fn next(&self, answers: &[Option<Struct>]) -> Next {
-        let failure = self.needed.iter().zip(answers).find_map(|(cluster, answer)| {
-            let cluster = cluster.as_ref()?;
-            let result = answer.as_ref().and_then(|answer| answer.structs("Responses").next());
-            let code = result.map_or(error::BROKER_NOT_AVAILABLE, |result| result.i16("ErrorCode"));
-            let why = result.map_or("no answer", |result| result.str("ErrorMessage"));
-            (!matches!(code, 0 | error::UNKNOWN_TOPIC_OR_PARTITION))
-                .then(|| (code, format!("{cluster}: {why}")))
-        });
-        let (code, why) = failure.unwrap_or_default();
-        let result = Struct::new().with("ResourceType", TOPIC).with("ResourceName", self.topic.as_str());
-        let result = result.with("ErrorCode", code).with("ErrorMessage", why);
-        Next::Answer(Struct::new().with("Responses", vec![result]))
-    }
+/// `needed`: for each call its cluster's name, if the change fails without it.
+fn answer(result: Struct, needed: &[Option<String>], answers: &[Option<Struct>]) -> Struct {
+    let failure = needed.iter().zip(answers).find_map(|(cluster, answer)| {
+        let cluster = cluster.as_ref()?;
+        let result = answer.as_ref().and_then(|answer| answer.structs("Responses").next());
+        let code = result.map_or(error::BROKER_NOT_AVAILABLE, |result| result.i16("ErrorCode"));
+        let why = result.map_or("no answer", |result| result.str("ErrorMessage"));
+        (!matches!(code, 0 | error::UNKNOWN_TOPIC_OR_PARTITION)).then(|| (code, format!("{cluster}: {why}")))
+    });
+    let (code, why) = failure.unwrap_or_default();
+    Struct::new().with("Responses", vec![result.with("ErrorCode", code).with("ErrorMessage", why)])
 }

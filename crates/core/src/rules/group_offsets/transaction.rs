@@ -3,7 +3,7 @@
 //!
 //! Not so in a fleet: EndTxn may pass another instance, and offsets that stayed pending after an abort would be written with a later commit.
 
-use super::{Next, commit::Commit};
+use super::{Call, Next, Then, commit::Commit};
 use crate::{
     Now,
     chain::{
@@ -11,11 +11,11 @@ use crate::{
         pending::{Offset, Pending},
         reported::Reported,
     },
+    limits::COMMITTED_WAIT,
     rules::Context,
     snapshot::OneLog,
 };
 use bytes::Bytes;
-use pointsman_wire::value::Struct;
 use std::sync::Arc;
 
 impl Commit {
@@ -56,43 +56,27 @@ impl Commit {
     }
 }
 
-/// A transaction has been committed, and its offsets are written on other clusters.
-#[derive(Debug)]
-pub(crate) struct Committed {
-    /// By group.
-    commits: Vec<Commit>,
-    /// The answer to EndTxn, for the client.
+/// Writes the offsets of a committed transaction on other clusters. `reply`: the answer to its EndTxn.
+///
+/// The commit on the transaction's cluster is equivalent to what the others will hold. So the client receives a success, whatever the calls return.
+pub(crate) fn committed(
+    pending: Vec<Pending>,
+    one_log: &Arc<OneLog>,
     reply: Bytes,
-}
-
-impl Committed {
-    /// The transaction's commit on its own cluster is equivalent to what the other clusters will hold. So the client receives a success, whatever
-    /// the calls return.
-    pub(super) fn begin(
-        pending: Vec<Pending>,
-        one_log: &Arc<OneLog>,
-        reply: Bytes,
-        cx: &Context<'_>,
-    ) -> (Self, Next) {
-        let is_present = |pending: &Pending| pending.generation == one_log.generation();
-        let pending = pending.into_iter().filter(is_present);
-        let mut commits: Vec<Commit> = pending.map(|pending| Commit::after(pending, one_log, cx)).collect();
-        let calls: Vec<_> = commits.iter_mut().flat_map(Commit::write_others).collect();
-        (Self { commits, reply }, Next::Ask(calls))
-    }
-
-    pub(super) fn next(&mut self, answers: &[Option<Struct>], cx: &Context<'_>, now: Now) -> Next {
-        let mut left = answers;
-        for commit in &mut self.commits {
-            let (own, others) = left.split_at(commit.calls().min(left.len()));
-            left = others;
+    cx: &Context<'_>,
+) -> Next {
+    let pending = pending.into_iter().filter(|pending| pending.generation == one_log.generation());
+    let mut commits: Vec<Commit> = pending.map(|pending| Commit::after(pending, one_log, cx)).collect();
+    let calls = commits.iter_mut().flat_map(Commit::write_others);
+    let calls = calls.map(|call| Call { wait: Some(COMMITTED_WAIT), ..call }).collect();
+    let then = Then::in_chain(move |mut answers, cx, now| {
+        for commit in &mut commits {
+            let (own, others) = answers.split_at(commit.calls().min(answers.len()));
+            answers = others;
             commit.take_others(own);
             commit.remember(cx, now);
         }
-        Next::Reply(self.reply.clone())
-    }
-
-    pub(super) fn reply(&self) -> &Bytes {
-        &self.reply
-    }
+        Next::Committed(reply)
+    });
+    Next::Ask(calls, then)
 }

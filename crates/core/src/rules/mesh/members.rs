@@ -318,7 +318,7 @@ impl Heartbeat {
 
     fn send(mut self, calls: Vec<Call>, may_retry: bool) -> Next {
         let sent: Vec<(ChainIndex, i32)> =
-            calls.iter().map(|call| (call.chain, call.body.i32("MemberEpoch"))).collect();
+            calls.iter().map(|call| (call.chain(), call.body.i32("MemberEpoch"))).collect();
         let then = move |answers: Answers| {
             let mut retries = Vec::new();
             for ((chain, epoch), answer) in

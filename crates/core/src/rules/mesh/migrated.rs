@@ -2,14 +2,16 @@
 
 use super::{
     Answers, Asked, Call, Next, Then, keep, migrated_settings as settings,
-    offsets::failed,
     table::{Begin, answered},
     uncommitted,
 };
 use crate::{
     migration::{Committed, Placement},
     one_log::{ClusterId, Position},
-    rules::error,
+    rules::{
+        commits::{self, ONE_GROUP, groups, is_all},
+        error,
+    },
     snapshot::Migrated,
 };
 use pointsman_wire::{
@@ -23,8 +25,6 @@ const DESCRIBE_TOPIC_PARTITIONS: ApiKey = ApiKey(75);
 const POLICY_VIOLATION: i16 = 44;
 const NOT_RETIRED: &str =
     "a topic of this request is still on a former cluster too: run `pointsman migrate retire` first";
-/// The last version of OffsetFetch for one group.
-const ONE_GROUP: i16 = 7;
 
 /// Serves a request by its rule.
 pub(super) fn serve(begin: Begin, asked: &Asked, request: Struct) -> Next {
@@ -36,7 +36,7 @@ pub(super) fn serve(begin: Begin, asked: &Asked, request: Struct) -> Next {
             commit(begin, of, migrated, request)
         }
         ApiKey::OFFSET_FETCH
-            if groups(&request).iter().any(|group| is_all(group) || asked.names_migrated(group)) =>
+            if groups(&request).any(|group| is_all(group) || asked.names_migrated(group)) =>
         {
             // The control plane notes a migration only at its next tick.
             asked.state().note_placements(&migrated.placements, asked.now);
@@ -54,7 +54,7 @@ pub(super) fn serve(begin: Begin, asked: &Asked, request: Struct) -> Next {
         }
         // What a former cluster has would come back.
         ApiKey::OFFSET_DELETE if names(asked, &request).any(has_former) => {
-            Next::Answer(Struct::new().with("Topics", failed(request.array("Topics"), POLICY_VIOLATION)))
+            Next::Answer(commits::refusal(request.array("Topics"), POLICY_VIOLATION))
         }
         DELETE_TOPICS if names(asked, &request).any(has_former) => {
             let named =
@@ -107,14 +107,9 @@ fn commit(begin: Begin, asked: Asked, migrated: Arc<Migrated>, mut request: Stru
         // The chain of that siding gets no commits any more, so nobody would tell the member where to go on at its end.
         home.members.recall(&term.cluster.name, &group, request.str("MemberId"));
     }
-    let fallback =
-        Struct::new().with("Topics", failed(request.array("Topics"), error::COORDINATOR_LOAD_IN_PROGRESS));
+    let fallback = commits::retry(request.array("Topics"));
     answered(begin, &asked, request, fallback).map_answer(move |answer| {
-        if answer
-            .structs("Topics")
-            .flat_map(|topic| topic.structs("Partitions"))
-            .all(|p| p.int("ErrorCode") == 0)
-        {
+        if commits::partitions(&answer).all(|(_, partition)| partition.int("ErrorCode") == 0) {
             numbers
                 .iter()
                 .for_each(|(topic, index, number)| note(&asked, &migrated, &group, (topic, *index), *number));
@@ -145,24 +140,12 @@ fn note(asked: &Asked, migrated: &Migrated, group: &str, (topic, index): (&str, 
     }
 }
 
-/// The groups of an OffsetFetch, or of its answer.
-fn groups(of: &Struct) -> Vec<&Struct> {
-    if of.has("Groups") { of.structs("Groups").collect() } else { vec![of] }
-}
-
-fn is_all(group: &Struct) -> bool {
-    group.get("Topics").is_null()
-}
-
 /// An answer to OffsetFetch that clients retry.
 fn unavailable(asked: &Asked, request: &Struct) -> Struct {
     let code = error::COORDINATOR_LOAD_IN_PROGRESS;
-    let group = |of: &Struct| Struct::new().with("GroupId", of.str("GroupId")).with("ErrorCode", code);
-    match asked.version {
-        ..2 => Struct::new().with("Topics", failed(request.array("Topics"), code)),
-        2..=ONE_GROUP => group(request),
-        _ => Struct::new().with("Groups", request.structs("Groups").map(group).collect::<Vec<_>>()),
-    }
+    let group =
+        |of: &Struct| commits::failed_group(of.str("GroupId"), of.array("Topics"), code, asked.version);
+    commits::of_groups(groups(request).map(group).collect())
 }
 
 /// Whether no former cluster can have a newer commit than this one of the present cluster.
@@ -181,7 +164,7 @@ fn asked_of(request: &Struct, number: usize) -> &Struct {
 fn ask_former(asked: Asked, migrated: Arc<Migrated>, request: Struct, mut answer: Struct) -> Next {
     let (mut calls, mut called): (Vec<Call>, Vec<(usize, ClusterId)>) = (Vec::new(), Vec::new());
     for (number, reported) in
-        groups(&answer).into_iter().enumerate().filter(|(_, reported)| reported.int("ErrorCode") == 0)
+        groups(&answer).enumerate().filter(|(_, reported)| reported.int("ErrorCode") == 0)
     {
         let group = asked_of(&request, number);
         let in_doubt = reported.structs("Topics").filter_map(|topic| {
@@ -191,8 +174,7 @@ fn ask_former(asked: Asked, migrated: Arc<Migrated>, request: Struct, mut answer
         let all = migrated.placements.topics.values().take_while(|_| is_all(group));
         for cluster in in_doubt.chain(all).flat_map(Placement::former).collect::<BTreeSet<_>>() {
             let Some(chain) = migrated.chain_of(cluster) else { continue };
-            let body = Struct::new().with("GroupId", group.str("GroupId")).with("Topics", Value::Null);
-            let body = body.with("RequireStable", request.bool("RequireStable"));
+            let body = commits::fetch_all(group.str("GroupId"), request.bool("RequireStable"));
             calls.push(asked.call_api(chain, ApiKey::OFFSET_FETCH, ONE_GROUP, body));
             called.push((number, cluster));
         }
@@ -288,10 +270,8 @@ impl Merge<'_> {
         let mut newest = self.committed(topic, placement.on, present);
         for cluster in placement.former().filter(|_| !is_newest(placement, present)) {
             let (_, answer) = self.former.iter().find(|(of, _)| *of == cluster)?;
-            let mut partitions = answer
-                .structs("Topics")
-                .filter(|t| t.str("Name") == topic)
-                .flat_map(|t| t.structs("Partitions"));
+            let mut partitions =
+                commits::partitions(answer).filter(|(name, _)| *name == topic).map(|(_, p)| p);
             match partitions.find(|p| p.int("PartitionIndex") == present.int("PartitionIndex")) {
                 Some(found) if found.int("ErrorCode") != 0 => return None,
                 Some(found) => {
@@ -327,15 +307,14 @@ impl Merge<'_> {
                 || Struct::new().with("Name", name).with("TopicId", id.into_bytes()),
                 |at| topics.remove(at),
             );
-            let has: BTreeSet<i32> = topic.structs("Partitions").map(|p| p.i32("PartitionIndex")).collect();
+            let has: BTreeSet<i32> = commits::indexes(&topic).collect();
             let missing = old
                 .structs("Partitions")
                 // A chain that lacks a cluster says so for every partition, whether the group has committed it or not.
                 .filter(|p| p.i16("ErrorCode") != error::COORDINATOR_LOAD_IN_PROGRESS)
                 .map(|p| p.i32("PartitionIndex"))
                 .filter(|index| !has.contains(index));
-            let empty =
-                missing.map(|index| Struct::new().with("PartitionIndex", index).with("CommittedOffset", -1));
+            let empty = missing.map(|index| commits::fetched(index, -1, ""));
             let partitions: Vec<Struct> = topic.structs("Partitions").cloned().chain(empty).collect();
             topics.push(topic.with("Partitions", partitions));
         }

@@ -1,7 +1,7 @@
 //! Requests that concern several chains of a mesh, other than those that go by partition: what each chain is asked, and the one answer.
 //!
-//! Everything is in virtual identifiers here: chains are asked as a client would ask them. Nothing here sends a request; see
-//! `session/mesh/calls.rs`. How each API is served is in [`table`].
+//! Everything is in virtual identifiers here: chains are asked as a client would ask them. The calls are made in
+//! [rounds](super::round). How each API is served is in [`table`].
 
 mod acls;
 mod coordinators;
@@ -23,27 +23,29 @@ mod uncommitted;
 
 pub(crate) use recovery::serve;
 pub(crate) use share::ShareCell;
-pub(crate) use table::{Way, has_deadline, way};
+pub(crate) use table::{Way, way};
 
 use crate::{
     Now,
     acl::{Operation, Resource, Rights},
     cluster::topology::{Slots, Topology},
+    limits::MESH_CALL,
     mesh::{
         MeshState,
         member::{Member, Partitions},
     },
     one_log::ClusterId,
-    rules::{Side, error},
-    signal::Signal,
+    rules::{
+        Side, error,
+        round::{Answers, Call, Hints, Next, Target, Then},
+    },
     snapshot::{ChainIndex, Migrated, VirtualCluster},
-    work::Work,
 };
 use pointsman_wire::{
     ApiKey,
     value::{Struct, Value},
 };
-use std::{collections::BTreeMap, fmt, sync::Arc};
+use std::{collections::BTreeMap, sync::Arc};
 use uuid::Uuid;
 
 /// Who asks, and what.
@@ -66,78 +68,6 @@ pub(crate) struct Asked {
     pub(crate) now: Now,
 }
 
-/// A request to a chain. Fields that its version does not have are left out.
-#[derive(Debug, Clone)]
-pub(crate) struct Call {
-    pub(crate) chain: ChainIndex,
-    pub(crate) key: ApiKey,
-    pub(crate) version: i16,
-    pub(crate) body: Struct,
-    /// The generation in which consumers moved to the cluster that an OffsetCommit's offsets belong to.
-    pub(crate) offsets_since: Option<u64>,
-    /// With one log: the cluster that is to describe a group; `None`: the active one.
-    pub(crate) on_cluster: Option<ClusterId>,
-}
-
-/// By call; `None`: no cluster of its chain could answer.
-pub(crate) type Answers = Vec<Option<Struct>>;
-
-/// What follows.
-#[derive(Debug)]
-pub(crate) enum Next {
-    /// The request is one chain's as it is.
-    Pass(ChainIndex),
-    /// These are asked, and their answers lead on.
-    Ask(Vec<Call>, Then),
-    /// For the client. Fields that its version does not have are left out.
-    Answer(Struct),
-    /// An encoded answer for the client.
-    Encoded(Vec<u8>),
-    /// Costly work that must not run on a serving thread.
-    Work(Work<Then>),
-    /// An answer that refuses the request, with the reason for the log.
-    Refuse(Struct, Box<Signal>),
-}
-
-impl Next {
-    /// Edits the answer, if it is made here.
-    fn map_answer(self, edit: impl FnOnce(Struct) -> Struct + Send + 'static) -> Self {
-        self.and_then(|answer| Self::Answer(edit(answer)))
-    }
-
-    /// Continues with the answer, if it is made here.
-    fn and_then(self, next: impl FnOnce(Struct) -> Self + Send + 'static) -> Self {
-        match self {
-            Self::Answer(answer) => next(answer),
-            Self::Ask(calls, then) => Self::Ask(calls, Then::new(|answers| then.run(answers).and_then(next))),
-            Self::Work(work) => Self::Work(Work::new(|is_overdue| {
-                let then = work.run(is_overdue);
-                Then::new(|answers| then.run(answers).and_then(next))
-            })),
-            other => other,
-        }
-    }
-}
-
-/// What becomes of the answers.
-pub(crate) struct Then(Box<dyn FnOnce(Answers) -> Next + Send>);
-
-impl Then {
-    pub(crate) fn new(then: impl FnOnce(Answers) -> Next + Send + 'static) -> Self {
-        Self(Box::new(then))
-    }
-
-    pub(crate) fn run(self, answers: Answers) -> Next {
-        (self.0)(answers)
-    }
-}
-
-impl fmt::Debug for Then {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("Then")
-    }
-}
-
 /// The error message for a topic that has no route.
 const NO_ROUTE: &str = "no route leads this topic to a cluster";
 /// The error message when no cluster of a chain can be reached.
@@ -151,9 +81,15 @@ impl Asked {
 
     /// A request of any API, in the newest version that is offered up to `version`.
     fn call_api(&self, chain: ChainIndex, key: ApiKey, version: i16, body: Struct) -> Call {
-        let version = self.virtual_cluster.api_versions.newest(key).map_or(-1, |newest| newest.min(version));
         let offsets_since = (key == ApiKey::OFFSET_COMMIT).then(|| self.consumers_since(chain));
-        Call { chain, key, version, body, offsets_since, on_cluster: None }
+        let wait = table::has_deadline(self.key.0).then_some(MESH_CALL);
+        Call {
+            to: Target::Branch(chain, Hints { offsets_since, on_cluster: None }),
+            key,
+            version,
+            body,
+            wait,
+        }
     }
 
     /// The generation in which consumers of a chain came to the cluster that serves them; 0: none does.

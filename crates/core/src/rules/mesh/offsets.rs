@@ -17,7 +17,11 @@ use super::{
 };
 use crate::{
     mesh::member::{self, Committer},
-    rules::{Side, error},
+    rules::{
+        Side,
+        commits::{self, ONE_GROUP, failed, is_all, refusal, retry, without_member},
+        error,
+    },
     signal::Signal,
     snapshot::ChainIndex,
 };
@@ -25,7 +29,7 @@ use pointsman_wire::{
     ApiKey,
     value::{Struct, Value},
 };
-use std::collections::BTreeMap;
+use std::{collections::BTreeMap, mem::take};
 
 /// Topics of a request by chain, and those without a route.
 struct Shares {
@@ -69,25 +73,6 @@ impl Shares {
     }
 }
 
-/// An entry with this error for each partition of these topics.
-pub(super) fn failed(topics: &[Value], code: i16) -> Vec<Value> {
-    let index = |partition: &Value| match partition.as_struct() {
-        Some(partition) => partition.i32("PartitionIndex"),
-        None => partition.as_int().and_then(|index| i32::try_from(index).ok()).unwrap_or(-1),
-    };
-    let entry = |partition: &Value| {
-        let entry = Struct::new().with("PartitionIndex", index(partition)).with("ErrorCode", code);
-        entry.with("CommittedOffset", -1).with("CommittedLeaderEpoch", -1).with("Metadata", "")
-    };
-    let topic = |topic: &Struct| {
-        let partitions = topic.array("Partitions").iter().chain(topic.array("PartitionIndexes"));
-        let partitions: Vec<Struct> = partitions.map(entry).collect();
-        let named = Struct::new().with("Name", topic.get("Name").clone());
-        Value::from(named.with("TopicId", topic.get("TopicId").clone()).with("Partitions", partitions))
-    };
-    topics.iter().filter_map(Value::as_struct).map(topic).collect()
-}
-
 fn unknown(topics: &[Value]) -> Vec<Value> {
     let by_id = topics.iter().filter_map(Value::as_struct).any(|topic| topic.uuid("TopicId") != [0; 16]);
     failed(topics, if by_id { error::UNKNOWN_TOPIC_ID } else { error::UNKNOWN_TOPIC_OR_PARTITION })
@@ -95,8 +80,9 @@ fn unknown(topics: &[Value]) -> Vec<Value> {
 
 /// The first error that is about the member, not about a partition.
 fn member_error(answer: &Struct) -> Option<i16> {
-    let partitions = answer.structs("Topics").flat_map(|topic| topic.structs("Partitions"));
-    partitions.map(|partition| partition.i16("ErrorCode")).find(|code| is_about_member(*code))
+    commits::partitions(answer)
+        .map(|(_, partition)| partition.i16("ErrorCode"))
+        .find(|code| is_about_member(*code))
 }
 
 fn is_about_member(code: i16) -> bool {
@@ -119,9 +105,10 @@ fn is_about_member(code: i16) -> bool {
     )
 }
 
-/// What another chain says of an offset that it was given, in words that do not touch the membership.
-fn softened(mut answer: Struct, as_member: bool) -> Struct {
+/// What a chain says of the topics that it was given, with errors that do not touch the membership.
+fn softened(answer: Option<Struct>, topics: &[Value], as_member: bool) -> Struct {
     const INCONSISTENT_GROUP_PROTOCOL: i16 = 23;
+    let mut answer = answer.unwrap_or_else(|| retry(topics));
     for partition in answer.structs_mut("Topics").flat_map(|topic| topic.structs_mut("Partitions")) {
         let code = match partition.i16("ErrorCode") {
             // Clients would look for another coordinator of their group.
@@ -154,15 +141,12 @@ impl Member {
         is_member.then(|| Self(asked.call_api(home, ApiKey::HEARTBEAT, i16::MAX, heartbeat)))
     }
 
-    /// Asks whether it is still a member of this generation.
-    pub(super) fn call(&self) -> Call {
-        self.0.clone()
-    }
-
-    /// The error of a member that may not commit. During a rebalance members still commit.
-    pub(super) fn refusal(answer: Option<&Struct>) -> Option<i16> {
-        let code = answer.map_or(error::COORDINATOR_NOT_AVAILABLE, |answer| answer.i16("ErrorCode"));
-        Some(code).filter(|code| !matches!(*code, 0 | error::REBALANCE_IN_PROGRESS))
+    /// Asks whether it is still a member of this generation, and continues with the error if not. During a rebalance members still commit.
+    pub(super) fn check(self, next: impl FnOnce(Option<i16>) -> Next + Send + 'static) -> Next {
+        self.0.then(|answer| {
+            let code = answer.map_or(error::COORDINATOR_NOT_AVAILABLE, |answer| answer.i16("ErrorCode"));
+            next(Some(code).filter(|code| !matches!(*code, 0 | error::REBALANCE_IN_PROGRESS)))
+        })
     }
 }
 
@@ -198,46 +182,61 @@ pub(super) fn commit(asked: &Asked, request: Struct) -> Next {
         return Next::Pass(shares.home_chain);
     }
     if !renewal::admits(asked, &request) {
-        return Next::Answer(
-            Struct::new()
-                .with("Topics", failed(request.array("Topics"), error::COORDINATOR_LOAD_IN_PROGRESS)),
+        return Next::Answer(retry(request.array("Topics")));
+    }
+    let Shares { home_chain, home, others, unknown: lacking } = shares;
+    let (member, unrouted) = (Member::of(asked, &request), Struct::new().with("Topics", unknown(&lacking)));
+    let rest = Elsewhere { asked: asked.clone(), request, others, member };
+    if !home.is_empty() {
+        return asked.call(home_chain, rest.request.clone().with("Topics", home.clone())).then(
+            move |answer| {
+                let code = answer.as_ref().map_or(Some(error::COORDINATOR_LOAD_IN_PROGRESS), member_error);
+                rest.commit(code, vec![answer.unwrap_or_else(|| retry(&home)), unrouted])
+            },
         );
     }
-    let member = Member::of(asked, &request);
-    let of_home = (!shares.home.is_empty())
-        .then(|| asked.call(shares.home_chain, request.clone().with("Topics", shares.home.clone())));
-    let has_home = of_home.is_some();
-    let first = of_home.or_else(|| member.as_ref().filter(|_| !shares.others.is_empty()).map(Member::call));
-    let asked = asked.clone();
-    let then = move |answers: Answers| {
-        let answer = answers.into_iter().next().flatten();
-        let code = match (&answer, &member) {
-            (Some(answer), _) if has_home => member_error(answer),
-            (None, _) if has_home => Some(error::COORDINATOR_LOAD_IN_PROGRESS),
-            (_, Some(_)) if is_marked(request.i32("GenerationIdOrMemberEpoch")) => {
-                Some(error::REBALANCE_IN_PROGRESS)
-            }
-            (answer, Some(_)) if !shares.others.is_empty() => Member::refusal(answer.as_ref()),
-            _ => None,
-        };
-        let mut done = vec![Struct::new().with("Topics", unknown(&shares.unknown))];
-        if has_home {
-            let home = answer.unwrap_or_else(|| {
-                Struct::new().with("Topics", failed(&shares.home, error::COORDINATOR_LOAD_IN_PROGRESS))
-            });
-            done.insert(0, home);
-        }
-        if let Some(code) = code {
-            let refused =
-                shares.others.values().map(|topics| Struct::new().with("Topics", failed(topics, code)));
-            done.extend(refused);
-            return Next::Answer(join(done, "Topics"));
-        }
-        commit_elsewhere(&asked, &request, shares.others, member, done)
+    let Some(member) = rest.member.clone().filter(|_| !rest.others.is_empty()) else {
+        return rest.commit(None, vec![unrouted]);
     };
-    match first {
-        Some(call) => Next::Ask(vec![call], Then::new(then)),
-        None => then(Vec::new()),
+    let is_marked = is_marked(rest.request.i32("GenerationIdOrMemberEpoch"));
+    member.check(move |code| {
+        rest.commit(is_marked.then_some(error::REBALANCE_IN_PROGRESS).or(code), vec![unrouted])
+    })
+}
+
+/// The part of a classic group's commit that is for other chains than its own.
+struct Elsewhere {
+    asked: Asked,
+    request: Struct,
+    others: BTreeMap<usize, Vec<Value>>,
+    member: Option<Member>,
+}
+
+impl Elsewhere {
+    /// Commits as somebody who is no member, unless the home chain has refused the member. `done`: the answers for the other topics.
+    fn commit(mut self, refused: Option<i16>, done: Vec<Struct>) -> Next {
+        if refused.is_some() || self.others.is_empty() {
+            return self.answer(refused, done, Vec::new());
+        }
+        let body = without_member(take(&mut self.request));
+        let call = |(chain, topics): (&usize, &Vec<Value>)| {
+            self.asked.call(ChainIndex(*chain), body.clone().with("Topics", topics.clone()))
+        };
+        let calls = self.others.iter().map(call).collect();
+        let then = move |written: Answers| match self.member.take() {
+            Some(member) => member.check(move |refused| self.answer(refused, done, written)),
+            None => self.answer(None, done, written),
+        };
+        Next::Ask(calls, Then::new(then))
+    }
+
+    fn answer(&self, refused: Option<i16>, mut done: Vec<Struct>, written: Answers) -> Next {
+        let others = self.others.values();
+        match refused {
+            Some(code) => done.extend(others.map(|topics| refusal(topics, code))),
+            None => done.extend(others.zip(written).map(|(topics, answer)| softened(answer, topics, false))),
+        }
+        Next::Answer(join(done, "Topics"))
     }
 }
 
@@ -265,10 +264,10 @@ fn commit_with_epochs(asked: &Asked, request: &Struct, shares: &Shares, member: 
         }
     }
     let then = move |answers: Answers| {
-        let written = answers.into_iter().zip(called).map(|(answer, (topics, as_member))| match answer {
-            Some(answer) => softened(answer, as_member),
-            None => Struct::new().with("Topics", failed(&topics, error::COORDINATOR_LOAD_IN_PROGRESS)),
-        });
+        let written = answers
+            .into_iter()
+            .zip(called)
+            .map(|(answer, (topics, as_member))| softened(answer, &topics, as_member));
         let answer = join(written.chain([Struct::new().with("Topics", answered)]), "Topics");
         match dropped {
             Some(why) => Next::Refuse(answer, why),
@@ -281,78 +280,16 @@ fn commit_with_epochs(asked: &Asked, request: &Struct, shares: &Shares, member: 
 /// An OffsetCommit or TxnOffsetCommit as a chain gets it, or the error for the client.
 pub(super) fn as_committer(request: &Struct, committer: Committer) -> Result<Struct, i16> {
     match committer {
-        Committer::Member(epoch) => Ok(with_epoch(request, epoch)),
-        Committer::Outsider => Ok(without_member(request)),
+        Committer::Member(epoch) => Ok(request.clone().with("GenerationIdOrMemberEpoch", epoch)),
+        Committer::Outsider => Ok(without_member(request.clone())),
         Committer::Stale => Err(error::STALE_MEMBER_EPOCH),
         Committer::Releasing | Committer::Unknown => Err(error::UNKNOWN_MEMBER_ID),
     }
 }
 
-fn with_epoch(request: &Struct, epoch: i32) -> Struct {
-    request.clone().with("GenerationIdOrMemberEpoch", epoch)
-}
-
-pub(super) fn without_member(request: &Struct) -> Struct {
-    with_epoch(request, -1).with("MemberId", "").with("GroupInstanceId", Value::Null)
-}
-
-/// Commits on other chains as somebody who is no member, which they take while the group has no members there.
-fn commit_elsewhere(
-    asked: &Asked,
-    request: &Struct,
-    others: BTreeMap<usize, Vec<Value>>,
-    member: Option<Member>,
-    mut done: Vec<Struct>,
-) -> Next {
-    if others.is_empty() {
-        return Next::Answer(join(done, "Topics"));
-    }
-    let of_nobody = without_member(request);
-    let calls = others.iter().map(|(chain, topics)| {
-        asked.call(ChainIndex(*chain), of_nobody.clone().with("Topics", topics.clone()))
-    });
-    let calls = calls.collect();
-    Next::Ask(
-        calls,
-        Then::new(move |answers| {
-            let written: Vec<Struct> = answers
-                .into_iter()
-                .zip(others.values())
-                .map(|(answer, topics)| match answer {
-                    Some(answer) => softened(answer, false),
-                    None => Struct::new().with("Topics", failed(topics, error::COORDINATOR_LOAD_IN_PROGRESS)),
-                })
-                .collect();
-            let Some(member) = member else {
-                done.extend(written);
-                return Next::Answer(join(done, "Topics"));
-            };
-            let check = move |answers: Answers| {
-                match Member::refusal(answers.first().and_then(Option::as_ref)) {
-                    Some(code) => {
-                        done.extend(
-                            others.values().map(|topics| Struct::new().with("Topics", failed(topics, code))),
-                        );
-                    }
-                    None => done.extend(written),
-                }
-                Next::Answer(join(done, "Topics"))
-            };
-            Next::Ask(vec![member.call()], Then::new(check))
-        }),
-    )
-}
-
-/// Up to version 7 a request is about one group, and later ones have a list.
-const GROUPS_SINCE: i16 = 8;
-
 #[expect(clippy::needless_pass_by_value, reason = "the table has one type of functions")]
 pub(super) fn fetch(asked: &Asked, request: Struct) -> Next {
-    let groups: Vec<Struct> = match asked.version {
-        ..GROUPS_SINCE => vec![request.clone()],
-        _ => request.structs("Groups").cloned().collect(),
-    };
-    let is_all = |group: &Struct| group.get("Topics").is_null();
+    let groups: Vec<Struct> = commits::groups(&request).cloned().collect();
     let shares: Vec<Shares> = groups.iter().map(|group| Shares::of(asked, group)).collect();
     if let ([group], [shares]) = (&groups[..], &shares[..])
         && shares.is_home()
@@ -379,7 +316,7 @@ pub(super) fn fetch(asked: &Asked, request: Struct) -> Next {
             continue;
         }
         let body = match asked.version {
-            ..GROUPS_SINCE => wanted.swap_remove(0),
+            ..=ONE_GROUP => wanted.swap_remove(0),
             _ => request.clone().with("Groups", wanted),
         };
         calls.push(asked.call(chain, body));
@@ -409,7 +346,7 @@ fn fetched(
 ) -> Struct {
     let mut entries: Vec<_> = answers.iter().map(|(_, answer)| GroupEntries::of(answer.as_ref())).collect();
     let mut one = |group: &Struct, shares: &Shares| {
-        let (id, all) = (group.str("GroupId"), group.get("Topics").is_null());
+        let (id, all) = (group.str("GroupId"), is_all(group));
         let (mut topics, mut code) = (unknown(&shares.unknown), 0);
         for ((chain, answer), entries) in answers.iter().zip(&mut entries) {
             if !all && shares.on(*chain).is_empty() {
@@ -417,7 +354,7 @@ fn fetched(
             }
             // A list of all offsets leaves out chains without a cluster.
             let is_needed = !all || asked.virtual_cluster.chain(*chain).is_live();
-            let reported = if asked.version < GROUPS_SINCE { answer.as_ref() } else { entries.take(id) };
+            let reported = if asked.version <= ONE_GROUP { answer.as_ref() } else { entries.take(id) };
             match reported {
                 Some(reported) if reported.int("ErrorCode") == 0 => {
                     topics.extend_from_slice(reported.array("Topics"));
@@ -432,15 +369,14 @@ fn fetched(
             }
         }
         if code != 0 {
-            // Version 1 has errors of partitions only.
-            topics = if asked.version < 2 { failed(group.array("Topics"), code) } else { Vec::new() };
+            return commits::failed_group(id, group.array("Topics"), code, asked.version);
         }
         Struct::new().with("GroupId", id).with("Topics", topics).with("ErrorCode", code)
     };
     let mut reported: Vec<Struct> =
         groups.iter().zip(shares).map(|(group, shares)| one(group, shares)).collect();
     match asked.version {
-        ..GROUPS_SINCE => reported.swap_remove(0),
+        ..=ONE_GROUP => reported.swap_remove(0),
         _ => Struct::new().with("Groups", reported),
     }
 }
@@ -454,11 +390,11 @@ pub(super) fn delete(asked: &Asked, request: Struct) -> Next {
     let describe = Struct::new().with("Groups", vec![Value::from(request.str("GroupId"))]);
     let call = asked.call_api(shares.home_chain, ApiKey(15), i16::MAX, describe);
     let asked = asked.clone();
-    Next::Ask(vec![call], Then::new(move |answers| delete_offsets(&asked, &request, shares, &answers)))
+    call.then(move |answer| delete_offsets(&asked, &request, shares, answer.as_ref()))
 }
 
-fn delete_offsets(asked: &Asked, request: &Struct, shares: Shares, described: &[Option<Struct>]) -> Next {
-    let group = described.first().and_then(Option::as_ref).and_then(|answer| answer.structs("Groups").next());
+fn delete_offsets(asked: &Asked, request: &Struct, shares: Shares, described: Option<&Struct>) -> Next {
+    let group = described.and_then(|answer| answer.structs("Groups").next());
     let Some(group) = group.filter(|group| group.int("ErrorCode") == 0 || is_dead(group)) else {
         let code = group.map_or(error::COORDINATOR_NOT_AVAILABLE, |group| group.i16("ErrorCode"));
         return Next::Answer(Struct::new().with("ErrorCode", code));

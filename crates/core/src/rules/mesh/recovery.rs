@@ -4,16 +4,14 @@
 //! both, and keeps its partitions. A commit that comes first rebuilds what it needs, and stores nothing.
 
 use super::{
-    Answers, Asked, Call, Next, Then, is_retriable, migrated,
-    offsets::failed,
-    partitions_by_id,
+    Answers, Asked, Call, Hints, Next, Target, Then, is_retriable, migrated, partitions_by_id,
     table::{Begin, answered},
 };
 use crate::{
     chain::members::{Place, Standing},
     mesh::member::{Member, Partitions},
     one_log::ClusterId,
-    rules::{Side, error},
+    rules::{Side, commits, error},
     snapshot::ChainIndex,
 };
 use pointsman_wire::{
@@ -114,7 +112,8 @@ impl Recovery {
     fn describe(&self, chain: ChainIndex) -> Call {
         let body = Struct::new().with("GroupIds", vec![Value::from(self.request.str("GroupId"))]);
         let on_cluster = self.left_behind(chain).map(|(cluster, _)| cluster);
-        Call { on_cluster, ..self.asked.call_api(chain, ApiKey::CONSUMER_GROUP_DESCRIBE, 0, body) }
+        let to = Target::Branch(chain, Hints { on_cluster, ..Hints::default() });
+        Call { to, ..self.asked.call_api(chain, ApiKey::CONSUMER_GROUP_DESCRIBE, 0, body) }
     }
 
     /// With one log: the live cluster on which a switch has left the member, and the generation in which it joined there.
@@ -192,8 +191,7 @@ impl Recovery {
     }
 
     fn commit(self, begin: Begin) -> Next {
-        let retry = Struct::new()
-            .with("Topics", failed(self.request.array("Topics"), error::COORDINATOR_LOAD_IN_PROGRESS));
+        let retry = commits::retry(self.request.array("Topics"));
         let chains: Vec<_> =
             self.request.structs("Topics").filter_map(|topic| self.asked.chain_of(topic, "Name")).collect();
         if chains.iter().any(|chain| self.is_unanswered(*chain)) {

@@ -1,8 +1,7 @@
 //! How each API is served where a virtual cluster has several chains. `docs/reference/mesh-apis.md` has the same table.
 
 use super::{
-    Answers, Asked, Next, Then, acls, coordinators, groups, lists, members, metadata, offsets, parts,
-    transactions,
+    Asked, Next, acls, coordinators, groups, lists, members, metadata, offsets, parts, transactions,
 };
 use pointsman_wire::value::Struct;
 
@@ -110,7 +109,7 @@ pub(crate) fn way(key: i16) -> Way {
 
 /// Whether a request is answered without chains that hang: Metadata, heartbeats and lists. Other requests may rightly take long, or their
 /// outcome would be unknown.
-pub(crate) fn has_deadline(key: i16) -> bool {
+pub(super) fn has_deadline(key: i16) -> bool {
     matches!(key, 3 | 12 | 15 | 16 | 65 | 66 | 68 | 69 | 74..=77)
 }
 
@@ -123,9 +122,7 @@ pub(super) fn answered(
 ) -> Next {
     match begin(asked, request.clone()) {
         Next::Pass(chain) => {
-            let then =
-                |answers: Answers| Next::Answer(answers.into_iter().flatten().next().unwrap_or(fallback));
-            Next::Ask(vec![asked.call(chain, request)], Then::new(then))
+            asked.call(chain, request).then(|answer| Next::Answer(answer.unwrap_or(fallback)))
         }
         other => other,
     }

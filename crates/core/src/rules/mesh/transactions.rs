@@ -8,12 +8,13 @@ mod unknown;
 
 use super::{
     Answers, Asked, Next, Then,
-    offsets::{Member, as_committer, failed, has_moved, is_marked, without_member},
+    offsets::{Member, as_committer, has_moved, is_marked},
     renewal,
 };
 use crate::{
     chain::{holders::Identity, producer_ids::ProducerIds},
     rules::{
+        commits::{failed, without_member},
         error,
         transactions::{self, PRODUCER_FENCED, UNKNOWN_PRODUCER_ID},
     },
@@ -313,29 +314,20 @@ fn write_offsets(asked: &Asked, chain: ChainIndex, request: Struct) -> Next {
     if has_moved(asked, &request) {
         return refuse_offsets(error::UNKNOWN_MEMBER_ID, &request);
     }
-    let (asked, before, after) = (asked.clone(), member.call(), member.call());
-    let then = move |answers: Answers| {
-        if let Some(code) = Member::refusal(answers.first().and_then(Option::as_ref)) {
-            return refuse_offsets(code, &request);
-        }
-        send_offsets(&asked, chain, without_member(&request)).and_then(move |written| {
-            let check =
-                move |answers: Answers| match Member::refusal(answers.first().and_then(Option::as_ref)) {
-                    // Its client aborts, and with that what was written.
-                    Some(code) => refuse_offsets(code, &request),
-                    None => Next::Answer(written),
-                };
-            Next::Ask(vec![after], Then::new(check))
-        })
-    };
-    Next::Ask(vec![before], Then::new(then))
+    let (asked, after) = (asked.clone(), member.clone());
+    member.check(move |refusal| match refusal {
+        Some(code) => refuse_offsets(code, &request),
+        None => send_offsets(&asked, chain, without_member(request.clone())).and_then(move |written| {
+            // After a refusal its client aborts, and with that what was written.
+            after.check(move |refusal| {
+                refusal.map_or(Next::Answer(written), |code| refuse_offsets(code, &request))
+            })
+        }),
+    })
 }
 
 fn send_offsets(asked: &Asked, chain: ChainIndex, request: Struct) -> Next {
-    let call = asked.call(chain, request.clone());
-    let then = move |answers: Answers| {
-        let written = answers.into_iter().flatten().next();
+    asked.call(chain, request.clone()).then(move |written| {
         written.map_or_else(|| refuse_offsets(error::COORDINATOR_LOAD_IN_PROGRESS, &request), Next::Answer)
-    };
-    Next::Ask(vec![call], Then::new(then))
+    })
 }

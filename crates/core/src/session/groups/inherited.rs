@@ -150,7 +150,7 @@ impl Session {
     }
 
     /// Takes the response to a call. A classic member whose commit is refused drops its id, and never names it again.
-    pub(super) fn inherit_at_commit(&self, id: ExchangeId, peer: Peer, key: ApiKey, answer: &Struct) {
+    pub(crate) fn inherit_at_commit(&self, id: ExchangeId, peer: Peer, key: ApiKey, answer: &Struct) {
         let Some(serving) = self.inheriting().filter(|serving| serving.since == peer.since) else { return };
         let Some(scan) = self.exchange_of(id).map(|exchange| &exchange.scan) else { return };
         let (Some(member), Some(group)) = (scan.member.as_deref(), scan.keys.first()) else { return };

@@ -12,7 +12,6 @@
 //! [`Link`](super::links::Link), and answers in the order of the requests. What passes between the two is in virtual identifiers.
 
 mod beginning;
-mod calls;
 mod fetch;
 mod migrated;
 mod partitions;
@@ -20,29 +19,36 @@ mod produce;
 
 use super::{
     Outgoing, Output, Peer, Session, Switched,
+    access::authorization::decoded,
     links::{Poll, Purpose, correlation_id},
     output::close,
-    pipeline::exchange::{ExchangeId, State},
+    pipeline::exchange::{Asker, ExchangeId, State},
     split::{answers, merge::Answer},
 };
 use crate::{
-    Now,
+    Now, admission,
     metrics::CloseReason,
-    one_log::ClusterId,
     rules::{
-        Route, Side,
-        mesh::{self, ShareCell, Way},
+        Route, Side, error,
+        mesh::{self, Asked, ShareCell, Way},
+        round::{Hints, Next},
         side,
     },
     snapshot::{ChainIndex, VirtualCluster},
 };
 use bytes::{Bytes, BytesMut};
-use pointsman_wire::{error::DecodeError, header};
+use pointsman_wire::{
+    error::{DecodeError, EncodeError},
+    header, value,
+};
 use std::{collections::VecDeque, sync::Arc};
 
 /// The [`Peer::chain`] of every branch. That of a broker is an index into [`Mesh::branches`], which only this module sets. So whatever its
 /// term and node id are, a frame for a broker is never taken for one to a branch.
 const BRANCH: u32 = u32::MAX;
+/// The error message for a request about a single cluster.
+const ONE_CLUSTER: &str =
+    "this request is about one cluster, and this address stands for several: send it to the cluster itself";
 
 /// The branches of a client connection.
 #[derive(Debug, Default)]
@@ -78,10 +84,7 @@ struct Request {
     frame: BytesMut,
     /// Other chains have the rest of it, which does not wait for a switch of this one.
     is_part: bool,
-    /// The generation in which consumers moved to the cluster that an OffsetCommit's offsets belong to.
-    offsets_since: Option<u64>,
-    /// See [`Call::on_cluster`](mesh::Call::on_cluster).
-    on_cluster: Option<ClusterId>,
+    hints: Hints,
 }
 
 /// A branch, as something that requests are sent to.
@@ -180,7 +183,7 @@ impl Session {
     /// Takes a request that the client's session has looked at.
     fn serve(
         &mut self,
-        Request { frame, offsets_since, on_cluster, .. }: Request,
+        Request { frame, hints: Hints { offsets_since, on_cluster }, .. }: Request,
         now: Now,
         out: &mut Output,
     ) {
@@ -221,6 +224,68 @@ impl Session {
             }
             (way, _) => self.ask_chains(id, way, frame, at, now, out),
         }
+    }
+
+    /// Serves a request, whose body starts `at` in its frame, that is not about partitions.
+    fn ask_chains(
+        &mut self,
+        id: ExchangeId,
+        way: Way,
+        frame: BytesMut,
+        at: usize,
+        now: Now,
+        out: &mut Output,
+    ) {
+        let Some(exchange) = self.exchange_of(id) else { return };
+        let (key, version) = (exchange.rule.key, exchange.version);
+        let frame = frame.freeze();
+        let request = match decoded(key.0, version, &frame, at) {
+            Ok(request) => request,
+            Err(why) => return out.close_for(why),
+        };
+        let acls = self.virtual_cluster.acls.clone();
+        let rights = acls.map(|acls| self.rights(&acls));
+        let Some(mesh) = &self.mesh else { return };
+        let asked = Asked {
+            key,
+            version,
+            virtual_cluster: self.virtual_cluster.clone(),
+            slot: self.client.slot,
+            connection: self.client.number,
+            rights,
+            full_heartbeat_error: self.client.quirks.full_heartbeat_error,
+            recovered: None,
+            now,
+        };
+        let next = match way {
+            Way::Split(begin) | Way::Merged(begin) | Way::OneChain(begin) => {
+                mesh::serve(begin, &asked, request)
+            }
+            Way::ShareSession => mesh.share.begin(&asked, request),
+            _ => Next::Answer(admission::refusal(key.0, &request, error::INVALID_REQUEST, ONE_CLUSTER)),
+        };
+        if let Next::Pass(chain) = next {
+            return self.send_to_chain(id, chain, frame.into(), out);
+        }
+        let client = header::request_header(&frame[4..]).ok().and_then(|header| header.client_id);
+        let client = client.and_then(|id| std::str::from_utf8(id).ok()).map(str::to_owned);
+        self.follow(id, next, Asker { client, reply: None }, None, now, out);
+    }
+
+    /// As [`ask`](Self::ask), to a branch.
+    pub(crate) fn ask_branch(
+        &mut self,
+        chain: ChainIndex,
+        hints: Hints,
+        purpose: Purpose,
+        frame: impl FnOnce(i32) -> Result<Vec<u8>, EncodeError>,
+        out: &mut Output,
+    ) -> bool {
+        let Some(frame) = self.links.entry(peer_of(chain)).or_default().own_request(purpose, frame) else {
+            return false;
+        };
+        self.enqueue(chain, Request { frame: frame.into(), is_part: false, hints }, out);
+        true
     }
 
     /// The session that has the connection to a broker, and the broker as that one knows it.
@@ -367,8 +432,16 @@ impl Session {
         let purpose =
             if frame.is_empty() { link.skip() } else { Some(link.answered(correlation_id(&frame)?)?) };
         match purpose {
-            Some(Purpose::Call { id, number, api, .. }) => {
-                self.chain_answered(id, number, api, &frame, now, out);
+            Some(Purpose::Call { id, number, api: (key, version), .. }) => {
+                let answer =
+                    (!frame.is_empty()).then(|| value::decode_response(key.0, version, &frame.slice(4..)));
+                self.call_answered(
+                    id,
+                    number,
+                    answer.and_then(Result::ok).map(|(_, answer)| answer),
+                    now,
+                    out,
+                );
             }
             Some(Purpose::Exchange { id, .. }) => {
                 let Some(exchange) = self.exchange(id) else { return Ok(()) };

@@ -6,11 +6,9 @@ use crate::{
     chain::Peer,
     limits,
     rules::{
-        Context, Route, Rule, Side,
-        group_offsets::Work,
-        k32_describe_configs,
-        mesh::{Answers, Then},
+        Context, Route, Rule, Side, k32_describe_configs,
         request::Scan,
+        round::{Answers, Then},
     },
     session::split::merge::Answer,
 };
@@ -94,10 +92,8 @@ pub(crate) enum State {
     Whole,
     /// Several answers are put together.
     Merging(Merge),
-    /// Coordinators on several clusters are asked.
+    /// A round of calls is in flight in its place.
     Asking(Box<Asking>),
-    /// Chains of a mesh are asked.
-    Calling(Box<Calling>),
     /// The answer names topics that the topology does not know yet.
     Held { frame: BytesMut, peer: Peer, until: Now },
     /// The frame for the client, which it does not get yet.
@@ -143,34 +139,26 @@ pub(crate) enum Asked {
     Beginning,
 }
 
-/// What Pointsman asks itself in the place of a client's request.
+/// A round of calls in the place of a client's request.
 #[derive(Debug)]
 pub(crate) struct Asking {
-    pub(crate) work: Work,
-    /// The client id of the request, for quotas.
-    pub(crate) client: Option<String>,
-    /// By call; `None`: not answered, or not yet.
-    pub(crate) answers: Vec<Option<Struct>>,
-    /// How many are still due.
-    pub(crate) due: usize,
-    /// When the client is answered at the latest; `None`: the answers decide.
-    pub(crate) until: Option<Now>,
-}
-
-/// What chains of a mesh are asked in the place of a client's request.
-#[derive(Debug)]
-pub(crate) struct Calling {
     pub(crate) then: Then,
-    /// The number of the first call of this round. Answers to earlier ones come too late.
-    pub(crate) first: usize,
-    /// When missing answers count as none.
-    pub(crate) until: Option<Now>,
+    pub(crate) asker: Asker,
     /// By call; `None`: not answered, or not yet.
     pub(crate) answers: Answers,
     /// How many are still due.
     pub(crate) due: usize,
+    /// When only the active cluster is still waited for.
+    pub(crate) until: Option<Now>,
+}
+
+/// For whom calls are made.
+#[derive(Debug, Default)]
+pub(crate) struct Asker {
     /// The client id of the request, for quotas.
     pub(crate) client: Option<String>,
+    /// The frame for the client, where it does not depend on the calls.
+    pub(crate) reply: Option<Bytes>,
 }
 
 /// Answers on their way to one.
@@ -199,9 +187,7 @@ pub(crate) struct Part {
 pub(crate) struct Working {
     /// `None`: the job has failed.
     pub(crate) result: Arc<Late<Option<Then>>>,
-    /// The client id and the first number of the calls that follow.
-    pub(crate) client: Option<String>,
-    pub(crate) first: usize,
+    pub(crate) asker: Asker,
 }
 
 impl Merge {

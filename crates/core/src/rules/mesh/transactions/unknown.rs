@@ -64,7 +64,7 @@ fn commit(asked: &Asked, origin: ChainIndex, request: &Struct) -> Next {
 /// Forwards a commit if every other chain says that it does not know the transactional id.
 fn forward_if_only_chain(asked: &Asked, end: Call) -> Next {
     let of = &asked.virtual_cluster;
-    let others: Vec<ChainIndex> = asked.chains().filter(|chain| *chain != end.chain).collect();
+    let others: Vec<ChainIndex> = asked.chains().filter(|chain| *chain != end.chain()).collect();
     // After a switch the cluster that knew it is not asked.
     let can_tell = |chain: &ChainIndex| {
         of.chain(*chain).active.as_ref().is_some_and(|term| term.producer_ids.is_first_term())
@@ -103,9 +103,7 @@ fn in_doubt(asked: &Asked) -> Next {
 }
 
 fn forward(call: Call) -> Next {
-    let then =
-        |answers: Answers| Next::Answer(answers.into_iter().flatten().next().unwrap_or_else(unavailable));
-    Next::Ask(vec![call], Then::new(then))
+    call.then(|answer| Next::Answer(answer.unwrap_or_else(unavailable)))
 }
 
 fn unavailable() -> Struct {
