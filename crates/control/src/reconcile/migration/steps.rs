@@ -112,7 +112,9 @@ impl Reconciler {
         let of = &self.virtual_clusters[at];
         let involved = migrated_logs::involved(&of.config.name, [before, after], &self.chains);
         let mut logs = involved.iter().filter_map(|at| self.chains[*at].one_log.as_ref());
-        if *before != of.placements || !logs.all(ChainLogs::allows_cut) {
+        // A snapshot has no placements without topics, although they may still name clusters.
+        let is_current = *before == of.placements || before.is_empty() && of.placements.is_empty();
+        if !is_current || !logs.all(ChainLogs::allows_cut) {
             return Err(StepError::Stale);
         }
         let why = conflict(&self.config, &of.config.name, after).or_else(|| self.unfit_instance(&of.config));
