@@ -103,7 +103,7 @@ impl Reconciler {
     /// `elsewhere`: the members on all other instances have joined again.
     fn decide_logs(&mut self, at: usize, elsewhere: bool, now: Now) {
         let is_replicated = self.chains[at].is_replicated();
-        let has_room = self.span_limit.allows_switch_in_place(&self.chains[at]);
+        let has_room = self.span_limit.allows_switch_in_place(self.chains[at].id.virtual_cluster());
         let Chain { handover, machine, one_log: Some(logs), clusters, rules, .. } = &mut self.chains[at]
         else {
             return;

@@ -8,6 +8,7 @@ mod members;
 mod mirroring;
 mod plan;
 mod replica;
+mod span_count;
 mod span_limit;
 mod start;
 mod switch;

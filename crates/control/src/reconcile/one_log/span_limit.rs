@@ -1,13 +1,8 @@
-//! The limits on spans: every instance counts them, and holds back the moves that would add more. No span is dropped here.
+//! How near each virtual cluster is to the limits on spans, and the warnings about that.
 
-use super::{
-    super::{chain::Chain, cluster::ClusterMonitor, reconciler::Reconciler, virtual_cluster::VirtualCluster},
-    plan::exists,
-};
 use pointsman_core::{
     Now,
-    limits::{SPANS_FAILOVER_ONLY_PERCENT, SPANS_INTERVAL, SPANS_WARNING_PERCENT},
-    one_log::TopicSpans,
+    limits::{SPANS_FAILOVER_ONLY_PERCENT, SPANS_WARNING_PERCENT},
     status::SpanUsage,
 };
 use std::{collections::BTreeMap, sync::Arc};
@@ -22,7 +17,7 @@ const LEVELS: [(usize, &str); 3] = [
 /// The last count.
 #[derive(Default)]
 pub(in super::super) struct SpanLimit {
-    due: Now,
+    pub(super) due: Now,
     /// By virtual cluster.
     usages: BTreeMap<Arc<str>, SpanUsage>,
 }
@@ -32,12 +27,12 @@ impl SpanLimit {
         self.usages.get(virtual_cluster).cloned().unwrap_or_default()
     }
 
-    /// Whether a chain may take clusters and late records in.
-    pub(super) fn allows_switch_in_place(&self, chain: &Chain) -> bool {
-        self.usage(chain.id.virtual_cluster()).used_percent < SPANS_FAILOVER_ONLY_PERCENT
+    /// Whether its chains may take clusters and late records in.
+    pub(super) fn allows_switch_in_place(&self, virtual_cluster: &str) -> bool {
+        self.usage(virtual_cluster).used_percent < SPANS_FAILOVER_ONLY_PERCENT
     }
 
-    fn note(&mut self, name: &Arc<str>, usage: SpanUsage) {
+    pub(super) fn note(&mut self, name: &Arc<str>, usage: SpanUsage) {
         let level = |usage: &SpanUsage| LEVELS.into_iter().find(|(from, _)| usage.used_percent >= *from);
         if let Some((_, effect)) = level(&usage).filter(|now| Some(*now) > level(&self.usage(name))) {
             tracing::warn!(
@@ -50,44 +45,4 @@ impl SpanLimit {
         }
         self.usages.insert(name.clone(), usage);
     }
-}
-
-impl Reconciler {
-    /// Counts the spans if it is time, and tells the machines whether they have room for a planned switch.
-    pub(in super::super) fn check_spans(&mut self, now: Now) {
-        if now < self.span_limit.due {
-            return;
-        }
-        self.span_limit.due = now + SPANS_INTERVAL;
-        let all: Vec<_> = self.virtual_clusters.iter().map(|of| self.count_spans(of)).collect();
-        for (of, usage) in self.virtual_clusters.iter().zip(TopicSpans::usages(&all)) {
-            for chain in self.chains.iter_mut().filter(|chain| chain.is_of(&of.config.name)) {
-                let adds_spans = chain.one_log.is_some() && !chain.is_replicated();
-                chain.machine.set_full_topic(usage.full_topic().filter(|_| adds_spans).cloned());
-            }
-            self.span_limit.note(&of.config.name, usage);
-        }
-    }
-
-    fn count_spans(&self, of: &VirtualCluster) -> Vec<TopicSpans> {
-        // The deleted spans of migrated topics are dropped without a switch.
-        let migrated =
-            of.placements.logs.iter().map(|(topic, logs)| TopicSpans::count(topic, logs, |_, _| -1));
-        let chains = self.chains.iter().filter(|chain| chain.is_of(&of.config.name));
-        migrated.chain(chains.flat_map(|chain| count_chain(chain, &self.clusters))).collect()
-    }
-}
-
-/// What the next switch of a chain would keep. Otherwise a limit would prevent the switch that frees its room.
-fn count_chain(chain: &Chain, clusters: &[ClusterMonitor]) -> Vec<TopicSpans> {
-    let Some(logs) = chain.one_log.as_ref().filter(|logs| !logs.logs().is_empty()) else { return Vec::new() };
-    let members: Vec<_> = clusters.iter().filter(|c| chain.clusters.contains(&c.config.name)).collect();
-    let starts: BTreeMap<_, _> =
-        members.iter().filter_map(|c| Some((logs.id(&c.config.name)?, c.shared.ends.starts()))).collect();
-    let exists = exists(&members);
-    let count = |(topic, logs): (&Arc<str>, &Arc<[_]>)| {
-        let start = |cluster, partition| starts.get(&cluster).and_then(|all| all.get(topic, partition));
-        TopicSpans::count(topic, logs, |cluster, partition| start(cluster, partition).unwrap_or(0))
-    };
-    logs.logs().iter().filter(|(topic, _)| exists(topic)).map(count).collect()
 }
