@@ -86,9 +86,10 @@ impl Chains {
         });
     }
 
-    async fn mirror(&self, from: &str, to: &str) -> Mirror {
+    async fn mirror(&self, from: &str, to: &str, groups: &[&str]) -> Mirror {
         let [from, to] = [from, to].map(|name| ClientConfig::new([self.cluster(name).bootstrap()]));
-        let config = MirrorConfig { from, to, topic: TOPIC.into(), groups: Vec::new(), pipeline: 16 };
+        let groups = groups.iter().map(|group| (*group).to_owned()).collect();
+        let config = MirrorConfig { from, to, topic: TOPIC.into(), groups, pipeline: 16 };
         Box::pin(Mirror::start(config)).await.expect("a mirror")
     }
 
@@ -350,11 +351,11 @@ async fn with_identical_offsets_each_record_is_written_once_over_migrations_and_
     for (through, (chain, standby), next) in
         [(1, ("primary", "primary-b"), "secondary"), (2, ("secondary", "secondary-b"), "primary")]
     {
-        let mirror = chains.mirror(chain, standby).await;
+        let mirror = chains.mirror(chain, standby, &[]).await;
         grows(chains.cluster(standby)).await;
         chains.world.switch(through.into(), standby);
         drop(mirror);
-        mirrors.push(chains.mirror(standby, chain).await);
+        mirrors.push(chains.mirror(standby, chain, &[]).await);
         grows(chains.cluster(chain)).await;
         chains.migrate(through, next);
     }
@@ -373,8 +374,6 @@ async fn with_identical_offsets_records_and_commits_outlast_the_leader_and_both_
         return;
     };
     let [leader, first, second] = chains.world.roles();
-    let mirrors =
-        [chains.mirror("primary", "primary-b").await, chains.mirror("secondary", "secondary-b").await];
     let mut member = consumer(chains.world.client(first), Reset::Earliest);
     read(&mut member, &produce(chains.world.client(second), "read", PARTITIONS).await).await;
     drop(timeout(Duration::from_millis(100), member.next()).await);
@@ -382,8 +381,10 @@ async fn with_identical_offsets_records_and_commits_outlast_the_leader_and_both_
     produce(chains.world.client(second), "a", PARTITIONS).await;
     chains.migrate(first, "secondary");
     produce(chains.world.client(second), "b", PARTITIONS).await;
-    for mirror in mirrors {
+    for (from, to) in [("primary", "primary-b"), ("secondary", "secondary-b")] {
+        let mirror = chains.mirror(from, to, &["billing"]).await;
         Box::pin(mirror.wait_equal(LIMIT)).await.expect("equal logs");
+        mirror.stop().await.expect("the commits are copied");
     }
 
     chains.world.instances[usize::from(leader)].process.kill();
