@@ -4,15 +4,15 @@ use crate::{
     args::{About, AclsAction, AclsArgs},
     error::Error,
 };
-use pointsman_control::{acls, text_file};
+use pointsman_control::{access::acls, text_file};
 use pointsman_core::{
-    acl::{Acls, Entry, Filter, Patterns, read_listing},
+    access::acl::{Acls, Entry, Filter, Patterns, read_listing},
     config::{
         acls::{fault, written},
         user_principal,
     },
     limits::{ACLS, MAX_ACLS_FILE},
-    text,
+    support::text,
 };
 use std::{
     collections::BTreeSet,

@@ -5,7 +5,7 @@ use crate::{
     users::{change, password, read},
 };
 use aws_lc_rs::rand::{SecureRandom, SystemRandom};
-use pointsman_core::auth::admins::{Admin, Admins, Password, edited, token_hash};
+use pointsman_core::access::auth::admins::{Admin, Admins, Password, edited, token_hash};
 
 /// Before every token, so that whoever searches for lost secrets knows what it found.
 const MARK: &str = "pointsman_";

@@ -9,7 +9,7 @@ use base64::{Engine, engine::general_purpose::STANDARD};
 use pointsman_control::text_file;
 use pointsman_core::{
     config::{ClientTls, Endpoint, HttpUrl},
-    secret::Secret,
+    support::secret::Secret,
 };
 use pointsman_socket::{Connector, HttpClient, HttpError, HttpRequest, tls::Reads};
 use serde_json::Value;

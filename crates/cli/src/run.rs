@@ -4,17 +4,20 @@ use crate::{
     service,
     takeover::{self, Predecessor},
 };
+use pointsman_control as control;
 use pointsman_control::{
-    self as control, ControlPlane, Fence, Startup,
-    api::{self, Access, Api, AuditError},
+    ControlPlane, Fence, Startup,
+    api::{
+        self, Access, Api, AuditError,
+        health_listeners::{HealthListeners, ListenError},
+    },
     console::Console,
-    health_listeners::{HealthListeners, ListenError},
     reload::Reloader,
 };
 use pointsman_core::{
     config::{Config, Shown},
     limits::SETTLE_WAIT,
-    metrics::VirtualClusterMetrics,
+    observe::metrics::VirtualClusterMetrics,
     rules,
     snapshot::Snapshot,
 };
@@ -51,7 +54,7 @@ pub(crate) fn run(config: Config, file: &Path, shown: Shown, takeover: bool) -> 
 /// Switches off what a drill wants to see missed. A binary with this feature is for drills alone.
 #[cfg(feature = "broken")]
 fn switch_off() {
-    use pointsman_core::broken::Mechanism;
+    use pointsman_core::support::broken::Mechanism;
     for word in std::env::var("POINTSMAN_BROKEN").unwrap_or_default().split(',') {
         if let Some(mechanism) = Mechanism::of(word) {
             eprintln!("pointsman: broken on purpose: {mechanism:?} is off; records will be lost or refused");
@@ -240,7 +243,7 @@ impl Running {
         };
         let control = control::start(startup).await.map_err(StartError::Control)?;
         let migrations = control.migrations();
-        let resets = control::reset::Resets::new(control.snapshots(), dialer.clone(), clock);
+        let resets = control::jobs::reset::Resets::new(control.snapshots(), dialer.clone(), clock);
         let data =
             DataPlane::new(control.snapshots(), generations, signals, clock.origin().into_std(), dialer)
                 .with_limits(limits)

@@ -10,7 +10,7 @@ use crate::{
 };
 use pointsman_core::{
     config::traffic::{Quantity, bytes_text},
-    date,
+    support::date,
     traffic::usage::MEASURES,
 };
 use serde_json::{Map, Value, json};

@@ -10,12 +10,11 @@ use crossterm::{
 };
 use pointsman_control::text_file;
 use pointsman_core::{
-    auth::{
+    access::auth::{
         scram::{Credential, Hash, allowed},
         users::{User, Users, edited},
     },
-    secret::Secret,
-    text,
+    support::{secret::Secret, text},
 };
 use std::{
     fs,

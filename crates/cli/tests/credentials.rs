@@ -2,9 +2,9 @@
 
 use crate::support::{BINARY, Listen, Proxy, Scratch, ground, security::pointsman, servers};
 use pointsman_core::{
-    auth::{Mechanism, client::OnBehalf},
+    access::auth::{Mechanism, client::OnBehalf},
     config::{ClusterAccess, ClusterSasl, Login, SecretSource},
-    secret::Secret,
+    support::secret::Secret,
 };
 use pointsman_sandbox::{Cluster, ClusterSpec};
 use pointsman_socket::{Access, Connector, Transport};

@@ -4,24 +4,24 @@ use pointsman_core::{
     cluster::{Cluster, api_versions::FeatureDifferences, topology::TopicDifference},
     config::{Positions, Replication, Scope},
     failover::{Ended, Reason},
-    one_log::{ClusterId, Clusters, Logs},
-    snapshot::{OneLog, Term},
-    status::{
+    log::{ClusterId, Clusters, Logs},
+    observe::status::{
         AbsentGroups, AclStatus, BrokerStatus, CertificateStatus, ChainStatus, ClusterStatus,
         CompactedTopics, DrainStatus, DrainingStatus, FailbackStatus, FurtherChainStatus, OneLogStatus,
         OpenBreakerStatus, PrincipalStatus, RouteStatus, ShadowedTopic, ShadowedTopics, SlotStatus,
         SpanUsage, StandbyDifferences, Status, Stranded, StrandedTopic, SwitchPointStatus, SwitchStatus,
         TableStatus, TokenKeysStatus, VirtualClusterStatus, WaitStatus,
     },
+    snapshot::{OneLog, Term},
 };
 use std::sync::Arc;
 
-fn fleet() -> pointsman_core::status::FleetStatus {
+fn fleet() -> pointsman_core::observe::status::FleetStatus {
     use pointsman_core::{
+        cluster::health::Standing,
         config,
         fleet::{DifferingPart, Lease},
-        health::Standing,
-        status,
+        observe::status,
     };
     let routes = || DifferingPart { virtual_cluster: "main".into(), part: "routes".into() };
     let instance = |name: &str, confirmed| status::InstanceStatus {
@@ -136,32 +136,32 @@ fn switch(stranded: Stranded) -> SwitchStatus {
 fn one_log_status(stranded: &Stranded) -> OneLogStatus {
     OneLogStatus {
         topics: 3,
-        uncopied: vec![pointsman_core::status::Uncopied {
+        uncopied: vec![pointsman_core::observe::status::Uncopied {
             from: "secondary".into(),
             to: "tertiary".into(),
             records: 9,
             at_ms: 1,
         }],
-        checkpoints: vec![pointsman_core::status::CheckpointsStatus {
+        checkpoints: vec![pointsman_core::observe::status::CheckpointsStatus {
             cluster: "tertiary".into(),
             positions: 12,
             error: Some("timed out".into()),
         }],
-        after_switch: Some(pointsman_core::status::AfterSwitch {
+        after_switch: Some(pointsman_core::observe::status::AfterSwitch {
             from: "primary".into(),
             to: "secondary".into(),
             lost: Some(4),
             read_again_at_least: 20,
             read_again_at_most: 70,
             groups_total: 1,
-            groups: vec![pointsman_core::status::ReadAgain {
+            groups: vec![pointsman_core::observe::status::ReadAgain {
                 group: "billing".into(),
-                resumed_at: pointsman_core::status::ResumedAt::Checkpoint,
+                resumed_at: pointsman_core::observe::status::ResumedAt::Checkpoint,
                 at_least: 20,
                 at_most: 70,
             }],
         }),
-        copy_faults: vec![pointsman_core::status::CopyFault {
+        copy_faults: vec![pointsman_core::observe::status::CopyFault {
             cluster: "tertiary".into(),
             error: "timed out".into(),
         }],

@@ -1,6 +1,6 @@
 //! Reads and replaces text files of users, such as configurations and lists of brokers.
 
-use pointsman_core::{limits::MAX_CONFIG, text};
+use pointsman_core::{limits::MAX_CONFIG, support::text};
 use std::{
     fs::{self, File, Metadata, OpenOptions, Permissions, TryLockError},
     io::{self, Read, Write},

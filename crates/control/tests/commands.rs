@@ -6,7 +6,7 @@ use pointsman_control::{
     api::{self, Api},
     reload::Reloader,
 };
-use pointsman_core::{config::Config, failover::Reason, limits::FENCE_WAIT, status::Status};
+use pointsman_core::{config::Config, failover::Reason, limits::FENCE_WAIT, observe::status::Status};
 use serde_json::{Value, json};
 use std::{net::SocketAddr, path::PathBuf, sync::Arc, time::Instant};
 use support::{Brokers, Control, DEADLINE, TestFence, config, stored};
@@ -35,7 +35,7 @@ impl Operated {
         let reloader = Reloader::new(PathBuf::new(), handle.clone());
         let api = Api {
             migrations: Default::default(),
-            resets: pointsman_control::reset::Resets::new(
+            resets: pointsman_control::jobs::reset::Resets::new(
                 control.plane.snapshots(),
                 Default::default(),
                 pointsman_control::clock::Clock::start(),

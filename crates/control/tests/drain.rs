@@ -6,8 +6,8 @@ mod support;
 use pointsman_core::{
     config::Config,
     failover::{Command, Ended},
+    observe::status::{Status, SwitchStatus},
     snapshot::{Consumers, Snapshot},
-    status::{Status, SwitchStatus},
 };
 use std::{pin::pin, sync::mpsc, time::Duration};
 use support::{Brokers, Control, DEADLINE, config, ms, stored};

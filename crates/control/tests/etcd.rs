@@ -2,9 +2,8 @@
 
 #![allow(missing_docs, clippy::unwrap_used)]
 
-use pointsman_control::{
-    chain_id::ChainId,
-    state::{ChainState, EtcdError, EtcdProblem, EtcdStore, State, StateError, StateStore},
+use pointsman_control::state::{
+    ChainState, EtcdError, EtcdProblem, EtcdStore, State, StateError, StateStore, chain_id::ChainId,
 };
 use pointsman_core::config::{Config, EtcdConfig, StateConfig};
 use pointsman_testkit::etcd::{Etcd, etcd_or_skip};

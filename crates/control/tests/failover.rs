@@ -7,9 +7,11 @@ use pointsman_core::{
     config::{Failback, ProbeKind},
     failover::Command,
     limits::{EPOCH_MARGIN, FENCE_WAIT, SETTLE_WAIT},
-    signal::{Failure, Signal},
+    observe::{
+        signal::{Failure, Signal},
+        status::Status,
+    },
     snapshot::Snapshot,
-    status::Status,
 };
 use std::{io, sync::Arc, time::Instant};
 use support::{Brokers, Control, Mood, TestFence, config, ms, state_file, stored};

@@ -6,8 +6,8 @@ use pointsman_control::handle::{Applied, CommandError};
 use pointsman_core::{
     config::{ChainConfig, Config, Failback, RouteConfig},
     failover::Command,
+    observe::status::Status,
     snapshot::{ChainIndex, Snapshot, VirtualCluster},
-    status::Status,
 };
 use std::sync::Arc;
 use support::{Brokers, Control, cluster, config, stored};

@@ -2,7 +2,7 @@
 
 mod support;
 
-use pointsman_core::signal::Signal;
+use pointsman_core::observe::signal::Signal;
 use support::{Brokers, Control, config};
 
 #[tokio::test]

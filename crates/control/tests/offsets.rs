@@ -6,9 +6,9 @@ use pointsman_control::state::ChainState;
 use pointsman_core::{
     config::{Config, Failback, Replication},
     failover::{Command, Reason},
-    offsets::Place,
+    groups::Place,
+    observe::status::Status,
     snapshot::Snapshot,
-    status::Status,
 };
 use std::time::Duration;
 use support::{Brokers, Control, DEADLINE, TestFence, config, stored};

@@ -13,10 +13,9 @@ use pointsman_control::{
 use pointsman_core::{
     config::{Config, Failback, Positions},
     failover::Command,
-    journal::Fact,
-    signal::Signal,
+    fleet::facts::Fact,
+    observe::{signal::Signal, status::Status},
     snapshot::Snapshot,
-    status::Status,
 };
 use std::{sync::Arc, time::Duration};
 use support::{Brokers, Control, TestFence, config, state_file, stored};

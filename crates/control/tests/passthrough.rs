@@ -2,12 +2,11 @@
 
 mod support;
 
-use pointsman_control::{health_listeners::HealthListeners, prometheus};
+use pointsman_control::{api::health_listeners::HealthListeners, prometheus};
 use pointsman_core::{
     config::{Config, Mode, Passthrough, ProbeKind, Scope},
-    passthrough::Slot,
-    snapshot::Snapshot,
-    status::Status,
+    observe::status::Status,
+    snapshot::{Snapshot, passthrough::Slot},
 };
 use std::{sync::Arc, time::Duration};
 use support::{Brokers, Control, Mood, config, ms};

@@ -20,7 +20,7 @@ use bytes::BytesMut;
 use harness::Rig;
 use pointsman_core::{
     Now,
-    one_log::{ClusterId, Clusters, Logs},
+    log::{ClusterId, Clusters, Logs},
     session::Output,
     snapshot::OneLog,
 };

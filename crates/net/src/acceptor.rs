@@ -19,12 +19,14 @@ use crate::{
     workers::{WorkerPool, WorkerSlot},
 };
 use pointsman_core::{
-    audit::Refused,
-    clients::Who,
-    closed::Visitor,
+    access::audit::Refused,
     config::{ListenerTls, SniNames},
     limits,
-    metrics::{CloseReason, Gauge, Refusal},
+    observe::{
+        clients::Who,
+        closed::Visitor,
+        metrics::{CloseReason, Gauge, Refusal},
+    },
     session::{Close, Session},
     snapshot::Snapshot,
 };

@@ -4,7 +4,7 @@
 //! those of a batch are then read, refused and closed together.
 
 use crate::sys;
-use pointsman_core::{limits, metrics::Counter};
+use pointsman_core::{limits, observe::metrics::Counter};
 use std::{
     io,
     net::{SocketAddr, TcpListener, TcpStream},

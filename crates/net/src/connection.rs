@@ -31,15 +31,17 @@ use moves::{End, Logins, Stop};
 use paused::Paused;
 use pointsman_core::{
     Now,
-    auth::client::OnBehalf,
+    access::auth::client::OnBehalf,
     limits,
-    metrics::{CloseReason, Side},
-    renaming::Renamer,
+    observe::{
+        metrics::{CloseReason, Side},
+        signal::Failure,
+    },
+    rules::renaming::Renamer,
     session::{
         Close, Output, Peer, Session, Switched,
         stream::{Intake, STREAM_HEAD},
     },
-    signal::Failure,
     snapshot::Snapshot,
 };
 use pointsman_socket::{Dialer, Transport};

@@ -1,6 +1,6 @@
 //! Connections to brokers with deadlines, and the errors that the control plane learns of.
 
-use pointsman_core::{config::Address, limits, signal::Failure};
+use pointsman_core::{config::Address, limits, observe::signal::Failure};
 use pointsman_socket::{AccessError, DialError, Dialer, Opened, Transport, is_shortage, leaves_reserve};
 use rustix::io::Errno;
 use std::{io, time::Duration};
@@ -59,9 +59,9 @@ pub(crate) fn failure(error: &io::Error) -> Failure {
 mod tests {
     use super::*;
     use pointsman_core::{
-        auth::Mechanism,
+        access::auth::Mechanism,
         config::{ClusterAccess, ClusterSasl, Login, SecretSource},
-        secret::Secret,
+        support::secret::Secret,
     };
     use pointsman_sandbox::{Cluster, ClusterSpec};
     use std::{pin::pin, sync::Arc};

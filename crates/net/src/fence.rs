@@ -1,6 +1,6 @@
 //! The snapshots that client connections use. A switch waits until none of them uses an old one.
 
-use pointsman_core::{Now, fleet::Permit, metrics::CloseReason, session::Close};
+use pointsman_core::{Now, fleet::Permit, observe::metrics::CloseReason, session::Close};
 use std::{
     collections::BTreeMap,
     sync::{Arc, Mutex, PoisonError},

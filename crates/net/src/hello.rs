@@ -3,7 +3,7 @@
 //!
 //! The input is not trusted: each length is checked against the available bytes, and none causes an allocation.
 
-use pointsman_core::{foreign, metrics::CloseReason, session::Close};
+use pointsman_core::{access::foreign, observe::metrics::CloseReason, session::Close};
 use tokio::{io::AsyncReadExt, net::TcpStream};
 
 /// Largest ClientHello with its record headers. With post-quantum keys one has about 2 KiB.

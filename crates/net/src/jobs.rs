@@ -2,7 +2,7 @@
 
 use pointsman_core::{
     limits::{JOB_TIME, JOBS},
-    work::{Executor, Work},
+    support::work::{Executor, Work},
 };
 use std::{sync::Arc, time::Instant};
 use tokio::{runtime::Handle, sync::Semaphore};

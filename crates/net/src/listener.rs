@@ -14,8 +14,10 @@ use crate::{
 };
 use pointsman_core::{
     config::{LimitsConfig, ListenerTls, ProxyProtocol, VirtualClusterConfig},
-    metrics::{Gauge, VirtualClusterMetrics},
-    signal::Signal,
+    observe::{
+        metrics::{Gauge, VirtualClusterMetrics},
+        signal::Signal,
+    },
     snapshot::Snapshot,
 };
 use pointsman_socket::{Dialer, Ports, tls::Watched};

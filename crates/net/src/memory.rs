@@ -1,7 +1,7 @@
 //! The check of `limits.memory`. It runs once for each new connection, and never for a frame.
 
 use crate::sys;
-use pointsman_core::{Now, config::MemoryLimit, limits::MEMORY_TRIM_GAP, metrics::PROCESS};
+use pointsman_core::{Now, config::MemoryLimit, limits::MEMORY_TRIM_GAP, observe::metrics::PROCESS};
 use pointsman_socket::{cgroup_memory_limit, resident_memory};
 use std::sync::{Mutex, PoisonError};
 use tokio_util::task::TaskTracker;

@@ -1,9 +1,12 @@
 //! The PROXY protocol header, in which a load balancer reports the address of a client.
 
 use pointsman_core::{
-    foreign, limits,
-    metrics::CloseReason,
-    proxy_protocol::{self, Look},
+    access::{
+        foreign,
+        proxy_protocol::{self, Look},
+    },
+    limits,
+    observe::metrics::CloseReason,
     session::Close,
 };
 use std::{io, net::SocketAddr};

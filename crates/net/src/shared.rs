@@ -5,7 +5,7 @@ use pointsman_core::{
     Now,
     config::{ListenerTls, ProxyProtocol},
     fleet::Permission,
-    metrics::VirtualClusterMetrics,
+    observe::metrics::VirtualClusterMetrics,
 };
 use pointsman_socket::{Dialer, tls::Watched};
 use std::sync::Arc;

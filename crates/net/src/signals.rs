@@ -2,7 +2,7 @@
 //!
 //! So each kind may fill only a part of the queue. The second half is reserved for failures, and takes one for each broker.
 
-use pointsman_core::{config::Address, signal::Signal};
+use pointsman_core::{config::Address, observe::signal::Signal};
 use std::{
     collections::BTreeSet,
     sync::{Arc, Mutex, PoisonError},
@@ -72,7 +72,7 @@ impl Signals {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use pointsman_core::signal::Failure;
+    use pointsman_core::observe::signal::Failure;
 
     const SIZE: usize = 16;
 

@@ -14,7 +14,7 @@ use bytes::BytesMut;
 use login::Login;
 use pointsman_core::{
     limits,
-    renaming::Renamer,
+    rules::renaming::Renamer,
     session::{
         Outgoing, Peer,
         stream::{Intake, Stream},

@@ -5,8 +5,8 @@ use pointsman_control::{
     api::{self, Access, Api},
     clock::Clock,
     console::Console,
+    jobs::reset::Resets,
     reload::Reloader,
-    reset::Resets,
 };
 use pointsman_core::{config::Config, rules};
 use pointsman_net::{DataPlane, VirtualListener, fence::Generations};

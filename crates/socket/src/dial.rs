@@ -8,9 +8,9 @@ use crate::{
     unfinished::Unfinished,
 };
 use pointsman_core::{
-    auth::client::OnBehalf,
+    access::auth::client::OnBehalf,
     config::{Address, ClusterAccess},
-    renaming::Renaming,
+    routes::Renaming,
 };
 use std::{
     collections::HashMap,

@@ -4,7 +4,7 @@ use crate::{
     race::Lost,
     shortage::{is_shortage, no_descriptors},
 };
-use pointsman_core::auth::{Mechanism, Refusal};
+use pointsman_core::access::auth::{Mechanism, Refusal};
 use rustix::io::Errno;
 use std::io;
 

@@ -22,7 +22,7 @@ use hyper::{
 use pointsman_core::{
     config::{Endpoint, HttpUrl},
     limits::{PROVIDER_ANSWER, PROVIDER_TIMEOUT},
-    secret::Secret,
+    support::secret::Secret,
 };
 use pool::Pool;
 use std::{error::Error, fmt, iter::successors, time::Duration};

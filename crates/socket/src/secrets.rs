@@ -1,6 +1,10 @@
 //! Secrets from files, environment variables and programs.
 
-use pointsman_core::{config::SecretSource, limits::MAX_SECRET, secret::Secret, text};
+use pointsman_core::{
+    config::SecretSource,
+    limits::MAX_SECRET,
+    support::{secret::Secret, text},
+};
 use std::{fs, io, process::Stdio, time::Duration};
 use tokio::{io::AsyncReadExt, process::Command, time::timeout};
 

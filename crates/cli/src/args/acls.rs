@@ -1,7 +1,7 @@
 //! The arguments of `acls`.
 
 use clap::{Args, Subcommand};
-use pointsman_core::acl::{CLUSTER, Operation, Resource};
+use pointsman_core::access::acl::{CLUSTER, Operation, Resource};
 use std::{net::IpAddr, path::PathBuf};
 
 /// The heading of the options of which only one may be given, once.

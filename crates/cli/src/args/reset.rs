@@ -2,7 +2,7 @@
 
 use super::AdminArgs;
 use clap::{ArgGroup, Args, builder::NonEmptyStringValueParser};
-use pointsman_core::reset::{Selection, Target};
+use pointsman_core::groups::reset::{Selection, Target};
 use std::str::FromStr;
 
 /// Reset the offsets of a consumer group while it runs

@@ -4,7 +4,7 @@ use clap::{
     Args, Subcommand,
     builder::{PossibleValuesParser, TypedValueParser},
 };
-use pointsman_core::auth::admins::Role;
+use pointsman_core::access::auth::admins::Role;
 use std::path::PathBuf;
 
 /// Add and remove the users who may log in to a virtual cluster

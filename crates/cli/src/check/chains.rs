@@ -4,11 +4,11 @@ use super::count;
 use pointsman_control::live::{Report, Settings, schemas_apart};
 use pointsman_core::{
     cluster::{
+        CleanupPolicies,
         api_versions::{FeatureDifferences, compare_offers},
         topology::{TopicDifference, compare_topics},
     },
     config::{Positions, Replication, VirtualClusterConfig},
-    offsets::CleanupPolicies,
     rules,
 };
 use std::{fmt::Write, sync::Arc};

@@ -2,7 +2,7 @@
 
 use pointsman_control::{
     live::{Report, replication_lag},
-    replication::renamed,
+    watch::replication::renamed,
 };
 use pointsman_core::config::{Config, Replication, VirtualClusterConfig};
 use std::sync::Arc;

@@ -9,8 +9,8 @@ use super::{
 };
 use pointsman_control::handle::Handle;
 use pointsman_core::{
+    observe::status::{Status, VirtualClusterStatus},
     snapshot::Snapshot,
-    status::{Status, VirtualClusterStatus},
 };
 use std::{net::SocketAddr, sync::Arc, time::Duration};
 use tokio::{

@@ -5,7 +5,7 @@
 use super::{ground::CLUSTERS, scene::now_ns};
 use crate::{certs::Authority, users};
 use aws_lc_rs::rand::{SecureRandom, SystemRandom};
-use pointsman_core::{auth::users::Users, limits::SCRAM_MIN_ITERATIONS};
+use pointsman_core::{access::auth::users::Users, limits::SCRAM_MIN_ITERATIONS};
 use pointsman_sandbox::local::{
     kafka::{ClusterSpec, Guard},
     security::{Mechanism, Method},

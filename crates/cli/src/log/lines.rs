@@ -1,6 +1,6 @@
 //! Lines that wait to be written: bounded, and dropped rather than waited for.
 
-use pointsman_core::{limits, metrics::PROCESS};
+use pointsman_core::{limits, observe::metrics::PROCESS};
 use std::{
     io::{self, ErrorKind, Write},
     mem,

@@ -9,7 +9,7 @@ mod repeats;
 
 use crate::level;
 use lines::Lines;
-use pointsman_core::{config::LogFormat, date, limits};
+use pointsman_core::{config::LogFormat, limits, support::date};
 use repeats::Repeats;
 use serde_json::json;
 use std::{

@@ -1,7 +1,7 @@
 //! Moments and lengths of time, as `status` and `top` show them.
 
 use super::number;
-use pointsman_core::date;
+use pointsman_core::support::date;
 use serde_json::Value;
 use std::time::Duration;
 

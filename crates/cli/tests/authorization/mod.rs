@@ -86,7 +86,7 @@ fn authorizing(kafka: &Kafka) -> Cluster {
 
 /// Gives a cluster the ACLs of a file.
 fn rule(cluster: &Cluster, text: &str) {
-    let rule = |entry: pointsman_core::acl::Entry| {
+    let rule = |entry: pointsman_core::access::acl::Entry| {
         Struct::new()
             .with("ResourceType", entry.resource.code())
             .with("ResourceName", entry.name)

@@ -1,7 +1,7 @@
 //! A Pointsman with something to show: a failover under load, stranded records, old and refused clients, certificates, and 1,000 topics.
 
 use crate::support::{Proxy, ground::LIMIT};
-use pointsman_core::auth::admins::{Admin, Admins, Password, Role, token_hash};
+use pointsman_core::access::auth::admins::{Admin, Admins, Password, Role, token_hash};
 use pointsman_sandbox::{
     Cluster, ClusterSpec,
     client::{

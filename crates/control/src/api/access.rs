@@ -9,7 +9,7 @@
 //! wait, and the last valid password of each user is remembered.
 
 use super::{Api, answer::failure, guard};
-use crate::{
+use crate::access::{
     admin_users::{Credentials, Known, UsersFile},
     audit::{Audit, Change, Entry},
 };
@@ -20,10 +20,10 @@ use axum::{
     response::Response,
 };
 use pointsman_core::{
-    auth::{Attempts, admins::Role},
+    access::auth::{Attempts, admins::Role},
     config::{AdminConfig, ListenerTls},
     limits,
-    metrics::PROCESS,
+    observe::metrics::PROCESS,
 };
 use pointsman_socket::tls::Watched;
 use std::{

@@ -7,7 +7,7 @@ use axum::{
     http::{StatusCode, Uri},
     response::{IntoResponse, Response},
 };
-use pointsman_core::closed::Closed;
+use pointsman_core::observe::closed::Closed;
 use schemars::JsonSchema;
 use serde::Serialize;
 use std::{cmp::Reverse, sync::Arc};
@@ -32,7 +32,7 @@ pub(super) async fn connections(State(api): State<Api>, uri: Uri) -> Response {
         let error = "expected ?state=closed: open connections are counted in GET /v1/status";
         return failure(StatusCode::BAD_REQUEST, error);
     }
-    let of = |(name, metrics): &(Arc<str>, Arc<pointsman_core::metrics::VirtualClusterMetrics>)| {
+    let of = |(name, metrics): &(Arc<str>, Arc<pointsman_core::observe::metrics::VirtualClusterMetrics>)| {
         let name = name.clone();
         metrics
             .closed_list

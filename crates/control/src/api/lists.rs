@@ -13,7 +13,7 @@ use axum::{
     response::{IntoResponse, Response},
     routing::{MethodRouter, get},
 };
-use pointsman_core::auth::admins::Role;
+use pointsman_core::access::auth::admins::Role;
 use schemars::JsonSchema;
 use serde::Serialize;
 use std::sync::Arc;

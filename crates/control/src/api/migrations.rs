@@ -2,8 +2,8 @@
 
 use super::{Api, answer::reply};
 use crate::{
-    audit::Change,
-    migration::{Job, Order},
+    access::audit::Change,
+    jobs::migration::{Job, Order},
 };
 use axum::{
     Json, Router,

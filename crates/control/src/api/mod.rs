@@ -10,6 +10,7 @@ mod config;
 mod connections;
 mod events;
 mod guard;
+pub mod health_listeners;
 mod lists;
 mod migrations;
 mod offsets;
@@ -19,14 +20,18 @@ mod pclusters;
 mod reset;
 mod routes;
 mod server;
+pub(crate) mod statuses;
 mod switch;
 mod table;
 mod traffic;
 mod watch;
 
 use crate::{
-    console::Console, handle::Handle, migration::Migrations, prometheus::AllMetrics, reload::Reloader,
-    reset::Resets,
+    console::Console,
+    handle::Handle,
+    jobs::{migration::Migrations, reset::Resets},
+    prometheus::AllMetrics,
+    reload::Reloader,
 };
 use std::sync::Arc;
 use table::ROUTES;

@@ -4,7 +4,7 @@ use super::{
     Api,
     answer::{reply, shutting_down},
 };
-use crate::topic_offsets::{NoLogs, TopicOffsets};
+use crate::handle::topic_offsets::{NoLogs, TopicOffsets};
 use axum::{
     Json,
     extract::{Path, State, rejection::PathRejection},

@@ -10,7 +10,7 @@ use super::{
     switch::{parameters, refusal},
 };
 use crate::{
-    audit::Change,
+    access::audit::Change,
     handle::{CommandError, Order},
 };
 use axum::{
@@ -21,7 +21,7 @@ use axum::{
 };
 use pointsman_core::{
     failover::{Command, Refusal},
-    status::{ChainStatus, VirtualClusterStatus},
+    observe::status::{ChainStatus, VirtualClusterStatus},
 };
 use schemars::JsonSchema;
 use serde::Serialize;

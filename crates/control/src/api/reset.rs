@@ -3,8 +3,8 @@
 
 use super::{Api, answer::reply};
 use crate::{
-    audit::Change,
-    reset::{Code, Order, Outcome, Report, ResetError},
+    access::audit::Change,
+    jobs::reset::{Code, Order, Outcome, Report, ResetError},
 };
 use axum::{
     Json,
@@ -16,7 +16,7 @@ use axum::{
     http::StatusCode,
     response::{IntoResponse, Response},
 };
-use pointsman_core::{limits, reset::SeekProgress};
+use pointsman_core::{groups::reset::SeekProgress, limits};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use serde_json::json;

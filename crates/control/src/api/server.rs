@@ -13,7 +13,7 @@ use hyper_util::{
     rt::{TokioIo, TokioTimer},
     service::TowerToHyperService,
 };
-use pointsman_core::{config::ListenerTls, limits, metrics::PROCESS};
+use pointsman_core::{config::ListenerTls, limits, observe::metrics::PROCESS};
 use pointsman_socket::tls::Watched;
 use std::{collections::VecDeque, io, net::SocketAddr, pin::pin, sync::Arc, time::Duration};
 use tokio::{

@@ -6,9 +6,8 @@ use super::{
     answer::{failure, reply, shutting_down},
 };
 use crate::{
-    audit::Change,
-    handle::{CommandError, Order},
-    preview::Difference,
+    access::audit::Change,
+    handle::{CommandError, Order, preview::Difference},
 };
 use axum::{
     Extension, Json,

@@ -18,14 +18,15 @@ use super::{
 };
 use crate::{
     console::{clients, groups, timelines, topics},
-    handle::Decision,
-    in_force::InForce,
-    migration::{Job, Order, Overview},
-    reset::{Progress, Report},
-    topic_offsets::TopicOffsets,
+    handle::{Decision, topic_offsets::TopicOffsets},
+    jobs::{
+        migration::{Job, Order, Overview},
+        reset::{Progress, Report},
+    },
+    reload::in_force::InForce,
     traffic::query::Usage,
 };
-use pointsman_core::status::Status;
+use pointsman_core::observe::status::Status;
 
 /// All routes. The answers of the access check and of the time limit are added to each.
 pub(super) const ROUTES: &[Operation] = &[

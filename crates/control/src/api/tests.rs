@@ -3,20 +3,21 @@
 use super::{operation::Operation, schema, *};
 use crate::{
     example,
-    handle::{Applied, CommandError, Decision, Request},
-    preview::{Difference, Preview, Survey},
+    handle::{
+        Applied, CommandError, Decision, Request,
+        preview::{Difference, Preview, Survey},
+        topic_offsets::NoLogs,
+    },
     reload::Reloader,
-    topic_offsets::NoLogs,
 };
 use pointsman_core::{
     cluster::topology::TopicDifference,
     config::Positions,
     failover::{Command, Refusal},
+    groups::Unread,
     limits,
-    metrics::VirtualClusterMetrics,
-    offsets::Unread,
+    observe::{metrics::VirtualClusterMetrics, status::Status},
     snapshot::OneLog,
-    status::Status,
 };
 use pointsman_testkit::process::run_dir;
 use serde_json::{Value, json};
@@ -86,7 +87,7 @@ async fn given_for(name: &str, status: Status, applied: Applied, access: Access)
     let snapshots = tokio::sync::watch::channel(Arc::new(empty)).1;
     let api = Api {
         migrations: Default::default(),
-        resets: crate::reset::Resets::new(snapshots, Default::default(), crate::clock::Clock::start()),
+        resets: crate::jobs::reset::Resets::new(snapshots, Default::default(), crate::clock::Clock::start()),
         reloader: Reloader::new(file.clone(), handle.clone()),
         handle,
         metrics: Arc::new(vec![("main".into(), Arc::new(VirtualClusterMetrics::default()))]),

@@ -5,7 +5,7 @@ pub(super) mod lists;
 
 use super::{Api, answer::failure};
 use crate::{
-    audit::Change,
+    access::audit::Change,
     clock::Clock,
     prometheus::AllMetrics,
     traffic::{query::Query, unknown_topic},
@@ -24,8 +24,11 @@ use axum::{
 use commands::CloseBreaker;
 use lists::{list_advice, list_breakers, list_limits};
 use pointsman_core::{
-    config::traffic::{BreakerRule, Limit, Selector},
-    limits, refusals,
+    config::{
+        refusals,
+        traffic::{BreakerRule, Limit, Selector},
+    },
+    limits,
     routes::TopicPattern,
     traffic::Traffic,
 };
@@ -111,10 +114,10 @@ async fn command<T: Serialize>(
     let name = name.map(|Path(name)| name).unwrap_or_default();
     let asked = body.map_err(|rejection| (rejection.status(), "the body is too large or incomplete".into()));
     let asked = asked.and_then(|body| {
-        let text = pointsman_core::text::decode(&body).map_err(|error| bad(error.to_string()))?;
+        let text = pointsman_core::support::text::decode(&body).map_err(|error| bad(error.to_string()))?;
         serde_json::from_str::<Value>(&text).map_err(|error| bad(format!("expected a JSON object: {error}")))
     });
-    let is_passthrough = |status: pointsman_core::status::Status| {
+    let is_passthrough = |status: pointsman_core::observe::status::Status| {
         status.virtual_clusters.iter().any(|v| *v.name == *name && v.mode == "passthrough")
     };
     let done = match api.metrics.iter().find(|(known, _)| **known == *name) {

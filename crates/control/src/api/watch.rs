@@ -9,9 +9,9 @@ use super::{
     server::serve_router,
 };
 use crate::{
+    api::statuses::{FRESH, Statuses},
     handle::Handle,
     prometheus::{self, AllMetrics},
-    statuses::{FRESH, Statuses},
 };
 use axum::{
     Json, Router,
@@ -23,7 +23,7 @@ use axum::{
 };
 use pointsman_core::{
     config::Scope,
-    status::{Status, VirtualClusterStatus},
+    observe::status::{Status, VirtualClusterStatus},
 };
 use std::{sync::Arc, time::Duration};
 use tokio::net::TcpListener;

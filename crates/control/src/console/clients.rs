@@ -2,8 +2,8 @@
 
 use super::query::{Accepted, Query, Source};
 use pointsman_core::{
-    clients::{Activity, TopicUse},
     limits::LIST_NAMES,
+    observe::clients::{Activity, TopicUse},
 };
 use pointsman_wire::{ApiKey, tables};
 use schemars::JsonSchema;

@@ -2,8 +2,8 @@
 
 use super::query::{Accepted, Query, Source, passes};
 use pointsman_core::{
+    groups::GroupPosition,
     limits::{LIST_NAMES, LIST_POSITIONS},
-    offsets::GroupPosition,
     rules::Side,
     snapshot::{Chain, VirtualCluster},
 };

@@ -2,7 +2,7 @@
 
 use pointsman_core::{
     limits::{LIST_PAGE, LIST_PAGE_MAX},
-    metrics::VirtualClusterMetrics,
+    observe::metrics::VirtualClusterMetrics,
     snapshot::{Snapshot, VirtualCluster},
 };
 use std::{cmp::Ordering, sync::Arc};

@@ -9,8 +9,8 @@ use pointsman_core::{
     Now,
     failover::Reason,
     limits::{TIMELINE_AFTER, TIMELINE_BEFORE, TIMELINES, TRAFFIC_INTERVAL},
+    observe::status::Status,
     snapshot::Snapshot,
-    status::Status,
 };
 use std::{
     collections::HashMap,

@@ -7,8 +7,7 @@ use super::{
 use crate::text_file;
 use pointsman_core::{
     limits::{TIMELINE_FILE, TIMELINES},
-    status::SwitchStatus,
-    switch_marks::Marks,
+    observe::{status::SwitchStatus, switch_marks::Marks},
 };
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};

@@ -6,10 +6,9 @@ use super::{
 };
 use pointsman_core::{
     Now,
-    clients::TopicUse,
-    cluster::{Cluster, topology::Topic},
+    cluster::{Cluster, LogOffsets, topology::Topic},
     limits::OFFSETS_INTERVAL,
-    offsets::LogOffsets,
+    observe::clients::TopicUse,
     snapshot::{Chain, ChainIndex},
 };
 use schemars::JsonSchema;

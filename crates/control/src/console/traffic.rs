@@ -3,7 +3,7 @@
 use pointsman_core::{
     Now,
     limits::TRAFFIC_SAMPLES,
-    metrics::{ApiMetrics, VirtualClusterMetrics},
+    observe::metrics::{ApiMetrics, VirtualClusterMetrics},
 };
 use pointsman_wire::ApiKey;
 use std::{

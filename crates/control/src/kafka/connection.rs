@@ -9,8 +9,8 @@ use pointsman_core::{
     cluster::api_versions::ApiVersions,
     config::Address,
     limits::{MAX_CONTROL_RESPONSE, READ_CHUNK},
-    renaming::Renamer,
-    rules::error::UNSUPPORTED_VERSION,
+    rules::renaming::Renamer,
+    support::error::UNSUPPORTED_VERSION,
 };
 use pointsman_socket::{Dialer, Opened, Transport};
 use pointsman_wire::{

@@ -1,6 +1,6 @@
 //! The errors of Pointsman's own requests.
 
-use pointsman_core::rules::error::LEADER_NOT_AVAILABLE;
+use pointsman_core::support::error::LEADER_NOT_AVAILABLE;
 use pointsman_socket::{AccessError, DialError, is_shortage};
 use pointsman_wire::{ApiKey, tables};
 use std::io;

@@ -12,8 +12,8 @@ use bytes::{Bytes, BytesMut};
 use pointsman_core::{
     config::Address,
     limits,
+    observe::signal::Failure,
     session::{Outgoing, Output, Peer, Session},
-    signal::Failure,
     snapshot::VirtualCluster,
 };
 use pointsman_socket::Dialer;

@@ -7,7 +7,7 @@
 use super::{DEADLINE, Report, no_answer};
 use crate::{
     kafka::{Admin, CallError, Connection, admin::ANY},
-    rights::lacking,
+    live::rights::lacking,
 };
 use pointsman_core::config::{Address, ClusterConfig, Config, VirtualClusterConfig};
 use pointsman_socket::Dialer;

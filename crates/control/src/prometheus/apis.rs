@@ -1,7 +1,7 @@
 //! The metrics of each API.
 
 use super::{Input, number, text::Page};
-use pointsman_core::metrics::{ApiMetrics, LATENCY_BOUNDS_US};
+use pointsman_core::observe::metrics::{ApiMetrics, LATENCY_BOUNDS_US};
 
 /// The APIs that clients have used.
 pub(super) fn apis(

@@ -1,7 +1,7 @@
 //! Metrics of chains. Those of the home chain have the labels of its virtual cluster, and those of another chain also have `chain`.
 
 use super::{Input, count, flag, number, text::Page};
-use pointsman_core::status::{AfterSwitch, ChainStatus, Stranded, SwitchStatus};
+use pointsman_core::observe::status::{AfterSwitch, ChainStatus, Stranded, SwitchStatus};
 
 type Label<'a> = (&'a str, &'a str);
 

@@ -1,7 +1,7 @@
 //! Metrics of the fleet. A single instance has no samples of them.
 
 use super::{Family, Input, count, family, flag, number, text::Page};
-use pointsman_core::{fleet::Lease, status::FleetStatus};
+use pointsman_core::{fleet::Lease, observe::status::FleetStatus};
 
 pub(super) const INSTANCES: Family =
     family("pointsman_fleet_instances", "gauge", "Instances with a lease in etcd.", |i, p| {

@@ -1,7 +1,7 @@
 //! The lag of groups, and what former clusters have of migrated topics. Counting takes long, so it is not part of the status.
 
 use super::{Input, number, text::Page};
-use crate::{console::groups::highest_lags, migration::remains};
+use crate::{console::groups::highest_lags, jobs::migration::remains};
 use pointsman_core::{limits::LAG_SERIES, snapshot::VirtualCluster};
 use std::sync::Arc;
 

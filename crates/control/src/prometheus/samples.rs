@@ -2,9 +2,11 @@
 
 use super::{Input, count, number, text::Page};
 use pointsman_core::{
-    acl::Resource,
-    metrics::{CloseReason, PausedReads, Refusal, Side, VirtualClusterMetrics},
-    status::{BrokerStatus, CertificateStatus, ClusterStatus, TableStatus, VirtualClusterStatus},
+    access::acl::Resource,
+    observe::{
+        metrics::{CloseReason, PausedReads, Refusal, Side, VirtualClusterMetrics},
+        status::{BrokerStatus, CertificateStatus, ClusterStatus, TableStatus, VirtualClusterStatus},
+    },
 };
 
 pub(super) fn clusters(input: &Input<'_>, page: &mut Page, value: impl Fn(&ClusterStatus) -> f64) {

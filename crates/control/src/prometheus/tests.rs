@@ -2,7 +2,7 @@
 
 use super::*;
 use crate::example;
-use pointsman_core::metrics::CloseReason;
+use pointsman_core::observe::metrics::CloseReason;
 use pointsman_testkit::{skip::skipped, tools};
 use std::{
     io::Write,

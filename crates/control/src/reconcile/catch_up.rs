@@ -3,8 +3,8 @@
 //! It compares end offsets. It copies nothing, and trusts that logs with the same end have the same records.
 
 use super::cluster::ClusterMonitor;
-use crate::{chain_id::ChainId, offsets::Asker};
-use pointsman_core::offsets::{LogEndOffsets, LogOffsets};
+use crate::{state::chain_id::ChainId, watch::offsets::Asker};
+use pointsman_core::cluster::{LogEndOffsets, LogOffsets};
 use std::{sync::Arc, time::Duration};
 use tokio::time::{Instant, sleep, timeout_at};
 

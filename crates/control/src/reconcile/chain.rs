@@ -1,20 +1,24 @@
 //! A chain of clusters: its failover machine, its history, and what outlives its switches.
 
 use super::{
-    cluster::ClusterMonitor, comparison::Differences, handover::Handover, one_log::ChainLogs,
+    chain_logs::ChainLogs, cluster::ClusterMonitor, comparison::Differences, handover::Handover,
     passthrough::Passthrough,
 };
-use crate::{chain_id::ChainId, clock::Clock, handle::Order, state::ChainState};
+use crate::{
+    clock::Clock,
+    handle::Order,
+    state::{ChainState, chain_id::ChainId},
+};
 use pointsman_core::{
     Now,
-    chain::members::Members,
+    cluster::health::{Standing, Verdict},
     config::{Config, FailoverConfig, Positions, Replication, VirtualClusterConfig, duration_text},
     failover::{Drained, Ended, Machine, Reason, Switch},
-    health::{Standing, Verdict},
+    groups::members::Members,
     limits::SWITCH_HISTORY,
-    one_log::SavedLogs,
-    passthrough::View,
-    status::{DrainStatus, Stranded, SwitchStatus, WaitStatus},
+    log::SavedLogs,
+    observe::status::{DrainStatus, Stranded, SwitchStatus, WaitStatus},
+    snapshot::passthrough::View,
 };
 use std::{
     collections::{BTreeMap, HashMap, VecDeque},

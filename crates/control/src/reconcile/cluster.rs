@@ -6,26 +6,27 @@ use super::{
 };
 use crate::{
     clock::Clock,
-    discovery,
-    metadata::{Refreshed, Refresher},
-    offsets::{LeaderCheck, Poller},
-    probe::{BrokerInfo, Prober, Report},
-    spares::Keeper,
     state::ClusterState,
     tasks::Tasks,
+    watch::{
+        discovery,
+        metadata::{Refreshed, Refresher},
+        offsets::{LeaderCheck, Poller},
+        probe::{BrokerInfo, Prober, Report},
+        spares::Keeper,
+    },
 };
 use pointsman_core::{
     Now,
     cluster::{
-        Cluster,
+        Cluster, LogEndOffsets,
         api_versions::ApiVersions,
         broker_ordinals::BrokerOrdinals,
+        health::{BrokerState, BrokerView, ClusterHealth, Identity, Outcome, Probe, Standing, Verdict},
         topology::{Observation, TopologyCell},
     },
     config::{Address, ClusterConfig},
-    health::{BrokerState, BrokerView, ClusterHealth, Identity, Outcome, Probe, Standing, Verdict},
     limits::{EPOCH_MARGIN, SOURCE_WAIT},
-    offsets::LogEndOffsets,
 };
 use pointsman_socket::Dialer;
 use std::{

@@ -2,8 +2,8 @@
 
 use super::{reconciler::Reconciler, virtual_cluster::VirtualCluster};
 use crate::{
-    chain_id::ChainId,
     handle::{CommandError, Decision, Order},
+    state::chain_id::ChainId,
 };
 use pointsman_core::failover::{Command, Refusal};
 use std::sync::Arc;

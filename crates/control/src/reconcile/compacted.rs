@@ -1,14 +1,14 @@
 //! The compacted topics of a chain, for the status.
 
 use super::{chain::Chain, cluster::ClusterMonitor, publish, reconciler::Reconciler};
-use crate::{clock::Clock, replication::HEARTBEATS};
+use crate::{clock::Clock, watch::replication::HEARTBEATS};
 use pointsman_core::{
     cluster::{Cluster, topology::is_internal},
     config::Replication,
-    one_log::Log,
+    log::Log,
+    observe::status::{CompactedTopics, TopicNames},
     routes::Routes,
     snapshot::OneLog,
-    status::{CompactedTopics, TopicNames},
 };
 use std::sync::Arc;
 

@@ -4,10 +4,10 @@
 
 use pointsman_core::{
     cluster::topology::{Topology, compare_topics},
-    migration::Placements,
+    log::migration::Placements,
+    observe::status::StandbyDifferences,
     routes::Routes,
     snapshot::ChainIndex,
-    status::StandbyDifferences,
 };
 use std::sync::{Arc, Mutex, PoisonError, Weak};
 

@@ -1,11 +1,10 @@
 //! A new configuration: applied as a whole, or refused with the changes that need a restart.
 
 use super::{chain::Chain, cluster::ClusterMonitor, reconciler::Reconciler};
-use crate::{chain_id::ChainId, handle::Applied};
+use crate::{handle::Applied, state::chain_id::ChainId};
 use pointsman_core::{
     Now,
-    config::{Config, VirtualClusterConfig},
-    plan::plan,
+    config::{Config, VirtualClusterConfig, plan::plan},
 };
 
 impl Reconciler {

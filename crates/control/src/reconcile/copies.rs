@@ -1,23 +1,23 @@
 //! Tasks that copy a part of the state to clusters whenever it is stored, and the reading of such a copy.
 
 use crate::{
-    chain_id::ChainId,
-    copies::{Partition, topic},
-    discovery,
     kafka::CallError,
     state::{
         State,
+        chain_id::ChainId,
+        copies::{Partition, topic},
         lock::own_name,
         text::{self, Unusable},
     },
     tasks::Tasks,
+    watch::discovery,
 };
 use pointsman_core::{
     cluster::Cluster,
     config::{Address, ClusterConfig},
     limits::{COPY_TIMEOUT, MAX_STATE},
-    rules::error,
-    status::CopyFault,
+    observe::status::CopyFault,
+    support::error,
 };
 use pointsman_socket::Dialer;
 use std::{collections::BTreeMap, sync::Arc, time::Duration};

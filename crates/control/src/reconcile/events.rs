@@ -1,7 +1,10 @@
 //! What the tasks of the control plane report to the reconcile loop.
 
-use super::{handover::Progress, one_log::SwitchedLogs};
-use crate::{chain_id::ChainId, metadata::Refreshed, offsets::LeaderCheck, probe::Report, state::News};
+use super::{chain_logs::SwitchedLogs, handover::Progress};
+use crate::{
+    state::{News, chain_id::ChainId},
+    watch::{metadata::Refreshed, offsets::LeaderCheck, probe::Report},
+};
 use pointsman_core::config::Address;
 use std::sync::Arc;
 use tokio::sync::mpsc;

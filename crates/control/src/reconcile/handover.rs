@@ -6,16 +6,13 @@ pub(crate) use pointsman_core::fleet::Progress;
 use crate::state::ChainState;
 use pointsman_core::{
     Now,
-    chain::{
-        commits::Commits, members::Members, openings::Openings, order_guard::OrderGuard,
-        producer_ids::ProducerIds,
-    },
-    cluster::Cluster,
-    failover::Term,
-    journal::{Fact, Journal},
-    offsets::{Backlog, FirstUnread, Groups, LogOffsets, Readers, SavedGroups, SwitchPoint},
+    cluster::{Cluster, LogOffsets},
+    failover::{Readers, SwitchPoint, Term},
+    fleet::facts::{Fact, Journal},
+    groups::{Backlog, FirstUnread, Groups, SavedGroups, members::Members},
+    observe::status::{AbsentGroups, Stranded, StrandedTopic, SwitchPointStatus},
+    producers::{commits::Commits, openings::Openings, order_guard::OrderGuard, producer_ids::ProducerIds},
     snapshot::{self, Draining, OneLog},
-    status::{AbsentGroups, Stranded, StrandedTopic, SwitchPointStatus},
 };
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 

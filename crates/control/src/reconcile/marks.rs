@@ -3,8 +3,8 @@
 use crate::prometheus::AllMetrics;
 use pointsman_core::{
     Now,
+    observe::switch_marks::Phase,
     snapshot::{Chain, Snapshot},
-    switch_marks::Phase,
 };
 
 /// Call this before the snapshot is published, so that no acknowledgement is missed.

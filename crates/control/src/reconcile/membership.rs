@@ -3,7 +3,7 @@
 use super::chain::Chain;
 use crate::{
     handle::{CommandError, Decision, Handle, Request, UsageAnswers},
-    migration::Migrations,
+    jobs::migration::Migrations,
     state::{Journals, Link, State},
 };
 use pointsman_core::{
@@ -12,8 +12,8 @@ use pointsman_core::{
     fleet::{
         Addressee, Answer, DifferingPart, Digests, Forwarded, Inbox, Lease, Member, Permit, Progress, Relayed,
     },
+    observe::status::{FleetStatus, InstanceStatus},
     snapshot::Snapshot,
-    status::{FleetStatus, InstanceStatus},
     traffic::fleet::{SharedRules, Update},
 };
 use std::{

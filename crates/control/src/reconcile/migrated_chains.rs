@@ -1,12 +1,13 @@
 //! The chains that hold migrated topics: which configurations can serve them, and the ids that the topics have after a switch.
 
 use super::{chain::Chain, cluster::ClusterMonitor};
-use crate::chain_id::ChainId;
+use crate::state::chain_id::ChainId;
 use pointsman_core::{
-    config::{ChainConfig, Positions, VirtualClusterConfig},
-    migration::{Placements, chain_named},
-    one_log::ClusterId,
-    refusals,
+    config::{ChainConfig, Positions, VirtualClusterConfig, refusals},
+    log::{
+        ClusterId,
+        migration::{Placements, chain_named},
+    },
 };
 use std::{collections::BTreeMap, sync::Arc};
 

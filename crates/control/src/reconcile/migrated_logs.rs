@@ -1,7 +1,7 @@
 //! The logs that migrated topics have on chains with `positions: one_log`: see `docs/decisions/0032-migration-with-one-log.md`.
 
 use super::{chain::Chain, migrated_chains::places, virtual_cluster::VirtualCluster};
-use pointsman_core::migration::Placements;
+use pointsman_core::log::migration::Placements;
 use std::collections::BTreeSet;
 
 /// Makes the logs of all chains fit the placements. While new ones are being stored, both count: a crash may leave either.

@@ -1,21 +1,20 @@
 //! Migrated topics in the reconcile loop: the configurations that can serve them, and their upkeep between jobs.
 
 mod barrier;
-mod progress;
 mod steps;
-
-pub(super) use progress::Progress;
 
 use super::{
     migrated_chains::{self, Before},
     reconciler::Reconciler,
 };
-use crate::{chain_id::ChainId, clock::Clock, state::State};
+use crate::{
+    clock::Clock,
+    state::{State, chain_id::ChainId},
+};
 use pointsman_core::{
     cluster::topology::Topic,
-    config::{ChainConfig, Config, OnStateLoss},
-    migration::Placements,
-    refusals,
+    config::{ChainConfig, Config, OnStateLoss, refusals},
+    log::migration::Placements,
 };
 use std::sync::Arc;
 

@@ -8,11 +8,14 @@ use super::{
     migrated_chains::places,
     reconciler::Reconciler,
 };
-use crate::{chain_id::ChainId, state::State, tasks::Tasks};
+use crate::{
+    state::{State, chain_id::ChainId},
+    tasks::Tasks,
+};
 use pointsman_core::{
     config::{ClusterConfig, Config, Positions, VirtualClusterConfig},
     limits::{COPY_CHECK_WAIT, COPY_START_WAIT, ETCD_LEASE},
-    migration::Placements,
+    log::migration::Placements,
     snapshot::Snapshot,
 };
 use pointsman_socket::Dialer;
@@ -289,7 +292,7 @@ fn clusters<'a>(config: &'a Config, of: &VirtualClusterConfig) -> impl Iterator<
 }
 
 fn topic(virtual_cluster: &Arc<str>) -> Arc<str> {
-    format!("{}-migrations", crate::copies::topic(&ChainId::home(virtual_cluster))).into()
+    format!("{}-migrations", crate::state::copies::topic(&ChainId::home(virtual_cluster))).into()
 }
 
 /// What a state has of one virtual cluster, without a migration in progress.

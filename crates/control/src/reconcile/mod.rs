@@ -6,6 +6,7 @@
 mod actions;
 mod catch_up;
 mod chain;
+mod chain_logs;
 mod cluster;
 mod command;
 mod compacted;
@@ -22,6 +23,7 @@ mod migrated_chains;
 mod migrated_logs;
 mod migration;
 mod migration_copies;
+mod migration_progress;
 mod moves;
 mod one_log;
 mod passthrough;
@@ -32,6 +34,7 @@ mod run;
 mod settling;
 mod shadowed;
 mod slots;
+mod span_limit;
 mod spares;
 mod status;
 mod survey;
@@ -43,14 +46,15 @@ mod unrouted;
 mod virtual_cluster;
 
 use crate::{
-    Audit, Fence, certificates,
+    Audit, Fence,
+    access::certificates,
     clock::Clock,
-    differences,
     handle::Handle,
-    migration::Migrations,
+    jobs::migration::Migrations,
     prometheus::AllMetrics,
     state::{self, Forgotten, Joined, State, StateError, StateStore},
     tasks::Tasks,
+    watch::differences,
 };
 use membership::MigrationNotes;
 use migration_copies::Source;
@@ -58,7 +62,7 @@ use pointsman_core::{
     cluster::api_versions::ApiVersions,
     config::{Config, FleetConfig, Positions, StateConfig},
     fleet::Permit,
-    signal::Signal,
+    observe::signal::Signal,
     snapshot::Snapshot,
 };
 use pointsman_socket::Dialer;
@@ -291,7 +295,7 @@ async fn launch(
     });
     reconciler.reserve_generations().await;
     let Surroundings { metrics, clock, audit, .. } = &reconciler.around;
-    crate::audit::clients::start(audit, metrics, &tasks);
+    crate::access::audit::clients::start(audit, metrics, &tasks);
     crate::traffic::start(&reconciler.config, metrics, &snapshots, *clock, &tasks).await;
     // Not `tasks.spawn`: the loop ends by itself, after it has stored the state.
     tasks.tracker.spawn(reconciler.run(events, startup.signals, requests));

@@ -1,6 +1,6 @@
 //! Log messages about consumers whose positions a switch has changed.
 
-use pointsman_core::signal::Moved;
+use pointsman_core::observe::signal::Moved;
 
 pub(super) fn log(virtual_cluster: &str, cluster: &str, moved: &Moved) {
     let (topic, partition, partitions) = (&*moved.topic, moved.partition, moved.partitions);

@@ -7,11 +7,13 @@
 use super::cluster::ClusterMonitor;
 use pointsman_core::{
     Now,
-    cluster::Cluster,
+    cluster::{
+        Cluster,
+        health::{BrokerState, Standing},
+    },
     config::{self, Address, Config, Scope, VirtualClusterConfig},
     failover::Machine,
-    health::{BrokerState, Standing},
-    passthrough::{Outliers, Slot, View},
+    snapshot::passthrough::{Outliers, Slot, View},
 };
 use std::{collections::HashMap, sync::Arc};
 

@@ -2,10 +2,10 @@
 
 use super::{chain::Chain, cluster::ClusterMonitor, virtual_cluster::VirtualCluster};
 use pointsman_core::{
-    chain::producer_ids::ProducerIds,
     cluster::{Cluster, api_versions::ApiVersions},
     config::{Authorization, ClientAuth, Security},
     failover,
+    producers::producer_ids::ProducerIds,
     snapshot::{self, Branches, Consumers, Migrated, OneLog, Snapshot, Term},
 };
 use pointsman_wire::ApiKey;

@@ -7,16 +7,16 @@ use super::{
     events::{Event, Events},
     membership::Fleet,
     migrated_logs,
-    migration::Progress,
-    one_log::SpanLimit,
+    migration_progress::Progress,
     passthrough::is_forwarded_only,
-    publish, tables,
+    publish,
+    span_limit::SpanLimit,
+    tables,
     virtual_cluster::VirtualCluster,
 };
 use crate::{
-    chain_id::ChainId,
     cluster_id::cluster_id,
-    state::{State, StateStore, Ticket, Writer},
+    state::{State, StateStore, Ticket, Writer, chain_id::ChainId},
 };
 use pointsman_core::{
     Now,

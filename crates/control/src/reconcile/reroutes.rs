@@ -2,7 +2,7 @@
 //! It also refuses to take the logs of their zone from clients.
 
 use super::{reconciler::Reconciler, virtual_cluster::VirtualCluster};
-use crate::chain_id::ChainId;
+use crate::state::chain_id::ChainId;
 use pointsman_core::{
     config::{ChainConfig, Config, VirtualClusterConfig},
     routes::{ChainIndex, Routes},

@@ -4,13 +4,13 @@ use super::{
     cluster::ClusterMonitor, events::Event, fleet, handover::DRAIN_INTERVAL, moves, reconciler::Reconciler,
     status, tables,
 };
-use crate::{chain_id::ChainId, handle::Request, probe::Report};
+use crate::{handle::Request, state::chain_id::ChainId, watch::probe::Report};
 use pointsman_core::{
     Now,
+    cluster::health::{BrokerState, Outcome},
+    config::refusals,
     failover::Input,
-    health::{BrokerState, Outcome},
-    refusals,
-    signal::Signal,
+    observe::signal::Signal,
 };
 use std::time::Duration;
 use tokio::{sync::mpsc, time::sleep_until};

@@ -1,6 +1,6 @@
 //! The wait for the old cluster's answers to produces before a planned switch. The failover machine limits it.
 
-use super::{chain::Chain, events::Event, one_log::ChainLogs, reconciler::Reconciler};
+use super::{chain::Chain, chain_logs::ChainLogs, events::Event, reconciler::Reconciler};
 use pointsman_core::failover::Input;
 
 impl Chain {

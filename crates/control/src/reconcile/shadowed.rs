@@ -3,9 +3,9 @@
 use super::{reconciler::Reconciler, virtual_cluster::VirtualCluster};
 use pointsman_core::{
     cluster::topology::Topology,
-    migration::Placements,
+    log::migration::Placements,
+    observe::status::{ShadowedTopic, ShadowedTopics},
     routes::Routes,
-    status::{ShadowedTopic, ShadowedTopics},
 };
 use std::sync::Arc;
 

@@ -5,7 +5,7 @@ use crate::clock::Clock;
 use pointsman_core::{
     Now,
     failover::{Action, Input, Machine, Moment, Reason, Switch},
-    status::SwitchStatus,
+    observe::status::SwitchStatus,
 };
 
 impl Reconciler {

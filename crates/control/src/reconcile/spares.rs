@@ -1,8 +1,8 @@
 //! How many spare connections each cluster needs: as many as clients would open if their chain switched to it.
 
 use super::{chain::Chain, reconciler::Reconciler};
-use crate::spares::Wanted;
-use pointsman_core::{health::BrokerState, limits::SPARE_CONNECTIONS};
+use crate::watch::spares::Wanted;
+use pointsman_core::{cluster::health::BrokerState, limits::SPARE_CONNECTIONS};
 
 impl Reconciler {
     pub(super) fn want_spares(&self) {

@@ -12,23 +12,25 @@ use super::{
     tables,
     virtual_cluster::VirtualCluster,
 };
-use crate::{certificates, clock::Clock};
+use crate::{access::certificates, clock::Clock};
 use pointsman_core::{
     Now,
-    clients::Who,
     cluster::{
         api_versions::{ApiVersions, compare_offers},
+        health::BrokerView,
         topology::Topology,
     },
     config::{Address, RouteConfig},
     failover::Consumers,
-    health::BrokerView,
-    passthrough::{Slot, View},
-    status::{
-        AclStatus, BrokerStatus, ChainStatus, ClusterStatus, CompactedTopics, DrainingStatus, FailbackStatus,
-        FurtherChainStatus, OneLogStatus, PrincipalStatus, RouteStatus, ShadowedTopics, SlotStatus, Status,
-        Stranded, TokenKeysStatus, VirtualClusterStatus,
+    observe::{
+        clients::Who,
+        status::{
+            AclStatus, BrokerStatus, ChainStatus, ClusterStatus, CompactedTopics, DrainingStatus,
+            FailbackStatus, FurtherChainStatus, OneLogStatus, PrincipalStatus, RouteStatus, ShadowedTopics,
+            SlotStatus, Status, Stranded, TokenKeysStatus, VirtualClusterStatus,
+        },
     },
+    snapshot::passthrough::{Slot, View},
 };
 use std::sync::Arc;
 

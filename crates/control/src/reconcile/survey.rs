@@ -2,9 +2,11 @@
 
 use super::{chain::Chain, cluster::ClusterMonitor, comparison::Served, reconciler::Reconciler};
 use crate::{
-    chain_id::ChainId,
-    handle::CommandError,
-    preview::{Difference, LISTED, Preview, Survey},
+    handle::{
+        CommandError,
+        preview::{Difference, LISTED, Preview, Survey},
+    },
+    state::chain_id::ChainId,
 };
 use pointsman_core::{
     cluster::{
@@ -12,7 +14,7 @@ use pointsman_core::{
         topology::{TopicDifference, compare_topics},
     },
     failover::Command,
-    offsets::Groups,
+    groups::Groups,
     snapshot::ChainIndex,
 };
 use std::sync::Arc;

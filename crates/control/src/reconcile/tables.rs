@@ -1,7 +1,7 @@
 //! The bounded tables of clusters and chains: how full they are, and a log message when one evicts entries.
 
 use super::{chain::Chain, cluster::ClusterMonitor, virtual_cluster::VirtualCluster};
-use pointsman_core::{Now, limits, status::TableStatus, table::Usage};
+use pointsman_core::{Now, limits, observe::status::TableStatus, support::table::Usage};
 use std::{collections::HashMap, sync::Arc};
 
 /// A table and its owner.

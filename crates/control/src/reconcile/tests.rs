@@ -4,12 +4,15 @@ use super::{Surroundings, events::Event, reconciler::Reconciler};
 use crate::{
     Fence,
     clock::Clock,
-    metadata::Refreshed,
     state::{Forgotten, State},
     tasks::Tasks,
+    watch::metadata::Refreshed,
 };
 use pointsman_core::{
-    cluster::api_versions::ApiVersions, config::Config, failover::Input, health::Standing, rules,
+    cluster::{api_versions::ApiVersions, health::Standing},
+    config::Config,
+    failover::Input,
+    rules,
 };
 use pointsman_socket::Dialer;
 use std::{

@@ -1,7 +1,7 @@
 //! The wait for open transactions before a planned switch. Meanwhile no new transaction begins.
 
 use super::{chain::Chain, reconciler::Reconciler};
-use pointsman_core::{Now, failover::Input, status::WaitStatus};
+use pointsman_core::{Now, failover::Input, observe::status::WaitStatus};
 
 impl Chain {
     /// Number of open transactions of connected clients.

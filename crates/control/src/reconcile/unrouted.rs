@@ -3,11 +3,8 @@
 //! Producer ids and barriers know a chain by its place. So a fleet adds chains only in the order of the stored state, also on its leader.
 
 use super::{chain::Chain, publish, reconciler::Reconciler};
-use crate::{
-    chain_id::ChainId,
-    state::{ChainState, State},
-};
-use pointsman_core::{config::Config, failover::Saved, health::Standing, snapshot};
+use crate::state::{ChainState, State, chain_id::ChainId};
+use pointsman_core::{cluster::health::Standing, config::Config, failover::Saved, snapshot};
 use std::sync::Arc;
 
 /// A configuration with the chains that a state has added.

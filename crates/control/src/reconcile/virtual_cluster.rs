@@ -2,23 +2,23 @@
 
 use super::{Surroundings, chain::Chain, copies::Copies, migrated_chains};
 use crate::{
-    acls,
+    access::{acls, realm},
     clock::Clock,
     cluster_id::cluster_id,
-    realm,
     state::{State, VirtualClusterState},
 };
 use pointsman_core::{
     Now,
-    acl::AclsCell,
-    auth::login::RealmCell,
+    access::{acl::AclsCell, auth::login::RealmCell},
     config::{Address, ChainConfig, VirtualClusterConfig},
     fleet::deal,
-    mesh::MeshState,
-    migration::Placements,
+    groups::mesh::MeshState,
+    log::migration::Placements,
     routes::{ChainIndex, Routes},
-    snapshot::Barrier,
-    topic_ids::{SavedTopics, TopicIds},
+    snapshot::{
+        Barrier,
+        topic_ids::{SavedTopics, TopicIds},
+    },
 };
 use std::{collections::BTreeSet, sync::Arc, time::Duration};
 

@@ -1,7 +1,7 @@
 //! Plausibility checks of a stored state. The checksum detects damage, but not impossible values.
 
 use super::{ChainState, State};
-use pointsman_core::{limits::MAX_GENERATION, one_log::Clusters};
+use pointsman_core::{limits::MAX_GENERATION, log::Clusters};
 use std::sync::Arc;
 
 impl State {

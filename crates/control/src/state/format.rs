@@ -4,16 +4,13 @@
 //! these is written in format 1, which every release reads.
 
 use super::{ChainState, ClusterState, State, VirtualClusterState};
-use crate::chain_id::ChainId;
+use crate::state::chain_id::ChainId;
 use pointsman_core::{
-    chain::members::inherited::SavedMembers,
-    failover::{Reason, Saved},
-    migration::Placements,
-    offsets::{SavedGroups, SwitchPoint},
-    one_log::SavedLogs,
-    snapshot::Barrier,
-    status::SwitchStatus,
-    topic_ids::RealIds,
+    failover::{Reason, Saved, SwitchPoint},
+    groups::{SavedGroups, members::inherited::SavedMembers},
+    log::{SavedLogs, migration::Placements},
+    observe::status::SwitchStatus,
+    snapshot::{Barrier, topic_ids::RealIds},
 };
 use serde::{Deserialize, Serialize};
 use std::{collections::BTreeMap, sync::Arc};

@@ -4,7 +4,7 @@ use super::{
     ChainState, State, VirtualClusterState,
     text::{decode, encode},
 };
-use crate::chain_id::ChainId;
+use crate::state::chain_id::ChainId;
 use pointsman_core::{failover::Saved, limits::MAX_STATE};
 use proptest::{
     collection::{btree_map, vec},

@@ -9,7 +9,8 @@
 
 use crate::text_file;
 use pointsman_core::{
-    date, limits,
+    limits,
+    support::date,
     traffic::usage::{Counts, DIMENSIONS, Row, add, generalise},
 };
 use pointsman_wire::crc::crc32c;

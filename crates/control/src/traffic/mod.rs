@@ -15,11 +15,10 @@ use pointsman_core::{
         traffic::{BreakerRule, UsageConfig},
     },
     limits,
-    metrics::VirtualClusterMetrics,
+    observe::{metrics::VirtualClusterMetrics, status::OpenBreakerStatus},
     routes::TopicPattern,
     rules::Side,
     snapshot::{ChainIndex, Snapshot, VirtualCluster},
-    status::OpenBreakerStatus,
     traffic::{Traffic, breaker::State},
 };
 use std::{

@@ -4,7 +4,8 @@ use super::journal::{Journal, MINUTE_MS};
 use crate::prometheus::AllMetrics;
 use pointsman_core::{
     config::{parse_duration, user_principal},
-    date, limits,
+    limits,
+    support::date,
     traffic::usage::{Counts, DIMENSIONS, MEASURES, add},
 };
 use schemars::JsonSchema;

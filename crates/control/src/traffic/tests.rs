@@ -3,7 +3,7 @@
 use super::{query::Query, *};
 use pointsman_core::{
     config::traffic::Limit,
-    date,
+    support::date,
     traffic::usage::{DIMENSIONS, MEASURES, Row},
 };
 use pointsman_testkit::process::run_dir;

@@ -2,7 +2,7 @@
 
 use super::*;
 use pointsman_control::handle::Order;
-use pointsman_core::one_log::Log;
+use pointsman_core::log::Log;
 
 /// The secondary is active, and each partition has so many spans of one record, on both clusters in turn.
 async fn with_spans(count: i64, failback: Failback) -> (Brokers, Brokers, Control) {

@@ -2,7 +2,7 @@
 
 use super::*;
 use pointsman_control::handle::CommandError;
-use pointsman_core::offsets::CleanupPolicies;
+use pointsman_core::cluster::CleanupPolicies;
 
 /// The fake brokers have no DescribeConfigs, so this replaces their answer.
 async fn compact(control: &mut Control) {

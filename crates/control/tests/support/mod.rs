@@ -19,9 +19,8 @@ use pointsman_core::{
         Bootstrap, ClusterConfig, Config, Failback, FailoverConfig, HealthConfig, LimitsConfig, Mode,
         Positions, ProbeKind, Quorum, Replication, StateConfig, VirtualClusterConfig,
     },
-    signal::Signal,
+    observe::{signal::Signal, status::Status},
     snapshot::{Snapshot, VirtualCluster},
-    status::Status,
 };
 use pointsman_socket::Dialer;
 use std::{

@@ -4,12 +4,19 @@
 
 pub mod api_versions;
 pub mod broker_ordinals;
+mod ends;
+pub mod health;
+mod log_offsets;
 mod peer;
+mod policies;
 pub mod topology;
 
+pub use ends::LogEndOffsets;
+pub use log_offsets::LogOffsets;
 pub use peer::Peer;
+pub use policies::CleanupPolicies;
 
-use crate::{config::Address, offsets::LogEndOffsets};
+use crate::config::Address;
 use std::sync::Arc;
 use topology::TopologyCell;
 

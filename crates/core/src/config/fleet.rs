@@ -5,7 +5,7 @@ use super::{
     error::Problems,
     read::{Field, Keys},
 };
-use crate::refusals::{self, Refusal};
+use crate::config::refusals::{self, Refusal};
 use std::{net::IpAddr, sync::Arc};
 
 const FLEET: Keys = Keys { known: &["instance", "advertise", "decide", "on_state_loss"], later: &[] };

@@ -4,7 +4,7 @@ use super::{
     Config, FleetConfig, OnStateLoss, Positions, Replication, StateConfig, VirtualClusterConfig,
     renaming::{conflict, renamed, split_cluster_name},
 };
-use crate::refusals::{self, Refusal};
+use crate::config::refusals::{self, Refusal};
 use std::{collections::BTreeSet, sync::Arc};
 
 impl Config {

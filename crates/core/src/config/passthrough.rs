@@ -9,7 +9,7 @@ use super::{
     error::Problems,
     read::{Field, Keys, Table},
 };
-use crate::refusals;
+use crate::config::refusals;
 use std::{net::IpAddr, ops::RangeInclusive, sync::Arc, time::Duration};
 
 /// What Pointsman does with the bytes of clients.

@@ -7,7 +7,7 @@ use super::{
     shown::is_secret,
     yaml::{Node, Value},
 };
-use crate::refusals::Refusal;
+use crate::config::refusals::Refusal;
 use std::{ops::RangeInclusive, time::Duration};
 
 /// Longest quotation of a wrong value.

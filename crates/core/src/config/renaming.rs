@@ -8,7 +8,7 @@ use super::{
     error::Problems,
     read::{Field, Table},
 };
-use crate::{renaming::Renaming, routes::TopicPattern};
+use crate::routes::{Renaming, TopicPattern};
 use std::{collections::BTreeMap, sync::Arc};
 
 const STRIPPED: char = '~';

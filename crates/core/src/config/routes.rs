@@ -11,7 +11,7 @@ use super::{
     renaming::read_as,
 };
 use crate::{
-    refusals,
+    config::refusals,
     routes::{ChainIndex, IdRules, Routes, Target, TopicPattern},
 };
 use std::sync::Arc;

@@ -16,9 +16,8 @@ use super::{
     zones::{check_zones, read_host},
 };
 use crate::{
-    config::Failback,
+    config::{Failback, refusals},
     limits::{CONSUMER_DRAIN_MAX, MAX_SLOTS, TRANSACTION_WAIT_MAX},
-    refusals,
 };
 use std::{
     net::{IpAddr, Ipv4Addr},

@@ -10,9 +10,9 @@ use super::{
     yaml::Value,
 };
 use crate::{
+    config::refusals::HOSTS_OF_SLOTS,
     limits::MAX_SLOTS,
-    refusals::HOSTS_OF_SLOTS,
-    zones::{Zone, Zones},
+    routes::zones::{Zone, Zones},
 };
 use ipnet::IpNet;
 use std::{net::IpAddr, sync::Arc};

@@ -13,7 +13,7 @@
 //! Produces are never held up by any of it. If they have to move again, consumers move with them.
 
 use super::{Action, Input, Machine, Moment, PendingSwitch, Phase, Reason, next};
-use crate::{Now, health::Standing, limits::FENCE_WAIT};
+use crate::{Now, cluster::health::Standing, limits::FENCE_WAIT};
 use std::{sync::Arc, time::Duration};
 
 /// One stay of the chain on a cluster.

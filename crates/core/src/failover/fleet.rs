@@ -2,7 +2,7 @@
 //! where the leader ended, also in the middle of a switch.
 
 use super::{ConsumerPhase, Consumers, Machine, Parting, Phase, Phases, Saved};
-use crate::{Now, config::FailoverConfig, health::Standing, limits::SETTLE_WAIT};
+use crate::{Now, cluster::health::Standing, config::FailoverConfig, limits::SETTLE_WAIT};
 use std::sync::Arc;
 
 impl Saved {

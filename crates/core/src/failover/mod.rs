@@ -26,21 +26,25 @@ mod drain;
 mod fleet;
 mod parting;
 mod policy;
+mod readers;
 mod saved;
 mod switch;
+mod switch_point;
 #[cfg(test)]
 mod tests;
 
 pub use command::{Command, Refusal};
 pub use drain::{Consumers, Drained, Ended, Term};
 pub use policy::Unready;
+pub use readers::{Readers, Reading};
 pub use saved::{Phases, Saved};
 pub use switch::{Reason, Switch};
+pub use switch_point::SwitchPoint;
 
 use crate::{
     Now,
+    cluster::health::Standing,
     config::{Failback, FailoverConfig},
-    health::Standing,
     limits::{EPOCH_MARGIN, FENCE_WAIT},
 };
 use drain::ConsumerPhase;

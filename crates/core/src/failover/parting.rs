@@ -4,7 +4,7 @@
 //! would be retried on the new cluster, although the old one may have written it. A cluster that loses quorum is left at once.
 
 use super::{Action, Machine, Moment, Phase, Reason, next};
-use crate::{Now, health::Standing, limits::SETTLE_WAIT};
+use crate::{Now, cluster::health::Standing, limits::SETTLE_WAIT};
 use std::sync::Arc;
 
 /// A planned move that has not begun.

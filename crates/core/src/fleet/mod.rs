@@ -13,6 +13,7 @@
 //! Times in this module are boot times, which go on while a machine is suspended.
 
 mod digests;
+pub mod facts;
 mod permit;
 mod relay;
 mod report;
@@ -28,8 +29,8 @@ pub use slots::deal;
 
 use crate::{
     Now,
+    cluster::health::Standing,
     config::{Decide, OnStateLoss},
-    health::Standing,
     limits::{ETCD_LEASE, FLEET_PAUSE, FLEET_PERMIT},
 };
 use std::{

@@ -4,8 +4,8 @@
 
 use super::digests::Digests;
 use crate::{
+    cluster::health::Standing,
     failover::{Command, Refusal},
-    health::Standing,
 };
 use serde::{Deserialize, Serialize};
 use std::{collections::BTreeMap, sync::Arc};

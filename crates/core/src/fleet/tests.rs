@@ -2,20 +2,24 @@
 
 use super::*;
 use crate::{
-    chain::{
+    cluster::{
         Peer,
-        holders::{Holders, Identity, Next},
-        members::{self, Join, Members},
-        order_guard::{OrderGuard, Pass, Producer, Way},
+        health::Standing::{Lost, Quorum, Unknown},
     },
     config::{Address, Config, FailoverConfig},
     failover::{Command, Input, Machine, Moment},
-    health::Standing::{Lost, Quorum, Unknown},
-    journal::{Fact, Journal},
+    fleet::facts::{Fact, Journal},
+    groups::{
+        Groups, Place,
+        members::{self, Join, Members},
+    },
     limits::FLEET_JOURNAL,
-    offsets::{Groups, Place},
-    seeded::Seeded,
-    topic_ids::TopicIds,
+    producers::{
+        holders::{Holders, Identity, Next},
+        order_guard::{OrderGuard, Pass, Producer, Way},
+    },
+    snapshot::topic_ids::TopicIds,
+    support::seeded::Seeded,
 };
 use std::path::Path;
 use uuid::Uuid;

@@ -1,7 +1,7 @@
 //! Patterns and routes, compared with simpler rules.
 
 use super::*;
-use crate::seeded::Seeded;
+use crate::support::seeded::Seeded;
 
 fn pattern(text: &str) -> TopicPattern {
     text.parse().unwrap_or_else(|error| panic!("{text}: {error}"))

@@ -3,7 +3,7 @@
 //! An offset is valid in one of these logs only. So a group must never be served to a client that sees other logs than the group's zone.
 
 use super::{ChainIndex, Routes, Target};
-use crate::zones::Zones;
+use crate::routes::zones::Zones;
 
 /// What the routes of all zones share.
 #[derive(Debug)]

@@ -2,7 +2,7 @@
 //!
 //! What is built here has the fields of all versions. The encoder leaves out those that the version in use lacks.
 
-use super::error;
+use crate::support::error;
 use pointsman_wire::value::{Struct, Value};
 use std::{collections::HashMap, iter::once};
 

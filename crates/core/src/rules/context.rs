@@ -5,13 +5,13 @@ use super::{
     recent_topics::{RecentTopics, Tables},
 };
 use crate::{
-    chain::{Peer, holders::Renewed},
+    access::reserved,
     cluster::{
-        NodeId,
+        NodeId, Peer,
         topology::{CoordinatorKind, Topic, Topology, TopologyCell},
     },
-    one_log::ClusterId,
-    reserved,
+    log::ClusterId,
+    producers::holders::Renewed,
     snapshot::{Chain, ChainIndex, Consumers, Term, VirtualCluster},
 };
 use smallvec::SmallVec;

@@ -1,6 +1,7 @@
 //! Produce: to the leader of each partition; record batches are forwarded whole.
 
-use super::{Fail, Partitions, Route, Rule, error, shape::PartitionIds};
+use super::{Fail, Partitions, Route, Rule, shape::PartitionIds};
+use crate::support::error;
 use pointsman_wire::tables::produce_request as ids;
 
 const PARTITIONS: Partitions = Partitions {

@@ -1,6 +1,7 @@
 //! Fetch: to the leader of each partition; in a fetch session, to the broker that keeps it.
 
-use super::{Fail, Partitions, Route, Rule, error, shape::PartitionIds};
+use super::{Fail, Partitions, Route, Rule, shape::PartitionIds};
+use crate::support::error;
 use pointsman_wire::tables::fetch_request as ids;
 
 const PARTITIONS: Partitions = Partitions {

@@ -1,9 +1,10 @@
 //! Metadata: any broker knows. Clients see every slot as a live broker; what the answer says of leaders is remembered.
 
-use super::{Context, Fail, Route, Rule, error};
+use super::{Context, Fail, Route, Rule};
 use crate::{
     cluster::topology::{NodeId, Observation, Partition, Slots, Topic, Topology},
     config::Address,
+    support::error,
 };
 use pointsman_wire::{
     cursor::{Event, Kind},

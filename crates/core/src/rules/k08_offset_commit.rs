@@ -1,7 +1,7 @@
 //! OffsetCommit: to the group's coordinator.
 
-use super::{Fail, Partitions, Route, Rule, error, shape::PartitionIds};
-use crate::cluster::topology::CoordinatorKind::Group;
+use super::{Fail, Partitions, Route, Rule, shape::PartitionIds};
+use crate::{cluster::topology::CoordinatorKind::Group, support::error};
 use pointsman_wire::tables::offset_commit_request as ids;
 
 const IDS: PartitionIds = PartitionIds {

@@ -1,7 +1,10 @@
 //! FindCoordinator: any broker knows; the answer is remembered, because requests are routed by it.
 
-use super::{Fail, Route, Rule, error, texts::Texts};
-use crate::cluster::topology::{CoordinatorKind, NodeId};
+use super::{Fail, Route, Rule, texts::Texts};
+use crate::{
+    cluster::topology::{CoordinatorKind, NodeId},
+    support::error,
+};
 use pointsman_wire::{
     cursor::Kind,
     edit::walk,

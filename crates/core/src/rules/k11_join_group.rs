@@ -1,8 +1,8 @@
 //! JoinGroup goes to the coordinator of the group. The subscription of a consumer has a format of the clients
 //! (`ConsumerProtocolSubscription`), which brokers do not read.
 
-use super::{Fail, Route, Rule, error};
-use crate::cluster::topology::CoordinatorKind::Group;
+use super::{Fail, Route, Rule};
+use crate::{cluster::topology::CoordinatorKind::Group, support::error};
 use bytes::{Buf, Bytes};
 use pointsman_wire::value::{Struct, Value};
 

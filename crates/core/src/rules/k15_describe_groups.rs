@@ -1,7 +1,7 @@
 //! DescribeGroups: to the coordinator of each group.
 
-use super::{Fail, Keys, Route, Rule, error};
-use crate::cluster::topology::CoordinatorKind::Group;
+use super::{Fail, Keys, Route, Rule};
+use crate::{cluster::topology::CoordinatorKind::Group, support::error};
 
 const KEYS: Keys = Keys { keys: "Groups", key: "", results: "Groups", result_key: "GroupId", error_since: 0 };
 

@@ -1,7 +1,7 @@
 //! ApiVersions: answered here, with what Pointsman and every cluster of the chain can do.
 
-use super::{Fail, Route, Rule, error};
-use crate::cluster::api_versions::ApiVersions;
+use super::{Fail, Route, Rule};
+use crate::{cluster::api_versions::ApiVersions, support::error};
 use pointsman_wire::{ApiKey, value::Struct};
 use std::sync::Arc;
 

@@ -1,6 +1,7 @@
 //! DeleteRecords: to the leader of each partition.
 
-use super::{Fail, Partitions, Route, Rule, error, shape::PartitionIds};
+use super::{Fail, Partitions, Route, Rule, shape::PartitionIds};
+use crate::support::error;
 use pointsman_wire::tables::delete_records_request as ids;
 
 const IDS: PartitionIds = PartitionIds {

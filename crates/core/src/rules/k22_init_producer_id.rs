@@ -1,7 +1,7 @@
 //! InitProducerId: to the transaction coordinator, or without a transactional id to any broker.
 
-use super::{Fail, Route, Rule, error};
-use crate::cluster::topology::CoordinatorKind::Transaction;
+use super::{Fail, Route, Rule};
+use crate::{cluster::topology::CoordinatorKind::Transaction, support::error};
 
 // Not "not coordinator": a producer without a transactional id has no coordinator to look for.
 pub(super) const RULE: Rule = Rule::new(

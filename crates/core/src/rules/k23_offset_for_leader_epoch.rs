@@ -1,6 +1,7 @@
 //! OffsetForLeaderEpoch: to the leader of each partition. An epoch of an older generation is answered here, with the switch point.
 
-use super::{Context, Fail, Partitions, Route, Rule, error, shape::PartitionIds};
+use super::{Context, Fail, Partitions, Route, Rule, shape::PartitionIds};
+use crate::support::error;
 use pointsman_wire::{tables::offset_for_leader_epoch_request as ids, value::Struct};
 
 const IDS: PartitionIds = PartitionIds {

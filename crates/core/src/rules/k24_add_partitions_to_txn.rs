@@ -1,7 +1,7 @@
 //! AddPartitionsToTxn: to the transaction coordinator. Clients send versions 0 to 3; later ones are between brokers.
 
-use super::{Fail, Partitions, Route, Rule, error, shape::PartitionIds};
-use crate::cluster::topology::CoordinatorKind::Transaction;
+use super::{Fail, Partitions, Route, Rule, shape::PartitionIds};
+use crate::{cluster::topology::CoordinatorKind::Transaction, support::error};
 use pointsman_wire::tables::add_partitions_to_txn_request as ids;
 
 const PARTITIONS: Partitions = Partitions {

@@ -1,7 +1,7 @@
 //! TxnOffsetCommit: to the group's coordinator.
 
-use super::{Fail, Partitions, Route, Rule, error, shape::PartitionIds};
-use crate::cluster::topology::CoordinatorKind::Group;
+use super::{Fail, Partitions, Route, Rule, shape::PartitionIds};
+use crate::{cluster::topology::CoordinatorKind::Group, support::error};
 use pointsman_wire::tables::txn_offset_commit_request as ids;
 
 /// The newest version that is offered. The next one has topic ids (KIP-1319), and the ACLs, routes and logs of a transaction need names.

@@ -1,6 +1,7 @@
 //! DescribeLogDirs: the directories of the broker that the addressed slot stands for, and of no other.
 
-use super::{Fail, Route, Rule, error};
+use super::{Fail, Route, Rule};
+use crate::support::error;
 use pointsman_wire::value::Struct;
 
 pub(super) const RULE: Rule = Rule::new(35, Route::Slot(refusal), Fail::Replay);

@@ -1,6 +1,7 @@
 //! DescribeProducers: to the leader of each partition.
 
-use super::{Fail, Partitions, Route, Rule, error, shape::PartitionIds};
+use super::{Fail, Partitions, Route, Rule, shape::PartitionIds};
+use crate::support::error;
 use pointsman_wire::tables::describe_producers_request as ids;
 
 const PARTITIONS: Partitions = Partitions::numbers(

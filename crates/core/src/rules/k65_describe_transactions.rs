@@ -1,7 +1,7 @@
 //! DescribeTransactions: to the coordinator of each transactional id.
 
-use super::{Fail, Keys, Route, Rule, error};
-use crate::cluster::topology::CoordinatorKind::Transaction;
+use super::{Fail, Keys, Route, Rule};
+use crate::{cluster::topology::CoordinatorKind::Transaction, support::error};
 
 const KEYS: Keys = Keys {
     keys: "TransactionalIds",

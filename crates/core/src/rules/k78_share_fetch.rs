@@ -1,6 +1,7 @@
 //! ShareFetch: to the leader of each partition, as a request of the broker's own share session.
 
-use super::{Fail, Partitions, Route, Rule, error, shape::PartitionIds};
+use super::{Fail, Partitions, Route, Rule, shape::PartitionIds};
+use crate::support::error;
 use pointsman_wire::tables::share_fetch_request as ids;
 
 const IDS: PartitionIds = PartitionIds {

@@ -2,8 +2,8 @@
 
 use super::Context;
 use crate::{
-    chain::order_guard::MigratedSlots,
     cluster::topology::{Topic, Topology},
+    producers::order_guard::MigratedSlots,
 };
 use pointsman_wire::{
     cursor::{Event, Kind},

@@ -5,16 +5,17 @@
 //! says what is special about its api. An api without a rule is not offered to clients.
 
 mod acknowledgement;
+pub mod admission;
 pub(crate) mod commits;
 mod configs;
 mod context;
-pub mod error;
 pub(crate) mod error_text;
 pub(crate) mod group_offsets;
 mod intake;
 mod kept_slots;
 pub(crate) mod numbers;
 mod recent_topics;
+pub mod renaming;
 pub mod request;
 pub mod response;
 pub(crate) mod round;

@@ -5,7 +5,7 @@
 
 use crate::{
     cluster::topology::{Topic, Topology},
-    topic_ids::TopicIds,
+    snapshot::topic_ids::TopicIds,
 };
 use std::sync::{
     Arc, OnceLock,

@@ -19,13 +19,15 @@ use super::{
     transactions,
 };
 use crate::{
-    chain::{
+    cluster::{
         Peer,
+        topology::{CoordinatorKind, Topic},
+    },
+    log::ClusterId,
+    producers::{
         holders::{Identity, Renewed},
         order_guard::Producer,
     },
-    cluster::topology::{CoordinatorKind, Topic},
-    one_log::ClusterId,
     snapshot::Migrated,
     traffic::produced::Produced,
 };

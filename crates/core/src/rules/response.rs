@@ -4,10 +4,9 @@
 //! translated in every api and version, also in those that no rule mentions.
 
 use super::{
-    Context, acknowledgement, error, error_text, k03_metadata, k55_describe_quorum, kept_slots::KeptLeaders,
-    rule,
+    Context, acknowledgement, error_text, k03_metadata, k55_describe_quorum, kept_slots::KeptLeaders, rule,
 };
-use crate::signal::Moved;
+use crate::{observe::signal::Moved, support::error};
 use pointsman_wire::{
     ApiKey,
     batch::{BatchEvent, Batches, PARTITION_LEADER_EPOCH_AT},

@@ -8,7 +8,7 @@
 //! Nothing here sends a request: see `session/round.rs`.
 
 use super::Context;
-use crate::{Now, one_log::ClusterId, signal::Signal, snapshot::ChainIndex, work::Work};
+use crate::{Now, log::ClusterId, observe::signal::Signal, snapshot::ChainIndex, support::work::Work};
 use bytes::Bytes;
 use pointsman_wire::{ApiKey, value::Struct};
 use std::{fmt, time::Duration};

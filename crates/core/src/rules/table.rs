@@ -1,7 +1,7 @@
 //! The rules by API key. An API without special needs has one line here.
 
 use super::{
-    Fail, Route, Rule, error, k00_produce, k01_fetch, k02_list_offsets, k03_metadata, k08_offset_commit,
+    Fail, Route, Rule, k00_produce, k01_fetch, k02_list_offsets, k03_metadata, k08_offset_commit,
     k09_offset_fetch, k10_find_coordinator,
     k11_join_group::{self, MEMBER},
     k15_describe_groups, k16_list_groups, k18_api_versions, k19_create_topics, k21_delete_records,
@@ -11,7 +11,10 @@ use super::{
     k65_describe_transactions, k66_list_transactions, k69_consumer_group_describe, k77_share_group_describe,
     k78_share_fetch, k79_share_acknowledge, k89_streams_group_describe, k90_describe_share_group_offsets,
 };
-use crate::cluster::topology::CoordinatorKind::{Group, Transaction};
+use crate::{
+    cluster::topology::CoordinatorKind::{Group, Transaction},
+    support::error,
+};
 
 const COORDINATOR: Fail = Fail::TopLevel(error::NOT_COORDINATOR, error::NOT_COORDINATOR);
 

@@ -4,7 +4,7 @@
 //! are those after which clients abort: where the protocol can give the client a new id with the answer to its abort (EndTxn 5), the
 //! abortable error; before that, an error after which clients ask for a new id themselves.
 
-use super::error;
+use crate::support::error;
 use pointsman_wire::ApiKey;
 
 /// The transaction must be aborted; the producer goes on (KIP-890).

@@ -9,8 +9,8 @@ use super::{
 };
 use crate::{
     Now,
-    clients::{TopicUse, Tracker},
     cluster::topology::Topology,
+    observe::clients::{TopicUse, Tracker},
     rules::Context,
     snapshot::ChainIndex,
 };

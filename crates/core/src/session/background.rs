@@ -7,10 +7,9 @@ use super::{
 };
 use crate::{
     Now,
-    admission::{Late, UNFINISHED},
-    metrics::CloseReason,
+    observe::metrics::CloseReason,
     rules::round::{Next, Then},
-    work::{Executor, Work},
+    support::work::{Executor, Late, UNFINISHED, Work},
 };
 use pointsman_wire::value::{Pieces, Struct};
 use std::sync::{Arc, Weak};

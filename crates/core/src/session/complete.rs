@@ -10,12 +10,15 @@ use super::{
 };
 use crate::{
     Now, limits,
-    metrics::CloseReason,
+    observe::{
+        metrics::CloseReason,
+        signal::{Moved, Signal},
+    },
     rules::{
-        Context, Side, View, error, group_offsets, numbers,
+        Context, Side, View, group_offsets, numbers,
         response::{self, Translated},
     },
-    signal::{Moved, Signal},
+    support::error,
 };
 use bytes::{BufMut, Bytes, BytesMut};
 use pointsman_wire::{

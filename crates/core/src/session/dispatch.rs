@@ -9,10 +9,9 @@ use super::{
 };
 use crate::{
     Now,
-    rules::{
-        self, Context, Fail, Route, Rule, Side, View, error, k10_find_coordinator, k18_api_versions, side,
-    },
+    rules::{self, Context, Fail, Route, Rule, Side, View, k10_find_coordinator, k18_api_versions, side},
     snapshot::ChainIndex,
+    support::error,
 };
 use bytes::{Bytes, BytesMut};
 use pointsman_wire::{ApiKey, header, value};

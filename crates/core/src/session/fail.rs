@@ -10,9 +10,12 @@ use super::{
 };
 use crate::{
     Now,
-    metrics::CloseReason,
-    rules::{Fail, Route, Side, View, error, request::Scan},
-    signal::{Failure, Signal},
+    observe::{
+        metrics::CloseReason,
+        signal::{Failure, Signal},
+    },
+    rules::{Fail, Route, Side, View, request::Scan},
+    support::error,
 };
 use bytes::BytesMut;
 use pointsman_wire::{ApiKey, header};

@@ -4,8 +4,9 @@
 
 use super::{Outgoing, Output, Peer, Session, pipeline::exchange::ExchangeId, split::merge::Answer};
 use crate::{
-    chain::{holders::Identity, members::StaleMember},
     cluster::topology::{CoordinatorKind, NodeId},
+    groups::members::StaleMember,
+    producers::holders::Identity,
 };
 use bytes::Bytes;
 use pointsman_wire::{

@@ -12,8 +12,8 @@ use crate::{
     Now,
     cluster::topology::CoordinatorKind,
     limits,
+    observe::signal::Signal,
     rules::{Context, Route, Side, k03_metadata, k10_find_coordinator, request, texts::Texts},
-    signal::Signal,
 };
 use bytes::BytesMut;
 use pointsman_wire::{ApiKey, error::DecodeError, header, value};

@@ -38,17 +38,19 @@ pub mod stream;
 mod traffic;
 mod zone;
 
-pub use crate::chain::Peer;
+pub use crate::cluster::Peer;
 use crate::{
     Now,
-    chain::members::Members,
-    clients::Tracker,
     cluster::topology::Topology,
     config::Address,
-    metrics::{ApiMetrics, CloseReason, VirtualClusterMetrics},
+    groups::members::Members,
+    observe::{
+        clients::Tracker,
+        metrics::{ApiMetrics, CloseReason, VirtualClusterMetrics},
+    },
     rules::{Side, View, Views},
     snapshot::{Chain, ChainIndex, Term, VirtualCluster},
-    work::Executor,
+    support::work::Executor,
 };
 use access::{authentication::Authentication, authorization::Granted};
 use groups::Member;

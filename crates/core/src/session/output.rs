@@ -1,7 +1,10 @@
 //! What the caller of a session has to do.
 
 use super::Peer;
-use crate::{metrics::CloseReason, rules::request::ScanError, signal::Signal};
+use crate::{
+    observe::{metrics::CloseReason, signal::Signal},
+    rules::request::ScanError,
+};
 use bytes::Bytes;
 use pointsman_wire::{ApiKey, schema::Message};
 

@@ -5,7 +5,7 @@ use super::{
     Close, Session,
     stages::{Form, Request, Stop, Verdict},
 };
-use crate::{config::ProduceConfig, metrics::CloseReason, rules::request::Scan};
+use crate::{config::ProduceConfig, observe::metrics::CloseReason, rules::request::Scan};
 use pointsman_wire::batch::{ATTRIBUTES_AT, MAGIC_AT};
 use std::num::NonZero;
 

@@ -2,7 +2,7 @@
 //!
 //! Only this file tells libraries apart. Other code asks for a behaviour. A workaround that suits every client needs no entry.
 
-use crate::{limits, rules::error};
+use crate::{limits, support::error};
 use pointsman_wire::ApiKey;
 use std::time::Duration;
 

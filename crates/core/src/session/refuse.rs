@@ -9,11 +9,12 @@ use super::{
 };
 use crate::{
     Now,
-    metrics::CloseReason,
+    observe::metrics::CloseReason,
     rules::{
-        Context, Fail, Keys, Partitions, Rule, View, error, k03_metadata,
+        Context, Fail, Keys, Partitions, Rule, View, k03_metadata,
         request::{Scan, TopicRef},
     },
+    support::error,
 };
 use bytes::Bytes;
 use pointsman_wire::{

@@ -12,15 +12,16 @@ use super::{
 };
 use crate::{
     Now,
-    chain::pending::Pending,
     cluster::topology::CoordinatorKind::Group,
+    observe::signal::Signal,
+    producers::pending::Pending,
     rules::{
-        Context, Side, View, commits, error,
+        Context, Side, View, commits,
         group_offsets::{self, Request},
         round::{Call, Next, Target},
         transactions,
     },
-    signal::Signal,
+    support::error,
 };
 use bytes::{Bytes, BytesMut};
 use pointsman_wire::{

@@ -6,13 +6,14 @@ use super::{
 };
 use crate::{
     cluster::topology::{CoordinatorKind, NodeId},
-    one_log::ClusterId,
+    log::ClusterId,
     rules::{
-        Context, Keys, Partitions, Route, Side, error, group_offsets, k32_describe_configs,
+        Context, Keys, Partitions, Route, Side, group_offsets, k32_describe_configs,
         numbers::Asked,
         request::{Leader, PartitionRef, Scan, TopicRef},
         texts::Texts,
     },
+    support::error,
 };
 use pointsman_wire::{ApiKey, value::Struct};
 use std::collections::BTreeMap;

@@ -7,7 +7,12 @@ use super::{
     Session,
     stages::{Request, Verdict, Whole},
 };
-use crate::{admission, rules::Views, signal::Signal, snapshot::VirtualCluster, traffic::label};
+use crate::{
+    observe::signal::Signal,
+    rules::{Views, admission},
+    snapshot::VirtualCluster,
+    traffic::label,
+};
 use std::sync::Arc;
 
 /// What the copy is chosen from.

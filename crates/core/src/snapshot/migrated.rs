@@ -3,8 +3,10 @@
 use super::{Chain, ChainIndex, OneLog, Term};
 use crate::{
     cluster::Cluster,
-    migration::{Committed, Placement, Placements, chain_named},
-    one_log::{ClusterId, Clusters, Log, Logs, Span},
+    log::{
+        ClusterId, Clusters, Log, Logs, Span,
+        migration::{Committed, Placement, Placements, chain_named},
+    },
 };
 use std::{
     collections::{BTreeMap, BTreeSet},

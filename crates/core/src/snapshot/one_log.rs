@@ -3,17 +3,16 @@
 use super::Term;
 use crate::{
     Now,
+    groups::Groups,
     limits::MAX_GENERATION,
-    mirror::Mirror,
-    offsets::Groups,
-    one_log::{
+    log::{
         Blocked, ClusterId, Clusters, Generation, Log, Logs, MigratedTopics, Outage, Passed, Position,
-        Reading, Tails, Topics,
+        Reading, Tails, Topics, mirror::Mirror,
     },
 };
 use std::{collections::BTreeMap, ops::Range, sync::Arc};
 
-/// One log per partition over the clusters of a chain, at one moment. The rules are in [`one_log`](crate::one_log).
+/// One log per partition over the clusters of a chain, at one moment. The rules are in [`one_log`](crate::log).
 #[derive(Debug, Clone, Default)]
 pub struct OneLog {
     /// The clusters that readers are sent to and commits are written on.
@@ -132,7 +131,7 @@ impl OneLog {
             .unwrap_or(0)
     }
 
-    /// The [`FirstUnread`](crate::offsets::FirstUnread) of a cluster.
+    /// The [`FirstUnread`](crate::groups::FirstUnread) of a cluster.
     pub fn first_unread(&self, cluster: ClusterId) -> impl Fn(&str, i32, i64) -> i64 {
         move |topic: &str, partition, number| {
             // Where a group began in a migrated topic is no number of this chain.

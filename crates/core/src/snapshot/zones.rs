@@ -5,8 +5,7 @@
 use super::{Branches, VirtualCluster};
 use crate::{
     config::{Address, VirtualClusterConfig},
-    routes::ChainIndex,
-    zones::Zones,
+    routes::{ChainIndex, zones::Zones},
 };
 use std::{
     collections::BTreeMap,

@@ -103,7 +103,7 @@ fn nanos(time: Now) -> u64 {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::seeded::Seeded;
+    use crate::support::seeded::Seeded;
 
     #[test]
     fn a_sender_that_waits_for_its_debt_gets_the_rate_and_one_burst() {

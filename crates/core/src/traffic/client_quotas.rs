@@ -4,9 +4,9 @@
 
 use super::{Traffic, label};
 use crate::{
-    acl::USER,
+    access::acl::USER,
     config::traffic::{Limit, NamePattern, Quantity, Selector},
-    rules::error,
+    support::error,
 };
 use pointsman_wire::value::{Struct, Value};
 use std::collections::{BTreeMap, BTreeSet};

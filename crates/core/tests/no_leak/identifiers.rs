@@ -4,7 +4,7 @@
 //! clients say that brokers must get it for ([`Face::Asked`]). Only slots tell the last two apart: many slots may stand for a broker.
 
 use bytes::Bytes;
-use pointsman_core::chain::producer_ids::ProducerIds;
+use pointsman_core::producers::producer_ids::ProducerIds;
 use pointsman_wire::{
     sample::record_batch,
     schema::{Field, Type},

@@ -1,9 +1,6 @@
 //! `as` in the configuration, and the mistakes by which tenants would see each other.
 
-use pointsman_core::{
-    config::{Config, ConfigErrors},
-    plan::plan,
-};
+use pointsman_core::config::{Config, ConfigErrors, plan::plan};
 use std::path::Path;
 
 /// With one or two virtual clusters that have these keys.

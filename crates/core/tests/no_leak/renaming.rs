@@ -3,8 +3,8 @@
 
 use bytes::{Bytes, BytesMut};
 use pointsman_core::{
-    renaming::{Renamer, Renaming},
-    rules,
+    routes::Renaming,
+    rules::{self, renaming::Renamer},
     session::stream::Intake,
 };
 use pointsman_wire::{ApiKey, Message, Struct, Type, Value, Writer, sample::sample, value};

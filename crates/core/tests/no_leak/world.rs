@@ -14,8 +14,7 @@ use pointsman_core::{
     config::Address,
     rules,
     session::{Outgoing, Output, Session},
-    snapshot::{Branches, Chain, Term, VirtualCluster},
-    topic_ids::TopicIds,
+    snapshot::{Branches, Chain, Term, VirtualCluster, topic_ids::TopicIds},
 };
 use pointsman_wire::{
     sample::sample,

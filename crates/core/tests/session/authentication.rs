@@ -8,7 +8,7 @@ use aws_lc_rs::{
 use base64::{Engine, engine::general_purpose::URL_SAFE_NO_PAD};
 use bytes::Bytes;
 use pointsman_core::{
-    auth::{
+    access::auth::{
         Mechanism,
         client::{Client, Credentials, Next, OnBehalf},
         jwt::Keys,
@@ -22,9 +22,9 @@ use pointsman_core::{
     limits::{
         FAILED_LOGIN_PAUSE, GUESSES, KEYS_WAIT, LOGIN_WAIT, SCRAM_MIN_ITERATIONS, UNCHECKED_LOGIN_PAUSE,
     },
-    metrics::{CloseReason, VirtualClusterMetrics},
-    secret::Secret,
+    observe::metrics::{CloseReason, VirtualClusterMetrics},
     session::{Close, Peer, Session},
+    support::secret::Secret,
 };
 use pointsman_wire::value::{self, Struct};
 use std::{

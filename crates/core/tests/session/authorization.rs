@@ -7,9 +7,7 @@ use crate::{
     split::{assert_linear, processor_time},
 };
 use pointsman_core::{
-    cluster::topology::CoordinatorKind,
-    metrics::CloseReason,
-    rules::{self, error},
+    cluster::topology::CoordinatorKind, observe::metrics::CloseReason, rules, support::error,
 };
 use pointsman_wire::{
     sample::sample,

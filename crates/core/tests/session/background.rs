@@ -6,11 +6,11 @@ use crate::{
     mesh::routes,
 };
 use pointsman_core::{
-    acl::Entry,
+    access::acl::Entry,
     cluster::topology::CoordinatorKind,
     limits,
     session::Session,
-    work::{Executor, Work},
+    support::work::{Executor, Work},
 };
 use pointsman_wire::value::{Struct, Value};
 use std::{

@@ -9,7 +9,7 @@ use bytes::Bytes;
 use pointsman_core::{
     cluster::topology::CoordinatorKind,
     limits,
-    metrics::CloseReason,
+    observe::metrics::CloseReason,
     rules::{self, Fail, Keys, Partitions, Route, Rule},
     session::stream::Intake,
 };

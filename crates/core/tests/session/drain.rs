@@ -7,9 +7,9 @@ use crate::{
     },
     harness::{BASE, Rig, Sent, address},
 };
-use pointsman_core::{
-    cluster::topology::CoordinatorKind::{Group, Transaction},
-    offsets::LogOffsets,
+use pointsman_core::cluster::{
+    LogOffsets,
+    topology::CoordinatorKind::{Group, Transaction},
 };
 use pointsman_wire::value::{Struct, Value};
 

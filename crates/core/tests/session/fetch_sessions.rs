@@ -4,7 +4,7 @@ use crate::{
     bodies::{TopicPartitions, errors, fetch, good},
     harness::{Rig, Sent},
 };
-use pointsman_core::{limits::FETCH_SESSIONS, metrics::VirtualClusterMetrics, session::Session};
+use pointsman_core::{limits::FETCH_SESSIONS, observe::metrics::VirtualClusterMetrics, session::Session};
 use pointsman_wire::value::Struct;
 use std::sync::Arc;
 

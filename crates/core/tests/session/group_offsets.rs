@@ -10,7 +10,7 @@ use bytes::Bytes;
 use pointsman_core::{
     cluster::topology::CoordinatorKind::Group,
     limits::REJOIN_DELAY,
-    one_log::{ClusterId, Clusters},
+    log::{ClusterId, Clusters},
     snapshot::OneLog,
 };
 use pointsman_wire::{

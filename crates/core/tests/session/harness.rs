@@ -20,18 +20,22 @@ pub(crate) use clusters::{address, cluster, observation, primary_topics, seconda
 use bytes::{Bytes, BytesMut};
 use pointsman_core::{
     Now,
-    acl::{AclsCell, Change, Keeper},
-    auth::login::{Realm, RealmCell, UserStore},
-    chain::{commits::Commits, producer_ids::ProducerIds},
+    access::{
+        acl::{AclsCell, Change, Keeper},
+        auth::login::{Realm, RealmCell, UserStore},
+    },
     cluster::{Cluster, api_versions::ApiVersions, topology::NodeId},
     config::{Address, Positions, Replication, acls},
-    metrics::CloseReason,
-    offsets::{Groups, Readers, SwitchPoint},
+    failover::{Readers, SwitchPoint},
+    groups::Groups,
+    observe::{
+        metrics::CloseReason,
+        signal::{Failure, Signal},
+    },
+    producers::{commits::Commits, producer_ids::ProducerIds},
     rules,
     session::{Close, Outgoing, Output, Peer, Session},
-    signal::{Failure, Signal},
-    snapshot::{Branches, Chain, Consumers, Draining, OneLog, Term, VirtualCluster},
-    topic_ids::TopicIds,
+    snapshot::{Branches, Chain, Consumers, Draining, OneLog, Term, VirtualCluster, topic_ids::TopicIds},
 };
 use pointsman_wire::value::{self, Struct};
 use std::{

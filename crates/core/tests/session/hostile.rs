@@ -4,7 +4,7 @@ use crate::{
     bodies::{fetch, good, list_offsets, metadata, produce, with_data},
     harness::Rig,
 };
-use pointsman_core::{metrics::CloseReason, rules};
+use pointsman_core::{observe::metrics::CloseReason, rules};
 use pointsman_wire::{
     sample::sample,
     tables,

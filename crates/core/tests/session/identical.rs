@@ -8,10 +8,10 @@ use crate::{
     producer_ids::{init, left},
 };
 use pointsman_core::{
-    chain::producer_ids::ProducerIds,
     cluster::topology::CoordinatorKind,
     config::{Positions, Replication},
-    signal::Signal,
+    observe::signal::Signal,
+    producers::producer_ids::ProducerIds,
 };
 use pointsman_wire::value::Struct;
 

@@ -4,7 +4,7 @@ use crate::{
     bodies::{code, errors, fetch, good, list_offsets, metadata, produce},
     harness::{Rig, address, cluster, primary_topics},
 };
-use pointsman_core::{
+use pointsman_core::observe::{
     metrics::CloseReason,
     signal::{Failure, Signal},
 };

@@ -1,7 +1,7 @@
 //! WriteTxnMarkers: an administrator ends transactions that hang, of several producers, in partitions of several brokers.
 
 use crate::harness::{Rig, Sent};
-use pointsman_core::chain::producer_ids::ProducerIds;
+use pointsman_core::producers::producer_ids::ProducerIds;
 use pointsman_wire::value::{Struct, Value};
 
 const WRITE_TXN_MARKERS: i16 = 27;

@@ -7,7 +7,7 @@ use crate::{
 use pointsman_core::{
     Now,
     cluster::{Cluster, topology::NodeId},
-    metrics::CloseReason,
+    observe::metrics::CloseReason,
 };
 use pointsman_wire::value::{Struct, Value};
 use std::sync::Arc;

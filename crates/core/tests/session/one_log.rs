@@ -12,7 +12,7 @@ use crate::{
 };
 use bytes::Bytes;
 use pointsman_core::{
-    one_log::{ClusterId, Clusters, Logs},
+    log::{ClusterId, Clusters, Logs},
     snapshot::OneLog,
 };
 use pointsman_wire::{

@@ -6,7 +6,7 @@ use crate::{
     produce_stream::{ONE, feed, frame},
     producer_ids::{id_of, produce_records, records, sound},
 };
-use pointsman_core::{chain::producer_ids::ProducerIds, limits, rules, snapshot::VirtualCluster};
+use pointsman_core::{limits, producers::producer_ids::ProducerIds, rules, snapshot::VirtualCluster};
 use pointsman_wire::{batch::BatchHeader, value::Struct};
 use std::sync::Arc;
 

@@ -4,7 +4,7 @@ use crate::{
     bodies::{at, each, errors, fetch, good, list_offsets, metadata, of, places, produce, with_data},
     harness::{MS, Rig, cluster, observation, primary_topics, topic},
 };
-use pointsman_core::{Now, limits, signal::Signal};
+use pointsman_core::{Now, limits, observe::signal::Signal};
 use pointsman_wire::value::Struct;
 
 #[test]

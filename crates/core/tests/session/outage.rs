@@ -4,7 +4,7 @@ use crate::{
     bodies::metadata,
     harness::{BASE, Rig, SLOTS, cluster},
 };
-use pointsman_core::{metrics::CloseReason, rules};
+use pointsman_core::{observe::metrics::CloseReason, rules};
 use pointsman_wire::value::{Struct, Value};
 
 const LEADER_NOT_AVAILABLE: i16 = 5;

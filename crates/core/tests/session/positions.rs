@@ -8,7 +8,7 @@ use crate::{
 use pointsman_core::{
     cluster::topology::CoordinatorKind,
     config::Positions,
-    signal::{Moved, Signal},
+    observe::signal::{Moved, Signal},
 };
 use pointsman_wire::value::{Struct, Value};
 use std::{sync::Arc, time::Duration};

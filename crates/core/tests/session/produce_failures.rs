@@ -6,7 +6,7 @@ use crate::{
     produce_stream::{ONE, PRODUCER, SOME, feed, frame, left},
 };
 use bytes::{Bytes, BytesMut};
-use pointsman_core::{Now, limits, metrics::CloseReason, session::Output};
+use pointsman_core::{Now, limits, observe::metrics::CloseReason, session::Output};
 use pointsman_wire::{tables, value::Struct};
 
 #[test]

@@ -6,7 +6,7 @@ use crate::{
     produce_stream::{feed, frame},
 };
 use bytes::Bytes;
-use pointsman_core::{chain::producer_ids::ProducerIds, limits, signal::Signal};
+use pointsman_core::{limits, observe::signal::Signal, producers::producer_ids::ProducerIds};
 use pointsman_wire::{
     batch::{ATTRIBUTES_AT, CRC_AT, HEADER_LEN, PRODUCER_ID_AT},
     crc::crc32c,

@@ -5,7 +5,7 @@ use crate::{
     harness::{BASE, MS, Rig, cluster, primary_topics},
     produce_stream::{feed, frame},
 };
-use pointsman_core::{limits::REDIRECT_DELAY, metrics::VirtualClusterMetrics, session::Session};
+use pointsman_core::{limits::REDIRECT_DELAY, observe::metrics::VirtualClusterMetrics, session::Session};
 use pointsman_wire::value::Struct;
 use std::sync::Arc;
 

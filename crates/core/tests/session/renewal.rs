@@ -9,7 +9,7 @@ use crate::{
         ADD_OFFSETS, ADD_PARTITIONS, END_TXN, INIT_PRODUCER_ID, TRANSACTIONAL, TXN_OFFSET_COMMIT, rig,
     },
 };
-use pointsman_core::{chain::producer_ids::ProducerIds, cluster::topology::CoordinatorKind};
+use pointsman_core::{cluster::topology::CoordinatorKind, producers::producer_ids::ProducerIds};
 use pointsman_wire::{
     batch::BatchHeader,
     value::{Struct, Value},

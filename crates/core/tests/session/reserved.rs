@@ -10,8 +10,8 @@ use crate::{
 use pointsman_core::{
     cluster::topology::CoordinatorKind::{Group, Transaction},
     limits,
-    metrics::CloseReason,
-    one_log::Stamp,
+    log::Stamp,
+    observe::metrics::CloseReason,
     rules,
 };
 use pointsman_wire::{

@@ -5,8 +5,8 @@ use crate::{
     one_log::{PRIMARY, SECONDARY, SPANS},
 };
 use pointsman_core::{
-    chain::members::{Members, inherited::SavedMembers},
-    one_log::Clusters,
+    groups::members::{Members, inherited::SavedMembers},
+    log::Clusters,
 };
 use pointsman_wire::value::Struct;
 use std::sync::Arc;

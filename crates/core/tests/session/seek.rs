@@ -4,7 +4,7 @@ use crate::{
     bodies::{TopicPartitions, each, errors, fetch, good, list_offsets},
     harness::Rig,
 };
-use pointsman_core::{limits, reset::Seek};
+use pointsman_core::{groups::reset::Seek, limits};
 use pointsman_wire::value::Struct;
 
 const TARGET: i64 = 4;

@@ -124,7 +124,11 @@ fn errors_throttle_and_endpoints_of_all_parts_are_kept() {
     assert_eq!(endpoints, [(0, 9092), (1, 9093), (2, 9094)]);
     let codes: Vec<_> = errors(0, &reply).iter().map(|e| e.2).collect();
     assert_eq!(codes, [6, 6, 0, 6, 0]);
-    assert!(rig.signals.iter().any(|s| matches!(s, pointsman_core::signal::Signal::TopologyStale { .. })));
+    assert!(
+        rig.signals
+            .iter()
+            .any(|s| matches!(s, pointsman_core::observe::signal::Signal::TopologyStale { .. }))
+    );
 }
 
 #[test]

@@ -17,8 +17,8 @@ use bytes::Bytes;
 use pointsman_core::{
     config::ProduceConfig,
     limits::{self, HOLD_WAIT, LOOKUP_WAIT},
-    metrics::CloseReason,
-    migration::{Extent, Placements},
+    log::migration::{Extent, Placements},
+    observe::metrics::CloseReason,
     routes::ChainIndex,
     snapshot::Barrier,
 };

@@ -5,7 +5,8 @@ use crate::{
     one_log::{PRIMARY, SECONDARY, SPANS, cluster_of},
 };
 use pointsman_core::{
-    cluster::topology::CoordinatorKind::Group, config::Replication, limits::STANDBY_WAIT, signal::Signal,
+    cluster::topology::CoordinatorKind::Group, config::Replication, limits::STANDBY_WAIT,
+    observe::signal::Signal,
 };
 use pointsman_wire::value::{Struct, Value};
 use std::sync::Arc;

@@ -7,7 +7,7 @@ use crate::{
 use pointsman_core::{
     cluster::topology::{CoordinatorKind, Observation},
     limits,
-    metrics::CloseReason,
+    observe::metrics::CloseReason,
     rules,
     session::{Output, stream::Intake},
 };

@@ -16,7 +16,7 @@ use crate::{
 use bytes::Bytes;
 use pointsman_core::{
     config::{Config, traffic::BreakerRule},
-    metrics::VirtualClusterMetrics,
+    observe::metrics::VirtualClusterMetrics,
     routes::{ChainIndex, Routes},
     session::Session,
     traffic::{Traffic, usage::Counts},

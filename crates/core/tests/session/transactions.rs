@@ -6,7 +6,7 @@ use crate::{
     produce_stream::{feed, frame},
     producer_ids::{produce_records, sound},
 };
-use pointsman_core::{chain::producer_ids::ProducerIds, cluster::topology::CoordinatorKind, rules};
+use pointsman_core::{cluster::topology::CoordinatorKind, producers::producer_ids::ProducerIds, rules};
 use pointsman_wire::value::{Struct, Value};
 
 pub(crate) const INIT_PRODUCER_ID: i16 = 22;

@@ -8,7 +8,7 @@ use crate::{
 use pointsman_core::{
     config::{Positions, Replication},
     limits::ARRIVAL,
-    mirror::{
+    log::mirror::{
         Checkpoints,
         checkpoint::{Checkpoint, Offsets},
     },

@@ -7,7 +7,10 @@
 
 use super::Connection;
 use crate::{timer::Timer, workers::WorkerSlot};
-use pointsman_core::{clients::Who, metrics::CloseReason, session::Close};
+use pointsman_core::{
+    observe::{clients::Who, metrics::CloseReason},
+    session::Close,
+};
 use std::{io, panic::resume_unwind};
 use tokio::task::JoinError;
 use tokio_util::task::AbortOnDropHandle;

@@ -2,7 +2,7 @@
 
 use pointsman_core::{
     Now,
-    metrics::{Side, VirtualClusterMetrics},
+    observe::metrics::{Side, VirtualClusterMetrics},
 };
 
 /// Since when each side accepts no more data.

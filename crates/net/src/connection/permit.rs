@@ -3,7 +3,7 @@
 
 use super::Connection;
 use crate::{fence::no_permit, queue::WriteQueue};
-use pointsman_core::{fleet::Permission, metrics::CloseReason};
+use pointsman_core::{fleet::Permission, observe::metrics::CloseReason};
 
 impl Connection {
     /// Whether a round may begin. Each round adopts the newest snapshot first, and the control plane publishes that before it ends a gap.

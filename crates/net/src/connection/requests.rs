@@ -2,7 +2,7 @@
 
 use super::Connection;
 use crate::input::{self, Room};
-use pointsman_core::{Now, foreign, limits, metrics::CloseReason, session::Session};
+use pointsman_core::{Now, access::foreign, limits, observe::metrics::CloseReason, session::Session};
 use pointsman_wire::frame;
 use std::{
     io,

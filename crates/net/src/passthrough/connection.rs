@@ -6,8 +6,12 @@ use super::{
 };
 use crate::{dial, hello, shared::Shared, workers::WorkerSlot};
 use pointsman_core::{
-    cluster::Cluster, config::Address, limits, metrics::CloseReason, passthrough::Slot, session::Close,
-    signal::Signal,
+    cluster::Cluster,
+    config::Address,
+    limits,
+    observe::{metrics::CloseReason, signal::Signal},
+    session::Close,
+    snapshot::passthrough::Slot,
 };
 use pointsman_socket::is_shortage;
 use std::io;

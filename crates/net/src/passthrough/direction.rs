@@ -7,7 +7,7 @@
 
 use super::copy::Buffer;
 use crate::pipes::{Pipes, PooledPipe, is_unsupported, unless_blocked};
-use pointsman_core::{limits, metrics::Counter};
+use pointsman_core::{limits, observe::metrics::Counter};
 use socket2::SockRef;
 use std::{
     io,

@@ -8,7 +8,7 @@ use crate::{fence::no_permit, shared::Shared, wake_list::Subscription};
 use pointsman_core::{
     config::OnSwitch,
     fleet::Permission,
-    metrics::{CloseReason, VirtualClusterMetrics},
+    observe::metrics::{CloseReason, VirtualClusterMetrics},
     session::Close,
     snapshot::Snapshot,
 };

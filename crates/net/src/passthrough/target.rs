@@ -8,10 +8,12 @@ use crate::{
 use pointsman_core::{
     cluster::Cluster,
     config::{Address, Passthrough},
-    metrics::CloseReason,
-    passthrough::{Outliers, Slot, View},
+    observe::metrics::CloseReason,
     session::Close,
-    snapshot::Snapshot,
+    snapshot::{
+        Snapshot,
+        passthrough::{Outliers, Slot, View},
+    },
 };
 use socket2::SockRef;
 use std::{sync::Arc, time::Duration};

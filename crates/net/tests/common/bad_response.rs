@@ -1,6 +1,6 @@
 //! The check that a data plane under test closes no connection with `bad_response`.
 
-use pointsman_core::metrics::{CloseReason, VirtualClusterMetrics};
+use pointsman_core::observe::metrics::{CloseReason, VirtualClusterMetrics};
 use std::sync::Arc;
 
 /// Fails the test when it is dropped, if these metrics count such a connection.

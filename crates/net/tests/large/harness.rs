@@ -1,21 +1,18 @@
 //! A virtual cluster on loopback, with brokers that the tests play.
 
-use crate::bad_response::Watch;
-use crate::memory::Measure;
+use crate::{bad_response::Watch, memory::Measure};
 use bytes::Bytes;
 use pointsman_core::{
     Now,
-    chain::producer_ids::ProducerIds,
     cluster::{
         Cluster,
         topology::{Observation, Partition, Topic, TopologyCell},
     },
     config::{Address, FailoverConfig, Mode, Positions, Replication, VirtualClusterConfig},
-    metrics::VirtualClusterMetrics,
+    observe::{metrics::VirtualClusterMetrics, signal::Signal},
+    producers::producer_ids::ProducerIds,
     rules,
-    signal::Signal,
-    snapshot::{Branches, Chain, Snapshot, Term, VirtualCluster},
-    topic_ids::TopicIds,
+    snapshot::{Branches, Chain, Snapshot, Term, VirtualCluster, topic_ids::TopicIds},
 };
 use pointsman_net::{DataPlane, VirtualListener, fence::Generations};
 use pointsman_sandbox::reserve;

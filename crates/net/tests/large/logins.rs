@@ -6,9 +6,9 @@ use crate::{
 };
 use bytes::Bytes;
 use pointsman_core::{
-    auth::Mechanism,
+    access::auth::Mechanism,
     config::{ClusterAccess, ClusterSasl, Login, SecretSource},
-    secret::Secret,
+    support::secret::Secret,
 };
 use pointsman_wire::value::{self, Struct, Value};
 use std::time::Duration;

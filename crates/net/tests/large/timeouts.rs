@@ -3,7 +3,7 @@
 //! Real time passes too, so connections that must stay open get seven minutes.
 
 use crate::harness::{Peer, World, advance};
-use pointsman_core::{limits, metrics::CloseReason};
+use pointsman_core::{limits, observe::metrics::CloseReason};
 use pointsman_wire::value::{Struct, encode_request};
 use std::time::Duration;
 

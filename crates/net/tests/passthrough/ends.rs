@@ -3,8 +3,10 @@
 use crate::world::{End, PRIMARY, Peer, World, wait_for};
 use pointsman_core::{
     config::Passthrough,
-    metrics::CloseReason,
-    signal::{Failure, Signal},
+    observe::{
+        metrics::CloseReason,
+        signal::{Failure, Signal},
+    },
 };
 use socket2::{SockFilter, SockRef};
 use std::time::{Duration, Instant};

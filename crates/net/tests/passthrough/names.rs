@@ -3,7 +3,7 @@
 use crate::world::{End, PRIMARY, World};
 use pointsman_core::{
     config::{Passthrough, SniNames},
-    metrics::CloseReason,
+    observe::metrics::CloseReason,
 };
 use rustls::{
     ClientConfig, ClientConnection, RootCertStore, ServerConfig, ServerConnection, StreamOwned,

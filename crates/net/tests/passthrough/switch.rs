@@ -3,9 +3,11 @@
 use crate::world::{DEADLINE, End, PRIMARY, Peer, SECONDARY, World, wait_for};
 use pointsman_core::{
     config::{OnSwitch, OutlierRules, Passthrough},
-    metrics::CloseReason,
-    passthrough::Slot,
-    signal::{Failure, Signal},
+    observe::{
+        metrics::CloseReason,
+        signal::{Failure, Signal},
+    },
+    snapshot::passthrough::Slot,
 };
 use std::time::{Duration, Instant};
 

@@ -3,11 +3,15 @@
 use pointsman_core::{
     cluster::Cluster,
     config::{Address, FailoverConfig, Mode, Passthrough, Positions, Replication, VirtualClusterConfig},
-    metrics::{CloseReason, VirtualClusterMetrics},
-    passthrough::{Outliers, Slot, View},
-    signal::Signal,
-    snapshot::{Branches, Chain, Snapshot, VirtualCluster},
-    topic_ids::TopicIds,
+    observe::{
+        metrics::{CloseReason, VirtualClusterMetrics},
+        signal::Signal,
+    },
+    snapshot::{
+        Branches, Chain, Snapshot, VirtualCluster,
+        passthrough::{Outliers, Slot, View},
+        topic_ids::TopicIds,
+    },
 };
 use pointsman_net::{DataPlane, VirtualListener, fence::Generations};
 use pointsman_sandbox::reserve;

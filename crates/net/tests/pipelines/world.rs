@@ -1,19 +1,17 @@
 //! The data plane between clients and the three brokers.
 
-use crate::bad_response::Watch;
-use crate::brokers;
+use crate::{bad_response::Watch, brokers};
 use pointsman_core::{
     Now,
-    chain::producer_ids::ProducerIds,
     cluster::{
         Cluster,
         topology::{Observation, Partition, Topic, TopologyCell},
     },
     config::{Address, FailoverConfig, Mode, Positions, Replication, VirtualClusterConfig},
+    producers::producer_ids::ProducerIds,
     routes::{ChainIndex, Routes, TopicPattern},
     rules,
-    snapshot::{Branches, Chain, Snapshot, Term, VirtualCluster},
-    topic_ids::TopicIds,
+    snapshot::{Branches, Chain, Snapshot, Term, VirtualCluster, topic_ids::TopicIds},
 };
 use pointsman_net::{DataPlane, VirtualListener};
 use pointsman_socket::Dialer;

@@ -3,12 +3,11 @@
 use crate::bad_response::Watch;
 use pointsman_core::{
     Now,
-    chain::producer_ids::ProducerIds,
     cluster::{Cluster, topology::TopologyCell},
     config::{Address, FailoverConfig, Mode, Positions, Replication, VirtualClusterConfig},
+    producers::producer_ids::ProducerIds,
     rules,
-    snapshot::{Branches, Chain, Snapshot, Term, VirtualCluster},
-    topic_ids::TopicIds,
+    snapshot::{Branches, Chain, Snapshot, Term, VirtualCluster, topic_ids::TopicIds},
 };
 use pointsman_net::{DataPlane, VirtualListener, fence::Generations};
 use pointsman_sandbox::{

@@ -6,7 +6,7 @@ use aws_lc_rs::rand::{SecureRandom, SystemRandom};
 use base64::{Engine, engine::general_purpose::STANDARD_NO_PAD};
 use bytes::Bytes;
 use pointsman_core::{
-    auth::{
+    access::auth::{
         Mechanism, Refusal,
         client::{Client, Credentials, Next},
         oauthbearer::Extensions,

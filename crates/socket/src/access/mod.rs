@@ -17,9 +17,9 @@ pub use spares::Spares;
 use crate::{connect::Connector, encrypt::encrypt, error::AccessError, tls::Watched, transport::Transport};
 use login::{Login, Version};
 use pointsman_core::{
-    auth::{client::OnBehalf, scram},
+    access::auth::{client::OnBehalf, scram},
     config::{ClientTls, ClusterAccess, ClusterSasl},
-    renaming::Renaming,
+    routes::Renaming,
 };
 use std::{collections::HashMap, sync::Arc, time::Duration};
 use tokio::net::TcpStream;

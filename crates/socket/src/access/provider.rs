@@ -9,10 +9,10 @@ use crate::{
     secrets,
 };
 use pointsman_core::{
-    auth::grant::{self, Grant},
+    access::auth::grant::{self, Grant},
     config::TokenEndpoint,
     limits::{PROVIDER_ANSWER, PROVIDER_TIMEOUT},
-    secret::Secret,
+    support::secret::Secret,
 };
 use std::{
     sync::atomic::{AtomicBool, Ordering},

@@ -4,7 +4,7 @@ use super::*;
 use crate::{dial::Dialer, secrets};
 use bytes::Bytes;
 use pointsman_core::{
-    auth::{
+    access::auth::{
         Mechanism,
         client::Credentials,
         login::{Outcome, Realm},
@@ -13,7 +13,7 @@ use pointsman_core::{
     },
     config::{self, Address, ClusterSasl, SecretSource},
     limits::SCRAM_MIN_ITERATIONS,
-    secret::Secret,
+    support::secret::Secret,
 };
 use pointsman_wire::value::{Struct, Value, decode_request, encode_response};
 use std::io;

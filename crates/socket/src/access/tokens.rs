@@ -6,13 +6,13 @@
 use super::provider::Provider;
 use crate::{connect::Connector, secrets};
 use pointsman_core::{
-    auth::{
+    access::auth::{
         aws::{self, AwsKeys},
         grant::Grant,
     },
     config::{AwsMskIam, SecretSource, TokenSource},
     limits::PROVIDER_TIMEOUT,
-    secret::Secret,
+    support::secret::Secret,
 };
 use std::{
     sync::Arc,

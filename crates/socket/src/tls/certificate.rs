@@ -5,7 +5,7 @@ use super::{
     x509::{self, Validity},
 };
 use pointsman_core::{
-    auth::principal::{CertificateName, PrincipalRules},
+    access::auth::principal::{CertificateName, PrincipalRules},
     config::{ListenerTls, Passwords},
 };
 use rustls::pki_types::{CertificateDer, ServerName};

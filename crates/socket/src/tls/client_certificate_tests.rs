@@ -2,7 +2,7 @@
 
 use super::*;
 use pointsman_core::{
-    auth::principal::{CertificateName, PrincipalRules},
+    access::auth::principal::{CertificateName, PrincipalRules},
     config::{ClientAuth, ListenerTls},
 };
 use pointsman_testkit::process::run_dir;

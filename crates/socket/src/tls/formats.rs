@@ -8,7 +8,7 @@ use super::{
 use crate::secrets;
 use base64::{Engine, engine::general_purpose::STANDARD};
 use p12_keystore::{Certificate, CertificateBag, Pkcs12Archive, PrivateKeyBag};
-use pointsman_core::{config::SecretSource, text};
+use pointsman_core::{config::SecretSource, support::text};
 use rustls::pki_types::{CertificateDer, CertificateRevocationListDer, PrivateKeyDer, pem::PemObject};
 use std::{fs, path::Path, sync::Arc};
 

@@ -4,7 +4,7 @@ use super::{Reads, Watched, accept, tests::sockets, validity_of_chain};
 use crate::encrypt::encrypt;
 use pointsman_core::{
     config::{ClientAuth, ClientTls, ListenerTls, Passwords, SecretSource, ServerNameRule},
-    secret::Secret,
+    support::secret::Secret,
 };
 use pointsman_testkit::process::run_dir;
 use std::{

@@ -6,7 +6,7 @@ use super::{
     principal,
     tests::bytes,
 };
-use pointsman_core::auth::principal::{CertificateName, PrincipalRules};
+use pointsman_core::access::auth::principal::{CertificateName, PrincipalRules};
 use pointsman_testkit::process::run_dir;
 use rcgen::{
     CertificateParams, CertificateRevocationListParams, CertifiedIssuer, KeyIdMethod, KeyPair, date_time_ymd,

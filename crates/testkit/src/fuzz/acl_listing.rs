@@ -1,7 +1,7 @@
 //! The output of `kafka-acls.sh --list`: no rule is lost, and rules that are listed again are read as the same.
 
 use crate::rng::Rng;
-use pointsman_core::acl::{Entry, Operation, Pattern, Permission, Resource, read_listing};
+use pointsman_core::access::acl::{Entry, Operation, Pattern, Permission, Resource, read_listing};
 
 const NAMES: [&str; 4] = ["orders", "*", "a, patternType=LITERAL)`: ", "(\u{732b})"];
 const PRINCIPALS: [&str; 4] = [

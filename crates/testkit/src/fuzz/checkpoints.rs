@@ -2,7 +2,7 @@
 
 use super::make;
 use crate::rng::Rng;
-use pointsman_core::mirror::checkpoint::read;
+use pointsman_core::log::mirror::checkpoint::read;
 use pointsman_wire::{
     BatchHeader,
     batch::{ATTRIBUTES_AT, CRC_AT, HEADER_LEN, LOG_OVERHEAD, patch_base_offset},

@@ -4,8 +4,8 @@ use crate::rng::Rng;
 use aws_lc_rs::signature::{ED25519, Ed25519KeyPair, KeyPair, UnparsedPublicKey};
 use base64::{Engine, engine::general_purpose::URL_SAFE_NO_PAD};
 use pointsman_core::{
-    auth::jwt::{Keys, TokenRules, verify},
-    secret::Secret,
+    access::auth::jwt::{Keys, TokenRules, verify},
+    support::secret::Secret,
 };
 use serde_json::{Value, json};
 use std::{sync::OnceLock, time::Duration};

@@ -2,7 +2,7 @@
 
 use super::{input::Input, make};
 use crate::rng::Rng;
-use pointsman_core::one_log::{ClusterId, Clusters, Log, Member, OPEN, Position, Returned, Switch};
+use pointsman_core::log::{ClusterId, Clusters, Log, Member, OPEN, Position, Returned, Switch};
 
 const CLUSTERS: u16 = 3;
 /// Switches of one input, at most.

@@ -2,7 +2,7 @@
 
 use super::make;
 use crate::rng::Rng;
-use pointsman_core::proxy_protocol::{Look, look};
+use pointsman_core::access::proxy_protocol::{Look, look};
 use std::net::SocketAddr;
 
 /// The longest header: 16 bytes, and as many as two more can say.

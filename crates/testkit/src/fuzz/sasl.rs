@@ -11,15 +11,15 @@ use crate::rng::Rng;
 use bytes::Bytes;
 use pointsman_core::{
     Now,
-    auth::{
+    access::auth::{
         Mechanism,
         client::{Client, Credentials, Next},
         keys::KeysCell,
         login::{Realm, RealmCell},
         users::{User, Users},
     },
-    secret::Secret,
     session::{Output, Session},
+    support::secret::Secret,
 };
 use pointsman_wire::{Struct, Value, decode_response, value::encode_request};
 use std::{net::Ipv4Addr, sync::Arc};

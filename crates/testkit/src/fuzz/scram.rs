@@ -3,9 +3,9 @@
 use super::{input::Input, make};
 use crate::rng::Rng;
 use pointsman_core::{
-    auth::scram::{Client, Credential, Hash, challenge},
+    access::auth::scram::{Client, Credential, Hash, challenge},
     limits::SCRAM_MIN_ITERATIONS,
-    secret::Secret,
+    support::secret::Secret,
 };
 use std::sync::OnceLock;
 

@@ -14,12 +14,11 @@ use bytes::{Bytes, BytesMut};
 use pointsman_core::{
     config::{Config, traffic::BreakerRule},
     limits,
-    metrics::VirtualClusterMetrics,
+    observe::{metrics::VirtualClusterMetrics, signal::Failure},
     session::{
         Output, Peer, Session,
         stream::{Intake, STREAM_HEAD},
     },
-    signal::Failure,
 };
 use pointsman_wire::{decode_request, decode_response, tables};
 use std::{

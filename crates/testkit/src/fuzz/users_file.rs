@@ -2,7 +2,7 @@
 
 use super::scram::credentials;
 use crate::rng::Rng;
-use pointsman_core::auth::users::{User, Users, edited};
+use pointsman_core::access::auth::users::{User, Users, edited};
 
 const NAMES: [&str; 5] = ["alice", "Bj\u{f6}rn 100% #1", "=,[]", "#", "two\nlines"];
 

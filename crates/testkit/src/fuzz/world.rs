@@ -2,19 +2,19 @@
 
 use pointsman_core::{
     Now,
-    auth::login::RealmCell,
-    chain::{members::Members, order_guard::OrderGuard, producer_ids::ProducerIds},
+    access::auth::login::RealmCell,
     cluster::{
         Cluster,
         topology::{CoordinatorKind, NodeId, Observation, Partition, Topic, TopologyCell},
     },
     config::Address,
-    offsets::SwitchPoint,
-    one_log::{ClusterId, Clusters, Logs},
+    failover::SwitchPoint,
+    groups::members::Members,
+    log::{ClusterId, Clusters, Logs},
+    producers::{order_guard::OrderGuard, producer_ids::ProducerIds},
     rules,
     session::Session,
-    snapshot::{Branches, Chain, Consumers, Draining, OneLog, Term, VirtualCluster},
-    topic_ids::TopicIds,
+    snapshot::{Branches, Chain, Consumers, Draining, OneLog, Term, VirtualCluster, topic_ids::TopicIds},
 };
 use std::sync::{Arc, OnceLock};
 use uuid::Uuid;

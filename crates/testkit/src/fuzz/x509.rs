@@ -2,7 +2,7 @@
 
 use super::make;
 use crate::rng::Rng;
-use pointsman_core::auth::principal::{CertificateName, PrincipalRules};
+use pointsman_core::access::auth::principal::{CertificateName, PrincipalRules};
 use pointsman_socket::tls::{self, Validity};
 
 const INTEGER: u8 = 0x02;

@@ -1,7 +1,7 @@
 //! The safety checker: what must hold for every snapshot that is published, whatever happened before.
 
 use super::{drain::Consumers, oracle::Oracle};
-use pointsman_core::{Now, health::Standing, limits::FENCE_WAIT};
+use pointsman_core::{Now, cluster::health::Standing, limits::FENCE_WAIT};
 use std::{collections::BTreeMap, time::Duration};
 
 /// A promise that did not hold.

@@ -2,8 +2,8 @@
 
 use pointsman_core::{
     Now,
+    cluster::health::{Outcome, Standing},
     config::HealthConfig,
-    health::{Outcome, Standing},
     limits::FIRST_ANSWER_GRACE,
 };
 use std::time::Duration;

@@ -3,9 +3,9 @@
 use super::{mutation::Mutation, world::Scenario};
 use pointsman_core::{
     Now,
+    cluster::health::{ClusterHealth, Standing},
     config::{Address, FailoverConfig, HealthConfig, Quorum},
     failover::{Action, Command, Consumers, Input, Machine, Moment, Refusal, Saved},
-    health::{ClusterHealth, Standing},
 };
 use std::sync::Arc;
 

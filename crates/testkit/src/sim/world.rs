@@ -10,9 +10,9 @@ use super::{
 };
 use pointsman_core::{
     Now,
+    cluster::health::{Outcome, Probe},
     config::{Failback, FailoverConfig, HealthConfig},
     failover::{Action, Command, Input, Switch},
-    health::{Outcome, Probe},
     limits::FIRST_ANSWER_GRACE,
 };
 use std::{

@@ -5,7 +5,7 @@ use super::{
     *,
 };
 use pointsman_core::{
-    auth::Mechanism,
+    access::auth::Mechanism,
     config::{Login, SecretSource, ServerNameRule},
 };
 

@@ -9,7 +9,7 @@ use crate::mesh::{
     support::{ground::TOPIC, raw::Raw},
 };
 use pointsman_control::state::{FileStore, StateStore};
-use pointsman_core::one_log::Log;
+use pointsman_core::log::Log;
 use pointsman_wire::{Struct, Value};
 use std::sync::Arc;
 

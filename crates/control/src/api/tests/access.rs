@@ -2,7 +2,7 @@
 
 use super::*;
 use pointsman_core::{
-    auth::admins::{Admin, Admins, Password, Role, token_hash},
+    access::auth::admins::{Admin, Admins, Password, Role, token_hash},
     config::AdminConfig,
 };
 

@@ -2,7 +2,7 @@
 
 use super::{Admin, TOPICS, check_complete};
 use crate::kafka::{CallError, Log};
-use pointsman_core::rules::error::{LEADER_NOT_AVAILABLE, NOT_LEADER_OR_FOLLOWER};
+use pointsman_core::support::error::{LEADER_NOT_AVAILABLE, NOT_LEADER_OR_FOLLOWER};
 use pointsman_wire::{ApiKey, Struct};
 use std::collections::{BTreeMap, HashMap};
 

@@ -5,7 +5,7 @@ use crate::kafka::CallError;
 use pointsman_core::{
     cluster::topology::{Observation, Partition, Topic},
     config::Address,
-    rules::error::UNKNOWN_TOPIC_OR_PARTITION,
+    support::error::UNKNOWN_TOPIC_OR_PARTITION,
 };
 use pointsman_wire::{ApiKey, Struct, Value};
 use std::sync::Arc;

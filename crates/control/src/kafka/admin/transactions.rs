@@ -2,7 +2,7 @@
 
 use super::{Admin, strings};
 use crate::kafka::CallError;
-use pointsman_core::rules::error::{
+use pointsman_core::support::error::{
     COORDINATOR_LOAD_IN_PROGRESS, COORDINATOR_NOT_AVAILABLE, NOT_COORDINATOR,
 };
 use pointsman_wire::{ApiKey, Struct, Value};

@@ -5,9 +5,9 @@ use super::super::{
     reconciler::Reconciler,
 };
 use crate::{
-    chain_id::ChainId,
     handle::{CommandError, Decision, Order},
-    migration::Peers,
+    jobs::migration::Peers,
+    state::chain_id::ChainId,
 };
 use pointsman_core::{
     failover::{Command, Refusal},

@@ -15,10 +15,10 @@ mod witness;
 
 use super::{
     chain::Chain,
+    chain_logs::ChainLogs,
     cluster::ClusterMonitor,
     events::Event,
     membership::{Commands, Figures, Fleet, MigrationNotes, RollCalls, TrafficNotes},
-    one_log::ChainLogs,
     reconciler::Reconciler,
 };
 use crate::{
@@ -29,8 +29,7 @@ use pointsman_core::{
     Now,
     config::{FleetConfig, OnStateLoss},
     failover::Input,
-    fleet::{ChainReport, Digests, Forwarded, Lease, Member, Permit, Report, Vote},
-    journal::Fact,
+    fleet::{ChainReport, Digests, Forwarded, Lease, Member, Permit, Report, Vote, facts::Fact},
 };
 use std::{sync::Arc, time::Duration};
 

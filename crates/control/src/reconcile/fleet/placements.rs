@@ -5,7 +5,7 @@ use super::super::{
     reconciler::Reconciler, virtual_cluster::VirtualCluster,
 };
 use crate::clock::Clock;
-use pointsman_core::{Now, migration::Placements};
+use pointsman_core::{Now, log::migration::Placements};
 use std::collections::BTreeSet;
 
 impl Reconciler {

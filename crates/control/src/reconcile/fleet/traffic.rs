@@ -5,8 +5,7 @@
 use super::super::{membership::UsageQuery, reconciler::Reconciler};
 use crate::{clock::Clock, handle::UsageAnswers, traffic::query};
 use pointsman_core::{
-    fleet::Lease,
-    journal::Fact,
+    fleet::{Lease, facts::Fact},
     limits::{FLEET_BATCH, FLEET_COMMAND_WAIT},
 };
 use std::{collections::BTreeMap, sync::Arc, time::Duration};

@@ -8,10 +8,13 @@ use super::super::{
     reconciler::Reconciler,
 };
 use crate::{
-    chain_id::ChainId,
-    copies::{Partition, topic},
     kafka::CallError,
-    state::{State, lock::own_name},
+    state::{
+        State,
+        chain_id::ChainId,
+        copies::{Partition, topic},
+        lock::own_name,
+    },
 };
 use pointsman_core::{config::OnStateLoss, fleet::Lease, snapshot::Snapshot};
 use pointsman_socket::Dialer;

@@ -1,7 +1,7 @@
 //! The barriers of a migration: each instance waits until its connections have passed them. Unlike a fence, that has no deadline.
 
 use super::super::{events::Event, reconciler::Reconciler};
-use crate::migration::objection;
+use crate::jobs::migration::objection;
 use pointsman_core::snapshot::{Barrier, VirtualCluster};
 use std::sync::Arc;
 

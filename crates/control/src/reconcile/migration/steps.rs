@@ -9,16 +9,17 @@
 //! whatever placements are stored.
 
 use super::{
-    super::{migrated_logs, one_log::ChainLogs, reconciler::Reconciler},
+    super::{chain_logs::ChainLogs, migrated_logs, reconciler::Reconciler},
     conflict,
-    progress::{Awaits, PendingStep, Reply},
 };
-use crate::handle::{MigrationStep, StepError};
+use crate::{
+    handle::{MigrationStep, StepError},
+    reconcile::migration_progress::{Awaits, PendingStep, Reply},
+};
 use pointsman_core::{
-    config::{Positions, Replication, VirtualClusterConfig},
+    config::{Positions, Replication, VirtualClusterConfig, refusals},
     limits::LOGS_WAIT,
-    migration::Placements,
-    refusals,
+    log::migration::Placements,
     snapshot::Barrier,
 };
 use std::{collections::BTreeSet, future::Future, sync::Arc};

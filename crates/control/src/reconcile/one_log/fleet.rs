@@ -10,17 +10,14 @@
 //!
 //! A switch in place needs a fence here. Otherwise one instance could fetch by the old spans what another has produced by the new ones.
 
-use super::{
-    super::{chain::Chain, cluster::ClusterMonitor, publish, reconciler::Reconciler},
-    logs::ChainLogs,
-};
-use crate::state::ChainState;
+use super::super::{chain::Chain, cluster::ClusterMonitor, publish, reconciler::Reconciler};
+use crate::{reconcile::chain_logs::ChainLogs, state::ChainState};
 use pointsman_core::{
     Now,
     config::{Config, Positions, Replication},
     fleet::View,
     limits::SETTLE_WAIT,
-    one_log::{Clusters, SavedLogs},
+    log::{Clusters, SavedLogs},
 };
 
 impl Chain {

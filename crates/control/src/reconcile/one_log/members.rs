@@ -2,13 +2,12 @@
 
 use super::{
     super::{chain::Chain, cluster::ClusterMonitor, copies::Copies, reconciler::Reconciler},
-    logs::ChainLogs,
     plan::{deleted, topics},
 };
-use crate::state::State;
+use crate::{reconcile::chain_logs::ChainLogs, state::State};
 use pointsman_core::{
     Now,
-    health::Standing,
+    cluster::health::Standing,
     limits::{GROUPS_BLOCKED, LEAVE_OUT_AFTER, RETURN_WAIT},
 };
 use std::time::Duration;

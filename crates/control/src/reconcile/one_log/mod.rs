@@ -1,31 +1,22 @@
-//! Chains with `positions: one_log`: their logs, and what switches make of them. The rules are in [`pointsman_core::one_log`].
+//! Chains with `positions: one_log`: their logs, and what switches make of them. The rules are in [`pointsman_core::log`].
 
 mod fleet;
-mod kept;
-mod late;
-mod logs;
 mod members;
-mod mirroring;
 mod plan;
 mod replica;
 mod span_count;
-mod span_limit;
 mod start;
 mod switch;
-mod switched;
 
-use super::{publish, reconciler::Reconciler};
-use crate::{chain_id::ChainId, topic_offsets::NoLogs};
+use super::{chain_logs::ChainLogs, publish, reconciler::Reconciler};
+use crate::{handle::topic_offsets::NoLogs, state::chain_id::ChainId};
 pub(super) use fleet::check_others;
-pub(crate) use logs::ChainLogs;
 use pointsman_core::{
     config::{Config, Positions},
     snapshot::OneLog,
 };
 pub(super) use replica::copies_caught_up;
-pub(super) use span_limit::SpanLimit;
 pub(super) use start::restore;
-pub(crate) use switched::SwitchedLogs;
 
 impl Reconciler {
     /// A line for each chain whose logs a new configuration would drop.

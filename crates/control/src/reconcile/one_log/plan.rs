@@ -1,13 +1,10 @@
 //! What a switch of the logs needs to know of the clusters, apart from the final end offsets.
 
-use super::{
-    super::{chain::Chain, cluster::ClusterMonitor},
-    logs::ChainLogs,
-};
-use crate::clock::Clock;
+use super::super::{chain::Chain, cluster::ClusterMonitor};
+use crate::{clock::Clock, reconcile::chain_logs::ChainLogs};
 use pointsman_core::{
-    health::Standing,
-    one_log::{ChainSwitch, ClusterId, Clusters, Holding, Logs, Topics},
+    cluster::health::Standing,
+    log::{ChainSwitch, ClusterId, Clusters, Holding, Logs, Topics},
 };
 use std::{
     collections::{BTreeMap, BTreeSet},

@@ -4,16 +4,16 @@
 
 use super::super::{chain::Chain, cluster::ClusterMonitor, reconciler::Reconciler};
 use crate::{
-    chain_id::ChainId,
     clock::Clock,
-    replication::{Lag, Leaders, lag, measure},
+    state::chain_id::ChainId,
+    watch::replication::{Lag, Leaders, lag, measure},
 };
 use pointsman_core::{
     Now,
+    cluster::health::Standing,
     config::Replication,
-    health::Standing,
     limits::{CHECKPOINTS_WAIT, UNCOPIED_BOUND, UNCOPIED_INTERVAL},
-    status::Uncopied,
+    observe::status::Uncopied,
 };
 use pointsman_socket::Dialer;
 use std::{sync::Arc, time::Duration};

@@ -4,7 +4,7 @@ use super::{
     super::{chain::Chain, cluster::ClusterMonitor, reconciler::Reconciler, virtual_cluster::VirtualCluster},
     plan::exists,
 };
-use pointsman_core::{Now, limits::SPANS_INTERVAL, one_log::TopicSpans};
+use pointsman_core::{Now, limits::SPANS_INTERVAL, log::TopicSpans};
 use std::{collections::BTreeMap, sync::Arc};
 
 impl Reconciler {

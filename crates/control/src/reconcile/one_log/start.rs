@@ -4,10 +4,8 @@
 
 use super::super::copies;
 use crate::{
-    chain_id::ChainId,
     clock::Clock,
-    copies::topic,
-    state::{ChainState, State},
+    state::{ChainState, State, chain_id::ChainId, copies::topic},
 };
 use pointsman_core::{
     config::{ChainConfig, ClusterConfig, Config, Positions, Replication, StateConfig, split_cluster_name},
@@ -231,7 +229,7 @@ fn adopt(
 mod tests {
     use super::*;
     use crate::state::VirtualClusterState;
-    use pointsman_core::one_log::{ClusterId, SavedLogs};
+    use pointsman_core::log::{ClusterId, SavedLogs};
 
     /// The copy of a chain with the cluster `silent`. Its virtual cluster has the generation as its `home`.
     fn copy(id: &ChainId, generation: u64) -> State {

@@ -14,11 +14,11 @@ use super::{
     super::{chain::Chain, events::Event, publish, reconciler::Reconciler},
     members::can_switch,
     plan::{Plan, report_passed_over},
-    switched::SwitchedLogs,
 };
+use crate::reconcile::chain_logs::SwitchedLogs;
 use pointsman_core::{
     limits::{ENDS_WAIT, FENCE_WAIT, LOGS_WAIT, SETTLE_WAIT},
-    one_log::Logs,
+    log::Logs,
 };
 use std::time::Duration;
 use tokio::time::timeout;

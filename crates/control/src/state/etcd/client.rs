@@ -7,7 +7,7 @@ use bytes::Bytes;
 use pointsman_core::{
     config::{EtcdConfig, SecretSource},
     limits::{ETCD_ANSWER, ETCD_LEASE, ETCD_TIMEOUT},
-    secret::Secret,
+    support::secret::Secret,
 };
 use pointsman_socket::{Answer, Connector, HttpClient, HttpRequest, read_secret};
 use serde::de::DeserializeOwned;

@@ -28,8 +28,10 @@ use crate::{
 use pointsman_core::{
     Now,
     config::{Config, EtcdConfig},
-    fleet::{Report, View},
-    journal::{Fact, Journal},
+    fleet::{
+        Report, View,
+        facts::{Fact, Journal},
+    },
     limits::{COPY_START_WAIT, ETCD_LEASE, ETCD_RENEWAL, ETCD_TIMEOUT, MAX_STATE},
 };
 use round::Rounds;

@@ -1,16 +1,12 @@
 //! What is stored is loaded; what is damaged or impossible is refused; nothing else on the disk is touched.
 
 use super::*;
-use crate::{
-    chain_id::ChainId,
-    state::{ChainState, ClusterState, VirtualClusterState},
-};
+use crate::state::{ChainState, ClusterState, VirtualClusterState, chain_id::ChainId};
 use pointsman_core::{
-    failover::{Ended, Reason, Saved},
-    offsets::SwitchPoint,
-    one_log::{ClusterId, Clusters, Log, SavedLogs},
+    failover::{Ended, Reason, Saved, SwitchPoint},
+    log::{ClusterId, Clusters, Log, SavedLogs},
+    observe::status::{DrainStatus, SwitchStatus},
     snapshot::{Barrier, ChainIndex},
-    status::{DrainStatus, SwitchStatus},
 };
 use pointsman_testkit::process::run_dir;
 use std::{collections::BTreeMap, sync::Arc};

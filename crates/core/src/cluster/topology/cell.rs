@@ -4,7 +4,7 @@ use super::{CoordinatorKind, NodeId, Observation, Topology, merge::Doubts};
 use crate::{
     Now,
     cluster::broker_ordinals::BrokerOrdinals,
-    table::{Kind, Table, Usage},
+    support::table::{Kind, Table, Usage},
 };
 use std::{
     sync::{

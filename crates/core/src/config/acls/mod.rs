@@ -17,7 +17,7 @@ pub(crate) use read::is_principal;
 pub use read::{fault, parse};
 pub use write::written;
 
-use crate::acl::Resource;
+use crate::access::acl::Resource;
 
 /// The key of each resource.
 const RESOURCES: [(&str, Resource); 6] = [

@@ -2,7 +2,7 @@
 
 use super::RESOURCES;
 use crate::{
-    acl::{ANY, CLUSTER, Entry, Operation, Pattern, Permission, Resource},
+    access::acl::{ANY, CLUSTER, Entry, Operation, Pattern, Permission, Resource},
     config::{
         ConfigErrors,
         error::{Mark, Problems},

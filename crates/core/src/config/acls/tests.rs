@@ -2,8 +2,8 @@
 
 use super::*;
 use crate::{
-    acl::{Entry, Operation, Pattern, Permission},
-    seeded::Seeded,
+    access::acl::{Entry, Operation, Pattern, Permission},
+    support::seeded::Seeded,
 };
 use std::collections::BTreeSet;
 
@@ -121,7 +121,7 @@ impl Seeded {
         Entry {
             resource,
             pattern: self.pick(Pattern::ALL),
-            name: if cluster { crate::acl::CLUSTER.into() } else { self.name() },
+            name: if cluster { crate::access::acl::CLUSTER.into() } else { self.name() },
             principal: format!("User:{}", self.name()),
             host: self.pick(&["*", "10.0.0.7", "::1"]).into(),
             operation: self.pick(Operation::ALL),
@@ -165,14 +165,14 @@ fn any_acls_survive_their_file_and_a_listing_and_damage_is_no_panic() {
         let file = written(&entries, "");
         assert_eq!(parse(&file, "acls.yaml").as_ref(), Ok(&entries), "seed {seed}:\n{file}");
         let printed = listing(&entries);
-        let read = crate::acl::read_listing(&printed).map(BTreeSet::from_iter);
+        let read = crate::access::acl::read_listing(&printed).map(BTreeSet::from_iter);
         assert_eq!(read.as_ref(), Ok(&entries), "seed {seed}:\n{printed}");
         for _ in 0..3 {
             // What is still read can be written.
             if let Ok(other) = parse(&seeded.damaged(&file), "acls.yaml") {
                 assert_eq!(parse(&written(&other, ""), "acls.yaml"), Ok(other), "seed {seed}");
             }
-            drop(crate::acl::read_listing(&seeded.damaged(&printed)));
+            drop(crate::access::acl::read_listing(&seeded.damaged(&printed)));
         }
     }
 }

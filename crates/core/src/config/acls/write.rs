@@ -1,7 +1,7 @@
 //! Rules as text that [`parse`](super::parse) reads.
 
 use super::RESOURCES;
-use crate::acl::{ANY, Entry, Pattern, Permission};
+use crate::access::acl::{ANY, Entry, Pattern, Permission};
 use std::{collections::BTreeMap, fmt::Write};
 
 /// The rules as a file, one line for those that differ only in their operation. `before` is the file's former text: the comment at its

@@ -6,8 +6,8 @@ use crate::{
         VirtualClusterConfig,
         error::{Problems, closest},
         read::{Field, Table, cut, words},
+        refusals,
     },
-    refusals,
     routes::{ChainIndex, Routes, TopicPattern, Zoned},
 };
 use std::sync::Arc;

@@ -7,7 +7,7 @@ use super::{
 };
 use crate::{
     config::{error::Problems, read::Table},
-    renaming::Renaming,
+    routes::Renaming,
 };
 use std::{collections::BTreeMap, path::Path, sync::Arc};
 

@@ -1,13 +1,13 @@
 //! `virtual_clusters.NAME.sasl: forward`: the cluster checks the logins of clients.
 
 use crate::{
-    auth::Mechanism,
+    access::auth::Mechanism,
     config::{
         error::Problems,
         read::{Field, Table},
+        refusals::FORWARDED_PROOF,
         yaml::Value,
     },
-    refusals::FORWARDED_PROOF,
 };
 
 /// Keys that make no sense if the cluster checks logins.

@@ -10,7 +10,7 @@ use super::{
     proxy::{ProxyProtocol, read_proxy_protocol},
 };
 use crate::{
-    auth::{Mechanism, jwt::TokenRules, principal::PrincipalRules},
+    access::auth::{Mechanism, jwt::TokenRules, principal::PrincipalRules},
     config::{
         error::Problems,
         passthrough::SniNames,

@@ -5,7 +5,7 @@ use super::{
     tokens::{SOURCES, TokenSource, read_extensions, read_tokens},
 };
 use crate::{
-    auth::{Mechanism, oauthbearer::Extensions},
+    access::auth::{Mechanism, oauthbearer::Extensions},
     config::{
         error::Problems,
         read::{Field, Keys, Table, cut},

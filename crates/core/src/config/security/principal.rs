@@ -1,7 +1,7 @@
 //! `principal_from` and `principal_mapping_rules` of a virtual cluster's `tls`: the principals of client certificates.
 
 use crate::{
-    auth::principal::{CertificateName, PrincipalRules},
+    access::auth::principal::{CertificateName, PrincipalRules},
     config::{error::Problems, read::Table},
 };
 

@@ -7,7 +7,7 @@ use crate::{
         read::{Field, Keys},
         yaml::Value,
     },
-    secret::Secret,
+    support::secret::Secret,
 };
 use std::path::{Path, PathBuf};
 

@@ -1,7 +1,7 @@
 //! What `tls`, `sasl` and `authorization` mean, and what is refused.
 
 use crate::{
-    auth::{
+    access::auth::{
         Mechanism,
         principal::{CertificateName, PrincipalRules},
     },

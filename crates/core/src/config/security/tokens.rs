@@ -5,7 +5,7 @@ use super::{
     source::SecretSource,
 };
 use crate::{
-    auth::oauthbearer::{Extensions, is_extension},
+    access::auth::oauthbearer::{Extensions, is_extension},
     config::{
         error::Problems,
         read::{Field, Keys, Table},

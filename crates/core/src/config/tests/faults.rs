@@ -3,7 +3,7 @@
 mod entrance;
 
 use super::{SMALL, parse};
-use crate::refusals::{PASSTHROUGH, TRANSACTION_WITH_IDENTICAL_OFFSETS};
+use crate::config::refusals::{PASSTHROUGH, TRANSACTION_WITH_IDENTICAL_OFFSETS};
 
 /// Every fault of the text, one a line, without the name of the file.
 fn faults(text: &str) -> Vec<String> {

@@ -22,7 +22,7 @@ use super::{
     yaml::{self, Value},
     zones::read_zones,
 };
-use crate::{limits::TRAFFIC_RULES, refusals, zones::Zones};
+use crate::{config::refusals, limits::TRAFFIC_RULES, routes::zones::Zones};
 use std::{
     net::IpAddr,
     path::{Path, PathBuf},

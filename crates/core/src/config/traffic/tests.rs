@@ -1,7 +1,7 @@
 //! The keys of traffic governance: the documentation's examples, units, and faults.
 
 use super::*;
-use crate::{config::Config, seeded::Seeded};
+use crate::{config::Config, support::seeded::Seeded};
 
 fn parse(keys: &str) -> Result<TrafficConfig, String> {
     let text = format!(

@@ -1,7 +1,7 @@
 //! Credentials that are of no use, not kept secret, or lent to everybody.
 
 use crate::{
-    auth::Mechanism,
+    access::auth::Mechanism,
     config::{
         Bootstrap, ClientAuth, ClusterConfig, Config, Endpoint, JwksSource, Login, ProbeKind, SecretSource,
         StateConfig, TokenSource, VirtualClusterConfig,

@@ -8,16 +8,17 @@ use super::{
 };
 use crate::{
     Now,
-    chain::{
+    config::Replication,
+    groups::reported::Reported,
+    limits::STANDBY_TIMEOUT,
+    log::{self, ClusterId, Generation, Log, Member, Position},
+    producers::{
         holders::Identity,
         pending::{Offset, Pending},
-        reported::Reported,
     },
-    config::Replication,
-    limits::STANDBY_TIMEOUT,
-    one_log::{self, ClusterId, Generation, Log, Member, Position},
-    rules::{Context, commits, error},
+    rules::{Context, commits},
     snapshot::OneLog,
+    support::error,
 };
 use pointsman_wire::{ApiKey, value::Struct};
 use std::{iter::from_fn, sync::Arc, time::Duration};
@@ -71,7 +72,7 @@ pub(super) struct Part {
 
 #[derive(Debug)]
 pub(super) struct Plan {
-    pub(super) commit: one_log::Commit,
+    pub(super) commit: log::Commit,
     pub(super) reported: Reported,
     /// All other clusters have taken their entries.
     is_whole: bool,

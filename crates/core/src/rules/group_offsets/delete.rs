@@ -5,9 +5,10 @@
 use super::{Next, Then, call};
 use crate::{
     limits::STANDBY_TIMEOUT,
-    one_log::ClusterId,
-    rules::{Context, commits, error},
+    log::ClusterId,
+    rules::{Context, commits},
     snapshot::OneLog,
+    support::error,
 };
 use pointsman_wire::{
     ApiKey,

@@ -3,7 +3,7 @@
 use super::{Call, call};
 use crate::{
     limits::STANDBY_WAIT,
-    one_log::{ClusterId, Entry, Stamp},
+    log::{ClusterId, Entry, Stamp},
     rules::commits,
 };
 use pointsman_wire::{ApiKey, value::Struct};
@@ -43,7 +43,7 @@ pub(super) fn write<'a>(
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::one_log::Position;
+    use crate::log::Position;
 
     #[test]
     fn clients_get_their_own_metadata_back() {

@@ -9,18 +9,17 @@ use super::{
 };
 use crate::{
     Now,
-    chain::{members, reported::Reported},
     config::Replication,
+    groups::{Place, members, reported::Reported},
     limits::STANDBY_WAIT,
-    offsets::Place,
-    one_log::{ClusterId, Entry, Log, Member, Position, Standing},
+    log::{ClusterId, Entry, Log, Member, Position, Standing},
+    observe::signal::Signal,
     rules::{
         Context,
         commits::{self, fetched, indexes, is_all},
-        error,
     },
-    signal::Signal,
     snapshot::OneLog,
+    support::error,
 };
 use pointsman_wire::{ApiKey, value::Struct};
 use std::{

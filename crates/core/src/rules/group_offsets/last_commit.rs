@@ -4,8 +4,8 @@
 //! Any other group gets its commit, and its Fetch decides.
 
 use crate::{
-    offsets::{Groups, Place},
-    one_log::{ClusterId, Depth, Entry, Log, Position, Reading, Stamp},
+    groups::{Groups, Place},
+    log::{ClusterId, Depth, Entry, Log, Position, Reading, Stamp},
     snapshot::OneLog,
 };
 

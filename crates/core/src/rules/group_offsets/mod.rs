@@ -15,8 +15,8 @@
 //!  OffsetDelete
 //! ```
 //!
-//! The rules are in [`one_log`](crate::one_log). Here they meet the messages, and what is remembered of members
-//! ([`Members`](crate::chain::members::Members)).
+//! The rules are in [`one_log`](crate::log). Here they meet the messages, and what is remembered of members
+//! ([`Members`](crate::groups::members::Members)).
 
 mod commit;
 mod delete;
@@ -30,14 +30,15 @@ mod transaction;
 pub(crate) mod uncommitted;
 
 use super::{
-    Context, error,
+    Context,
     round::{Call, Next, Target, Then},
 };
 use crate::{
     Now,
-    chain::holders::Identity,
-    one_log::{ClusterId, Generation, Log},
+    log::{ClusterId, Generation, Log},
+    producers::holders::Identity,
     snapshot::OneLog,
+    support::error,
 };
 use commit::Commit;
 use pointsman_wire::{

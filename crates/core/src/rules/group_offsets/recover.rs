@@ -6,9 +6,9 @@
 use super::{Call, changed, entries, generation, name_of};
 use crate::{
     Now,
-    chain::reported::Reported,
+    groups::reported::Reported,
     limits::STANDBY_WAIT,
-    one_log::Member,
+    log::Member,
     rules::{Context, commits},
     snapshot::OneLog,
 };

@@ -5,11 +5,10 @@
 
 use crate::{
     config::Replication,
-    mirror::Resumption,
-    one_log::{Log, Position},
+    log::{Log, Position, mirror::Resumption},
+    observe::status::ResumedAt,
     rules::Context,
     snapshot::OneLog,
-    status::ResumedAt,
 };
 
 /// A group, a topic and a partition.

@@ -3,11 +3,7 @@
 //! The mesh sends one such request for each topic: see `rules/mesh/migrated_settings.rs`.
 
 use super::{Call, Next, Target, Then};
-use crate::{
-    limits::STANDBY_TIMEOUT,
-    rules::{Context, error},
-    snapshot::OneLog,
-};
+use crate::{limits::STANDBY_TIMEOUT, rules::Context, snapshot::OneLog, support::error};
 use pointsman_wire::{ApiKey, value::Struct};
 
 const TOPIC: i64 = 2;

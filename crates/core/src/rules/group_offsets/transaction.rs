@@ -6,12 +6,12 @@
 use super::{Call, Next, Then, commit::Commit};
 use crate::{
     Now,
-    chain::{
+    groups::reported::Reported,
+    limits::COMMITTED_WAIT,
+    producers::{
         holders::Identity,
         pending::{Offset, Pending},
-        reported::Reported,
     },
-    limits::COMMITTED_WAIT,
     rules::Context,
     snapshot::OneLog,
 };

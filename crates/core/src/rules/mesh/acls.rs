@@ -3,7 +3,7 @@
 //! A change that fails on one chain is reported as failed and stays on the others. It can be repeated.
 
 use super::{Answers, Asked, NO_CLUSTER, NO_ROUTE, Next, Then, keep, lists};
-use crate::{limits, rules::error, snapshot::ChainIndex};
+use crate::{limits, snapshot::ChainIndex, support::error};
 use pointsman_wire::{ApiKey, value::Struct};
 use std::collections::BTreeMap;
 

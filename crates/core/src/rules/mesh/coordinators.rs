@@ -4,9 +4,9 @@
 
 use super::{Answers, Asked, Next, Then, renewal, transactions};
 use crate::{
-    admission,
-    chain::members::{Join, Place},
-    rules::{Side, error, k10_find_coordinator},
+    groups::members::{Join, Place},
+    rules::{Side, admission, k10_find_coordinator},
+    support::error,
 };
 use pointsman_wire::value::{Struct, Value};
 

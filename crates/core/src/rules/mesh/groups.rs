@@ -1,7 +1,7 @@
 //! Administration of groups. A group exists on each cluster whose topics it reads, and tools see it once.
 
 use super::{Answers, Asked, NO_ROUTE, Next, Then, is_retriable, keep, lists, repeated::GroupEntries};
-use crate::{rules::error, snapshot::ChainIndex};
+use crate::{snapshot::ChainIndex, support::error};
 use pointsman_wire::{
     ApiKey,
     value::{Struct, Value},

@@ -2,8 +2,9 @@
 
 use super::{Answers, Asked, Next, Then, join, keep};
 use crate::{
-    rules::{Route, error, rule},
+    rules::{Route, rule},
     snapshot::ChainIndex,
+    support::error,
 };
 use pointsman_wire::value::Struct;
 use std::{cmp::Reverse, collections::HashSet};

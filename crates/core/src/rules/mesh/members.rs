@@ -11,16 +11,18 @@
 
 use super::{Answers, Asked, Call, Next, Then, by_topic_id, is_retriable, partitions_by_id};
 use crate::{
-    acl::Operation,
-    chain::members::Place,
-    limits,
-    mesh::{
-        member::{Member, Partitions},
-        subscription::{SearchError, Source},
+    access::acl::Operation,
+    groups::{
+        members::Place,
+        mesh::{
+            member::{Member, Partitions},
+            subscription::{SearchError, Source},
+        },
     },
-    rules::{Side, error},
+    limits,
+    rules::Side,
     snapshot::ChainIndex,
-    work::Work,
+    support::{error, work::Work},
 };
 use pointsman_wire::{
     ApiKey,

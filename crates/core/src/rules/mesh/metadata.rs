@@ -8,9 +8,9 @@ use super::{
 };
 use crate::{
     cluster::topology::{Topic, Topology},
-    mesh::topic_lists::TopicList,
-    rules::{Context, Side, View, Views, error, k03_metadata},
-    snapshot::ChainIndex,
+    rules::{Context, Side, View, Views, k03_metadata},
+    snapshot::{ChainIndex, topic_lists::TopicList},
+    support::error,
 };
 use pointsman_wire::{
     error::EncodeError,

@@ -6,13 +6,13 @@ use super::{
     uncommitted,
 };
 use crate::{
-    migration::{Committed, Placement},
-    one_log::{ClusterId, Position},
-    rules::{
-        commits::{self, ONE_GROUP, groups, is_all},
-        error,
+    log::{
+        ClusterId, Position,
+        migration::{Committed, Placement},
     },
+    rules::commits::{self, ONE_GROUP, groups, is_all},
     snapshot::Migrated,
+    support::error,
 };
 use pointsman_wire::{
     ApiKey,

@@ -7,8 +7,10 @@ use super::{
     table::{Begin, answered},
 };
 use crate::{
-    admission::error::POLICY_VIOLATION, migration::Placement, one_log::ClusterId, rules::error,
+    log::{ClusterId, migration::Placement},
+    rules::admission::error::POLICY_VIOLATION,
     snapshot::Migrated,
+    support::error,
 };
 use pointsman_wire::{ApiKey, value::Struct};
 use std::sync::Arc;

@@ -27,19 +27,20 @@ pub(crate) use table::{Way, way};
 
 use crate::{
     Now,
-    acl::{Operation, Resource, Rights},
+    access::acl::{Operation, Resource, Rights},
     cluster::topology::{Slots, Topology},
-    limits::MESH_CALL,
-    mesh::{
+    groups::mesh::{
         MeshState,
         member::{Member, Partitions},
     },
-    one_log::ClusterId,
+    limits::MESH_CALL,
+    log::ClusterId,
     rules::{
-        Side, error,
+        Side,
         round::{Answers, Call, Hints, Next, Target, Then},
     },
     snapshot::{ChainIndex, Migrated, VirtualCluster},
+    support::error,
 };
 use pointsman_wire::{
     ApiKey,
@@ -150,7 +151,7 @@ impl Asked {
 
     /// Whether clients may see a topic of a cluster in this chain.
     fn shows(&self, chain: ChainIndex, topic: &str) -> bool {
-        !crate::reserved::is_topic(topic) && self.virtual_cluster.chain_of(topic) == Some(chain)
+        !crate::access::reserved::is_topic(topic) && self.virtual_cluster.chain_of(topic) == Some(chain)
     }
 
     /// Whether the offsets that groups have on a chain count for a topic: it is there, or was migrated from there.

@@ -16,14 +16,14 @@ use super::{
     repeated::GroupEntries,
 };
 use crate::{
-    mesh::member::{self, Committer},
+    groups::mesh::member::{self, Committer},
+    observe::signal::Signal,
     rules::{
         Side,
         commits::{self, ONE_GROUP, failed, is_all, refusal, retry, without_member},
-        error,
     },
-    signal::Signal,
     snapshot::ChainIndex,
+    support::error,
 };
 use pointsman_wire::{
     ApiKey,

@@ -1,11 +1,7 @@
 //! Administration of topics and other resources: each part of a request goes to its chain, and what fails there fails alone.
 
 use super::{Answers, Asked, NO_CLUSTER, NO_ROUTE, Next, Then, is_retriable, join, keep, lists};
-use crate::{
-    cluster::topology::Topic,
-    rules::{Side, error},
-    snapshot::ChainIndex,
-};
+use crate::{cluster::topology::Topic, rules::Side, snapshot::ChainIndex, support::error};
 use pointsman_wire::value::{Struct, Value};
 use std::{collections::BTreeMap, sync::Arc};
 

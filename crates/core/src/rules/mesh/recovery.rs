@@ -8,11 +8,14 @@ use super::{
     table::{Begin, answered},
 };
 use crate::{
-    chain::members::{Place, Standing},
-    mesh::member::{Member, Partitions},
-    one_log::ClusterId,
-    rules::{Side, commits, error},
+    groups::{
+        members::{Place, Standing},
+        mesh::member::{Member, Partitions},
+    },
+    log::ClusterId,
+    rules::{Side, commits},
     snapshot::ChainIndex,
+    support::error,
 };
 use pointsman_wire::{
     ApiKey,

@@ -5,8 +5,8 @@
 
 use super::{Answers, Asked, Next, Then};
 use crate::{
-    acl::Operation,
-    mesh::idle_offsets::{Offsets, Partition},
+    access::acl::Operation,
+    groups::mesh::idle_offsets::{Offsets, Partition},
     rules::commits::{self, ONE_GROUP},
     snapshot::ChainIndex,
 };

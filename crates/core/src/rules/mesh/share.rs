@@ -2,7 +2,9 @@
 //! partitions. A chain that loses its session gets a new one, and the others keep theirs with the records that they have acquired.
 
 use super::{Answers, Asked, Call, Next, Then, by_topic_id, join, partitions_by_id};
-use crate::{acl::Rights, limits, mesh::member::Partitions, rules::error, snapshot::ChainIndex};
+use crate::{
+    access::acl::Rights, groups::mesh::member::Partitions, limits, snapshot::ChainIndex, support::error,
+};
 use pointsman_wire::{
     ApiKey,
     value::{Struct, Value},

@@ -1,5 +1,5 @@
 //! Transactions: each is one chain's, whichever its first partition is on. A producer that has had its id from another chain gets one there
-//! without noticing it, as after a switch (`chain/holders.rs`).
+//! without noticing it, as after a switch (`producers/holders.rs`).
 //!
 //! AddOffsetsToTxn names no topic. If it begins a transaction, it is answered here, and sent when TxnOffsetCommit has named the chain.
 
@@ -12,14 +12,14 @@ use super::{
     renewal,
 };
 use crate::{
-    chain::{holders::Identity, producer_ids::ProducerIds},
+    observe::signal::Signal,
+    producers::{holders::Identity, producer_ids::ProducerIds},
     rules::{
         commits::{failed, without_member},
-        error,
         transactions::{self, PRODUCER_FENCED, UNKNOWN_PRODUCER_ID},
     },
-    signal::Signal,
     snapshot::ChainIndex,
+    support::error,
 };
 use pointsman_wire::{
     ApiKey,

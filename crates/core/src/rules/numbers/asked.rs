@@ -1,6 +1,6 @@
 //! What a request asks of a log that lies on several clusters.
 
-use crate::one_log::{ClusterId, Clusters, Log, Section};
+use crate::log::{ClusterId, Clusters, Log, Section};
 use smallvec::SmallVec;
 
 /// ListOffsets: the end of the log.

@@ -4,7 +4,7 @@ use super::{
     request::read_i64,
     response::{Place, base_offset},
 };
-use crate::{one_log::Section, rules::request::Scan};
+use crate::{log::Section, rules::request::Scan};
 use pointsman_wire::{
     ApiKey,
     batch::{BatchEvent, BatchHeader, Batches},

@@ -2,8 +2,7 @@
 
 use super::{Asked, response::Place};
 use crate::{
-    migration::Placement,
-    one_log::ClusterId,
+    log::{ClusterId, migration::Placement},
     rules::{Partitions, request::Scan},
     snapshot::Migrated,
 };

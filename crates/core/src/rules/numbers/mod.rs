@@ -1,4 +1,4 @@
-//! Offsets in frames: clients see the numbers of [`one_log`](crate::one_log), brokers know offsets.
+//! Offsets in frames: clients see the numbers of [`one_log`](crate::log), brokers know offsets.
 //!
 //! [`request`] finds out what each partition of a request asks, before it is routed: see [`Asked`]. [`response`] replaces the offsets of an
 //! answer, whose identifiers are virtual already. Both keep the length of everything, so that large answers can pass while they arrive. Only

@@ -6,10 +6,11 @@ use super::{
 };
 use crate::{
     Now,
-    offsets::LogOffsets,
-    one_log::{ClusterId, Log, Position, Section},
-    rules::{Context, error, request::Scan},
+    cluster::LogOffsets,
+    log::{ClusterId, Log, Position, Section},
+    rules::{Context, request::Scan},
     snapshot::OneLog,
+    support::error,
 };
 use pointsman_wire::{
     ApiKey,

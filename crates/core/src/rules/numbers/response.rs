@@ -7,7 +7,7 @@ use super::{
     request::read_i64,
 };
 use crate::{
-    one_log::Section,
+    log::Section,
     rules::{
         Context,
         acknowledgement::{OFFSETS, PARTITION, TOPIC_IDS, Topic, Topics},

@@ -2,7 +2,7 @@
 
 use super::{Marker, Scanner, TopicRef, read_i32};
 use crate::{
-    chain::holders::Identity,
+    producers::holders::Identity,
     rules::{Context, transactions},
 };
 use pointsman_wire::{

@@ -1,6 +1,10 @@
 //! Counts failed logins, and notes them and denied requests for the audit log.
 
-use crate::{acl::USER, audit::Refused, session::Session, traffic::label};
+use crate::{
+    access::{acl::USER, audit::Refused},
+    session::Session,
+    traffic::label,
+};
 use std::{fmt, sync::Arc};
 
 impl Session {

@@ -8,15 +8,14 @@
 
 use crate::{
     Now,
-    auth::{
+    access::auth::{
         Mechanism, Refusal,
         client::{Credentials, OnBehalf},
         jwt::TokenFault,
         login::{Identity, Login, Outcome, Realm},
     },
-    clients::Presence,
     limits,
-    metrics::CloseReason,
+    observe::{clients::Presence, metrics::CloseReason},
     session::{Close, ExchangeId, Output, Session, access::forward::Shown, pipeline::exchange::State},
 };
 use bytes::{Bytes, BytesMut};
@@ -80,7 +79,7 @@ struct Early {
     id: ExchangeId,
     login: Login,
     message: Bytes,
-    /// [`KeysCell::attempts`](crate::auth::keys::KeysCell::attempts) when it came.
+    /// [`KeysCell::attempts`](crate::access::auth::keys::KeysCell::attempts) when it came.
     attempts: u64,
     until: Now,
 }

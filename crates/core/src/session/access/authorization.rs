@@ -8,12 +8,14 @@
 //! The judgement itself is in [`admission`]. A client that may do everything is judged only if it names something reserved.
 
 use crate::{
-    acl::{ANONYMOUS, AclsCell, Denial, Rights, USER},
-    admission::{self, Amendment, Guard, Ruling, screen},
-    metrics::CloseReason,
-    reserved,
+    access::{
+        acl::{ANONYMOUS, AclsCell, Denial, Rights, USER},
+        reserved,
+    },
+    observe::metrics::CloseReason,
     rules::{
         Side,
+        admission::{self, Amendment, Guard, Ruling, screen},
         request::{self, TopicRef},
     },
     session::{
@@ -23,7 +25,7 @@ use crate::{
         stages::{Form, Request, Stop, Verdict, Whole},
     },
     snapshot::VirtualCluster,
-    work::Work,
+    support::work::Work,
 };
 use bytes::{Bytes, BytesMut};
 use pointsman_wire::{

@@ -7,8 +7,8 @@
 
 use crate::{
     Now,
-    auth::{client::Credentials, login::Identity},
-    metrics::CloseReason,
+    access::auth::{client::Credentials, login::Identity},
+    observe::metrics::CloseReason,
     rules::Side,
     session::{
         ExchangeId, Output, Peer, Session,

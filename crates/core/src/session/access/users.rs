@@ -1,14 +1,14 @@
 //! Users managed by clients, where Pointsman keeps them: `kafka-configs.sh --entity-type users`.
 
 use crate::{
-    auth::manage::{self, UsersRequest},
-    rules::error,
+    access::auth::manage::{self, UsersRequest},
     session::{
         Session,
         access::authorization::decoded,
         pipeline::exchange::State,
         stages::{Request, Stop, Verdict, Whole},
     },
+    support::error,
 };
 use std::mem::take;
 

@@ -4,8 +4,8 @@
 //! The error may come from a broker or from Pointsman. Other libraries without a name retry NOT_COORDINATOR too.
 
 use crate::{
-    rules::error,
     session::pipeline::exchange::{Exchange, State},
+    support::error,
 };
 use pointsman_wire::value;
 

@@ -6,11 +6,11 @@
 //! restores the generation in SyncGroup, and refuses heartbeats and commits that have it. The next JoinGroup returns a plain one.
 
 use crate::{
-    rules::error,
     session::{
         ExchangeId, Session,
         stages::{Request, Verdict, Whole},
     },
+    support::error,
 };
 use bytes::BytesMut;
 use pointsman_wire::{

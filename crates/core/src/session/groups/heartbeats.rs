@@ -17,10 +17,11 @@
 
 use crate::{
     Now,
-    chain::members::{Join, Place, Step},
+    groups::members::{Join, Place, Step},
     limits::REJOIN_DELAY,
-    rules::{Side, error, request::Scan},
+    rules::{Side, request::Scan},
     session::{ExchangeId, Session, pipeline::exchange::Exchange},
+    support::error,
 };
 use pointsman_wire::{
     ApiKey,

@@ -1,4 +1,4 @@
-//! With one log: members of a former process that the stored state does not list (`chain/members/inherited.rs`).
+//! With one log: members of a former process that the stored state does not list (`groups/members/inherited.rs`).
 //!
 //! A group would wait for each of them until its session times out. So for some time after a restart, sessions look for them:
 //!
@@ -14,13 +14,14 @@
 
 use super::heartbeats::{SOON_MS, code_for};
 use crate::{
-    chain::members::{Place, inherited::SavedMember},
-    rules::{Side, error},
+    groups::members::{Place, inherited::SavedMember},
+    rules::Side,
     session::{
         ExchangeId, Output, Peer, Session,
         links::{Described, Purpose},
     },
     snapshot::Term,
+    support::error,
 };
 use bytes::{Bytes, BytesMut};
 use pointsman_wire::{

@@ -3,10 +3,11 @@
 use super::heartbeats;
 use crate::{
     Now,
-    chain::members::{Join, Place, StaleMember},
-    rules::{Side, error, request::Scan},
+    groups::members::{Join, Place, StaleMember},
+    rules::{Side, request::Scan},
     session::{ExchangeId, Output, Peer, Session, links::Purpose, pipeline::exchange::Exchange},
     snapshot::Term,
+    support::error,
 };
 use bytes::BytesMut;
 use pointsman_wire::{

@@ -10,8 +10,8 @@
 use super::same_member::asks_for_id;
 use crate::{
     limits::PENDING_ID_MS,
-    rules::error,
     session::{ExchangeId, Session, refuse},
+    support::error,
 };
 use bytes::BytesMut;
 use pointsman_wire::{

@@ -2,10 +2,10 @@
 //! its start position on this one.
 
 use crate::{
-    offsets::{self, Presence, Stay},
+    groups::{self, Presence, Stay},
+    observe::signal::Moved,
     rules::{Context, Partitions, group_offsets::uncommitted, k23_offset_for_leader_epoch, request::Scan},
     session::{pipeline::exchange::Exchange, refuse, split::merge::Answer},
-    signal::Moved,
     snapshot::Chain,
 };
 use pointsman_wire::{
@@ -137,7 +137,7 @@ fn beginning(group: &str, topic: &str, partition: i32, cx: &Context<'_>) -> Opti
     } else {
         Presence::Absent
     };
-    offsets::beginning(groups, *positions, &stay, (group, presence), topic, partition)
+    groups::beginning(groups, *positions, &stay, (group, presence), topic, partition)
         .or_else(|| uncommitted::of_running(group, (topic, partition), cx))
 }
 

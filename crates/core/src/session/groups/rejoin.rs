@@ -24,13 +24,14 @@
 //! MEMBER_ID_REQUIRED for a request that had an id.
 
 use crate::{
-    chain::members::{Place, Standing},
-    rules::{Fail, Side, error, k11_join_group, request::Scan},
+    groups::members::{Place, Standing},
+    rules::{Fail, Side, k11_join_group, request::Scan},
     session::{
         ExchangeId, Session, refuse,
         split::parts,
         stages::{Request, Stop, Verdict, Whole},
     },
+    support::error,
 };
 use bytes::BytesMut;
 use pointsman_wire::{

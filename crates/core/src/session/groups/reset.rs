@@ -1,12 +1,13 @@
-//! The two checks that keep members from undoing an [offset reset](crate::reset).
+//! The two checks that keep members from undoing an [offset reset](crate::groups::reset).
 
 use crate::{
     Now, limits,
-    rules::{Fail, Side, error},
+    rules::{Fail, Side},
     session::{
         Session, refuse,
         stages::{Request, Stop, Verdict, Whole},
     },
+    support::error,
 };
 use pointsman_wire::{ApiKey, value::Struct};
 

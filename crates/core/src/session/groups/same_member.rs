@@ -9,9 +9,10 @@
 //! Before the first switch of a chain nothing of this happens, and never to static members: they replace themselves.
 
 use crate::{
-    rules::{Side, error},
+    rules::Side,
     session::{ExchangeId, Session, pipeline::exchange::Exchange, refuse, route::Target},
     snapshot::Term,
+    support::error,
 };
 use pointsman_wire::{ApiKey, value::Struct};
 

@@ -1,18 +1,18 @@
-//! Fetch and ListOffsets of a client id that is being [reset](crate::reset::Seeks).
+//! Fetch and ListOffsets of a client id that is being [reset](crate::groups::reset::Seeks).
 //!
 //! This works on requests as the client sent them, before a mesh splits them. So its offsets are those that clients see.
 
 use crate::{
     Now,
-    acl::{Operation, Resource, Rights},
-    admission::{Amendment, Ruling},
-    reset::{Listed, SeeksByPartition},
-    rules::error,
+    access::acl::{Operation, Resource, Rights},
+    groups::reset::{Listed, SeeksByPartition},
+    rules::admission::{Amendment, Ruling},
     session::{
         Session,
         stages::{Request, Verdict, Whole},
     },
     snapshot::VirtualCluster,
+    support::error,
 };
 use bytes::Bytes;
 use pointsman_wire::{

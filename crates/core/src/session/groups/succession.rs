@@ -15,13 +15,14 @@
 
 use crate::{
     Now,
-    chain::members::Round,
-    rules::{Side, error, k11_join_group, request::Scan},
+    groups::members::Round,
+    rules::{Side, k11_join_group, request::Scan},
     session::{
         ExchangeId, Output, Peer, Session,
         pipeline::exchange::Exchange,
         refuse::{self, Cause},
     },
+    support::error,
 };
 use bytes::{Bytes, BytesMut};
 use pointsman_wire::{

@@ -4,8 +4,8 @@
 //! The partition's name is not looked at. Other libraries read the error of the response first.
 
 use crate::{
-    rules::error,
     session::pipeline::exchange::{Exchange, State},
+    support::error,
 };
 use pointsman_wire::value::{self, Struct};
 use std::ops::RangeInclusive;

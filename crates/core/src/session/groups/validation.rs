@@ -9,11 +9,12 @@
 //! After a failover nobody waits: records matter more than the notice.
 
 use crate::{
-    rules::{Side, error},
+    rules::Side,
     session::{
         Session,
         stages::{Request, Verdict, Whole},
     },
+    support::error,
 };
 use pointsman_wire::header;
 

@@ -3,7 +3,7 @@
 //!
 //! Clients would back off after an error: Java for 100 ms to 1 s, and franz-go for 250 ms or until its next metadata refresh. The
 //! request waits in front of the branches, because its chain is not known yet. No later request of the connection is read meanwhile.
-//! [`Holders::wait`](crate::chain::holders::Holders::wait) says why that does not hold up the migration.
+//! [`Holders::wait`](crate::producers::holders::Holders::wait) says why that does not hold up the migration.
 
 use super::{
     partitions::{text, topic_id},
@@ -11,9 +11,9 @@ use super::{
 };
 use crate::{
     Now,
-    acl::{Operation, Resource},
-    chain::{holders::Wait, producer_ids::ProducerIds},
+    access::acl::{Operation, Resource},
     limits,
+    producers::{holders::Wait, producer_ids::ProducerIds},
     rules::transactions,
     session::{
         ExchangeId, Output, Session,

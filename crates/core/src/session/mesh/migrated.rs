@@ -4,12 +4,12 @@
 use super::{branch_of, peer_of};
 use crate::{
     Now,
-    acl::{Operation, Resource},
-    admission::error::POLICY_VIOLATION,
+    access::acl::{Operation, Resource},
     cluster::topology::Topology,
-    one_log::ClusterId,
+    log::ClusterId,
     rules::{
-        Context, Partitions, Side, View, error,
+        Context, Partitions, Side, View,
+        admission::error::POLICY_VIOLATION,
         numbers::{self, Asked, cut::Cut},
         request::Scan,
     },
@@ -21,6 +21,7 @@ use crate::{
         stages::{Form, Hold, Request},
     },
     snapshot::{Barrier, ChainIndex, Migrated, VirtualCluster},
+    support::error,
 };
 use bytes::BytesMut;
 use pointsman_wire::{ApiKey, error::DecodeError};

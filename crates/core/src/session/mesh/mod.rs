@@ -26,15 +26,16 @@ use super::{
     split::{answers, merge::Answer},
 };
 use crate::{
-    Now, admission,
-    metrics::CloseReason,
+    Now,
+    observe::metrics::CloseReason,
     rules::{
-        Route, Side, error,
+        Route, Side, admission,
         mesh::{self, Asked, ShareCell, Way},
         round::{Hints, Next},
         side,
     },
     snapshot::{ChainIndex, VirtualCluster},
+    support::error,
 };
 use bytes::{Bytes, BytesMut};
 use pointsman_wire::{

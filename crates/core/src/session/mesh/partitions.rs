@@ -4,11 +4,12 @@ use super::peer_of;
 use crate::{
     Now,
     rules::{
-        Partitions, View, error,
+        Partitions, View,
         request::{self, PartitionRef, Scan, TopicRef},
     },
     session::{Close, ExchangeId, Output, Session, output::bad_request, split::Split},
     snapshot::{ChainIndex, VirtualCluster},
+    support::error,
 };
 use bytes::BytesMut;
 use pointsman_wire::{

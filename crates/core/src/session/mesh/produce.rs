@@ -3,15 +3,14 @@
 
 use super::{Branch, Mesh, Request, branch_of, partitions::unknown, peer_of};
 use crate::{
-    Now,
-    chain::producer_ids::ProducerIds,
-    limits,
-    rules::error,
+    Now, limits,
+    observe::signal::Signal,
+    producers::producer_ids::ProducerIds,
     session::{
         ExchangeId, Output, Peer, Session,
         stream::produce::{Body, Incoming},
     },
-    signal::Signal,
+    support::error,
 };
 use bytes::Bytes;
 use pointsman_wire::ApiKey;

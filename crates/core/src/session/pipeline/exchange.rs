@@ -2,15 +2,17 @@
 
 use crate::{
     Now,
-    admission::{Amendment, Late},
-    chain::Peer,
+    cluster::Peer,
     limits,
     rules::{
-        Context, Route, Rule, Side, k32_describe_configs,
+        Context, Route, Rule, Side,
+        admission::Amendment,
+        k32_describe_configs,
         request::Scan,
         round::{Answers, Then},
     },
     session::split::merge::Answer,
+    support::work::Late,
 };
 use bytes::{Bytes, BytesMut};
 use pointsman_wire::{

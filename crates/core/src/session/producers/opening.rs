@@ -1,4 +1,4 @@
-//! Finds the [opening batches](crate::chain::openings) among those of a connection.
+//! Finds the [opening batches](crate::producers::openings) among those of a connection.
 //!
 //! After a switch or a migration a producer continues its sequence numbers under an id that the cluster has never seen. Its first batch for
 //! each partition on a connection waits for a [`Lookup`] at the leader, and so does a resent one. Batches that follow it need none.
@@ -9,13 +9,12 @@
 mod lookup;
 
 use crate::{
-    Now,
-    chain::{
+    Now, limits,
+    producers::{
         openings::opening_id,
         order_guard::{Producer, WATCH, precedes},
     },
-    limits,
-    rules::{Context, error},
+    rules::Context,
     session::{
         ExchangeId, Output, Peer, Session,
         links::{Purpose, Question},
@@ -23,6 +22,7 @@ use crate::{
         stages::{Form, Hold, Request},
     },
     snapshot::Chain,
+    support::error,
 };
 use bytes::Bytes;
 use lookup::{Candidate, Lookup, Place};

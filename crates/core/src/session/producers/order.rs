@@ -2,9 +2,9 @@
 
 use crate::{
     Now,
-    chain::order_guard::{OrderGuard, Producer, Way},
     cluster::topology::Topology,
-    rules::{Context, Side, error, request::Scan, response::Translated},
+    producers::order_guard::{OrderGuard, Producer, Way},
+    rules::{Context, Side, request::Scan, response::Translated},
     session::{
         ExchangeId, Session,
         pipeline::exchange::Exchange,
@@ -12,6 +12,7 @@ use crate::{
         split::{layout::Key, merge::Spots},
         stages::{Form, Hold, Request, Verdict},
     },
+    support::error,
 };
 use bytes::Bytes;
 use pointsman_wire::{ApiKey, error::DecodeError, value};

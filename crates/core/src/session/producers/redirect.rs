@@ -8,7 +8,7 @@
 use crate::{
     Now, limits,
     rules::{
-        Context, error,
+        Context,
         request::{Leader, PartitionRef, Scan},
     },
     session::{
@@ -17,6 +17,7 @@ use crate::{
         refuse::current_leader,
         stages::{Form, Hold, Request},
     },
+    support::error,
 };
 use std::{collections::BTreeSet, num::NonZero, sync::Arc};
 

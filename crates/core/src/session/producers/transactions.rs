@@ -6,9 +6,9 @@
 
 use crate::{
     Now,
-    chain::holders::{Identity, Next},
     cluster::topology::CoordinatorKind,
-    metrics::CloseReason,
+    observe::{metrics::CloseReason, signal::Signal},
+    producers::holders::{Identity, Next},
     rules::{
         self, Fail, Side,
         request::PartitionRef,
@@ -21,7 +21,7 @@ use crate::{
         refuse,
         stages::{Form, Request, Stop, Verdict, Whole},
     },
-    signal::Signal,
+    support::error,
 };
 use bytes::BytesMut;
 use pointsman_wire::{
@@ -152,7 +152,7 @@ impl Session {
     fn batch_error(&self, code: i16, version: i16) -> i16 {
         let gets_hint = self.client.quirks.needs_leader_hint(version);
         if gets_hint && code == transactions::later(ApiKey::PRODUCE) {
-            rules::error::NOT_LEADER_OR_FOLLOWER
+            error::NOT_LEADER_OR_FOLLOWER
         } else {
             code
         }
@@ -191,7 +191,7 @@ impl Session {
             && self.virtual_cluster.migrated().is_some()
             && commits.holders.is_replaced(producer)
         {
-            return Err(rules::error::INVALID_PRODUCER_EPOCH);
+            return Err(error::INVALID_PRODUCER_EPOCH);
         }
         match commits.holders.next(producer, ids.term(), foreign, begins, now) {
             Next::Pass => {

@@ -2,13 +2,15 @@
 //! and what would mix the two clusters is kept apart.
 
 use crate::{
-    offsets::{Groups, Readers},
-    rules::{Context, Side, error, request::PartitionRef},
+    failover::Readers,
+    groups::Groups,
+    rules::{Context, Side, request::PartitionRef},
     session::{
         ExchangeId, Peer, Session,
         pipeline::exchange::Exchange,
         stages::{Request, Stop, Verdict, Whole},
     },
+    support::error,
 };
 use pointsman_wire::{ApiKey, cursor::Kind, edit::walk, header, value::Struct};
 

@@ -2,8 +2,9 @@
 
 use crate::{
     limits,
-    rules::{Context, error},
+    rules::Context,
     session::{ExchangeId, Peer, Session, pipeline::exchange::Exchange, route::Target},
+    support::error,
 };
 use bytes::BytesMut;
 use pointsman_wire::{ApiKey, header, value::Struct};

@@ -2,8 +2,9 @@
 
 use crate::{
     Now,
+    observe::signal::Signal,
     rules::{
-        Context, Partitions, View, error,
+        Context, Partitions, View,
         numbers::{self, Asked, cut::Cut},
         request::{PartitionRef, Scan, TopicRef},
     },
@@ -15,8 +16,8 @@ use crate::{
         split::{Split, merge::Answer},
         stages::{Form, Hold, Request, Verdict, Whole},
     },
-    signal::Signal,
     snapshot::VirtualCluster,
+    support::error,
 };
 use pointsman_wire::{
     ApiKey,

@@ -7,7 +7,7 @@ mod share;
 mod topic_ids;
 
 use super::{Peer, traffic::followers::Followers};
-use crate::{offsets::Reading, rules::numbers::request::Reader};
+use crate::{failover::Reading, rules::numbers::request::Reader};
 use share::ShareSession;
 use std::collections::VecDeque;
 

@@ -13,13 +13,14 @@
 use crate::{
     Now, limits,
     rules::{
-        Context, Partitions, Route, error,
+        Context, Partitions, Route,
         request::{PartitionRef, Scan, TopicRef},
     },
     session::{
         ExchangeId, Output, Peer, Session, complete::body_at, output::bad_request, pipeline::exchange::Part,
         refuse, split::parts,
     },
+    support::error,
 };
 use bytes::BytesMut;
 use pointsman_wire::{

@@ -6,7 +6,7 @@ use super::{
 };
 use crate::{
     Now,
-    metrics::CloseReason,
+    observe::metrics::CloseReason,
     rules::{
         Fail, Route, Side, View,
         numbers::{Asked, combine::combine},

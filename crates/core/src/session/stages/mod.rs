@@ -18,9 +18,9 @@ pub(crate) use request::{Form, Hold, Request, Stop, Streamed, Verdict, Whole};
 
 use super::{Close, Session};
 use crate::{
-    Now, admission,
-    metrics::CloseReason,
-    rules::{self, Context, Rule},
+    Now,
+    observe::metrics::CloseReason,
+    rules::{self, Context, Rule, admission},
 };
 use pointsman_wire::{ApiKey as Key, tables};
 use request::{Apis, Collected};

@@ -1,10 +1,9 @@
 //! A request as stages see it, in its two forms, and how a stage ends its way.
 
 use crate::{
-    Now,
-    chain::openings,
-    limits,
-    metrics::CloseReason,
+    Now, limits,
+    observe::metrics::CloseReason,
+    producers::openings,
     rules::{
         Context,
         request::{self, Scan, ScanError},

@@ -2,7 +2,7 @@
 
 use crate::{
     Now,
-    metrics::CloseReason,
+    observe::metrics::CloseReason,
     rules::{Context, Route},
     session::{
         Close, ExchangeId, Session,

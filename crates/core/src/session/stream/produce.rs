@@ -10,9 +10,9 @@
 
 use crate::{
     Now,
-    chain::openings,
     cluster::topology::Topic,
     limits,
+    producers::openings,
     rules::{
         Context, Partitions, Route, Side, View,
         request::{self, PartitionRef, Scan, TopicRef},

@@ -4,7 +4,7 @@ use crate::{
     Now,
     cluster::topology::Topic,
     rules::{
-        Context, Side, View, error,
+        Context, Side, View,
         request::{Scan, TopicRef},
     },
     session::{
@@ -15,6 +15,7 @@ use crate::{
         stages::{Form, Hold, Request, Stop, Streamed},
         stream::produce::{Body, Incoming},
     },
+    support::error,
 };
 use bytes::Bytes;
 use pointsman_wire::{

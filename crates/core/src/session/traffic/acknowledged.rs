@@ -7,10 +7,12 @@ use super::{
 };
 use crate::{
     Now,
-    admission::{Amendment, error::POLICY_VIOLATION},
     config::traffic::Flow,
     limits,
-    rules::request::Scan,
+    rules::{
+        admission::{Amendment, error::POLICY_VIOLATION},
+        request::Scan,
+    },
     session::{
         ExchangeId,
         pipeline::exchange::{Exchange, State},

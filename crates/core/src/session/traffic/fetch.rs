@@ -11,14 +11,14 @@ use super::{
 };
 use crate::{
     Now,
-    admission::Ruling,
     config::traffic::{Flow, Quantity},
     limits,
-    rules::error,
+    rules::admission::Ruling,
     session::{
         Session,
         stages::{Request, Stop, Verdict, Whole},
     },
+    support::error,
     traffic::usage::Measure,
 };
 use bytes::Bytes;

@@ -3,12 +3,7 @@
 //! The client believes that it reads from the leader. So it sees no preferred replica, and no error of a follower: it would reset its
 //! position at OFFSET_OUT_OF_RANGE of a replica that only lags.
 
-use crate::{
-    Now,
-    chain::Peer,
-    limits,
-    rules::{Context, error},
-};
+use crate::{Now, cluster::Peer, limits, rules::Context, support::error};
 use foldhash::HashMap;
 use pointsman_wire::{
     cursor::{Event, Kind},

@@ -26,7 +26,7 @@ use super::{
     },
     stages::{Form, Request, Stop, Verdict},
 };
-use crate::{Now, limits, metrics::CloseReason};
+use crate::{Now, limits, observe::metrics::CloseReason};
 use bytes::BytesMut;
 use pointsman_wire::{ApiKey, edit::walk_mut, header};
 use std::time::Duration;

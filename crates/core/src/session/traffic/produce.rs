@@ -12,13 +12,12 @@ use super::{
 };
 use crate::{
     Now,
-    admission::error::{POLICY_VIOLATION, UNKNOWN_TOPIC_ID},
-    chain::order_guard::Producer,
     config::traffic::{Flow, Quantity},
     limits,
-    metrics::CloseReason,
+    observe::metrics::CloseReason,
+    producers::order_guard::Producer,
     rules::{
-        error::NOT_LEADER_OR_FOLLOWER,
+        admission::error::{POLICY_VIOLATION, UNKNOWN_TOPIC_ID},
         request::{PartitionRef, Scan},
     },
     session::{
@@ -28,6 +27,7 @@ use crate::{
         stages::{Form, Hold, Request},
         stream::produce::Incoming,
     },
+    support::error::NOT_LEADER_OR_FOLLOWER,
 };
 use bytes::Buf;
 use std::{num::NonZero, ops::Range, sync::Arc, time::Duration};

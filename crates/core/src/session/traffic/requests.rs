@@ -2,17 +2,20 @@
 
 use super::topics::Scope;
 use crate::{
-    admission::{
-        self, Ruling,
-        policies::{Policies, concerns},
-    },
-    audit::QuotaChange,
+    access::audit::QuotaChange,
     config::traffic::{Limit, Policy},
-    rules::{error, k11_join_group::subscribed_topics},
+    rules::{
+        admission::{
+            self, Ruling,
+            policies::{Policies, concerns},
+        },
+        k11_join_group::subscribed_topics,
+    },
     session::{
         Session,
         stages::{Form, Request, Verdict, Whole},
     },
+    support::error,
     traffic::{client_quotas, label},
 };
 use pointsman_wire::{ApiKey, cursor::Kind, edit::walk, schema::Entity};

@@ -5,7 +5,7 @@ use crate::{
         complete::body_at,
         pipeline::exchange::{Exchange, State},
     },
-    topic_ids::TopicIds,
+    snapshot::topic_ids::TopicIds,
 };
 use pointsman_wire::{
     ApiKey,

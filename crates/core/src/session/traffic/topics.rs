@@ -8,14 +8,14 @@ use super::{
 };
 use crate::{
     Now,
-    chain::order_guard::Producer,
     cluster::NodeId,
     config::{
         split_cluster_name,
         traffic::{Flow, Quantity},
     },
     limits,
-    one_log::OPEN,
+    log::OPEN,
+    producers::order_guard::Producer,
     rules::{Side, View, Views},
     session::mesh::Mesh,
     snapshot::VirtualCluster,

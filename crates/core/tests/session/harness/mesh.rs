@@ -2,11 +2,13 @@
 
 use super::{Rig, filled, first, taking_over, virtual_cluster};
 use pointsman_core::{
-    acl::AclsCell,
-    auth::login::{Realm, RealmCell},
+    access::{
+        acl::AclsCell,
+        auth::login::{Realm, RealmCell},
+    },
     cluster::Cluster,
     config::Address,
-    migration::Placements,
+    log::migration::Placements,
     routes::Routes,
     rules,
     session::{Output, Session},

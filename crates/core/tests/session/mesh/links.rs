@@ -11,7 +11,7 @@ use crate::{
 use bytes::BytesMut;
 use pointsman_core::{
     cluster::topology::CoordinatorKind::Group,
-    one_log::{Clusters, Logs},
+    log::{Clusters, Logs},
     snapshot::{OneLog, Term},
 };
 use pointsman_wire::value::Struct;

@@ -15,7 +15,7 @@ use crate::{
 use pointsman_core::{
     cluster::topology::CoordinatorKind::{Group, Transaction},
     limits,
-    signal::Signal,
+    observe::signal::Signal,
 };
 use pointsman_wire::value::{Struct, Value};
 use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher};

@@ -9,7 +9,7 @@ use crate::{
     harness::{MS, Rig},
     producer_ids::{id_of, produce_records, records, sound},
 };
-use pointsman_core::{chain::producer_ids::ProducerIds, limits, metrics::CloseReason};
+use pointsman_core::{limits, observe::metrics::CloseReason, producers::producer_ids::ProducerIds};
 use pointsman_wire::value::{Struct, Value};
 
 #[test]

@@ -6,7 +6,7 @@ use crate::{
     bodies::{at, code, errors, good, metadata, newest, places, produce},
     harness::Rig,
 };
-use pointsman_core::auth::Mechanism;
+use pointsman_core::access::auth::Mechanism;
 
 const TOPIC_AUTHORIZATION_FAILED: i16 = 29;
 /// Nothing is allowed to `User:*`, so a chain that does not know the principal refuses everything.

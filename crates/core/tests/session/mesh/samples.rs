@@ -2,7 +2,7 @@
 
 use super::groups::group;
 use crate::harness::Rig;
-use pointsman_core::{limits, metrics::CloseReason, rules};
+use pointsman_core::{limits, observe::metrics::CloseReason, rules};
 use pointsman_wire::{
     ApiKey,
     sample::sample,

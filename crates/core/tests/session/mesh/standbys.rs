@@ -8,7 +8,7 @@ use crate::{
 use pointsman_core::{
     cluster::Cluster,
     config::Replication,
-    migration::{Extent, Placements},
+    log::migration::{Extent, Placements},
 };
 use std::sync::Arc;
 use uuid::Uuid;

@@ -10,8 +10,8 @@ use crate::{
 };
 use pointsman_core::{
     cluster::topology::CoordinatorKind::{Group, Transaction},
+    observe::signal::Signal,
     routes::{ChainIndex, IdRules},
-    signal::Signal,
 };
 use pointsman_wire::value::{Struct, Value};
 

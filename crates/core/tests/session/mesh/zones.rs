@@ -9,7 +9,7 @@ use crate::{
     harness::Rig,
 };
 use bytes::Bytes;
-use pointsman_core::signal::Signal;
+use pointsman_core::observe::signal::Signal;
 use pointsman_wire::value::{Struct, Value};
 
 /// The group `g` belongs to a zone, and `h` to none.

@@ -5,7 +5,7 @@ use crate::{
     bodies::{code, errors, list_offsets, produce},
     harness::{Rig, observation, topic},
 };
-use pointsman_core::{limits, signal::Signal};
+use pointsman_core::{limits, observe::signal::Signal};
 use std::sync::Arc;
 use uuid::Uuid;
 

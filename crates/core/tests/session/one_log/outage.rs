@@ -4,10 +4,11 @@ use super::*;
 use crate::group_offsets::World;
 use pointsman_core::{
     Now,
-    journal::{Fact, Journal},
+    cluster::{CleanupPolicies, LogOffsets},
+    fleet::facts::{Fact, Journal},
+    groups::Groups,
     limits::READER_RECONNECT,
-    offsets::{CleanupPolicies, Groups, LogOffsets},
-    one_log::{Outage, Topics},
+    log::{Outage, Topics},
 };
 
 const FAILED_OVER: &str = "0:0:0:200;2000000:1:0:";

@@ -6,7 +6,7 @@ use super::{
     subscription,
 };
 use crate::harness::Rig;
-use pointsman_core::{Now, journal::Journal};
+use pointsman_core::{Now, fleet::facts::Journal};
 use pointsman_wire::value::Struct;
 use std::sync::Arc;
 

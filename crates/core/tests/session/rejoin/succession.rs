@@ -13,8 +13,8 @@ use crate::{
 use pointsman_core::{
     Now,
     cluster::topology::CoordinatorKind::Group,
-    journal::{Fact, Journal},
-    one_log::Clusters,
+    fleet::facts::{Fact, Journal},
+    log::Clusters,
     snapshot::OneLog,
 };
 use pointsman_wire::value::{Struct, Value};

@@ -2,7 +2,7 @@
 
 use super::*;
 use crate::{bodies::fetch, harness::MS};
-use pointsman_core::{limits, metrics::CloseReason};
+use pointsman_core::{limits, observe::metrics::CloseReason};
 
 impl Governed {
     /// One second with 20 batches of 100 bytes, each from a producer that is new here. Returns the state of the breaker after it.

@@ -5,7 +5,7 @@ use crate::{
     bodies::{at, each, fetch, metadata, of, places},
     harness::MS,
 };
-use pointsman_core::metrics::CloseReason;
+use pointsman_core::observe::metrics::CloseReason;
 
 #[test]
 fn a_client_above_its_limit_is_told_so_and_is_not_read() {

@@ -1,7 +1,7 @@
 //! Consumers through random switches, in a simulator: where groups and lone consumers go on, and what they pass over.
 //!
 //! Two clusters with logs of their own, one of which serves; groups that begin late, commit seldom, leave and come back; consumers
-//! without a group. What Pointsman knows and answers is its own code (`pointsman_core::offsets`); polls of end offsets are late, and
+//! without a group. What Pointsman knows and answers is its own code (`pointsman_core::groups`); polls of end offsets are late, and
 //! switches come with and without notice. Judged by what was read: nothing that was acknowledged after a group was seen is passed over,
 //! and little is read again. `CONSUMER_SEED=n` replays one seed; `CONSUMER_SEEDS=n` runs more of them.
 

@@ -6,8 +6,10 @@ use super::{
 };
 use crate::rng::Rng;
 use pointsman_core::{
+    cluster::LogEndOffsets,
     config::Positions,
-    offsets::{Groups, LogEndOffsets, Presence, Stay, SwitchPoint, beginning},
+    failover::SwitchPoint,
+    groups::{Groups, Presence, Stay, beginning},
 };
 use std::{collections::HashMap, sync::Arc};
 

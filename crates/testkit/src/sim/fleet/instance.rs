@@ -6,10 +6,10 @@ use super::{
 };
 use pointsman_core::{
     Now,
+    cluster::health::Standing,
     config::{Decide, Failback, FailoverConfig},
     failover::{Command, Input, Machine, Moment, Saved},
     fleet::{Lease, Member, Permission, Permit, Report, View, Vote},
-    health::Standing,
     limits::{ETCD_LEASE, ETCD_RENEWAL, ETCD_TIMEOUT, FLEET_PERMIT},
 };
 use std::{sync::Arc, time::Duration};

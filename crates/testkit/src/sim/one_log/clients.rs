@@ -8,7 +8,7 @@ use super::{
     world::World,
 };
 use crate::rng::Rng;
-use pointsman_core::one_log::{ClusterId, Entry, Position, Section};
+use pointsman_core::log::{ClusterId, Entry, Position, Section};
 use std::{collections::HashSet, mem::take};
 
 impl World {

@@ -1,6 +1,6 @@
 //! A cluster: the logs of a topic's partitions, with transactions, and the offsets and members of groups.
 
-use pointsman_core::one_log::Entry;
+use pointsman_core::log::Entry;
 use std::collections::BTreeMap;
 
 /// Steps after which an offset that was committed without a member expires.

@@ -2,7 +2,7 @@
 //!
 //! Clusters die, come back, lose records and are too slow; producers write in transactions and without; topics are made anew on one
 //! cluster; Pointsman restarts, with its state, an old one or none; consumers are slow, commit late, never or in transactions, and join again. The
-//! rules are Pointsman's own (`pointsman_core::one_log`), and so is the text in which it stores them.
+//! rules are Pointsman's own (`pointsman_core::log`), and so is the text in which it stores them.
 //!
 //! Judged by the records themselves: a number stands for one record for ever; every consumer gets each acknowledged record that a cluster
 //! still has or has again; a group that has committed a record never gets it again; in histories without failovers records come in the

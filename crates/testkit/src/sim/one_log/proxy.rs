@@ -1,11 +1,11 @@
-//! Pointsman: its rules are those of `pointsman_core::one_log`; here is what the session and the control plane add.
+//! Pointsman: its rules are those of `pointsman_core::log`; here is what the session and the control plane add.
 
 use super::{
     Without,
     cluster::{Cluster, Partition},
 };
 use pointsman_core::limits::TABLE_ROOM;
-use pointsman_core::one_log::{
+use pointsman_core::log::{
     ClusterId, Clusters, Entry, Generation, Log, Member, Passed, Position, Returned, Switch,
 };
 use std::{collections::BTreeMap, sync::Arc};

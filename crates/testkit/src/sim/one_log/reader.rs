@@ -1,6 +1,6 @@
 //! Consumers, and what the checker knows of each.
 
-use pointsman_core::one_log::Member;
+use pointsman_core::log::Member;
 use std::collections::HashSet;
 
 /// `auto.offset.reset`.

@@ -7,7 +7,7 @@ use super::{
     world::World,
 };
 use crate::rng::Rng;
-use pointsman_core::one_log::ClusterId;
+use pointsman_core::log::ClusterId;
 
 impl World {
     pub(super) fn restart_with_old_state(&mut self, rng: &mut Rng) {

@@ -7,7 +7,7 @@ use super::{
 };
 use pointsman_core::{
     Now,
-    one_log::{Blocked, Outage, Position},
+    log::{Blocked, Outage, Position},
 };
 use std::collections::BTreeSet;
 

@@ -7,7 +7,7 @@ use super::{
     reader::{Checkpoint, Reader, Reset},
 };
 use crate::rng::Rng;
-use pointsman_core::one_log::ClusterId;
+use pointsman_core::log::ClusterId;
 use std::collections::{BTreeMap, BTreeSet};
 
 const STEPS: usize = 220;

@@ -10,10 +10,8 @@ use super::{
 };
 use pointsman_core::{
     Now,
-    chain::{
-        Peer,
-        order_guard::{OrderGuard, Pass, Producer, Way},
-    },
+    cluster::Peer,
+    producers::order_guard::{OrderGuard, Pass, Producer, Way},
 };
 use std::{collections::VecDeque, sync::Arc};
 

@@ -1,7 +1,7 @@
 //! Transactional producers through random switches, in a simulator.
 //!
 //! Models of two clusters with their transaction coordinators, and of producers with transactions of either version (KIP-890), from their
-//! documented behaviour; ids and answers are Pointsman's own (`pointsman_core::chain::producer_ids`, `rules::transactions`). A request is carried
+//! documented behaviour; ids and answers are Pointsman's own (`pointsman_core::producers::producer_ids`, `rules::transactions`). A request is carried
 //! out at once, or a switch comes between it and its answer. Judged by what a `read_committed` consumer finds: a transaction is
 //! there as a whole or not at all, what was committed is there, what was aborted is not, nothing hangs, and no producer ends.
 //! `TRANSACTION_SEED=n` replays one seed; `TRANSACTION_SEEDS=n` runs more of them.

@@ -5,7 +5,7 @@ use super::{
     producer::{Answer, Ask},
 };
 use pointsman_core::{
-    chain::producer_ids::ProducerIds,
+    producers::producer_ids::ProducerIds,
     rules::transactions::{END_GIVES_ID, belongs, lost},
 };
 use pointsman_wire::ApiKey;

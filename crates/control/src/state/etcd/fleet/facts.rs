@@ -5,7 +5,7 @@ use super::{
     Journals,
 };
 use pointsman_core::{
-    journal::Fact,
+    fleet::facts::Fact,
     limits::{ETCD_OPERATIONS, FLEET_BATCH, FLEET_BATCHES},
 };
 use serde_json::Value;

@@ -4,13 +4,13 @@
 
 use super::{abort_deferred, existing, fenced};
 use crate::{
-    chain::{holders::Identity, producer_ids::ProducerIds},
+    producers::{holders::Identity, producer_ids::ProducerIds},
     rules::{
-        error,
         mesh::{Answers, Asked, Call, Next, Then},
         transactions::{self, END_GIVES_ID, TRANSACTIONAL_ID_AUTHORIZATION_FAILED},
     },
     snapshot::ChainIndex,
+    support::error,
 };
 use pointsman_wire::{
     ApiKey,

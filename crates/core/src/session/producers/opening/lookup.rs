@@ -3,8 +3,8 @@
 use crate::{
     Now,
     cluster::api_versions::ApiVersions,
-    rules::error::{NOT_LEADER_OR_FOLLOWER, UNKNOWN_TOPIC_OR_PARTITION},
     session::{ExchangeId, Peer, complete::body_at},
+    support::error::{NOT_LEADER_OR_FOLLOWER, UNKNOWN_TOPIC_OR_PARTITION},
 };
 use bytes::{Buf, Bytes};
 use pointsman_wire::{

@@ -12,7 +12,7 @@ use crate::{
 use pointsman_core::{
     cluster::topology::CoordinatorKind::Group,
     config::Positions,
-    journal::{Fact, Journal},
+    fleet::facts::{Fact, Journal},
 };
 use pointsman_wire::value::{Struct, Value};
 use std::sync::Arc;

@@ -10,7 +10,7 @@ use pointsman_core::{
     cluster::topology::CoordinatorKind::Group,
     config::Positions,
     limits,
-    migration::{Extent, Placements},
+    log::migration::{Extent, Placements},
 };
 use pointsman_wire::value::Struct;
 use std::sync::Arc;

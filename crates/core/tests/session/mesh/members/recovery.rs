@@ -7,9 +7,9 @@ use crate::{
 };
 use pointsman_core::{
     Now,
-    chain::members::Members,
+    groups::members::Members,
     limits,
-    one_log::{Clusters, Logs},
+    log::{Clusters, Logs},
     snapshot::OneLog,
 };
 use pointsman_wire::value::Struct;

@@ -10,9 +10,9 @@ use crate::{
     transactions::TRANSACTIONAL,
 };
 use pointsman_core::{
-    chain::holders::Holders,
     limits::{BEGINNING_POLL, BEGINNING_WAIT, SETTLE_WAIT},
-    migration::{Extent, Placements},
+    log::migration::{Extent, Placements},
+    producers::holders::Holders,
     routes::ChainIndex,
     snapshot::Barrier,
 };

@@ -1,0 +1,422 @@
+//! One attempt to migrate a set of topics.
+//!
+//! ```text
+//!  preflight ─▶ let transactions end ─▶ hold produces ─▶ wait for those in flight ─▶ read the ends ─▶ store ─▶ release
+//! ```
+//!
+//! Only the store changes anything for clients, and no session sees its result before it has succeeded. So a crash leaves all topics old or all
+//! new. Compacted topics are copied after the preflight, and their rest after the ends are read.
+
+use super::{
+    Run,
+    clients::objection,
+    copy::{Copier, Side},
+    direct, fleet,
+    job::{Stop, Topics, refuse},
+    one_log, placements, preflight,
+    requests::Requests,
+    span_limit, standbys,
+    transactions::{self, Held},
+};
+use crate::handle::MigrationStep;
+use pointsman_core::{
+    config::refusals,
+    limits,
+    log::migration::{Extent, Placements},
+    snapshot::{Barrier, ChainIndex, VirtualCluster},
+};
+use std::{collections::BTreeMap, sync::Arc, time::Duration};
+use tokio::time::{Instant, sleep, timeout};
+
+/// The ends must stay the same for so long. A Produce with acks=0 may still be on its way.
+const QUIET: Duration = Duration::from_millis(20);
+
+struct Cut<'a> {
+    run: &'a Run,
+    of: Arc<VirtualCluster>,
+    topics: &'a Topics,
+    from: ChainIndex,
+    to: ChainIndex,
+    source: Requests,
+    target: Requests,
+    /// By topic: what the target has.
+    targets: Vec<Extent>,
+    copier: Copier,
+}
+
+/// How far an attempt goes.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Goal {
+    /// Nothing changes.
+    Check,
+    Copy,
+    Cut,
+}
+
+/// Retries the copy for as long as it gets further, and the cut for a limited time, because that holds produces.
+pub(super) async fn migrate(run: &Run, topics: &Topics, to: ChainIndex) -> Result<(), Stop> {
+    let mut copies = run.order.copy && !run.order.dry_run;
+    while copies {
+        let before = run.copied_bytes();
+        match run.retry(|| async { attempt(run, run.virtual_cluster()?, topics, to, Goal::Copy).await }).await
+        {
+            Ok(()) => copies = false,
+            Err(Stop::Failed(_)) if run.copied_bytes() > before => {}
+            Err(stop) => return Err(stop),
+        }
+    }
+    let goal = if run.order.dry_run { Goal::Check } else { Goal::Cut };
+    run.retry(|| async { attempt(run, run.virtual_cluster()?, topics, to, goal).await }).await
+}
+
+/// Fails unless topics could move in this virtual cluster, which need not be the published one.
+pub(super) async fn check(
+    run: &Run,
+    of: Arc<VirtualCluster>,
+    topics: &Topics,
+    to: ChainIndex,
+) -> Result<(), Stop> {
+    attempt(run, of, topics, to, Goal::Check).await
+}
+
+async fn attempt(
+    run: &Run,
+    of: Arc<VirtualCluster>,
+    topics: &Topics,
+    to: ChainIndex,
+    goal: Goal,
+) -> Result<(), Stop> {
+    let from = source_of(&of, topics)?;
+    let (source, target) = (run.requests(&of, from)?, run.requests(&of, to)?);
+    let (old, new) = (source.name.clone(), target.name.clone());
+    let outcome = match (from == to, run.order.dry_run) {
+        (true, _) => format!("is on {new} already"),
+        (_, true) => format!("can move from {old} to {new}"),
+        _ => format!("moved from {old} to {new}"),
+    };
+    let mut warnings = BTreeMap::new();
+    if from != to {
+        preflight::check_names(topics, &new)?;
+        Box::pin(span_limit::check(run, &of)).await?;
+        standbys::check_apart(of.chain(from), of.chain(to))?;
+        one_log::check_steady(of.chain(from), topics)?;
+        one_log::check_steady(of.chain(to), topics)?;
+        let copier = Copier::new(&source, &target, &run.all.dialer);
+        let mut cut =
+            Box::new(Cut { run, of, topics, from, to, source, target, targets: Vec::new(), copier });
+        // Nothing is created unless all topics can move.
+        let is_complete = cut.preflight(true).await?;
+        warnings = Box::pin(direct::check(run, &cut.of, (from, &mut cut.source), topics)).await?;
+        Box::pin(warn_of_standbys(run, &cut.of, (from, to), topics, &mut warnings)).await?;
+        if goal != Goal::Check {
+            if !is_complete {
+                cut.preflight(false).await?;
+                return Err(Stop::Failed(format!("topics are being created on {new}")));
+            }
+            Box::pin(transactions::check_coordinators(&cut.of, topics, &mut cut.target)).await?;
+            Box::pin(cut.copy_ahead()).await?;
+            if goal == Goal::Copy {
+                return Ok(());
+            }
+            let result = Box::pin(cut.hold_and_store()).await;
+            run.step(MigrationStep::Release).await?;
+            result?;
+            Box::pin(cut.copier.clean_up(&mut cut.target)).await;
+        }
+    }
+    for topic in topics.iter().filter(|_| goal == Goal::Cut || run.order.dry_run) {
+        let warning = warnings.get(topic).map(|text| format!("; warning: {text}")).unwrap_or_default();
+        run.report(topic, &format!("{outcome}{warning}"));
+    }
+    Ok(())
+}
+
+/// Adds the standbys of the target that could not take a topic over to its warning.
+async fn warn_of_standbys(
+    run: &Run,
+    of: &VirtualCluster,
+    (from, to): (ChainIndex, ChainIndex),
+    topics: &Topics,
+    warnings: &mut BTreeMap<Arc<str>, String>,
+) -> Result<(), Stop> {
+    let is_replicated = of.chain(to).clusters.len() > 1 && of.chain(to).one_log.is_none();
+    let Some(source) = of.chain(from).active.as_ref().filter(|_| is_replicated) else {
+        return Ok(());
+    };
+    let status = run.handle.status().await.map_err(|_| Stop::Interrupted)?;
+    let is_up = |name: &str| status.clusters.iter().any(|cluster| *cluster.name == *name && cluster.quorum);
+    let topology = source.cluster.topology.load();
+    for topic in topics {
+        let partitions = topology.topics.get(topic).map_or(1, |known| known.partitions.len());
+        let mut all = standbys::warnings(of.chain(to), topic, partitions, is_up);
+        all.extend(warnings.remove(topic));
+        if !all.is_empty() {
+            warnings.insert(topic.clone(), all.join("; "));
+        }
+    }
+    Ok(())
+}
+
+/// Waits until no Fetch could take new records of a former cluster for those of its span.
+async fn await_fetches(run: &Run, to: ChainIndex) -> Result<(), Stop> {
+    let fetched = timeout(limits::SETTLE_WAIT, run.step(MigrationStep::Await(Barrier::Fetches(to)))).await;
+    fetched.map_err(|_| Stop::Failed("a Fetch from before the last migration is still in flight".into()))?
+}
+
+pub(super) fn source_of(of: &VirtualCluster, topics: &Topics) -> Result<ChainIndex, Stop> {
+    let mut from = None;
+    for topic in topics {
+        let why = match of.chain_of(topic) {
+            _ if topic.starts_with("__") => "it is internal to its cluster",
+            None if of.is_zoned(topic) => &refusals::MIGRATION_OF_ZONE_LOGS.to_string(),
+            None => "it does not exist",
+            Some(chain) if *from.get_or_insert(chain) != chain => {
+                "it is on another chain than the others: migrate it separately"
+            }
+            Some(_) => continue,
+        };
+        return refuse(format!("topic {topic}: {why}"));
+    }
+    from.map_or_else(|| refuse("there is no topic"), Ok)
+}
+
+impl Cut<'_> {
+    /// Returns whether the target has all topics and partitions. Those that it lacks are created, or with `validate_only` checked.
+    async fn preflight(&mut self, validate_only: bool) -> Result<bool, Stop> {
+        transactions::check_companions(&self.of, self.topics, self.from, self.run.all.clock.now())?;
+        self.targets.clear();
+        let mut is_ready = true;
+        for topic in self.topics {
+            self.check(topic, validate_only).await.map_err(|stop| stop.of(topic))?;
+            is_ready &=
+                Box::pin(self.check_logs(topic, validate_only)).await.map_err(|stop| stop.of(topic))?;
+        }
+        Ok(is_ready && self.targets.len() == self.topics.len())
+    }
+
+    /// Like [`Cut::preflight`], for the standbys of chains with one log.
+    async fn check_logs(&mut self, topic: &str, validate_only: bool) -> Result<bool, Stop> {
+        Box::pin(one_log::check_source(self.run, &self.of, self.from, topic)).await?;
+        let returns = placements(&self.of).holds(topic, &self.target.name);
+        let target = (&*self.of, self.to);
+        Box::pin(one_log::prepare_target(self.run, target, (&mut self.source, returns), topic, validate_only))
+            .await
+    }
+
+    async fn check(&mut self, topic: &Arc<str>, validate_only: bool) -> Result<(), Stop> {
+        let (from, settings) = preflight::source(&mut self.source, topic).await?;
+        if self.run.is_in_fleet() {
+            Box::pin(fleet::check_topic(&mut self.source, topic, &from, &settings)).await?;
+        }
+        let (name, mut trial) = (self.target.name.clone(), Placements::clone(&placements(&self.of)));
+        let copies = preflight::needs_copy(&settings, trial.copied(topic).is_some(), self.run.order.copy)?;
+        if copies {
+            standbys::check_copy([self.from, self.to].map(|chain| self.of.chain(chain)))?;
+            if [self.from, self.to].into_iter().any(|chain| one_log::has_log(self.of.chain(chain), topic)) {
+                return refuse(refusals::COPY_WITH_STANDBY.after("its chain has switched"));
+            }
+            trial.copy_starts(topic, &from, &name).map_err(Stop::Refused)?;
+        }
+        match self.target.extent(topic).await? {
+            Some(to) if to.id == from.id => {
+                refuse(format!("{name} is the same Kafka cluster as {}", from.cluster))
+            }
+            Some(mut to) => {
+                // A former cluster lacks the partitions that were added after the topic left it.
+                let count = from.partitions.len();
+                let grows = !copies && trial.holds(topic, &name) && to.partitions.len() < count;
+                if grows {
+                    to.partitions.resize(count, 0..0);
+                }
+                let tried = match copies {
+                    true => trial.migrate_copied(topic, &from, &to, &[], 0),
+                    false => trial.migrate(topic, &from, &to),
+                };
+                tried.map_err(Stop::Refused)?;
+                Box::pin(self.check_target(topic, (&from, &settings), &to, copies)).await?;
+                if grows {
+                    return Box::pin(self.target.grow(topic, count, validate_only)).await;
+                }
+                standbys::check_caught_up(self.of.chain(self.to), topic, &to)?;
+                self.targets.push(to);
+                Ok(())
+            }
+            None if trial.holds(topic, &name) => {
+                refuse(format!("it was deleted on {name}: run `pointsman migrate retire` first"))
+            }
+            None if self.run.order.create => {
+                let inherited = preflight::inherited(&settings, copies);
+                self.target.create(topic, &mut self.source, inherited, validate_only).await
+            }
+            None => refuse(format!("{name} does not have it: create it there, or add --create")),
+        }
+    }
+
+    /// Compares a topic that the target has, and plans its copy.
+    async fn check_target(
+        &mut self,
+        topic: &Arc<str>,
+        from: Side<'_>,
+        to: &Extent,
+        copies: bool,
+    ) -> Result<(), Stop> {
+        if self.target.replicas(topic).await? < self.source.replicas(topic).await? {
+            return refuse(format!("its replication factor is lower on {}: raise it there", to.cluster));
+        }
+        let settings = self.target.settings(topic).await?;
+        preflight::compare(from.1, &settings, copies)?;
+        if copies {
+            let placed = placements(&self.of);
+            self.copier.plan(&mut self.target, (topic, &*placed), from, (to, &settings)).await?;
+        }
+        Ok(())
+    }
+
+    async fn copy_ahead(&mut self) -> Result<(), Stop> {
+        if self.copier.is_empty() {
+            return Ok(());
+        }
+        if self.topics.iter().any(|topic| placements(&self.of).copied(topic).is_some()) {
+            let fetched = await_fetches(self.run, self.to).await;
+            self.run.step(MigrationStep::Release).await?;
+            fetched?;
+        }
+        self.copier.catch_up(self.run, &mut self.target).await
+    }
+
+    /// Completes the copies, and checks that both clusters end with them.
+    async fn copy_rest(&mut self, ends: &[Extent]) -> Result<(), Stop> {
+        let sources: Vec<(&Arc<str>, &Extent)> = self.topics.iter().zip(ends).collect();
+        self.copier.finish(self.run, &mut self.target, &sources).await?;
+        for ((topic, from), to) in sources.into_iter().zip(&mut self.targets) {
+            if !self.copier.has(topic) {
+                continue;
+            }
+            for (index, offsets) in (0..).zip(&mut to.partitions) {
+                offsets.end = self.copier.end(topic, index);
+            }
+            if !self.source.ends_with(topic, from).await? || !self.target.ends_with(topic, to).await? {
+                return Err(Stop::Failed("somebody writes to it directly".into()).of(topic));
+            }
+        }
+        Ok(())
+    }
+
+    async fn hold_and_store(&mut self) -> Result<(), Stop> {
+        let (run, before) = (self.run, placements(&self.of));
+        if self.topics.iter().any(|topic| before.topics.contains_key(topic)) {
+            await_fetches(run, self.to).await?;
+        }
+        let (begun, held) = (Instant::now(), Held::new(&self.of, self.topics, self.from, run.all.clock));
+        let result = async {
+            held.await_ends(&mut self.source).await?;
+            let after = timeout(limits::SETTLE_WAIT, self.hold(Placements::clone(&before), &held)).await.map_err(|_| {
+                let why = "the topics did not come to rest while produces were held: a cluster or an instance is slow, they are too many, or somebody writes to them directly";
+                Stop::Failed(why.into())
+            })??;
+            self.check_no_switch()?;
+            self.prepare_target(&before);
+            run.store(before, after).await.map(|()| held.moved(self.to))
+        };
+        let result = result.await;
+        run.edit(|job| {
+            job.held_ms = job.held_ms.max(begun.elapsed().as_millis().try_into().unwrap_or(u64::MAX));
+        });
+        result
+    }
+
+    async fn hold(&mut self, mut placements: Placements, held: &Held) -> Result<Placements, Stop> {
+        self.run
+            .step(MigrationStep::Await(Barrier::Produces(self.from, Arc::new(self.topics.clone()))))
+            .await?;
+        if let Some(why) = objection(self.of.chain(self.from), self.topics, self.run.all.clock.now()) {
+            return Err(Stop::Failed(why));
+        }
+        held.check_ended(&mut self.source).await?;
+        let ends = loop {
+            if let Some(ends) = self.final_ends().await? {
+                break ends;
+            }
+        };
+        if self.run.is_in_fleet() {
+            Box::pin(fleet::check_held(&mut self.source, held, self.topics, &ends)).await?;
+        }
+        Box::pin(self.copy_rest(&ends)).await?;
+        for ((topic, from), to) in self.topics.iter().zip(&ends).zip(&self.targets) {
+            self.copier
+                .migrate(&mut placements, topic, from, to)
+                .map_err(|why| Stop::Refused(why).of(topic))?;
+            if let Some(source) = &self.of.chain(self.from).one_log {
+                placements
+                    .leave_room(topic, from, &source.logs)
+                    .map_err(|why| Stop::Refused(why).of(topic))?;
+            }
+            for (chain, cluster, extent) in
+                [(self.from, &self.source.cluster, from), (self.to, &self.target.cluster, to)]
+            {
+                placements.read_id(topic, &extent.cluster, &cluster.name, extent.id);
+                if one_log::has_log(self.of.chain(chain), topic) {
+                    // The extent has numbers, not offsets of this cluster.
+                    continue;
+                }
+                // Readers skip what lies before a polled start, and the last poll may have seen a former topic of this name.
+                let each = || (0..).zip(&extent.partitions);
+                cluster.ends.take_starts(each().map(|(index, offsets)| (topic, index, offsets.start)));
+                cluster.ends.take_ends(each().map(|(index, offsets)| (topic, index, offsets.end)));
+            }
+        }
+        Ok(placements)
+    }
+
+    /// `None`: they still change.
+    async fn final_ends(&mut self) -> Result<Option<Vec<Extent>>, Stop> {
+        let mut ends: Vec<Extent> = Vec::new();
+        for topic in self.topics {
+            ends.push(
+                transactions::stable_extent(&mut self.source, topic).await.map_err(|stop| stop.of(topic))?,
+            );
+        }
+        sleep(QUIET).await;
+        for (topic, extent) in self.topics.iter().zip(&ends) {
+            if !self.source.ends_with(topic, extent).await? {
+                return Ok(None);
+            }
+        }
+        if self.of.chain(self.from).clusters.len() > 1 {
+            ends.iter_mut()
+                .for_each(|end| end.epoch = end.epoch.saturating_add(limits::MIGRATION_EPOCH_MARGIN));
+        }
+        Ok(Some(ends))
+    }
+
+    /// A later switch does no harm: produces are held, so it is like one after the migration. With one log the store refuses it.
+    fn check_no_switch(&self) -> Result<(), Stop> {
+        let now = self.run.virtual_cluster()?;
+        let check = |chain: ChainIndex| -> Result<(), Stop> {
+            let (before, now) = (self.of.chain(chain), now.chains.get(chain.0));
+            standbys::check_no_switch(before, now)?;
+            now.map_or(Ok(()), |now| one_log::check_unchanged(before, now, self.topics))
+        };
+        check(self.from).and_then(|()| check(self.to))
+    }
+
+    fn prepare_target(&self, before: &Placements) {
+        let (target, name) = (self.of.chain(self.to), &self.target.cluster.name);
+        let new: Topics =
+            self.topics.iter().filter(|topic| !before.holds(topic, &self.target.name)).cloned().collect();
+        for cluster in &target.clusters {
+            new.iter().for_each(|topic| self.of.topic_ids.forget_real(&cluster.name, topic));
+        }
+        // A group that stands still must show a lag on the target too.
+        let since = target.active.as_ref().map_or(0, |term| term.since);
+        self.of.chain(self.from).groups.visit(
+            |_| !new.is_empty(),
+            |group, _, positions| {
+                for at in positions.iter().filter(|at| new.contains(&at.topic)) {
+                    let unread = self.copier.end(&at.topic, at.partition);
+                    target.groups.saw(group, &at.topic, at.partition, name, since, unread);
+                }
+            },
+        );
+    }
+}

@@ -1,0 +1,50 @@
+//! The topics that a fleet cannot migrate: it renews no transactional producer, and its instances would begin to serve a copy one after the other.
+
+use super::{
+    job::{Stop, Topics, refuse},
+    preflight::value,
+    requests::{Requests, Settings},
+    transactions::Held,
+};
+use pointsman_core::{config::refusals, log::migration::Extent};
+
+/// Checks a topic before produces are held.
+pub(super) async fn check_topic(
+    source: &mut Requests,
+    topic: &str,
+    extent: &Extent,
+    settings: &Settings,
+) -> Result<(), Stop> {
+    if value(settings, "cleanup.policy").contains("compact") {
+        return refuse(refusals::COPY_IN_FLEET.after("it is compacted"));
+    }
+    check_producers(source, topic, extent).await
+}
+
+/// Checks again while produces are held: a producer may have begun meanwhile. `ends`: one for each topic.
+pub(super) async fn check_held(
+    source: &mut Requests,
+    held: &Held,
+    topics: &Topics,
+    ends: &[Extent],
+) -> Result<(), Stop> {
+    if let Some(id) = held.any_producer() {
+        let fact = format!("the transactions of {id:?} use these topics");
+        return refuse(refusals::MIGRATION_IN_FLEET_OF_TRANSACTIONS.after(fact));
+    }
+    for (topic, extent) in topics.iter().zip(ends) {
+        check_producers(source, topic, extent).await.map_err(|stop| stop.of(topic))?;
+    }
+    Ok(())
+}
+
+/// Leaders know the producers of all instances.
+async fn check_producers(source: &mut Requests, topic: &str, extent: &Extent) -> Result<(), Stop> {
+    match source.transactional_producer(topic, extent.partitions.len(), false).await? {
+        Some(id) => {
+            let fact = format!("the producer with id {id} writes to it in transactions");
+            refuse(refusals::MIGRATION_IN_FLEET_OF_TRANSACTIONS.after(fact))
+        }
+        None => Ok(()),
+    }
+}

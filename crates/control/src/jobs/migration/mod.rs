@@ -1,0 +1,329 @@
+//! Migration of topics between chains. See `docs/decisions/0027-migration.md`.
+//!
+//! A command is a job that runs in a task of its own, one at a time. Jobs are not stored: only their results are.
+
+mod clients;
+mod copy;
+mod cut;
+mod direct;
+mod emptied;
+mod evacuate;
+mod fleet;
+mod job;
+mod one_log;
+mod preflight;
+mod relay;
+mod requests;
+mod retire;
+mod span_limit;
+mod standbys;
+mod status;
+mod target;
+mod transactions;
+
+pub(crate) use clients::objection;
+pub(crate) use job::{Job, Order};
+pub(crate) use relay::Peers;
+pub(crate) use status::{Overview, remains};
+
+use crate::{
+    clock::Clock,
+    handle::{Handle, MigrationStep, StepError},
+    tasks::catch_panic,
+};
+use job::{Action, State, Stop, refuse};
+use pointsman_core::{
+    config::refusals,
+    limits,
+    log::migration::Placements,
+    snapshot::{ChainIndex, Snapshot, VirtualCluster},
+};
+use pointsman_socket::Dialer;
+use relay::Relay;
+use requests::Requests;
+use std::{
+    collections::VecDeque,
+    future::Future,
+    pin::Pin,
+    sync::{Arc, Mutex, MutexGuard, PoisonError},
+    time::Duration,
+};
+use tokio::{
+    sync::watch,
+    time::{Instant, sleep, timeout},
+};
+use tokio_util::sync::CancellationToken;
+
+const RETRY_PAUSE: Duration = Duration::from_millis(250);
+const PANICKED: &str =
+    "internal error; see the log, check the topics with `pointsman migrate status`, and repeat the command";
+
+/// What a job does.
+type Work<'a> = Pin<Box<dyn Future<Output = Result<(), Stop>> + Send + 'a>>;
+
+/// Migrates topics. It is cheap to clone.
+#[derive(Debug, Clone)]
+pub struct Migrations {
+    snapshots: watch::Receiver<Arc<Snapshot>>,
+    dialer: Dialer,
+    clock: Clock,
+    /// The newest first. Only that one can be running.
+    jobs: Arc<Mutex<VecDeque<(Job, CancellationToken)>>>,
+    /// Held by a job, or while dropped spans are stored. The steps of the two must not mix: a release would end the other one's barrier.
+    turn: Arc<tokio::sync::Mutex<()>>,
+    /// `None`: this is the only instance.
+    relay: Option<Arc<Mutex<Relay>>>,
+}
+
+/// A running job.
+pub(crate) struct Run {
+    all: Migrations,
+    handle: Handle,
+    name: Arc<str>,
+    order: Order,
+    cancel: CancellationToken,
+}
+
+/// The migrations of a process without clusters.
+impl Default for Migrations {
+    fn default() -> Self {
+        let empty = Snapshot { generation: 0, clusters: Vec::new(), virtual_clusters: Vec::new() };
+        Self::new(watch::channel(Arc::new(empty)).1, Dialer::default(), Clock::start(), false)
+    }
+}
+
+impl Migrations {
+    /// Migrations in the virtual clusters of these snapshots.
+    pub(crate) fn new(
+        snapshots: watch::Receiver<Arc<Snapshot>>,
+        dialer: Dialer,
+        clock: Clock,
+        in_fleet: bool,
+    ) -> Self {
+        let relay = in_fleet.then(Arc::default);
+        Self { snapshots, dialer, clock, jobs: Arc::default(), turn: Arc::default(), relay }
+    }
+
+    pub(crate) fn virtual_cluster(&self, name: &str) -> Option<Arc<VirtualCluster>> {
+        self.snapshots.borrow().virtual_cluster(name).cloned()
+    }
+
+    pub(crate) fn status(&self, of: &VirtualCluster) -> Overview {
+        let own = || self.jobs().iter().map(|(job, _)| job.clone()).collect();
+        let mut jobs: Vec<Job> = self.jobs_of_fleet().unwrap_or_else(own);
+        jobs.retain(|job| job.virtual_cluster == of.name);
+        Overview { topics: of.migrated().map(|all| status::topics(all)).unwrap_or_default(), jobs }
+    }
+
+    /// A new job, which the caller has to [run](Run::complete) unless the leader of a fleet does. `None`: another one is running.
+    pub(crate) fn begin(&self, name: Arc<str>, order: Order, handle: Handle) -> Option<(Job, Option<Run>)> {
+        let job = Job::new(name, order);
+        match self.relay() {
+            Some(mut relay) => relay.ask(job.clone(), self.clock.now()).then_some((job, None)),
+            None => self.take(job.clone(), handle).map(|run| (job, Some(run))),
+        }
+    }
+
+    /// Makes a job the running one of this process. `None`: another one is.
+    fn take(&self, job: Job, handle: Handle) -> Option<Run> {
+        let mut jobs = self.jobs();
+        if jobs.front().is_some_and(|(job, _)| job.state == State::Running) {
+            return None;
+        }
+        let (name, order, cancel) =
+            (job.virtual_cluster.clone(), job.order.clone(), CancellationToken::new());
+        jobs.push_front((job, cancel.clone()));
+        jobs.truncate(limits::MIGRATION_JOBS);
+        Some(Run { all: self.clone(), handle, name, order, cancel })
+    }
+
+    /// Ends the running job before it changes another topic. `None`: there is none.
+    pub(crate) fn cancel(&self, name: &str) -> Option<Job> {
+        if let Some(mut relay) = self.relay() {
+            return relay.cancel(name);
+        }
+        let jobs = self.jobs();
+        let (job, cancel) =
+            jobs.front().filter(|(job, _)| job.state == State::Running && *job.virtual_cluster == *name)?;
+        cancel.cancel();
+        Some(job.clone())
+    }
+
+    fn jobs(&self) -> MutexGuard<'_, VecDeque<(Job, CancellationToken)>> {
+        self.jobs.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+impl Run {
+    /// Carries out the order. The future may be dropped only when the process ends: produces may be held.
+    pub(crate) async fn complete(self) {
+        self.complete_with(Box::pin(self.act())).await;
+    }
+
+    async fn complete_with(&self, work: Work<'_>) {
+        let (state, reason) = match self.in_turn(work).await {
+            Ok(()) => (State::Done, None),
+            Err(Stop::Refused(why)) => (State::Refused, Some(why)),
+            Err(Stop::Failed(why)) => (State::Failed, Some(why)),
+            Err(Stop::Cancelled) => (State::Cancelled, None),
+            Err(Stop::Interrupted) => (State::Failed, Some(relay::INTERRUPTED.into())),
+        };
+        tracing::info!(virtual_cluster = &*self.name, ?state, reason, "a migration job has ended");
+        self.edit(|job| (job.state, job.reason) = (state, reason));
+    }
+
+    /// Does the work while nothing else makes steps. If it panics, held produces go on with the placements that are stored.
+    async fn in_turn(&self, work: Work<'_>) -> Result<(), Stop> {
+        let check = async {
+            let turn = self.all.turn.lock().await;
+            self.step(MigrationStep::Check).await.map(|()| turn)
+        };
+        let checked = timeout(limits::MIGRATION_STEP, check).await;
+        let _turn = checked.map_err(|_| Stop::Failed("the state cannot be stored".into()))??;
+        if let Some(result) = catch_panic(work).await {
+            return result;
+        }
+        // No store is in flight: a job does nothing else while it waits for one.
+        self.step(MigrationStep::Release).await?;
+        Err(Stop::Failed(PANICKED.into()))
+    }
+
+    async fn act(&self) -> Result<(), Stop> {
+        if self.order.copy && self.is_in_fleet() {
+            return refuse(refusals::COPY_IN_FLEET.to_string());
+        }
+        let of = self.virtual_cluster()?;
+        match self.order.action {
+            Action::Retire => self.retry(|| retire::attempt(self)).await,
+            Action::Evacuate => Box::pin(self.evacuate(&of)).await,
+            Action::Move => Box::pin(self.move_topics(&self.order.topics)).await,
+            Action::Back => cut::migrate(self, &self.order.topics, self.previous_chain(&of)?).await,
+        }
+    }
+
+    fn previous_chain(&self, of: &VirtualCluster) -> Result<ChainIndex, Stop> {
+        let mut chains = self
+            .order
+            .topics
+            .iter()
+            .map(|topic| of.migrated().and_then(|all| all.chain_of(all.get(topic)?.before)));
+        let common = chains.next().flatten().filter(|first| chains.all(|chain| chain == Some(*first)));
+        common.map_or_else(
+            || refuse("expected topics that were all migrated from the same chain: name a chain with --to"),
+            Ok,
+        )
+    }
+
+    /// Repeats a step while another attempt may succeed. Producers get at least as long between attempts as they were held.
+    async fn retry<T, F: Future<Output = Result<T, Stop>>>(
+        &self,
+        attempt: impl Fn() -> F,
+    ) -> Result<T, Stop> {
+        let deadline = Instant::now() + limits::MIGRATION_STEP;
+        loop {
+            let begun = Instant::now();
+            match Box::pin(attempt()).await {
+                Err(Stop::Failed(why)) if Instant::now() < deadline => {
+                    self.edit(|job| job.reason = Some(why));
+                }
+                result => return result,
+            }
+            self.pause(begun.elapsed().clamp(RETRY_PAUSE, limits::SETTLE_WAIT)).await?;
+        }
+    }
+
+    async fn pause(&self, time: Duration) -> Result<(), Stop> {
+        self.cancel.run_until_cancelled(sleep(time)).await.ok_or(Stop::Cancelled)
+    }
+
+    /// The point of no return. It has no deadline: a write that hangs may yet succeed, so neither placement may be used meanwhile.
+    async fn store(&self, before: Arc<Placements>, after: Placements) -> Result<(), Stop> {
+        if self.cancel.is_cancelled() {
+            return Err(Stop::Cancelled);
+        }
+        self.edit(|job| job.reason = Some("the state is being stored".into()));
+        self.step(MigrationStep::Store { before, after: Arc::new(after) }).await
+    }
+
+    async fn step(&self, step: MigrationStep) -> Result<(), Stop> {
+        let result = self.handle.migrate(self.name.clone(), step).await.map_err(|_| Stop::Interrupted)?;
+        result.map_err(|error| match error {
+            StepError::Refused(why) => Stop::Refused(why),
+            StepError::Stale => {
+                Stop::Failed("a migrated topic or one of its chains has changed meanwhile".into())
+            }
+        })
+    }
+
+    fn is_in_fleet(&self) -> bool {
+        self.all.relay.is_some()
+    }
+
+    fn virtual_cluster(&self) -> Result<Arc<VirtualCluster>, Stop> {
+        self.all.virtual_cluster(&self.name).ok_or(Stop::Cancelled)
+    }
+
+    fn requests(&self, of: &VirtualCluster, chain: ChainIndex) -> Result<Requests, Stop> {
+        Requests::new(of, chain, &self.all.dialer, self.all.clock)
+    }
+
+    fn report(&self, topic: &Arc<str>, outcome: &str) {
+        tracing::info!(virtual_cluster = &*self.name, "topic {topic} {outcome}");
+        self.edit(|job| {
+            job.topics.insert(topic.clone(), outcome.into());
+            (job.reason, job.topics_done, job.offsets_left) = (None, job.topics.len(), 0);
+        });
+    }
+
+    fn copied_bytes(&self) -> u64 {
+        self.all.jobs().front().map_or(0, |(job, _)| job.copied_bytes)
+    }
+
+    fn edit(&self, edit: impl FnOnce(&mut Job)) {
+        if let Some((job, _)) = self.all.jobs().front_mut() {
+            edit(job);
+        }
+    }
+}
+
+fn placements(of: &VirtualCluster) -> Arc<Placements> {
+    of.migrated().map(|all| all.placements.clone()).unwrap_or_default()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::handle::Request;
+    use serde_json::json;
+    use std::{future::poll_fn, task::Poll};
+
+    #[tokio::test]
+    async fn a_job_that_panics_releases_produces_fails_and_can_be_repeated() {
+        let (all, (handle, mut requests)) = (Migrations::default(), Handle::new());
+        let begin = |handle: Handle| {
+            let order =
+                serde_json::from_value(json!({ "action": "back", "topics": ["t"] })).expect("an order");
+            all.begin("main".into(), order, handle).and_then(|(_, run)| run)
+        };
+        let job = async {
+            let run = begin(handle).expect("no job is running");
+            run.complete_with(Box::pin(poll_fn(|_| -> Poll<Result<(), Stop>> { panic!("a bug") }))).await;
+        };
+        let reconciler = async {
+            let mut steps = Vec::new();
+            while let Some(Request::Migrate(_, step, reply)) = requests.recv().await {
+                assert!(all.turn.try_lock().is_err(), "{step:?} could mix with the steps of others");
+                steps.push(step);
+                drop(reply.send(Ok(())));
+            }
+            steps
+        };
+
+        let ((), steps) = tokio::join!(job, reconciler);
+
+        assert!(matches!(steps[..], [MigrationStep::Check, MigrationStep::Release]), "{steps:?}");
+        let ended = all.jobs()[0].0.clone();
+        assert_eq!((ended.state, ended.reason.as_deref()), (State::Failed, Some(PANICKED)));
+        assert!(all.turn.try_lock().is_ok() && begin(Handle::new().0).is_some());
+    }
+}

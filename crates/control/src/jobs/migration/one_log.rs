@@ -1,0 +1,210 @@
+//! What a migration checks on chains with `positions: one_log`. Any of their clusters may have records of a topic, or get them later.
+
+use super::{
+    Run,
+    job::{Stop, Topics, refuse},
+    preflight,
+    requests::Requests,
+};
+use pointsman_core::{
+    Now,
+    log::{ClusterId, Log, OPEN, migration::Extent},
+    snapshot::{Chain, ChainIndex, OneLog, Term, VirtualCluster},
+};
+
+/// Fails while records of a chain may still get new numbers. They would lie behind the end of their migrated span.
+pub(super) fn check_steady(chain: &Chain, topics: &Topics) -> Result<(), Stop> {
+    let Some(logs) = &chain.one_log else { return Ok(()) };
+    for (id, term) in &logs.terms {
+        let name = &term.cluster.name;
+        if !logs.clusters.is_live(*id) {
+            return Err(Stop::Failed(format!(
+                "cluster {name} is left out of its chain: bring it back, and wait until it is taken in"
+            )));
+        }
+        if let Some(topic) = topics.iter().find(|topic| logs.is_replaced(*id, topic)) {
+            let why =
+                format!("it was created again on {name}: if this lasts, run `pointsman migrate retire`");
+            return Err(Stop::Failed(why).of(topic));
+        }
+    }
+    if chain.settling || logs.clusters.joining.is_some() {
+        return Err(Stop::Failed("a chain is switching, or taking a cluster in".into()));
+    }
+    Ok(())
+}
+
+/// Fails if the logs of a chain have changed since an attempt began. Its requests were translated by the old ones.
+pub(super) fn check_unchanged(before: &Chain, now: &Chain, topics: &Topics) -> Result<(), Stop> {
+    let (old, new) = (before.one_log.as_deref(), now.one_log.as_deref());
+    let is_same = |topic: &str| {
+        let pairs = (0..).map(|index| [old, new].map(|of| of.and_then(|of| of.logs.get(topic, index))));
+        pairs.take_while(|pair| *pair != [None, None]).all(|[old, new]| old == new)
+    };
+    if !topics.iter().all(|topic| is_same(topic)) {
+        return Err(Stop::Failed("a chain has given the topics new spans meanwhile".into()));
+    }
+    check_steady(now, topics)
+}
+
+/// Whether a topic's offsets on a chain are the numbers of a log.
+pub(super) fn has_log(chain: &Chain, topic: &str) -> bool {
+    chain.one_log.as_ref().is_some_and(|logs| logs.logs.get(topic, 0).is_some())
+}
+
+/// Requests to each cluster of a chain with one log.
+fn clusters(run: &Run, of: &VirtualCluster, chain: ChainIndex) -> Vec<(ClusterId, Requests)> {
+    let terms = of.chain(chain).one_log.iter().flat_map(|logs| &logs.terms);
+    let connect = |(id, term): &(ClusterId, Term)| {
+        (*id, Requests::direct(of, chain, term, &run.all.dialer, run.all.clock))
+    };
+    terms.map(connect).collect()
+}
+
+fn standbys(run: &Run, of: &VirtualCluster, chain: ChainIndex) -> Vec<(ClusterId, Requests)> {
+    let active = of.chain(chain).one_log.as_ref().map(|logs| logs.clusters.home);
+    clusters(run, of, chain).into_iter().filter(|(id, _)| Some(*id) != active).collect()
+}
+
+/// Each partition's end on a cluster that has spans of it, with the end of these spans.
+fn ends(logs: &OneLog, (cluster, topic): (ClusterId, &str), found: &Extent) -> Vec<(i32, i64, i64)> {
+    let ends = (0..).zip(&found.partitions).filter_map(|(index, offsets)| {
+        let log = logs.logs.get(topic, index)?;
+        let known = log.end_on(cluster).map(|end| if end == OPEN { log.open().real } else { end })?;
+        Some((index, offsets.end, known))
+    });
+    ends.collect()
+}
+
+/// Whether a sealed log of a topic needs a cluster that the configuration no longer has in the chain.
+fn has_removed_holder(logs: &OneLog, topic: &str) -> bool {
+    let all = (0..).map_while(|index| logs.logs.get(topic, index));
+    all.flat_map(Log::holders).any(|holder| logs.term(holder).is_none())
+}
+
+/// Why a member on this instance keeps a topic on its chain: its next commit would count for the records that it has passed over.
+pub(super) fn awaited_rejoin(source: &Chain, topic: &str, now: Now) -> Option<&'static str> {
+    let taken_in = source.one_log.as_ref()?.clusters.newest();
+    (taken_in > 0 && has_log(source, topic) && !source.members.have_rejoined(taken_in, now))
+        .then_some("a group has not joined again since a cluster came back")
+}
+
+/// Fails until the standbys of the source answer, their spans end where their logs do, and all members know these spans.
+pub(super) async fn check_source(
+    run: &Run,
+    of: &VirtualCluster,
+    from: ChainIndex,
+    topic: &str,
+) -> Result<(), Stop> {
+    let Some(logs) = of.chain(from).one_log.as_deref() else { return Ok(()) };
+    if has_removed_holder(logs, topic) {
+        // Readers pass over such a cluster now, and would wait for it after the migration.
+        return refuse(
+            "a cluster with its records or committed offsets is no longer in its chain: add it again",
+        );
+    }
+    if let Some(why) = awaited_rejoin(of.chain(from), topic, run.all.clock.now()) {
+        return Err(Stop::Failed(why.into()));
+    }
+    for (id, mut standby) in standbys(run, of, from) {
+        let found = standby.extent(topic).await?.unwrap_or_default();
+        if let Some((index, end, known)) = ends(logs, (id, topic), &found).into_iter().find(|of| of.1 != of.2)
+        {
+            return Err(Stop::Failed(format!(
+                "partition {index} ends at {end} on the standby {}, expected {known}: stop what writes there, and if this lasts, switch once",
+                standby.name
+            )));
+        }
+    }
+    Ok(())
+}
+
+/// Returns whether all standbys of the target can take a topic over. What they lack is created, or with `validate_only` checked.
+pub(super) async fn prepare_target(
+    run: &Run,
+    (of, to): (&VirtualCluster, ChainIndex),
+    (source, returns): (&mut Requests, bool),
+    topic: &str,
+    validate_only: bool,
+) -> Result<bool, Stop> {
+    let Some(logs) = of.chain(to).one_log.as_deref().filter(|logs| logs.terms.len() > 1) else {
+        return Ok(true);
+    };
+    let Some(count) = source.extent(topic).await?.map(|from| from.partitions.len()) else {
+        return refuse("it does not exist");
+    };
+    let (settings, mut is_ready) = (source.settings(topic).await?, true);
+    for (id, mut standby) in standbys(run, of, to) {
+        let name = standby.name.clone();
+        let Some(found) = standby.extent(topic).await? else {
+            if returns && logs.holds(id, topic) {
+                return refuse(format!("it was deleted on {name}: run `pointsman migrate retire` first"));
+            } else if !run.order.create {
+                return refuse(format!(
+                    "the standby {name} does not have it: create it there, or add --create"
+                ));
+            }
+            standby.create(topic, source, preflight::inherited(&settings, false), validate_only).await?;
+            is_ready = false;
+            continue;
+        };
+        let known = ends(logs, (id, topic), &found);
+        let is_ours = |index: i32| returns && known.iter().any(|of| of.0 == index);
+        if (0..).zip(&found.partitions).any(|(index, offsets)| !offsets.is_empty() && !is_ours(index)) {
+            return refuse(format!(
+                "the standby {name} has a topic of this name with records: delete it there"
+            ));
+        }
+        if let Some((index, ..)) = known.iter().find(|(_, end, known)| returns && end < known) {
+            return refuse(format!(
+                "partition {index} is shorter on {name} than it was: records were lost there"
+            ));
+        }
+        preflight::compare(&settings, &standby.settings(topic).await?, false).map_err(|stop| match stop {
+            Stop::Refused(why) => Stop::Refused(format!("standby {name}: {why}")),
+            other => other,
+        })?;
+        let partitions = found.partitions.len();
+        if returns && partitions < count {
+            standby.grow(topic, count, validate_only).await?;
+            is_ready = false;
+        } else if partitions != count {
+            return refuse(format!(
+                "it has {partitions} partitions on {name}, expected {count}: make the numbers equal"
+            ));
+        }
+    }
+    Ok(is_ready)
+}
+
+/// Refuses a former chain whose clusters still have records of a topic. Returns the groups that these clusters know, with their types.
+pub(super) async fn check_empty(
+    run: &Run,
+    of: &VirtualCluster,
+    chain: ChainIndex,
+    topic: &str,
+) -> Result<Vec<(String, String)>, Stop> {
+    let mut groups = Vec::new();
+    let Some(logs) = of.chain(chain).one_log.as_deref() else { return Ok(groups) };
+    let all = || (0..).map_while(|index| logs.logs.get(topic, index));
+    if has_removed_holder(logs, topic) {
+        return refuse(
+            "a cluster with its records is no longer in its chain: add it again, or give them up with --force",
+        );
+    }
+    for (id, mut cluster) in clusters(run, of, chain) {
+        if all().all(|log| log.end_on(id).is_none()) {
+            continue;
+        }
+        let found = cluster.extent(topic).await?.filter(|_| !logs.is_replaced(id, topic)).unwrap_or_default();
+        let left: i64 = found.partitions.iter().map(|offsets| offsets.end - offsets.start).sum();
+        if left > 0 {
+            return refuse(format!(
+                "{} still has {left} records: wait for their retention, or delete them",
+                cluster.name
+            ));
+        }
+        groups.extend(cluster.groups().await?);
+    }
+    Ok(groups)
+}

@@ -1,0 +1,224 @@
+//! What a migration asks one chain. Offsets are those of the chain: with one log, the numbers of that log.
+
+use super::{job::Stop, standbys};
+use crate::{
+    clock::Clock,
+    kafka::{
+        Admin, CallError, Log, OwnClient,
+        admin::{
+            groups::{Commit, Commits},
+            offsets::{END, Reader, START},
+            topics::{Metadata, NewTopic},
+        },
+    },
+};
+use pointsman_core::{
+    cluster::Cluster,
+    log::migration::Extent,
+    snapshot::{Chain, ChainIndex, Term, VirtualCluster, topic_ids::TopicIds},
+};
+use pointsman_socket::Dialer;
+use std::{collections::BTreeMap, sync::Arc};
+
+/// Errors that no retry ends: a group with members, missing rights, invalid topic settings, policies.
+const FINAL: [i16; 8] = [25, 29, 30, 31, 37, 38, 40, 44];
+/// The first version of Metadata with topic ids.
+const WITH_IDS: i16 = 10;
+const CREATION_MS: i32 = 60_000;
+
+/// The settings of a topic, each with whether the topic has it itself.
+pub(super) type Settings = BTreeMap<String, (String, bool)>;
+
+/// After an error it must not be used again.
+pub(super) struct Requests {
+    client: OwnClient,
+    /// The active cluster of the chain.
+    pub(super) cluster: Arc<Cluster>,
+    /// The cluster that stands for the chain in placements.
+    pub(super) name: Arc<str>,
+}
+
+impl Requests {
+    pub(super) fn new(
+        of: &VirtualCluster,
+        chain: ChainIndex,
+        dialer: &Dialer,
+        clock: Clock,
+    ) -> Result<Self, Stop> {
+        let name = standbys::name_of(of, chain)?;
+        let Some(cluster) = of.chain(chain).active.as_ref().map(|term| term.cluster.clone()) else {
+            return Err(Stop::Failed(format!("cluster {name} is not available")));
+        };
+        // The ids that clients see must not change because of a topic that they do not see.
+        let topic_ids = Arc::new(TopicIds::new(&of.name, []));
+        let branch = VirtualCluster { topic_ids, ..of.branch(chain).unrestricted() };
+        Ok(Self { client: OwnClient::new(&branch, dialer.clone(), clock), cluster, name })
+    }
+
+    /// Requests to one cluster of a chain, active or not, in its own offsets.
+    pub(super) fn direct(
+        of: &VirtualCluster,
+        chain: ChainIndex,
+        term: &Term,
+        dialer: &Dialer,
+        clock: Clock,
+    ) -> Self {
+        let cluster = term.cluster.clone();
+        let term = Term { cluster: cluster.clone(), since: 1, ..Term::default() };
+        let alone = Chain {
+            clusters: vec![cluster.clone()],
+            active: Some(term.clone()),
+            last: Some(term),
+            ..Chain::default()
+        };
+        let topic_ids = Arc::new(TopicIds::new(&of.name, []));
+        let branch = VirtualCluster { topic_ids, chains: vec![alone], ..of.branch(chain).unrestricted() };
+        Self { client: OwnClient::new(&branch, dialer.clone(), clock), name: cluster.name.clone(), cluster }
+    }
+
+    fn admin(&mut self) -> Admin<'_> {
+        Admin::Session(&mut self.client)
+    }
+
+    fn stop(&self, error: CallError) -> Stop {
+        match error {
+            CallError::Unsupported(_) => Stop::Refused(error.to_string()),
+            CallError::Code { code, api, text } => {
+                let text = text.map(|text| format!(": {text}")).unwrap_or_default();
+                let why =
+                    format!("cluster {} answered {api} with error code {code}{text}", self.cluster.name);
+                if FINAL.contains(&code) { Stop::Refused(why) } else { Stop::Failed(why) }
+            }
+            why => Stop::Failed(format!("cluster {}: {why}", self.cluster.name)),
+        }
+    }
+
+    pub(super) async fn topics(&mut self) -> Result<Vec<Arc<str>>, Stop> {
+        Ok(self.admin().metadata(WITH_IDS, None).await.map_err(|error| self.stop(error))?.names())
+    }
+
+    async fn describe(&mut self, topic: &str) -> Result<Metadata, Stop> {
+        let found = self.admin().metadata(WITH_IDS, Some(&[topic.into()])).await;
+        found.and_then(|found| found.check().map(|()| found)).map_err(|error| self.stop(error))
+    }
+
+    /// The offsets that consumers can read; `None`: the topic does not exist.
+    pub(super) async fn extent(&mut self, topic: &str) -> Result<Option<Extent>, Stop> {
+        let found = self.describe(topic).await?.topic().map_err(|error| self.stop(error))?;
+        let Some(found) = found else { return Ok(None) };
+        let id = self.cluster.topology.load().topics.get(topic).and_then(|topic| topic.real_id());
+        let id =
+            id.ok_or_else(|| Stop::Failed(format!("cluster {} gives it no topic id", self.cluster.name)))?;
+        let starts = self.offsets(topic, found.partitions.len(), Reader::Consumer, START).await?;
+        let ends = self.offsets(topic, found.partitions.len(), Reader::Consumer, END).await?;
+        let epoch = found.partitions.iter().map(|partition| partition.epoch).fold(0, i32::max);
+        // One log without records ends before the gap behind which it starts.
+        let partitions = starts.into_iter().zip(ends).map(|(start, end)| start..end.max(start)).collect();
+        Ok(Some(Extent { cluster: self.name.clone(), id, epoch, partitions }))
+    }
+
+    /// Whether the leaders have no record behind an extent, replicated or not.
+    pub(super) async fn ends_with(&mut self, topic: &str, extent: &Extent) -> Result<bool, Stop> {
+        let ends = self.offsets(topic, extent.partitions.len(), Reader::Debugger, END).await?;
+        Ok(extent.partitions.iter().zip(ends).all(|(offsets, end)| offsets.end == end.max(offsets.start)))
+    }
+
+    async fn offsets(
+        &mut self,
+        topic: &str,
+        count: usize,
+        reader: Reader,
+        time: i64,
+    ) -> Result<Vec<i64>, Stop> {
+        let times: Vec<_> = logs(topic, count).into_iter().map(|log| (log, time)).collect();
+        let found = self.admin().find(reader, &times).await.map_err(|error| self.stop(error))?;
+        let all =
+            times.iter().map(|(log, _)| found.get(log).map(|at| at.offset).filter(|offset| *offset >= 0));
+        all.collect::<Option<_>>().ok_or_else(|| Stop::Failed("a partition has no offset".into()))
+    }
+
+    pub(super) async fn settings(&mut self, topic: &str) -> Result<Settings, Stop> {
+        let found = self.admin().settings(&[topic.into()], None).await;
+        let found = found.and_then(|mut all| all.pop().map_or(Ok(Vec::new()), |(_, found)| found));
+        let found = found.map_err(|error| self.stop(error))?;
+        Ok(found.into_iter().map(|of| (of.name, (of.value.unwrap_or_default(), of.is_own))).collect())
+    }
+
+    /// The replication factor; `None`: the topic does not exist.
+    pub(super) async fn replicas(&mut self, topic: &str) -> Result<Option<usize>, Stop> {
+        Ok(self.describe(topic).await?.replicas().next().map(|(_, factor)| factor))
+    }
+
+    /// Creates a topic with the partitions and the replication factor that it has on another cluster.
+    pub(super) async fn create(
+        &mut self,
+        topic: &str,
+        like: &mut Self,
+        settings: Vec<(String, String)>,
+        validate_only: bool,
+    ) -> Result<(), Stop> {
+        let model = like.describe(topic).await?;
+        let partitions = model.topic().ok().flatten().map_or(0, |model| model.partitions.len());
+        let replicas = model.replicas().next().map_or(0, |(_, factor)| factor);
+        let new = NewTopic { name: topic, partitions, replicas, settings, wait_ms: CREATION_MS };
+        self.admin().create(new, validate_only).await.map_err(|error| self.stop(error))
+    }
+
+    /// What a group has committed of a topic, by partition.
+    pub(super) async fn committed(&mut self, group: &str, topic: &str) -> Result<Vec<(i32, Commit)>, Stop> {
+        let all = self.admin().committed(group).await.map_err(|error| self.stop(error))?;
+        Ok(all.into_iter().filter(|(log, _)| *log.0 == *topic).map(|(log, commit)| (log.1, commit)).collect())
+    }
+
+    pub(super) async fn commit(&mut self, group: &str, commits: &Commits) -> Result<(), Stop> {
+        self.admin().commit(group, commits).await.map_err(|error| self.stop(error))
+    }
+
+    /// Deletes what a group has committed of the first `count` partitions of a topic.
+    pub(super) async fn delete_commits(
+        &mut self,
+        group: &str,
+        topic: &str,
+        count: usize,
+    ) -> Result<(), Stop> {
+        self.admin().delete_commits(group, &logs(topic, count)).await.map_err(|error| self.stop(error))
+    }
+
+    pub(super) async fn grow(&mut self, topic: &str, count: usize, validate_only: bool) -> Result<(), Stop> {
+        self.admin().grow(topic, count, validate_only).await.map_err(|error| self.stop(error))
+    }
+
+    pub(super) async fn groups(&mut self) -> Result<Vec<(String, String)>, Stop> {
+        self.admin().groups().await.map_err(|error| self.stop(error))
+    }
+
+    pub(super) async fn share_group_reads(&mut self, group: &str, topic: &str) -> Result<bool, Stop> {
+        self.admin().share_group_reads(group, topic).await.map_err(|error| self.stop(error))
+    }
+
+    pub(super) fn lists_transactions(&mut self) -> bool {
+        self.admin().lists_transactions()
+    }
+
+    pub(super) async fn transactional_producer(
+        &mut self,
+        topic: &str,
+        count: usize,
+        only_open: bool,
+    ) -> Result<Option<i64>, Stop> {
+        self.admin().transactional_producer(topic, count, only_open).await.map_err(|error| self.stop(error))
+    }
+
+    pub(super) async fn without_coordinator(&mut self, ids: &[Arc<str>]) -> Result<Option<String>, Stop> {
+        self.admin().without_coordinator(ids).await.map_err(|error| self.stop(error))
+    }
+
+    pub(super) async fn incomplete_transactions(&mut self) -> Result<Vec<(Arc<str>, Vec<String>)>, Stop> {
+        self.admin().incomplete_transactions().await.map_err(|error| self.stop(error))
+    }
+}
+
+/// The first `count` partitions of a topic.
+fn logs(topic: &str, count: usize) -> Vec<Log> {
+    std::iter::repeat_n(Arc::from(topic), count).zip(0..).collect()
+}

@@ -1,0 +1,45 @@
+//! The checks and the start of a reset by client id, for consumers without a group. Sessions do the rest: see [`Seeks`].
+//!
+//! [`Seeks`]: pointsman_core::groups::reset::Seeks
+
+use super::{
+    error::{Code, ResetError},
+    steps::Plan,
+};
+use pointsman_core::{
+    Now,
+    config::refusals,
+    groups::reset::{Seek, Selection, Target},
+    limits,
+    snapshot::VirtualCluster,
+};
+
+/// Refuses a reset if its target is undefined, or may not reach the consumer.
+pub(super) fn check(serving: &VirtualCluster, topics: &[Selection], to: &Target) -> Result<(), ResetError> {
+    let is_zoned = topics.iter().any(|selected| serving.is_zoned(&selected.topic));
+    if is_zoned || serving.home().order_guard.is_shared() {
+        return Err(Code::NotByClientId.because(refusals::RESET_OF_UNKNOWN_CONSUMER.problem()));
+    }
+    if matches!(to, Target::Shift(_)) {
+        return Err(Code::OutOfRange.because("a consumer without a group has no committed offset to shift"));
+    }
+    Ok(())
+}
+
+pub(super) fn start(
+    serving: &VirtualCluster,
+    client_id: &str,
+    plan: &Plan,
+    now: Now,
+) -> Result<(), ResetError> {
+    let seeks = plan.partitions.iter().map(|moved| {
+        let seek = Seek::new(moved.target, serving.offset_space(&moved.topic), now);
+        ((moved.topic.clone(), moved.partition), seek)
+    });
+    if serving.home().members.seeks.start(client_id, seeks.collect(), now) {
+        Ok(())
+    } else {
+        Err(Code::InProgress
+            .because(format!("resets of {} other client ids are in progress", limits::RESETS)))
+    }
+}

@@ -1,0 +1,210 @@
+//! The logs of a chain on an instance of a fleet: what it copies from the stored state, and what it exchanges with the others.
+
+use super::{ChainLogs, JOINED_INTERVAL, LateRecords};
+use pointsman_core::{
+    Now,
+    cluster::Cluster,
+    fleet::facts::{Fact, Journal},
+    groups::members::Members,
+    limits::JOIN_WAIT,
+    log::{ClusterId, Clusters, FleetLogs, SavedLogs, Tails},
+};
+use std::sync::Arc;
+
+pub(super) struct Shared {
+    journal: Arc<Journal>,
+    /// As [`FleetLogs::version`].
+    version: u64,
+    /// As [`FleetLogs::fence`].
+    fence: Option<u64>,
+    /// The members on this instance have joined again since this generation.
+    rejoined: u64,
+    /// When to check that next.
+    check_at: Now,
+}
+
+impl ChainLogs {
+    /// Makes these the logs of an instance in a fleet.
+    pub(crate) fn share(&mut self, journal: Arc<Journal>) {
+        self.passed.share(journal.clone());
+        self.shared = Some(Shared { journal, version: 0, fence: None, rejoined: 0, check_at: Now::ZERO });
+        self.set_version(0);
+    }
+
+    /// The spans have changed in this generation, so their tails are not known any more.
+    pub(super) fn set_version(&mut self, generation: u64) {
+        self.tails = Arc::new(match &mut self.shared {
+            Some(shared) => {
+                shared.version = generation;
+                Tails::shared(shared.journal.clone(), generation)
+            }
+            None => Tails::default(),
+        });
+    }
+
+    /// The generation of the fence of a switch in place. Only a fleet has one.
+    pub(crate) fn fence(&self) -> Option<u64> {
+        self.shared.as_ref()?.fence
+    }
+
+    pub(in super::super) fn set_fence(&mut self, fence: Option<u64>) {
+        if let Some(shared) = &mut self.shared {
+            shared.fence = fence;
+        }
+    }
+
+    /// The generation since which a switch in place has waited for the produces of a fleet.
+    pub(crate) fn settling_in_fleet(&self) -> Option<u64> {
+        self.shared.as_ref().and(self.settling)
+    }
+
+    pub(super) fn saved_for_fleet(&self) -> Option<FleetLogs> {
+        let shared = self.shared.as_ref()?;
+        Some(FleetLogs { version: shared.version, settling: self.settling, fence: shared.fence })
+    }
+
+    /// Copies what the leader has stored, and drops what this instance has decided since.
+    ///
+    /// A live cluster that this instance's chain lacks stays live. Readers that passed over it would never get its records.
+    pub(in super::super) fn follow(&mut self, saved: &SavedLogs, now: Now) {
+        let FleetLogs { version, settling, fence } = saved.fleet.unwrap_or_default();
+        let [before, after] = [&self.clusters, &saved.clusters].map(|of| of.as_ref().map(|of| of.home));
+        if before != after {
+            self.moved_at = Some(now);
+            // An older version undoes a switch that this instance could not store.
+            let is_newer = self.shared.as_ref().is_some_and(|shared| version > shared.version);
+            self.mirroring.left = before.filter(|_| is_newer);
+        }
+        self.interrupt();
+        self.settling = settling;
+        self.set_fence(fence);
+        if self.shared.as_ref().is_some_and(|shared| shared.version != version) {
+            self.set_version(version);
+        }
+        (self.ids, self.clusters) = (saved.ids.clone(), saved.clusters.clone());
+        (self.logs, self.topics) = (saved.logs.clone(), saved.topics.clone());
+        self.in_doubt.clone_from(&saved.in_doubt);
+        self.number_clusters();
+        self.merge_passed(saved);
+    }
+
+    /// Takes a stored state in, also the leader's own.
+    pub(crate) fn merge_passed(&self, saved: &SavedLogs) {
+        let is_live = |cluster| saved.clusters.as_ref().is_some_and(|clusters| clusters.is_live(cluster));
+        self.passed.merge(&saved.passed, is_live);
+    }
+
+    /// This instance begins to lead. A switch in place is given up, and begins anew when this instance has checked the clusters itself.
+    pub(crate) fn lead(&mut self, now: Now) {
+        self.interrupt();
+        self.leave_out_removed();
+        self.compared.clear();
+        self.policies_compared = None;
+        self.kept.clear();
+        self.late = LateRecords::new(now);
+        self.joined_by =
+            self.clusters.as_ref().and_then(|clusters| clusters.joining).map(|_| now + JOIN_WAIT);
+    }
+
+    /// Applies a fact of another instance. That instance may have had newer logs, so the stored state must be adopted first.
+    pub(crate) fn learn(&mut self, fact: &Fact, now: Now) {
+        let current = self.shared.as_ref().map(|shared| shared.version);
+        match fact {
+            Fact::Passed((cluster, topic, index), offset) if self.logs.get(topic, *index).is_some() => {
+                self.passed.learn(topic, *index, ClusterId(*cluster), *offset);
+            }
+            Fact::Tail((cluster, topic, index), tail, version)
+                if current == Some(*version) && self.logs.get(topic, *index).is_some() =>
+            {
+                self.tails.learn(topic, *index, ClusterId(*cluster), tail);
+            }
+            Fact::GroupBlocked(cluster) => {
+                if let Some(id) = self.id(cluster) {
+                    self.note_blocked(id, now);
+                }
+            }
+            _ => {}
+        }
+    }
+
+    /// Notifies the leader that a group could not get its offsets on a standby.
+    pub(in super::super) fn share_blocked(&self, cluster: &str) {
+        if let Some(shared) = &self.shared {
+            shared.journal.note(Fact::GroupBlocked(cluster.into()));
+        }
+    }
+
+    /// On a follower: notifies the others of topics that were created again on the active cluster. Only the leader can drop their spans.
+    pub(in super::super) fn share_replaced(&mut self, cluster: &Cluster) {
+        let home = self.id(&cluster.name).filter(|_| self.is_home(&cluster.name));
+        let (Some(shared), Some(id)) = (&self.shared, home) else { return };
+        let topology = cluster.topology.load();
+        if self.compared.insert(id, topology.revision) == Some(topology.revision) {
+            return;
+        }
+        for topic in self.deleted(id, &topology) {
+            if topology.topics.contains_key(&topic) {
+                shared.journal.note(Fact::TopicReplaced(cluster.name.clone(), topic));
+            }
+        }
+    }
+
+    /// Notes the tails for an instance that is new.
+    pub(crate) fn share_tails(&self) {
+        self.tails.share_all();
+    }
+
+    /// Checks whether the members on this instance have joined again since a cluster was taken in.
+    pub(in super::super) fn check_rejoined(&mut self, members: &Members, now: Now) {
+        let joining = self.clusters.as_ref().filter(|clusters| clusters.joining.is_some());
+        let (Some(shared), Some(newest)) = (&mut self.shared, joining.map(Clusters::newest)) else { return };
+        if shared.rejoined < newest && now >= shared.check_at {
+            shared.check_at = now + JOINED_INTERVAL;
+            if members.have_rejoined(newest, now) {
+                shared.rejoined = newest;
+            }
+        }
+    }
+
+    /// For the report of this instance.
+    pub(crate) fn rejoined(&self) -> u64 {
+        self.shared.as_ref().map_or(0, |shared| shared.rejoined)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use pointsman_core::{
+        cluster::topology::{Observation, Partition, Topic},
+        log::ChainSwitch,
+    };
+
+    #[test]
+    fn a_follower_notifies_the_fleet_once_of_a_topic_that_was_created_again() {
+        let (orders, name) = (Arc::<str>::from("orders"), Arc::<str>::from("b"));
+        let (cluster, journal) =
+            (Cluster { name: name.clone(), ..Cluster::default() }, Arc::new(Journal::default()));
+        let observe = |id| {
+            let (id, partitions) = (uuid::Uuid::from_u128(id), vec![Partition::UNKNOWN]);
+            let topics = vec![Topic { name: orders.clone(), id, partitions }];
+            let brokers = vec![(0, "127.0.0.1:1".parse().expect("an address"), None)];
+            let seen = Observation { brokers, topics, all_topics: true, ..Observation::default() };
+            cluster.topology.merge(&seen, Now::ZERO);
+        };
+        let mut logs = ChainLogs::new(None, Some(&name), &["a".into(), name.clone()], Now::ZERO);
+        let topics = Some([(orders.clone(), 1)].into());
+        logs.logs = logs.logs.switched(&ChainSwitch { to: ClusterId(1), topics, ..ChainSwitch::default() });
+        logs.share(journal.clone());
+        observe(1);
+        logs.compare_topics(&cluster, 1, Now::ZERO);
+
+        let facts = [1, 2, 2].map(|id| {
+            observe(id);
+            logs.share_replaced(&cluster);
+            journal.take(&mut 1_000)
+        });
+
+        assert_eq!(facts, [vec![], vec![Fact::TopicReplaced(name, orders)], vec![]]);
+    }
+}

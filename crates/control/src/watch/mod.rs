@@ -1,0 +1,10 @@
+//! Tasks that observe a cluster: health, metadata, offsets and replication. They report to the reconcile loop, and decide nothing.
+
+pub(crate) mod checkpoints;
+pub(crate) mod differences;
+pub mod discovery;
+pub(crate) mod metadata;
+pub(crate) mod offsets;
+pub(crate) mod probe;
+pub mod replication;
+pub(crate) mod spares;

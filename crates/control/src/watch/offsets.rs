@@ -1,0 +1,326 @@
+//! Polls the first offsets and the end offsets of all logs of a cluster, so that they are known when a switch needs
+//! them.
+//!
+//! It has its own connections, and does not affect the health of brokers. Each broker has one request in flight at
+//! most. If a broker leads many partitions, each poll covers the next [`OFFSETS_POLL`] of them.
+
+mod final_ends;
+mod policies;
+
+use crate::{
+    clock::Clock,
+    kafka::{
+        Admin, CallError, Connection, Log,
+        admin::offsets::{END, Offsets, START},
+    },
+    tasks::Tasks,
+};
+use pointsman_core::{
+    Now,
+    cluster::{
+        LogEndOffsets, LogOffsets,
+        topology::{NodeId, Topology, TopologyCell},
+    },
+    config::Address,
+    limits::{OFFSETS_INTERVAL, OFFSETS_POLL},
+};
+use pointsman_socket::Dialer;
+use std::{
+    collections::{BTreeMap, HashMap},
+    sync::Arc,
+};
+use tokio::{
+    sync::{mpsc, oneshot, watch},
+    task::JoinSet,
+    time::{Instant, sleep_until, timeout},
+};
+
+/// Number of first offsets in a poll. They change slowly.
+const STARTS_POLL: usize = OFFSETS_POLL / 10;
+
+/// A request for the final end offsets: since when no produce has been in flight, and who gets them.
+type FinalEnds = (Option<Now>, oneshot::Sender<LogOffsets>);
+
+/// The polling task. Dropping this ends it.
+#[derive(Debug)]
+pub(crate) struct Poller {
+    asker: Asker,
+    tasks: Tasks,
+}
+
+/// Requests additional polls.
+#[derive(Debug, Clone)]
+pub(crate) struct Asker {
+    wanted: watch::Sender<u64>,
+    done: watch::Receiver<u64>,
+    finals: mpsc::UnboundedSender<FinalEnds>,
+}
+
+impl Drop for Poller {
+    fn drop(&mut self) {
+        self.tasks.stop.cancel();
+    }
+}
+
+impl Poller {
+    /// Starts the task. It follows the topology. `report` must not block.
+    pub(crate) fn start(
+        topology: Arc<TopologyCell>,
+        ends: Arc<LogEndOffsets>,
+        clock: Clock,
+        dialer: Dialer,
+        tasks: &Tasks,
+        report: impl Fn(LeaderCheck) + Send + Sync + 'static,
+    ) -> Self {
+        let tasks = tasks.child();
+        let (wanted, asked) = watch::channel(0);
+        let (answered, done) = watch::channel(0);
+        let (finals, asked_finals) = mpsc::unbounded_channel();
+        let task = Task {
+            topology,
+            ends,
+            clock,
+            dialer,
+            revision: 0,
+            brokers: BTreeMap::new(),
+            kept: HashMap::new(),
+            full_round: None,
+            policies: policies::Policies::default(),
+        };
+        tasks.spawn(task.run(asked, answered, asked_finals, report));
+        Self { asker: Asker { wanted, done, finals }, tasks }
+    }
+
+    pub(crate) fn asker(&self) -> Asker {
+        self.asker.clone()
+    }
+}
+
+impl Asker {
+    /// Polls at once, and waits until every broker has been asked. The caller limits the wait.
+    pub(crate) fn poll(&self) -> impl Future<Output = ()> + use<> {
+        self.wanted.send_modify(|wanted| *wanted += 1);
+        self.polled()
+    }
+
+    /// Waits for the polls that were requested so far, and requests none. The caller limits the wait.
+    pub(crate) fn polled(&self) -> impl Future<Output = ()> + use<> {
+        let number = *self.wanted.borrow();
+        let mut done = self.done.clone();
+        async move {
+            // If the task has ended, there are no newer offsets.
+            let _ = done.wait_for(|done| *done >= number).await;
+        }
+    }
+
+    /// Polls the end offsets of all partitions, however many there are. Partitions whose leader does not answer in time are left out.
+    /// `quiet_since`: since when no produce has been in flight, if that is known.
+    pub(crate) fn final_ends(&self, quiet_since: Option<Now>) -> impl Future<Output = LogOffsets> + use<> {
+        let (reply, ends) = oneshot::channel();
+        // If the task has ended, nothing is known.
+        let _ = self.finals.send((quiet_since, reply));
+        async move { ends.await.unwrap_or_default() }
+    }
+}
+
+struct Task {
+    topology: Arc<TopologyCell>,
+    ends: Arc<LogEndOffsets>,
+    clock: Clock,
+    dialer: Dialer,
+    /// Revision of the topology that `brokers` belongs to.
+    revision: u64,
+    brokers: BTreeMap<NodeId, Broker>,
+    kept: HashMap<NodeId, (Address, Connection)>,
+    /// When the last round began and ended, if it has read the ends of all logs.
+    full_round: Option<(Now, Instant)>,
+    policies: policies::Policies,
+}
+
+/// Whether brokers lead the partitions that the topology assigns to them.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub(crate) struct LeaderCheck {
+    /// Number of requested partitions, of brokers that answered.
+    pub(crate) asked: usize,
+    /// Number of these partitions that the broker does not lead.
+    pub(crate) refused: usize,
+}
+
+/// The polls of one broker.
+struct Broker {
+    address: Address,
+    /// The partitions that it leads. Those of a topic are adjacent.
+    logs: Arc<[Log]>,
+    /// Where the next poll begins.
+    next_end: usize,
+    next_start: usize,
+}
+
+/// The response of a broker.
+struct Answer {
+    connection: Connection,
+    ends: Offsets,
+    starts: Offsets,
+}
+
+impl Task {
+    async fn run(
+        mut self,
+        mut asked: watch::Receiver<u64>,
+        answered: watch::Sender<u64>,
+        mut finals: mpsc::UnboundedReceiver<FinalEnds>,
+        report: impl Fn(LeaderCheck),
+    ) {
+        loop {
+            let (number, begun) = (*asked.borrow_and_update(), Instant::now());
+            self.refresh();
+            tokio::select! {
+                () = async {
+                    report(self.round().await);
+                    answered.send_replace(number);
+                    self.poll_policies().await;
+                } => {}
+                // A switch does not wait for a broker that is silent in this round.
+                Some((quiet_since, reply)) = finals.recv() => {
+                    drop(reply.send(self.final_ends(quiet_since).await));
+                    continue;
+                }
+            }
+            tokio::select! {
+                biased;
+                Some((quiet_since, reply)) = finals.recv() => drop(reply.send(self.final_ends(quiet_since).await)),
+                wanted = asked.changed() => if wanted.is_err() { return },
+                () = sleep_until(begun + OFFSETS_INTERVAL) => {}
+            }
+        }
+    }
+
+    /// Asks a broker that has just answered which topics are compacted.
+    async fn poll_policies(&mut self) {
+        let (topology, now) = (self.topology.load(), self.clock.now());
+        let Some(node) = self.kept.keys().next().copied() else { return };
+        let wanted = self.policies.wanted(&topology, now);
+        let Some((address, mut connection)) = self.kept.remove(&node) else { return };
+        let poll = self.policies.poll(&mut connection, &wanted, (&topology, &self.ends), now);
+        match timeout(OFFSETS_INTERVAL, poll).await {
+            Ok(Ok(())) => drop(self.kept.insert(node, (address, connection))),
+            Ok(Err(error)) => tracing::debug!(broker = %address, "no cleanup policies: {error}"),
+            Err(_) => tracing::debug!(broker = %address, "no cleanup policies within {OFFSETS_INTERVAL:?}"),
+        }
+    }
+
+    /// Adopts a new topology.
+    fn refresh(&mut self) {
+        let topology = self.topology.load();
+        if topology.revision == self.revision {
+            return;
+        }
+        self.revision = topology.revision;
+        let mut led = led(&topology);
+        let before = std::mem::take(&mut self.brokers);
+        for (node, broker) in topology.brokers.iter().filter(|(_, b)| b.listed) {
+            let Some(logs) = led.remove(node) else { continue };
+            let (next_end, next_start) = before.get(node).map_or((0, 0), |b| (b.next_end, b.next_start));
+            let address = broker.address.clone();
+            self.brokers.insert(*node, Broker { address, logs: logs.into(), next_end, next_start });
+        }
+        let brokers = &self.brokers;
+        self.kept.retain(|node, (address, _)| brokers.get(node).is_some_and(|b| b.address == *address));
+        if !topology.topics.is_empty() {
+            self.ends.retain(|topic| topology.topics.contains_key(topic));
+        }
+    }
+
+    /// Asks every broker once. A broker that does not answer delays the others only until the deadline.
+    async fn round(&mut self) -> LeaderCheck {
+        let mut led = LeaderCheck::default();
+        let (begun, mut complete) = (self.clock.now(), !self.brokers.is_empty());
+        self.full_round = None;
+        let mut asked = JoinSet::new();
+        for (node, broker) in &mut self.brokers {
+            let (node, address, logs) = (*node, broker.address.clone(), broker.logs.clone());
+            let ends = turn(&mut broker.next_end, logs.len(), OFFSETS_POLL);
+            let starts = turn(&mut broker.next_start, logs.len(), STARTS_POLL);
+            let kept = self.kept.remove(&node).map(|(_, connection)| connection);
+            let dialer = self.dialer.clone();
+            asked.spawn(async move {
+                let parts = (&logs[ends.clone()], &logs[starts.clone()]);
+                let answer = timeout(OFFSETS_INTERVAL, ask(&address, &dialer, kept, parts)).await;
+                (node, address, logs, ends.start, starts.start, answer)
+            });
+        }
+        while let Some(joined) = asked.join_next().await {
+            let Ok((node, address, logs, ends_at, starts_at, answer)) = joined else { continue };
+            complete &= matches!(answer, Ok(Ok(_)));
+            match answer {
+                Ok(Ok(Answer { connection, ends, starts })) => {
+                    let place = |from: usize, (number, offset): &(usize, i64)| {
+                        let (topic, partition) = &logs[from + number];
+                        (topic, *partition, *offset)
+                    };
+                    led.asked += logs.len().min(ends_at + OFFSETS_POLL) - ends_at;
+                    led.refused += ends.refused;
+                    self.ends.take_ends(ends.found.iter().map(|found| place(ends_at, found)));
+                    self.ends.take_starts(starts.found.iter().map(|found| place(starts_at, found)));
+                    self.kept.insert(node, (address, connection));
+                }
+                Ok(Err(error)) => tracing::debug!(broker = %address, "no end offsets: {error}"),
+                Err(_) => tracing::debug!(broker = %address, "no end offsets within {OFFSETS_INTERVAL:?}"),
+            }
+        }
+        if complete {
+            self.ends.set_polled(begun);
+            let all: usize = self.brokers.values().map(|broker| broker.logs.len()).sum();
+            self.full_round = (led.asked == all && led.refused == 0).then(|| (begun, Instant::now()));
+        }
+        led
+    }
+}
+
+/// The partitions by their leader, without internal topics.
+fn led(topology: &Topology) -> BTreeMap<NodeId, Vec<Log>> {
+    let mut led: BTreeMap<NodeId, Vec<Log>> = BTreeMap::new();
+    for topic in topology.topics.values().filter(|t| !t.name.starts_with("__")) {
+        for (index, partition) in (0_i32..).zip(&topic.partitions).filter(|(_, p)| p.leader >= 0) {
+            led.entry(partition.leader).or_default().push((topic.name.clone(), index));
+        }
+    }
+    led
+}
+
+/// The next `many` of `all` partitions. After the last one it starts again.
+fn turn(next: &mut usize, all: usize, many: usize) -> std::ops::Range<usize> {
+    let from = if *next < all { *next } else { 0 };
+    let until = all.min(from + many);
+    *next = until;
+    from..until
+}
+
+async fn ask(
+    broker: &Address,
+    dialer: &Dialer,
+    kept: Option<Connection>,
+    (ends, starts): (&[Log], &[Log]),
+) -> Result<Answer, CallError> {
+    let mut connection = Connection::reopen(kept, dialer, broker, OFFSETS_INTERVAL).await?;
+    let ends = Admin::Broker(&mut connection).poll(ends, END).await?;
+    let starts = Admin::Broker(&mut connection).poll(starts, START).await?;
+    Ok(Answer { connection, ends, starts })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::turn;
+
+    #[test]
+    fn a_broker_with_many_partitions_is_asked_for_all_of_them_in_turn() {
+        let mut next = 0;
+        let mut turns = Vec::new();
+        for _ in 0..4 {
+            turns.push(turn(&mut next, 12, 5));
+        }
+        assert_eq!(turns, [0..5, 5..10, 10..12, 0..5]);
+        assert_eq!(turn(&mut next, 3, 5), 0..3, "after partitions have gone");
+        assert_eq!(turn(&mut next, 0, 5), 0..0);
+    }
+}

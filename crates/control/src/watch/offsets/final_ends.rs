@@ -1,0 +1,81 @@
+//! The end offsets of all partitions of a cluster at one moment, for a switch that needs them exact.
+
+use super::Task;
+use crate::kafka::{Admin, CallError, Connection, Log, admin::offsets::END};
+use pointsman_core::{
+    Now,
+    cluster::LogOffsets,
+    config::Address,
+    limits::{ENDS_WAIT, OFFSETS_INTERVAL, OFFSETS_POLL},
+};
+use pointsman_socket::Dialer;
+use std::time::Duration;
+use tokio::{
+    task::JoinSet,
+    time::{Instant, sleep_until, timeout_at},
+};
+
+/// Pause before the ends are compared. A follower needs about a millisecond to copy the last records and to say so.
+const PAUSE: Duration = Duration::from_millis(10);
+
+impl Task {
+    /// Polls until two results in a row are equal: the high watermark follows the last write after a moment. If others write to the cluster, the
+    /// last result before the deadline counts. Partitions whose leader does not answer are left out: their logs get room behind the last known end.
+    ///
+    /// A round that began after `quiet_since` counts as the first result. The last one is always read after this call.
+    pub(super) async fn final_ends(&mut self, quiet_since: Option<Now>) -> LogOffsets {
+        self.refresh();
+        let deadline = Instant::now() + ENDS_WAIT;
+        let (mut ends, mut read_at) = match self.full_round.take().zip(quiet_since) {
+            Some(((begun, ended), quiet_since)) if begun >= quiet_since => (self.ends.all(), ended),
+            _ => (self.all_ends(deadline).await, Instant::now()),
+        };
+        while read_at + PAUSE < deadline {
+            sleep_until(read_at + PAUSE).await;
+            let before = std::mem::replace(&mut ends, self.all_ends(deadline).await);
+            if before == ends {
+                break;
+            }
+            read_at = Instant::now();
+        }
+        ends
+    }
+
+    async fn all_ends(&mut self, deadline: Instant) -> LogOffsets {
+        let mut polls = JoinSet::new();
+        for (node, broker) in &self.brokers {
+            let (node, address, logs) = (*node, broker.address.clone(), broker.logs.clone());
+            let kept = self.kept.remove(&node).map(|(_, connection)| connection);
+            let dialer = self.dialer.clone();
+            polls.spawn(async move {
+                let poll = timeout_at(deadline, poll(&address, &dialer, kept, &logs)).await;
+                (node, address, logs, poll)
+            });
+        }
+        let mut ends = LogOffsets::default();
+        while let Some(joined) = polls.join_next().await {
+            let Ok((node, address, logs, Ok(Ok((connection, found))))) = joined else { continue };
+            self.kept.insert(node, (address, connection));
+            let found = found.iter().map(|(number, end)| (&logs[*number].0, logs[*number].1, *end));
+            found.clone().for_each(|(topic, partition, end)| ends.set(topic, partition, end));
+            self.ends.take_ends(found);
+        }
+        ends
+    }
+}
+
+/// The ends of all these logs, each with its index.
+async fn poll(
+    broker: &Address,
+    dialer: &Dialer,
+    kept: Option<Connection>,
+    logs: &[Log],
+) -> Result<(Connection, Vec<(usize, i64)>), CallError> {
+    let mut connection = Connection::reopen(kept, dialer, broker, OFFSETS_INTERVAL).await?;
+    let mut found = Vec::new();
+    for (part, logs) in logs.chunks(OFFSETS_POLL).enumerate() {
+        let ends = Admin::Broker(&mut connection).poll(logs, END).await?;
+        found.extend(ends.found.into_iter().map(|(number, end)| (part * OFFSETS_POLL + number, end)));
+    }
+    Ok((connection, found))
+}

@@ -1,0 +1,206 @@
+//! The combinations of features that Pointsman refuses. Each such refusal takes its message from a row here.
+//!
+//! Keys that contradict each other, and topics whose settings do not fit a target, are no combinations. The rows generate
+//! `docs/reference/combinations.md`: `UPDATE_GOLDEN=1 cargo test -p pointsman-core --lib refusals` writes it.
+
+use std::fmt;
+
+/// A combination of features that is refused.
+#[derive(Debug, PartialEq, Eq)]
+pub struct Refusal {
+    /// Where the reason lies.
+    pub kind: Kind,
+    /// The combination.
+    pub what: &'static str,
+    /// The reason.
+    pub why: &'static str,
+    /// What the user can do.
+    pub remedy: &'static str,
+}
+
+/// Where the reason of a refusal lies.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Kind {
+    /// In Kafka, or in logic.
+    Impossible,
+    /// In how Pointsman is built.
+    NotYet,
+}
+
+impl Refusal {
+    /// What is refused and why, for errors that have a field of their own for the remedy.
+    pub fn problem(&self) -> String {
+        let verdict = match self.kind {
+            Kind::Impossible => "is not possible",
+            Kind::NotYet => "is not supported yet",
+        };
+        format!("{} {verdict}: {}", self.what, self.why)
+    }
+
+    /// The message, after the fact that has caused it.
+    pub fn after(&self, fact: impl fmt::Display) -> String {
+        format!("{fact}, and {self}")
+    }
+}
+
+impl fmt::Display for Refusal {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{}; {}", self.problem(), self.remedy)
+    }
+}
+
+/// Makes a constant of each row, and lists it on the page.
+macro_rules! table {
+    ($($name:ident: $kind:ident { what: $what:literal, why: $why:literal, remedy: $remedy:literal, })*) => {
+        $(
+            #[doc = $what]
+            pub const $name: Refusal = Refusal { kind: Kind::$kind, what: $what, why: $why, remedy: $remedy };
+        )*
+        #[cfg(test)]
+        const ALL: &[Refusal] = &[$($name),*];
+    };
+}
+
+table! {
+    PASSTHROUGH: Impossible {
+        what: "`mode: passthrough` with a feature that reads or changes requests",
+        why: "clients speak with the brokers, and Pointsman only moves their bytes",
+        remedy: "do without that feature, or remove `mode: passthrough`",
+    }
+    FORWARDED_PROOF: Impossible {
+        what: "`sasl: forward` with SCRAM or GSSAPI",
+        why: "the client's proof is valid for one connection or one host, so no broker takes it from Pointsman",
+        remedy: "use `mode: passthrough`, or let clients log in to Pointsman with `users_file`, and keep them apart with `credentials`",
+    }
+    SERVING_WITHOUT_ETCD: Impossible {
+        what: "one log or a migration in a fleet with `on_state_loss: serve`",
+        why: "an instance that serves without etcd could give one offset to two records",
+        remedy: "give all instances `on_state_loss: fence`",
+    }
+    TRANSACTION_OVER_CHAINS: Impossible {
+        what: "a transaction over several chains",
+        why: "a coordinator ends transactions only on its own cluster",
+        remedy: "route or migrate its topics to one chain",
+    }
+    TRANSACTION_WITH_IDENTICAL_OFFSETS: Impossible {
+        what: "a transaction with `replication: identical_offsets`",
+        why: "each cluster assigns its own producer ids, so two producers could share one in the copied log",
+        remedy: "use `replication: none`",
+    }
+    MIGRATION_WITHOUT_STATE: Impossible {
+        what: "a migration with `state: none`",
+        why: "a restart would forget where the topic is",
+        remedy: "keep the state in a file or in etcd",
+    }
+    MIGRATION_WITH_OTHER_OFFSETS: Impossible {
+        what: "a migration on a chain whose offsets change at a switch",
+        why: "the offsets that continue the topic would mean other records on the standby",
+        remedy: "set `positions: one_log`, or `replication: identical_offsets` if the standby has them",
+    }
+    MIGRATION_OF_BROKER_STATE: Impossible {
+        what: "a migration under a share group or a Streams group (KIP-1071)",
+        why: "its brokers keep the group's state, and know no topic of another cluster",
+        remedy: "stop and delete the group first",
+    }
+    COPY_WITH_APPEND_TIME: Impossible {
+        what: "`--copy` with `LogAppendTime`",
+        why: "a copy would get new timestamps",
+        remedy: "set message.timestamp.type to CreateTime until the topic has moved",
+    }
+    MIGRATION_OF_ZONE_LOGS: NotYet {
+        what: "a migration of a topic with a log in each zone",
+        why: "the state has one place for a topic",
+        remedy: "add the new cluster to the zone's chain, and switch to it",
+    }
+    MIGRATION_WITH_FORWARD: NotYet {
+        what: "a migration with `sasl: forward`",
+        why: "a migration sends requests of its own, and has no client's login for them",
+        remedy: "let clients log in to Pointsman",
+    }
+    MIGRATION_WITH_MIRRORMAKER: NotYet {
+        what: "a migration with `replication: mirrormaker2`",
+        why: "the offsets of a migrated topic are not translated to those of the replica",
+        remedy: "use `replication: none` with `positions: one_log`",
+    }
+    MIGRATION_WITH_TIERED_STORAGE: NotYet {
+        what: "a migration with tiered storage",
+        why: "reads and lookups in the remote tier are not tested over two clusters",
+        remedy: "leave the topic where it is",
+    }
+    MIGRATION_WITH_SHARED_CLUSTER: NotYet {
+        what: "a migration between chains that share a cluster",
+        why: "the state knows a chain by one of its clusters, and a cluster holds one log of a topic",
+        remedy: "give each chain clusters of its own",
+    }
+    MIGRATION_IN_FLEET_OF_TRANSACTIONS: NotYet {
+        what: "a migration of transactional producers in a fleet",
+        why: "instances do not share their producers, so none can give them ids of the new cluster",
+        remedy: "migrate on a single instance",
+    }
+    COPY_IN_FLEET: NotYet {
+        what: "`--copy` or a copied topic in a fleet",
+        why: "each instance would begin to serve the copy by its own clock",
+        remedy: "migrate and retire the topic on a single instance",
+    }
+    COPY_WITH_STANDBY: NotYet {
+        what: "`--copy` on a chain that has a standby, or has switched with one log",
+        why: "the copy reads one cluster and fills one",
+        remedy: "keep one cluster in each chain until `pointsman migrate retire`",
+    }
+    FLEET_WITH_BROKER_SCOPE: NotYet {
+        what: "a fleet with `scope: broker`",
+        why: "instances do not share where each slot leads",
+        remedy: "use `scope: cluster`, or remove `fleet`",
+    }
+    RESET_OF_UNKNOWN_CONSUMER: NotYet {
+        what: "a reset by client id in a fleet, or of a topic with a log in each zone",
+        why: "the consumer could ask an instance or read a log that the reset does not cover, and skip records",
+        remedy: "stop the consumer, and set its position in the application",
+    }
+    HOSTS_OF_SLOTS: NotYet {
+        what: "more than one of `listen.sni`, a zone's `advertise` and `state.fleet.advertise`",
+        why: "each of them sets the whole host name of a slot",
+        remedy: "keep one, and let DNS lead its names to the right instances",
+    }
+    ZONE_CHAINS_WITH_AS: NotYet {
+        what: "`as` on a route with `chains`",
+        why: "the chains of zones are not renamed",
+        remedy: "remove `as`",
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::{ALL, Kind, Refusal};
+    use std::{env, fs};
+
+    const INTRODUCTION: &str = "\
+<!-- Generated from crates/core/src/config/refusals.rs. -->
+
+# Refused combinations
+
+Pointsman refuses these combinations of features, with the reason and the remedy below. `pointsman check` finds those of a configuration, and
+`--dry-run` those of a command. [APIs in a mesh](mesh-apis.md) lists the requests that a mesh refuses.
+";
+
+    fn section(kind: Kind, head: &str) -> String {
+        let row = |of: &Refusal| format!("| {} | {} | {} |\n", of.what, of.why, of.remedy);
+        let rows: String = ALL.iter().filter(|of| of.kind == kind).map(row).collect();
+        format!("\n## {head}\n\n| combination | why | what to do |\n| --- | --- | --- |\n{rows}")
+    }
+
+    #[test]
+    fn the_page_lists_all_refusals() {
+        let page = [
+            INTRODUCTION,
+            &section(Kind::Impossible, "Not possible\n\nThe reason lies in Kafka, or in logic."),
+            &section(Kind::NotYet, "Not supported yet\n\nThe reason lies in how Pointsman is built."),
+        ]
+        .concat();
+        let file = concat!(env!("CARGO_MANIFEST_DIR"), "/../../docs/reference/combinations.md");
+        if env::var_os("UPDATE_GOLDEN").is_some() {
+            fs::write(file, &page).unwrap();
+        }
+        assert!(fs::read_to_string(file).unwrap() == page, "{file} is stale (UPDATE_GOLDEN=1 writes it)");
+    }
+}

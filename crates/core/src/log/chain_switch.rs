@@ -1,0 +1,400 @@
+//! A switch of a whole chain: what is known of its clusters becomes the [`Switch`] of each partition.
+
+use super::{ClusterId, Generation, Log, Logs, Rest, Returned, Switch};
+use crate::{cluster::LogOffsets, limits::TABLE_ROOM};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::Arc,
+};
+
+/// What is known when producers go to another cluster, or when clusters are taken in.
+#[derive(Debug, Clone, Default)]
+pub struct ChainSwitch {
+    /// Generation of the switch.
+    pub generation: Generation,
+    /// The cluster that producers leave.
+    pub from: ClusterId,
+    /// The cluster that they go to: the same one, if others are only taken in.
+    pub to: ClusterId,
+    /// The topics of `from`, each with its number of partitions; `None`: it has not listed them.
+    pub topics: Option<BTreeMap<Arc<str>, usize>>,
+    /// The topics of `to`. They stand for those of `from` if it has not listed its own, for example since the start of this process.
+    pub likely: BTreeMap<Arc<str>, usize>,
+    /// Where the logs of `from` end, if they were polled after its last answer.
+    pub exact: LogOffsets,
+    /// Where they ended at the last poll.
+    pub polled: LogOffsets,
+    /// The clusters that are live after the switch.
+    pub live: BTreeMap<ClusterId, Holding>,
+    /// Clusters that could not be asked for their copy when the state was restored. They may have spans that nobody else knows.
+    pub in_doubt: BTreeSet<ClusterId>,
+    /// Whether `to` has copies of all records, at other offsets.
+    pub is_replicated: bool,
+    /// See [`MigratedTopics::sealed`](super::MigratedTopics::sealed).
+    pub sealed: BTreeSet<Arc<str>>,
+    /// The compacted topics. Their records keep their order.
+    pub tables: BTreeSet<Arc<str>>,
+    /// For [`Log::in_doubt`].
+    pub seconds: u32,
+}
+
+/// What a live cluster has at a switch.
+#[derive(Debug, Clone, Default)]
+pub struct Holding {
+    /// Where its logs begin.
+    pub starts: LogOffsets,
+    /// Where they end.
+    pub ends: LogOffsets,
+    /// Topics that it has deleted since its spans were written.
+    pub deleted: BTreeSet<Arc<str>>,
+    /// For a cluster that the switch takes in.
+    pub returned: Option<Back>,
+}
+
+/// What is known of a cluster that was not live.
+#[derive(Debug, Clone, Default)]
+pub struct Back {
+    /// See [`Returned::passed`].
+    pub passed: LogOffsets,
+    /// Where its logs ended when it came back. What stands behind that was written since, perhaps in the place of lost records.
+    pub kept: LogOffsets,
+}
+
+impl Logs {
+    /// The logs after a switch. Topics that only other clusters than `from` have stay as they are there.
+    #[must_use]
+    pub fn switched(&self, by: &ChainSwitch) -> Self {
+        let mut topics = by.topics.as_ref().unwrap_or(&by.likely).clone();
+        for (topic, logs) in self.iter() {
+            let partitions = topics.entry(topic.clone()).or_default();
+            *partitions = logs.len().max(*partitions);
+        }
+        let mut after = self.clone();
+        for (topic, partitions) in topics {
+            // Nothing was left behind in a log that has always been on the cluster where producers stay.
+            if by.is_in_place() && self.get(&topic, 0).is_none() {
+                continue;
+            }
+            let log = |partition| match self.get(&topic, partition) {
+                Some(log) => by.log(log, &topic, partition),
+                None => by.log(&Log::new(by.from), &topic, partition),
+            };
+            let logs = (0..).take(partitions).map(log).collect();
+            after.set(topic, logs);
+        }
+        after
+    }
+}
+
+impl ChainSwitch {
+    /// What was polled on `from` is too old. New spans begin above all numbers that clients can hold, also for topics that only `to` has listed.
+    pub fn forget_ends(&mut self) {
+        self.polled = LogOffsets::default();
+        for (topic, partitions) in self.topics.take().unwrap_or_default() {
+            let likely = self.likely.entry(topic).or_default();
+            *likely = partitions.max(*likely);
+        }
+    }
+
+    /// How many records of a compacted topic become readable behind the positions of readers, at most.
+    pub fn passed_over(&self, logs: &Logs, topic: &str) -> u64 {
+        let logs = logs.of(topic).filter(|_| !self.sealed.contains(topic)).unwrap_or_default();
+        let each = (0..).zip(logs).flat_map(|(partition, log)| {
+            self.standbys(topic, partition).filter_map(move |(cluster, holding, end)| {
+                let passed = holding.returned.as_ref().and_then(|back| back.passed.get(topic, partition));
+                u64::try_from(end - log.end_on(cluster)?.min(passed.unwrap_or(end))).ok()
+            })
+        });
+        each.sum()
+    }
+
+    /// The live clusters beside `from` that still have a partition, each with its end.
+    fn standbys(&self, topic: &str, partition: i32) -> impl Iterator<Item = (ClusterId, &Holding, i64)> {
+        self.live.iter().filter_map(move |(cluster, holding)| {
+            let end = holding.ends.get(topic, partition)?;
+            (*cluster != self.from && !holding.deleted.contains(topic)).then_some((*cluster, holding, end))
+        })
+    }
+
+    /// Whether a log may stay as it is, if other clusters add nothing to it.
+    fn is_in_place(&self) -> bool {
+        self.to == self.from && self.in_doubt.is_empty()
+    }
+
+    /// Only the empty open span follows the producers. Records that got new numbers would lie behind the end of their migrated span.
+    fn sealed_log(&self, log: &Log, topic: &str, partition: i32) -> Log {
+        if log.open().cluster == self.to {
+            return log.clone();
+        }
+        let new = self.live.get(&self.to).filter(|_| log.end_on(self.to).is_none());
+        let rest =
+            new.and_then(|holding| holding.ends.get(topic, partition)).map(|end| log.rest(self.to, end));
+        let end = log.open().real;
+        log.switched(&Switch { to: self.to, end, first: log.behind(end), rest: rest.into_iter().collect() })
+    }
+
+    fn log(&self, log: &Log, topic: &str, partition: i32) -> Log {
+        if self.sealed.contains(topic) {
+            return self.sealed_log(log, topic, partition);
+        }
+        let start = |cluster| {
+            let holding = self.live.get(&cluster);
+            holding.and_then(|holding| holding.starts.get(topic, partition)).unwrap_or(0)
+        };
+        let is_table = self.tables.contains(topic);
+        let resizing = self.standbys(topic, partition).filter(|_| is_table);
+        let log = &resizing.fold(log.clone(), |log, (cluster, _, end)| log.resized(cluster, end));
+        let switch = self.switch(log, topic, partition);
+        if self.is_replicated {
+            let is_new = self.live.get(&self.to).is_some_and(|holding| holding.deleted.contains(topic));
+            return Log::replica(self.to, switch.first, if is_new { 0 } else { start(self.to) });
+        }
+        let adds = |rest: &Rest| {
+            rest.cluster != self.from && (rest.from < rest.end || rest.since == self.generation)
+        };
+        if self.is_in_place() && !switch.rest.iter().any(adds) {
+            return log.clone();
+        }
+        if !is_table {
+            return log.switched(&switch).without_deleted(start);
+        }
+        let first = switch.first.max(log.behind(switch.end).saturating_add(TABLE_ROOM));
+        let log = log.switched(&Switch { first, ..switch }).without_deleted(start);
+        if self.in_doubt.is_empty() { log } else { log.with_room_before_open() }
+    }
+
+    fn switch(&self, log: &Log, topic: &str, partition: i32) -> Switch {
+        let begin = log.open().real;
+        let has = |topics: &BTreeMap<Arc<str>, usize>| {
+            usize::try_from(partition)
+                .is_ok_and(|index| topics.get(topic).is_some_and(|count| index < *count))
+        };
+        // Where there is no such partition, nothing was written.
+        let nothing = self.topics.as_ref().is_some_and(|topics| !has(topics)).then_some(begin);
+        let exact = self.exact.get(topic, partition).or(nothing);
+        let (end, first) = match (exact, self.polled.get(topic, partition)) {
+            (Some(end), _) => (end, log.behind(end)),
+            (None, Some(end)) => (end, log.with_room(end)),
+            (None, None) => (begin, log.in_doubt(begin, self.seconds)),
+        };
+        let first = if self.in_doubt.is_empty() { first } else { log.in_doubt(end, self.seconds) };
+        let is_unknown =
+            |cluster: &ClusterId| self.in_doubt.contains(cluster) && log.end_on(*cluster).is_none();
+        // All records of such a cluster may belong to the log. Its `since` keeps the empty span.
+        let unknown = self.in_doubt.iter().copied().filter(is_unknown);
+        let unknown = unknown.map(|cluster| Rest { cluster, from: 0, end: 0, since: 1 });
+        let rest =
+            self.live.iter().filter(|(cluster, _)| !is_unknown(cluster)).flat_map(|(cluster, holding)| {
+                if holding.deleted.contains(topic) && log.end_on(*cluster).is_some() {
+                    // The polled end may still be that of the former topic.
+                    return log.late(
+                        *cluster,
+                        &Returned { end: 0, passed: None, kept: Some(0) },
+                        self.generation,
+                    );
+                }
+                let end = if *cluster == self.from { Some(end) } else { holding.ends.get(topic, partition) };
+                end.map(|end| self.rest(log, (*cluster, holding), end, topic, partition)).unwrap_or_default()
+            });
+        Switch { to: self.to, end, first, rest: unknown.chain(rest).collect() }
+    }
+
+    fn rest(
+        &self,
+        log: &Log,
+        (cluster, holding): (ClusterId, &Holding),
+        end: i64,
+        topic: &str,
+        partition: i32,
+    ) -> Vec<Rest> {
+        let known = log.end_on(cluster);
+        let is_resized = self.tables.contains(topic) && cluster != self.from && known.is_some();
+        match &holding.returned {
+            _ if is_resized && known == Some(end) => vec![log.rest(cluster, end)],
+            // The free numbers were too few. Records out of order are reported, hidden ones would be lost.
+            _ if is_resized => {
+                log.late(cluster, &Returned { end, passed: None, kept: Some(end) }, self.generation)
+            }
+            Some(back) if known.is_some() => {
+                let passed = back.passed.get(topic, partition);
+                let kept = back.kept.get(topic, partition).unwrap_or(end);
+                log.late(cluster, &Returned { end, passed, kept: Some(kept) }, self.generation)
+            }
+            // It has lost records, and will give their offsets to others.
+            None if cluster != self.from && known > Some(end) => {
+                log.late(cluster, &Returned { end, passed: None, kept: Some(end) }, self.generation)
+            }
+            _ => vec![log.rest(cluster, end)],
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const A: ClusterId = ClusterId(0);
+    const B: ClusterId = ClusterId(1);
+
+    fn offsets(of: &[(&str, &[i64])]) -> LogOffsets {
+        let mut offsets = LogOffsets::default();
+        for (topic, ends) in of {
+            (0..).zip(*ends).for_each(|(partition, end)| offsets.set(&(*topic).into(), partition, *end));
+        }
+        offsets
+    }
+
+    fn holding(ends: &LogOffsets) -> Holding {
+        Holding { ends: ends.clone(), ..Holding::default() }
+    }
+
+    fn topics(of: &[(&str, usize)]) -> Option<BTreeMap<Arc<str>, usize>> {
+        Some(of.iter().map(|(topic, partitions)| ((*topic).into(), *partitions)).collect())
+    }
+
+    fn texts(logs: &Logs, topic: &str) -> Vec<String> {
+        (0..).map_while(|partition| logs.get(topic, partition)).map(ToString::to_string).collect()
+    }
+
+    /// From A, whose logs are known exactly or not, to B.
+    fn to_b(planned: bool) -> ChainSwitch {
+        let (a, b) = (offsets(&[("orders", &[200, 30])]), offsets(&[("orders", &[70]), ("own", &[5])]));
+        let mut switch = ChainSwitch {
+            generation: 3,
+            from: A,
+            to: B,
+            topics: topics(&[("orders", 2)]),
+            polled: a.clone(),
+            live: [(B, holding(&b))].into(),
+            ..ChainSwitch::default()
+        };
+        if planned {
+            switch.live.insert(A, holding(&a));
+            switch.exact = offsets(&[("orders", &[210, 30])]);
+        }
+        switch
+    }
+
+    #[test]
+    fn a_planned_switch_goes_on_behind_the_exact_ends() {
+        let logs = Logs::default().switched(&to_b(true));
+        assert_eq!(texts(&logs, "orders"), ["0:0:0:210;211:1:70:", "0:0:0:30;31:1:0:"]);
+        assert_eq!(logs.get("own", 0), None, "only B has it, so it has always been there");
+    }
+
+    #[test]
+    fn a_failover_leaves_room_behind_the_last_known_ends() {
+        let logs = Logs::default().switched(&to_b(false));
+        assert_eq!(texts(&logs, "orders"), ["0:0:0:200;2000000:1:70:", "0:0:0:30;2000000:1:0:"]);
+    }
+
+    #[test]
+    fn where_no_end_is_known_numbers_begin_at_one_made_of_the_time() {
+        let unknown = ChainSwitch { polled: LogOffsets::default(), seconds: 9, ..to_b(false) };
+        let logs = Logs::default().switched(&unknown);
+        assert_eq!(texts(&logs, "orders")[0], "0:0:0:0;9000000:1:70:");
+    }
+
+    #[test]
+    fn ends_that_are_too_old_count_as_unknown() {
+        let mut old = ChainSwitch { seconds: 9, ..to_b(false) };
+        old.forget_ends();
+        let logs = Logs::default().switched(&old);
+        assert_eq!(texts(&logs, "orders"), ["0:0:0:0;9000000:1:70:", "0:0:0:0;9000000:1:0:"]);
+    }
+
+    #[test]
+    fn a_cluster_that_has_never_answered_is_left_with_the_topics_of_the_next_one() {
+        let unknown = ChainSwitch {
+            topics: None,
+            likely: topics(&[("orders", 2)]).expect("topics"),
+            polled: LogOffsets::default(),
+            seconds: 9,
+            ..to_b(false)
+        };
+        let logs = Logs::default().switched(&unknown);
+        assert_eq!(texts(&logs, "orders"), ["0:0:0:0;9000000:1:70:", "0:0:0:0;9000000:1:0:"]);
+    }
+
+    #[test]
+    fn a_cluster_that_is_back_brings_what_was_left_behind() {
+        let logs = Logs::default().switched(&to_b(false));
+        let (a, b) = (offsets(&[("orders", &[205, 30])]), offsets(&[("orders", &[90])]));
+        let back = Back { passed: offsets(&[("orders", &[190])]), kept: a.clone() };
+        let home = ChainSwitch {
+            generation: 5,
+            from: B,
+            to: A,
+            topics: topics(&[("orders", 1)]),
+            exact: b.clone(),
+            live: [(A, Holding { returned: Some(back), ..holding(&a) }), (B, holding(&b))].into(),
+            ..ChainSwitch::default()
+        };
+        let logs = logs.switched(&home);
+        assert_eq!(
+            texts(&logs, "orders"),
+            [
+                "0:0:0:190;2000000:1:70:90;2000021:0:190:205;2000037:0:205::5",
+                "0:0:0:30;2000000:1:0:0;2000001:0:30::5"
+            ]
+        );
+    }
+
+    /// After a planned switch producers stay on B, and A has this.
+    fn in_place(a: Holding) -> Vec<String> {
+        let b = offsets(&[("orders", &[90, 4])]);
+        let switch = ChainSwitch {
+            generation: 5,
+            from: B,
+            to: B,
+            topics: topics(&[("orders", 2)]),
+            live: [(A, a), (B, holding(&b))].into(),
+            exact: b,
+            ..ChainSwitch::default()
+        };
+        texts(&Logs::default().switched(&to_b(true)).switched(&switch), "orders")
+    }
+
+    #[test]
+    fn late_records_get_a_span_and_other_logs_stay_as_they_are() {
+        let logs = in_place(holding(&offsets(&[("orders", &[213, 30])])));
+        assert_eq!(logs, ["0:0:0:210;211:1:70:90;232:0:210:213;236:1:90:", "0:0:0:30;31:1:0:"]);
+    }
+
+    #[test]
+    fn offsets_that_a_standby_has_lost_or_deleted_begin_anew() {
+        let shorter = in_place(holding(&offsets(&[("orders", &[205, 30])])));
+        assert_eq!(shorter[0], "0:0:0:205;211:1:70:90;232:0:205:205:5;233:1:90:");
+        let deleted = in_place(Holding { deleted: ["orders".into()].into(), ..Holding::default() });
+        assert_eq!(deleted[0], "211:1:70:90;232:0:0:0:5;233:1:90:");
+    }
+
+    #[test]
+    fn in_doubt_a_log_goes_on_above_all_numbers_and_may_have_all_records_of_the_silent_cluster() {
+        let mut doubt = ChainSwitch { to: A, in_doubt: [B].into(), seconds: 9, ..to_b(true) };
+        doubt.live.remove(&B);
+        let logs = Logs::default().switched(&doubt);
+        assert_eq!(texts(&logs, "orders")[0], "0:0:0:210;9000000:1:0:0:1;9000001:0:210:");
+    }
+
+    #[test]
+    fn a_replica_has_the_whole_log_above_all_former_numbers() {
+        let mut switch = ChainSwitch { is_replicated: true, ..to_b(true) };
+        switch.live.insert(B, Holding { starts: offsets(&[("orders", &[40, 31])]), ..Holding::default() });
+        assert_eq!(texts(&Logs::default().switched(&switch), "orders"), ["211:1:40:", "32:1:31:"]);
+    }
+
+    #[test]
+    fn taking_a_cluster_in_changes_no_log_that_was_never_elsewhere() {
+        let a = offsets(&[("orders", &[200])]);
+        let in_place = ChainSwitch {
+            generation: 4,
+            topics: topics(&[("orders", 1)]),
+            exact: a.clone(),
+            live: [(A, holding(&a)), (B, Holding { returned: Some(Back::default()), ..Holding::default() })]
+                .into(),
+            ..ChainSwitch::default()
+        };
+        assert_eq!(Logs::default().switched(&in_place), Logs::default());
+    }
+}

@@ -1,0 +1,211 @@
+//! Topics that were migrated between the chains of a mesh: the rules of `docs/decisions/0027-migration.md`.
+//!
+//! A migration ends the open span of each partition, and begins one on another cluster. The logs are those of [`one_log`](crate::log).
+//! Nothing here sends a request.
+
+mod chain_logs;
+mod commit;
+mod copied;
+mod dropped;
+mod standbys;
+
+pub use commit::Committed;
+pub use copied::{Copied, CopyStart};
+pub use standbys::chain_named;
+
+use crate::{
+    limits::EPOCH_MARGIN,
+    log::{ClusterId, Log, Logs},
+};
+use serde::{Deserialize, Serialize};
+use std::{collections::BTreeMap, ops::Range, sync::Arc};
+use uuid::Uuid;
+
+/// The migrated topics of a virtual cluster, as the state stores them.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct Placements {
+    /// The name of each cluster that a topic is or was on. It stands for its chain: see [`chain_named`].
+    pub clusters: BTreeMap<ClusterId, Arc<str>>,
+    /// By topic.
+    pub topics: BTreeMap<Arc<str>, Placement>,
+    /// A partition without a log has all its records on the topic's present cluster.
+    pub logs: Logs,
+}
+
+/// Where a topic is.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct Placement {
+    /// The cluster that gets new records and commits.
+    pub on: ClusterId,
+    /// The cluster that it came from last.
+    pub before: ClusterId,
+    /// The cluster on which commits without a stamp count: they are older than the first migration.
+    pub origin: ClusterId,
+    /// The number of its migrations.
+    pub moves: u32,
+    /// Added to the leader epochs of its chain, so that they never go back for clients.
+    pub epoch_shift: i32,
+    /// Its present cluster and the former ones that are not retired, each with the topic's id there.
+    pub holders: BTreeMap<ClusterId, String>,
+    /// For holders whose chain has switched: the standby on which the topic has that id.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub id_read_on: BTreeMap<ClusterId, Arc<str>>,
+    /// Set: its records were copied at the last migration.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub copied: Option<Copied>,
+}
+
+/// A topic on one cluster, while nobody writes to it.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct Extent {
+    /// The cluster.
+    pub cluster: Arc<str>,
+    /// The topic's id there.
+    pub id: Uuid,
+    /// The highest leader epoch, with the epoch base of the chain.
+    pub epoch: i32,
+    /// The offsets of each partition.
+    pub partitions: Vec<Range<i64>>,
+}
+
+impl Placement {
+    /// The clusters that may still have records and committed offsets.
+    pub fn former(&self) -> impl Iterator<Item = ClusterId> {
+        self.holders.keys().copied().filter(|cluster| *cluster != self.on)
+    }
+
+    /// Whether a topic with this id is another one than the spans of that cluster refer to.
+    pub fn is_replaced(&self, cluster: ClusterId, id: Uuid) -> bool {
+        !id.is_nil() && self.holders.get(&cluster).is_some_and(|known| Uuid::try_parse(known) != Ok(id))
+    }
+}
+
+impl Placements {
+    /// Whether no topic was ever migrated.
+    pub fn is_unused(&self) -> bool {
+        self.clusters.is_empty() && self.is_empty()
+    }
+
+    /// Whether there is no migrated topic.
+    pub fn is_empty(&self) -> bool {
+        self.topics.is_empty()
+    }
+
+    /// The name of a cluster.
+    pub fn name(&self, cluster: ClusterId) -> Arc<str> {
+        self.clusters.get(&cluster).cloned().unwrap_or_default()
+    }
+
+    /// Whether a cluster is the present one of a migrated topic, or a former one that is not retired.
+    pub fn holds(&self, topic: &str, cluster: &str) -> bool {
+        self.topics.get(topic).is_some_and(|of| of.holders.keys().any(|id| *self.name(*id) == *cluster))
+    }
+
+    fn id(&mut self, name: &Arc<str>) -> ClusterId {
+        let known = self.clusters.iter().find(|(_, known)| *known == name).map(|(id, _)| *id);
+        let id = known.unwrap_or_else(|| ClusterId(self.clusters.keys().last().map_or(0, |id| id.0 + 1)));
+        self.clusters.insert(id, name.clone());
+        id
+    }
+
+    /// Continues a topic on another cluster.
+    ///
+    /// # Errors
+    /// An offset could get a second meaning. The text says why, and the topic is unchanged.
+    pub fn migrate(&mut self, topic: &Arc<str>, from: &Extent, to: &Extent) -> Result<(), String> {
+        let (source, target, name) = (self.id(&from.cluster), self.id(&to.cluster), &to.cluster);
+        let (expected, found) = (from.partitions.len(), to.partitions.len());
+        if found != expected {
+            return Err(format!(
+                "it has {found} partitions on {name}, expected {expected}: make the numbers equal"
+            ));
+        }
+        let holders = [(source, from.id.simple().to_string())].into();
+        let first = Placement {
+            on: source,
+            before: source,
+            origin: source,
+            moves: 0,
+            epoch_shift: 0,
+            holders,
+            id_read_on: BTreeMap::new(),
+            copied: None,
+        };
+        let mut placement = self.topics.get(topic).cloned().unwrap_or(first);
+        if placement.is_replaced(source, from.id) || placement.is_replaced(target, to.id) {
+            return Err(
+                "it was deleted and created again on a cluster: run `pointsman migrate retire` first".into(),
+            );
+        }
+        if !placement.holders.contains_key(&target) && to.partitions.iter().any(|offsets| !offsets.is_empty())
+        {
+            return Err(format!("{name} has a topic of this name with records: delete it there"));
+        }
+        let moved = |(index, (old, new)): (i32, (&Range<i64>, &Range<i64>))| {
+            let log = self.logs.get(topic, index).cloned().unwrap_or_else(|| Log::new(source));
+            // Records that appeared behind the target's last span become part of the log.
+            let real = log.end_on(target).unwrap_or(new.start);
+            let moved = log.migrated(old.end, target, real).filter(|_| real <= new.end);
+            moved.ok_or_else(|| {
+                format!("partition {index} is shorter on a cluster than it was: records were lost there")
+            })
+        };
+        let logs =
+            (0..).zip(from.partitions.iter().zip(&to.partitions)).map(moved).collect::<Result<_, _>>()?;
+        (placement.on, placement.before, placement.moves) = (target, source, placement.moves + 1);
+        placement.epoch_shift = placement.epoch_shift.saturating_add(from.epoch).saturating_add(EPOCH_MARGIN);
+        placement.holders.insert(target, to.id.simple().to_string());
+        self.logs.set(topic.clone(), logs);
+        self.topics.insert(topic.clone(), placement);
+        Ok(())
+    }
+
+    /// Lets go of the former clusters of a topic. They must have no newest commit, and no records unless those were copied.
+    pub fn retire(&mut self, topic: &Arc<str>) {
+        self.serve_copy(topic);
+        let Some(placement) = self.topics.get_mut(topic) else { return };
+        placement.copied = None;
+        placement.holders.retain(|cluster, _| *cluster == placement.on);
+        placement.id_read_on.retain(|cluster, _| *cluster == placement.on);
+        if placement.origin != placement.on {
+            placement.origin = ClusterId::RETIRED;
+        }
+        let logs: Arc<[Log]> =
+            (0..).map_while(|index| self.logs.get(topic, index)).map(Log::retired).collect();
+        if !logs.is_empty() {
+            self.logs.set(topic.clone(), logs);
+        }
+    }
+
+    /// A topic was created again on its present cluster. It stays there, and begins at offset 0.
+    pub fn restart(&mut self, topic: &str, id: Uuid) {
+        if let Some(placement) = self.topics.get_mut(topic) {
+            placement.holders = [(placement.on, id.simple().to_string())].into();
+            placement.origin = placement.on;
+            self.logs.remove(topic);
+        }
+    }
+
+    /// How many offsets of a former cluster are in spans, and how many were written behind the last one.
+    pub fn remains(
+        &self,
+        topic: &str,
+        partition: i32,
+        cluster: ClusterId,
+        offsets: &Range<i64>,
+    ) -> (i64, i64) {
+        let end = self.logs.get(topic, partition).and_then(|log| log.end_on(cluster));
+        let copied = self.copied(topic);
+        let end = copied.map_or(end.unwrap_or(0), |copied| copied.end(partition));
+        let end = end.max(offsets.start).min(offsets.end);
+        let is_read = copied.is_none_or(|copied| !copied.serves);
+        (if is_read { (end - offsets.start).max(0) } else { 0 }, offsets.end - end)
+    }
+}
+
+#[cfg(test)]
+mod tests;
+#[cfg(test)]
+mod transaction_tests;

@@ -1,0 +1,126 @@
+//! Migrated topics on chains with a standby. With identical offsets a span means the same records on every cluster of its chain, so
+//! placements name a chain by one of its clusters, whichever of them is active.
+
+use super::{Committed, Placement, Placements};
+use crate::log::ClusterId;
+use std::{collections::BTreeSet, sync::Arc};
+use uuid::Uuid;
+
+/// The index of the chain that a cluster stands for. `None`: several have it, or the one that has it has a standby with other offsets.
+/// `keeps_positions`: chains have identical offsets, or one log.
+pub fn chain_named(name: &str, chains: &[Vec<Arc<str>>], keeps_positions: bool) -> Option<usize> {
+    let fits = |at: &usize| {
+        let chain = &chains[*at];
+        (keeps_positions || chain.len() == 1) && chain.iter().any(|cluster| **cluster == *name)
+    };
+    let mut found = (0..chains.len()).filter(fits);
+    found.next().filter(|_| found.next().is_none())
+}
+
+impl Placements {
+    /// The clusters that stand for the present chain of a topic, or for a former one that is not retired.
+    pub fn holders(&self) -> BTreeSet<ClusterId> {
+        self.topics.values().flat_map(|of| of.holders.keys()).copied().collect()
+    }
+
+    /// The cluster on which a topic has the id that [`Placement::holders`] has for a chain.
+    pub fn id_read_on(&self, placement: &Placement, holder: ClusterId) -> Arc<str> {
+        placement.id_read_on.get(&holder).cloned().unwrap_or_else(|| self.name(holder))
+    }
+
+    /// Notes the id of a topic on the active cluster of the chain that `holder` stands for. Each cluster gives it another one.
+    pub fn read_id(&mut self, topic: &str, holder: &str, active: &Arc<str>, id: Uuid) {
+        let known = self.clusters.iter().find(|(_, name)| ***name == *holder).map(|(known, _)| *known);
+        let Some((known, placement)) = known.zip(self.topics.get_mut(topic)) else { return };
+        placement.holders.insert(known, id.simple().to_string());
+        if **active == *holder {
+            placement.id_read_on.remove(&known);
+        } else {
+            placement.id_read_on.insert(known, active.clone());
+        }
+    }
+
+    /// Like [`Placement::committed`], for a chain with a standby. After a switch its offset can come with an older stamp or with none:
+    /// Pointsman supplies commits that are not replicated yet. The offset alone tells how far the group has read at least.
+    pub fn committed_after_switch<'a>(
+        &self,
+        (topic, partition): (&str, i32),
+        cluster: ClusterId,
+        offset: i64,
+        metadata: &'a str,
+    ) -> Option<Committed<'a>> {
+        let placement = self.topics.get(topic)?;
+        let stamped = placement.committed(cluster, offset, metadata);
+        let least = match self.logs.get(topic, partition) {
+            _ if offset < 0 => return stamped,
+            Some(log) => log.read_at_least(cluster, offset),
+            None if cluster == placement.on => offset,
+            None => return stamped,
+        };
+        let commit = stamped.unwrap_or(Committed { moves: 0, number: least, metadata });
+        Some(Committed { number: commit.number.max(least), ..commit })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::log::migration::Extent;
+
+    const OLD: ClusterId = ClusterId(0);
+    const NEW: ClusterId = ClusterId(1);
+
+    /// Numbers 0 to 9 are on `old`, 10 to 14 on `new`, and the rest on `old` again.
+    fn there_and_back() -> Placements {
+        let extent = |cluster: &str, end: i64| Extent {
+            cluster: cluster.into(),
+            id: Uuid::max(),
+            epoch: 0,
+            partitions: std::iter::once(0..end).collect(),
+        };
+        let (mut placements, topic) = (Placements::default(), Arc::<str>::from("orders"));
+        placements.migrate(&topic, &extent("old", 10), &extent("new", 0)).unwrap();
+        placements.migrate(&topic, &extent("new", 5), &extent("old", 10)).unwrap();
+        placements
+    }
+
+    #[test]
+    fn a_cluster_stands_for_a_chain_with_a_standby_only_with_identical_offsets() {
+        let chains: Vec<Vec<Arc<str>>> =
+            ["a b", "c d", "c"].iter().map(|chain| chain.split(' ').map(Arc::from).collect()).collect();
+        let found = |identical| ["a", "b", "c", "e"].map(|name| chain_named(name, &chains, identical));
+        assert_eq!(found(true), [Some(0), Some(0), None, None]);
+        assert_eq!(found(false), [None, None, Some(2), None]);
+    }
+
+    #[test]
+    fn a_commit_without_its_stamp_is_never_ahead_of_its_group() {
+        let placements = there_and_back();
+        let log = placements.logs.get("orders", 0).unwrap();
+        let stamp = |number| placements.topics["orders"].stamped(number, "");
+        let read = |cluster, number, metadata: &str| {
+            let offset = log.unread_on(cluster, number).unwrap();
+            placements.committed_after_switch(("orders", 0), cluster, offset, metadata).unwrap().number
+        };
+        for number in 0..20 {
+            let unstamped = [OLD, NEW].map(|cluster| read(cluster, number, ""));
+            assert_eq!(unstamped.into_iter().max(), Some(number), "both chains together know it");
+            assert_eq!([OLD, NEW].map(|cluster| read(cluster, number, &stamp(number))), [number; 2]);
+        }
+        assert_eq!(read(OLD, 18, &stamp(16)), 18, "the offset is newer than its stamp");
+        assert_eq!(placements.committed_after_switch(("orders", 0), NEW, -1, ""), None);
+    }
+
+    #[test]
+    fn the_id_of_a_topic_follows_the_active_cluster_and_leaves_no_trace_after_a_failback() {
+        let (mut placements, id) = (there_and_back(), Uuid::from_u128(7));
+        placements.read_id("orders", "new", &Arc::from("new-standby"), id);
+        let stored: Placements = serde_json::from_str(&serde_json::to_string(&placements).unwrap()).unwrap();
+        let placement = &stored.topics["orders"];
+        assert_eq!(&*stored.id_read_on(placement, NEW), "new-standby");
+        assert_eq!([OLD, NEW].map(|cluster| placement.is_replaced(cluster, id)), [true, false]);
+
+        placements.read_id("orders", "new", &Arc::from("new"), Uuid::max());
+        assert_eq!(placements, there_and_back());
+    }
+}

@@ -1,0 +1,182 @@
+//! Topics that are deleted and created again, which gives their offsets a second meaning.
+
+use super::{ClusterId, Entry, Generation, Log, Logs};
+use crate::{
+    cluster::{CleanupPolicies, LogOffsets, topology::Topology},
+    limits::PASSED_OVER_REPORTED,
+};
+use serde::{Deserialize, Serialize};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    iter::repeat,
+    sync::Arc,
+};
+use uuid::Uuid;
+
+/// Compacted topics are stored as the topics of this cluster, which no chain has, so that every release reads the state. In the place of
+/// its id, a topic has nothing or `records@seconds`: see [`Topics::passed_over`].
+const COMPACTED: ClusterId = ClusterId::RETIRED;
+
+/// Which topic of each cluster the spans refer to, and which topics are compacted.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct Topics {
+    /// The id of each topic that has a log. Kafka before 2.8 reports the nil id.
+    ids: BTreeMap<ClusterId, BTreeMap<Arc<str>, String>>,
+    /// Topics whose logs began again at 0: on which cluster, and when.
+    restarted: BTreeMap<Arc<str>, (ClusterId, Generation)>,
+}
+
+impl Topics {
+    /// Whether nothing is known.
+    pub fn is_empty(&self) -> bool {
+        self.ids.is_empty() && self.restarted.is_empty()
+    }
+
+    /// Whether a topic is compacted.
+    pub fn is_table(&self, topic: &str) -> bool {
+        self.ids.get(&COMPACTED).is_some_and(|tables| tables.contains_key(topic))
+    }
+
+    /// The compacted topics.
+    pub fn tables(&self) -> impl Iterator<Item = &Arc<str>> {
+        self.ids.get(&COMPACTED).into_iter().flat_map(BTreeMap::keys)
+    }
+
+    /// Sets whether a topic is compacted.
+    pub fn set_table(&mut self, topic: &Arc<str>, is_table: bool) {
+        if is_table {
+            self.ids.entry(COMPACTED).or_default().entry(topic.clone()).or_default();
+        } else {
+            self.forget_id(COMPACTED, topic);
+        }
+    }
+
+    /// Takes in which topics the clusters of the chain compact. Returns whether that has changed. Topics without a log count too: the only
+    /// cluster that compacts one may be down from the next start until the first switch.
+    pub fn learn_policies(self: &mut Arc<Self>, policies: &[Arc<CleanupPolicies>], logs: &Logs) -> bool {
+        let compacted = policies.iter().flat_map(|of| of.topics(Some(true)));
+        let topics: BTreeSet<Arc<str>> = compacted.chain(self.tables()).cloned().collect();
+        let mut changed = false;
+        for topic in &topics {
+            let is_gone = logs.of(topic).is_none()
+                && policies.iter().all(|of| of.revision > 0 && !of.compacted.contains_key(topic));
+            let found = CleanupPolicies::is_table(policies, topic).or(is_gone.then_some(false));
+            if let Some(is_table) = found.filter(|found| *found != self.is_table(topic)) {
+                Arc::make_mut(self).set_table(topic, is_table);
+                changed = true;
+            }
+        }
+        changed
+    }
+
+    /// Notes the spans of which a cluster has deleted all records, by its polled `starts`. Returns whether that has changed.
+    pub fn learn_starts(self: &mut Arc<Self>, cluster: ClusterId, starts: &LogOffsets, logs: &Logs) -> bool {
+        let mut changed = false;
+        for (topic, logs) in logs.iter() {
+            let known: Vec<i64> = self.emptied(cluster, topic).chain(repeat(0)).take(logs.len()).collect();
+            let found = (0..).zip(logs.iter()).zip(&known).map(|((partition, log), known)| {
+                let Some(start) = starts.get(topic, partition) else { return *known };
+                let mut own = log.spans().iter().filter(|span| span.cluster == cluster && !span.is_empty());
+                own.rfind(|span| span.end <= start).map_or(0, |span| span.number(span.end))
+            });
+            let found: Vec<i64> = found.collect();
+            if found != known {
+                let text = found.iter().map(i64::to_string).collect::<Vec<_>>().join(",");
+                Arc::make_mut(self).ids.entry(emptied_key(cluster)).or_default().insert(topic.clone(), text);
+                changed = true;
+            }
+        }
+        changed
+    }
+
+    /// The offset before which a cluster has no record of a log, by [`Topics::learn_starts`].
+    pub fn start(&self, cluster: ClusterId, (topic, partition): (&str, i32), log: &Log) -> Option<i64> {
+        let number = self.emptied(cluster, topic).nth(usize::try_from(partition).ok()?)?;
+        let mut own = log.spans().iter().filter(|span| span.cluster == cluster);
+        own.rfind(|span| span.number(span.end) <= number).map(|span| span.end)
+    }
+
+    fn emptied(&self, cluster: ClusterId, topic: &str) -> impl Iterator<Item = i64> {
+        let text = self.ids.get(&emptied_key(cluster)).and_then(|topics| topics.get(topic));
+        text.into_iter().flat_map(|text| text.split(',')).map(|number| number.parse().unwrap_or(0))
+    }
+
+    /// How many records of a compacted topic its readers may have passed over lately. `now`: seconds of Unix time.
+    pub fn passed_over(&self, topic: &str, now: u64) -> u64 {
+        let read = || {
+            let (records, at) = self.ids.get(&COMPACTED)?.get(topic)?.split_once('@')?;
+            let is_recent = now.saturating_sub(at.parse().ok()?) < PASSED_OVER_REPORTED.as_secs();
+            records.parse().ok().filter(|_| is_recent)
+        };
+        read().unwrap_or(0)
+    }
+
+    /// Adds to [`Topics::passed_over`].
+    pub fn add_passed_over(&mut self, topic: &Arc<str>, records: u64, now: u64) {
+        let records = self.passed_over(topic, now).saturating_add(records);
+        self.ids.entry(COMPACTED).or_default().insert(topic.clone(), format!("{records}@{now}"));
+    }
+
+    /// Adds the ids that are not known yet. Returns whether there were any.
+    pub fn learn(self: &mut Arc<Self>, cluster: ClusterId, topology: &Topology, logs: &Logs) -> bool {
+        let mut is_new = false;
+        for topic in logs.iter().filter_map(|(topic, _)| topology.topics.get(topic)) {
+            if self.ids.get(&cluster).is_none_or(|ids| !ids.contains_key(&topic.name)) {
+                let ids = Arc::make_mut(self).ids.entry(cluster).or_default();
+                ids.insert(topic.name.clone(), topic.id.simple().to_string());
+                is_new = true;
+            }
+        }
+        is_new
+    }
+
+    /// The topics that a cluster has deleted, and perhaps created again. `topology` must list all its topics.
+    pub fn deleted(&self, cluster: ClusterId, topology: &Topology) -> BTreeSet<Arc<str>> {
+        let known = self.ids.get(&cluster).into_iter().flatten();
+        let deleted =
+            known.filter(|(topic, id)| topology.topics.get(*topic).is_none_or(|t| is_other(id, t.id)));
+        deleted.map(|(topic, _)| topic.clone()).collect()
+    }
+
+    /// Whether a cluster has another topic of this name than the spans refer to.
+    pub fn is_replaced(&self, cluster: ClusterId, topic: &str, topology: &Topology) -> bool {
+        let known = self.ids.get(&cluster).and_then(|ids| ids.get(topic));
+        known.zip(topology.topics.get(topic)).is_some_and(|(known, found)| is_other(known, found.id))
+    }
+
+    /// No span refers to the former topic of a cluster any more.
+    pub fn forget_id(&mut self, cluster: ClusterId, topic: &str) {
+        if let Some(ids) = self.ids.get_mut(&cluster) {
+            ids.remove(topic);
+        }
+    }
+
+    /// Forgets the topics that are not among these.
+    pub fn retain(&mut self, keep: impl Fn(&str) -> bool) {
+        self.ids.values_mut().for_each(|ids| ids.retain(|topic, _| keep(topic)));
+        self.restarted.retain(|topic, _| keep(topic));
+    }
+
+    /// The logs of a topic begin again at 0, on the active cluster.
+    pub fn restart(&mut self, topic: &Arc<str>, cluster: ClusterId, generation: Generation) {
+        self.ids.values_mut().for_each(|ids| drop(ids.remove(topic)));
+        self.restarted.insert(topic.clone(), (cluster, generation));
+    }
+
+    /// Whether a committed offset refers to the former topic of this name. Only the cluster that deleted the topic has deleted its offsets.
+    pub fn is_stale(&self, topic: &str, cluster: ClusterId, entry: &Entry) -> bool {
+        let generation = entry.stamp.map_or(0, |stamp| stamp.generation);
+        self.restarted.get(topic).is_some_and(|(on, since)| *on != cluster && generation < *since)
+    }
+}
+
+/// The spans that a cluster has emptied are stored like [`COMPACTED`], under this id. A topic has the number at which they end for each
+/// partition. Unlike an offset, a number never stands for another record.
+fn emptied_key(cluster: ClusterId) -> ClusterId {
+    ClusterId((COMPACTED.0 - 1).saturating_sub(cluster.0))
+}
+
+fn is_other(known: &str, id: Uuid) -> bool {
+    Uuid::try_parse(known).is_ok_and(|known| known != id && !known.is_nil() && !id.is_nil())
+}

@@ -1,0 +1,9 @@
+//! What the process reports: metrics, status, connections, and the signals of the data plane. Nothing here decides.
+
+pub mod clients;
+pub(crate) mod close_reason;
+pub mod closed;
+pub mod metrics;
+pub mod signal;
+pub mod status;
+pub mod switch_marks;

@@ -1,0 +1,80 @@
+//! The fleet in the status.
+
+use super::Status;
+use crate::{
+    cluster::health::Standing,
+    config::{Decide, OnStateLoss},
+    fleet::{DifferingPart, Lease},
+};
+use schemars::JsonSchema;
+use serde::Serialize;
+use std::{collections::BTreeMap, sync::Arc};
+
+/// The fleet, as one instance has last read it from etcd.
+#[derive(Debug, Clone, Serialize, JsonSchema)]
+#[schemars(inline)]
+pub struct FleetStatus {
+    /// The instance that answers.
+    pub instance: Arc<str>,
+    /// The instance that decides; `None`: there is none, or this instance has no lease.
+    pub leader: Option<Arc<str>>,
+    /// Whose probes count.
+    pub decide: Decide,
+    /// What this instance does without etcd.
+    pub on_state_loss: OnStateLoss,
+    /// The lease of this instance.
+    pub lease: Lease,
+    /// The generation of the state in etcd.
+    pub generation: u64,
+    /// Why the last attempt to use etcd failed, if it did. Otherwise why it cannot serve the migrated topics.
+    pub problem: Option<String>,
+    /// Why this instance cannot serve the migrated topics, and so refuses clients.
+    #[serde(skip)]
+    pub conflict: Option<String>,
+    /// How often this instance, as the leader, has waited for the lease of an instance that did not confirm a fence.
+    pub waited_out_total: u64,
+    /// Facts about groups that this instance could not pass on, because too many waited.
+    pub facts_dropped_total: u64,
+    /// The instances with a lease.
+    pub instances: Vec<InstanceStatus>,
+}
+
+/// An instance of a fleet.
+#[derive(Debug, Clone, Serialize, JsonSchema)]
+#[schemars(inline)]
+pub struct InstanceStatus {
+    /// Its name.
+    pub name: Arc<str>,
+    /// The version of its binary.
+    pub version: String,
+    /// None of its connections uses an older generation.
+    pub confirmed: u64,
+    /// Whether etcd has a newer generation.
+    pub behind: bool,
+    /// The parts in which its configuration differs from the leader's.
+    pub differs: Vec<DifferingPart>,
+    /// Its client connections, some seconds ago.
+    pub connections: u64,
+    /// The standing of each cluster by its probes: `quorum`, `lost` or `unknown`.
+    #[schemars(with = "BTreeMap<String, serde_json::Value>")]
+    pub clusters: BTreeMap<Arc<str>, Standing>,
+}
+
+impl Status {
+    /// Why clients should use other instances of the fleet, if they should.
+    pub fn unready_in_fleet(&self) -> Option<String> {
+        let FleetStatus { instance, lease, problem, conflict, instances, .. } = self.fleet.as_ref()?;
+        if let Some(why) = conflict {
+            return Some(format!("instance {instance} refuses clients: {why}"));
+        }
+        if matches!(lease, Lease::Expired | Lease::Fenced) {
+            let why = problem.as_deref().unwrap_or("etcd has not answered in time");
+            return Some(format!("instance {instance} has no lease, and may be behind its fleet: {why}"));
+        }
+        let is_active = |name| self.virtual_clusters.iter().any(|v| v.active.as_ref() == Some(name));
+        let others = || instances.iter().filter(|other| other.name != *instance);
+        let is_reached = |name| others().any(|other| other.clusters.get(name) == Some(&Standing::Quorum));
+        let missed = self.clusters.iter().find(|c| !c.quorum && is_active(&c.name) && is_reached(&c.name))?;
+        Some(format!("instance {instance} does not reach a quorum of {}, but others do", missed.name))
+    }
+}

@@ -1,0 +1,152 @@
+//! The state of transactional producers that outlives a connection: unanswered commits, time-outs, and the [holder](crate::producers::holders)
+//! of each transactional id.
+//!
+//! A commit that a switch interrupts is *in doubt*: the old cluster may have applied it. Its producer retries on any connection. An error
+//! that asks for an abort would wrongly promise that nothing was committed. So Pointsman answers that the producer is fenced, which
+//! applications treat as an unknown outcome. Commits in doubt are stored at each switch, so they survive a restart.
+//!
+//! A producer that aborts a transaction of another cluster gets an id from the active cluster. That request needs the producer's time-out,
+//! which usually arrived on another connection.
+
+use crate::producers::{holders::Holders, pending::PendingOffsets};
+use std::{
+    collections::{HashMap, VecDeque},
+    sync::{Mutex, MutexGuard, PoisonError},
+};
+
+/// Most commits in doubt; beyond that the oldest is forgotten. Each takes 8 bytes, and a producer has one at a time.
+const CAPACITY: usize = 10_000;
+/// Bytes for time-outs other than the default; beyond that another producer falls back to the default. The limit is in bytes because
+/// clients choose ids of up to 32 KiB, which are stored before a broker accepts them.
+const TIMEOUTS: usize = 8 << 20;
+/// What an entry takes beside its id.
+const TIMEOUT_ENTRY: usize = 60;
+/// `transaction.timeout.ms` of a producer whose own is not known: the default of all clients.
+const DEFAULT_TIMEOUT_MS: i32 = 60_000;
+
+/// What is remembered of the transactional producers of one virtual cluster.
+#[derive(Debug, Default)]
+pub struct Commits {
+    /// Producer ids, as clients know them, whose commit is in doubt. Oldest first.
+    in_doubt: Mutex<VecDeque<i64>>,
+    timeouts: Mutex<Timeouts>,
+    /// Who holds which transactional id.
+    pub holders: Holders,
+    /// What open transactions will commit for groups.
+    pub offsets: PendingOffsets,
+}
+
+#[derive(Debug, Default)]
+struct Timeouts {
+    /// `transaction.timeout.ms` by transactional id.
+    by_id: HashMap<Box<str>, i32>,
+    bytes: usize,
+}
+
+impl Commits {
+    fn table(&self) -> MutexGuard<'_, VecDeque<i64>> {
+        self.in_doubt.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    fn timeouts(&self) -> MutexGuard<'_, Timeouts> {
+        self.timeouts.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Records a producer's `transaction.timeout.ms`.
+    pub fn set_timeout(&self, transactional_id: &str, ms: i32) {
+        let mut timeouts = self.timeouts();
+        let needed = transactional_id.len() + TIMEOUT_ENTRY;
+        if ms == DEFAULT_TIMEOUT_MS {
+            let known = timeouts.by_id.remove(transactional_id);
+            timeouts.bytes -= known.map_or(0, |_| needed);
+        } else if let Some(known) = timeouts.by_id.get_mut(transactional_id) {
+            *known = ms;
+        } else if timeouts.bytes + needed <= TIMEOUTS {
+            timeouts.by_id.insert(transactional_id.into(), ms);
+            timeouts.bytes += needed;
+        }
+    }
+
+    /// A producer's `transaction.timeout.ms`, as far as it is known.
+    pub fn timeout(&self, transactional_id: &str) -> i32 {
+        self.timeouts().by_id.get(transactional_id).copied().unwrap_or(DEFAULT_TIMEOUT_MS)
+    }
+
+    /// Restores the commits that were in doubt before a restart.
+    pub fn restore(producers: &[i64]) -> Self {
+        let newest = producers.len().saturating_sub(CAPACITY);
+        let in_doubt = Mutex::new(producers[newest..].iter().copied().collect());
+        Self { in_doubt, ..Self::default() }
+    }
+
+    /// The producers whose commits are in doubt, oldest first.
+    pub fn all(&self) -> Vec<i64> {
+        self.table().iter().copied().collect()
+    }
+
+    /// A commit goes to a broker.
+    pub fn asked(&self, producer: i64) {
+        let mut table = self.table();
+        table.retain(|id| *id != producer);
+        if table.len() >= CAPACITY {
+            table.pop_front();
+        }
+        table.push_back(producer);
+    }
+
+    /// Ends the doubt: the commit was answered, or its producer aborts.
+    pub fn settled(&self, producer: i64) {
+        self.table().retain(|id| *id != producer);
+    }
+
+    /// Whether the outcome of a producer's commit is unknown.
+    pub fn in_doubt(&self, producer: i64) -> bool {
+        self.table().contains(&producer)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_commit_is_in_doubt_until_it_is_answered_and_only_so_many_are_remembered() {
+        let commits = Commits::default();
+        for producer in 0..10 {
+            commits.asked(producer);
+        }
+        commits.settled(3);
+        assert!(commits.in_doubt(2) && !commits.in_doubt(3) && !commits.in_doubt(99));
+        for producer in 100..100 + i64::try_from(CAPACITY).expect("small") - 1 {
+            commits.asked(producer);
+        }
+        assert!(!commits.in_doubt(8) && commits.in_doubt(9) && commits.in_doubt(100));
+        assert_eq!(Commits::restore(&commits.all()).all(), commits.all());
+        let more: Vec<i64> = [8].into_iter().chain(commits.all()).collect();
+        assert_eq!(Commits::restore(&more).all(), commits.all(), "the newest are kept");
+    }
+
+    #[test]
+    fn a_timeout_is_remembered_unless_it_is_the_default() {
+        let commits = Commits::default();
+        commits.set_timeout("a", 10_000);
+        assert_eq!((commits.timeout("a"), commits.timeout("b")), (10_000, DEFAULT_TIMEOUT_MS));
+        commits.set_timeout("a", DEFAULT_TIMEOUT_MS);
+        assert!(commits.timeouts().by_id.is_empty());
+        assert_eq!(commits.timeouts().bytes, 0, "all room is given back");
+    }
+
+    #[test]
+    fn timeouts_are_bounded_by_the_bytes_of_their_ids() {
+        let commits = Commits::default();
+        let id = |number: usize| format!("{number:0width$}", width = 32 << 10);
+        for number in 0..=TIMEOUTS / (32 << 10) {
+            commits.set_timeout(&id(number), 1);
+        }
+        commits.set_timeout(&id(0), 2);
+        let last = commits.timeout(&id(TIMEOUTS / (32 << 10)));
+        assert_eq!((commits.timeout(&id(0)), last), (2, DEFAULT_TIMEOUT_MS));
+        let held: usize = commits.timeouts().by_id.keys().map(|id| id.len()).sum();
+        assert!(held <= TIMEOUTS, "{held} bytes");
+    }
+}

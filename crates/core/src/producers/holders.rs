@@ -1,0 +1,389 @@
+//! Who holds each transactional id, whether its transaction is open, and under which id the active cluster knows its producer.
+//!
+//! A transactional producer keeps its id from one transaction to the next, but no other cluster knows that id. Before its first transaction
+//! after a switch, Pointsman gets an id from the active cluster (a *renewal*) and substitutes it from then on. The client notices nothing.
+//! Only the last holder of a transactional id gets a renewal; earlier holders are zombies. A producer whose transaction was open at the
+//! switch must abort first.
+//!
+//! Before a planned switch transactions are *held*: those that are open may end, and no other begins. Both are decided under one lock, so
+//! from then on the number of open ones only falls. A migration does the same for the producers of its topics (`migration.rs`).
+
+mod mesh;
+mod migration;
+mod renewal;
+
+pub use migration::Companions;
+pub(crate) use migration::Wait;
+pub use renewal::Renewed;
+
+use crate::{Now, limits::TRANSACTIONAL_IDS, producers::producer_ids::ProducerIds};
+use migration::Usage;
+use std::{
+    collections::{BTreeSet, HashMap, VecDeque},
+    sync::{Arc, Mutex, MutexGuard, PoisonError, atomic::AtomicBool},
+    time::Duration,
+};
+
+/// Bytes of an entry without its transactional id, which is stored in two tables.
+const ENTRY: usize = 200;
+/// What an entry takes for each partition that it writes to under a renewed id.
+const PARTITION: usize = 80;
+/// A renewal is retried if it has no answer after this time.
+const RENEWAL: Duration = Duration::from_secs(1);
+
+/// The transactional producers of one virtual cluster, as far as their requests went through here.
+#[derive(Debug, Default)]
+pub struct Holders {
+    table: Mutex<Table>,
+    /// False only while no topics are leaving and no producer has moved. It changes under the lock, and is read without it.
+    is_migrating: AtomicBool,
+}
+
+#[derive(Debug, Default)]
+struct Table {
+    /// By the producer id that the client knows.
+    producers: HashMap<i64, Holder>,
+    /// The producer that holds a transactional id.
+    names: HashMap<Arc<str>, i64>,
+    /// In a mesh: producers whose successors have other ids, oldest first. No coordinator would fence them.
+    replaced: VecDeque<Identity>,
+    bytes: usize,
+    /// No transaction may begin.
+    held: bool,
+    /// Topics that are being migrated. Their producers may begin no transaction.
+    leaving: BTreeSet<Arc<str>>,
+    leaving_since: Now,
+    /// The number of producers with [`Holder::moved_to`].
+    moved: usize,
+    /// Requests of the same producers pass other instances too.
+    is_shared: bool,
+}
+
+/// A producer id and epoch.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Identity {
+    /// Producer id.
+    pub id: i64,
+    /// Producer epoch.
+    pub epoch: i16,
+}
+
+#[derive(Debug)]
+struct Holder {
+    name: Arc<str>,
+    epoch: i16,
+    /// How long a transaction may take.
+    timeout: Duration,
+    seen: Now,
+    open: Option<Open>,
+    /// The term in which the last transaction of this epoch has ended.
+    ended_in: Option<i64>,
+    /// In a mesh: a topic of the open transaction, for the log.
+    topic: Option<Arc<str>>,
+    /// In a mesh: the client has begun a transaction without naming a topic, and no coordinator has confirmed it yet.
+    deferred: bool,
+    renewal: Renewal,
+    /// By partition, the sequence number at which the client was when its id was renewed. A cluster takes a new epoch from 0 only.
+    begun: HashMap<(Arc<str>, i32), i32>,
+    /// In a mesh: the topics of its transactions, and of its predecessors'.
+    usage: Option<Box<Usage>>,
+    /// The term to which one of these topics has migrated. No cluster takes this epoch without a renewal then, not even the one that gave it.
+    moved_to: Option<i64>,
+    /// When a batch was last refused because its transaction could not begin yet.
+    refused_at: Option<Now>,
+    /// Requests for its renewal since that migration, and the earliest time of the next one.
+    attempts: (u32, Now),
+}
+
+/// A transaction that its producer has not ended.
+#[derive(Debug, Clone, Copy)]
+struct Open {
+    /// Term of the cluster that has it.
+    term: i64,
+    /// That cluster has aborted it by then.
+    until: Now,
+}
+
+#[derive(Debug, Clone, Copy)]
+enum Renewal {
+    None,
+    Asked(Now),
+    /// The producer's identity on the cluster of this term.
+    Done(i64, Identity),
+}
+
+/// Whether a request of a transaction is forwarded.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum Next {
+    /// Forward it.
+    Pass,
+    /// Not yet: the client gets a retriable error.
+    Later,
+    /// Not yet, and the caller gets an id of the active cluster for this transactional id.
+    Renew(Arc<str>),
+    /// Never: its transaction is another cluster's, or nothing is known of it.
+    Lost,
+}
+
+impl Holders {
+    fn table(&self) -> MutexGuard<'_, Table> {
+        self.table.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// The active cluster confirmed that this producer, as the client knows it, holds the transactional id. It aborts transactions that
+    /// take longer than `timeout`.
+    pub fn holds(&self, name: &str, producer: Identity, timeout: Duration, now: Now) {
+        let mut table = self.table();
+        let former = table.names.get(name).copied();
+        if let Some(holder) =
+            former.filter(|id| *id == producer.id).and_then(|id| table.producers.get_mut(&id))
+        {
+            let (mut freed, mut had_moved) = (0, false);
+            if holder.epoch != producer.epoch {
+                // A new epoch has no transaction yet, and its sequence numbers begin at 0.
+                (holder.open, holder.topic, holder.deferred) = (None, None, false);
+                had_moved = holder.moved_to.take().is_some();
+                holder.ended_in = None;
+                freed = holder.set_renewal(Renewal::None);
+            }
+            (holder.epoch, holder.timeout, holder.seen) = (producer.epoch, timeout, now);
+            table.bytes -= freed;
+            table.moved -= usize::from(had_moved);
+            return;
+        }
+        let usage = former.and_then(|former| table.forget(former)?.usage);
+        table.forget(producer.id);
+        table.make_room(name.len(), now);
+        let name: Arc<str> = name.into();
+        table.names.insert(name.clone(), producer.id);
+        let (open, ended_in, renewal, begun) = (None, None, Renewal::None, HashMap::new());
+        let (epoch, topic, deferred, moved_to, seen) = (producer.epoch, None, false, None, now);
+        let holder = Holder {
+            name,
+            epoch,
+            timeout,
+            seen,
+            open,
+            ended_in,
+            topic,
+            deferred,
+            renewal,
+            begun,
+            usage,
+            moved_to,
+            refused_at: None,
+            attempts: (0, Now::ZERO),
+        };
+        table.bytes += holder.bytes();
+        table.producers.insert(producer.id, holder);
+    }
+
+    /// A request of a transaction wants to go to the cluster of this term. `foreign`: that cluster does not know its producer;
+    /// `begins`: the request may be the first one of its transaction.
+    pub fn next(&self, producer: Identity, term: i64, foreign: bool, begins: bool, now: Now) -> Next {
+        let mut table = self.table();
+        let is_shared = table.is_shared;
+        if is_shared && foreign {
+            // Other instances would not know a renewed id, and may have seen a transaction begin.
+            return Next::Lost;
+        }
+        // Other chains of a mesh do not wait for the home chain.
+        let held = (table.held && ProducerIds::chain_of(term) == 0) || table.is_leaving(producer.id);
+        let Some(holder) = table.producers.get_mut(&producer.id).filter(|h| h.epoch == producer.epoch) else {
+            return match (foreign, held && begins && !is_shared) {
+                (true, _) => Next::Lost,
+                (false, true) => Next::Later,
+                (false, false) => Next::Pass,
+            };
+        };
+        holder.seen = now;
+        match holder.open {
+            Some(open) if open.term != term => return Next::Lost,
+            Some(_) => return Next::Pass,
+            None if held && begins => return Next::Later,
+            None => {}
+        }
+        match holder.renewal {
+            _ if !foreign => {}
+            // It was answered since the request was translated.
+            Renewal::Done(known, _) if known == term => return Next::Later,
+            Renewal::Asked(at) if now < at + RENEWAL => return Next::Later,
+            _ if !begins => return Next::Lost,
+            _ => {
+                holder.renewal = Renewal::Asked(now);
+                return Next::Renew(holder.name.clone());
+            }
+        }
+        if begins {
+            holder.open = Some(Open { term, until: now + holder.timeout });
+        }
+        Next::Pass
+    }
+
+    /// The cluster of this term has confirmed that a transaction of this producer is open.
+    pub fn opened(&self, producer: i64, term: i64, now: Now) {
+        if let Some(holder) = self.table().producers.get_mut(&producer) {
+            holder.open.get_or_insert(Open { term, until: now + holder.timeout });
+            holder.deferred = false;
+        }
+    }
+
+    /// The transaction of this producer has ended.
+    pub fn ended(&self, producer: i64) {
+        if let Some(holder) = self.table().producers.get_mut(&producer) {
+            holder.ended_in = holder.open.map(|open| open.term).or(holder.ended_in);
+            (holder.open, holder.topic, holder.deferred) = (None, None, false);
+        }
+    }
+
+    /// The term of the cluster that has the open transaction of a producer.
+    pub fn open_in(&self, producer: i64) -> Option<i64> {
+        self.table().producers.get(&producer)?.open.map(|open| open.term)
+    }
+
+    /// The term of the cluster that had the last transaction of a producer.
+    pub(crate) fn ended_in(&self, producer: i64) -> Option<i64> {
+        self.table().producers.get(&producer)?.ended_in
+    }
+
+    /// Other instances serve the same producers. No id is renewed then, and an unknown producer is not held: its transaction may be open.
+    pub fn share(&self) {
+        self.table().is_shared = true;
+    }
+
+    pub(crate) fn is_shared(&self) -> bool {
+        self.table().is_shared
+    }
+
+    /// Whether transactions may begin.
+    pub fn hold(&self, held: bool) {
+        self.table().held = held;
+    }
+
+    /// Transactions of the home chain that are open now.
+    pub fn open(&self, now: Now) -> usize {
+        let is_open = |h: &&Holder| {
+            h.open.is_some_and(|open| now < open.until && ProducerIds::chain_of(open.term) == 0)
+        };
+        self.table().producers.values().filter(is_open).count()
+    }
+}
+
+impl Holder {
+    fn bytes(&self) -> usize {
+        ENTRY + self.name.len() + PARTITION * self.begun.len() + self.usage.as_deref().map_or(0, Usage::bytes)
+    }
+
+    /// Returns the bytes that the sequence numbers of the former renewal took.
+    fn set_renewal(&mut self, renewal: Renewal) -> usize {
+        self.renewal = renewal;
+        PARTITION * std::mem::take(&mut self.begun).len()
+    }
+}
+
+impl Table {
+    fn forget(&mut self, producer: i64) -> Option<Holder> {
+        let holder = self.producers.remove(&producer)?;
+        self.names.remove(&holder.name);
+        self.bytes -= holder.bytes();
+        self.moved -= usize::from(holder.moved_to.is_some());
+        Some(holder)
+    }
+
+    /// Beyond the limit the least recently seen half of the producers is forgotten. They abort once after a switch.
+    fn make_room(&mut self, name: usize, now: Now) {
+        while self.bytes + ENTRY + name > TRANSACTIONAL_IDS && !self.producers.is_empty() {
+            let oldest = self.producers.values().map(|h| h.seen).min().unwrap_or(now);
+            let middle = oldest + now.saturating_sub(oldest) / 2;
+            let old: Vec<i64> =
+                self.producers.iter().filter(|(_, h)| h.seen <= middle).map(|(id, _)| *id).collect();
+            old.into_iter().for_each(|id| drop(self.forget(id)));
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const S: Duration = Duration::from_secs(1);
+    const P: Identity = Identity { id: 5, epoch: 3 };
+
+    fn held() -> Holders {
+        let holders = Holders::default();
+        holders.holds("tx", P, 60 * S, S);
+        holders
+    }
+
+    #[test]
+    fn a_producer_of_another_term_is_renewed_once_and_only_between_transactions() {
+        let holders = held();
+        assert_eq!(holders.next(P, 1, true, true, S), Next::Renew("tx".into()));
+        assert_eq!(holders.next(P, 1, true, true, S), Next::Later, "it is asked for");
+        assert_eq!(holders.next(P, 1, true, true, S + RENEWAL), Next::Renew("tx".into()), "no answer came");
+        let here = Identity { id: 70, epoch: 0 };
+        holders.renewed(P, 1, Some(here));
+        assert_eq!(holders.next(P, 1, true, true, S), Next::Later, "translated before the answer");
+        assert_eq!(holders.next(P, 1, false, true, S), Next::Pass);
+        assert_eq!(holders.here(5, 1), Some(Renewed { epoch: 3, here }));
+        assert_eq!(holders.here(5, 2), None, "another term");
+
+        assert_eq!(
+            holders.next(P, 2, true, true, 100 * S),
+            Next::Lost,
+            "its transaction was open at the switch"
+        );
+        holders.ended(5);
+        assert_eq!(holders.next(P, 2, true, true, 100 * S), Next::Renew("tx".into()));
+    }
+
+    #[test]
+    fn who_lost_a_transactional_id_is_not_renewed() {
+        let holders = held();
+        holders.holds("tx", Identity { epoch: 4, ..P }, 60 * S, S);
+        assert_eq!(holders.next(P, 1, true, true, S), Next::Lost);
+        holders.holds("tx", Identity { id: 6, epoch: 0 }, 60 * S, S);
+        assert_eq!(holders.next(Identity { epoch: 4, ..P }, 1, true, true, S), Next::Lost);
+        assert_eq!(holders.next(Identity { id: 6, epoch: 0 }, 1, true, true, S), Next::Renew("tx".into()));
+    }
+
+    #[test]
+    fn while_transactions_are_held_open_ones_go_on_and_none_begins() {
+        let holders = held();
+        let other = Identity { id: 6, epoch: 0 };
+        holders.holds("other", other, 60 * S, S);
+        assert_eq!(holders.next(P, 0, false, true, S), Next::Pass);
+        holders.hold(true);
+        assert_eq!(holders.next(P, 0, false, true, S), Next::Pass);
+        assert_eq!(holders.next(other, 0, false, true, S), Next::Later);
+        assert_eq!(
+            (holders.open(S), holders.open(61 * S)),
+            (1, 0),
+            "the cluster aborts it after its time-out"
+        );
+        holders.ended(5);
+        assert_eq!((holders.open(S), holders.next(P, 0, false, true, S)), (0, Next::Later));
+        holders.hold(false);
+        assert_eq!(holders.next(other, 0, false, true, S), Next::Pass);
+    }
+
+    #[test]
+    fn transactional_ids_are_bounded_by_their_bytes_and_the_newest_are_kept() {
+        let holders = Holders::default();
+        let count = 2 * TRANSACTIONAL_IDS / (32 << 10);
+        for number in 0..count {
+            let id = i64::try_from(number).expect("small");
+            let at = S * u32::try_from(number).expect("small");
+            holders.holds(
+                &format!("{number:0width$}", width = 32 << 10),
+                Identity { id, epoch: 0 },
+                60 * S,
+                at,
+            );
+        }
+        let table = holders.table();
+        assert!(table.bytes <= TRANSACTIONAL_IDS && table.producers.len() == table.names.len());
+        assert!(table.producers.contains_key(&i64::try_from(count - 1).expect("small")));
+        assert!(table.producers.len() > count / 5, "{} are left", table.producers.len());
+    }
+}

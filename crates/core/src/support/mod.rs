@@ -1,0 +1,12 @@
+//! Small tools that every other folder may use. They know nothing of clusters, clients or the configuration.
+
+pub mod broken;
+pub(crate) mod counter;
+pub mod date;
+pub mod error;
+pub mod secret;
+#[cfg(test)]
+pub(crate) mod seeded;
+pub mod table;
+pub mod text;
+pub mod work;
