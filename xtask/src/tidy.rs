@@ -4,6 +4,8 @@
 
 mod circles;
 mod docs;
+mod imports;
+mod layers;
 mod layout;
 mod rust;
 
@@ -51,6 +53,7 @@ fn faults(root: &Path, files: &[File]) -> Faults {
         }
     }
     faults.extend(circles::check(files));
+    faults.extend(layers::check(files));
     faults.extend(docs::check(root, files));
     faults
 }
