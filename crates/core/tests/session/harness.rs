@@ -18,6 +18,7 @@ mod zones;
 pub(crate) use clusters::{address, cluster, observation, primary_topics, secondary_topics, topic};
 
 use bytes::{Bytes, BytesMut};
+use clusters::{first, taking_over};
 use pointsman_core::{
     Now,
     access::{
@@ -564,31 +565,6 @@ fn virtual_cluster(chain: Chain, topic_ids: &Arc<TopicIds>, offered: &Arc<ApiVer
         passthrough: None,
         realm: None,
         acls: None,
-    }
-}
-
-/// The first generation.
-fn first(cluster: &Arc<Cluster>) -> Term {
-    Term {
-        cluster: cluster.clone(),
-        since: 1,
-        epoch_base: 0,
-        producer_ids: ProducerIds::new("main", 0),
-        switch_point: Arc::default(),
-    }
-}
-
-/// A cluster in place of another one; its switch point is what is known of its logs now.
-fn taking_over(cluster: &Arc<Cluster>, since: u64, epoch_base: i32) -> Term {
-    let (name, ends) = (cluster.name.clone(), cluster.ends.freeze());
-    let point = SwitchPoint { generation: since, cluster: name, epoch_base, ends };
-    let term = u32::try_from(since - 1).expect("small");
-    Term {
-        cluster: cluster.clone(),
-        since,
-        epoch_base,
-        producer_ids: ProducerIds::new("main", term),
-        switch_point: Arc::new(point),
     }
 }
 

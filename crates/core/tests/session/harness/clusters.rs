@@ -1,4 +1,4 @@
-//! The two clusters and their topics.
+//! The two clusters, their topics and their terms.
 
 use pointsman_core::{
     Now,
@@ -7,6 +7,9 @@ use pointsman_core::{
         topology::{NodeId, Observation, Partition, Topic, TopologyCell},
     },
     config::Address,
+    failover::SwitchPoint,
+    producers::producer_ids::ProducerIds,
+    snapshot::Term,
 };
 use std::sync::Arc;
 use uuid::Uuid;
@@ -48,4 +51,29 @@ pub(crate) fn primary_topics() -> Vec<Topic> {
 
 pub(crate) fn secondary_topics() -> Vec<Topic> {
     vec![topic("orders", 0xb1, &[2, 1, 2], 5), topic("lines", 0xb2, &[1, 1, 1], 5)]
+}
+
+/// The first generation.
+pub(super) fn first(cluster: &Arc<Cluster>) -> Term {
+    Term {
+        cluster: cluster.clone(),
+        since: 1,
+        epoch_base: 0,
+        producer_ids: ProducerIds::new("main", 0),
+        switch_point: Arc::default(),
+    }
+}
+
+/// A cluster in place of another one; its switch point is what is known of its logs now.
+pub(super) fn taking_over(cluster: &Arc<Cluster>, since: u64, epoch_base: i32) -> Term {
+    let (name, ends) = (cluster.name.clone(), cluster.ends.freeze());
+    let point = SwitchPoint { generation: since, cluster: name, epoch_base, ends };
+    let term = u32::try_from(since - 1).expect("small");
+    Term {
+        cluster: cluster.clone(),
+        since,
+        epoch_base,
+        producer_ids: ProducerIds::new("main", term),
+        switch_point: Arc::new(point),
+    }
 }
