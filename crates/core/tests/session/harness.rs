@@ -33,7 +33,7 @@ use pointsman_core::{
         metrics::CloseReason,
         signal::{Failure, Signal},
     },
-    producers::{commits::Commits, producer_ids::ProducerIds},
+    producers::commits::Commits,
     rules,
     session::{Close, Outgoing, Output, Peer, Session},
     snapshot::{Branches, Chain, Consumers, Draining, OneLog, Term, VirtualCluster, topic_ids::TopicIds},
