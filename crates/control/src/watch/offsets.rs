@@ -15,6 +15,7 @@ use crate::{
     },
     tasks::Tasks,
 };
+use final_ends::Wanted;
 use pointsman_core::{
     Now,
     cluster::{
@@ -38,8 +39,8 @@ use tokio::{
 /// Number of first offsets in a poll. They change slowly.
 const STARTS_POLL: usize = OFFSETS_POLL / 10;
 
-/// A request for the final end offsets: since when no produce has been in flight, and who gets them.
-type FinalEnds = (Option<Now>, oneshot::Sender<LogOffsets>);
+/// A request for the end offsets of all partitions, and who gets them.
+type FinalEnds = (Wanted, oneshot::Sender<LogOffsets>);
 
 /// The polling task. Dropping this ends it.
 #[derive(Debug)]
@@ -116,9 +117,18 @@ impl Asker {
     /// Polls the end offsets of all partitions, however many there are. Partitions whose leader does not answer in time are left out.
     /// `quiet_since`: since when no produce has been in flight, if that is known.
     pub(crate) fn final_ends(&self, quiet_since: Option<Now>) -> impl Future<Output = LogOffsets> + use<> {
+        self.ends(Wanted::Settled { quiet_since })
+    }
+
+    /// The same with one poll, for a cluster that the chain's producers do not write to.
+    pub(crate) fn present_ends(&self) -> impl Future<Output = LogOffsets> + use<> {
+        self.ends(Wanted::Present)
+    }
+
+    fn ends(&self, wanted: Wanted) -> impl Future<Output = LogOffsets> + use<> {
         let (reply, ends) = oneshot::channel();
         // If the task has ended, nothing is known.
-        let _ = self.finals.send((quiet_since, reply));
+        let _ = self.finals.send((wanted, reply));
         async move { ends.await.unwrap_or_default() }
     }
 }
@@ -181,14 +191,14 @@ impl Task {
                     self.poll_policies().await;
                 } => {}
                 // A switch does not wait for a broker that is silent in this round.
-                Some((quiet_since, reply)) = finals.recv() => {
-                    drop(reply.send(self.final_ends(quiet_since).await));
+                Some((wanted, reply)) = finals.recv() => {
+                    drop(reply.send(self.final_ends(wanted).await));
                     continue;
                 }
             }
             tokio::select! {
                 biased;
-                Some((quiet_since, reply)) = finals.recv() => drop(reply.send(self.final_ends(quiet_since).await)),
+                Some((wanted, reply)) = finals.recv() => drop(reply.send(self.final_ends(wanted).await)),
                 wanted = asked.changed() => if wanted.is_err() { return },
                 () = sleep_until(begun + OFFSETS_INTERVAL) => {}
             }

@@ -143,7 +143,7 @@ impl Reconciler {
             (old.poller.asker().final_ends(logs.quiet_since), old.shared.ends.clone(), is_exact)
         });
         let new = self.clusters.iter().find(|c| *c.config.name == *to && switch.returns_tables(logs.logs()));
-        let new_ends = new.map(|new| new.poller.asker().final_ends(None));
+        let new_ends = new.map(|new| new.poller.asker().present_ends());
         let (mut before, id, events) = (logs.logs().clone(), chain.id.clone(), self.events.clone());
         gone.iter().for_each(|topic| before.remove(topic));
         self.around.tasks.spawn(async move {

@@ -18,14 +18,24 @@ use tokio::{
 /// Pause before the ends are compared. A follower needs about a millisecond to copy the last records and to say so.
 const PAUSE: Duration = Duration::from_millis(10);
 
+/// Which ends a switch needs.
+#[derive(Debug, Clone, Copy)]
+pub(super) enum Wanted {
+    /// Those of one poll.
+    Present,
+    /// Those that two polls agree on. `quiet_since`: since when no produce has been in flight.
+    Settled { quiet_since: Option<Now> },
+}
+
 impl Task {
     /// Polls until two results in a row are equal: the high watermark follows the last write after a moment. If others write to the cluster, the
     /// last result before the deadline counts. Partitions whose leader does not answer are left out: their logs get room behind the last known end.
     ///
     /// A round that began after `quiet_since` counts as the first result. The last one is always read after this call.
-    pub(super) async fn final_ends(&mut self, quiet_since: Option<Now>) -> LogOffsets {
+    pub(super) async fn final_ends(&mut self, wanted: Wanted) -> LogOffsets {
         self.refresh();
         let deadline = Instant::now() + ENDS_WAIT;
+        let Wanted::Settled { quiet_since } = wanted else { return self.all_ends(deadline).await };
         let (mut ends, mut read_at) = match self.full_round.take().zip(quiet_since) {
             Some(((begun, ended), quiet_since)) if begun >= quiet_since => (self.ends.all(), ended),
             _ => (self.all_ends(deadline).await, Instant::now()),
