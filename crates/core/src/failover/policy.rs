@@ -50,7 +50,9 @@ impl Machine {
     }
 
     fn check_ends(&self, to: Arc<str>) -> Result<Arc<str>, Refusal> {
-        if self.unready(&to) == Some(Unready::TableEnds) { Err(Refusal::EndsUnknown(to)) } else { Ok(to) }
+        let is_planned = self.active().is_some_and(|active| self.standing(active) != Standing::Lost);
+        let is_unknown = self.unready(&to) == Some(Unready::TableEnds);
+        if is_planned && is_unknown { Err(Refusal::EndsUnknown(to)) } else { Ok(to) }
     }
 
     /// Sets the topic whose logs have no room for more spans. While there is one, only a failover or a forced switch moves the chain.

@@ -202,6 +202,16 @@ fn only_force_or_a_failover_goes_to_a_cluster_whose_tables_have_unknown_ends() {
 }
 
 #[test]
+fn a_failover_by_command_does_not_wait_for_the_ends_of_tables() {
+    let mut world = World::serving_by(FailoverConfig { automatic: false, ..rules() });
+    world.machine.set_unready(vec![("b".into(), Unready::TableEnds)]);
+
+    world.standing("a", Standing::Lost);
+
+    assert_eq!(world.machine.check_switch("b".into(), None, false), Ok("b".into()));
+}
+
+#[test]
 fn moving_away_from_a_dead_cluster_is_never_delayed() {
     let mut world = World::serving();
     world.standing("a", Standing::Lost);
