@@ -5,8 +5,8 @@
 use super::{ChainSwitch, ClusterId, Clusters, Log, Logs, OPEN, Span, switch::ROOM};
 use crate::cluster::LogOffsets;
 
-/// No failover with a known end leaves a gap like this.
-const GAP_OF_DOUBT: i64 = 2 * ROOM;
+/// No failover with a known end leaves a gap like this: it leaves two rooms at most, and each dropped span of an idle table adds one.
+const GAP_OF_DOUBT: i64 = 20 * ROOM;
 /// Each span takes one number more than it has records. So a few dropped spans without records leave a gap below this.
 const GAP_OF_EMPTY_SPANS: i64 = 10;
 
@@ -77,5 +77,16 @@ impl Log {
                     .is_some_and(|own| own.since > span.since)
                 && spans[..at].last().is_some_and(|before| !is_own(before) && !before.is_empty())
         })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_room_of_a_few_switches_is_no_sign_of_an_unknown_end() {
+        let unmeasured = |text: &str| text.parse::<Log>().expect("a log").unmeasured().count();
+        assert_eq!(["0:0:0:0;3000003:1:0:", "0:0:0:0;900000000:1:0:"].map(unmeasured), [0, 1]);
     }
 }
