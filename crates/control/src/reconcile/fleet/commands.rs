@@ -70,7 +70,7 @@ impl Reconciler {
         answers.retain(|id, _| all().any(|(asked, _)| asked == id));
         let new = all().filter(|(id, command)| inbox.take(id, command.election, leader));
         for (id, command) in new.map(|(id, command)| (id.clone(), command.clone())).collect::<Vec<_>>() {
-            let answer = self.carry_out_command(command);
+            let answer = self.carry_out_command(command).map_err(|why| self.readable_by_all(why));
             let generation = if answer.is_ok() { self.decide() } else { 0 };
             if let Some(fleet) = &mut self.fleet {
                 fleet.commands.answers.insert(id, (generation, answer));
@@ -89,6 +89,19 @@ impl Reconciler {
         fleet.migrations.notice = notice;
         if let Some(run) = run {
             self.around.tasks.spawn(Box::pin(run.complete()));
+        }
+    }
+
+    /// An older release drops a whole report that has a refusal which it does not know.
+    fn readable_by_all(&self, refusal: Refusal) -> Refusal {
+        if self.others().all(|(_, report)| report.serves_all_migrations) {
+            return refusal;
+        }
+        tracing::warn!("a switch was refused: {refusal}");
+        match refusal {
+            Refusal::EndsUnknown(to) => Refusal::NoQuorum(to),
+            Refusal::TooManySpans(_) => Refusal::Switching,
+            known => known,
         }
     }
 
