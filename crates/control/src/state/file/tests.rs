@@ -178,7 +178,7 @@ fn a_state_from_before_terms_is_of_the_first_one() {
 fn a_newer_format_is_not_read() {
     let (_directory, store) = store("newer");
     let newer = br#"{"format":6,"checksum":"","state":{}}"#;
-    assert!(matches!(store.parse(newer), Err(StateError::Newer(_, 5))));
+    assert!(matches!(store.parse(newer), Err(StateError::Newer(_, 6))));
 }
 
 #[test]
