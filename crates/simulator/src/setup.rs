@@ -61,7 +61,7 @@ impl Setup {
 
     /// Whether Pointsman accepts a migration between the chains.
     pub(crate) fn can_migrate(&self) -> bool {
-        let is_possible = if self.is_one_log { !self.is_fleet() } else { !self.has_standbys() };
+        let is_possible = self.is_one_log || !self.has_standbys();
         self.chains.len() > 1 && self.prefix.is_empty() && is_possible
     }
 
