@@ -22,8 +22,10 @@ fn every_help_is_printed_and_exits_with_0() {
     let dispatch = include_str!("../src/main.rs");
     let known = dispatch.lines().filter_map(|line| line.trim().strip_prefix('"')?.split_once("\" => "));
     assert_eq!(tasks(&general), known.map(|(name, _)| name).collect::<Vec<_>>());
-    // The others are programs of the testkit, whose own tests ask them.
-    for task in tasks(&general).into_iter().filter(|t| !["bench", "drill", "fuzz", "matrix"].contains(t)) {
+    // The others are programs of their own, whose tests ask them.
+    for task in
+        tasks(&general).into_iter().filter(|t| !["bench", "drill", "fuzz", "matrix", "simulate"].contains(t))
+    {
         assert_eq!(help_of(&[task, "--help"]), general, "{task}");
     }
 }

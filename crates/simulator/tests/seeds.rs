@@ -24,3 +24,8 @@ fn a_seed_gives_the_same_history_again() {
     let run = || simulate(&["--seed", "0", "--log", "debug"]);
     assert_eq!(run(), run());
 }
+
+#[test]
+fn the_help_names_the_command() {
+    assert!(simulate(&["--help"]).starts_with("cargo xtask simulate"));
+}
