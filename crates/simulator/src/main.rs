@@ -64,7 +64,7 @@ fn run_all(seeds: &Range<u64>, jobs: NonZero<usize>) -> io::Result<bool> {
             match Command::new(&program).args(["--seed", &seed.to_string()]).output() {
                 Ok(output) if output.status.success() => continue,
                 Ok(output) if !output.stdout.is_empty() => {
-                    print!("{}", String::from_utf8_lossy(&output.stdout))
+                    print!("{}", String::from_utf8_lossy(&output.stdout));
                 }
                 other => println!("seed {seed} fails without a result: {other:?}"),
             }

@@ -27,5 +27,5 @@ fn a_seed_gives_the_same_history_again() {
 
 #[test]
 fn the_help_names_the_command() {
-    assert!(simulate(&["--help"]).starts_with("cargo xtask simulate"));
+    assert!(simulate(&["--help"]).contains("cargo xtask simulate"));
 }

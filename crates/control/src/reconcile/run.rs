@@ -272,7 +272,7 @@ impl Reconciler {
             Request::Snapshot(reply) => drop(reply.send(self.snapshots.borrow().clone())),
             Request::Migrate(name, step, reply) => self.on_migration_step(name, step, reply),
             Request::PreviewChain(name, cluster, reply) => {
-                drop(reply.send(self.preview_chain(&name, &cluster)))
+                drop(reply.send(self.preview_chain(&name, &cluster)));
             }
             Request::AddChain(name, cluster, reply) => drop(reply.send(self.propose_chain(&name, cluster))),
             Request::Usage(parameters, now_ms, reply) => self.ask_usage(parameters, now_ms, reply),
