@@ -285,7 +285,7 @@ async fn an_instance_that_cannot_serve_a_migrated_topic_refuses_clients() {
 
     world.instances[1].process.resume();
 
-    world.until(1, |s| s["fleet"]["problem"].as_str().is_some_and(|why| why.contains("has migrated topics")));
+    world.until(1, |s| s["fleet"]["problem"].as_str().is_some_and(|why| why.contains("topic orders needs")));
     let mut client = Raw::new(SocketAddr::from((host(1), world.ports[0])), None);
     assert!(block_in_place(|| client.call(3, 3, &Struct::new())).is_err());
 }
