@@ -70,17 +70,19 @@ async fn all_instances_drop_the_spans_of_the_former_topic() {
         return;
     };
     let _third = world.add_second_chain().await;
-    produce(world.client(1), "old", PARTITIONS).await;
-    world.switch(0, "third");
-    world.until_second_chain(1, "third");
-    produce(world.client(1), "old", PARTITIONS).await;
-    world.until_spans(1, |spans| spans.as_ref().is_ok_and(|spans| spans[1][1] == "third"));
+    // Just after a switch to an empty log, a new topic counts as the one that the switch has seen. So the chain returns to its records.
+    for to in ["third", "secondary"] {
+        produce(world.client(1), "old", PARTITIONS).await;
+        world.switch(0, to);
+        world.until_second_chain(1, to);
+    }
+    world.until_spans(1, |spans| spans.as_ref().is_ok_and(|spans| spans[2][1] == "secondary"));
     Admin::new(world.client(1)).delete_topic(TOPIC).await.expect("deleted");
 
     let new = world.create_and_write().await;
 
     for number in 0..2 {
-        assert_eq!(world.spans(number), Ok(json!([[0, "third"]])), "instance {number}");
+        assert_eq!(world.spans(number), Ok(json!([[0, "secondary"]])), "instance {number}");
     }
     let got = read(&mut consumer(world.client(0), Reset::Earliest), &new).await;
     assert_eq!(BTreeSet::from_iter(got), new);
