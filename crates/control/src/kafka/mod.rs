@@ -1,4 +1,4 @@
-//! Pointsman as a Kafka client. An [`Admin`] makes requests, over a [`Connection`] to one broker or over an [`OwnClient`] of a virtual cluster.
+//! Pointsman as a Kafka client. An `Admin` makes requests, over a `Connection` to one broker or over an `OwnClient` of a virtual cluster.
 
 pub(crate) mod admin;
 mod connection;
