@@ -30,7 +30,7 @@ use std::{
 
 /// Runs Pointsman with brokers, clients and faults on a virtual clock, and judges by the records.
 #[derive(Parser)]
-#[command(name = "cargo xtask simulate")]
+#[command(bin_name = "cargo xtask simulate")]
 struct Options {
     /// Run the seeds from A up to B, without B, and print those that fail.
     #[arg(long, value_name = "A..B", default_value = "0..1000", value_parser = range)]
