@@ -35,6 +35,8 @@ pub(crate) struct Quirks {
     pauses_at_rebalance: bool,
     /// It gives up a join if the coordinator is loading or not available (`groups/abandoned_join.rs`).
     pub(crate) abandons_join: bool,
+    /// Its KIP-848 consumer takes a new member id after UNKNOWN_MEMBER_ID. So it gets FENCED_MEMBER_EPOCH (`groups/heartbeats.rs`).
+    pub(crate) changes_member_id: bool,
     /// The error after which its KIP-848 consumer keeps its partitions, and sends a heartbeat with all fields.
     pub(crate) full_heartbeat_error: i16,
 
@@ -75,6 +77,7 @@ const OTHER: Quirks = Quirks {
     pauses_at_unknown_member: false,
     pauses_at_rebalance: false,
     abandons_join: false,
+    changes_member_id: false,
     full_heartbeat_error: error::NOT_COORDINATOR,
     misses_group_error: false,
     fetches_past_log_end: false,
@@ -91,6 +94,7 @@ const LIBRDKAFKA: Quirks = Quirks { pauses_at_unknown_member: true, ..JAVA };
 const OLD_FRANZ_GO: Quirks = Quirks {
     reports_lost_membership: true,
     commits_on_other_connection: true,
+    changes_member_id: true,
     // After an error of the coordinator it repeats the heartbeat unchanged.
     full_heartbeat_error: error::REBALANCE_IN_PROGRESS,
     fetches_past_log_end: true,

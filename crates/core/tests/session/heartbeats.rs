@@ -139,3 +139,20 @@ fn a_classic_member_that_joins_the_same_group_takes_none_of_them_for_its_former_
     rig.reply();
     assert_eq!(local_error(&mut rig, (68, 1), 7), UNKNOWN_MEMBER_ID);
 }
+
+/// After UNKNOWN_MEMBER_ID it would join under a new id, and wait for its former one to time out.
+#[test]
+fn franz_go_is_fenced_so_that_it_keeps_its_member_id() {
+    let (mut rig, api) = (rig(), (68, 1));
+    rig.introduce("kgo");
+    let of_cluster = [UNKNOWN_MEMBER_ID, GROUP_ID_NOT_FOUND];
+    let of_cluster = of_cluster.map(|code| passed(&mut rig, api, 7, code).i16("ErrorCode"));
+    passed(&mut rig, api, 0, 0);
+    rig.ask(api.0, api.1, &heartbeat("m", 7));
+    rig.sent();
+
+    rig.switch();
+
+    let own = [rig.reply().i16("ErrorCode"), local_error(&mut rig, api, 7)];
+    assert_eq!([of_cluster, own], [[FENCED_MEMBER_EPOCH; 2]; 2]);
+}

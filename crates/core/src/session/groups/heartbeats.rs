@@ -14,6 +14,9 @@
 //! A member that receives error 25 gives its partitions up and rejoins, without notifying the application. It commits nothing before. So where
 //! logs go on over a switch, consumers are first assigned nothing, as in any rebalance: they commit, give up what they had, and confirm that.
 //! Only then do they receive error 25. They keep their partitions until they have validated their positions (`reconciliation.rs`).
+//!
+//! franz-go takes a new id after error 25. A cluster that lists its former id would keep the partitions for that one until it times out. So
+//! it gets 110 (FENCED_MEMBER_EPOCH) instead, after which it rejoins under the same id.
 
 use crate::{
     Now,

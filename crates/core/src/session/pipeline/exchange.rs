@@ -135,7 +135,7 @@ pub(crate) enum Asked {
     EarlierJoin,
     /// A limit or a circuit breaker holds it.
     Admission,
-    /// Leaders say whether its batches open their logs, or answer an earlier opening batch.
+    /// Leaders say whether its batches open their logs, or answer the first batch of their producer.
     Openings,
     /// In a mesh: a migration or a renewal, before its transaction begins.
     Beginning,
@@ -201,6 +201,20 @@ impl Merge {
 }
 
 impl Exchange {
+    /// Replaces the top-level error of a complete answer, if it is one of `codes`.
+    pub(crate) fn replace_error(&mut self, codes: &[i16], with: i16) {
+        let (key, version) = (self.rule.key.0, self.version);
+        if let State::Ready(frame) = &self.state
+            && let Ok((correlation, mut body)) = value::decode_response(key, version, &frame.slice(4..))
+            && codes.contains(&body.i16("ErrorCode"))
+        {
+            body.set("ErrorCode", with);
+            if let Ok(frame) = value::encode_response(key, version, correlation, &body) {
+                self.state = State::Ready(frame.into());
+            }
+        }
+    }
+
     /// Bytes that it holds: what the request names, the request itself where it may be sent again, and what is there of the answer.
     pub(crate) fn holds(&self) -> usize {
         let answer = match &self.state {

@@ -10,6 +10,7 @@ use crate::{
         groups::{abandoned_join, unread_error},
         pipeline::exchange::{Exchange, State},
     },
+    support::error,
 };
 use bytes::BytesMut;
 use pointsman_wire::{ApiKey, error::DecodeError, value::Struct};
@@ -65,7 +66,12 @@ impl Session {
         }
         match done.rule.key {
             ApiKey::PRODUCE => self.track_producer(done),
-            ApiKey::CONSUMER_GROUP_HEARTBEAT => self.end_reconciliation(done),
+            ApiKey::CONSUMER_GROUP_HEARTBEAT => {
+                self.end_reconciliation(done);
+                if self.client.quirks.changes_member_id && !self.client.is_branch {
+                    done.replace_error(&[error::UNKNOWN_MEMBER_ID], error::FENCED_MEMBER_EPOCH);
+                }
+            }
             ApiKey::LIST_OFFSETS => self.note_beginnings(done),
             ApiKey::OFFSET_FETCH => {
                 self.note_beginnings(done);
