@@ -177,7 +177,7 @@ const WRITTEN: [i16; 3] = [0, 46, NOT_ENOUGH_REPLICAS_AFTER_APPEND];
 const NOT_ENOUGH_REPLICAS_AFTER_APPEND: i16 = 20;
 /// The batch is not taken now, and clients send its records again under the same first sequence. After 10 (MESSAGE_TOO_LARGE) Java clients
 /// send them in smaller batches.
-const SENT_AGAIN: [i16; 12] = [2, 3, 5, 6, 7, 10, 19, 51, 56, 74, 75, 100];
+pub(crate) const SENT_AGAIN: [i16; 12] = [2, 3, 5, 6, 7, 10, 19, 51, 56, 74, 75, 100];
 
 /// What happens to a batch.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

@@ -174,11 +174,16 @@ impl Session {
             let Ok(at) = body_at(exchange.rule.key, exchange.version, frame) else { continue };
             let (due, peer, mut editor) = (*until <= now, *peer, Editor::new());
             let seen = edits(exchange, &frame[at..], &view.context(), &mut editor);
-            let known = seen.map(|seen| due || seen.unknown_topics == 0);
-            let answer = |_| reply(exchange, frame.clone(), at, editor.edits(), &view.context());
-            match known.and_then(|known| known.then_some(()).map(answer).transpose()) {
-                Ok(Some((reply, _))) => self.ready(id, peer, reply, at),
-                Ok(None) => {}
+            if seen.as_ref().is_ok_and(|seen| !due && seen.unknown_topics > 0) {
+                continue;
+            }
+            let answer =
+                |seen| Ok((reply(exchange, frame.clone(), at, editor.edits(), &view.context())?.0, seen));
+            let noted = seen.and_then(answer).and_then(|(reply, seen)| {
+                self.note_written(id, &reply.slice(at..), &seen, now).map(|()| reply)
+            });
+            match noted {
+                Ok(reply) => self.ready(id, peer, reply, at),
                 Err(error) => close(CloseReason::BadResponse, error.to_string(), out),
             }
         }

@@ -299,9 +299,7 @@ impl Session {
             Some(refused) => merge.parts.push(refused),
             None => return self.refuse(id, Cause::Broker, now, out),
         }
-        if let Some(exchange) = self.exchange_of(id) {
-            self.note_failed(&exchange.scan, Some(chosen), now);
-        }
+        self.note_part_failed(id, chosen, now);
         self.complete_merge(id, now, out);
     }
 

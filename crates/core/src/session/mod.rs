@@ -62,7 +62,7 @@ use pipeline::{
     Pipeline,
     exchange::{Exchange, ExchangeId, State, Waiting},
 };
-use producers::{opening::Arrivals, redirect::Redirects};
+use producers::{first::FirstBatches, opening::Arrivals, redirect::Redirects};
 use quirks::Quirks;
 use reads::Reads;
 use std::{collections::BTreeMap, net::Ipv4Addr, sync::Arc};
@@ -128,6 +128,7 @@ struct Client {
     /// `None` until it produces after a switch.
     redirects: Option<Box<Redirects>>,
     arrivals: Arrivals,
+    first_batches: FirstBatches,
     /// Its record among the open connections.
     tracker: Tracker,
     /// `None`: clients of all zones see the same.
@@ -165,6 +166,7 @@ impl Session {
                 quirks: &quirks::SILENT,
                 redirects: None,
                 arrivals: Arrivals::default(),
+                first_batches: FirstBatches::default(),
                 tracker: Tracker::default(),
                 origin: None,
                 home: None,

@@ -75,7 +75,7 @@ impl Session {
         if let Some(api) = self.api_metrics(rule.key.0).filter(|_| self.client.is_branch) {
             api.local_errors.add(1);
         }
-        self.note_failed(&scan, None, now);
+        self.note_failed(&scan, now);
         if scan.no_response {
             // Without a response, closing the connection is the only way to notify the producer.
             return close(

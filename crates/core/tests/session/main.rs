@@ -17,6 +17,7 @@ mod deferral;
 mod drain;
 mod fetch;
 mod fetch_sessions;
+mod first_batches;
 mod group_offsets;
 mod harness;
 mod heartbeat_groups;

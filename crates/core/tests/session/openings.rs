@@ -2,6 +2,7 @@
 
 use crate::{
     bodies::{TopicPartitions, errors, good},
+    first_batches,
     harness::{Rig, Sent, cluster, primary_topics},
     produce_stream::{ONE, feed, frame},
     producer_ids::{id_of, produce_records, records, sound},
@@ -107,11 +108,8 @@ fn no_batch_overtakes_an_opening_batch_that_is_refused() {
         let (mut rig, sent) = opening();
         rig.ask(0, 9, &batch(ONE, 11));
         rig.wait(limits::OPENING_WAIT);
-        let mut refusal = good(&sent);
-        let topics = refusal.structs_mut("Responses");
-        topics.flat_map(|of| of.structs_mut("PartitionResponses")).for_each(|of| of.set("ErrorCode", code));
 
-        rig.answer(&sent, &refusal);
+        first_batches::answer(&mut rig, &sent, code);
 
         assert_eq!((rig.sent().len(), rig.replies().len()), (0, 2));
         rig.ask(0, 9, &batch(ONE, 10));
@@ -119,6 +117,19 @@ fn no_batch_overtakes_an_opening_batch_that_is_refused() {
         rig.ask(0, 9, &batch(ONE, 11));
         assert_eq!([written(&mut rig), written(&mut rig)], [[(OPENING, 0)], [(upstream(), 11)]]);
     }
+}
+
+#[test]
+fn no_batch_overtakes_a_first_one_that_a_log_with_records_refuses() {
+    let mut rig = restarted();
+    rig.ask(0, 9, &batch(ONE, 10));
+    describe(&mut rig, Ok(9), Ok(&[]));
+    let first = rig.sent_one();
+    rig.ask(0, 9, &batch(ONE, 11));
+
+    first_batches::answer(&mut rig, &first, 19);
+
+    assert_eq!((rig.sent().len(), rig.replies().len()), (0, 2));
 }
 
 #[test]
@@ -260,13 +271,14 @@ fn a_switch_ends_the_wait_and_the_next_cluster_is_asked() {
 }
 
 #[test]
-fn producers_that_begin_on_the_cluster_wait_for_nothing() {
+fn producers_that_begin_on_the_cluster_need_no_lookup() {
     let mut rig = switched();
     let native = ProducerIds::new("main", 1).given(3).expect("fits");
 
-    for (id, sequence) in [(PRODUCER, 0), (PRODUCER, 1), (native, 5), (-1, -1)] {
+    let batches = [(PRODUCER, 0), (PRODUCER, 1), (native, 5), (-1, -1)].map(|(id, sequence)| {
         rig.ask(0, 9, &produce_records(ONE, &sound(id, sequence, 0, 10)));
-    }
+        written(&mut rig)
+    });
 
-    assert_eq!(written(&mut rig), [(upstream(), 0), (upstream(), 1), (3, 5), (-1, -1)]);
+    assert_eq!(batches.concat(), [(upstream(), 0), (upstream(), 1), (3, 5), (-1, -1)]);
 }

@@ -7,7 +7,9 @@ use crate::{
         Partitions, View,
         request::{self, PartitionRef, Scan, TopicRef},
     },
-    session::{Close, ExchangeId, Output, Session, output::bad_request, split::Split},
+    session::{
+        Close, ExchangeId, Output, Session, output::bad_request, pipeline::exchange::Exchange, split::Split,
+    },
     snapshot::{ChainIndex, VirtualCluster},
     support::error,
 };
@@ -72,10 +74,13 @@ impl Session {
                 }
             };
         }
+        let is_produce = |exchange: &Exchange| exchange.rule.key == ApiKey::PRODUCE;
+        let may_overtake =
+            self.client.first_batches.has_refused(now) && self.exchange_of(id).is_some_and(is_produce);
         match owner {
             Owner::Nobody => self.send_to_chain(id, ChainIndex::HOME, frame, out),
-            Owner::Chain(chain) => self.send_to_chain(id, chain, frame, out),
-            Owner::Several => self.split_by_chain(id, shape, frame, at, now, out),
+            Owner::Chain(chain) if !may_overtake => self.send_to_chain(id, chain, frame, out),
+            Owner::Chain(_) | Owner::Several => self.split_by_chain(id, shape, frame, at, now, out),
         }
     }
 
@@ -120,7 +125,7 @@ impl Session {
         now: Now,
         out: &mut Output,
     ) {
-        let Self { virtual_cluster, pipeline, .. } = self;
+        let Self { virtual_cluster, pipeline, client, .. } = self;
         let Some(exchange) = pipeline.get_mut(id) else { return };
         let (rule, version, side) = (exchange.rule, exchange.version, exchange.side);
         let Ok(message) = rule.key.request(version) else { return };
@@ -135,6 +140,9 @@ impl Session {
         for (number, partition) in scan.partitions.iter().enumerate() {
             let topic = &scan.topics[partition.topic];
             let chosen: &mut Vec<usize> = match virtual_cluster.chain_of_topic(topic) {
+                Some(_) if client.first_batches.refuses(topic, partition, now) => {
+                    refused.entry(error::NOT_LEADER_OR_FOLLOWER).or_default()
+                }
                 Some(chain) => groups.entry(peer_of(chain)).or_default(),
                 None => refused.entry(unknown(topic)).or_default(),
             };
@@ -183,7 +191,7 @@ pub(super) fn topic_id(event: &Event, bytes: &[u8], field: u16) -> Option<Uuid> 
     Uuid::from_slice(bytes).ok().filter(|id| is_id && !id.is_nil())
 }
 
-/// Notes the topics and partitions of a request, as the client knows them.
+/// Notes the topics, partitions and batches of a request, as the client knows them.
 fn note_partitions(
     message: &'static Message,
     version: i16,
@@ -204,6 +212,11 @@ fn note_partitions(
             let topic = scan.topics.len().saturating_sub(1);
             let index = bytes.try_into().map_or(-1, i32::from_be_bytes);
             scan.partitions.push(PartitionRef::new(topic, index));
+        } else if event.field.id == ids.records
+            && matches!(event.kind, Kind::Chunk { .. })
+            && let Some(partition) = scan.partitions.last_mut()
+        {
+            partition.note_batch(bytes);
         }
     })
 }

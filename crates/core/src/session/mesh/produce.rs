@@ -62,6 +62,7 @@ impl Session {
         &mut self,
         incoming: &mut Incoming,
         body: &mut Body,
+        records: &[u8],
         now: Now,
         out: &mut Output,
     ) -> bool {
@@ -99,6 +100,9 @@ impl Session {
                 exchange.scan.migrated = Some(migrated);
             }
         }
+        if self.follows_refused(body.id, records, now) && chain.is_some() {
+            (chain, code) = (None, error::NOT_LEADER_OR_FOLLOWER);
+        }
         match chain {
             Some(chain) => {
                 // What was sent there before goes first.
@@ -115,6 +119,16 @@ impl Session {
             incoming.end_part(body, out);
         }
         true
+    }
+
+    /// Notes the batch that `records` begin with. Returns whether it would overtake one that was refused here.
+    fn follows_refused(&mut self, id: ExchangeId, records: &[u8], now: Now) -> bool {
+        let Some(scan) = self.pipeline.get_mut(id).map(|exchange| &mut *exchange.scan) else { return false };
+        let Some((topic, partition)) = scan.topics.last().zip(scan.partitions.last_mut()) else {
+            return false;
+        };
+        partition.note_batch(records);
+        self.client.first_batches.refuses(topic, partition, now)
     }
 
     /// Remembers a topic of a transaction. Only a known one, whose name takes no memory of its own.

@@ -18,7 +18,7 @@ use crate::{
     session::{
         ExchangeId, Output, Peer, Session,
         links::{Purpose, Question},
-        pipeline::exchange::{Asked, State},
+        pipeline::exchange::Asked,
         stages::{Form, Hold, Request},
     },
     snapshot::Chain,
@@ -117,9 +117,9 @@ impl Session {
             return Err(self.client.arrivals.lookup.insert(lookup).until);
         }
         let opens = self.end_lookup(&lookup, cx, now, out);
-        if let Some(exchange) = self.exchange_of(id).filter(|_| !opens.is_empty()) {
+        if !opens.is_empty() {
             // The order guard tracks them like resent batches, so that none overtakes them on another connection.
-            self.note_failed(&exchange.scan, Some(&opens.keys().copied().collect::<Vec<_>>()), now);
+            self.note_part_failed(id, &opens.keys().copied().collect::<Vec<_>>(), now);
             self.client.arrivals.opening = Some(id);
         }
         Ok(opens)
@@ -127,10 +127,7 @@ impl Session {
 
     /// Whether an earlier request with an opening batch is in flight.
     fn follows_opening(&self, id: ExchangeId) -> bool {
-        let earlier = self.client.arrivals.opening.filter(|opening| *opening < id);
-        earlier
-            .and_then(|opening| self.exchange_of(opening))
-            .is_some_and(|of| matches!(of.state, State::Whole | State::Merging(_) | State::Held { .. }))
+        self.client.arrivals.opening.is_some_and(|opening| opening < id && self.is_in_flight(opening))
     }
 
     /// Takes a leader's answer.
@@ -180,9 +177,11 @@ impl Session {
             let index = partition.index;
             if !has_moved
                 || self.client.arrivals.follows(batch, (topic.clone(), index), moves.unwrap_or(0), cx)
-                || batch.sequence == 0
-                || cx.chain.order_guard.has_earlier(batch, topic, index, now)
             {
+                continue;
+            }
+            self.client.first_batches.note_sent(&scan.topics[partition.topic], partition, id);
+            if batch.sequence == 0 || cx.chain.order_guard.has_earlier(batch, topic, index, now) {
                 continue;
             }
             let leader = self.broker_of_batch(id, Some(topic), index, cx)?;

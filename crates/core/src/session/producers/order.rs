@@ -3,12 +3,15 @@
 use crate::{
     Now,
     cluster::topology::Topology,
-    producers::order_guard::{OrderGuard, Producer, Way},
-    rules::{Context, Side, request::Scan, response::Translated},
+    producers::order_guard::{OrderGuard, SENT_AGAIN, Way},
+    rules::{
+        Context, Side,
+        request::{PartitionRef, Scan, TopicRef},
+        response::Translated,
+    },
     session::{
         ExchangeId, Session,
         pipeline::exchange::Exchange,
-        refuse::is_chosen,
         split::{layout::Key, merge::Spots},
         stages::{Form, Hold, Request, Verdict},
     },
@@ -16,7 +19,7 @@ use crate::{
 };
 use bytes::Bytes;
 use pointsman_wire::{ApiKey, error::DecodeError, value};
-use std::{collections::BTreeMap, num::NonZero, sync::Arc};
+use std::{collections::BTreeMap, num::NonZero};
 use uuid::Uuid;
 
 impl Session {
@@ -62,34 +65,53 @@ impl Session {
         self.order_guard().admit(producer, topic, partition.index, way, now).refusal()
     }
 
-    /// `chosen` of the partitions failed, or all of them: their batches will come again.
-    pub(crate) fn note_failed(&self, scan: &Scan, chosen: Option<&[usize]>, now: Now) {
-        self.note_answers(scan, chosen, error::NOT_LEADER_OR_FOLLOWER, now);
+    /// A request has failed: its batches will be resent.
+    pub(crate) fn note_failed(&mut self, scan: &Scan, now: Now) {
+        for partition in scan.partitions.iter().filter(|of| of.producer.is_some()) {
+            self.note_answer(&scan.topics[partition.topic], partition, error::NOT_LEADER_OR_FOLLOWER, now);
+        }
+    }
+
+    /// The partitions with these numbers have failed.
+    pub(crate) fn note_part_failed(&mut self, id: ExchangeId, chosen: &[usize], now: Now) {
+        self.note_answers(id, chosen.iter().map(|number| (*number, error::NOT_LEADER_OR_FOLLOWER)), now);
     }
 
     /// Partitions of a request are answered with these errors, and go to no broker.
-    pub(crate) fn note_refused(&self, scan: &Scan, refused: &BTreeMap<i16, Vec<usize>>, now: Now) {
-        refused.iter().for_each(|(code, chosen)| self.note_answers(scan, Some(chosen), *code, now));
-    }
-
-    fn note_answers(&self, scan: &Scan, chosen: Option<&[usize]>, code: i16, now: Now) {
-        let answered = scan.partitions.iter().enumerate().filter(|(i, _)| is_chosen(chosen, *i));
-        for (_, partition) in answered {
-            if let (Some(producer), Some(topic)) =
-                (partition.producer, scan.topics[partition.topic].name.as_ref())
-            {
-                self.note_answer(producer, topic, partition.index, code, now);
+    pub(crate) fn note_refused(&mut self, scan: &Scan, refused: &BTreeMap<i16, Vec<usize>>, now: Now) {
+        for (code, chosen) in refused {
+            let partitions = chosen.iter().filter_map(|number| scan.partitions.get(*number));
+            for partition in partitions.filter(|of| of.producer.is_some()) {
+                self.note_answer(&scan.topics[partition.topic], partition, *code, now);
             }
         }
     }
 
-    /// Reports the answer to a batch to the order guard. Unknown topics are not tracked, because clients can invent any number of names.
-    pub(crate) fn note_answer(&self, producer: Producer, topic: &Arc<str>, index: i32, code: i16, now: Now) {
+    /// Takes the numbers of partitions with their error codes.
+    fn note_answers(&mut self, id: ExchangeId, answers: impl IntoIterator<Item = (usize, i16)>, now: Now) {
+        for (number, code) in answers {
+            let Some(scan) = self.exchange_of(id).map(|exchange| &exchange.scan) else { return };
+            if let Some(&partition) = scan.partitions.get(number).filter(|of| of.producer.is_some()) {
+                self.note_answer(&scan.topics[partition.topic].clone(), &partition, code, now);
+            }
+        }
+    }
+
+    /// Reports the answer to a batch to the order guard. That of an unknown topic stays with the connection, because clients can invent any
+    /// number of names. So does one in front of a mesh, where no chain has seen the batch.
+    fn note_answer(&mut self, topic: &TopicRef, partition: &PartitionRef, code: i16, now: Now) {
+        let known = topic.name.as_ref().filter(|name| self.mesh.is_none() && self.chain_has(name));
+        if let Some((producer, name)) = partition.producer.zip(known) {
+            self.order_guard().answered(producer, name, partition.index, code, now);
+        } else if SENT_AGAIN.contains(&code) {
+            self.client.first_batches.note_refused(topic, partition, now);
+        }
+    }
+
+    fn chain_has(&self, topic: &str) -> bool {
         let has = |topology: &Topology| topology.topics.contains_key(topic);
         let mut clusters = self.virtual_cluster.home().clusters.iter();
-        if has(self.topology(Side::Produce)) || clusters.any(|cluster| has(&cluster.topology.load())) {
-            self.order_guard().answered(producer, topic, index, code, now);
-        }
+        has(self.topology(Side::Produce)) || clusters.any(|cluster| has(&cluster.topology.load()))
     }
 
     /// A Produce request whose answer the order guard must know: something waits for it, or will.
@@ -97,12 +119,12 @@ impl Session {
         if !seen.refusal && self.order_guard().is_open() {
             return None;
         }
-        self.exchange_of(id).filter(|e| e.rule.key == ApiKey::PRODUCE)
+        self.exchange_of(id).filter(|e| e.rule.key == ApiKey::PRODUCE && self.mesh.is_none())
     }
 
     /// What brokers answered to batches.
     pub(crate) fn note_written(
-        &self,
+        &mut self,
         id: ExchangeId,
         body: &Bytes,
         seen: &Translated,
@@ -111,22 +133,20 @@ impl Session {
         let Some(exchange) = self.awaited(id, seen) else { return Ok(()) };
         let scan = &exchange.scan;
         let body = value::decode(exchange.response()?, exchange.version, body)?;
-        let (spots, mut is_answered) = (Spots::new(scan), vec![false; scan.partitions.len()]);
+        let (spots, mut codes) = (Spots::new(scan), vec![None; scan.partitions.len()]);
         for reported in body.structs("Responses") {
             let id = Uuid::from_bytes(reported.uuid("TopicId"));
             let key = if id.is_nil() { Key::Name(reported.str("Name").as_bytes()) } else { Key::Id(id) };
             let Some(rank) = spots.rank(key) else { continue };
             for partition in reported.structs("PartitionResponses") {
                 let (index, code) = (partition.i32("Index"), partition.i16("ErrorCode"));
-                let Some(number) = spots.next((rank, index), |number| is_answered[number]) else { continue };
-                is_answered[number] = true;
-                let asked = scan.partitions[number];
-                let topic = scan.topics[asked.topic].name.as_ref();
-                if let Some((producer, topic)) = asked.producer.zip(topic) {
-                    self.note_answer(producer, topic, index, code, now);
-                }
+                let Some(number) = spots.next((rank, index), |number| codes[number].is_some()) else {
+                    continue;
+                };
+                codes[number] = Some(code);
             }
         }
+        self.note_answers(id, codes.into_iter().enumerate().filter_map(|(at, code)| Some((at, code?))), now);
         Ok(())
     }
 }

@@ -146,6 +146,7 @@ impl Session {
         request.run(PRODUCE, |r| self.refuse_behind(r))?;
         request.run(ALL, |r| self.refuse_replaced(r, cx))?;
         request.run(PRODUCE, |r| self.await_topics(r, cx))?;
+        request.run(PRODUCE, |r| self.follow_first_batches(r))?;
         request.run(PRODUCE, |r| self.check_openings(r, cx))?;
         // Last, because only a batch that is sent may open the order guard.
         request.run(PRODUCE, |r| self.keep_order(r, cx))

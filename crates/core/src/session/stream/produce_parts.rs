@@ -50,10 +50,10 @@ impl Session {
         now: Now,
         out: &mut Output,
     ) -> bool {
-        if self.mesh.is_some() {
-            return self.settle_in_mesh(incoming, body, now, out);
-        }
         let Some(records) = input.get(..HEADER_LEN.min(body.cursor.blob_left())) else { return false };
+        if self.mesh.is_some() {
+            return self.settle_in_mesh(incoming, body, records, now, out);
+        }
         let (id, number, held) = (body.id, self.last_partition(body.id), body.hold.take());
         let lookup = Hold::lookup(now);
         let lookup = Hold { until: *body.lookup_until.get_or_insert(lookup.until), ..lookup };
