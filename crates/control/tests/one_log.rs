@@ -226,6 +226,27 @@ async fn a_topic_that_is_made_again_on_the_active_cluster_begins_at_0() {
 }
 
 #[tokio::test]
+async fn a_topic_that_is_made_again_just_after_a_switch_to_its_empty_log_begins_at_0() {
+    let (_primary, secondary, _, mut control) = started(|_| {}).await;
+    secondary.set_end(0);
+    until_polled(&control, 1, 0).await;
+    switch(&mut control, "secondary").await;
+    let stale = || Signal::TopologyStale { cluster: "secondary".into(), topics: Vec::new() };
+    // The first poll has been taken in when the second one begins.
+    for _ in 0..2 {
+        let polls = secondary.asked_for().len();
+        control.signals.send(stale()).await.unwrap();
+        control.until_status("a poll", |_| secondary.asked_for().len() > polls).await;
+    }
+
+    secondary.make_topics_again();
+    control.signals.send(stale()).await.unwrap();
+
+    control.until("offsets of the new topic", |s| spans(s).is_none()).await;
+    control.stop().await;
+}
+
+#[tokio::test]
 async fn a_topic_that_no_cluster_has_any_more_is_forgotten_with_the_next_switch() {
     let (primary, secondary, _, mut control) = started(|_| {}).await;
     until_polled(&control, 1, 70).await;
@@ -288,6 +309,21 @@ async fn a_failover_at_a_start_opens_the_logs_of_a_cluster_that_has_not_answered
     let spans =
         spans(&control.snapshots.borrow()).expect("the offsets of the primary mean nothing on the secondary");
     assert!(spans.starts_with("0:0:0:0;") && spans.ends_with(":1:70:"), "{spans}");
+    control.stop().await;
+}
+
+#[tokio::test]
+async fn records_that_no_poll_has_seen_keep_their_place_if_all_readers_have_them() {
+    let (primary, _secondary, config, control) = started(|_| {}).await;
+    control.stop().await;
+    (0..3).for_each(|node| primary.kill(node));
+    let mut control = Control::start(config).await;
+    control.until_active("secondary").await;
+
+    let one_log = control.main().home().one_log.clone().expect("one log");
+    one_log.passed.lower(&"orders".into(), 5, one_log.named("primary").expect("a number"), 195);
+
+    control.until("a longer span", |s| spans(s).is_some_and(|spans| spans.starts_with("0:0:0:195;"))).await;
     control.stop().await;
 }
 

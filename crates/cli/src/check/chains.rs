@@ -55,7 +55,7 @@ fn policy_lines(v: &VirtualClusterConfig, name: &str, report: &Report, out: &mut
     let is_good = topics.filter(|topic| !topic.starts_with("__")).all(|topic| is_known(topic));
     if !is_good {
         let title = format!(
-            "{name} does not say which topics are compacted, so a failover can reorder them; give its user DescribeConfigs on all topics"
+            "{name} does not say which topics are compacted, so consumers can repeat records after an outage; give its user DescribeConfigs on all topics"
         );
         listed(v, &title, &[], out);
     }

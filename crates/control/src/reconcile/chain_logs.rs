@@ -36,7 +36,7 @@ use tokio::sync::watch;
 /// offered again.
 const PASSED_INTERVAL: Duration = Duration::from_secs(1);
 
-/// Time after a switch in which the topic ids of the new cluster may still be older than the switch.
+/// Longest time after a switch in which the topic ids of the new cluster may still be older than the switch.
 const REFRESH_WAIT: Duration = Duration::from_secs(5);
 /// Time between two checks whether groups have joined again.
 const JOINED_INTERVAL: Duration = Duration::from_millis(100);
@@ -53,6 +53,8 @@ pub(crate) struct ChainLogs {
     /// A switch has taken effect since a migration last began to hold produces.
     pub(crate) has_switched: bool,
     passed: Arc<Passed>,
+    /// The [`Passed::changes`] that the spans were compared with.
+    measured: Option<u64>,
     outages: BTreeMap<ClusterId, Arc<Outage>>,
     /// The sum of the revisions of the cleanup policies that `topics` was compared with.
     policies_compared: Option<u64>,
@@ -66,8 +68,8 @@ pub(crate) struct ChainLogs {
     /// The revision of each cluster's topology that `topics` was compared with.
     compared: BTreeMap<ClusterId, u64>,
     pub(super) started: Now,
-    /// When this process last opened the logs on another cluster.
-    moved_at: Option<Now>,
+    /// When the logs were opened on another cluster, until a later list of its topics has been compared.
+    pub(super) moved_at: Option<Now>,
     /// See [`SavedLogs::in_doubt`].
     pub(super) in_doubt: BTreeSet<ClusterId>,
     pub(super) late: LateRecords,
@@ -83,6 +85,8 @@ pub(crate) struct ChainLogs {
     kept: BTreeMap<ClusterId, Kept>,
     /// The reads of each cluster's ends at its return, until all its compacted logs have a later one. It may be live by then.
     returned_at: BTreeMap<ClusterId, i64>,
+    /// The reads of the active cluster's ends at the last search for logs that [await theirs](Log::awaits_end); `None`: there are none.
+    awaited_at: Option<i64>,
     /// When clusters that are back may be taken in, if that was tried in vain before.
     pub(super) retry_at: Now,
     /// When readers no longer wait for groups to join again.
@@ -124,6 +128,7 @@ impl ChainLogs {
             migrated: Arc::default(),
             has_switched: false,
             passed: Arc::new(Passed::restore(saved.passed)),
+            measured: None,
             outages: BTreeMap::new(),
             policies_compared: None,
             tails: Arc::default(),
@@ -143,6 +148,7 @@ impl ChainLogs {
             started: now,
             kept: BTreeMap::new(),
             returned_at: BTreeMap::new(),
+            awaited_at: Some(i64::MAX),
             retry_at: Now::ZERO,
             settling: None,
             settled: None,
@@ -317,13 +323,14 @@ impl ChainLogs {
             self.joined_by = Some(now + JOIN_WAIT);
         }
         if self.clusters.as_ref().is_none_or(|before| before.home != next.clusters.home) {
-            (self.moved_at, self.late) = (Some(now), LateRecords::new(now));
+            self.late = LateRecords::new(now);
         }
         (self.clusters, self.logs, self.topics) = (Some(next.clusters), next.logs, next.topics);
         self.has_switched = true;
         self.late.check_soon(now);
         self.compared.clear();
         self.policies_compared = None;
+        self.awaited_at = Some(i64::MAX);
         self.in_doubt.clear();
         self.set_version(generation);
         self.leave_out_removed();

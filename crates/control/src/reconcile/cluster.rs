@@ -61,6 +61,8 @@ pub(crate) struct ClusterMonitor {
     pub(super) identity: Identity,
     /// Whether its topics are known.
     pub(super) has_topics: bool,
+    /// When the last poll of all its topics began.
+    pub(super) listed_at: Now,
     /// Whether only virtual clusters in passthrough mode use it. Then only its probes may speak Kafka with it.
     pub(super) is_forwarded_only: bool,
     /// Highest leader epoch in the stored state.
@@ -124,6 +126,7 @@ impl ClusterMonitor {
             polled: (LeaderCheck::default(), 0),
             identity: Identity::default(),
             has_topics: false,
+            listed_at: Now::ZERO,
             is_forwarded_only: false,
             stored_epoch,
             stored_ordinals,
@@ -314,7 +317,7 @@ impl ClusterMonitor {
         if !self.is_member(&refreshed.broker, refreshed.cluster_id.as_ref(), self.clock.now()) {
             return false;
         }
-        self.leaderless = refreshed.leaderless;
+        (self.leaderless, self.listed_at) = (refreshed.leaderless, refreshed.begun);
         if !std::mem::replace(&mut self.has_topics, true) {
             // The first poll knew no partitions. After a crash during a switch, clients wait for the next one.
             drop(self.poller.asker().poll());

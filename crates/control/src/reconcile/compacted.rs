@@ -112,7 +112,7 @@ pub(super) fn note(cluster: &ClusterMonitor, chains: &[Chain]) -> Option<String>
     let policies = cluster.shared.ends.policies();
     let (example, count) = (policies.topics(None).next()?, policies.topics(None).count());
     Some(format!(
-        "cleanup.policy cannot be read for {count} of its topics, such as {example}: a failover can reorder compacted ones. Give \
+        "cleanup.policy cannot be read for {count} of its topics, such as {example}: consumers can repeat their records after an outage. Give \
          Pointsman's user DescribeConfigs on all topics"
     ))
 }

@@ -110,6 +110,7 @@ async fn only_the_first_metadata_of_a_cluster_starts_a_poll_of_its_end_offsets()
             cluster_id: None,
             brokers: Vec::new(),
             leaderless: (0, 0),
+            begun: pointsman_core::Now::ZERO,
         });
 
         let next = next_poll(&mut events).await;

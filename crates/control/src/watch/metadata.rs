@@ -10,6 +10,7 @@ use crate::{
     tasks::Tasks,
 };
 use pointsman_core::{
+    Now,
     cluster::{
         api_versions::ApiVersions,
         topology::{Observation, Partition, TopologyCell},
@@ -48,6 +49,8 @@ pub(crate) struct Refreshed {
     pub(crate) brokers: Vec<(i32, Address)>,
     /// Number of partitions without a leader, and of all partitions.
     pub(crate) leaderless: (usize, usize),
+    /// When the poll began.
+    pub(crate) begun: Now,
 }
 
 /// The polling task. Dropping this ends it.
@@ -182,8 +185,9 @@ impl Task {
                 }
                 None => {
                     poll = asked + RETRY;
+                    let begun = self.clock.now();
                     if let Some((broker, api_versions, observation)) = self.refresh(&[]).await {
-                        report(self.take(broker, api_versions, &observation));
+                        report(self.take(broker, api_versions, &observation, begun));
                         poll = asked + ALL_TOPICS_INTERVAL;
                         rest = Instant::now() + asked.elapsed() * (ALL_TOPICS_SHARE - 1);
                     }
@@ -245,7 +249,13 @@ impl Task {
         Ok((api_versions, Admin::Broker(connection).observe(topics).await?))
     }
 
-    fn take(&self, broker: Address, api_versions: ApiVersions, observation: &Observation) -> Refreshed {
+    fn take(
+        &self,
+        broker: Address,
+        api_versions: ApiVersions,
+        observation: &Observation,
+        begun: Now,
+    ) -> Refreshed {
         self.topology.merge(observation, self.clock.now());
         let partitions = || observation.topics.iter().flat_map(|t| &t.partitions);
         let leaderless = partitions().filter(|p| p.leader < 0).count();
@@ -257,6 +267,7 @@ impl Task {
             cluster_id,
             brokers,
             leaderless: (leaderless, partitions().count()),
+            begun,
         }
     }
 }

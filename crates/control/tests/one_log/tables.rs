@@ -4,11 +4,15 @@ use super::*;
 use pointsman_control::handle::CommandError;
 use pointsman_core::cluster::CleanupPolicies;
 
-/// The fake brokers have no DescribeConfigs, so this replaces their answer.
-async fn compact(control: &mut Control) {
-    let ends = control.snapshots.borrow().clusters[1].ends.clone();
+/// Replaces what a cluster has said of `cleanup.policy`.
+async fn set_policy(control: &Control, cluster: usize, compacts: Option<bool>) {
+    let ends = control.snapshots.borrow().clusters[cluster].ends.clone();
     control.until_status("the polled policies", |_| ends.policies().revision > 0).await;
-    ends.set_policies(CleanupPolicies { revision: 9, compacted: [("orders".into(), Some(true))].into() });
+    ends.set_policies(CleanupPolicies { revision: 9, compacted: [("orders".into(), compacts)].into() });
+}
+
+async fn compact(control: &mut Control) {
+    set_policy(control, 1, Some(true)).await;
     let is_table = |s: &Snapshot| {
         s.virtual_clusters[0].home().one_log.as_ref().is_some_and(|logs| logs.topics.is_table("orders"))
     };
@@ -124,5 +128,74 @@ async fn a_million_late_records_keep_their_place_after_a_planned_switch() {
     let has_them = |s: &Snapshot| spans(s).is_some_and(|spans| spans.contains(":1000200"));
     control.until("the late records", has_them).await;
     assert_eq!(order(&control), [(0, 0), (1, 70)]);
+    control.stop().await;
+}
+
+#[tokio::test]
+async fn the_commits_of_an_outage_are_stored_before_the_lost_cluster_is_read_again() {
+    let (primary, _secondary, config, mut control) = lost(true, Failback::Manual).await;
+    let groups = control.main().home().groups.clone();
+    groups.saw("billing", "orders", 5, &"secondary".into(), 0, 0);
+    control.plane.save().await;
+    groups.saw("billing", "orders", 5, &"secondary".into(), 0, 3);
+
+    for node in 0..3 {
+        primary.revive(node).await;
+    }
+    until_taken_in(&mut control).await;
+
+    assert_eq!(*stored(&config).chains["main"].groups, groups.saved());
+    control.stop().await;
+}
+
+#[tokio::test]
+async fn a_topic_with_an_unreadable_policy_keeps_its_order_and_offers_its_late_records() {
+    let (primary, _secondary, _, mut control) = lost(false, Failback::Manual).await;
+    for cluster in 0..2 {
+        set_policy(&control, cluster, None).await;
+    }
+
+    for node in 0..3 {
+        primary.revive(node).await;
+    }
+    until_taken_in(&mut control).await;
+
+    let spans = spans(&control.snapshots.borrow()).expect("spans");
+    assert!(spans.starts_with("0:0:0:4;2000004:0:4:6;3000007:1:0:3;"), "{spans}");
+    control.stop().await;
+}
+
+#[tokio::test]
+async fn a_failover_to_a_partition_without_a_leader_keeps_its_late_records_in_place_over_a_restart() {
+    let (primary, secondary, config, mut control) = lost(true, Failback::Manual).await;
+    until_polled(&control, 1, 3).await;
+    primary.withhold(Some(5));
+    for node in 0..3 {
+        primary.revive(node).await;
+    }
+    (0..3).for_each(|node| secondary.kill(node));
+    control.until_active("primary").await;
+    control.stop().await;
+    let mut control = Control::start(config).await;
+
+    primary.withhold(None);
+
+    let has_them = |s: &Snapshot| spans(s).is_some_and(|spans| spans.starts_with("0:0:0:6;"));
+    control.until("the late records", has_them).await;
+    assert_eq!(order(&control), [(0, 0), (1, 0), (0, 6)]);
+    control.stop().await;
+}
+
+#[tokio::test]
+async fn more_late_records_than_free_numbers_stay_before_newer_ones() {
+    let (primary, _secondary, _, mut control) = lost(true, Failback::Manual).await;
+    primary.set_end(2_000_005);
+
+    for node in 0..3 {
+        primary.revive(node).await;
+    }
+    until_taken_in(&mut control).await;
+
+    assert_eq!(order(&control), [(0, 0), (0, 2_000_000), (1, 0)]);
     control.stop().await;
 }

@@ -1,4 +1,4 @@
-//! A fake cluster: brokers that answer ApiVersions, Metadata, ListOffsets and DescribeQuorum, and can be killed, paused and confused.
+//! A fake cluster: brokers that answer ApiVersions, Metadata, ListOffsets, DescribeConfigs and DescribeQuorum, and can be killed, paused and confused.
 
 use bytes::Bytes;
 use pointsman_core::config::Address;
@@ -216,6 +216,7 @@ async fn converse(shared: Arc<Shared>, node: usize, mut stream: TcpStream) -> Op
             18 => shared.api_versions(),
             2 => shared.offsets(node, &request),
             3 => shared.metadata(&request, mood),
+            32 => policies(&request),
             55 if mood == Mood::NoMetadataQuorum => std::future::pending().await,
             55 => quorum(mood),
             _ => panic!("unexpected api {key}"),
@@ -240,7 +241,7 @@ fn array<T>(items: impl IntoIterator<Item = T>, make: impl Fn(T) -> Struct) -> V
 
 impl Shared {
     fn api_versions(&self) -> Struct {
-        let mut apis = vec![(2, 7), (3, *self.metadata_max.lock().unwrap()), (18, 4), (55, 2)];
+        let mut apis = vec![(2, 7), (3, *self.metadata_max.lock().unwrap()), (18, 4), (32, 4), (55, 2)];
         if self.telemetry.load(Ordering::Relaxed) {
             apis.extend([(71, 0), (72, 0)]);
         }
@@ -329,6 +330,14 @@ impl Shared {
             .with("ControllerId", 0i64)
             .with("Topics", array(topics, topic))
     }
+}
+
+fn policies(request: &Struct) -> Struct {
+    let policy = Struct::new().with("Name", "cleanup.policy").with("Value", "delete");
+    let result = |topic: &Struct| {
+        Struct::new().with("ResourceName", topic.str("ResourceName")).with("Configs", vec![policy.clone()])
+    };
+    Struct::new().with("Results", array(request.structs("Resources"), result))
 }
 
 fn quorum(mood: Mood) -> Struct {

@@ -1,6 +1,6 @@
 //! A switch of a whole chain: what is known of its clusters becomes the [`Switch`] of each partition.
 
-use super::{ClusterId, Generation, Log, Logs, Rest, Returned, Switch};
+use super::{ClusterId, Generation, Log, Logs, OPEN, Rest, Returned, Switch};
 use crate::{cluster::LogOffsets, limits::TABLE_ROOM};
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -34,6 +34,10 @@ pub struct ChainSwitch {
     pub sealed: BTreeSet<Arc<str>>,
     /// The compacted topics. Their records keep their order.
     pub tables: BTreeSet<Arc<str>>,
+    /// The topics of which no cluster says whether they are compacted. They keep their order too, and no reader misses a record.
+    pub maybe_tables: BTreeSet<Arc<str>>,
+    /// Where the logs of `to` end, if that was [read for this switch](Self::take_table_ends).
+    pub table_ends: Option<LogOffsets>,
     /// For [`Log::in_doubt`].
     pub seconds: u32,
 }
@@ -105,7 +109,10 @@ impl ChainSwitch {
                 u64::try_from(end - log.end_on(cluster)?.min(passed.unwrap_or(end))).ok()
             })
         });
-        each.sum()
+        let awaited = (0..).zip(logs).filter(|(_, log)| log.awaits_end()).filter_map(|(partition, log)| {
+            u64::try_from(self.exact.get(topic, partition)? - log.open().real).ok()
+        });
+        each.chain(awaited).sum()
     }
 
     /// The live clusters beside `from` that still have a partition, each with its end.
@@ -141,13 +148,18 @@ impl ChainSwitch {
             let holding = self.live.get(&cluster);
             holding.and_then(|holding| holding.starts.get(topic, partition)).unwrap_or(0)
         };
-        let is_table = self.tables.contains(topic);
-        let resizing = self.standbys(topic, partition).filter(|_| is_table);
-        let log = &resizing.fold(log.clone(), |log, (cluster, _, end)| log.resized(cluster, end));
+        let log = &self.in_order(log, topic, partition);
         let switch = self.switch(log, topic, partition);
         if self.is_replicated {
             let is_new = self.live.get(&self.to).is_some_and(|holding| holding.deleted.contains(topic));
             return Log::replica(self.to, switch.first, if is_new { 0 } else { start(self.to) });
+        }
+        let first = switch.first.max(log.behind(switch.end).saturating_add(TABLE_ROOM));
+        let lacks_end = self.lacks_table_end(log, topic, partition);
+        if lacks_end || log.awaits_end() {
+            let real = switch.rest.iter().rfind(|rest| rest.cluster == self.to).map(|rest| rest.from);
+            let real = real.filter(|_| !lacks_end && self.to != self.from);
+            return log.continued(&Switch { first, ..switch }, real);
         }
         let adds = |rest: &Rest| {
             rest.cluster != self.from && (rest.from < rest.end || rest.since == self.generation)
@@ -155,12 +167,31 @@ impl ChainSwitch {
         if self.is_in_place() && !switch.rest.iter().any(adds) {
             return log.clone();
         }
-        if !is_table {
+        if !self.tables.contains(topic) {
             return log.switched(&switch).without_deleted(start);
         }
-        let first = switch.first.max(log.behind(switch.end).saturating_add(TABLE_ROOM));
         let log = log.switched(&Switch { first, ..switch }).without_deleted(start);
         if self.in_doubt.is_empty() { log } else { log.with_room_before_open() }
+    }
+
+    /// Puts late records before newer ones, if the topic is or may be compacted.
+    fn in_order(&self, log: &Log, topic: &str, partition: i32) -> Log {
+        let awaited = self.exact.get(topic, partition).filter(|_| log.awaits_end());
+        let mut log = awaited.map_or_else(|| log.clone(), |end| log.with_end(end));
+        for (cluster, holding, end) in self.standbys(topic, partition) {
+            let offsets = if self.tables.contains(topic) {
+                // Only what the free numbers cannot take is left.
+                log = log.resized(cluster, end);
+                OPEN..end
+            } else if let Some(back) = holding.returned.as_ref().filter(|_| self.maybe_tables.contains(topic))
+            {
+                back.passed.get(topic, partition).unwrap_or(OPEN)..end
+            } else {
+                continue;
+            };
+            log = log.repeated(cluster, offsets, self.switch(&log, topic, partition).first);
+        }
+        log
     }
 
     fn switch(&self, log: &Log, topic: &str, partition: i32) -> Switch {
@@ -211,12 +242,13 @@ impl ChainSwitch {
         let is_resized = self.tables.contains(topic) && cluster != self.from && known.is_some();
         match &holding.returned {
             _ if is_resized && known == Some(end) => vec![log.rest(cluster, end)],
-            // The free numbers were too few. Records out of order are reported, hidden ones would be lost.
+            // It has lost more than the records of its last span.
             _ if is_resized => {
                 log.late(cluster, &Returned { end, passed: None, kept: Some(end) }, self.generation)
             }
             Some(back) if known.is_some() => {
-                let passed = back.passed.get(topic, partition);
+                let is_repeated = self.maybe_tables.contains(topic) && cluster != self.from;
+                let passed = back.passed.get(topic, partition).filter(|_| !is_repeated);
                 let kept = back.kept.get(topic, partition).unwrap_or(end);
                 log.late(cluster, &Returned { end, passed, kept: Some(kept) }, self.generation)
             }

@@ -61,7 +61,9 @@ impl Log {
             return Err(JoinAgain);
         }
         let span = &self.spans()[place.span];
-        let is_blocked = span.first > at.number && !self.read(at, clusters, |_| 0).passed.is_empty();
+        let is_unmeasured = || self.unseen(at.number..span.first).next().is_some();
+        let is_blocked =
+            span.first > at.number && (is_unmeasured() || !self.read(at, clusters, |_| 0).passed.is_empty());
         let at = if is_blocked { at } else { Position { number: span.number(place.offset), ..at } };
         let all = !at.siding && (is_blocked || member.entered != Some(span.first));
         let ahead = |c| self.ahead(place, c).unwrap_or(0);

@@ -235,12 +235,12 @@ fn a_log_keeps_its_oldest_span_beyond_the_limit_of_planned_moves() {
 }
 
 #[test]
-fn late_records_of_a_table_keep_their_place_up_to_its_room_and_are_reported_beyond() {
-    for (late, is_reordered) in [(1_000_000, false), (1_000_005, true)] {
+fn late_records_of_a_table_keep_their_order_also_beyond_its_room() {
+    for late in [1_000_000, 1_000_005] {
         let step = |late| Step { written: 1, late, to: 1, is_failover: false, lag: 0 };
         let history = History::play(&[step(late), step(0)], true, |_| {});
         let log = history.log();
         let records = log.records(0..log.latest(history.end(ClusterId(1))), |_| 0);
-        assert_eq!((usize::try_from(records), log.is_reordered()), (Ok(late + 2), is_reordered));
+        assert_eq!((usize::try_from(records), log.is_reordered()), (Ok(late + 2), false));
     }
 }

@@ -55,7 +55,7 @@ impl Outage {
 
     /// Whether a reader goes on behind the cluster's records.
     pub fn lets_pass(&self, Blocked { depth, since, was_here, is_table, is_passed }: Blocked) -> bool {
-        let was_reading = self.times.is_some_and(|(lost, _)| since <= lost);
+        let was_reading = self.follows(since);
         let has_reconnected = self.times.is_some_and(|(_, left_out)| since <= left_out + READER_RECONNECT);
         match depth {
             // Also in a table: a reader that resumes at a checkpoint sends the same requests as a running one that reconnects.
@@ -64,6 +64,11 @@ impl Outage {
             Depth::SpanStart => is_passed || was_reading,
             Depth::LogStart => is_passed || (was_reading && was_here),
         }
+    }
+
+    /// Whether the cluster was lost at this time or later.
+    pub fn follows(&self, time: Now) -> bool {
+        self.times.is_some_and(|(lost, _)| time <= lost)
     }
 
     /// Whether it began before this process.

@@ -6,8 +6,8 @@ use crate::{
     groups::Groups,
     limits::MAX_GENERATION,
     log::{
-        Blocked, ClusterId, Clusters, Generation, Log, Logs, MigratedTopics, Outage, Passed, Position,
-        Reading, Tails, Topics, mirror::Mirror,
+        Blocked, ClusterId, Clusters, Generation, Log, Logs, MigratedTopics, OPEN, Outage, Passed, Position,
+        Reading, Span, Tails, Topics, mirror::Mirror,
     },
 };
 use std::{collections::BTreeMap, ops::Range, sync::Arc};
@@ -73,6 +73,9 @@ impl OneLog {
         reading: &Reading,
         (since, was_here): (Now, bool),
     ) -> Option<&Outage> {
+        if self.outages.is_empty() {
+            return None;
+        }
         let holds = |record: &(ClusterId, i64)| {
             let outage = &**self.outages.get(&record.0)?;
             let depth = log.depth(*record, |cluster| self.start(cluster, topic, partition));
@@ -80,20 +83,26 @@ impl OneLog {
                 (self.topics.is_table(topic), self.passed.has(topic, partition, *record));
             (!outage.lets_pass(Blocked { depth, since, was_here, is_table, is_passed })).then_some(outage)
         };
-        reading
-            .passed
-            .iter()
-            .find_map(holds)
-            .or_else(|| Some(self.unmeasured(topic, log, reading.skipped(at.number))?.1))
+        reading.passed.iter().find_map(holds).or_else(|| {
+            let skipped = reading.skipped(at.number);
+            let mut spans = log.unmeasured().filter(|(span, _)| skipped.contains(&span.first));
+            spans.find_map(|(span, was_polled)| {
+                let outage = &**self.outages.get(&span.cluster)?;
+                let is_passed = |offset| self.passed.has(topic, partition, (span.cluster, offset));
+                // Most such spans are those of idle partitions. Without compaction only the positions of other readers show records.
+                let waits = match self.topics.is_table(topic) {
+                    true => !was_polled || !outage.follows(since),
+                    false => is_passed(OPEN) && !is_passed(span.real) && !outage.follows(since),
+                };
+                waits.then_some(outage)
+            })
+        })
     }
 
-    /// The first of these numbers at which an outage hides an unknown number of records of a compacted log, and that outage.
-    pub fn unmeasured(&self, topic: &str, log: &Log, numbers: Range<i64>) -> Option<(i64, &Outage)> {
-        if self.outages.is_empty() || !self.topics.is_table(topic) {
-            return None;
-        }
-        let mut spans = log.unmeasured().filter(|span| numbers.contains(&span.first));
-        spans.find_map(|span| Some((span.first, &**self.outages.get(&span.cluster)?)))
+    /// [`Log::unseen`] on the clusters that are left out and can come back.
+    pub fn unseen<'a>(&'a self, log: &'a Log, skipped: Range<i64>) -> impl Iterator<Item = (&'a Span, i64)> {
+        let spans = (!self.outages.is_empty()).then(|| log.unseen(skipped));
+        spans.into_iter().flatten().filter(|(span, _)| self.outages.contains_key(&span.cluster))
     }
 
     /// Whether a group goes on behind the records of a cluster that is left out.

@@ -100,6 +100,7 @@ impl ChainLogs {
         self.leave_out_removed();
         self.compared.clear();
         self.policies_compared = None;
+        self.awaited_at = Some(i64::MAX);
         self.kept.clear();
         self.late = LateRecords::new(now);
         self.joined_by =

@@ -76,6 +76,33 @@ impl ChainLogs {
         })
     }
 
+    /// Takes in the records of lost clusters that only readers have seen. Returns whether there were any. `generation`: the next one.
+    pub(in super::super) fn measure_spans(&mut self, generation: u64) -> bool {
+        let mut changed = false;
+        if self.measured.replace(self.passed.changes()) != Some(self.passed.changes()) {
+            for cluster in self.outages.keys() {
+                changed |= self.logs.measure(*cluster, &self.passed.of(*cluster));
+            }
+        }
+        if changed {
+            self.set_version(generation);
+        }
+        changed
+    }
+
+    /// Whether the active cluster has reported an end that a log awaits, since the last call.
+    pub(in super::super) fn has_awaited_end(&mut self, active: &ClusterMonitor) -> bool {
+        let (ends, reads) = (&active.shared.ends, active.shared.ends.reads());
+        let Some(before) = self.awaited_at.filter(|before| *before != reads) else { return false };
+        let unsealed = self.logs.iter().filter(|(topic, _)| !self.migrated.sealed.contains(*topic));
+        let awaited = unsealed.flat_map(|(topic, logs)| {
+            (0..).zip(logs.iter()).filter(|(_, log)| log.awaits_end()).map(move |(index, _)| (topic, index))
+        });
+        let found = awaited.map(|(topic, index)| ends.end_after(topic, index, before).is_some()).max();
+        self.awaited_at = found.map(|_| reads);
+        found == Some(true)
+    }
+
     /// Notes the spans that a cluster has emptied, so that nobody waits for them after a restart. Returns whether that has changed.
     pub(in super::super) fn compare_starts(&mut self, cluster: &ClusterMonitor) -> bool {
         let id = self.id(&cluster.config.name);

@@ -124,11 +124,16 @@ impl Reconciler {
         if !is_replicated && logs.compare_policies(&self.clusters) {
             changes.push(Change::Published);
         }
+        changes.extend(logs.measure_spans(next).then_some(Change::Published));
         let checks_ends = !is_parting && now >= logs.retry_at && logs.late.is_due(now);
         for cluster in self.clusters.iter().filter(|cluster| clusters.contains(&cluster.config.name)) {
             let name = &cluster.config.name;
             if cluster.has_topics && logs.compare_topics(&cluster.shared, next, now) {
                 changes.push(Change::Published);
+            }
+            if *name == active {
+                logs.moved_at.take_if(|at| *at <= cluster.listed_at);
+                changes.extend(logs.has_awaited_end(cluster).then_some(Change::Returned));
             }
             if checks_ends && logs.compare_starts(cluster) {
                 changes.push(Change::Published);

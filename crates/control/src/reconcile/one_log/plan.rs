@@ -95,10 +95,13 @@ impl Plan {
 
 /// Tells a switch which topics are compacted.
 fn add_tables(logs: &ChainLogs, clusters: &[ClusterMonitor], switch: &mut ChainSwitch, known: &mut Topics) {
-    for policies in logs.policies(clusters) {
+    let all = logs.policies(clusters);
+    for policies in &all {
         policies.topics(Some(true)).for_each(|topic| known.set_table(topic, true));
     }
     switch.tables = known.tables().cloned().collect();
+    let refused = all.iter().flat_map(|policies| policies.topics(None));
+    switch.maybe_tables = refused.filter(|topic| !known.is_table(topic)).cloned().collect();
 }
 
 /// Reports the records of compacted topics that their running readers will not get.

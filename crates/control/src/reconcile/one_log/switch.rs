@@ -109,7 +109,7 @@ impl Reconciler {
         if logs.is_on(&active) {
             self.note_term(at);
         } else if logs.settled.is_some() || can_switch(logs, &self.clusters, &active, now) {
-            logs.awaited_until = now + FENCE_WAIT;
+            (logs.awaited_until, logs.moved_at) = (now + FENCE_WAIT, Some(now));
             self.make_logs(at, &active, self.generation);
         }
         // Otherwise `check_logs` does it as soon as enough is known.
@@ -190,7 +190,12 @@ impl Reconciler {
         let Some(logs) = chain.one_log.as_mut().filter(|logs| logs.pending == Some(generation)) else {
             return;
         };
+        let takes_in = !made.returned.is_empty();
         logs.prepare(made);
+        if takes_in {
+            // That cluster lacks the commits of its outage. They must survive a crash and the loss of the cluster that has them.
+            chain.refresh_state(self.around.clock.now());
+        }
         if self.fleet.is_some() {
             // The leader of a fleet publishes nothing before it is stored.
             return self.on_logs_stored(at, generation);

@@ -30,13 +30,12 @@ impl LastCommit<'_> {
         let ((group, topic, index), one_log) = (self.pair, self.one_log);
         let (number, is_exact) = self.number(entries, began)?;
         let reading = self.read(number);
-        let is_unmeasured = one_log.unmeasured(topic, self.log, reading.skipped(number)).is_some();
         // Members can have read far without a commit.
         let passes_all = self.runs_elsewhere && !one_log.topics.is_table(topic);
         let passes = |record: &(ClusterId, i64)| {
             !is_exact && one_log.lets_group_pass(group, record.0) && (passes_all || !self.starts_at(*record))
         };
-        if is_unmeasured || !reading.passed.iter().all(passes) {
+        if self.skips_unseen(number) || !reading.passed.iter().all(passes) {
             return Some((number, None));
         }
         // Between two spans lie numbers without records. Who has finished the first one is shown at the start of the next: that is no lag.
@@ -81,7 +80,10 @@ impl LastCommit<'_> {
 
     /// What the group has committed last, and whether that is exact.
     fn number(&self, entries: &[(ClusterId, Entry)], began: Option<i64>) -> Option<(i64, bool)> {
-        let stamp = self.log.last_stamp(entries).map(|stamp| self.advanced(stamp));
+        let stamp = self.log.last_stamp(entries).map(|stamp| self.advanced(stamp)).or_else(|| {
+            let start = Stamp { generation: 0, home: false, at: Position::main(0), began: 0 };
+            Some(self.advanced(start)).filter(|advanced| entries.is_empty() && *advanced != start)
+        });
         // The coordinator's stamp is exact. It may be that of a reset into lost history.
         let is_exact = stamp.is_some_and(|stamp| stamp.home);
         let number = match stamp {
@@ -91,7 +93,8 @@ impl LastCommit<'_> {
             // A commit of before the first switch is on one cluster only, and that may be down.
             None => {
                 let first = self.groups.has_committed(self.pair).then_some(0).or(began);
-                let blocked = first.filter(|number| !self.read(*number).passed.is_empty())?;
+                let blocked = first
+                    .filter(|number| !self.read(*number).passed.is_empty() || self.skips_unseen(*number))?;
                 self.remembered(blocked).unwrap_or(blocked)
             }
         };
@@ -105,9 +108,9 @@ impl LastCommit<'_> {
         let lost = one_log.terms.iter().filter(|(id, _)| !one_log.clusters.is_live(*id));
         let commits = lost
             .filter_map(|(id, term)| Some((*id, self.groups.committed_on(self.pair, &term.cluster.name)?)));
-        if !one_log.topics.is_table(self.pair.1)
-            || commits.clone().all(|(_, (_, since))| since <= stamp.generation)
-        {
+        // After a restart `since` can be 0, so a cluster's return counts too.
+        let is_newer = |since: u64| since.max(one_log.clusters.newest()) > stamp.generation;
+        if !one_log.topics.is_table(self.pair.1) || !commits.clone().any(|(_, (_, since))| is_newer(since)) {
             return stamp;
         }
         let read = commits.map(|(id, (offset, _))| self.log.read_at_least(id, offset));
@@ -120,6 +123,11 @@ impl LastCommit<'_> {
         let (offset, _) = self.groups.committed_on(self.pair, &self.one_log.term(cluster)?.cluster.name)?;
         let span = self.log.spans().iter().find(|span| span.cluster == cluster && next < span.end)?;
         Some(span.number(offset).max(number))
+    }
+
+    /// Whether a lost span of unknown length follows this number. Only a Fetch passes over that.
+    fn skips_unseen(&self, number: i64) -> bool {
+        self.one_log.unseen(self.log, self.read(number).skipped(number)).next().is_some()
     }
 
     fn read(&self, number: i64) -> Reading {

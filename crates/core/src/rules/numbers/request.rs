@@ -173,6 +173,11 @@ impl Asker<'_> {
             return self.note(Asked::Nothing);
         }
         one_log.passed.add(topic, partition, &reading);
+        for (span, offset) in one_log.unseen(log, reading.skipped(at.number)) {
+            if !one_log.topics.is_table(topic) && !one_log.is_sealed(topic) {
+                one_log.passed.lower(topic, partition, span.cluster, offset);
+            }
+        }
         let section = reading.section.map(|section| {
             let has_inner = at.siding && one_log.inner_log(section.cluster(), topic, partition).is_some();
             if has_inner { section.on_inner_siding() } else { section }
@@ -193,7 +198,7 @@ impl Asker<'_> {
         let asked = match time {
             EARLIEST => {
                 let known = log.earliest(start(one_log, topic, partition));
-                let first = one_log.unmeasured(topic, log, 0..known).map_or(known, |(first, _)| first);
+                let first = one_log.unseen(log, 0..known).next().map_or(known, |(span, _)| span.first);
                 // Where the open span begins its cluster knows best.
                 if first < log.open().first { Asked::Known(first) } else { Asked::Time(EARLIEST) }
             }

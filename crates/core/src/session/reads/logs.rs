@@ -2,6 +2,7 @@
 
 use crate::{
     Now,
+    log::Log,
     observe::signal::Signal,
     rules::{
         Context, Partitions, View,
@@ -64,7 +65,8 @@ impl Session {
         Ok(())
     }
 
-    /// Refuses the partitions of a topic that was created again, until the control plane has dropped the spans of the former one.
+    /// Refuses the partitions of a topic that was created again, until the control plane has dropped the spans of the former one. So it
+    /// does with a log that [awaits its end](Log::awaits_end).
     #[inline]
     pub(crate) fn refuse_replaced(
         &mut self,
@@ -87,13 +89,17 @@ impl Session {
         let mut topics = Vec::new();
         for of_topic in partitions.chunk_by_mut(|a, b| a.topic == b.topic) {
             let Some(name) = &scan.topics[of_topic[0].topic].name else { continue };
-            if one_log.is_replaced(home, name) && !one_log.is_sealed(name) {
-                for partition in of_topic {
+            let is_replaced = one_log.is_replaced(home, name);
+            if (is_replaced || one_log.topics.is_table(name)) && !one_log.is_sealed(name) {
+                let is_closed =
+                    |index| is_replaced || one_log.logs.get(name, index).is_some_and(Log::awaits_end);
+                for partition in of_topic.iter_mut().filter(|partition| is_closed(partition.index)) {
                     partition.refused = partition.refused.or(NonZero::new(error::NOT_LEADER_OR_FOLLOWER));
+                    topics.push(name.clone());
                 }
-                topics.push(name.clone());
             }
         }
+        topics.dedup();
         if !topics.is_empty()
             && let Some(term) = one_log.term(home)
         {

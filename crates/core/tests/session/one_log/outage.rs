@@ -1,7 +1,7 @@
 //! Who passes over the records of the lost primary, and who waits for them.
 
 use super::*;
-use crate::group_offsets::World;
+use crate::{bodies::produce, group_offsets::World};
 use pointsman_core::{
     Now,
     cluster::{CleanupPolicies, LogOffsets},
@@ -295,4 +295,80 @@ fn in_a_fleet_a_group_without_a_commit_has_unread_records_only_while_it_runs() {
     let facts = journal.take(&mut 10_000);
     here.learn(&facts[0]);
     assert_eq!((facts.len(), unread()), (1, Some(150)));
+}
+
+/// No poll had seen a record in the primary's last span: the position before it, and the log.
+const UNSEEN: [(i64, &str); 2] = [(0, "0:0:0:0;2000000:1:0:"), (50, "0:1:0:50;1000051:0:0:0;3000000:1:50:")];
+
+#[test]
+fn only_a_running_reader_of_a_table_passes_over_a_span_in_which_no_poll_saw_a_record() {
+    for (position, log) in UNSEEN {
+        let mut rig = after_switch(log);
+        assert!(goes_on(&mut rig, position));
+        change(&mut rig, |one_log| lose(one_log, true, &[]));
+        rig.wait(MS);
+        assert!(goes_on(&mut rig, position), "{log}");
+
+        rig.reconnect();
+
+        assert_eq!((listed(&mut rig, -2, [(0, -1); 2]).0, goes_on(&mut rig, position)), (0, false), "{log}");
+    }
+}
+
+#[test]
+fn nobody_waits_for_a_span_that_a_planned_switch_found_empty() {
+    let mut rig = after_switch("0:0:0:0;3000003:1:0:");
+    change(&mut rig, |one_log| lose(one_log, true, &[]));
+    rig.wait(MS);
+    assert!(goes_on(&mut rig, 0));
+}
+
+#[test]
+fn a_commit_takes_no_waiting_group_past_a_span_in_which_no_poll_saw_a_record() {
+    let mut world = World::empty();
+    world.switch(UNSEEN[0].1, |one_log| lose(one_log, true, &[]));
+    assert_eq!((world.commit(0), world.position()), (0, 0));
+}
+
+#[test]
+fn a_group_does_not_go_back_in_a_table_after_a_restart_between_two_outages() {
+    for mut world in [World::new(), World::empty()] {
+        world.switch(FAILED_OVER, |one_log| lose(one_log, true, &["g"]));
+        // A new process does not know when the secondary was active.
+        world.rig.groups.saw("g", "orders", 0, &"secondary".into(), 0, 30);
+
+        world.switch_back("0:0:0:205;2000000:1:0:30;4000000:0:205:");
+        change(&mut world.rig, |one_log| {
+            one_log.clusters.leave_out(SECONDARY);
+            Arc::make_mut(&mut one_log.topics).set_table(&"orders".into(), true);
+        });
+        world.join();
+
+        assert_eq!(world.position(), 2_000_030);
+    }
+}
+
+#[test]
+fn a_table_has_no_leader_for_clients_until_its_late_records_have_their_place() {
+    let mut rig = after_switch("0:1:0:50;2000000:0:0:9;4000000:1:50:50;4000001:1:50:");
+    change(&mut rig, |one_log| lose(one_log, true, &[]));
+    for (key, version, body) in [(0, 9, produce(ONE, -1, None)), (FETCH, 12, fetch_at(ONE, 4_000_001))] {
+        rig.ask(key, version, &body);
+        assert!(rig.sent().is_empty(), "API {key}");
+        assert_eq!(errors(key, &rig.reply()), [code("orders", 0, 6)]);
+    }
+}
+
+#[test]
+fn a_new_reader_of_a_plain_topic_waits_for_records_that_only_other_readers_have_seen() {
+    for read in [0, 7] {
+        let mut rig = after_switch(UNSEEN[0].1);
+        change(&mut rig, |one_log| lose(one_log, false, &[]));
+        assert!(goes_on(&mut rig, read));
+        rig.wait(MS);
+
+        rig.reconnect();
+
+        assert_eq!((goes_on(&mut rig, 0), passed(&rig)), (read == 0, Some(read)));
+    }
 }
