@@ -16,7 +16,7 @@ pub(crate) fn matrix(args: &[String]) -> Result<(), String> {
 
 /// Passes everything on to the simulator. It is built fast, with every assertion in it.
 pub(crate) fn simulate(args: &[String]) -> Result<(), String> {
-    pass_on("simulate", "run --quiet --profile fuzz --package pointsman-simulator", args)
+    pass_on("simulate", "run --quiet --profile simulate --package pointsman-simulator", args)
 }
 
 fn run(program: &str, args: &[String]) -> Result<(), String> {

@@ -23,8 +23,6 @@ use tokio::{
 };
 use uuid::Uuid;
 
-/// How often the controllers look around.
-const TICK: Duration = Duration::from_millis(20);
 /// A cluster skips one tick for each time that it has this many topics.
 const TOPICS_PER_TICK: usize = 200;
 
@@ -389,7 +387,7 @@ fn named(address: SocketAddr, error: &io::Error) -> io::Error {
 }
 
 async fn tick(shared: Arc<Shared>) {
-    let mut interval = tokio::time::interval(TICK);
+    let mut interval = tokio::time::interval(shared.lock().spec.tick);
     loop {
         interval.tick().await;
         shared.change(|world| world.tick(Instant::now()));

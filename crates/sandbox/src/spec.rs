@@ -28,6 +28,8 @@ pub struct ClusterSpec {
     pub session_timeout: Duration,
     /// From the loss of the active controller to the next one, if there is a quorum.
     pub election_time: Duration,
+    /// How often controllers and coordinators check their deadlines.
+    pub tick: Duration,
     /// Bytes that one replica of one partition may hold: the oldest batches are deleted.
     pub partition_bytes: usize,
     /// How long a new group waits for more members (`group.initial.rebalance.delay.ms`).
@@ -53,6 +55,7 @@ impl ClusterSpec {
             keystores: Vec::new(),
             session_timeout: Duration::from_secs(1),
             election_time: Duration::from_millis(300),
+            tick: Duration::from_millis(20),
             partition_bytes: 64 << 20,
             initial_rebalance_delay: Duration::ZERO,
             strict_first_sequence: false,

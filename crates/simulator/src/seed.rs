@@ -3,16 +3,20 @@
 use crate::{log, plan, play::Play, setup::Setup, sys};
 use pointsman_control::clock::Clock;
 use pointsman_testkit::{judge::Class, rng::Rng};
-use std::{env, fs, io, panic, process, thread};
+use std::{env, fs, io, panic, path::PathBuf, process, thread};
 use tracing::Level;
 
 /// Futures are large without optimisation.
 const STACK: usize = 64 << 20;
+/// On a disk, each replacement of the state file starts a write.
+const IN_MEMORY: &str = "/dev/shm";
 
 /// Returns whether the seed has passed.
 pub(crate) fn run(seed: u64, shown: Option<Level>) -> io::Result<bool> {
     pointsman_socket::raise_limit()?;
-    let directory = env::temp_dir().join(format!("pointsman-simulation-{}", process::id()));
+    let memory = Some(PathBuf::from(IN_MEMORY)).filter(|path| path.is_dir());
+    let directory =
+        memory.unwrap_or_else(env::temp_dir).join(format!("pointsman-simulation-{}", process::id()));
     // A killed process with the same id may have left its state.
     drop(fs::remove_dir_all(&directory));
     fs::create_dir(&directory)?;

@@ -17,6 +17,8 @@ use tokio_util::sync::CancellationToken;
 
 /// How long anything may take, in virtual time. It covers a session timeout and a rebalance.
 pub(crate) const PATIENCE: Duration = Duration::from_secs(120);
+/// Brokers answer requests at once. Only their timeouts wait for this.
+const TICK: Duration = Duration::from_millis(250);
 const COMPACTION_INTERVAL: Duration = Duration::from_secs(3);
 
 pub(crate) struct Stage {
@@ -40,8 +42,12 @@ impl Stage {
         }
         for name in setup.clusters() {
             let (ports, strict_first_sequence) = (setup.ports(name), setup.strict_first_sequence);
-            let spec =
-                ClusterSpec { ports, strict_first_sequence, ..ClusterSpec::new(name, setup.brokers.into()) };
+            let spec = ClusterSpec {
+                ports,
+                strict_first_sequence,
+                tick: TICK,
+                ..ClusterSpec::new(name, setup.brokers.into())
+            };
             clusters.insert(name, Arc::new(complete(&mut machine, name, Cluster::start(spec))?));
         }
         Ok(Self { setup: setup.clone(), machine, rng, clusters, instances: BTreeMap::new(), lost: None })
