@@ -42,6 +42,9 @@ pub(crate) struct Quirks {
 
     /// It takes a refused OffsetFetch for "no commit" (`groups/unread_error.rs`).
     pub(crate) misses_group_error: bool,
+    /// After NOT_COORDINATOR or COORDINATOR_NOT_AVAILABLE for an OffsetFetch it never reads those partitions. So it gets
+    /// COORDINATOR_LOAD_IN_PROGRESS, which it retries: any slot serves any group.
+    pub(crate) abandons_offset_fetch: bool,
     /// It fetches at a committed offset without comparing it with the end of the log. So it can be given a siding.
     fetches_past_log_end: bool,
     /// It reports a position that a validation moves backwards as lost records (`groups/validation.rs`).
@@ -80,6 +83,7 @@ const OTHER: Quirks = Quirks {
     changes_member_id: false,
     full_heartbeat_error: error::NOT_COORDINATOR,
     misses_group_error: false,
+    abandons_offset_fetch: false,
     fetches_past_log_end: false,
     reports_truncation: false,
     validates_nothing: false,
@@ -88,7 +92,7 @@ const OTHER: Quirks = Quirks {
 
 const JAVA: Quirks = Quirks { follows_leader_hint: true, fetches_past_log_end: true, ..OTHER };
 
-const LIBRDKAFKA: Quirks = Quirks { pauses_at_unknown_member: true, ..JAVA };
+const LIBRDKAFKA: Quirks = Quirks { pauses_at_unknown_member: true, abandons_offset_fetch: true, ..JAVA };
 
 /// Before 1.21.7 it resends in a tight loop at a hint that names its present leader.
 const OLD_FRANZ_GO: Quirks = Quirks {

@@ -1,4 +1,4 @@
-//! aiokafka reads only the errors of an OffsetFetch response's partitions.
+//! Errors of a whole OffsetFetch: aiokafka does not read them, and librdkafka retries only one.
 
 use crate::{
     group_offsets::{NOT_COORDINATOR, OFFSET_FETCH},
@@ -31,4 +31,26 @@ fn a_client_without_a_name_finds_the_error_at_a_partition_too() {
 
     assert_eq!(errors_at_switch(unnamed), [NOT_COORDINATOR]);
     assert!(errors_at_switch(java).is_empty());
+}
+
+/// After any other error of a coordinator it never reads the partitions.
+#[test]
+fn librdkafka_gets_the_only_error_that_it_retries() {
+    for (library, version, code) in
+        [("librdkafka", 7, 14), ("librdkafka", 9, 14), ("apache-kafka-java", 9, 16)]
+    {
+        let mut rig = Rig::new();
+        rig.introduce(library);
+        let group = Struct::new().with("GroupId", "g");
+        rig.ask(9, version, &if version < 8 { group } else { Struct::new().with("Groups", vec![group]) });
+
+        rig.switch();
+
+        let reply = rig.reply();
+        assert_eq!(
+            reply.structs("Groups").next().unwrap_or(&reply).i16("ErrorCode"),
+            code,
+            "{library} {version}"
+        );
+    }
 }

@@ -201,17 +201,24 @@ impl Merge {
 }
 
 impl Exchange {
-    /// Replaces the top-level error of a complete answer, if it is one of `codes`.
+    /// Replaces the error of a complete answer, or of each group in it, if it is one of `codes`.
     pub(crate) fn replace_error(&mut self, codes: &[i16], with: i16) {
         let (key, version) = (self.rule.key.0, self.version);
-        if let State::Ready(frame) = &self.state
-            && let Ok((correlation, mut body)) = value::decode_response(key, version, &frame.slice(4..))
-            && codes.contains(&body.i16("ErrorCode"))
-        {
-            body.set("ErrorCode", with);
-            if let Ok(frame) = value::encode_response(key, version, correlation, &body) {
-                self.state = State::Ready(frame.into());
+        let State::Ready(frame) = &self.state else { return };
+        let Ok((correlation, mut body)) = value::decode_response(key, version, &frame.slice(4..)) else {
+            return;
+        };
+        let mut has_changed = false;
+        let mut replace = |of: &mut Struct| {
+            if codes.contains(&of.i16("ErrorCode")) {
+                of.set("ErrorCode", with);
+                has_changed = true;
             }
+        };
+        replace(&mut body);
+        body.structs_mut("Groups").for_each(replace);
+        if has_changed && let Ok(frame) = value::encode_response(key, version, correlation, &body) {
+            self.state = State::Ready(frame.into());
         }
     }
 

@@ -78,6 +78,10 @@ impl Session {
                 if self.client.quirks.misses_group_error && !self.client.is_branch {
                     unread_error::add_partition(done);
                 }
+                if self.client.quirks.abandons_offset_fetch && !self.client.is_branch {
+                    let abandoned = [error::NOT_COORDINATOR, error::COORDINATOR_NOT_AVAILABLE];
+                    done.replace_error(&abandoned, error::COORDINATOR_LOAD_IN_PROGRESS);
+                }
             }
             ApiKey::JOIN_GROUP | ApiKey::SYNC_GROUP
                 if self.client.quirks.abandons_join && !self.client.is_branch =>
