@@ -1,4 +1,4 @@
-//! kafkajs gives the sequence number of a failed request to the next send, so the broker drops that one as a duplicate. No proxy is involved.
+//! Faults of kafkajs's producer when sends overlap. No proxy is involved.
 
 use std::time::Duration;
 
@@ -7,7 +7,7 @@ use pointsman_sandbox::{
     client::{Admin, ClientConfig},
 };
 use pointsman_testkit::{
-    clients::{ClientKind, Driver, DriverSpec, Event, Mode, install, kafkajs_overlap},
+    clients::{ClientKind, Driver, DriverSpec, Event, Mode, install, kafkajs_overlap, kafkajs_reconnect},
     drill::pingpong::idempotent,
     skip::skipped,
 };
@@ -34,6 +34,7 @@ async fn values(cluster: &Cluster) -> Vec<String> {
         .collect()
 }
 
+/// It gives the sequence number of a failed request to the next send, so the broker drops that one as a duplicate.
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "needs client libraries"]
 async fn kafkajs_loses_an_acknowledged_record_only_if_idempotent_sends_overlap() {
@@ -82,4 +83,27 @@ async fn the_idempotent_driver_of_kafkajs_writes_each_record_once_over_a_cut_con
 
     let expected: Vec<String> = (0..20).map(|seq| format!("js-{seq}")).collect();
     assert_eq!(values(&cluster).await[..20], expected[..]);
+}
+
+/// A send whose connection has failed ends the socket that the next send has just opened (`BrokerPool.connectBroker`).
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs client libraries"]
+async fn kafkajs_does_not_reconnect_while_a_send_begins_during_each_attempt() {
+    let program = match block_in_place(kafkajs_reconnect) {
+        Ok(program) => program,
+        Err(reason) => return skipped("kafkajs", &reason),
+    };
+    let users = vec![("app".to_owned(), "secret".to_owned())];
+    let cluster =
+        Cluster::start(ClusterSpec { users, ..ClusterSpec::new("healthy", 1) }).await.expect("a cluster");
+    cluster.create_topic(TOPIC, 1, 1, &[]).expect("a topic");
+    for overlap in [true, false] {
+        let spec = json!({ "bootstrap": cluster.bootstrap(), "topic": TOPIC, "overlap": overlap });
+
+        let output = block_in_place(|| program.command().arg(spec.to_string()).output()).expect("node runs");
+
+        assert!(output.status.success(), "{spec}: {}", String::from_utf8_lossy(&output.stderr));
+        let expected = json!({ "recovered": !overlap, "wroteAfterEnd": overlap });
+        assert_eq!(serde_json::from_slice::<Value>(&output.stdout).expect("JSON"), expected);
+    }
 }

@@ -104,6 +104,11 @@ pub fn kafkajs_overlap() -> Result<Program, String> {
     kafkajs("overlap.js", &[("overlap.js", include_str!("../../clients/kafkajs/overlap.js"))])
 }
 
+/// A program of kafkajs that sends records while it reconnects.
+pub fn kafkajs_reconnect() -> Result<Program, String> {
+    kafkajs("reconnect.js", &[("reconnect.js", include_str!("../../clients/kafkajs/reconnect.js"))])
+}
+
 /// The driver of the mesh drill that runs all members of a group: of librdkafka, or else of the newest Java client.
 pub(crate) fn group_members(kind: ClientKind) -> Result<Program, String> {
     if kind == ClientKind::Librdkafka {

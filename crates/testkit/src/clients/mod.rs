@@ -15,7 +15,7 @@ pub(crate) use install::{
     CREDENTIALS_FRANZ, CREDENTIALS_KAFKAJS, CREDENTIALS_PY, CREDENTIALS_SARAMA, go, group_members, kafkajs,
     spark,
 };
-pub use install::{Program, install, kafkajs_overlap, share_consumer};
+pub use install::{Program, install, kafkajs_overlap, kafkajs_reconnect, share_consumer};
 
 use std::collections::BTreeMap;
 use std::str::FromStr;
