@@ -1,13 +1,12 @@
 //! Steps of a chain's failover machine, and the actions that they return.
 
 use super::{
-    catch_up::CatchUp, chain::Chain, cluster::ClusterMonitor, events::Event, handover::Progress,
-    one_log::copies_caught_up, reconciler::Reconciler,
+    catch_up::CatchUp, cluster::ClusterMonitor, events::Event, one_log::copies_caught_up,
+    reconciler::Reconciler,
 };
 use crate::state::Ticket;
 use pointsman_core::{
-    Now,
-    failover::{Action, Consumers, Input, Machine, Moment},
+    failover::{Action, Input, Machine, Moment},
     limits::FENCE_WAIT,
 };
 use std::pin::Pin;
@@ -95,7 +94,7 @@ impl Reconciler {
                 self.await_fence(at, generation, ticket);
             }
             Action::Activate { generation, cluster, epoch_base } => {
-                self.activate(at, &cluster, generation, epoch_base);
+                self.set_switch_point(at, &cluster, generation, epoch_base);
                 self.switch_logs(at);
                 self.publish(generation);
                 self.refresh_state(at, now);
@@ -130,64 +129,6 @@ impl Reconciler {
                 self.chains[at].record_switch(&switch, &self.clusters, now);
                 self.save();
             }
-        }
-    }
-
-    /// Keeps what a drain needs of the cluster that producers are about to leave, if consumers stay there.
-    fn prepare_drain(&mut self, at: usize) {
-        let chain = &mut self.chains[at];
-        let Consumers::Stay { on, .. } = chain.machine.consumers() else { return };
-        if let Some(cluster) = self.clusters.iter().find(|c| c.config.name == on.cluster) {
-            chain.handover.stay(cluster.shared.clone());
-        }
-    }
-
-    /// Polls the end offsets of the cluster that consumers stay on once more: producers have left it, so its logs have ended.
-    fn begin_drain(&mut self, at: usize) {
-        let chain = &mut self.chains[at];
-        let Consumers::Stay { on, .. } = chain.machine.consumers() else { return };
-        chain.handover.begin_drain(self.around.clock.now());
-        if let Some(cluster) = self.clusters.iter().find(|c| c.config.name == on.cluster) {
-            drop(cluster.poller.asker().poll());
-        }
-    }
-
-    /// Checks how far consumers have read during a drain. There may be many groups, so a task of its own does it.
-    pub(super) fn check_drain(&mut self, at: usize, now: Now) {
-        let Chain { machine, handover, id, .. } = &mut self.chains[at];
-        let (Consumers::Stay { on, .. }, Some(_)) = (machine.consumers(), machine.active()) else { return };
-        let Some(check) = handover.check(on.since, now) else { return };
-        let (events, id, switch) = (self.events.clone(), id.clone(), machine.since());
-        let check = move || events.send(Event::DrainChecked(id, switch, check()));
-        self.around.tasks.tracker.spawn_blocking(check);
-    }
-
-    pub(super) fn on_drain_checked(&mut self, at: usize, switch: u64, progress: Progress) {
-        self.chains[at].handover.checked(self.around.clock.now());
-        match &mut self.fleet {
-            Some(fleet) => fleet.chains[at].drain = Some((switch, progress)),
-            None => self.step_drain(at, switch, progress),
-        }
-    }
-
-    pub(super) fn step_drain(&mut self, at: usize, switch: u64, progress: Progress) {
-        match progress {
-            Progress::Behind => {}
-            Progress::Read => self.step(at, Input::Read { switch }),
-            Progress::Committed => self.step(at, Input::Committed { switch }),
-        }
-    }
-
-    /// Freezes the end offsets of the cluster that becomes active, before any session can use it.
-    fn activate(&mut self, at: usize, cluster: &str, generation: u64, epoch_base: i32) {
-        let Some(shared) = self.cluster(cluster).map(|c| c.shared.clone()) else { return };
-        let Chain { handover, replication, .. } = &mut self.chains[at];
-        if replication.keeps_offsets() {
-            return handover.replicated(&shared, generation);
-        }
-        if let Some(point) = handover.activated(&shared, generation, epoch_base) {
-            let groups = handover.groups.clone();
-            self.around.tasks.tracker.spawn_blocking(move || groups.keep(&point));
         }
     }
 

@@ -1,11 +1,11 @@
 //! What the tasks of the control plane report to the reconcile loop.
 
-use super::{chain_logs::SwitchedLogs, handover::Progress};
+use super::chain_logs::SwitchedLogs;
 use crate::{
     state::{News, chain_id::ChainId},
     watch::{metadata::Refreshed, offsets::LeaderCheck, probe::Report},
 };
-use pointsman_core::config::Address;
+use pointsman_core::{config::Address, fleet::Progress};
 use std::sync::Arc;
 use tokio::sync::mpsc;
 

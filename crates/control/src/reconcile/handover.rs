@@ -1,18 +1,17 @@
 //! Offsets and groups that outlive a switch of a chain: where the logs of the active cluster ended when it took over,
 //! on which cluster each group was seen, and which records it has not read.
 
-pub(crate) use pointsman_core::fleet::Progress;
-
+use super::switch_points::Drained;
 use crate::state::ChainState;
 use pointsman_core::{
     Now,
     cluster::{Cluster, LogOffsets},
-    failover::{Readers, SwitchPoint, Term},
+    failover::SwitchPoint,
     fleet::facts::{Fact, Journal},
     groups::{Backlog, FirstUnread, Groups, SavedGroups, members::Members},
-    observe::status::{AbsentGroups, Stranded, StrandedTopic, SwitchPointStatus},
-    producers::{commits::Commits, openings::Openings, order_guard::OrderGuard, producer_ids::ProducerIds},
-    snapshot::{self, Draining, OneLog},
+    observe::status::{AbsentGroups, Stranded, StrandedTopic},
+    producers::{commits::Commits, openings::Openings, order_guard::OrderGuard},
+    snapshot::OneLog,
 };
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
@@ -25,9 +24,6 @@ const BEGINNINGS_INTERVAL: Duration = Duration::from_secs(1);
 const BYTES_PER_INTERVAL: u64 = 1 << 20;
 /// Longest list of topics with stranded records, and of absent groups.
 const LISTED: usize = 20;
-/// Time between two checks of how far consumers have read during a drain, and of open transactions.
-pub(crate) const DRAIN_INTERVAL: Duration = Duration::from_millis(25);
-
 pub(crate) struct Handover {
     pub(crate) groups: Arc<Groups>,
     pub(crate) commits: Arc<Commits>,
@@ -42,23 +38,9 @@ pub(crate) struct Handover {
     pub(crate) point: Arc<SwitchPoint>,
     /// The end offsets of each cluster that traffic has left.
     left: BTreeMap<Arc<str>, Arc<LogOffsets>>,
-    drained: Option<Drained>,
+    pub(super) drained: Option<Drained>,
     /// Groups that have to come back after the last move of consumers, and the time of that move.
     expected: (Vec<Box<str>>, Now),
-}
-
-/// The old cluster during a consumer drain.
-struct Drained {
-    cluster: Arc<Cluster>,
-    /// The switch point of its own term.
-    point: Arc<SwitchPoint>,
-    readers: Arc<Readers>,
-    /// When all producers had left it.
-    begun: Now,
-    /// Its final end offsets, once they are known.
-    ends: Option<Arc<LogOffsets>>,
-    /// Time of the last check.
-    checked: Now,
 }
 
 impl Handover {
@@ -132,145 +114,12 @@ impl Handover {
         }
     }
 
-    /// Takes the switch point that the leader of a fleet has stored. `draining`: the term that consumers stay in, with its cluster.
-    pub(crate) fn adopt(&mut self, point: Option<&SwitchPoint>, draining: Option<(&Term, &Arc<Cluster>)>) {
-        let stored = Arc::new(point.cloned().unwrap_or_default());
-        match draining {
-            None => self.drained = None,
-            Some((on, _)) if self.drained.as_ref().is_some_and(|d| d.cluster.name == on.cluster) => {}
-            Some((on, cluster)) => {
-                // An instance that has missed the term does not know its ends. Consumers then skip nothing.
-                let (generation, epoch_base, ends) = (on.since, on.epoch_base, LogOffsets::default());
-                let unknown =
-                    || Arc::new(SwitchPoint { generation, cluster: on.cluster.clone(), epoch_base, ends });
-                let known = [&stored, &self.point].into_iter().find(|point| point.cluster == on.cluster);
-                self.point = known.cloned().unwrap_or_else(unknown);
-                self.stay(cluster.clone());
-            }
-        }
-        self.point = stored;
-    }
-
-    /// Whether [`begin_drain`](Self::begin_drain) was called for the present drain.
-    pub(crate) fn is_draining(&self) -> bool {
-        self.drained.as_ref().is_some_and(|drained| drained.begun != Now::MAX)
-    }
-
-    /// Freezes the end offsets of a cluster that becomes active, if another cluster was active before or none. Returns
-    /// that switch point.
-    pub(crate) fn activated(
-        &mut self,
-        cluster: &Cluster,
-        generation: u64,
-        epoch_base: i32,
-    ) -> Option<Arc<SwitchPoint>> {
-        if self.point.cluster == cluster.name {
-            return None;
-        }
-        let ends = cluster.ends.freeze();
-        let topology = cluster.topology.load();
-        let partitions = topology.topics.values().filter(|t| !t.name.starts_with("__"));
-        let all: usize = partitions.map(|t| t.partitions.len()).sum();
-        if ends.len() < all && epoch_base > 0 {
-            tracing::warn!(
-                cluster = &*cluster.name,
-                "the end offsets of {} of {all} partitions were not known at the switch; groups begin there at the \
-                 beginning of the log",
-                all - ends.len()
-            );
-        }
-        self.point = Arc::new(SwitchPoint { generation, cluster: cluster.name.clone(), epoch_base, ends });
-        Some(self.point.clone())
-    }
-
-    /// The switch point between clusters with identical offsets. Consumers keep their positions and leader epochs; the
-    /// end offsets show how far the replica was when it took over. So a cluster that stays active keeps them.
-    pub(crate) fn replicated(&mut self, cluster: &Cluster, generation: u64) {
-        // A point with an epoch base was stored under another `replication`.
-        if self.point.cluster == cluster.name && self.point.epoch_base == 0 {
-            return;
-        }
-        let (cluster, ends) = (cluster.name.clone(), cluster.ends.freeze());
-        self.point = Arc::new(SwitchPoint { generation, cluster, epoch_base: 0, ends });
-    }
-
     /// Counts the records that groups have not read on a cluster that traffic has left.
     pub(crate) fn left(&mut self, cluster: &Cluster) -> Stranded {
-        // After a drain the end offsets are exact.
-        let exact = self.drained.as_ref().filter(|d| d.cluster.name == cluster.name);
-        let ends = exact.and_then(|d| d.ends.clone()).unwrap_or_else(|| cluster.ends.freeze().into());
+        let ends = self.final_ends(cluster);
         let stranded = count(&self.groups, &cluster.name, &ends, None);
         self.left.insert(cluster.name.clone(), ends);
         stranded
-    }
-
-    /// Prepares a drain of the cluster that producers are about to leave.
-    pub(crate) fn stay(&mut self, cluster: Arc<Cluster>) {
-        let (point, readers) = (self.point.clone(), Arc::default());
-        self.drained =
-            Some(Drained { cluster, point, readers, begun: Now::MAX, ends: None, checked: Now::ZERO });
-    }
-
-    /// Starts the drain: all producers have left the cluster.
-    pub(crate) fn begin_drain(&mut self, now: Now) {
-        if let Some(drained) = &mut self.drained {
-            drained.begun = now;
-        }
-    }
-
-    /// The old cluster of a drain, for snapshots.
-    pub(crate) fn draining(&self, name: &str, on: &Term, leaving: bool) -> Option<Box<Draining>> {
-        let drained = self.drained.as_ref()?;
-        let on = snapshot::Term {
-            cluster: drained.cluster.clone(),
-            since: on.since,
-            epoch_base: on.epoch_base,
-            producer_ids: ProducerIds::new(name, on.number),
-            switch_point: drained.point.clone(),
-        };
-        Some(Box::new(Draining { on, leaving, readers: drained.readers.clone() }))
-    }
-
-    /// Returns a check of the drain's progress, if [`DRAIN_INTERVAL`] has passed since the last one ended. The check reads
-    /// all groups, so it must not run on the reconcile loop. `since`: the generation in which the old cluster became
-    /// active.
-    pub(crate) fn check(&mut self, since: u64, now: Now) -> Option<impl FnOnce() -> Progress + Send + use<>> {
-        let drained = self.drained.as_mut().filter(|d| now >= d.checked)?;
-        let ends = &drained.cluster.ends;
-        if drained.ends.is_none() && ends.polled().is_some_and(|at| at >= drained.begun) {
-            drained.ends = Some(ends.freeze().into());
-        }
-        let ends = drained.ends.clone()?;
-        drained.checked = Now::MAX;
-        let (groups, readers, name) =
-            (self.groups.clone(), drained.readers.clone(), drained.cluster.name.clone());
-        Some(move || {
-            if readers.behind(&ends) > 0 {
-                return Progress::Behind;
-            }
-            let done = groups.members() == 0 && groups.uncommitted(&name, since, &ends) == 0;
-            if done { Progress::Committed } else { Progress::Read }
-        })
-    }
-
-    /// A check has ended.
-    pub(crate) fn checked(&mut self, now: Now) {
-        if let Some(drained) = &mut self.drained {
-            drained.checked = now + DRAIN_INTERVAL;
-        }
-    }
-
-    /// Ends the drain. Returns the records that are stranded.
-    pub(crate) fn drained(&mut self) -> Option<Stranded> {
-        let cluster = self.drained.as_ref()?.cluster.clone();
-        let stranded = self.left(&cluster);
-        self.drained = None;
-        Some(stranded)
-    }
-
-    /// Consumers have moved to the active cluster. Leader epochs below this base are those of the old one.
-    pub(crate) fn consumers_moved(&mut self, epoch_base: i32) {
-        self.point = Arc::new(SwitchPoint { epoch_base, ..SwitchPoint::clone(&self.point) });
     }
 
     /// Counts the stranded records on each cluster. The count reads all groups, so it must not run on the reconcile
@@ -333,19 +182,6 @@ impl Handover {
     pub(crate) fn saved_groups(&self) -> Arc<SavedGroups> {
         self.saved_groups.clone()
     }
-
-    /// The switch point for the state store.
-    pub(crate) fn saved(&self) -> Option<SwitchPoint> {
-        (self.point.generation > 0).then(|| SwitchPoint::clone(&self.point))
-    }
-
-    pub(crate) fn point_status(&self) -> Option<SwitchPointStatus> {
-        (self.point.generation > 0).then(|| SwitchPointStatus {
-            generation: self.point.generation,
-            cluster: self.point.cluster.clone(),
-            partitions: self.point.ends.len(),
-        })
-    }
 }
 
 /// The spans say what each standby holds, also after a restart.
@@ -407,20 +243,5 @@ mod tests {
         }
         assert!(!handover.has_new_groups(2 * BEGINNINGS_INTERVAL));
         assert!(handover.has_new_groups(GROUPS_INTERVAL));
-    }
-
-    /// The end limits the commits of the former cluster, so a later one would let groups skip the records between both.
-    #[test]
-    fn a_replica_that_stays_active_keeps_the_end_offsets_at_which_it_took_over() {
-        let (mut handover, topic) = (Handover::new(None), Arc::<str>::from("orders"));
-        let mut activate = |name: &str, generation: u64, end: i64| {
-            let cluster = Cluster { name: name.into(), ..Cluster::default() };
-            cluster.ends.take_ends([(&topic, 0, end)].into_iter());
-            handover.replicated(&cluster, generation);
-            (handover.point.generation, handover.point.ends.get("orders", 0))
-        };
-        assert_eq!(activate("secondary", 3, 900), (3, Some(900)));
-        assert_eq!(activate("secondary", 5, 2_000), (3, Some(900)), "a failback was given up");
-        assert_eq!(activate("primary", 7, 2_100), (7, Some(2_100)));
     }
 }

@@ -38,6 +38,7 @@ mod span_limit;
 mod spares;
 mod status;
 mod survey;
+mod switch_points;
 mod tables;
 #[cfg(test)]
 mod tests;

@@ -1,8 +1,8 @@
 //! The reconcile loop: it takes in events, signals and requests, and steps the failover machines.
 
 use super::{
-    cluster::ClusterMonitor, events::Event, fleet, handover::DRAIN_INTERVAL, moves, reconciler::Reconciler,
-    status, tables,
+    cluster::ClusterMonitor, events::Event, fleet, moves, reconciler::Reconciler, status,
+    switch_points::DRAIN_INTERVAL, tables,
 };
 use crate::{handle::Request, state::chain_id::ChainId, watch::probe::Report};
 use pointsman_core::{

@@ -22,24 +22,24 @@
 //! A fence or a command that was meant for another generation is void.
 
 mod command;
-mod drain;
 mod fleet;
 mod parting;
 mod policy;
-mod readers;
 mod saved;
 mod switch;
-mod switch_point;
+mod switch_points;
 #[cfg(test)]
 mod tests;
 
 pub use command::{Command, Refusal};
-pub use drain::{Consumers, Drained, Ended, Term};
 pub use policy::Unready;
-pub use readers::{Readers, Reading};
 pub use saved::{Phases, Saved};
 pub use switch::{Reason, Switch};
-pub use switch_point::SwitchPoint;
+pub use switch_points::{
+    SwitchPoint,
+    drain::{Consumers, Drained, Ended, Term},
+    readers::{Readers, Reading},
+};
 
 use crate::{
     Now,
@@ -47,9 +47,9 @@ use crate::{
     config::{Failback, FailoverConfig},
     limits::{EPOCH_MARGIN, FENCE_WAIT},
 };
-use drain::ConsumerPhase;
 use parting::Parting;
 use std::{collections::HashMap, sync::Arc, time::Duration};
+use switch_points::drain::ConsumerPhase;
 
 /// The outside world at the moment of a step.
 #[derive(Debug)]

@@ -4,12 +4,12 @@
 //! that was read on one cluster begin on the next one where that took over, and says what was left unread. Nothing here
 //! decides which cluster serves.
 
-mod beginning;
 pub mod members;
 pub mod mesh;
 mod offsets;
 pub(crate) mod reported;
 pub mod reset;
+mod switch_points;
 
-pub use beginning::{Presence, Stay, beginning};
 pub use offsets::{Backlog, FirstUnread, FormerCommit, GroupPosition, Groups, Place, SavedGroups, Unread};
+pub use switch_points::{Presence, Stay, beginning};

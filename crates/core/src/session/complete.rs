@@ -2,11 +2,12 @@
 
 use super::{
     ExchangeId, Output, Peer, Session,
-    groups::{members, positions},
+    groups::members,
     links::{Purpose, correlation_id},
     output::close,
     pipeline::exchange::{Asked, Exchange, State},
     split::merge::Answer,
+    switch_points::positions,
 };
 use crate::{
     Now, limits,

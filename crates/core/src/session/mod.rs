@@ -35,6 +35,7 @@ mod send;
 mod split;
 mod stages;
 pub mod stream;
+mod switch_points;
 mod traffic;
 mod zone;
 
@@ -67,6 +68,7 @@ use quirks::Quirks;
 use reads::Reads;
 use std::{collections::BTreeMap, net::Ipv4Addr, sync::Arc};
 use stream::produce::Incoming;
+use switch_points::Drain;
 
 /// What a new snapshot has changed: another cluster than before serves, or none, or the end of a fence has come.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
@@ -101,6 +103,7 @@ pub struct Session {
     links: BTreeMap<Peer, Link>,
     reads: Reads,
     member: Member,
+    drain: Drain,
     /// Sessions with each chain, where there are routes. This one has no brokers then.
     mesh: Option<Box<Mesh>>,
     metrics: Arc<VirtualClusterMetrics>,
@@ -179,6 +182,7 @@ impl Session {
             links: BTreeMap::new(),
             reads: Reads::default(),
             member: Member::default(),
+            drain: Drain::default(),
             metrics,
         };
         if session.mesh.is_none() {

@@ -47,7 +47,7 @@ pub(crate) struct Quirks {
     pub(crate) abandons_offset_fetch: bool,
     /// It fetches at a committed offset without comparing it with the end of the log. So it can be given a siding.
     fetches_past_log_end: bool,
-    /// It reports a position that a validation moves backwards as lost records (`groups/validation.rs`).
+    /// It reports a position that a validation moves backwards as lost records (`switch_points/validation.rs`).
     pub(crate) reports_truncation: bool,
     /// It validates no position, and reads nothing while a heartbeat is held. At an error of a Fetch it pauses, or rejoins while its other
     /// fetchers go on. So a planned switch neither holds its heartbeats nor fails its fetches (`groups/deferral.rs`).

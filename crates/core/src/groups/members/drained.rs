@@ -1,4 +1,4 @@
-//! Members that have yet to rejoin after a consumer drain (see `session/groups/validation.rs`).
+//! Members that have yet to rejoin after a consumer drain (see `session/switch_points/validation.rs`).
 
 use super::{Members, Table};
 use crate::limits::REJOIN_AFTER_DRAIN;

@@ -9,7 +9,6 @@ mod inherited;
 pub(super) mod members;
 mod one_log;
 mod pending_ids;
-pub(super) mod positions;
 mod reconciliation;
 mod rejoin;
 mod reset;
@@ -18,7 +17,6 @@ mod seek;
 mod stale_positions;
 mod succession;
 pub(super) mod unread_error;
-mod validation;
 
 use crate::Now;
 use same_member::Membership;

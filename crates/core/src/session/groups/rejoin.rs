@@ -160,7 +160,7 @@ impl Session {
         self.refuse_member(id, code)
     }
 
-    pub(super) fn refuse_member(&mut self, id: ExchangeId, code: i16) -> Stop {
+    pub(crate) fn refuse_member(&mut self, id: ExchangeId, code: i16) -> Stop {
         let member = self.exchange_of(id).and_then(|exchange| exchange.scan.member.clone());
         if let Some(member) = member.filter(|_| code == error::UNKNOWN_MEMBER_ID) {
             self.end_membership(&member);

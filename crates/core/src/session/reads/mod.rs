@@ -1,13 +1,12 @@
 //! What a client reads, beyond a single request.
 
-mod drain;
 mod fetch_sessions;
 pub(crate) mod logs;
 mod share;
 mod topic_ids;
 
 use super::{Peer, traffic::followers::Followers};
-use crate::{failover::Reading, rules::numbers::request::Reader};
+use crate::rules::numbers::request::Reader;
 use share::ShareSession;
 use std::collections::VecDeque;
 
@@ -19,8 +18,6 @@ pub(crate) struct Reads {
     share: Option<ShareSession>,
     /// `None`: it has only ever read from leaders.
     pub(super) followers: Option<Followers>,
-    /// Its part in the drain in progress.
-    drain: Option<Reading>,
     /// What the rules of one log need.
     pub(super) reader: Reader,
 }

@@ -10,12 +10,12 @@ use crate::{
     rules::{Context, Keys},
     session::{
         ExchangeId, Outgoing, Output, Peer, Session,
-        groups::positions,
         links::{Poll, Purpose, Taken},
         output::bad_request,
         pipeline::exchange::{Exchange, Merge, Part, State},
         reads::logs,
         refuse,
+        switch_points::positions,
     },
 };
 use bytes::Bytes;

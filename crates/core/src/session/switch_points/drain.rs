@@ -2,7 +2,7 @@
 //! and what would mix the two clusters is kept apart.
 
 use crate::{
-    failover::Readers,
+    failover::{Readers, Reading},
     groups::Groups,
     rules::{Context, Side, request::PartitionRef},
     session::{
@@ -14,21 +14,25 @@ use crate::{
 };
 use pointsman_wire::{ApiKey, cursor::Kind, edit::walk, header, value::Struct};
 
+/// The part of a connection in the drain in progress.
+#[derive(Debug, Default)]
+pub(crate) struct Drain(Option<Reading>);
+
 impl Session {
     /// Enters the connection with the drain that has begun, or takes it out of the one that is over.
     pub(crate) fn enter_drain(&mut self) {
         let Some(readers) = self.virtual_cluster.home().draining().map(|s| s.readers.clone()) else {
-            self.reads.drain = None;
+            self.drain.0 = None;
             return;
         };
         if let Some(active) = self.serving(Side::Produce) {
             self.members().note_drain(active.switch_point.generation);
         }
-        if self.reads.drain.as_ref().is_some_and(|r| r.is_of(&readers)) {
+        if self.drain.0.as_ref().is_some_and(|r| r.is_of(&readers)) {
             return;
         }
         let fetching = self.pipeline.iter().any(|e| e.rule.key == ApiKey::FETCH && !e.is_complete());
-        self.reads.drain = Some(Readers::enter(&readers, fetching || self.may_be_kept_from_fetching()));
+        self.drain.0 = Some(Readers::enter(&readers, fetching || self.may_be_kept_from_fetching()));
     }
 
     /// Reports what a consumer fetches, and asks members to leave when their groups have to.
@@ -56,7 +60,7 @@ impl Session {
     }
 
     fn note_fetch(&self, id: ExchangeId, cx: &Context<'_>) {
-        let (Some(reading), Some(exchange)) = (&self.reads.drain, self.exchange_of(id)) else { return };
+        let (Some(reading), Some(exchange)) = (&self.drain.0, self.exchange_of(id)) else { return };
         let scan = &exchange.scan;
         if scan.fetch.in_session() {
             // It names what has changed only; it is refused, and the next one names everything.

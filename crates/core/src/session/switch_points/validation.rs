@@ -2,7 +2,7 @@
 //!
 //! franz-go validates a position (OffsetForLeaderEpoch) as soon as it sees the new leader epoch, often before it has rejoined its group. If
 //! the answer moves the position backwards, a poll fails with "lost records". A member needs no answer: it is about to give its partitions
-//! up (`rejoin.rs`), which ends the validation. So the request gets an error that franz-go retries silently. It fetches nothing from a
+//! up (`groups/rejoin.rs`), which ends the validation. So the request gets an error that franz-go retries silently. It fetches nothing from a
 //! partition that it validates, so it cannot skip a record.
 //!
 //! The request names no group. A consumer without one waits too, but only while members with its client id have to rejoin.

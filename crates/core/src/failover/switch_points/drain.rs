@@ -12,8 +12,12 @@
 //!
 //! Produces are never held up by any of it. If they have to move again, consumers move with them.
 
-use super::{Action, Input, Machine, Moment, PendingSwitch, Phase, Reason, next};
-use crate::{Now, cluster::health::Standing, limits::FENCE_WAIT};
+use crate::{
+    Now,
+    cluster::health::Standing,
+    failover::{Action, Input, Machine, Moment, PendingSwitch, Phase, Reason, next},
+    limits::FENCE_WAIT,
+};
 use std::{sync::Arc, time::Duration};
 
 /// One stay of the chain on a cluster.
@@ -104,7 +108,7 @@ pub struct Drained {
 
 /// What consumers do while a cluster is active.
 #[derive(Debug, Clone, Default)]
-pub(super) enum ConsumerPhase {
+pub(in crate::failover) enum ConsumerPhase {
     #[default]
     Together,
     Draining(Drain),
@@ -117,13 +121,13 @@ pub(super) enum ConsumerPhase {
 }
 
 #[derive(Debug, Clone)]
-pub(super) struct Drain {
+pub(in crate::failover) struct Drain {
     on: Term,
     begun: Now,
     until: Now,
     /// Epoch base that is reserved for when consumers follow: a restart may come right after that.
     epoch_base: i32,
-    pub(super) leaving: bool,
+    pub(in crate::failover) leaving: bool,
     /// What the control plane reported.
     read: bool,
     committed: bool,
@@ -150,7 +154,11 @@ impl Machine {
     }
 
     /// The term that consumers may stay in when produces leave now: at a planned move, from a cluster that is well.
-    pub(super) fn term_to_drain(&self, wanted: Option<&Arc<str>>, reason: Reason) -> Option<Term> {
+    pub(in crate::failover) fn term_to_drain(
+        &self,
+        wanted: Option<&Arc<str>>,
+        reason: Reason,
+    ) -> Option<Term> {
         let from = self.active()?;
         let planned = matches!(reason, Reason::Command | Reason::Failback);
         let well = self.standing(from) == Standing::Quorum && wanted.is_some_and(|to| to != from);
@@ -162,7 +170,7 @@ impl Machine {
         })
     }
 
-    pub(super) fn begin_drain(&mut self, on: Term, epoch_base: i32, now: Now) {
+    pub(in crate::failover) fn begin_drain(&mut self, on: Term, epoch_base: i32, now: Now) {
         let until = now + self.rules.consumer_drain;
         let (leaving, read, committed) = (false, false, false);
         self.consumer_phase =
@@ -170,7 +178,7 @@ impl Machine {
     }
 
     /// Takes in what the control plane found out about the drain of this switch.
-    pub(super) fn note_drain(&mut self, input: &Input) {
+    pub(in crate::failover) fn note_drain(&mut self, input: &Input) {
         let ConsumerPhase::Draining(drain) = &mut self.consumer_phase else { return };
         match input {
             Input::Read { switch } if *switch == self.since => drain.read = true,
@@ -182,7 +190,7 @@ impl Machine {
     }
 
     /// When consumers' half wants a step, if nothing happens before.
-    pub(super) fn consumer_deadline(&self) -> Option<Now> {
+    pub(in crate::failover) fn consumer_deadline(&self) -> Option<Now> {
         match &self.consumer_phase {
             ConsumerPhase::Together => None,
             // It may have been lost while produces were moved.
@@ -194,13 +202,13 @@ impl Machine {
     }
 
     /// Produces have to move again: consumers go with them.
-    pub(super) fn interrupt_drain(&mut self, now: Now) -> Option<Action> {
+    pub(in crate::failover) fn interrupt_drain(&mut self, now: Now) -> Option<Action> {
         let ConsumerPhase::Draining(drain) = std::mem::take(&mut self.consumer_phase) else { return None };
         Some(self.over(&drain, Ended::Interrupted, now))
     }
 
     /// The next step of consumers, while a cluster is active.
-    pub(super) fn follow(&mut self, moment: &mut Moment<'_>) -> Vec<Action> {
+    pub(in crate::failover) fn follow(&mut self, moment: &mut Moment<'_>) -> Vec<Action> {
         let now = moment.now;
         let mut drain = match &self.consumer_phase {
             ConsumerPhase::Draining(drain) => drain.clone(),
@@ -250,7 +258,7 @@ impl Machine {
     }
 
     /// Nothing uses the drained cluster any more.
-    pub(super) fn pass_consumers_fence(&mut self, passed: u64, now: Now) {
+    pub(in crate::failover) fn pass_consumers_fence(&mut self, passed: u64, now: Now) {
         if let ConsumerPhase::Moving { generation, deadline, .. } = &mut self.consumer_phase
             && *generation == passed
         {
@@ -270,7 +278,7 @@ impl Machine {
 
 impl ConsumerPhase {
     /// The epoch base that is reserved for when consumers follow.
-    pub(super) fn reserved(&self) -> Option<i32> {
+    pub(in crate::failover) fn reserved(&self) -> Option<i32> {
         match self {
             ConsumerPhase::Together => None,
             ConsumerPhase::Draining(Drain { epoch_base, .. }) | ConsumerPhase::Moving { epoch_base, .. } => {

@@ -1,4 +1,9 @@
-//! Where a switch found the logs of the cluster that it made active.
+//! Switch points and the consumer drain: how consumers move when each cluster keeps its own offsets.
+//!
+//! `groups`, `session` and the reconcile loop have their parts in modules of the same name.
+
+pub(super) mod drain;
+pub(super) mod readers;
 
 use crate::cluster::LogOffsets;
 use serde::{Deserialize, Serialize};
