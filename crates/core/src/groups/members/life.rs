@@ -1,6 +1,6 @@
 //! The life of one group member on one cluster. Only this file changes its state.
 //!
-//! A member *joins*, and its [`Standing`] says how far it is:
+//! [`Standing`] has the states:
 //!
 //! ```text
 //!  not listed ─┬─ join without an id ──▶ New ───────────────── assign ─────────────────▶ Joined
@@ -10,17 +10,13 @@
 //!              ├─ join without claims ─▶ NewWithoutClaims ── assign ──▶ Unassigned ──────┘  │
 //!              ├─ join with an id ──────────────────────────────────────────────────────────┘
 //!              └─ heartbeat (KIP-848) ─▶ Heartbeats
+//!                                        │
+//!                                        └─ postpone ─▶ Postponed ─ stall ─▶ Stalled ─ revoke ─▶ Revoking
 //! ```
 //!
-//! In any standing it becomes *stale* when traffic leaves its cluster, or when it is recalled. It then has to join again. It keeps its
-//! standing, because that says how it leaves and whether it may keep its positions. With one log a stale KIP-848 member first gives up its
-//! partitions, so that it commits what it has read (`Revocation`):
-//!
-//! ```text
-//!  NotAsked ── postpone ──▶ Postponed ── stall ──▶ Stalled ── revoke ──▶ Asked ── owns nothing ──▶ joins again
-//! ```
-//!
-//! Steps can be skipped, and none leads back. Only a join begins a new life. A member ends when it leaves, or when Pointsman removes it as stale.
+//! In any standing a member becomes *stale* when traffic leaves its cluster, or when it is recalled. It then has to join again. With one log
+//! a stale KIP-848 consumer first gives up its partitions, so that it commits what it has read. That is the last line: its steps can be
+//! skipped, and only a join leads back. A member ends when it leaves, or when Pointsman removes it as stale.
 
 use crate::{Now, limits::REVOCATION_DELAY};
 use pointsman_wire::ApiKey;
@@ -40,14 +36,13 @@ pub(super) struct Member {
     standing: Standing,
     /// It has to join again although its cluster was not left.
     is_recalled: bool,
-    revocation: Revocation,
     /// Whether it has partitions, and so perhaps something to commit.
     owns: bool,
     /// When its last heartbeat was accepted.
     last_seen: Now,
 }
 
-/// How far a member is with joining a group of its cluster.
+/// How far a member is with joining the group of its cluster, or with leaving it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Standing {
     /// It has an id, and no assignment yet.
@@ -60,18 +55,12 @@ pub(crate) enum Standing {
     Joined,
     /// It has joined by a heartbeat of this API, and will do so again under the same id.
     Heartbeats(ApiKey),
-}
-
-/// How far a stale member is with giving up its partitions.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Revocation {
-    NotAsked,
-    /// Since this time it may keep them, to validate its positions.
+    /// It is stale. Since this time it may keep its partitions, to validate its positions.
     Postponed(Now),
-    /// Its OffsetFetch was refused. It does not read before it has joined again, so it gains nothing by keeping them.
+    /// It is stale, and its OffsetFetch was refused. It does not read before it has joined again, so its partitions are of no use to it.
     Stalled,
-    /// It was asked at this time.
-    Asked(Now),
+    /// It is stale, and was asked at this time to give up its partitions.
+    Revoking(Now),
 }
 
 /// How a member joins.
@@ -99,6 +88,8 @@ pub(crate) enum Step {
 }
 
 impl Standing {
+    const CONSUMER: Self = Self::Heartbeats(ApiKey::CONSUMER_GROUP_HEARTBEAT);
+
     /// That of a member that has joined. `api`: that of its heartbeats, unless its group is a classic one.
     pub(super) fn joined_by(api: Option<i16>) -> Self {
         api.map_or(Self::Joined, |api| Self::Heartbeats(ApiKey(api)))
@@ -122,8 +113,7 @@ impl Member {
 
     /// It has joined through another instance of the fleet, which waits for its partitions.
     pub(super) fn of_other_instance(id: &str, since: u64, standing: Standing) -> Self {
-        let (id, revocation) = (id.to_owned(), Revocation::NotAsked);
-        Self { id, since, standing, is_recalled: false, revocation, owns: false, last_seen: Now::ZERO }
+        Self { id: id.to_owned(), since, standing, is_recalled: false, owns: false, last_seen: Now::ZERO }
     }
 
     /// It has joined through a former process. It is recalled, because the positions that it received are not known.
@@ -161,11 +151,11 @@ impl Member {
 
     /// It sends a heartbeat while it may be validating its positions. Returns whether it keeps its partitions.
     pub(super) fn postpone(&mut self, now: Now) -> bool {
-        if self.owns && self.revocation == Revocation::NotAsked {
-            self.revocation = Revocation::Postponed(now);
+        if self.owns && self.standing == Standing::CONSUMER {
+            self.standing = Standing::Postponed(now);
         }
         let keeps = self.owns
-            && matches!(self.revocation, Revocation::Postponed(since) if now < since + REVOCATION_DELAY);
+            && matches!(self.standing, Standing::Postponed(since) if now < since + REVOCATION_DELAY);
         if keeps {
             // The other members have to wait for it.
             self.see(now);
@@ -175,18 +165,18 @@ impl Member {
 
     /// It has asked for its positions in vain.
     pub(super) fn stall(&mut self) {
-        if !matches!(self.revocation, Revocation::Asked(_)) {
-            self.revocation = Revocation::Stalled;
+        if matches!(self.standing, Standing::CONSUMER | Standing::Postponed(_)) {
+            self.standing = Standing::Stalled;
         }
     }
 
     /// It sends a heartbeat, and is asked to give up its partitions. `owns`: whether it has some, if it says so. Returns its next step, and
     /// when it was first asked. The caller ends a [`Step::Wait`] when no other member is awaited.
     pub(super) fn revoke(&mut self, owns: Option<bool>, now: Now) -> (Step, Now) {
-        let before = if let Revocation::Asked(at) = self.revocation { Some(at) } else { None };
+        let before = if let Standing::Revoking(at) = self.standing { Some(at) } else { None };
         let asked = before.unwrap_or(now);
         let is_late = now >= asked + REVOCATION_LIMIT;
-        (self.revocation, self.owns) = (Revocation::Asked(asked), owns.unwrap_or(self.owns) && !is_late);
+        (self.standing, self.owns) = (Standing::Revoking(asked), owns.unwrap_or(self.owns) && !is_late);
         let step = match (self.owns, is_late) {
             (true, _) => Step::Revoke { is_repeated: before.is_some() && owns.is_none() },
             (false, false) => Step::Wait,
@@ -204,7 +194,13 @@ impl Member {
 
     /// The API of its heartbeats; `None`: its group is a classic one.
     pub(super) fn heartbeat_api(&self) -> Option<i16> {
-        if let Standing::Heartbeats(api) = self.standing { Some(api.0) } else { None }
+        match self.standing {
+            Standing::New | Standing::NewWithoutClaims | Standing::Unassigned | Standing::Joined => None,
+            Standing::Heartbeats(api) => Some(api.0),
+            Standing::Postponed(_) | Standing::Stalled | Standing::Revoking(_) => {
+                Some(ApiKey::CONSUMER_GROUP_HEARTBEAT.0)
+            }
+        }
     }
 
     pub(super) fn owns(&self) -> bool {
@@ -255,6 +251,7 @@ mod tests {
             (Some(NewWithoutClaims), Join::WithId, New),
             (Some(Unassigned), Join::WithId, Joined),
             (Some(Joined), Join::WithId, Joined),
+            (Some(Revoking(Now::ZERO)), BEATS, Standing::CONSUMER),
         ];
         for (from, join, to) in joins {
             assert_eq!(
@@ -271,19 +268,29 @@ mod tests {
     }
 
     #[test]
+    fn a_refused_offset_fetch_does_not_change_how_other_members_leave() {
+        for standing in [Unassigned, Joined, Heartbeats(ApiKey::STREAMS_GROUP_HEARTBEAT)] {
+            let mut member = Member::of_other_instance("m", 1, standing);
+            member.stall();
+            assert_eq!(member.standing, standing);
+        }
+    }
+
+    #[test]
     fn no_step_of_a_revocation_leads_back() {
         let steps: [fn(&mut Member); 3] = [
             |member| _ = member.postpone(Now::ZERO),
             Member::stall,
             |member| _ = member.revoke(None, Now::ZERO),
         ];
-        let states = [Revocation::Postponed(Now::ZERO), Revocation::Stalled, Revocation::Asked(Now::ZERO)];
+        let states = [Postponed(Now::ZERO), Stalled, Revoking(Now::ZERO)];
         for (one, first) in steps.iter().enumerate() {
             for (other, second) in steps.iter().enumerate() {
                 let mut member = Member::join(None, "m", 1, BEATS, Now::ZERO);
                 first(&mut member);
                 second(&mut member);
-                assert_eq!(member.revocation, states[one.max(other)]);
+                assert_eq!(member.standing, states[one.max(other)]);
+                assert_eq!(member.heartbeat_api(), Some(ApiKey::CONSUMER_GROUP_HEARTBEAT.0));
             }
         }
     }
