@@ -34,7 +34,7 @@ impl Session {
 
     #[cold]
     fn track_api(&mut self, header: &RequestHeader<'_>) {
-        let (address, id) = (self.client.authentication.host(), header.client_id.unwrap_or_default());
+        let (address, id) = (self.access.host(), header.client_id.unwrap_or_default());
         self.client.tracker.api(&self.metrics.open, address, id, (header.key, header.version));
         if let Some(identity) = self.identity() {
             self.client.tracker.principal(&identity.name);

@@ -53,7 +53,7 @@ use crate::{
     snapshot::{Chain, ChainIndex, Term, VirtualCluster},
     support::work::Executor,
 };
-use access::{authentication::Authentication, authorization::Granted};
+use access::Access;
 use groups::Member;
 use links::{BOOTSTRAP, Link};
 use mesh::Mesh;
@@ -69,6 +69,7 @@ use reads::Reads;
 use std::{collections::BTreeMap, net::Ipv4Addr, sync::Arc};
 use stream::produce::Incoming;
 use switch_points::Drain;
+use traffic::Metering;
 
 /// What a new snapshot has changed: another cluster than before serves, or none, or the end of a fence has come.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
@@ -101,6 +102,11 @@ pub struct Session {
     /// A large Produce request that is passing through. While there is one, no further request is read.
     incoming: Option<Incoming>,
     links: BTreeMap<Peer, Link>,
+    // The state of the stages. Its fields are private to the module of each.
+    access: Access,
+    /// `None`: clients of all zones see the same.
+    origin: Option<Box<zone::Origin>>,
+    metering: Metering,
     reads: Reads,
     member: Member,
     drain: Drain,
@@ -112,12 +118,8 @@ pub struct Session {
 /// What is known of a client.
 #[derive(Debug)]
 struct Client {
-    /// Who it is.
-    authentication: Authentication,
     /// It is the session in front of those with each chain, and this is one of them.
     is_branch: bool,
-    /// It is Pointsman itself.
-    is_own: bool,
     /// Runs the costly work that it asks for.
     executor: Option<Arc<dyn Executor>>,
     /// The counters of a branch session's chain.
@@ -134,16 +136,8 @@ struct Client {
     first_batches: FirstBatches,
     /// Its record among the open connections.
     tracker: Tracker,
-    /// `None`: clients of all zones see the same.
-    origin: Option<Box<zone::Origin>>,
     /// The broker that serves what any broker can serve.
     home: Option<Peer>,
-    /// What the client may do, where there are rules for it.
-    granted: Option<Granted>,
-    /// Its usage and limits, where traffic is governed.
-    meter: Option<Box<traffic::Meter>>,
-    /// It was connected while traffic was not governed, so limits on connections do not close it.
-    predates_rules: bool,
 }
 
 impl Session {
@@ -159,9 +153,7 @@ impl Session {
             mesh: Mesh::of(&virtual_cluster),
             virtual_cluster,
             client: Client {
-                authentication: Authentication::new(Ipv4Addr::UNSPECIFIED.into()),
                 is_branch: false,
-                is_own: false,
                 executor: None,
                 chain_apis: None,
                 slot,
@@ -171,15 +163,14 @@ impl Session {
                 arrivals: Arrivals::default(),
                 first_batches: FirstBatches::default(),
                 tracker: Tracker::default(),
-                origin: None,
                 home: None,
-                granted: None,
-                meter: None,
-                predates_rules: metrics.traffic.revision() == 0,
             },
             pipeline: Pipeline::default(),
             incoming: None,
             links: BTreeMap::new(),
+            access: Access::new(Ipv4Addr::UNSPECIFIED.into()),
+            origin: None,
+            metering: Metering::new(&metrics.traffic),
             reads: Reads::default(),
             member: Member::default(),
             drain: Drain::default(),
@@ -198,13 +189,12 @@ impl Session {
             return false;
         }
         if let Some(mesh) = &self.mesh {
-            let busy =
-                self.incoming.is_some() || self.pipeline.is_full() || self.client.authentication.is_paused();
+            let busy = self.incoming.is_some() || self.pipeline.is_full() || self.access.is_paused();
             return !busy && mesh.accepts();
         }
         let is_held = self.is_settling() && !self.is_reconciling();
         let busy = self.is_routing() || self.incoming.is_some() || is_held;
-        !busy && !self.is_switching() && !self.pipeline.is_full() && !self.client.authentication.is_paused()
+        !busy && !self.is_switching() && !self.pipeline.is_full() && !self.access.is_paused()
     }
 
     /// Whether the newest request waits to be routed. Later ones must not overtake it.
@@ -306,7 +296,7 @@ impl Session {
 
     /// When [`tick`](Self::tick) wants to be called.
     pub fn deadline(&self) -> Option<Now> {
-        let paused = self.client.authentication.deadline().into_iter().chain(self.muted_until()).min();
+        let paused = self.access.deadline().into_iter().chain(self.muted_until()).min();
         if self.is_switching() {
             // Nothing else is answered before the switch is over, and that is an event of its own.
             return paused;

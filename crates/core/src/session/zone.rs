@@ -26,20 +26,19 @@ pub(super) struct Origin {
 impl Session {
     /// What the client sees of a published virtual cluster.
     pub(super) fn enter_zone(&mut self, published: Arc<VirtualCluster>) -> Arc<VirtualCluster> {
-        let client_id = self.client.origin.take().map(|origin| origin.client_id).unwrap_or_default();
+        let client_id = self.origin.take().map(|origin| origin.client_id).unwrap_or_default();
         if !published.has_zones() {
             return published;
         }
-        let seen =
-            published.for_client(self.client.authentication.host(), &String::from_utf8_lossy(&client_id));
-        self.client.origin = Some(Box::new(Origin { published, client_id }));
+        let seen = published.for_client(self.access.host(), &String::from_utf8_lossy(&client_id));
+        self.origin = Some(Box::new(Origin { published, client_id }));
         seen
     }
 
     /// Chooses the copy again, after the address or the client id has changed.
     pub(super) fn update_zone(&mut self) {
         let published =
-            self.client.origin.as_ref().map_or(&self.virtual_cluster, |origin| &origin.published).clone();
+            self.origin.as_ref().map_or(&self.virtual_cluster, |origin| &origin.published).clone();
         let seen = self.enter_zone(published);
         if !Arc::ptr_eq(&seen, &self.virtual_cluster) {
             self.views = Views::new(seen.clone());
@@ -50,7 +49,7 @@ impl Session {
     /// Takes the client id of a request before anything is done with that.
     #[inline]
     pub(super) fn note_client_id(&mut self, id: &[u8]) {
-        if let Some(origin) = self.client.origin.as_mut().filter(|origin| *origin.client_id != *id) {
+        if let Some(origin) = self.origin.as_mut().filter(|origin| *origin.client_id != *id) {
             origin.client_id = id.into();
             self.update_zone();
         }
@@ -67,10 +66,10 @@ impl Session {
         });
         if let Some(why) = refusal {
             self.metrics.zone_refusals.add(1);
-            let client_id = self.client.origin.as_ref().map(|origin| label(&origin.client_id));
+            let client_id = self.origin.as_ref().map(|origin| label(&origin.client_id));
             request.out.signals.push(Signal::ZoneRefused {
                 virtual_cluster: self.virtual_cluster.name.clone(),
-                client: (self.client.authentication.host(), client_id.unwrap_or_default()),
+                client: (self.access.host(), client_id.unwrap_or_default()),
                 why,
             });
         }

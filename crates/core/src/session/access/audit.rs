@@ -24,6 +24,6 @@ impl Session {
     }
 
     fn refused_client(&self, principal: Option<Arc<str>>, why: &dyn fmt::Display) -> Refused {
-        Refused { principal, host: self.client.authentication.host(), why: why.to_string() }
+        Refused { principal, host: self.access.host(), why: why.to_string() }
     }
 }

@@ -51,8 +51,8 @@ pub(crate) struct Authentication {
     /// A message with a token whose key is not known yet.
     early: Option<Early>,
     /// What brokers are shown, where they judge logins.
-    pub(crate) credentials: Option<Arc<Credentials>>,
-    pub(crate) shown: Option<Shown>,
+    pub(super) credentials: Option<Arc<Credentials>>,
+    pub(super) shown: Option<Shown>,
 }
 
 /// An attempt that failed. The client learns it later, because guessing is to take time.
@@ -99,31 +99,42 @@ impl Authentication {
         }
     }
 
-    /// The state for a branch session. The front session has already authenticated the client.
-    pub(crate) fn of_branch(&self) -> Self {
-        Self { identity: self.identity.clone(), ..Self::new(self.host) }
-    }
-
-    /// Where the client comes from.
-    pub(crate) fn host(&self) -> IpAddr {
-        self.host
-    }
-
-    /// Whether an answer is kept back.
-    pub(crate) fn is_paused(&self) -> bool {
-        self.refused.is_some() || self.early.is_some() || self.shown.is_some()
-    }
-
     /// Why the client's token was refused, while it has yet to acknowledge that.
     fn refused_token(&self) -> Option<TokenFault> {
         self.login.as_ref()?.refused_token()
     }
+}
+
+impl super::Access {
+    /// The state for a branch session. The front session has already authenticated the client.
+    pub(crate) fn of_branch(&self) -> Self {
+        let mut access = Self::new(self.host());
+        access.authentication.identity.clone_from(&self.authentication.identity);
+        access
+    }
+
+    /// Where the client comes from.
+    pub(crate) fn host(&self) -> IpAddr {
+        self.authentication.host
+    }
+
+    /// Whether an answer is kept back.
+    pub(crate) fn is_paused(&self) -> bool {
+        self.authentication.refused.is_some()
+            || self.authentication.early.is_some()
+            || self.authentication.shown.is_some()
+    }
 
     /// When something has to happen.
     pub(crate) fn deadline(&self) -> Option<Now> {
-        let waits_for_client = self.until.filter(|_| self.identity.is_none());
-        let early = self.early.as_ref().map(|early| early.until);
-        self.refused.as_ref().map(|refused| refused.at).or(early).or(waits_for_client)
+        let waits_for_client = self.authentication.until.filter(|_| self.authentication.identity.is_none());
+        let early = self.authentication.early.as_ref().map(|early| early.until);
+        self.authentication.refused.as_ref().map(|refused| refused.at).or(early).or(waits_for_client)
+    }
+
+    /// Whether brokers get the client's own credentials.
+    pub(crate) fn is_forwarded(&self) -> bool {
+        self.authentication.credentials.is_some()
     }
 }
 
@@ -131,9 +142,9 @@ impl Session {
     /// Says where the client comes from. With `SASL` it has some time from `now` on to prove who it is.
     #[must_use]
     pub fn with_client(mut self, host: IpAddr, now: Now) -> Self {
-        self.client.authentication.host = host;
+        self.access.authentication.host = host;
         self.update_zone();
-        self.client.authentication.until =
+        self.access.authentication.until =
             self.virtual_cluster.realm.as_ref().map(|_| now + limits::LOGIN_WAIT);
         self
     }
@@ -148,21 +159,21 @@ impl Session {
     }
 
     fn is_now(&mut self, identity: Identity) {
-        if self.client.authentication.presence.is_none() {
-            self.client.authentication.presence = Some(self.metrics.clients.enter((&identity).into()));
+        if self.access.authentication.presence.is_none() {
+            self.access.authentication.presence = Some(self.metrics.clients.enter((&identity).into()));
         }
         self.client.tracker.principal(&identity.name);
-        self.client.authentication.identity = Some(identity);
+        self.access.authentication.identity = Some(identity);
     }
 
     /// Who the client has proved to be.
     pub fn identity(&self) -> Option<&Identity> {
-        self.client.authentication.identity.as_ref()
+        self.access.authentication.identity.as_ref()
     }
 
     /// In whose name brokers are connected to for this client.
     pub fn on_behalf(&self) -> OnBehalf {
-        if let Some(credentials) = &self.client.authentication.credentials {
+        if let Some(credentials) = &self.access.authentication.credentials {
             return OnBehalf::Client(credentials.clone());
         }
         let principal = |identity: &Identity| OnBehalf::Principal(identity.name.as_str().into());
@@ -171,7 +182,7 @@ impl Session {
 
     /// Whether the client has logged in, or does not have to.
     pub fn is_known(&self) -> bool {
-        self.virtual_cluster.realm.is_none() || self.client.authentication.identity.is_some()
+        self.virtual_cluster.realm.is_none() || self.access.authentication.identity.is_some()
     }
 
     /// Largest request that is taken from this client now.
@@ -182,7 +193,7 @@ impl Session {
     /// Why a request of this api is not taken from this client now.
     pub(crate) fn keeps_out(&self, key: i16, now: Now) -> Option<String> {
         let realm = self.virtual_cluster.realm.as_ref()?;
-        let authentication = &self.client.authentication;
+        let authentication = &self.access.authentication;
         let known = authentication.identity.is_some();
         let current = known && authentication.until.is_none_or(|until| now < until);
         if current {
@@ -206,13 +217,13 @@ impl Session {
         let Some(realm) = self.virtual_cluster.realm.as_ref().map(|cell| cell.load()) else {
             return self.answer(id, &Struct::new().with("ErrorCode", ILLEGAL_STATE), out);
         };
-        if let Some(fault) = self.client.authentication.refused_token() {
+        if let Some(fault) = self.access.authentication.refused_token() {
             return self.turn_away(&fault.to_string(), out);
         }
         let wanted = self.exchange_of(id).and_then(|exchange| exchange.decode(frame));
         let mechanism = wanted.as_ref().map_or("", |request| request.str("Mechanism"));
-        self.client.authentication.login = realm.begin(mechanism);
-        let is_offered = self.client.authentication.login.is_some();
+        self.access.authentication.login = realm.begin(mechanism);
+        let is_offered = self.access.authentication.login.is_some();
         let code = if is_offered { 0 } else { UNSUPPORTED_MECHANISM };
         let names = realm.mechanisms.iter().map(|m| Value::from(m.name())).collect();
         let answer = Struct::new().with("ErrorCode", code).with("Mechanisms", Value::Array(names));
@@ -232,14 +243,14 @@ impl Session {
         };
         let request = self.exchange_of(id).and_then(|exchange| exchange.decode(frame));
         let message = request.as_ref().and_then(|request| request.bytes("AuthBytes")).cloned();
-        let Some(login) = self.client.authentication.login.take() else {
+        let Some(login) = self.access.authentication.login.take() else {
             let text = "SaslAuthenticate without a SaslHandshake before it";
             let answer = Struct::new().with("ErrorCode", ILLEGAL_STATE).with("ErrorMessage", text);
             self.answer(id, &answer, out);
             return self.turn_away(text, out);
         };
         let message = message.unwrap_or_default();
-        let outcome = login.next(&realm, &message, self.client.authentication.host, now);
+        let outcome = login.next(&realm, &message, self.access.authentication.host, now);
         if let Outcome::UnknownKey(login) = outcome {
             return match realm.keys.want() {
                 Some(attempts) => {
@@ -247,7 +258,7 @@ impl Session {
                         exchange.state = State::Parked;
                     }
                     let until = now + limits::KEYS_WAIT;
-                    self.client.authentication.early = Some(Early { id, login, message, attempts, until });
+                    self.access.authentication.early = Some(Early { id, login, message, attempts, until });
                 }
                 None => self.keep_waiting(id, &TokenFault::UnknownKey, now),
             };
@@ -269,7 +280,7 @@ impl Session {
                 if let Some(fault) = next.refused_token() {
                     self.note_failed_login(None, &fault);
                 }
-                self.client.authentication.login = Some(next);
+                self.access.authentication.login = Some(next);
                 self.answer(id, &Struct::new().with("AuthBytes", Bytes::from(auth_bytes)), out);
             }
             Outcome::Done(identity, auth_bytes) => self.let_in(id, realm, identity, auth_bytes, now, out),
@@ -284,7 +295,7 @@ impl Session {
 
     /// Whether an attempt to get the issuer's newer keys is over that a login waits for. If not, the task is woken after it.
     pub(crate) fn poll_keys(&self, waker: &Waker) -> bool {
-        let Some(early) = &self.client.authentication.early else { return false };
+        let Some(early) = &self.access.authentication.early else { return false };
         let Some(realm) = self.virtual_cluster.realm.as_ref().map(|cell| cell.load()) else { return true };
         realm.keys.wake_on_attempt(waker);
         realm.keys.attempts() != early.attempts
@@ -294,10 +305,10 @@ impl Session {
     fn complete_early(&mut self, now: Now, out: &mut Output) {
         let Some(realm) = self.virtual_cluster.realm.as_ref().map(|cell| cell.load()) else { return };
         let over = |early: &mut Early| realm.keys.attempts() != early.attempts || now >= early.until;
-        let Some(Early { id, login, message, .. }) = self.client.authentication.early.take_if(over) else {
+        let Some(Early { id, login, message, .. }) = self.access.authentication.early.take_if(over) else {
             return;
         };
-        let outcome = login.next(&realm, &message, self.client.authentication.host, now);
+        let outcome = login.next(&realm, &message, self.access.authentication.host, now);
         self.answer_login(id, &realm, outcome, now, out);
     }
 
@@ -323,7 +334,7 @@ impl Session {
         if lifetime.is_some_and(|left| left.is_zero()) {
             return self.keep_waiting(id, &TokenFault::Expired, now);
         }
-        self.client.authentication.until = lifetime.map(|lifetime| now + lifetime);
+        self.access.authentication.until = lifetime.map(|lifetime| now + lifetime);
         self.is_now(identity);
         let reported =
             lifetime.map_or(0, |lifetime| i64::try_from(reported(lifetime).as_millis()).unwrap_or(i64::MAX));
@@ -353,16 +364,16 @@ impl Session {
         if let Some(exchange) = self.exchange(refused.id) {
             exchange.state = State::Parked;
         }
-        self.client.authentication.refused = Some(refused);
+        self.access.authentication.refused = Some(refused);
     }
 
     /// Notifies a client that its login was refused or took too long.
     pub(crate) fn complete_login(&mut self, now: Now, out: &mut Output) {
         self.complete_early(now, out);
-        if self.client.authentication.deadline().is_none_or(|at| now < at) {
+        if self.access.deadline().is_none_or(|at| now < at) {
             return;
         }
-        let Some(Refused { id, why, unchecked, .. }) = self.client.authentication.refused.take() else {
+        let Some(Refused { id, why, unchecked, .. }) = self.access.authentication.refused.take() else {
             return self.turn_away("no login within the time for it", out);
         };
         if !unchecked {
@@ -379,7 +390,7 @@ impl Session {
 
     /// The reason to log for a connection that ended for `reported`. A refused token comes first: some clients just leave after it.
     pub fn close_reason(&self, reported: Close) -> Close {
-        let refused = self.client.authentication.refused_token();
+        let refused = self.access.authentication.refused_token();
         refused.map_or(reported, |fault| not_authenticated(&fault.to_string()))
     }
 }

@@ -46,7 +46,7 @@ impl Session {
     pub(crate) fn authorize(&mut self, request: &mut Request<'_, Whole>) -> Verdict {
         let (key, version) = (request.key, request.version);
         let rights = self.virtual_cluster.acls.clone().map(|acls| self.rights(&acls));
-        if admission::passes_unread(key.0) || self.client.is_own {
+        if admission::passes_unread(key.0) || self.access.is_own {
             return Ok(());
         }
         // A malformed request is refused where it is decoded or translated.
@@ -80,7 +80,7 @@ impl Session {
     /// Makes this a session of Pointsman itself, which may use reserved groups and write stamps.
     #[must_use]
     pub fn with_own_rights(mut self) -> Self {
-        self.client.is_own = true;
+        self.access.is_own = true;
         self
     }
 
@@ -175,12 +175,12 @@ impl Session {
 
     pub(crate) fn rights(&mut self, acls: &AclsCell) -> Arc<Rights> {
         let revision = acls.revision();
-        if let Some(granted) = self.client.granted.as_ref().filter(|granted| granted.revision == revision) {
+        if let Some(granted) = self.access.granted.as_ref().filter(|granted| granted.revision == revision) {
             return granted.rights.clone();
         }
-        let rights = acls.rights(&self.principal(), self.client.authentication.host());
+        let rights = acls.rights(&self.principal(), self.access.host());
         let granted = Granted { revision, rights: rights.clone() };
-        if self.client.granted.replace(granted).is_some() {
+        if self.access.granted.replace(granted).is_some() {
             // Sessions hold partitions that were judged by the former rules: clients name them anew.
             self.reads.end_sessions();
         }
@@ -197,7 +197,7 @@ impl Session {
         if denials.is_empty() {
             return;
         }
-        let (principal, host) = (self.principal(), self.client.authentication.host());
+        let (principal, host) = (self.principal(), self.access.host());
         for denial in denials {
             self.metrics.denials[denial.resource.index()].add(1);
             let Denial { operation, resource, name } = &denial;

@@ -41,8 +41,8 @@ impl Session {
         if let Some(exchange) = self.exchange(id) {
             exchange.state = State::Parked;
         }
-        self.client.authentication.credentials = Some(Arc::new(credentials));
-        self.client.authentication.shown = Some(Shown { id, identity, peer: None, tried: Tried::new() });
+        self.access.authentication.credentials = Some(Arc::new(credentials));
+        self.access.authentication.shown = Some(Shown { id, identity, peer: None, tried: Tried::new() });
         self.ask_broker(out);
     }
 
@@ -50,12 +50,12 @@ impl Session {
         let Some(view) = self.view(Side::Produce) else {
             return close(CloseReason::NoCluster, "no cluster is there to judge a login".into(), out);
         };
-        let Some(shown) = &self.client.authentication.shown else { return };
+        let Some(shown) = &self.access.authentication.shown else { return };
         let Some(peer) = self.any(shown.id, &shown.tried, &view.context()) else {
             return close(CloseReason::UpstreamFailed, "no broker could be asked about a login".into(), out);
         };
         self.links.entry(peer).or_default();
-        if let Some(shown) = &mut self.client.authentication.shown {
+        if let Some(shown) = &mut self.access.authentication.shown {
             shown.peer = Some(peer);
         }
         out.log_in = Some(peer);
@@ -63,7 +63,7 @@ impl Session {
 
     /// A broker has let the client in: for so long, or for ever. See [`Output::log_in`].
     pub fn logged_in(&mut self, peer: Peer, lifetime: Option<Duration>, now: Now, out: &mut Output) {
-        let Some(shown) = self.client.authentication.shown.take_if(|shown| shown.peer == Some(peer)) else {
+        let Some(shown) = self.access.authentication.shown.take_if(|shown| shown.peer == Some(peer)) else {
             return;
         };
         let Some(realm) = self.virtual_cluster.realm.as_ref().map(|cell| cell.load()) else { return };
@@ -79,7 +79,7 @@ impl Session {
         let cluster = self.cluster(peer).map_or("", |name| &**name);
         let client = self.identity().map_or("the client", |identity| &identity.name);
         let words = format!("cluster {cluster} does not let {client} in: {why}");
-        match self.client.authentication.shown.take_if(|shown| shown.peer == Some(peer)) {
+        match self.access.authentication.shown.take_if(|shown| shown.peer == Some(peer)) {
             Some(shown) => self.keep_waiting(shown.id, &words, now),
             None => close(CloseReason::UpstreamDenied, words, out),
         }
@@ -87,13 +87,13 @@ impl Session {
 
     /// Whether this broker is asked about a login.
     pub(crate) fn judges_login(&self, peer: Peer) -> bool {
-        self.client.authentication.shown.as_ref().is_some_and(|shown| shown.peer == Some(peer))
+        self.access.authentication.shown.as_ref().is_some_and(|shown| shown.peer == Some(peer))
     }
 
     /// The connection to a broker failed: if it was asked about a login, another one is.
     pub(crate) fn login_lost(&mut self, peer: Peer, out: &mut Output) {
         if let Some(shown) =
-            self.client.authentication.shown.as_mut().filter(|shown| shown.peer == Some(peer))
+            self.access.authentication.shown.as_mut().filter(|shown| shown.peer == Some(peer))
         {
             shown.tried.push(peer);
             self.ask_broker(out);

@@ -25,7 +25,7 @@ impl Session {
             let words = "Cluster authorization failed.";
             return Err(Stop::Answer(manage::refused(&body, error::CLUSTER_AUTHORIZATION_FAILED, words)));
         }
-        let asked = UsersRequest::new((client, self.client.authentication.host()), request.key, body);
+        let asked = UsersRequest::new((client, self.access.host()), request.key, body);
         if let Some(exchange) = self.exchange(request.id) {
             exchange.state = State::Late(asked.answer());
         }

@@ -18,7 +18,6 @@ mod stale_positions;
 mod succession;
 pub(super) mod unread_error;
 
-use crate::Now;
 use same_member::Membership;
 
 /// The group member that a connection is.
@@ -32,8 +31,5 @@ pub(crate) struct Member {
     succession: Option<Box<succession::Succession>>,
     /// A cluster has refused the short session timeout of a request for a member id.
     needs_own_timeout: bool,
-    /// It may be applying an assignment. The time is checked only while a cluster settles, or at a tick.
-    reconciles_until: Option<Now>,
-    /// The coordinator's last answer to a KIP-848 heartbeat had an assignment.
-    was_assigned: bool,
+    reconciliation: reconciliation::Reconciliation,
 }

@@ -29,6 +29,15 @@ use pointsman_wire::{
     value::{self, Struct},
 };
 
+/// How far the client is with its last assignment.
+#[derive(Debug, Default)]
+pub(super) struct Reconciliation {
+    /// It may be applying it. The time is checked only while a cluster settles, or at a tick.
+    until: Option<Now>,
+    /// The coordinator's last answer to a KIP-848 heartbeat had an assignment.
+    was_assigned: bool,
+}
+
 impl Session {
     /// Takes a heartbeat. The wait begins before the response is known. It never begins while a cluster settles, because the
     /// connection may already count as settled.
@@ -36,7 +45,7 @@ impl Session {
         // Only a migration and a switch with one log keep positions valid.
         let keeps_positions = || self.mesh.is_some() || self.virtual_cluster.home().one_log.is_some();
         if keeps_positions() && !self.is_settling() {
-            self.member.reconciles_until = Some(request.now + RECONCILIATION_WAIT);
+            self.member.reconciliation.until = Some(request.now + RECONCILIATION_WAIT);
         }
         Ok(())
     }
@@ -44,7 +53,7 @@ impl Session {
     /// Takes a heartbeat whose answer leaves now.
     pub(crate) fn end_reconciliation(&mut self, done: &Exchange) {
         if self.is_reconciling() && !has_assignment(done) {
-            self.member.reconciles_until = None;
+            self.member.reconciliation.until = None;
         }
     }
 
@@ -56,23 +65,24 @@ impl Session {
         let (_, body) = value::decode_response(exchange.rule.key.0, exchange.version, &response).ok()?;
         // An assignment has topic ids, which are still to be translated.
         let is_assigned = body.nested("Assignment").is_some();
-        let follows = std::mem::replace(&mut self.member.was_assigned, is_assigned) && !is_assigned;
+        let follows =
+            std::mem::replace(&mut self.member.reconciliation.was_assigned, is_assigned) && !is_assigned;
         let is_long = body.i32("HeartbeatIntervalMs") > SOON_MS;
         (follows && is_long && body.i16("ErrorCode") == 0).then(|| body.with("HeartbeatIntervalMs", SOON_MS))
     }
 
     pub(crate) fn expire_reconciliation(&mut self, now: Now) {
-        self.member.reconciles_until.take_if(|until| *until <= now);
+        self.member.reconciliation.until.take_if(|until| *until <= now);
     }
 
     /// Whether the client may be applying an assignment.
     pub(crate) fn is_reconciling(&self) -> bool {
-        self.member.reconciles_until.is_some()
+        self.member.reconciliation.until.is_some()
     }
 
     /// When a switch or a migration stops waiting for the client.
     pub(crate) fn reconciliation_deadline(&self) -> Option<Now> {
-        self.member.reconciles_until.filter(|_| self.is_settling())
+        self.member.reconciliation.until.filter(|_| self.is_settling())
     }
 }
 

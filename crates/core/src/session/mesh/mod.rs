@@ -308,7 +308,7 @@ impl Session {
             session.client.chain_apis = name.map(|name| self.metrics.chain_apis.of(name));
             session.client.tracker = self.client.tracker.clone();
             session.client.quirks = self.client.quirks;
-            session.client.authentication = self.client.authentication.of_branch();
+            session.access = self.access.of_branch();
             *place = Some(Box::new(Branch {
                 session,
                 waiting: VecDeque::new(),

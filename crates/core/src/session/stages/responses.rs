@@ -54,7 +54,7 @@ impl Session {
         {
             done.state = State::Ready(pieces.concat().into());
         }
-        if self.client.meter.is_some() {
+        if self.metering.is_on() {
             self.meter_response(done, now);
         }
         if let (State::Ready(frame), Some(amendment)) = (&done.state, done.amendment.take()) {
@@ -95,7 +95,7 @@ impl Session {
 
     /// Whether a complete response is read again before it reaches the client. Only a Fetch response may leave in pieces.
     fn reads_response(&self, done: &Exchange) -> bool {
-        let is_checked = self.client.meter.is_some() || done.amendment.is_some();
+        let is_checked = self.metering.is_on() || done.amendment.is_some();
         is_checked || self.client.is_branch || done.rule.key != ApiKey::FETCH
     }
 }

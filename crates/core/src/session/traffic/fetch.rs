@@ -47,7 +47,7 @@ struct Terms {
 impl Session {
     /// Whether a rule may be the reason why this consumer has no Fetch in flight.
     pub(crate) fn may_be_kept_from_fetching(&self) -> bool {
-        let Some(meter) = self.client.meter.as_ref().filter(|meter| meter.state.has_fetched) else {
+        let Some(meter) = self.metering.meter.as_ref().filter(|meter| meter.state.has_fetched) else {
             return false;
         };
         let (rules, [principal, client_id]) =
@@ -84,7 +84,7 @@ impl Session {
         {
             lower(body, terms.max_bytes_at, i32::try_from(rate.div_ceil(2)).unwrap_or(i32::MAX));
         }
-        if let Some(meter) = &mut self.client.meter {
+        if let Some(meter) = &mut self.metering.meter {
             meter.binding.note_rack(&body[terms.rack]);
         }
         if !is_in_debt && !terms.defers {

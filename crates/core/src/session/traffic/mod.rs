@@ -15,8 +15,6 @@ mod requests;
 pub(super) mod tally;
 mod topics;
 
-pub(super) use meter::Meter;
-
 use super::{
     Close, ExchangeId, Session,
     complete::body_at,
@@ -26,17 +24,38 @@ use super::{
     },
     stages::{Form, Request, Stop, Verdict},
 };
-use crate::{Now, limits, observe::metrics::CloseReason};
+use crate::{Now, limits, observe::metrics::CloseReason, traffic::Traffic};
 use bytes::BytesMut;
+use meter::Meter;
 use pointsman_wire::{ApiKey, edit::walk_mut, header};
 use std::time::Duration;
 use topics::{Binding, Scope};
+
+/// The state of the stages that count and limit traffic.
+#[derive(Debug)]
+pub(crate) struct Metering {
+    /// The client's usage and limits, where traffic is governed.
+    meter: Option<Box<Meter>>,
+    /// It was connected while traffic was not governed, so limits on connections do not close it.
+    predates_rules: bool,
+}
+
+impl Metering {
+    pub(super) fn new(traffic: &Traffic) -> Self {
+        Self { meter: None, predates_rules: traffic.revision() == 0 }
+    }
+
+    #[inline]
+    pub(super) fn is_on(&self) -> bool {
+        self.meter.is_some()
+    }
+}
 
 impl Session {
     /// Whether traffic is governed, or was at the last request.
     #[inline]
     pub(crate) fn is_governed(&self) -> bool {
-        self.client.meter.is_some() || self.metrics.traffic.revision() != 0
+        self.metering.meter.is_some() || self.metrics.traffic.revision() != 0
     }
 
     /// Whether a limit has stopped the reading of requests.
@@ -44,7 +63,7 @@ impl Session {
     pub(crate) fn is_muted(&self) -> bool {
         let in_branch =
             || self.mesh.iter().flat_map(|mesh| mesh.sessions()).any(|s| s.muted_until().is_some());
-        self.client.meter.is_some()
+        self.metering.meter.is_some()
             && (self.muted_until().is_some() || in_branch() || self.is_held_in_branch())
     }
 
@@ -61,12 +80,12 @@ impl Session {
 
     #[inline]
     pub(crate) fn muted_until(&self) -> Option<Now> {
-        let mute = &self.client.meter.as_ref()?.state.mute;
+        let mute = &self.metering.meter.as_ref()?.state.mute;
         Some(mute.until?.min(mute.check_at))
     }
 
     pub(crate) fn unmute(&mut self, now: Now) {
-        if let Some(meter) = &mut self.client.meter {
+        if let Some(meter) = &mut self.metering.meter {
             let is_lifted = meter.state.mute.until.is_some() && meter.may_be_relieved(&self.metrics.traffic);
             let mute = &mut meter.state.mute;
             if mute.until.is_some_and(|until| until <= now || is_lifted) {
@@ -83,7 +102,7 @@ impl Session {
             return Ok(());
         }
         let is_new = self.bind(request.form.header());
-        let is_established = is_new && std::mem::take(&mut self.client.predates_rules);
+        let is_established = is_new && std::mem::take(&mut self.metering.predates_rules);
         let Some((scope, state)) = self.meter() else { return Ok(()) };
         if is_new && !is_established {
             let limited = |detail| Stop::Close(Close { reason: CloseReason::Limited, detail });
@@ -119,21 +138,21 @@ impl Session {
         let traffic = &self.metrics.traffic;
         let revision = traffic.revision();
         if revision == 0 {
-            (self.client.meter, self.client.predates_rules) = (None, true);
+            (self.metering.meter, self.metering.predates_rules) = (None, true);
             return false;
         }
         let client_id = header::client_id(&frame[4..]).unwrap_or_default();
-        let known = self.client.meter.as_mut().filter(|meter| meter.binding.is_for(client_id));
+        let known = self.metering.meter.as_mut().filter(|meter| meter.binding.is_for(client_id));
         let is_new = known.is_none();
         if let Some(meter) = known.filter(|meter| meter.binding.rules.revision == revision) {
             meter.binding.refresh(&self.views);
             return false;
         }
-        let host = self.client.authentication.host();
+        let host = self.access.host();
         let mut binding =
             Binding::new(traffic, self.principal().as_bytes(), client_id, host, self.client.is_branch);
         binding.refresh(&self.views);
-        self.client.meter = Some(Meter::new(binding, self.client.meter.take()));
+        self.metering.meter = Some(Meter::new(binding, self.metering.meter.take()));
         is_new
     }
 
@@ -147,8 +166,8 @@ impl Session {
     }
 
     fn meter_and_pipeline(&mut self) -> Option<(Scope<'_>, &mut meter::State, &mut Pipeline)> {
-        let Self { client, metrics, virtual_cluster, views, reads, mesh, pipeline, .. } = self;
-        let Meter { binding, state } = client.meter.as_deref_mut()?;
+        let Self { metering, metrics, virtual_cluster, views, reads, mesh, pipeline, .. } = self;
+        let Meter { binding, state } = metering.meter.as_deref_mut()?;
         let (traffic, followers, mesh) = (&metrics.traffic, reads.followers.as_ref(), mesh.as_deref());
         Some((Scope { binding, traffic, virtual_cluster, views, followers, mesh }, state, pipeline))
     }

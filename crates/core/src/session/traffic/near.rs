@@ -28,9 +28,9 @@ impl Session {
     /// Where the rack stands in the frame of a Fetch, if that is to be read near its client.
     fn near_rack(&mut self, version: i16, frame: &[u8], at: usize) -> Option<Range<usize>> {
         self.bind(frame);
-        self.client.meter.as_mut()?.state.has_fetched = true;
+        self.metering.meter.as_mut()?.state.has_fetched = true;
         let binding =
-            &mut self.client.meter.as_mut().filter(|meter| meter.binding.rules.config.near_reads)?.binding;
+            &mut self.metering.meter.as_mut().filter(|meter| meter.binding.rules.config.near_reads)?.binding;
         let mut place = None;
         let walked = walk(ApiKey::FETCH.request(version).ok()?, version, &frame[at..], |event, bytes| {
             if let (fetch_request::RACK_ID, Kind::Text { prefix, .. }) = (event.field.id, event.kind) {
@@ -55,7 +55,7 @@ impl Session {
         if std::mem::take(&mut table.has_changed) {
             self.reads.end_fetch_sessions();
         }
-        let Some((place, meter)) = rack.filter(|_| is_on).zip(self.client.meter.as_ref()) else {
+        let Some((place, meter)) = rack.filter(|_| is_on).zip(self.metering.meter.as_ref()) else {
             return Ok(());
         };
         let chosen =

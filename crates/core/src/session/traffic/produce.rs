@@ -98,7 +98,7 @@ impl Session {
 
     /// A streamed request is complete. Its latency starts now, so that a slow client opens no breaker.
     pub(crate) fn note_received(&mut self, id: ExchangeId, now: Now) {
-        let sent = self.client.meter.iter_mut().flat_map(|meter| &mut meter.state.sent);
+        let sent = self.metering.meter.iter_mut().flat_map(|meter| &mut meter.state.sent);
         sent.filter(|sent| sent.request == id).for_each(|sent| sent.at = now);
     }
 

@@ -47,7 +47,7 @@ impl Session {
     pub(crate) fn serve_quotas(&mut self, request: &mut Request<'_, Whole>) -> Verdict {
         let is_kept =
             self.meter().is_some_and(|(scope, _)| scope.binding.rules.config.overrides_file.is_some());
-        let is_forwarded = self.client.authentication.credentials.is_some();
+        let is_forwarded = self.access.is_forwarded();
         let Some(identity) = self.identity().filter(|_| is_kept && !is_forwarded) else { return Ok(()) };
         let is_admin = self
             .virtual_cluster
@@ -74,7 +74,7 @@ impl Session {
 
     /// Notes for both logs that the client has changed a limit.
     fn note_quota(&self, before: &Limit, after: &Limit) {
-        let (principal, host) = (label(self.principal().as_bytes()), self.client.authentication.host());
+        let (principal, host) = (label(self.principal().as_bytes()), self.access.host());
         let (before, after) = (before.command(), after.command());
         let notice = format!("{principal} has changed a limit with AlterClientQuotas: {after}");
         self.metrics.traffic.notice(notice);
