@@ -487,7 +487,7 @@ pub const FLEET_BATCHES: usize = 6;
 pub const FLEET_BUDGETS: usize = 100;
 /// Bytes of one instance's answer to a usage query: some 15,000 rows, which pass etcd within a second.
 pub const FLEET_USAGE: usize = 1 << 20;
-/// Commands of one instance that wait for the leader.
+/// Commands of one instance that wait for the leader, and again usage queries that wait for all instances.
 pub const FLEET_COMMANDS: usize = 32;
 /// How long a command waits for the leader: longer than an election, shorter than [`ADMIN_TIMEOUT`].
 pub const FLEET_COMMAND_WAIT: Duration = Duration::from_secs(7);

@@ -1,17 +1,15 @@
 //! What the reconcile loop keeps as a member of a fleet. `fleet/` has what it does with it.
 
-use super::chain::Chain;
+use super::{chain::Chain, relay::Relay};
 use crate::{
-    handle::{CommandError, Decision, Handle, Request, UsageAnswers},
+    handle::{Handle, Request},
     jobs::migration::Migrations,
     state::{Journals, Link, State},
 };
 use pointsman_core::{
     Now,
     config::{Config, FleetConfig},
-    fleet::{
-        Addressee, Answer, DifferingPart, Digests, Forwarded, Inbox, Lease, Member, Permit, Progress, Relayed,
-    },
+    fleet::{Addressee, Answer, DifferingPart, Digests, Inbox, Lease, Member, Permit, Progress},
     observe::status::{FleetStatus, InstanceStatus},
     snapshot::Snapshot,
     traffic::fleet::{SharedRules, Update},
@@ -50,6 +48,7 @@ pub(super) struct Fleet {
     pub(super) wake_at: Now,
     /// By the index of the chain.
     pub(super) chains: Vec<ChainNotes>,
+    pub(super) relay: Relay,
     pub(super) commands: Commands,
     pub(super) roll_calls: RollCalls,
     pub(super) traffic: TrafficNotes,
@@ -106,21 +105,12 @@ pub(super) struct ChainNotes {
     pub(super) witnesses: Option<((u64, bool), DropGuard)>,
 }
 
-/// Commands by their ids.
+/// The commands that this instance has carried out as the leader, by id.
 #[derive(Default)]
 pub(super) struct Commands {
-    /// Those that were given to this instance.
-    pub(super) waiting: BTreeMap<Arc<str>, Waiting>,
-    /// Those that it has carried out as the leader. An answer is sent when its generation is stored.
+    /// An answer is sent when its generation is stored.
     pub(super) answers: BTreeMap<Arc<str>, (u64, Answer)>,
     pub(super) inbox: Inbox,
-}
-
-pub(super) struct Waiting {
-    /// The report gives it the election of `relayed`.
-    pub(super) command: Forwarded,
-    pub(super) relayed: Relayed,
-    pub(super) reply: oneshot::Sender<Result<Decision, CommandError>>,
 }
 
 /// Which instances answer, for dry runs.
@@ -152,19 +142,7 @@ pub(super) struct TrafficNotes {
     pub(super) samples_at: Now,
     /// The usage queries of other instances: id, parameters and Unix time.
     pub(super) asked: Vec<(Arc<str>, Box<str>, u64)>,
-    /// Those of this instance, by id.
-    pub(super) queries: BTreeMap<Arc<str>, UsageQuery>,
 }
-
-pub(super) struct UsageQuery {
-    /// By instance.
-    pub(super) answers: BTreeMap<Arc<str>, Parts>,
-    pub(super) until: Now,
-    pub(super) reply: oneshot::Sender<UsageAnswers>,
-}
-
-/// The number of parts of a text, and those that have come.
-type Parts = (usize, BTreeMap<usize, Box<str>>);
 
 /// What only operators need.
 #[derive(Default)]

@@ -29,6 +29,7 @@ mod one_log;
 mod passthrough;
 mod publish;
 mod reconciler;
+mod relay;
 mod reroutes;
 mod run;
 mod settling;

@@ -20,7 +20,7 @@ pub struct Addressee {
     pub is_self: bool,
 }
 
-/// A command that waits for the leader's answer.
+/// A command that waits for the leader's answer, or a question that waits for those of all instances.
 #[derive(Debug)]
 pub struct Relayed {
     election: Option<u64>,
@@ -42,6 +42,11 @@ impl Relayed {
         self.election
     }
 
+    /// Whether its time is over. Only that ends a question to all instances.
+    pub fn is_overdue(&self, now: Now) -> bool {
+        now >= self.until
+    }
+
     /// Goes on waiting for an answer, and addresses the command to the first leader that is known.
     ///
     /// # Errors
@@ -49,8 +54,8 @@ impl Relayed {
     pub fn wait(&mut self, leader: Addressee, now: Now) -> Result<(), Refusal> {
         self.election = self.election.or(leader.election.filter(|_| leader.is_recent));
         match self.election {
-            Some(_) if self.election != leader.election || now >= self.until => Err(Refusal::NoAnswer),
-            None if now >= self.until => Err(Refusal::NoLeader),
+            Some(_) if self.election != leader.election || self.is_overdue(now) => Err(Refusal::NoAnswer),
+            None if self.is_overdue(now) => Err(Refusal::NoLeader),
             _ => Ok(()),
         }
     }

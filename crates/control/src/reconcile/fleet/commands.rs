@@ -1,9 +1,6 @@
 //! Commands in a fleet: switches and orders for migrations, on their [way to the leader](pointsman_core::fleet::Relayed). Its own go the same way.
 
-use super::super::{
-    membership::{Commands, Waiting},
-    reconciler::Reconciler,
-};
+use super::super::{membership::Commands, reconciler::Reconciler, relay::Question};
 use crate::{
     handle::{CommandError, Decision, Order},
     jobs::migration::Peers,
@@ -11,11 +8,9 @@ use crate::{
 };
 use pointsman_core::{
     failover::{Command, Refusal},
-    fleet::{Answer, Forwarded, Outcome, Relayed},
-    limits::FLEET_COMMANDS,
+    fleet::{Answer, Forwarded, Outcome},
 };
 use tokio::sync::oneshot;
-use uuid::Uuid;
 
 impl Reconciler {
     /// Passes a command on to the leader.
@@ -30,35 +25,14 @@ impl Reconciler {
             Err(error) => return drop(reply.send(Err(error))),
         };
         let Some(fleet) = &mut self.fleet else { return };
-        if fleet.is_cut_off() || fleet.commands.waiting.len() >= FLEET_COMMANDS {
-            return drop(reply.send(Err(CommandError::Refused(Refusal::NoLeader))));
-        }
-        let command = Forwarded { election: 0, chain, command, reason, caller };
-        let relayed = Relayed::new(self.around.clock.now());
-        fleet.commands.waiting.insert(Uuid::new_v4().to_string().into(), Waiting { command, relayed, reply });
+        let question = Question::Command(Forwarded { election: 0, chain, command, reason, caller }, reply);
+        fleet.relay.ask(question, !fleet.is_cut_off(), self.around.clock.now());
     }
 
-    /// Addresses new commands to the leader, and answers those that it has answered or never will.
-    pub(super) fn answer_commands(&mut self) {
+    pub(super) fn advance_relay(&mut self) {
         let Some(fleet) = &mut self.fleet else { return };
-        let (view, leader, now) = (fleet.member.view(), fleet.addressee(), self.around.clock.now());
-        for (id, mut waiting) in std::mem::take(&mut fleet.commands.waiting) {
-            let answer = view.instances.values().find_map(|report| report.answers.get(&id)).cloned();
-            let Some(answer) = answer.or_else(|| waiting.relayed.wait(leader, now).err().map(Err)) else {
-                fleet.commands.waiting.insert(id, waiting);
-                continue;
-            };
-            let chain = waiting.command.chain.split_once('/').map(|(_, name)| name.into());
-            let decision = |Outcome { generation, from, to }| Decision {
-                generation,
-                chain,
-                from,
-                to,
-                warnings: Vec::new(),
-                preview: None,
-            };
-            drop(waiting.reply.send(answer.map(decision).map_err(CommandError::Refused)));
-        }
+        let leader = fleet.addressee();
+        fleet.relay.advance(fleet.member.view(), leader, self.around.clock.now());
     }
 
     /// As the leader: carries out the commands that have no answer yet.
@@ -66,7 +40,7 @@ impl Reconciler {
         let Some(fleet) = &mut self.fleet else { return };
         let leader = fleet.addressee();
         let all = || fleet.member.view().instances.values().flat_map(|report| &report.commands);
-        let Commands { answers, inbox, .. } = &mut fleet.commands;
+        let Commands { answers, inbox } = &mut fleet.commands;
         answers.retain(|id, _| all().any(|(asked, _)| asked == id));
         let new = all().filter(|(id, command)| inbox.take(id, command.election, leader));
         for (id, command) in new.map(|(id, command)| (id.clone(), command.clone())).collect::<Vec<_>>() {

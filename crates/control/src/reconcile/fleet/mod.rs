@@ -20,6 +20,7 @@ use super::{
     events::Event,
     membership::{Commands, Figures, Fleet, MigrationNotes, RollCalls, TrafficNotes},
     reconciler::Reconciler,
+    relay::Relay,
 };
 use crate::{
     clock::Clock,
@@ -29,7 +30,7 @@ use pointsman_core::{
     Now,
     config::{FleetConfig, OnStateLoss},
     failover::Input,
-    fleet::{ChainReport, Digests, Forwarded, Lease, Member, Permit, Report, Vote, facts::Fact},
+    fleet::{ChainReport, Digests, Lease, Member, Permit, Report, Vote, facts::Fact},
 };
 use std::{sync::Arc, time::Duration};
 
@@ -71,6 +72,7 @@ impl Reconciler {
             retry_at: Now::ZERO,
             wake_at: Now::ZERO,
             chains: Vec::new(),
+            relay: Relay::default(),
             commands: Commands::default(),
             roll_calls: RollCalls::default(),
             traffic: TrafficNotes::default(),
@@ -206,7 +208,7 @@ impl Reconciler {
             self.propose();
         }
         (0..self.chains.len()).for_each(|at| self.update_witnesses(at));
-        self.answer_commands();
+        self.advance_relay();
         self.end_roll_calls();
         self.learn_topics();
         self.exchange_traffic();
@@ -328,11 +330,11 @@ impl Reconciler {
                 )
             },
         );
-        let Commands { waiting, answers, .. } = &fleet.commands;
-        let addressed = waiting.iter().filter_map(|(id, waiting)| {
-            Some((id.clone(), Forwarded { election: waiting.relayed.election()?, ..waiting.command.clone() }))
-        });
-        let stored = answers.iter().filter(|(_, (generation, _))| *generation <= fleet.state.generation);
+        let stored = fleet
+            .commands
+            .answers
+            .iter()
+            .filter(|(_, (generation, _))| *generation <= fleet.state.generation);
         let report = Report {
             version: env!("CARGO_PKG_VERSION").into(),
             digests: fleet.digests.clone(),
@@ -341,7 +343,7 @@ impl Reconciler {
             connections: fleet.figures.connections,
             clusters: self.clusters.iter().map(|c| (c.config.name.clone(), vote(c))).collect(),
             chains: chains.collect(),
-            commands: addressed.collect(),
+            commands: fleet.relay.commands().collect(),
             answers: stored.map(|(id, (_, answer))| (id.clone(), answer.clone())).collect(),
             serves_without_etcd: fleet.config.on_state_loss == OnStateLoss::Serve,
             passed_barrier: self.migration.agreed(),

@@ -2,15 +2,17 @@
 //!
 //! Usage stays in the files of the instance that has counted it. Only the sums of a query pass through etcd.
 
-use super::super::{membership::UsageQuery, reconciler::Reconciler};
+use super::super::{
+    reconciler::Reconciler,
+    relay::{Parts, Question},
+};
 use crate::{clock::Clock, handle::UsageAnswers, traffic::query};
 use pointsman_core::{
     fleet::{Lease, facts::Fact},
-    limits::{FLEET_BATCH, FLEET_COMMAND_WAIT},
+    limits::FLEET_BATCH,
 };
-use std::{collections::BTreeMap, sync::Arc, time::Duration};
+use std::{sync::Arc, time::Duration};
 use tokio::sync::oneshot;
-use uuid::Uuid;
 
 /// Least time between two reports of what clients have used.
 const SAMPLES: Duration = Duration::from_millis(200);
@@ -26,12 +28,8 @@ impl Reconciler {
                 fleet.traffic.received.push((chain.clone(), *update));
             }
             Fact::UsageAsked(id, parameters, now_ms) => fleet.traffic.asked.push((id, parameters, now_ms)),
-            Fact::UsageAnswered(id, instance, (index, count), text) => {
-                let query = fleet.traffic.queries.get_mut(&id);
-                if let Some((expected, parts)) = query.and_then(|query| query.answers.get_mut(&instance)) {
-                    *expected = count;
-                    parts.insert(index, text);
-                }
+            Fact::UsageAnswered(id, instance, place, text) => {
+                fleet.relay.add_part(&id, &instance, place, text);
             }
             _ => {}
         }
@@ -39,7 +37,6 @@ impl Reconciler {
 
     pub(super) fn exchange_traffic(&mut self) {
         self.answer_usage();
-        self.end_usage_queries();
         let Some(fleet) = &mut self.fleet else { return };
         let (notes, now) = (&mut fleet.traffic, self.around.clock.now());
         let is_due = now >= notes.samples_at;
@@ -72,16 +69,14 @@ impl Reconciler {
         reply: oneshot::Sender<UsageAnswers>,
     ) {
         let Some(fleet) = &mut self.fleet else { return drop(reply.send(UsageAnswers::new())) };
-        let (id, mut until): (Arc<str>, _) = (Uuid::new_v4().to_string().into(), self.around.clock.now());
-        if let Some(journal) =
-            fleet.journals.values().next().filter(|_| !fleet.is_cut_off() && parameters.len() <= PART)
-        {
-            journal.note(Fact::UsageAsked(id.clone(), parameters, now_ms));
-            until += FLEET_COMMAND_WAIT;
-        }
         let others = fleet.member.view().instances.keys().filter(|name| *name != fleet.member.name());
-        let answers = others.map(|name| (name.clone(), (1, BTreeMap::new()))).collect();
-        fleet.traffic.queries.insert(id, UsageQuery { answers, until, reply });
+        let question = Question::Usage(others.map(|name| (name.clone(), Parts::default())).collect(), reply);
+        let journal =
+            fleet.journals.values().next().filter(|_| !fleet.is_cut_off() && parameters.len() <= PART);
+        let id = fleet.relay.ask(question, journal.is_some(), self.around.clock.now());
+        if let Some((journal, id)) = journal.zip(id) {
+            journal.note(Fact::UsageAsked(id, parameters, now_ms));
+        }
     }
 
     fn answer_usage(&mut self) {
@@ -96,20 +91,6 @@ impl Reconciler {
                     journal.note(Fact::UsageAnswered(id.clone(), name.clone(), place, part.iter().collect()));
                 }
             });
-        }
-    }
-
-    fn end_usage_queries(&mut self) {
-        let Some(fleet) = &mut self.fleet else { return };
-        let now = self.around.clock.now();
-        let has_ended = |query: &UsageQuery| {
-            now >= query.until || query.answers.values().all(|(count, parts)| parts.len() == *count)
-        };
-        for (_, query) in fleet.traffic.queries.extract_if(.., |_, query| has_ended(query)) {
-            let answers = query.answers.into_iter().map(|(name, (count, parts))| {
-                (name, (parts.len() == count).then(|| parts.into_values().collect()))
-            });
-            drop(query.reply.send(answers.collect()));
         }
     }
 }
