@@ -1,7 +1,7 @@
 //! A topic with a log in each of two zones. A client's zone is its address on loopback.
 
 use super::{
-    Raw, cluster, first, produce,
+    Raw, cluster, direct, first, produce,
     support::{BINARY, Proxy, ground::LIMIT},
     written,
 };
@@ -36,7 +36,12 @@ struct Stage {
 
 impl Stage {
     async fn start() -> Self {
-        let (eu, us) = (cluster("eu1", &[TOPIC]).await, cluster("us1", &[TOPIC]).await);
+        Self::start_with(MAIN, TOPIC).await
+    }
+
+    /// `topic`: its name on the clusters.
+    async fn start_with(main: &str, topic: &str) -> Self {
+        let (eu, us) = (cluster("eu1", &[topic]).await, cluster("us1", &[topic]).await);
         let ports = free_ports(1).expect("a port");
         let listen = ports[0];
         let servers = |name: &str, cluster: &Cluster| {
@@ -47,14 +52,14 @@ impl Stage {
         let text = |admin: u16| {
             format!(
                 "admin: {{ listen: 127.0.0.1:{admin} }}\nclusters:\n{clusters}virtual_clusters:\n  main:\n    \
-                 listen: 127.0.0.1:{listen}\n{MAIN}"
+                 listen: 127.0.0.1:{listen}\n{main}"
             )
         };
         let proxy = block_in_place(|| Proxy::start_on(ports, text));
         proxy.until(|| {
             let status = proxy.status();
             let main = &status["virtual_clusters"][0];
-            let serves = main["active"] == "eu1" && main["further_chains"][0]["active"] == "us1";
+            let serves = main["active"].is_string() && main["further_chains"][0]["active"].is_string();
             let knows_topics = (0..2_usize).all(|at| status["clusters"][at]["topics"].as_u64() > Some(0));
             if serves && knows_topics { Ok(()) } else { Err(format!("{status:#}")) }
         });
@@ -177,4 +182,20 @@ async fn a_reload_changes_the_host_of_a_zone_but_gives_no_client_other_logs() {
     let adopted =
         async { while first(&office.call(3, 12, all()).await, "Brokers").str("Host") != "second.invalid" {} };
     timeout(LIMIT, adopted).await.expect("the open connection gets the new host");
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn as_renames_topics_and_groups_on_the_chain_of_each_zone() {
+    let main = MAIN.replace("topics: clicks", "topics: '*', as: 'web.*'");
+    let stage = Stage::start_with(&main, "web.clicks").await;
+
+    for (host, zone, cluster) in [(EU, "eu", &stage.eu), (US, "us", &stage.us)] {
+        let values = produce(stage.client(host, "writer"), TOPIC, zone).await;
+        let mut member = stage.member(host, "near", &format!("{zone}.billing"));
+        super::read(&mut member, values).await;
+        member.close(LIMIT).await.expect("it commits");
+
+        let lag = direct(cluster).lag(&format!("web.{zone}.billing"), "web.clicks").await.expect("offsets");
+        assert_eq!(Vec::from_iter(lag.values().map(|of| (of.committed, of.end))), [(Some(5), 5); 2]);
+    }
 }

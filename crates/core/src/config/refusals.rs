@@ -162,11 +162,6 @@ table! {
         why: "each of them sets the whole host name of a slot",
         remedy: "keep one, and let DNS lead its names to the right instances",
     }
-    ZONE_CHAINS_WITH_AS: NotYet {
-        what: "`as` on a route with `chains`",
-        why: "the chains of zones are not renamed",
-        remedy: "remove `as`",
-    }
 }
 
 #[cfg(test)]

@@ -39,15 +39,14 @@ pub(super) fn renamed(cluster: &ClusterConfig, name: &Arc<str>) -> ClusterConfig
     renamed
 }
 
-/// The clusters of a route, renamed if it has `as`.
+/// What renames the clusters of a route, if it has `as`.
 pub(super) fn read_as(
     route: &Table<'_>,
     topics: &[TopicPattern],
-    clusters: Vec<Arc<str>>,
     problems: &mut Problems,
-) -> Vec<Arc<str>> {
-    let Some(field) = route.get("as") else { return clusters };
-    match read_suffix(field, topics, problems) {
+) -> impl Fn(&[Arc<str>]) -> Vec<Arc<str>> + use<> {
+    let suffix = route.get("as").map_or(Some(String::new()), |field| read_suffix(field, topics, problems));
+    move |clusters| match &suffix {
         Some(suffix) => clusters.iter().map(|name| format!("{name}{suffix}").into()).collect(),
         // A faulty route must not count as a use without a prefix.
         None => Vec::new(),

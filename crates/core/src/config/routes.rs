@@ -190,8 +190,9 @@ fn read_route(
 ) -> Option<RouteConfig> {
     let table = field.table(&ROUTE, "a mapping with `topics` and `chain`", ROUTES, problems)?;
     let topics = table.require("topics", TOPICS, problems).map(|field| read_topics(field, problems));
+    let rename = read_as(&table, topics.as_deref().unwrap_or_default(), problems);
     if table.get("chains").is_some() {
-        let zones = zoned::read_zone_chains(&table, known, zones, chains, problems);
+        let zones = zoned::read_zone_chains(&table, rename, known, zones, chains, problems);
         let chain = zones.first()?.1.clone();
         return Some(RouteConfig {
             topics: topics?,
@@ -201,8 +202,7 @@ fn read_route(
             zones,
         });
     }
-    let clusters = read_chain(table.require("chain", CHAIN, problems), known, problems);
-    let clusters = read_as(&table, topics.as_deref().unwrap_or_default(), clusters, problems);
+    let clusters = rename(&read_chain(table.require("chain", CHAIN, problems), known, problems));
     let name = table.get("name").and_then(|field| Some((field, read_name(field, problems)?)));
     let [groups, transactions] = ["groups", "transactions"].map(|key| read_ids(&table, key, problems));
     if clusters.is_empty() {

@@ -6,7 +6,6 @@ use crate::{
         VirtualClusterConfig,
         error::{Problems, closest},
         read::{Field, Table, cut, words},
-        refusals,
     },
     routes::{ChainIndex, Routes, TopicPattern, Zoned},
 };
@@ -85,6 +84,7 @@ impl VirtualClusterConfig {
 /// The chains of a route with `chains`. `known` and `zones`: the names of clusters and zones. New chains are added to `chains`.
 pub(super) fn read_zone_chains(
     route: &Table<'_>,
+    rename: impl Fn(&[Arc<str>]) -> Vec<Arc<str>>,
     known: &[&str],
     zones: &[&str],
     chains: &mut Vec<ChainConfig>,
@@ -95,9 +95,6 @@ pub(super) fn read_zone_chains(
             problems.add(field.key, &field.path, format!("`{key}` cannot be combined with `chains`"), remedy);
         }
     }
-    if let Some(field) = route.get("as") {
-        field.refuse(&refusals::ZONE_CHAINS_WITH_AS, problems);
-    }
     let table =
         route.get("chains").and_then(|field| field.mapping("a chain for each zone", CHAINS, problems));
     let Some(table) = table else { return Vec::new() };
@@ -107,7 +104,7 @@ pub(super) fn read_zone_chains(
     let mut read: Vec<(Arc<str>, ChainConfig)> = Vec::new();
     for (zone, field) in table.entries() {
         check_name(zone, field, zones, problems);
-        let clusters = read_chain(Some(field), known, problems);
+        let clusters = rename(&read_chain(Some(field), known, problems));
         if !clusters.is_empty() {
             check_apart(&clusters, field, &read, problems);
             read.push((zone.into(), share_chain(clusters, None, field, chains, problems)));
