@@ -6,6 +6,8 @@ use bytes::Bytes;
 use pointsman_sandbox::{Cluster, ClusterSpec};
 use pointsman_testkit::{
     clients::{ClientKind, Driver, DriverSpec, Event, Mode, Program, install},
+    etcd::etcd_or_skip,
+    fleet,
     kafka::free_ports,
     process::wait_for,
     skip::kafka_or_skip,
@@ -47,6 +49,11 @@ const CERTIFIED: usize = 3;
 
 impl Stage {
     async fn start() -> Self {
+        Self::start_with(|text| text).await
+    }
+
+    /// `edit` changes the configuration.
+    async fn start_with(edit: impl Fn(String) -> String) -> Self {
         let (files, cluster) =
             (Scratch::new(), Cluster::start(ClusterSpec::new("p", 1)).await.expect("a cluster"));
         cluster.create_topic("orders", 6, 1, &[]).expect("a topic");
@@ -69,7 +76,7 @@ impl Stage {
                 ports[NAMES], ports[PLAIN], ports[THROUGH], ports[CERTIFIED]
             )
         };
-        let proxy = block_in_place(|| Proxy::start_on(ports.clone(), text));
+        let proxy = block_in_place(|| Proxy::start_on(ports.clone(), |admin| edit(text(admin))));
         block_in_place(|| proxy.wait_active("p", LIMIT));
         Self { proxy, _cluster: cluster, files }
     }
@@ -306,4 +313,33 @@ async fn a_java_client_finds_every_slot_by_its_name() {
         let events = driver.finish(LIMIT);
         assert!(!events.iter().any(|e| matches!(e, Event::Err { .. })), "{events:?}");
     });
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs etcd"]
+async fn server_names_combine_with_the_hosts_of_zones_and_instances() {
+    let test = "server_names_combine_with_the_hosts_of_zones_and_instances";
+    let Some(etcd) = block_in_place(|| etcd_or_skip(test)).map(|etcd| [etcd]) else { return };
+    let state = fleet::state(&etcd, fleet::host(0), "advertise: 'b{slot}-one.kafka.test'");
+    let zones =
+        "slots: 3, zones: { far: { networks: [192.0.2.0/24], advertise: 'b{slot}-far.kafka.test' } },";
+    let edit = |text: String| {
+        format!("state: {state}\n{}", text.replace("slots: 3,", zones).replace("mode: passthrough,", ""))
+    };
+    let stage = Stage::start_with(edit).await;
+    let slots = |of| {
+        Vec::from_iter((0..3).map(|slot| format!("b{slot}-{of}.kafka.test:{}", stage.proxy.ports[NAMES])))
+    };
+
+    for host in ["kafka.test", "b1.kafka.test", "b2-one.kafka.test", "b2-far.kafka.test"] {
+        for (header, of) in [(&b""[..], "one"), (FAR, "far")] {
+            stage.proxy.until(|| match stage.ask_named(host, header) {
+                Ok(found) if found == slots(of) => Ok(()),
+                other => Err(format!("{host}: {other:?}")),
+            });
+        }
+    }
+    for host in ["b3-one.kafka.test", "b3-far.kafka.test", "b0-two.kafka.test"] {
+        stage.ask_named(host, b"").expect_err(host);
+    }
 }

@@ -298,15 +298,10 @@ impl Acceptor {
         self.shared.metrics.audit.failed_logins.note(refused);
     }
 
-    /// The slot with this server name. `Some(None)`: the bootstrap name, which stands for all slots. `None`: no slot
+    /// The slot with this server name. `Some(None)`: a name that stands for all slots. `None`: no slot
     /// has this name. A client without a server name may use any slot too, because every slot serves every partition.
     fn slot_named(&self, names: &SniNames, name: &str) -> Option<Option<usize>> {
-        if *names.bootstrap == *name {
-            return Some(None);
-        }
-        let snapshot = self.snapshots.borrow();
-        let slots = &snapshot.virtual_cluster(&self.shared.name)?.slots;
-        slots.iter().position(|slot| *slot.host == *name).map(Some)
+        self.snapshots.borrow().virtual_cluster(&self.shared.name)?.slot_named(names, name)
     }
 
     fn connection(&self, stream: Transport, client: &mut Client, worker: WorkerSlot) -> Option<Connection> {

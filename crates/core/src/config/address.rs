@@ -67,8 +67,8 @@ fn valid_port(text: &str) -> Option<u16> {
 /// Where the number of a slot stands in its name.
 pub(super) const SLOT: &str = "{slot}";
 
-/// The name of a slot, by a name with [`SLOT`] in it; without, all have the same.
-pub(super) fn name_of_slot(pattern: &str, slot: usize) -> String {
+/// The name of a slot, by a name with `{slot}` in it; without, all have the same.
+pub fn name_of_slot(pattern: &str, slot: usize) -> String {
     pattern.replace(SLOT, &slot.to_string())
 }
 

@@ -2,10 +2,14 @@
 
 use super::{
     Address, Positions, Scope, VirtualClusterConfig,
+    address::{SLOT, name_of_slot, valid_host},
     error::Problems,
     read::{Field, Keys},
 };
-use crate::config::refusals::{self, Refusal};
+use crate::{
+    config::refusals::{self, Refusal},
+    limits::MAX_SLOTS,
+};
 use std::{net::IpAddr, sync::Arc};
 
 const FLEET: Keys = Keys { known: &["instance", "advertise", "decide", "on_state_loss"], later: &[] };
@@ -17,7 +21,7 @@ const MAX_NAME: usize = 253;
 pub struct FleetConfig {
     /// The name of this instance; `None`: the host name and the port of the admin API.
     pub instance: Option<Arc<str>>,
-    /// The host under which clients reach this very instance. Slots are dealt to the instances that have one.
+    /// The host under which clients reach this very instance, perhaps with `{slot}`. Slots are dealt to the instances that have one.
     pub advertise: Option<Arc<str>>,
     /// Whose probes count.
     pub decide: Decide,
@@ -47,6 +51,15 @@ pub enum OnStateLoss {
     Serve,
     /// It closes client connections.
     Fence,
+}
+
+impl FleetConfig {
+    /// Lets listeners with server names accept those of this instance.
+    pub(super) fn add_server_names(&self, virtual_clusters: &mut [VirtualClusterConfig]) {
+        for names in virtual_clusters.iter_mut().filter_map(|of| of.security.tls.as_mut()?.names.as_mut()) {
+            names.instance.clone_from(&self.advertise);
+        }
+    }
 }
 
 impl std::fmt::Display for FleetConfig {
@@ -121,12 +134,7 @@ fn read_host(
     problems: &mut Problems,
 ) -> Option<Arc<str>> {
     for of in virtual_clusters {
-        let has_names = of.security.tls.as_ref().is_some_and(|tls| tls.names.is_some());
-        let has_zone_hosts = of.traffic.zones.0.iter().any(|zone| zone.advertise.is_some());
-        let rows = [
-            (of.mode.passthrough().is_some(), &refusals::PASSTHROUGH),
-            (has_names || has_zone_hosts, &refusals::HOSTS_OF_SLOTS),
-        ];
+        let rows = [(of.mode.passthrough().is_some(), &refusals::PASSTHROUGH)];
         refuse_first(field, of, &rows, problems);
     }
     let (expected, remedy) =
@@ -134,6 +142,10 @@ fn read_host(
     let text = field.text(expected, remedy, problems)?;
     let host = match text.parse::<IpAddr>() {
         Ok(ip) => (!ip.is_unspecified()).then(|| text.into()),
+        // The name of the last slot is the longest.
+        Err(_) if text.contains(SLOT) => {
+            valid_host(&name_of_slot(text, usize::from(MAX_SLOTS - 1))).map(|_| text.into())
+        }
         Err(_) => format!("{text}:1").parse().ok().map(|address: Address| address.host),
     };
     if host.is_none() {

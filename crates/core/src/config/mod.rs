@@ -36,7 +36,7 @@ mod words;
 pub mod yaml;
 mod zones;
 
-pub use address::AddressError;
+pub use address::{AddressError, name_of_slot};
 pub use env::Lookup;
 pub use error::{ConfigError, ConfigErrors};
 pub use fleet::{Decide, FleetConfig, OnStateLoss};

@@ -95,7 +95,11 @@ fn read_root(root: &Table<'_>, own: &Path, problems: &mut Problems) -> Config {
     let clusters = with_renamed(clusters, &virtual_clusters);
     let state = read_state(root, own, &virtual_clusters, problems);
     check_overlaps(&listeners, problems);
-    Config { admin, metrics, state, log, limits, clusters, virtual_clusters }
+    let mut config = Config { admin, metrics, state, log, limits, clusters, virtual_clusters };
+    if let Some(fleet) = config.fleet().cloned() {
+        fleet.add_server_names(&mut config.virtual_clusters);
+    }
+    config
 }
 
 fn read_log(root: &Table<'_>, problems: &mut Problems) -> LogConfig {

@@ -80,6 +80,8 @@ pub struct SniNames {
     pub bootstrap: Arc<str>,
     /// The advertised port; `None`: the one that is listened on. Behind passthrough the brokers advertise it.
     pub port: Option<u16>,
+    /// `state.fleet.advertise`: the name of the slots that are dealt to this instance.
+    pub instance: Option<Arc<str>>,
 }
 
 impl SniNames {
@@ -221,7 +223,11 @@ pub(super) fn read_sni(
         return None;
     }
     let (bind, port) = address?;
-    Some((bind, port, SniNames { host: host.into(), bootstrap: bootstrap.into(), port: advertised }))
+    Some((
+        bind,
+        port,
+        SniNames { host: host.into(), bootstrap: bootstrap.into(), port: advertised, instance: None },
+    ))
 }
 
 /// The port that clients connect to, where something before Pointsman has another one.

@@ -157,11 +157,6 @@ table! {
         why: "the consumer could ask an instance or read a log that the reset does not cover, and skip records",
         remedy: "stop the consumer, and set its position in the application",
     }
-    HOSTS_OF_SLOTS: NotYet {
-        what: "more than one of `listen.sni`, a zone's `advertise` and `state.fleet.advertise`",
-        why: "each of them sets the whole host name of a slot",
-        remedy: "keep one, and let DNS lead its names to the right instances",
-    }
 }
 
 #[cfg(test)]

@@ -321,6 +321,7 @@ virtual_clusters:
         host: "b{slot}.kafka.example.com".into(),
         bootstrap: "kafka.example.com".into(),
         port: None,
+        instance: None,
     };
     let expected = Passthrough {
         sni: Some(sni),

@@ -153,13 +153,7 @@ fn read_virtual_cluster(
     }
     let max_connections = table.get("max_connections").and_then(|f| f.integer(1..=u32::MAX, problems));
     let security = read_security_of_mode(&table, &mode, listen.as_ref(), base_dir, problems);
-    check_zones(
-        &table,
-        &traffic.zones,
-        &routes,
-        listen.as_ref().is_some_and(|l| l.names.is_some()),
-        problems,
-    );
+    check_zones(&table, &traffic.zones, &routes, problems);
     let nowhere = || Listen { bind: Ipv4Addr::UNSPECIFIED.into(), ports: (0, 0), names: None };
     let listen = listen.unwrap_or_else(nowhere);
     Some(VirtualClusterConfig {

@@ -116,19 +116,21 @@ impl VirtualClusterConfig {
 
     /// By zone, what its clients connect to; `None`: the zone has no `advertise`.
     pub fn zone_addresses(&self) -> Vec<Option<Arc<[Address]>>> {
-        let on_host = |pattern: &str| -> Arc<[Address]> {
-            let address = |(slot, address): (usize, &Address)| Address {
-                host: name_of_slot(pattern, slot).into(),
-                port: address.port,
-            };
-            self.slot_addresses().iter().enumerate().map(address).collect()
+        self.traffic.zones.0.iter().map(|zone| Some(self.slots_on(zone.advertise.as_deref()?))).collect()
+    }
+
+    fn slots_on(&self, pattern: &str) -> Arc<[Address]> {
+        let address = |(slot, address): (usize, &Address)| Address {
+            host: name_of_slot(pattern, slot).into(),
+            port: address.port,
         };
-        self.traffic.zones.0.iter().map(|zone| zone.advertise.as_deref().map(on_host)).collect()
+        self.slot_addresses().iter().enumerate().map(address).collect()
     }
 
     /// Every list of slots that some client gets.
     pub fn all_slot_addresses(&self) -> Vec<Arc<[Address]>> {
-        std::iter::once(self.slot_addresses()).chain(self.zone_addresses().into_iter().flatten()).collect()
+        let dealt = self.server_names().and_then(|names| Some(self.slots_on(names.instance.as_deref()?)));
+        [Some(self.slot_addresses()), dealt].into_iter().chain(self.zone_addresses()).flatten().collect()
     }
 }
 

@@ -10,7 +10,6 @@ use super::{
     yaml::Value,
 };
 use crate::{
-    config::refusals::HOSTS_OF_SLOTS,
     limits::MAX_SLOTS,
     routes::zones::{Zone, Zones},
 };
@@ -65,20 +64,11 @@ pub(super) fn read_host(field: &Field<'_>, slots: u16, problems: &mut Problems) 
     host.into()
 }
 
-/// Refuses what the other keys of the virtual cluster rule out. `has_names`: slots are told apart by their TLS server names.
-pub(super) fn check_zones(
-    table: &Table<'_>,
-    zones: &Zones,
-    routes: &[RouteConfig],
-    has_names: bool,
-    problems: &mut Problems,
-) {
+/// Refuses what the other keys of the virtual cluster rule out.
+pub(super) fn check_zones(table: &Table<'_>, zones: &Zones, routes: &[RouteConfig], problems: &mut Problems) {
     let Some(field) = table.get("zones") else { return };
     for zone in &zones.0 {
         let path = format!("{}.{}", field.path, zone.name);
-        if has_names && zone.advertise.is_some() {
-            problems.add(field.key, &path, HOSTS_OF_SLOTS.problem(), HOSTS_OF_SLOTS.remedy);
-        }
         let has_chain = routes.iter().flat_map(|route| &route.zones).any(|(name, _)| *name == zone.name);
         let has_rules = !zone.groups.is_empty() || !zone.client_ids.is_empty();
         if has_rules && !has_chain {

@@ -22,6 +22,9 @@ pub struct Report {
     pub confirmed: u64,
     /// The host under which it takes slots; `None`: it takes none.
     pub advertise: Option<Arc<str>>,
+    /// That host as configured, perhaps with `{slot}`. Releases without this field would advertise the braces.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub slot_hosts: Option<Arc<str>>,
     /// Its client connections, some seconds ago.
     pub connections: u64,
     /// What its probes say, by cluster.

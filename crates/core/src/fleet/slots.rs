@@ -2,7 +2,7 @@
 //!
 //! Every instance computes the same result from the same hosts. They may differ for a moment, because every instance serves every slot.
 
-use crate::config::Address;
+use crate::config::{Address, name_of_slot};
 use std::{collections::BTreeSet, sync::Arc};
 use uuid::Uuid;
 
@@ -17,7 +17,7 @@ pub fn deal(slots: &[Address], hosts: &BTreeSet<Arc<str>>) -> Arc<[Address]> {
             return address.clone();
         };
         *count += 1;
-        Address { host: Arc::clone(host), port: address.port }
+        Address { host: name_of_slot(host, slot).into(), port: address.port }
     });
     dealt.collect()
 }

@@ -309,6 +309,7 @@ fn what_a_fleet_cannot_do_is_refused_by_name() {
             "virtual cluster main: `mode: passthrough` with",
         ),
         (ETCD, "{ advertise: 'h:1' }", "chain: [a]", "without a port"),
+        (ETCD, "{ advertise: 'b{slot}.h:1' }", "chain: [a]", "without a port"),
         (ETCD, "{ advertise: 0.0.0.0 }", "chain: [a]", "without a port"),
         (ETCD, "{ instance: a/b }", "chain: [a]", "state.fleet.instance"),
         (ETCD, "{ decide: all }", "chain: [a]", "majority or leader"),

@@ -4,7 +4,7 @@
 
 use super::{Branches, VirtualCluster};
 use crate::{
-    config::{Address, VirtualClusterConfig},
+    config::{Address, SniNames, VirtualClusterConfig, name_of_slot},
     routes::{ChainIndex, zones::Zones},
 };
 use std::{
@@ -42,6 +42,19 @@ impl VirtualCluster {
     /// Whether clients see it differently, by their zone.
     pub(crate) fn has_zones(&self) -> bool {
         self.branches.zones.is_some()
+    }
+
+    /// The slot with this TLS server name. `Some(None)`: the name stands for all slots. `None`: it is unknown.
+    ///
+    /// It does not depend on the client's zone or on the present dealing of slots, because a client may have older metadata.
+    pub fn slot_named(&self, names: &SniNames, name: &str) -> Option<Option<usize>> {
+        let zones = self.branches.zones.iter().flat_map(|views| &views.zones.0);
+        let further = zones.filter_map(|zone| zone.advertise.as_ref()).chain(&names.instance);
+        [&names.bootstrap, &names.host].into_iter().chain(further).find_map(|pattern| {
+            let slot =
+                (0..self.slots.len()).find(|slot| name_of_slot(pattern, *slot).eq_ignore_ascii_case(name))?;
+            Some((!pattern.eq_ignore_ascii_case(name)).then_some(slot))
+        })
     }
 
     /// What a client sees. Its address chooses the slots. It also chooses the logs, unless a zone names the client id.

@@ -20,7 +20,12 @@ use tokio::net::TcpListener;
 const PATIENCE: Duration = Duration::from_secs(120);
 
 fn by_name() -> Passthrough {
-    let names = SniNames { host: "b{slot}.kafka.test".into(), bootstrap: "kafka.test".into(), port: None };
+    let names = SniNames {
+        host: "b{slot}.kafka.test".into(),
+        bootstrap: "kafka.test".into(),
+        port: None,
+        instance: None,
+    };
     Passthrough { sni: Some(names), ..Passthrough::default() }
 }
 

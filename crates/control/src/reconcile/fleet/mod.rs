@@ -28,7 +28,7 @@ use crate::{
 };
 use pointsman_core::{
     Now,
-    config::{FleetConfig, OnStateLoss},
+    config::{FleetConfig, OnStateLoss, name_of_slot},
     failover::Input,
     fleet::{ChainReport, Digests, Lease, Member, Permit, Report, Vote, facts::Fact},
 };
@@ -268,7 +268,9 @@ impl Reconciler {
         for of in &mut self.virtual_clusters {
             let serving =
                 fleet.member.view().instances.values().filter(|r| r.chains.contains_key(&of.config.name));
-            let hosts = serving.filter_map(|report| report.advertise.clone()).collect();
+            let hosts = serving
+                .filter_map(|report| report.slot_hosts.as_ref().or(report.advertise.as_ref()).cloned())
+                .collect();
             has_changed |= std::mem::replace(&mut of.hosts, hosts) != of.hosts;
         }
         if has_changed {
@@ -335,11 +337,13 @@ impl Reconciler {
             .answers
             .iter()
             .filter(|(_, (generation, _))| *generation <= fleet.state.generation);
+        let slot_hosts = fleet.config.advertise.clone().filter(|_| !fleet.is_leaving);
         let report = Report {
             version: env!("CARGO_PKG_VERSION").into(),
             digests: fleet.digests.clone(),
             confirmed: fleet.confirmed,
-            advertise: fleet.config.advertise.clone().filter(|_| !fleet.is_leaving),
+            advertise: slot_hosts.as_ref().map(|pattern| name_of_slot(pattern, 0).into()),
+            slot_hosts,
             connections: fleet.figures.connections,
             clusters: self.clusters.iter().map(|c| (c.config.name.clone(), vote(c))).collect(),
             chains: chains.collect(),

@@ -46,7 +46,7 @@ impl Seeded {
     }
 
     fn mode(&mut self) -> Mode {
-        let names = SniNames { host: "b{slot}.k".into(), bootstrap: "k".into(), port: None };
+        let names = SniNames { host: "b{slot}.k".into(), bootstrap: "k".into(), port: None, instance: None };
         let rules = Passthrough {
             sni: self.pick(&[None, Some(names)]),
             scope: self.pick(&[Scope::Cluster, Scope::Broker]),

@@ -45,18 +45,27 @@ fn a_zone_has_its_own_host_and_the_ports_of_the_virtual_cluster() {
 fn the_host_of_a_zone_is_refused_where_slots_cannot_have_it() {
     let zones = "chain: [eu1], zones: { a: { networks: [10.0.0.0/8], advertise: a.example.com } }";
     let plain = file(&format!("listen: 127.0.0.1:9092, {zones}"));
-    let sni = "listen: { sni: 127.0.0.1:9093, host: 'b{slot}.example.com', bootstrap: k.example.com }, \
-               tls: { cert_file: c, key_file: k }";
-    let dealt = "state: { etcd: { endpoints: [http://etcd:2379] }, fleet: { advertise: p1.example.com } }";
     for (text, words) in [
         (plain.replace("a.example.com", "a.example.com:1"), "zones.a.advertise: expected a host name or"),
         (plain.replace("networks", "network"), "did you mean `networks`?"),
         (plain.replace("chain:", "mode: passthrough, chain:"), "main.zones: `mode: passthrough`"),
-        (file(&format!("{sni}, {zones}")), "main.zones.a: more than one of `listen.sni`"),
-        (format!("{plain}{dealt}"), "virtual cluster main: more than one of"),
     ] {
         assert_fault(&text, words);
     }
+}
+
+#[test]
+fn a_certificate_for_server_names_needs_those_of_zones_and_of_the_instance() {
+    let zones = "chain: [eu1], zones: { a: { networks: [10.0.0.0/8], advertise: 'a{slot}.example.com' } }";
+    let sni = "listen: { sni: 127.0.0.1:9093, host: 'b{slot}.example.com', bootstrap: k.example.com }, \
+               tls: { cert_file: c, key_file: k }";
+    let dealt = "state: { etcd: { endpoints: [http://etcd:2379] }, fleet: { advertise: p1.example.com } }";
+    let config = parse(&(file(&format!("{sni}, {zones}")) + dealt)).expect("valid");
+    let all = config.virtual_clusters[0].all_slot_addresses();
+    assert_eq!(
+        Vec::from_iter(all.iter().map(|slots| &*slots[0].host)),
+        ["b0.example.com", "p1.example.com", "a0.example.com"]
+    );
 }
 
 #[test]
