@@ -1,5 +1,6 @@
 //! Several processes on a real etcd, in front of two clusters of the sandbox.
 
+mod broker_scope;
 mod demo;
 mod empty_partitions;
 mod identical;

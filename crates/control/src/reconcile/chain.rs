@@ -111,6 +111,11 @@ impl Chain {
         }
     }
 
+    /// With `scope: broker`: the machines of the slots.
+    pub(crate) fn slot_machines(&self) -> impl Iterator<Item = &Machine> {
+        self.passthrough.iter().flat_map(|passthrough| &passthrough.slots).map(|slot| &slot.machine)
+    }
+
     /// In passthrough mode: where each slot leads.
     pub(crate) fn passthrough_view(&self, slots: u16, clusters: &[ClusterMonitor]) -> Option<View> {
         Some(self.passthrough.as_ref()?.view(&self.machine, slots, clusters))

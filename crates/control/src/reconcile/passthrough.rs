@@ -1,8 +1,8 @@
 //! Passthrough mode: where each slot leads, and with `scope: broker` one failover machine for each slot.
 //!
 //! With `scope: cluster` the machine of the chain decides for all slots. With `scope: broker` each slot has a machine of its own. For that
-//! machine the standing of a cluster is the health of the one broker that the slot has there. These machines are not stored: after a restart
-//! each slot begins with the first cluster whose broker is healthy.
+//! machine the standing of a cluster is the health of the one broker that the slot has there. Only a fleet stores these machines. After the
+//! restart of a single instance each slot begins with the first cluster whose broker is healthy.
 
 use super::cluster::ClusterMonitor;
 use pointsman_core::{
@@ -12,10 +12,10 @@ use pointsman_core::{
         health::{BrokerState, Standing},
     },
     config::{self, Address, Config, Scope, VirtualClusterConfig},
-    failover::Machine,
+    failover::{Machine, Saved},
     snapshot::passthrough::{Outliers, Slot, View},
 };
-use std::{collections::HashMap, sync::Arc};
+use std::sync::Arc;
 
 pub(crate) struct Passthrough {
     pub(crate) rules: Arc<config::Passthrough>,
@@ -29,7 +29,6 @@ pub(crate) struct Passthrough {
 /// The failover machine of one slot.
 pub(crate) struct SlotMachine {
     pub(crate) machine: Machine,
-    standings: HashMap<Arc<str>, Standing>,
     planned: bool,
 }
 
@@ -38,7 +37,6 @@ impl Passthrough {
         let rules = config.mode.passthrough()?;
         let slot = |_| SlotMachine {
             machine: Machine::new(config.chain.clone(), config.failover.clone()),
-            standings: HashMap::new(),
             planned: false,
         };
         let slots = if rules.scope == Scope::Broker { config.slots } else { 0 };
@@ -60,6 +58,19 @@ impl Passthrough {
         View { rules: self.rules.clone(), slots, outliers: self.outliers.clone() }
     }
 
+    /// Copies the slots that the leader of a fleet has stored. `is_alone`: etcd is lost, so a slot's switch cannot end.
+    pub(crate) fn adopt(&mut self, chain: &Saved, is_alone: bool, now: Now) {
+        for (number, slot) in self.slots.iter_mut().enumerate() {
+            let (saved, since, was_fenced) =
+                (chain.of_slot(number), slot.machine.since(), slot.machine.switching());
+            slot.machine.adopt(&if is_alone { saved.without_etcd() } else { saved }, now);
+            let ends_fence = was_fenced && slot.machine.active().is_some();
+            if slot.machine.since() != since && !ends_fence {
+                slot.fenced();
+            }
+        }
+    }
+
     /// The next deadline of a slot's machine.
     pub(crate) fn deadline(&self) -> Option<Now> {
         self.slots.iter().filter_map(|s| s.machine.deadline()).min()
@@ -67,17 +78,6 @@ impl Passthrough {
 }
 
 impl SlotMachine {
-    /// The standing of a cluster for this slot, if it has changed since the last call.
-    pub(crate) fn new_standing(&mut self, slot: usize, cluster: &ClusterMonitor) -> Option<Standing> {
-        let standing = match broker_of(slot, &cluster.shared).and_then(|b| cluster.health.state(b)) {
-            Some(BrokerState::Healthy) => Standing::Quorum,
-            Some(BrokerState::Unhealthy) => Standing::Lost,
-            Some(BrokerState::Unknown) | None => Standing::Unknown,
-        };
-        let before = self.standings.insert(cluster.config.name.clone(), standing);
-        (before.unwrap_or(Standing::Unknown) != standing).then_some(standing)
-    }
-
     /// A switch begins.
     pub(crate) fn fenced(&mut self) {
         self.planned = self.machine.planned().is_some();
@@ -94,6 +94,15 @@ pub(crate) fn is_forwarded_only(config: &Config, cluster: &str) -> bool {
 /// The broker that a slot has in a cluster.
 pub(crate) fn broker_of(slot: usize, cluster: &Cluster) -> Option<&Address> {
     cluster.bootstrap.get(slot.checked_rem(cluster.bootstrap.len())?)
+}
+
+/// The standing of a cluster for a slot, by the probes of this instance.
+pub(crate) fn standing_of(slot: usize, cluster: &ClusterMonitor) -> Standing {
+    match broker_of(slot, &cluster.shared).and_then(|b| cluster.health.state(b)) {
+        Some(BrokerState::Healthy) => Standing::Quorum,
+        Some(BrokerState::Unhealthy) => Standing::Lost,
+        Some(BrokerState::Unknown) | None => Standing::Unknown,
+    }
 }
 
 fn target(machine: &Machine, planned: bool, clusters: &[ClusterMonitor]) -> Slot {

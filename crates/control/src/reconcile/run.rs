@@ -52,7 +52,11 @@ impl Reconciler {
         let probes = self.clusters.iter().filter_map(|c| c.health.next_due());
         let machines =
             self.chains.iter().filter_map(|chain| chain.machine.deadline()).filter(|_| !self.follows());
-        let slots = self.chains.iter().filter_map(|chain| chain.passthrough.as_ref()?.deadline());
+        let slots = self
+            .chains
+            .iter()
+            .filter_map(|chain| chain.passthrough.as_ref()?.deadline())
+            .filter(|_| !self.follows());
         let mut running = self.chains.iter().map(|chain| &chain.machine);
         let drains = running.any(|m| m.trailing() || m.parting().is_some());
         let idle = if self.fleet.is_some() { fleet::TICK } else { IDLE };

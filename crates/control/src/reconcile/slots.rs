@@ -1,26 +1,58 @@
 //! `scope: broker`: steps of the slots' failover machines, and the actions that they return.
 
-use super::{passthrough::broker_of, reconciler::Reconciler};
+use super::{
+    cluster::ClusterMonitor,
+    passthrough::{broker_of, standing_of},
+    reconciler::Reconciler,
+};
 use crate::clock::Clock;
 use pointsman_core::{
     Now,
+    cluster::health::Standing,
     failover::{Action, Input, Machine, Moment, Reason, Switch},
     observe::status::SwitchStatus,
 };
+use std::{collections::BTreeMap, sync::Arc};
 
 impl Reconciler {
-    /// Steps the machine of each slot for each cluster whose standing has changed for it.
+    /// Steps the machine of each slot for each cluster whose standing has changed for it. In a fleet the votes of all instances count.
     pub(super) fn step_slot_standings(&mut self, at: usize) {
-        for name in self.chains[at].clusters.clone() {
-            let Some(cluster) = self.clusters.iter().find(|c| c.config.name == name) else { continue };
-            let Some(passthrough) = &mut self.chains[at].passthrough else { return };
-            let slots = passthrough.slots.iter_mut().enumerate();
-            let changed: Vec<_> =
-                slots.filter_map(|(n, slot)| Some((n, slot.new_standing(n, cluster)?))).collect();
-            for (slot, standing) in changed {
-                let input = Input::Standing { cluster: name.clone(), standing, trouble: None };
-                self.step_slot(at, slot, |machine, moment| machine.step(input, moment));
-            }
+        for cluster in self.chains[at].clusters.clone() {
+            (0..self.slot_machines(at)).for_each(|slot| self.step_slot_standing(at, slot, &cluster));
+        }
+    }
+
+    fn step_slot_standing(&mut self, at: usize, slot: usize, name: &Arc<str>) {
+        let Some(cluster) = self.clusters.iter().find(|c| c.config.name == *name) else { return };
+        let Some(passthrough) = &mut self.chains[at].passthrough else { return };
+        let machine = &mut passthrough.slots[slot].machine;
+        let (own, before) = (standing_of(slot, cluster), machine.standing(name));
+        let standing =
+            self.fleet.as_ref().map_or(own, |fleet| fleet.member.slot_standing(name, slot, own, before));
+        if standing != before {
+            // A follower takes no step, but may lead later.
+            machine.observe(name.clone(), standing, self.around.clock.now());
+            let input = Input::Standing { cluster: name.clone(), standing, trouble: None };
+            self.step_slot(at, slot, |machine, moment| machine.step(input, moment));
+        }
+    }
+
+    /// What this instance reports to its fleet of the brokers of slots.
+    pub(super) fn slot_votes(&self) -> BTreeMap<Arc<str>, Vec<Standing>> {
+        let votes = |cluster: &ClusterMonitor| {
+            let chains = self.chains.iter().filter(|chain| chain.clusters.contains(&cluster.config.name));
+            let slots = chains.map(|chain| chain.slot_machines().count()).max().filter(|slots| *slots > 0)?;
+            Some((cluster.config.name.clone(), (0..slots).map(|slot| standing_of(slot, cluster)).collect()))
+        };
+        self.clusters.iter().filter_map(votes).collect()
+    }
+
+    /// Goes on with the switches of slots whose fence the whole fleet has passed.
+    pub(super) fn pass_slot_fences(&mut self, at: usize) {
+        let Some(fleet) = &self.fleet else { return };
+        let fences = self.chains[at].slot_machines().filter_map(Machine::fence);
+        for generation in fences.filter(|fence| fleet.member.has_passed(*fence)).collect::<Vec<_>>() {
+            self.step_slots(at, &Input::Fenced { generation });
         }
     }
 
@@ -44,6 +76,10 @@ impl Reconciler {
     pub(super) fn configure_slots(&mut self, at: usize) {
         let chain = &self.chains[at];
         let (clusters, rules) = (chain.clusters.clone(), chain.rules.clone());
+        // A follower of a fleet takes no steps.
+        for slot in self.chains[at].passthrough.iter_mut().flat_map(|passthrough| &mut passthrough.slots) {
+            slot.machine.set_rules(clusters.clone(), rules.clone());
+        }
         for slot in 0..self.slot_machines(at) {
             let (clusters, rules) = (clusters.clone(), rules.clone());
             self.step_slot(at, slot, |machine, moment| machine.configure(clusters, rules, moment));
@@ -61,10 +97,18 @@ impl Reconciler {
         slot: usize,
         step: impl FnOnce(&mut Machine, &mut Moment<'_>) -> Vec<Action>,
     ) {
+        if self.follows() {
+            return;
+        }
         let now = self.around.clock.now();
         let Some(passthrough) = &mut self.chains[at].passthrough else { return };
         let mut moment = Moment { now, generation: &mut self.generation, max_epoch: -1 };
-        for action in step(&mut passthrough.slots[slot].machine, &mut moment) {
+        let machine = &mut passthrough.slots[slot].machine;
+        let actions = step(machine, &mut moment);
+        if self.fleet.is_some() {
+            machine.hold_fence();
+        }
+        for action in actions {
             self.carry_out_slot(at, slot, action);
         }
     }

@@ -356,8 +356,7 @@ fn forwarded_slots(slots: &[Address], view: &View, now: Now) -> Vec<SlotStatus> 
 
 /// The active cluster. With `scope: broker`: the cluster that all slots lead to, if there is one.
 fn active(chain: &Chain) -> Option<Arc<str>> {
-    let slots = chain.passthrough.iter().flat_map(|passthrough| &passthrough.slots);
-    let mut actives = slots.map(|slot| slot.machine.active());
+    let mut actives = chain.slot_machines().map(|machine| machine.active());
     match actives.next() {
         None => chain.serving().cloned(),
         Some(first) => first.filter(|_| actives.all(|other| other == first)).cloned(),

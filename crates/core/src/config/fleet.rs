@@ -1,7 +1,7 @@
 //! `state.fleet`: several instances share the state in etcd, and decide as one.
 
 use super::{
-    Address, Positions, Scope, VirtualClusterConfig,
+    Address, Positions, VirtualClusterConfig,
     address::{SLOT, name_of_slot, valid_host},
     error::Problems,
     read::{Field, Keys},
@@ -84,17 +84,9 @@ pub(super) fn read_fleet(
     let on_state_loss =
         table.get("on_state_loss").and_then(|f| f.choice(&losses, problems)).unwrap_or_default();
     for of in virtual_clusters {
-        let rows = [
-            (
-                of.mode.passthrough().is_some_and(|rules| rules.scope == Scope::Broker),
-                &refusals::FLEET_WITH_BROKER_SCOPE,
-            ),
-            (
-                of.positions == Positions::OneLog && on_state_loss == OnStateLoss::Serve,
-                &refusals::SERVING_WITHOUT_ETCD,
-            ),
-        ];
-        refuse_first(field, of, &rows, problems);
+        if of.positions == Positions::OneLog && on_state_loss == OnStateLoss::Serve {
+            refuse(field, of, &refusals::SERVING_WITHOUT_ETCD, problems);
+        }
     }
     Some(FleetConfig {
         instance: table.get("instance").and_then(|field| read_name(field, problems)),
@@ -104,17 +96,9 @@ pub(super) fn read_fleet(
     })
 }
 
-/// Reports the first refusal that applies to a virtual cluster.
-fn refuse_first(
-    field: &Field<'_>,
-    of: &VirtualClusterConfig,
-    rows: &[(bool, &Refusal)],
-    problems: &mut Problems,
-) {
-    if let Some((_, refusal)) = rows.iter().find(|(applies, _)| *applies) {
-        let problem = format!("virtual cluster {}: {}", of.name, refusal.problem());
-        problems.add(field.key, &field.path, problem, refusal.remedy);
-    }
+fn refuse(field: &Field<'_>, of: &VirtualClusterConfig, refusal: &Refusal, problems: &mut Problems) {
+    let problem = format!("virtual cluster {}: {}", of.name, refusal.problem());
+    problems.add(field.key, &field.path, problem, refusal.remedy);
 }
 
 fn read_name(field: &Field<'_>, problems: &mut Problems) -> Option<Arc<str>> {
@@ -133,9 +117,8 @@ fn read_host(
     virtual_clusters: &[VirtualClusterConfig],
     problems: &mut Problems,
 ) -> Option<Arc<str>> {
-    for of in virtual_clusters {
-        let rows = [(of.mode.passthrough().is_some(), &refusals::PASSTHROUGH)];
-        refuse_first(field, of, &rows, problems);
+    for of in virtual_clusters.iter().filter(|of| of.mode.passthrough().is_some()) {
+        refuse(field, of, &refusals::PASSTHROUGH, problems);
     }
     let (expected, remedy) =
         ("a host that clients can reach, without a port", "write e.g. proxy-1.example.com");

@@ -147,11 +147,6 @@ table! {
         why: "the copy reads one cluster and fills one",
         remedy: "keep one cluster in each chain until `pointsman migrate retire`",
     }
-    FLEET_WITH_BROKER_SCOPE: NotYet {
-        what: "a fleet with `scope: broker`",
-        why: "instances do not share where each slot leads",
-        remedy: "use `scope: cluster`, or remove `fleet`",
-    }
     RESET_OF_UNKNOWN_CONSUMER: NotYet {
         what: "a reset by client id in a fleet, or of a topic with a log in each zone",
         why: "the consumer could ask an instance or read a log that the reset does not cover, and skip records",

@@ -6,6 +6,22 @@ use crate::{Now, cluster::health::Standing, config::FailoverConfig, limits::SETT
 use std::sync::Arc;
 
 impl Saved {
+    /// Adds the machines of slots to what the leader stores of their chain.
+    #[must_use]
+    pub fn with_slots<'a>(mut self, slots: impl Iterator<Item = &'a Machine>) -> Self {
+        if let Some(phases) = &mut self.phases {
+            phases.slots = slots.map(Machine::saved_for_fleet).collect();
+        }
+        self
+    }
+
+    /// What is stored of a slot. One that has had no machine yet is where its chain is. No command could remove a pin from it.
+    #[must_use]
+    pub fn of_slot(&self, slot: usize) -> Self {
+        let own = self.phases.as_ref().and_then(|phases| phases.slots.get(slot)).cloned();
+        own.unwrap_or_else(|| Self { active: self.active.clone(), since: self.since, ..Self::default() })
+    }
+
     /// What an instance serves with while it cannot reach etcd. A switch whose activation it has not read is suspended: the term before
     /// the fence goes on, as on instances that have not read the fence. A drain ends as at a restart.
     #[must_use]
@@ -34,7 +50,16 @@ impl Machine {
         };
         let parting = self.parting.as_ref().map(|parting| (parting.to.clone(), parting.reason));
         let (last, epoch_base, fence) = (self.last.clone(), self.epoch_base, self.fence());
-        let phases = Phases { last, epoch_base, parting, settling: self.settling(), pending, fence, drain };
+        let phases = Phases {
+            last,
+            epoch_base,
+            parting,
+            settling: self.settling(),
+            pending,
+            fence,
+            drain,
+            slots: Vec::new(),
+        };
         Saved { phases: Some(Box::new(phases)), ..self.saved() }
     }
 
@@ -50,7 +75,7 @@ impl Machine {
         *self = Self { seen, full_topic, settles: self.settles, ..restored };
         self.forced &= saved.active.as_ref().is_none_or(|active| self.standing(active) != Standing::Quorum);
         let Some(phases) = saved.phases.clone() else { return };
-        let Phases { last, epoch_base, parting, settling, pending, fence, drain } = *phases;
+        let Phases { last, epoch_base, parting, settling, pending, fence, drain, .. } = *phases;
         (self.last, self.term, self.epoch_base) = (last, saved.term, epoch_base);
         let until = now + settling.map_or(self.rules.transaction_wait, |_| SETTLE_WAIT);
         self.parting = parting.map(|(to, reason)| Parting { to, reason, until, settling });

@@ -47,6 +47,9 @@ pub struct Phases {
     pub(super) fence: Option<u64>,
     /// The term that consumers stay in, and whether groups are asked to leave it.
     pub(super) drain: Option<(Term, bool)>,
+    /// With `scope: broker`: the machine of each slot.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(super) slots: Vec<Saved>,
 }
 
 impl Machine {

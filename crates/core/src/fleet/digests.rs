@@ -24,7 +24,7 @@ type Parts = BTreeMap<Arc<str>, Arc<str>>;
 pub struct DifferingPart {
     /// The virtual cluster that has it.
     pub virtual_cluster: Arc<str>,
-    /// `chains`, `mode`, `positions`, `replication`, `routes` or `zones`.
+    /// `chains`, `mode`, `positions`, `replication`, `routes`, `scope` or `zones`.
     pub part: Arc<str>,
 }
 
@@ -56,12 +56,13 @@ fn parts(of: &VirtualClusterConfig) -> Parts {
         let networks: Vec<String> = zone.networks.iter().map(ToString::to_string).collect();
         json!([zone.name, networks, texts(&zone.groups), texts(&zone.client_ids)])
     });
-    let parts: [(&str, Value); 6] = [
+    let parts: [(&str, Value); 7] = [
         ("chains", chains),
         ("mode", json!(of.mode.passthrough().is_some())),
         ("positions", json!(of.positions.word())),
         ("replication", json!(of.replication.word())),
         ("routes", of.routes.iter().map(route).collect()),
+        ("scope", json!(of.mode.passthrough().map(|rules| rules.scope))),
         ("zones", zones.collect()),
     ];
     parts.iter().map(|(name, value)| (Arc::<str>::from(*name), digest(value))).collect()
@@ -109,6 +110,8 @@ virtual_clusters:
         assert_eq!(parts(FILE, &with("mode: passthrough")).first().map(String::as_str), Some("mode"));
         assert_eq!(parts(FILE, &with("positions: earliest")), ["positions"]);
         assert_eq!(parts(FILE, &with("replication: identical_offsets")), ["positions", "replication"]);
+        let through = with("mode: passthrough");
+        assert_eq!(parts(&through, &format!("{through}    failover: {{ scope: broker }}\n")), ["scope"]);
         let routed = FILE.replace("chain: [a, b]", ROUTES);
         assert_eq!(parts(&routed, &routed.replace("orders*", "bills*")), ["routes"]);
         let zoned = with("zones: { eu: { networks: [10.1.0.0/16] } }");

@@ -254,8 +254,21 @@ impl Member {
 
     /// The standing of a cluster for the fleet. `own`: by this instance's probes. `before`: the last result, which stays without a majority.
     pub fn standing(&self, cluster: &str, own: Standing, before: Standing) -> Standing {
-        let vote =
-            |report: &Report| report.clusters.get(cluster).map_or(Standing::Unknown, |vote| vote.standing);
+        self.count_votes(|report| Some(report.clusters.get(cluster)?.standing), own, before)
+    }
+
+    /// As [`standing`](Self::standing), for the broker that a slot has in a cluster.
+    pub fn slot_standing(&self, cluster: &str, slot: usize, own: Standing, before: Standing) -> Standing {
+        self.count_votes(|report| report.brokers.get(cluster)?.get(slot).copied(), own, before)
+    }
+
+    fn count_votes(
+        &self,
+        vote: impl Fn(&Report) -> Option<Standing>,
+        own: Standing,
+        before: Standing,
+    ) -> Standing {
+        let vote = |report: &Report| vote(report).unwrap_or(Standing::Unknown);
         if self.decide == Decide::Leader {
             let other = self.view.leader.as_ref().filter(|leader| leader.instance != self.name);
             return other.and_then(|leader| self.view.instances.get(&leader.instance)).map_or(own, vote);

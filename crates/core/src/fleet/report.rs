@@ -29,6 +29,9 @@ pub struct Report {
     pub connections: u64,
     /// What its probes say, by cluster.
     pub clusters: BTreeMap<Arc<str>, Vote>,
+    /// With `scope: broker`: what its probes say of the broker of each slot, by cluster.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub brokers: BTreeMap<Arc<str>, Vec<Standing>>,
     /// Its chains by name, except for those whose configuration lacks the cluster that the fleet uses.
     pub chains: BTreeMap<Arc<str>, ChainReport>,
     /// Commands that wait for the leader, by a unique id.

@@ -298,12 +298,6 @@ fn what_a_fleet_cannot_do_is_refused_by_name() {
         (ETCD, "{}", "chain: [a], positions: one_log", "give all instances `on_state_loss: fence`"),
         (
             ETCD,
-            "{}",
-            "chain: [a], mode: passthrough, failover: { scope: broker }",
-            "`scope: broker` is not supported yet",
-        ),
-        (
-            ETCD,
             "{ advertise: h }",
             "chain: [a], mode: passthrough",
             "virtual cluster main: `mode: passthrough` with",

@@ -46,6 +46,9 @@ impl Reconciler {
             let name = chain.configured_name(&self.config);
             let stored = fleet.state.chain(&chain.id, &name, &chain.clusters).unwrap_or(&nothing);
             let saved = &stored.failover;
+            if let Some(passthrough) = &mut chain.passthrough {
+                passthrough.adopt(saved, fleet.member.lease() == Lease::ServingWithout, now);
+            }
             // Without etcd a drain lasts until `end_drains` ends it.
             let is_alone = match saved.trailing {
                 true => notes.ended_alone == saved.since,

@@ -29,6 +29,7 @@ impl Reconciler {
             // A reload may have removed the active cluster while this instance followed.
             let (clusters, rules) = (self.chains[at].clusters.clone(), self.chains[at].rules.clone());
             self.step_with(at, |machine, moment| machine.configure(clusters, rules, moment));
+            self.configure_slots(at);
             self.poll_planned(at);
         }
     }
@@ -58,7 +59,8 @@ impl Reconciler {
     /// Whether a machine is ahead of what clients are served with.
     pub(in super::super) fn has_unstored_switch(&self) -> bool {
         let stored = self.fleet.as_ref().map_or(u64::MAX, |fleet| fleet.state.generation);
-        self.chains.iter().any(|chain| chain.machine.since() > stored)
+        let mut machines = self.chains.iter().flat_map(|chain| chain.slot_machines().chain([&chain.machine]));
+        machines.any(|machine| machine.since() > stored)
     }
 
     /// Proposes what has changed, unless a proposal is in flight.
@@ -71,7 +73,8 @@ impl Reconciler {
         self.generation = self.generation.max(before.generation.max(fleet.proposed) + 1);
         let (snapshot, mut state) = (self.snapshot(), State { generation: self.generation, ..self.state() });
         for chain in &self.chains {
-            state.chains.entry(chain.id.clone()).and_modify(|c| c.failover = chain.machine.saved_for_fleet());
+            let saved = chain.machine.saved_for_fleet().with_slots(chain.slot_machines());
+            state.chains.entry(chain.id.clone()).and_modify(|c| c.failover = saved);
         }
         for of in &self.virtual_clusters {
             state
@@ -140,6 +143,7 @@ impl Reconciler {
 
     /// Goes on with the switch of a chain when the whole fleet is ready for its next step.
     pub(super) fn check_fleet(&mut self, at: usize) {
+        self.pass_slot_fences(at);
         let Some(fleet) = self.fleet.as_mut().filter(|fleet| fleet.leading.is_some()) else { return };
         let (chain, notes) = (&self.chains[at], &mut fleet.chains[at]);
         if let Some(fence) =

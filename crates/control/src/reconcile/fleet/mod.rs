@@ -245,6 +245,9 @@ impl Reconciler {
 
     /// Gives the machine of a chain the standings that the fleet agrees on.
     fn count_votes(&mut self, at: usize) {
+        if self.slot_machines(at) > 0 {
+            return self.step_slot_standings(at);
+        }
         for name in self.chains[at].clusters.clone() {
             let cluster = self.clusters.iter().find(|c| c.config.name == name);
             let (Some(fleet), Some(cluster)) = (&self.fleet, cluster) else { continue };
@@ -346,6 +349,7 @@ impl Reconciler {
             slot_hosts,
             connections: fleet.figures.connections,
             clusters: self.clusters.iter().map(|c| (c.config.name.clone(), vote(c))).collect(),
+            brokers: self.slot_votes(),
             chains: chains.collect(),
             commands: fleet.relay.commands().collect(),
             answers: stored.map(|(id, (_, answer))| (id.clone(), answer.clone())).collect(),

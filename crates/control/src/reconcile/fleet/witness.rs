@@ -50,6 +50,10 @@ impl Reconciler {
             return;
         };
         let (chain, notes) = (&self.chains[at], &mut fleet.chains[at]);
+        if chain.slot_machines().next().is_some() {
+            // Brokers that form no cluster share no topic.
+            return;
+        }
         let Some((newest, _)) = switches(&fleet.state, &chain.id).next() else { return };
         let is_alone = fleet.member.lease() == Lease::ServingWithout;
         notes.may_resume &= is_alone;

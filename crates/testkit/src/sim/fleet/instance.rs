@@ -29,7 +29,7 @@ type Snapshot = (u64, Option<Served>);
 enum Round {
     /// The next one begins when etcd is past this revision, or a renewal is due.
     Idle(u64),
-    Sent(Report),
+    Sent(Box<Report>),
     Answered(u64, View, Saved),
     Failed,
 }
@@ -188,7 +188,7 @@ impl Instance {
                 };
                 let report = Report { confirmed, clusters: [0, 1].map(vote).into(), ..Report::default() };
                 self.confirmed = confirmed;
-                (Round::Sent(report), self.clock, world.arrival(300))
+                (Round::Sent(report.into()), self.clock, world.arrival(300))
             }
             Round::Sent(_) if !self.reaches_etcd(world) => {
                 self.failed_at = Some(world.now);
@@ -196,7 +196,7 @@ impl Instance {
             }
             Round::Sent(report) => {
                 let (name, campaigns) = (self.member.name(), self.member.is_eligible());
-                if world.etcd.report(name, self.process, report, campaigns, world.now)
+                if world.etcd.report(name, self.process, *report, campaigns, world.now)
                     || !world.has(Guard::Register)
                 {
                     let (view, saved) = world.etcd.read();
