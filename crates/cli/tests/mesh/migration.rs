@@ -8,6 +8,8 @@ mod copy;
 mod dropped;
 #[path = "empty_partitions.rs"]
 mod empty_partitions;
+#[path = "migration_forward.rs"]
+mod forward;
 #[path = "migration_lost_state.rs"]
 mod lost_state;
 #[path = "migration_one_log.rs"]

@@ -22,7 +22,6 @@ impl Config {
             (self.state == StateConfig::None, &refusals::MIGRATION_WITHOUT_STATE),
             (fleet.is_some_and(|of| of.on_state_loss == OnStateLoss::Serve), &refusals::SERVING_WITHOUT_ETCD),
             (of.replication == Replication::MirrorMaker2, &refusals::MIGRATION_WITH_MIRRORMAKER),
-            (of.security.sasl.as_ref().is_some_and(|sasl| sasl.forward), &refusals::MIGRATION_WITH_FORWARD),
         ];
         rows.into_iter().find_map(|(applies, refusal)| applies.then_some(refusal))
     }
@@ -31,7 +30,11 @@ impl Config {
     pub fn may_migrate(&self, of: &VirtualClusterConfig) -> bool {
         let keeps_positions = of.replication.keeps_offsets() || of.positions == Positions::OneLog;
         let has_target = self.clusters.iter().any(|cluster| !of.chain.contains(&cluster.name));
+        // Brokers that judge logins serve a migration only if Pointsman has a user there.
+        let lacks_login = of.security.sasl.as_ref().is_some_and(|sasl| sasl.forward)
+            && self.clusters.iter().all(|cluster| !of.uses(&cluster.name) || cluster.access.sasl.is_none());
         self.migration_refusal(of).is_none()
+            && !lacks_login
             && (!of.routes.is_empty() || has_target && (of.chain.len() == 1 || keeps_positions))
     }
 

@@ -112,11 +112,6 @@ table! {
         why: "the state has one place for a topic",
         remedy: "add the new cluster to the zone's chain, and switch to it",
     }
-    MIGRATION_WITH_FORWARD: NotYet {
-        what: "a migration with `sasl: forward`",
-        why: "a migration sends requests of its own, and has no client's login for them",
-        remedy: "let clients log in to Pointsman",
-    }
     MIGRATION_WITH_MIRRORMAKER: NotYet {
         what: "a migration with `replication: mirrormaker2`",
         why: "the offsets of a migrated topic are not translated to those of the replica",
