@@ -30,7 +30,8 @@ pub struct Instance {
     pub config: PathBuf,
     /// Fails the test or the drill at its end.
     pub bad_responses: Watch,
-    binary: PathBuf,
+    /// The binary of its next process.
+    pub binary: PathBuf,
     environment: Environment,
 }
 

@@ -2,7 +2,7 @@
 
 use super::{
     calm, day, evacuate, fleet, guesses, logins, mesh, mirrormaker, one_log, pingpong, reset, traffic,
-    transactions,
+    transactions, upgrade,
 };
 
 /// A drill whose options have been read.
@@ -14,7 +14,7 @@ struct Drill {
     prepare: fn(&[String]) -> Result<Prepared, String>,
 }
 
-const DRILLS: [Drill; 15] = [
+const DRILLS: [Drill; 16] = [
     Drill { name: "day", usage: day::USAGE, prepare: |args| with(day::Options::parse(args)?, day::run) },
     Drill {
         name: "failover",
@@ -80,6 +80,11 @@ const DRILLS: [Drill; 15] = [
         name: "mirrormaker",
         usage: mirrormaker::USAGE,
         prepare: |args| with(mirrormaker::Options::parse(args)?, mirrormaker::run),
+    },
+    Drill {
+        name: "upgrade",
+        usage: upgrade::USAGE,
+        prepare: |args| with(upgrade::Options::parse(args)?, upgrade::run),
     },
 ];
 

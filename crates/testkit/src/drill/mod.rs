@@ -31,6 +31,7 @@ mod table;
 mod tcp_switch;
 pub mod traffic;
 pub mod transactions;
+pub mod upgrade;
 
 pub use options::{Fault, Options, USAGE, Via};
 pub use readers::ReaderReport;
