@@ -64,6 +64,14 @@ impl<'a> Outage<'a> {
         at >= self.time.start && self.may_hold(write) && may_move
     }
 
+    /// Whether a reader that started during the outage passed over this record itself, after older ones. A group does so at a rejoin, once
+    /// it has a commit. That excuses no other reader.
+    pub(super) fn explains_own_skip(&self, reader: &Reader, write: &Write, place: Place) -> bool {
+        let own = self.starting.iter().find(|starting| std::ptr::eq(starting.reader, reader));
+        self.may_hold(write)
+            && own.is_some_and(|own| !own.is_before(place) && own.had.get(&*write.id) == Some(&false))
+    }
+
     /// Whether a reader of a table was running, and had not reached this record at the loss.
     pub(super) fn explains_miss(&self, reader: &Reader, write: &Write, place: Place) -> bool {
         let own = self.running.iter().find(|running| std::ptr::eq(running.reader, reader));

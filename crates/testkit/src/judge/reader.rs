@@ -79,7 +79,10 @@ impl<'a> Replay<'a> {
         let (write, is_tail) = (&writer.writes[place.index], self.first[&place.stream] < place.index);
         let Evidence { topic, outages, .. } = self.evidence;
         if !topic.is_table
-            && outages.iter().any(|outage| outage.explains_late(write, place, read.at, is_tail))
+            && outages.iter().any(|outage| {
+                outage.explains_late(write, place, read.at, is_tail)
+                    || (is_tail && outage.explains_own_skip(self.reader, write, place))
+            })
         {
             Kind::Late
         } else if writer.is_idempotent {

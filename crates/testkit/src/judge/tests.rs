@@ -125,7 +125,14 @@ fn a_reader_that_starts_in_lost_history_may_move_none_of_it() {
     assert_eq!(whole.found(), [OutOfOrder; 4]);
     let culprit = [(0, 40), (4, 41), (1, 60), (2, 61), (3, 62)];
     let rest = after_outage(&[0, 4, 1, 2, 3]).other(0, &PROMPT).other(40, &culprit);
-    assert_eq!(rest.found(), [OutOfOrder; 6]);
+    assert_eq!(rest.found(), [OutOfOrder, OutOfOrder, OutOfOrder, Late, Late, Late]);
+}
+
+#[test]
+fn a_group_that_starts_during_an_outage_may_pass_over_records_once_it_has_read_some() {
+    let found = |reads| after_outage(&[0, 1, 2, 3, 4]).other(0, &PROMPT).other(40, reads).found();
+    assert_eq!(found(&[(0, 40), (4, 41), (1, 60), (2, 61), (3, 62)]), [Late; 3]);
+    assert_eq!(found(&[(4, 41), (0, 59), (1, 60), (2, 61), (3, 62)]), [OutOfOrder; 4]);
 }
 
 #[test]
