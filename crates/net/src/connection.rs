@@ -225,8 +225,8 @@ impl Connection {
         if self.linger_until.is_some() && self.is_delivered() {
             self.close(CloseReason::ClientClosed, "the client closed its connection".into());
         }
-        let is_idle = self.session.in_flight() == 0 && self.output.is_empty() && self.upstreams.queued() == 0;
-        if self.draining && is_idle {
+        let is_idle = || self.session.is_drained() && self.output.is_empty() && self.upstreams.queued() == 0;
+        if self.draining && is_idle() {
             self.close(CloseReason::Drained, "the process is shutting down".into());
         }
         moved

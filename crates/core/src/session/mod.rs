@@ -63,6 +63,7 @@ use pipeline::{
     Pipeline,
     exchange::{Exchange, ExchangeId, State, Waiting},
 };
+use pointsman_wire::ApiKey;
 use producers::{first::FirstBatches, opening::Arrivals, redirect::Redirects};
 use quirks::Quirks;
 use reads::Reads;
@@ -263,6 +264,13 @@ impl Session {
     /// Requests without an answer.
     pub fn in_flight(&self) -> usize {
         self.pipeline.len()
+    }
+
+    /// Whether a shutdown may close the connection: nothing is in flight but Fetch requests whose responses have not begun.
+    ///
+    /// Those change nothing, and can poll for seconds while no client can connect. kafkajs gives a TLS handshake 1 s.
+    pub fn is_drained(&self) -> bool {
+        self.pipeline.iter().all(|of| of.rule.key == ApiKey::FETCH && !matches!(of.state, State::Streaming))
     }
 
     /// Responses that are to come from a node.

@@ -86,3 +86,17 @@ async fn records_without_acknowledgement_are_delivered_before_a_shutdown() {
     let (cut, whole, _) = tokio::join!(world.shut_down(), takes, sends);
     assert!(cut == 0 && whole, "{cut} connections were cut");
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_shutdown_does_not_wait_for_a_fetch_that_polls() {
+    let world = World::new().await;
+    let mut client = world.client().await;
+    let partition = Struct::new().with("Partition", 0).with("CurrentLeaderEpoch", -1);
+    let topic = Struct::new().with("Topic", "t").with("Partitions", vec![partition]);
+    let fetch = Struct::new().with("ReplicaId", -1).with("MaxWaitMs", i32::MAX).with("Topics", vec![topic]);
+    client.write(&value::encode_request(1, 12, 1, Some("client"), &fetch).expect("encodes")).await;
+    let mut broker = world.broker(0).await;
+    broker.request().await;
+
+    assert_eq!(world.shut_down().await, 0, "connections that were cut at the deadline");
+}
