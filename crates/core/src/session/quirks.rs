@@ -37,6 +37,8 @@ pub(crate) struct Quirks {
     pub(crate) abandons_join: bool,
     /// Its KIP-848 consumer takes a new member id after UNKNOWN_MEMBER_ID. So it gets FENCED_MEMBER_EPOCH (`groups/heartbeats.rs`).
     pub(crate) changes_member_id: bool,
+    /// Its KIP-848 heartbeats time out after the last interval that it was given, also the one that joins (`groups/heartbeats.rs`).
+    pub(crate) times_out_at_interval: bool,
     /// The error after which its KIP-848 consumer keeps its partitions, and sends a heartbeat with all fields.
     pub(crate) full_heartbeat_error: i16,
 
@@ -81,6 +83,7 @@ const OTHER: Quirks = Quirks {
     pauses_at_rebalance: false,
     abandons_join: false,
     changes_member_id: false,
+    times_out_at_interval: false,
     full_heartbeat_error: error::NOT_COORDINATOR,
     misses_group_error: false,
     abandons_offset_fetch: false,
@@ -92,7 +95,12 @@ const OTHER: Quirks = Quirks {
 
 const JAVA: Quirks = Quirks { follows_leader_hint: true, fetches_past_log_end: true, ..OTHER };
 
-const LIBRDKAFKA: Quirks = Quirks { pauses_at_unknown_member: true, abandons_offset_fetch: true, ..JAVA };
+const LIBRDKAFKA: Quirks = Quirks {
+    pauses_at_unknown_member: true,
+    times_out_at_interval: true,
+    abandons_offset_fetch: true,
+    ..JAVA
+};
 
 /// Before 1.21.7 it resends in a tight loop at a hint that names its present leader.
 const OLD_FRANZ_GO: Quirks = Quirks {

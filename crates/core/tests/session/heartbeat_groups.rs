@@ -93,6 +93,19 @@ fn a_member_commits_before_it_joins_again() {
     assert_eq!(world.beat("one", 1, None).i16("ErrorCode"), 0);
 }
 
+/// The last interval is its time-out.
+#[test]
+fn librdkafka_gets_time_for_its_join() {
+    let mut world = World::empty();
+    world.rig.introduce("librdkafka");
+    world.beats("one");
+    world.switch(SPANS, |_| {});
+
+    let answer = world.beat("one", 1, None);
+
+    assert_eq!((takes_all(&answer), answer.i32("HeartbeatIntervalMs")), (true, 5_000));
+}
+
 /// The coordinator would give it what others have not committed yet.
 #[test]
 fn a_member_joins_again_when_all_have_committed() {

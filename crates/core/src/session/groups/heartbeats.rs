@@ -36,6 +36,9 @@ use pointsman_wire::{
 pub(crate) const LEAVES: i32 = -1;
 /// When a member that has to join again is to send its next heartbeat.
 pub(super) const SOON_MS: i32 = 500;
+/// Kafka's default interval. librdkafka gets it while it gives up its partitions, which it confirms at once anyway. With [`SOON_MS`] it
+/// would abandon each join that takes longer, together with its connection, and the next one would need a new login.
+const DEFAULT_MS: i32 = 5_000;
 
 /// The error that a member with this epoch receives instead of `code`.
 pub(crate) fn code_for(member_epoch: Option<i32>, code: i16) -> i16 {
@@ -84,7 +87,8 @@ impl Session {
         } else {
             Step::Rejoin
         };
-        let known = known.with("HeartbeatIntervalMs", SOON_MS);
+        let needs_time = self.client.quirks.times_out_at_interval && matches!(step, Step::Revoke { .. });
+        let known = known.with("HeartbeatIntervalMs", if needs_time { DEFAULT_MS } else { SOON_MS });
         let nothing = || Struct::new().with("TopicPartitions", Vec::<Value>::new());
         let answer = match step {
             Step::Rejoin => Struct::new().with("ErrorCode", error::UNKNOWN_MEMBER_ID),
