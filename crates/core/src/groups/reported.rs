@@ -62,6 +62,13 @@ impl Positions {
         }
     }
 
+    /// The positions on sidings, with their topics and partitions.
+    pub(super) fn sidings(&self) -> impl Iterator<Item = (&str, i32, Reported)> {
+        self.1
+            .iter()
+            .filter_map(|(topic, partition)| Some((&**topic, *partition, self.get(topic, *partition)?)))
+    }
+
     pub(super) fn has_sidings(&self) -> bool {
         !self.1.is_empty()
     }

@@ -97,6 +97,11 @@ impl Log {
         })
     }
 
+    /// Whether a position is the end of its siding.
+    pub fn ends_siding(&self, at: Position) -> bool {
+        at.siding && self.place_of(at).is_some_and(|place| place.offset >= self.spans[place.span].end)
+    }
+
     /// The offset from which on a reader at this place has the records of a cluster still before it; `None`: the cluster has no span.
     pub(super) fn ahead(&self, place: Place, cluster: ClusterId) -> Option<i64> {
         if self.spans[place.span].cluster == cluster {

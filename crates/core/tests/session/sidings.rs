@@ -5,7 +5,9 @@ use crate::{
     harness::Rig,
     one_log::{PRIMARY, cluster_of},
 };
+use pointsman_core::{fleet::facts::Journal, support::error::REBALANCE_IN_PROGRESS};
 use pointsman_wire::value::{self, Struct, Value};
+use std::sync::Arc;
 
 const API_VERSIONS: i16 = 18;
 
@@ -95,5 +97,30 @@ fn without_a_siding_what_a_group_has_not_committed_on_a_lost_cluster_is_offered_
 
         let passed = world.rig.one_log.as_ref().expect("there is one").passed.of(PRIMARY);
         assert_eq!(passed.get("orders", 0), expected, "{library} at {committed}");
+    }
+}
+
+/// franz-go commits on one connection, and sends its heartbeats on another.
+#[test]
+fn a_member_joins_again_when_another_instance_has_taken_the_last_commit_of_its_siding() {
+    for is_restarted in [false, true] {
+        let [(mut commits, journal), (mut beats, _)] = [(); 2].map(|()| {
+            let (world, journal) = (after_an_outage(150), Arc::<Journal>::default());
+            world.rig.view.home().members.share(journal.clone());
+            (world, journal)
+        });
+
+        assert_eq!(commits.commit(SIDING + 200), 0);
+
+        if is_restarted {
+            journal.take(&mut 10_000);
+            commits.rig.view.home().members.share_all();
+        }
+        for fact in journal.take(&mut 10_000) {
+            beats.rig.view.home().members.learn(&fact, beats.rig.now);
+        }
+        assert_eq!(beats.heartbeat(), REBALANCE_IN_PROGRESS, "restarted: {is_restarted}");
+        assert_eq!(beats.rejoin(SIDING + 200), 0);
+        assert_eq!((beats.position(), beats.heartbeat()), (2_000_040, 0));
     }
 }

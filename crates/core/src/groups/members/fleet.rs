@@ -20,11 +20,11 @@ impl Members {
         self.table().journal.is_some()
     }
 
-    /// Notes all members for an instance that is new. It has to remove the stale ones when their group returns through it.
+    /// Notes all members and their sidings for an instance that is new. It has to remove the stale ones when their group returns through it.
     pub fn share_all(&self) {
         let table = self.table();
         let Some(journal) = &table.journal else { return };
-        for ((cluster, name), group) in table.groups.iter() {
+        for (key @ (cluster, name), group) in table.groups.iter() {
             group.owners.facts(name).into_iter().for_each(|fact| journal.note(fact));
             for member in &group.members {
                 let named = (cluster.clone(), name.clone(), member.id.as_str().into());
@@ -34,6 +34,9 @@ impl Members {
                 } else {
                     Fact::JoinedEarlier(named, member.since, member.heartbeat_api())
                 });
+            }
+            for (topic, partition, reported) in group.reported.sidings() {
+                journal.note(position_fact(key, topic, partition, &reported));
             }
         }
     }
@@ -118,15 +121,12 @@ impl Table {
         let group = self.groups.get(key).map(|group| &*group);
         let old = group.and_then(|group| group.reported.get(topic, partition));
         let joined = group.and_then(|group| group.members.iter().map(|member| member.since).max());
-        let log::Member { generation, home, read_at_home, began, .. } = new.member;
+        let generation = new.member.generation;
         let is_on_siding = |reported: &Reported| reported.at.is_some_and(|at| at.siding);
         let is_after_join = joined.is_some_and(|joined| joined < generation)
             && old.is_none_or(|old| old.member.generation != generation);
         if is_on_siding(new) || old.as_ref().is_some_and(is_on_siding) || is_after_join {
-            // A new group may begin anywhere.
-            let (began, at) = (if new.is_new { 0 } else { began }, new.at.map(Position::to_client));
-            let position = MemberPosition { generation, home: home.0, read_at_home, began, at };
-            journal.note(Fact::Reported(key.0.clone(), (key.1.clone(), topic.into(), partition), position));
+            journal.note(position_fact(key, topic, partition, new));
         }
     }
 
@@ -165,6 +165,14 @@ impl Table {
             journal.note(Fact::Left((cluster.clone(), group.clone(), id.into())));
         }
     }
+}
+
+fn position_fact((cluster, group): &super::Key, topic: &str, partition: i32, reported: &Reported) -> Fact {
+    let log::Member { generation, home, read_at_home, began, .. } = reported.member;
+    // A new group may begin anywhere.
+    let (began, at) = (if reported.is_new { 0 } else { began }, reported.at.map(Position::to_client));
+    let position = MemberPosition { generation, home: home.0, read_at_home, began, at };
+    Fact::Reported(cluster.clone(), (group.clone(), topic.into(), partition), position)
 }
 
 #[cfg(test)]

@@ -36,10 +36,13 @@ impl Session {
 
     /// Members that wait on a siding with nothing left to commit join again.
     pub(crate) fn end_sidings(&self, cluster: &Arc<str>, group: &str) {
+        let is_shared = self.members().is_shared();
         let home = self.virtual_cluster.home();
         if let Some(one_log) = home.one_log.as_ref().filter(|_| self.has_one_log()) {
             home.members.recall_from_sidings(cluster, group, |topic, partition, at| {
-                one_log.is_finished(topic, partition, at)
+                // The commit of the end recalls its member only on the instance that it passes.
+                let is_end = || one_log.logs.get(topic, partition).is_some_and(|log| log.ends_siding(at));
+                one_log.is_finished(topic, partition, at) || (is_shared && is_end())
             });
         }
     }
