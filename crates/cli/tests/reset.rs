@@ -328,3 +328,20 @@ async fn a_reset_by_client_id_is_audited_with_that_id_escaped() {
     let request = "admin: POST /v1/virtual-clusters/main/clients/a%2Fb%0A%1B/reset by ";
     ground.proxy.until_logged(&[request, ": 200"]);
 }
+
+/// The next process would otherwise accept the last commit of a removed member.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn with_one_log_a_reset_is_stored_before_it_is_confirmed() {
+    let (mut ground, _consumer) =
+        running("    positions: one_log\n    failover: { failback: manual }\n").await;
+    ground.until_polled(&[0, 1]);
+    assert_eq!(run(&ground, "switch --to secondary").0, 0);
+
+    reset(&ground, "--topic orders --to earliest");
+    ground.proxy.process.kill();
+
+    let files = std::fs::read_dir(&ground.proxy.scratch.0).expect("a directory").flatten();
+    let state = files.map(|file| file.path()).find(|path| path.extension().is_some_and(|end| end == "json"));
+    let state = std::fs::read_to_string(state.expect("a state file")).expect("its text");
+    assert!(state.split_whitespace().collect::<String>().contains(r#""":{"billing":[]}"#), "{state}");
+}

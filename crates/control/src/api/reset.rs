@@ -73,7 +73,7 @@ pub(super) async fn reset(
         api.resets.dry_run(order).await
     } else {
         // A task completes the reset even if the client disconnects.
-        let task = api.tasks.spawn(async move { api.resets.run(order, words).await });
+        let task = api.tasks.spawn(async move { api.resets.run(order, words, api.handle).await });
         task.await.unwrap_or_else(|error| Err(Code::Incomplete.because(error.to_string())))
     };
     respond(&body, result)

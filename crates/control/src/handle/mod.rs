@@ -328,7 +328,7 @@ impl Handle {
         Ok(Ok(Checked::Go(preview.warnings(to))))
     }
 
-    async fn roll_call(&self) -> Result<Vec<Arc<str>>, ShuttingDown> {
+    pub(crate) async fn roll_call(&self) -> Result<Vec<Arc<str>>, ShuttingDown> {
         let (reply, answer) = oneshot::channel();
         self.requests.send(Request::RollCall(reply)).await.map_err(|_| ShuttingDown)?;
         answer.await.map_err(|_| ShuttingDown)

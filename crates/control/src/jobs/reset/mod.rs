@@ -14,7 +14,7 @@ mod steps;
 pub(crate) use error::{Code, ResetError};
 pub(crate) use steps::Plan;
 
-use crate::{clock::Clock, jobs::direct_members, kafka::OwnClient, tasks::catch_panic};
+use crate::{clock::Clock, handle::Handle, jobs::direct_members, kafka::OwnClient, tasks::catch_panic};
 use history::{Entry, History, State};
 use pointsman_core::{
     config::refusals,
@@ -123,8 +123,14 @@ impl Resets {
     /// Resets a group. The future must not be dropped, or the reset counts as in progress for ever.
     ///
     /// `words`: the order as the operator wrote it, if the id is the operator's. Only then is the reset recorded in Kafka.
-    pub(crate) async fn run(&self, order: Order, words: Option<Value>) -> Result<Report, ResetError> {
-        self.run_with(order, move |resets, entry| Box::pin(resets.plan_and_commit(entry, words))).await
+    pub(crate) async fn run(
+        &self,
+        order: Order,
+        words: Option<Value>,
+        handle: Handle,
+    ) -> Result<Report, ResetError> {
+        self.run_with(order, move |resets, entry| Box::pin(resets.plan_and_commit(entry, words, handle)))
+            .await
     }
 
     async fn run_with(
@@ -240,6 +246,7 @@ impl Resets {
         &self,
         entry: &mut Entry,
         words: Option<Value>,
+        handle: Handle,
     ) -> Result<(Outcome, Arc<Plan>), ResetError> {
         let order = &entry.order;
         let serving = &self.settled(&order.virtual_cluster)?;
@@ -260,9 +267,12 @@ impl Resets {
             }
         };
         self.write_record(record.as_ref(), &plan, false).await?;
+        announce(serving, &order.group, &handle).await;
         self.check_no_switch(serving)?;
         (entry.plan, entry.terms) = (Some(plan.clone()), terms(serving));
         self.commit(serving, order, &plan).await?;
+        // They also have to know which members were removed.
+        announce(serving, &order.group, &handle).await;
         if let Err(error) = self.write_record(record.as_ref(), &plan, true).await {
             tracing::warn!(
                 "a reset is committed, but another process would commit it again: {}",
@@ -284,7 +294,6 @@ impl Resets {
     }
 
     async fn commit(&self, serving: &VirtualCluster, order: &Order, plan: &Plan) -> Result<(), ResetError> {
-        serving.chains.iter().for_each(|chain| chain.members.share_reset(&order.group));
         let holds = || serving.chains.iter().map(|chain| &chain.members.resets);
         holds().for_each(|holds| holds.hold(&order.group, self.clock.now() + limits::RESET_STEP));
         let result = retry(|| async {
@@ -362,6 +371,19 @@ async fn retry<T, F: Future<Output = Result<T, ResetError>>>(
         sleep(RETRY_PAUSE).await;
     }
     Err(last)
+}
+
+/// Notifies the other instances, or else the next process. With one log they would accept a removed member's last commit.
+async fn announce(serving: &VirtualCluster, group: &str, handle: &Handle) {
+    serving.chains.iter().for_each(|chain| chain.members.share_reset(group));
+    if serving.chains.iter().all(|chain| chain.one_log.is_none()) {
+        return;
+    }
+    if serving.home().order_guard.is_shared() {
+        let _ = handle.roll_call().await;
+    } else {
+        let _ = tokio::time::timeout(limits::LOGS_WAIT, handle.save()).await;
+    }
 }
 
 #[cfg(test)]
