@@ -58,7 +58,7 @@ pub enum Fact {
     Reported(Arc<str>, GroupPartition, MemberPosition),
     /// One log: a group could not get its offsets on this standby.
     GroupBlocked(Arc<str>),
-    /// One log: this cluster has another topic of this name than the spans refer to.
+    /// One log: this cluster has another topic of this name than the spans refer to, or a new or larger one.
     TopicReplaced(Arc<str>, Arc<str>),
     /// On a home chain: a change of the limits or circuit breakers of its virtual cluster.
     Traffic(Box<Update>),

@@ -3,13 +3,13 @@
 use super::{ChainLogs, JOINED_INTERVAL, LateRecords};
 use pointsman_core::{
     Now,
-    cluster::Cluster,
+    cluster::{Cluster, topology::Topology},
     fleet::facts::{Fact, Journal},
     groups::members::Members,
     limits::JOIN_WAIT,
     log::{ClusterId, Clusters, FleetLogs, SavedLogs, Tails},
 };
-use std::sync::Arc;
+use std::{collections::BTreeMap, sync::Arc};
 
 pub(super) struct Shared {
     journal: Arc<Journal>,
@@ -21,13 +21,22 @@ pub(super) struct Shared {
     rejoined: u64,
     /// When to check that next.
     check_at: Now,
+    /// The topics of each cluster at the last search for new ones.
+    listed: BTreeMap<ClusterId, Arc<Topology>>,
 }
 
 impl ChainLogs {
     /// Makes these the logs of an instance in a fleet.
     pub(crate) fn share(&mut self, journal: Arc<Journal>) {
         self.passed.share(journal.clone());
-        self.shared = Some(Shared { journal, version: 0, fence: None, rejoined: 0, check_at: Now::ZERO });
+        self.shared = Some(Shared {
+            journal,
+            version: 0,
+            fence: None,
+            rejoined: 0,
+            check_at: Now::ZERO,
+            listed: BTreeMap::new(),
+        });
         self.set_version(0);
     }
 
@@ -150,6 +159,23 @@ impl ChainLogs {
         }
     }
 
+    /// On a follower: makes the leader look up new topics and partitions. A switch gives spans only to those that it knows.
+    pub(in super::super) fn share_new_topics(&mut self, cluster: &Cluster) {
+        let (Some(id), Some(shared)) = (self.id(&cluster.name), &mut self.shared) else { return };
+        let topology = cluster.topology.load();
+        let before = shared.listed.insert(id, topology.clone());
+        let Some(before) = before.filter(|before| before.revision != topology.revision) else { return };
+        for topic in topology.topics.values() {
+            if before
+                .topics
+                .get(&topic.name)
+                .is_none_or(|known| known.partitions.len() < topic.partitions.len())
+            {
+                shared.journal.note(Fact::TopicReplaced(cluster.name.clone(), topic.name.clone()));
+            }
+        }
+    }
+
     /// Notes the tails for an instance that is new.
     pub(crate) fn share_tails(&self) {
         self.tails.share_all();
@@ -180,6 +206,25 @@ mod tests {
         cluster::topology::{Observation, Partition, Topic},
         log::ChainSwitch,
     };
+
+    #[test]
+    fn a_follower_notifies_the_fleet_of_new_topics_and_partitions() {
+        let (cluster, journal) =
+            (Cluster { name: "a".into(), ..Cluster::default() }, Arc::new(Journal::default()));
+        let mut logs = ChainLogs::new(None, Some(&cluster.name), &["a".into()], Now::ZERO);
+        logs.share(journal.clone());
+
+        let facts = [("old", 1), ("new", 1), ("new", 1), ("new", 2)].map(|(name, partitions)| {
+            let (id, partitions) = (uuid::Uuid::nil(), vec![Partition::UNKNOWN; partitions]);
+            let topics = vec![Topic { name: name.into(), id, partitions }];
+            let brokers = vec![(0, "127.0.0.1:1".parse().expect("an address"), None)];
+            cluster.topology.merge(&Observation { brokers, topics, ..Observation::default() }, Now::ZERO);
+            logs.share_new_topics(&cluster);
+            journal.take(&mut 1_000).len()
+        });
+
+        assert_eq!(facts, [0, 1, 0, 1]);
+    }
 
     #[test]
     fn a_follower_notifies_the_fleet_once_of_a_topic_that_was_created_again() {

@@ -49,6 +49,7 @@ impl Reconciler {
         logs.check_rejoined(&handover.members, now);
         if follows {
             self.clusters.iter().for_each(|cluster| logs.share_replaced(&cluster.shared));
+            self.clusters.iter().filter(|of| of.has_topics).for_each(|of| logs.share_new_topics(&of.shared));
         } else {
             self.advance_in_place(at, now);
         }
