@@ -32,9 +32,10 @@ use std::{
 };
 use tokio::sync::watch;
 
-/// Least time between two writes of the state because readers have left records behind. After a crash, what they left since then is not
-/// offered again.
-const PASSED_INTERVAL: Duration = Duration::from_secs(1);
+/// Least time between two writes of the state because readers have left records behind. They wait for that write.
+const PASSED_INTERVAL: Duration = Duration::from_millis(100);
+/// The same for changes of stale members.
+const MEMBERS_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Longest time after a switch in which the topic ids of the new cluster may still be older than the switch.
 const REFRESH_WAIT: Duration = Duration::from_secs(5);
@@ -52,7 +53,7 @@ pub(crate) struct ChainLogs {
     pub(super) migrated: Arc<MigratedTopics>,
     /// A switch has taken effect since a migration last began to hold produces.
     pub(crate) has_switched: bool,
-    passed: Arc<Passed>,
+    pub(super) passed: Arc<Passed>,
     /// The [`Passed::changes`] that the spans were compared with.
     measured: Option<u64>,
     outages: BTreeMap<ClusterId, Arc<Outage>>,
@@ -466,7 +467,8 @@ impl ChainLogs {
     /// Whether readers have left something behind that the stored state lacks or stale members have changed, and it is time to store it.
     pub(crate) fn has_news(&self, members: &Members, now: Now) -> bool {
         let (at, changes) = self.saved_at;
-        now >= at + PASSED_INTERVAL && (self.passed.changes() != changes || members.has_news())
+        (now >= at + PASSED_INTERVAL && self.passed.changes() != changes)
+            || (now >= at + MEMBERS_INTERVAL && members.has_news())
     }
 
     /// The next state has what readers have left behind until now.

@@ -205,7 +205,21 @@ impl Reconciler {
         }
         let state = self.state();
         self.copy_state(&state);
-        self.writer.write(state)
+        let passed = self.chains.iter().filter_map(|chain| {
+            let saved = &state.chains.get(&chain.id)?.one_log.as_ref()?.passed;
+            Some((chain.one_log.as_ref().filter(|_| !saved.is_empty())?.passed.clone(), saved.clone()))
+        });
+        let (passed, ticket) = (passed.collect::<Vec<_>>(), self.writer.write(state));
+        for (passed, saved) in passed {
+            // Readers go on also if the store fails.
+            let stored =
+                tokio::time::timeout(pointsman_core::limits::LOGS_WAIT, self.writer.ticket().stored());
+            self.around.tasks.spawn(async move {
+                let _ = stored.await;
+                passed.confirm(&saved);
+            });
+        }
+        ticket
     }
 
     /// The state to store now. It reserves generations.

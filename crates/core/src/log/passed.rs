@@ -6,7 +6,7 @@ use crate::{
     fleet::facts::{Fact, Journal},
 };
 use std::{
-    collections::BTreeMap,
+    collections::{BTreeMap, BTreeSet},
     sync::{Arc, Mutex, MutexGuard, PoisonError},
 };
 
@@ -18,6 +18,8 @@ pub struct Passed(Mutex<Known>);
 struct Known {
     offsets: BTreeMap<ClusterId, LogOffsets>,
     changes: u64,
+    /// The partitions whose offset the stored state lacks; `None`: nothing is stored.
+    unstored: Option<BTreeSet<(ClusterId, Arc<str>, i32)>>,
     /// Only in a fleet.
     journal: Option<Arc<Journal>>,
 }
@@ -30,8 +32,19 @@ impl Known {
         if is_lower {
             offsets.set(topic, partition, offset);
             self.changes += 1;
+            if let Some(unstored) = &mut self.unstored {
+                unstored.insert((cluster, topic.clone(), partition));
+            }
         }
         is_lower
+    }
+
+    fn confirm(&mut self, stored: &BTreeMap<ClusterId, LogOffsets>) {
+        let Self { offsets, unstored: Some(unstored), .. } = self else { return };
+        unstored.retain(|(cluster, topic, partition)| {
+            let [known, stored] = [&*offsets, stored].map(|of| of.get(cluster)?.get(topic, *partition));
+            known.is_some() && known != stored
+        });
     }
 
     fn note(&self, topic: &Arc<str>, partition: i32, cluster: ClusterId, offset: i64) {
@@ -44,7 +57,7 @@ impl Known {
 impl Passed {
     /// What a former process knew.
     pub fn restore(offsets: BTreeMap<ClusterId, LogOffsets>) -> Self {
-        Self(Mutex::new(Known { offsets, changes: 0, journal: None }))
+        Self(Mutex::new(Known { offsets, changes: 0, unstored: Some(BTreeSet::new()), journal: None }))
     }
 
     fn known(&self) -> MutexGuard<'_, Known> {
@@ -96,6 +109,7 @@ impl Passed {
             }
         }
         known.offsets.retain(|cluster, _| !is_live(*cluster));
+        known.confirm(stored);
         for (cluster, offsets) in &known.offsets {
             for (topic, partition, offset) in offsets.known() {
                 if stored.get(cluster).and_then(|stored| stored.get(topic, partition)) != Some(offset) {
@@ -103,6 +117,16 @@ impl Passed {
                 }
             }
         }
+    }
+
+    /// A state with these offsets has been stored.
+    pub fn confirm(&self, stored: &BTreeMap<ClusterId, LogOffsets>) {
+        self.known().confirm(stored);
+    }
+
+    /// Whether a crash would lose the offset of a partition.
+    pub fn is_unstored(&self, topic: &Arc<str>, partition: i32, cluster: ClusterId) -> bool {
+        self.known().unstored.as_ref().is_some_and(|all| all.contains(&(cluster, topic.clone(), partition)))
     }
 
     /// Whether a reader has left this record behind.

@@ -1,8 +1,8 @@
 //! Group members over a restart with one log per partition: they commit where they come from, and no group waits for a stale one.
 
 use crate::{
-    group_offsets::{CONSUMER_GROUP_HEARTBEAT, Kept, UNKNOWN_MEMBER_ID, World},
-    one_log::{PRIMARY, SECONDARY, SPANS},
+    group_offsets::{CONSUMER_GROUP_HEARTBEAT, Kept, SIDING, UNKNOWN_MEMBER_ID, World, after_an_outage},
+    one_log::{FETCH, ONE, PRIMARY, SECONDARY, SPANS, fetch_at},
 };
 use pointsman_core::{
     groups::members::{Members, inherited::SavedMembers},
@@ -212,4 +212,18 @@ fn a_member_that_a_reset_has_removed_is_not_taken_for_a_stale_one() {
 
         assert_eq!(answers, [UNKNOWN_MEMBER_ID; 3], "restarts again: {restarts_again}");
     }
+}
+
+#[test]
+fn a_member_that_has_committed_the_end_of_its_siding_joins_again_after_a_crash() {
+    let mut world = after_an_outage(120);
+    assert_eq!(world.commit(SIDING + 200), 0);
+    Arc::make_mut(world.rig.one_log.as_mut().expect("one log")).clusters.joining = None;
+    world.restart(&SavedMembers::default());
+    assert_eq!([world.heartbeat(), world.heartbeat()], [0, 0]);
+
+    world.rig.ask(FETCH, 12, &fetch_at(ONE, SIDING + 200));
+    world.rig.reconnect();
+
+    assert_ne!(world.heartbeat(), 0);
 }

@@ -15,7 +15,7 @@ use crate::{
 };
 use serde::{Deserialize, Serialize};
 use std::{
-    collections::{BTreeMap, HashSet},
+    collections::{BTreeMap, BTreeSet, HashSet},
     sync::Arc,
     time::Duration,
 };
@@ -64,6 +64,10 @@ pub(super) struct Inheritance {
     described: HashSet<Key>,
     /// The groups that were reset, and until when their removed members may appear. Bounded by [`SAVED_MEMBERS`].
     resets: BTreeMap<Box<str>, Now>,
+    /// The partitions in which a reader has waited at the end of a siding. Bounded by [`SAVED_MEMBERS`].
+    sidings: BTreeSet<(Arc<str>, i32)>,
+    /// How many of them there were when each group was checked. Bounded by [`SAVED_MEMBERS`].
+    checked: BTreeMap<Box<str>, usize>,
 }
 
 impl Inheritance {
@@ -179,6 +183,41 @@ impl Members {
     pub(crate) fn may_inherit(&self) -> bool {
         let table = self.table();
         table.now < table.inheritance.until && table.journal.is_none()
+    }
+
+    /// A reader waits at the end of a siding. A former process may have taken its last commit, and ended before it could make it join again.
+    pub(crate) fn note_end_of_siding(&self, topic: &Arc<str>, partition: i32) {
+        let Table { inheritance, now, .. } = &mut *self.table();
+        if *now < inheritance.until && inheritance.sidings.len() < SAVED_MEMBERS {
+            inheritance.sidings.insert((topic.clone(), partition));
+        }
+    }
+
+    /// Makes a group join again if it `reads` such a partition at a position that this process does not know.
+    pub(crate) fn recall_from_former_sidings(
+        &self,
+        cluster: &Arc<str>,
+        group: &str,
+        reads: impl Fn(&str, i32) -> bool,
+    ) {
+        let key = (cluster.clone(), group.into());
+        if self.table().groups.peek(&key).is_none_or(|group| group.members.is_empty()) {
+            return;
+        }
+        let sidings = {
+            let Inheritance { sidings, checked, .. } = &mut self.table().inheritance;
+            if checked.get(group).copied().unwrap_or(0) == sidings.len() || checked.len() >= SAVED_MEMBERS {
+                return;
+            }
+            checked.insert(group.into(), sidings.len());
+            sidings.clone()
+        };
+        if sidings.iter().any(|(topic, index)| {
+            reads(topic, *index) && self.reported(cluster, group, topic, *index).is_none()
+        }) && let Some(group) = self.table().groups.get(&key)
+        {
+            group.members.iter_mut().for_each(Member::recall);
+        }
     }
 
     /// Whether a reset may have removed an unknown member of this group.

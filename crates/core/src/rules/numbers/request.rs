@@ -29,6 +29,8 @@ pub(crate) struct Reader {
     pub(crate) finished: Finished,
     /// Its last position in each partition in which it reads a closed span.
     behind: LogOffsets,
+    /// The partitions among these in which it has gone to the first record during an outage. There it counts as a new reader.
+    rewound: LogOffsets,
 }
 
 /// Positions of a client that nothing can be read from, because no record is left before the end of their span. A response cannot advance the
@@ -158,7 +160,8 @@ impl Asker<'_> {
             // These records would not be offered again, so the reader waits for their cluster.
             return self.note(Asked::Nothing);
         }
-        let since = self.reader.since.unwrap_or_default();
+        let was_rewound = self.reader.rewound.get(topic, partition).is_some();
+        let since = if was_rewound { Now::MAX } else { self.reader.since.unwrap_or_default() };
         let before = self.reader.behind.get(topic, partition);
         if let Some(outage) =
             one_log.awaited((topic, partition), (log, at), &reading, (since, before == Some(offset)))
@@ -178,6 +181,16 @@ impl Asker<'_> {
                 one_log.passed.lower(topic, partition, span.cluster, offset);
             }
         }
+        let is_unstored = |(on, _): &(ClusterId, i64)| {
+            one_log.outages.contains_key(on) && one_log.passed.is_unstored(topic, partition, *on)
+        };
+        if reading.passed.iter().any(is_unstored) && !one_log.topics.is_table(topic) {
+            // After a crash these records would not be offered again.
+            return self.note(Asked::Nothing);
+        }
+        if at.siding && reading.section.is_none() {
+            self.cx.chain.members.note_end_of_siding(topic, partition);
+        }
         let section = reading.section.map(|section| {
             let has_inner = at.siding && one_log.inner_log(section.cluster(), topic, partition).is_some();
             if has_inner { section.on_inner_siding() } else { section }
@@ -187,7 +200,13 @@ impl Asker<'_> {
         }
         let behind = section.is_some_and(|section| !section.is_open()).then_some(offset);
         if behind != before {
+            let is_rewound = behind.is_some()
+                && !one_log.outages.is_empty()
+                && (was_rewound || at.number <= log.earliest(start(one_log, topic, partition)));
             let topic = topic.clone();
+            if is_rewound != was_rewound {
+                self.reader.rewound.set(&topic, partition, if is_rewound { offset } else { -1 });
+            }
             self.reader.behind.set(&topic, partition, behind.unwrap_or(-1));
         }
         self.note(section.map_or(Asked::Nothing, Asked::Section));

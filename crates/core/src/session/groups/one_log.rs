@@ -39,6 +39,8 @@ impl Session {
         let is_shared = self.members().is_shared();
         let home = self.virtual_cluster.home();
         if let Some(one_log) = home.one_log.as_ref().filter(|_| self.has_one_log()) {
+            let reads = |topic: &str, partition| home.groups.has_committed((group, topic, partition));
+            home.members.recall_from_former_sidings(cluster, group, reads);
             home.members.recall_from_sidings(cluster, group, |topic, partition, at| {
                 // The commit of the end recalls its member only on the instance that it passes.
                 let is_end = || one_log.logs.get(topic, partition).is_some_and(|log| log.ends_siding(at));

@@ -8,7 +8,7 @@ use pointsman_core::{
     fleet::facts::{Fact, Journal},
     groups::Groups,
     limits::READER_RECONNECT,
-    log::{Outage, Topics},
+    log::{Outage, Passed, Topics},
 };
 
 const FAILED_OVER: &str = "0:0:0:200;2000000:1:0:";
@@ -371,4 +371,33 @@ fn a_new_reader_of_a_plain_topic_waits_for_records_that_only_other_readers_have_
 
         assert_eq!((goes_on(&mut rig, 0), passed(&rig)), (read == 0, Some(read)));
     }
+}
+
+#[test]
+fn a_reader_passes_over_records_only_when_that_is_stored() {
+    let (mut rig, passed) = (after_switch(FAILED_OVER), Arc::new(Passed::restore([].into())));
+    change(&mut rig, |one_log| {
+        lose(one_log, false, &[]);
+        one_log.passed = passed.clone();
+    });
+    assert!(goes_on(&mut rig, 200), "it leaves nothing behind");
+    for position in [150, 120] {
+        let older = passed.all();
+        assert!(!goes_on(&mut rig, position));
+        passed.confirm(&older);
+        assert!(!goes_on(&mut rig, position));
+
+        passed.confirm(&passed.all());
+
+        assert!(goes_on(&mut rig, position));
+    }
+}
+
+#[test]
+fn a_running_reader_that_goes_back_to_the_beginning_waits_like_a_new_one() {
+    let mut rig = after_switch("0:1:0:50;51:0:0:200;2000000:1:50:");
+    assert!(goes_on(&mut rig, 2_000_000));
+    change(&mut rig, |one_log| lose(one_log, false, &[]));
+    assert_eq!([0, 20, 50].map(|position| goes_on(&mut rig, position)), [true, true, false]);
+    assert_eq!(passed(&rig), None);
 }
