@@ -130,6 +130,8 @@ impl Applications {
         let group = if members == 0 { "" } else { &name };
         let config = ConsumerConfig {
             max_wait: FETCH_WAIT,
+            // Without one log, any other client reads at the offsets of the former cluster until it rejoins.
+            validates: strands || (notes.topic + notes.client).is_multiple_of(2),
             ..ConsumerConfig::new(client(self.setup.bootstrap(), &name), group, &topic.name)
         };
         let all = Vec::from_iter(0..i32::from(topic.partitions));

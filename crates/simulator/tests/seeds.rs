@@ -10,13 +10,10 @@ fn simulate(args: &[&str]) -> String {
     text
 }
 
-/// These have one instance, and take 30 s of CPU time together. A fleet takes up to five times as long.
-/// Other seeds, such as 2, fail with the open faults that decision 36 lists.
+/// Without optimisation each takes seconds. Decision 36 lists why some later seeds fail.
 #[test]
-fn the_quick_seeds_have_no_violation() {
-    for seeds in ["0..2", "4..6", "10..13"] {
-        assert!(simulate(&["--seeds", seeds]).starts_with("0 of "));
-    }
+fn the_first_seeds_have_no_violation() {
+    assert!(simulate(&["--seeds", "0..20"]).starts_with("0 of "));
 }
 
 #[test]

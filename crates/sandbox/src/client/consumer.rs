@@ -76,6 +76,8 @@ pub struct ConsumerConfig {
     pub max_bytes: i32,
     /// Bytes of one partition in a response; a larger batch comes nevertheless. Default 1 MiB; above 0.
     pub partition_max_bytes: i32,
+    /// Whether a new leader is asked where the epoch of a position ends, as Java and librdkafka do (KIP-320). Default false.
+    pub validates: bool,
 }
 
 impl ConsumerConfig {
@@ -95,6 +97,7 @@ impl ConsumerConfig {
             max_wait: Duration::from_millis(500),
             max_bytes: 50 * 1024 * 1024,
             partition_max_bytes: 1024 * 1024,
+            validates: false,
         }
     }
 }

@@ -5,6 +5,7 @@
 
 #![allow(unsafe_code, reason = "a function of the C library cannot be replaced without it")]
 
+mod memory;
 pub(crate) mod network;
 
 use libc::{c_int, c_long, c_uint, c_void, clockid_t, epoll_event, pollfd, size_t, ssize_t, timespec};

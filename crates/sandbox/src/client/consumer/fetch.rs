@@ -34,6 +34,8 @@ pub(crate) struct Position {
 struct Partition {
     /// `None`: the policy decides, and the cluster has yet to say where that is.
     position: Option<Position>,
+    /// The leader epoch in which the position was last validated.
+    validated: i32,
     under_way: bool,
     not_before: Instant,
     backoff: Backoff,
@@ -43,6 +45,7 @@ struct Partition {
 enum Done {
     Fetched { node: i32, partitions: Vec<i32>, answer: Result<Struct, ClientError> },
     Reset { partitions: Vec<i32>, answer: Result<BTreeMap<i32, Result<Position, ClientError>>, ClientError> },
+    Validated { index: i32, current: i32, end: Result<i64, ClientError> },
     Refreshed(Result<(), ClientError>),
 }
 
@@ -70,8 +73,13 @@ impl Fetcher {
         assigned: &[i32],
     ) -> Self {
         let now = Instant::now();
-        let partition =
-            || Partition { position: None, under_way: false, not_before: now, backoff: cluster.backoff() };
+        let partition = || Partition {
+            position: None,
+            validated: -1,
+            under_way: false,
+            not_before: now,
+            backoff: cluster.backoff(),
+        };
         Self {
             partitions: assigned.iter().map(|index| (*index, partition())).collect(),
             refresh_backoff: cluster.backoff(),
@@ -96,6 +104,7 @@ impl Fetcher {
             let now = Instant::now();
             self.refresh(now);
             self.reset(now);
+            self.validate(now);
             self.poll(now);
             let wake = self.wake(now);
             tokio::select! {
@@ -163,7 +172,10 @@ impl Fetcher {
         let indexes: Vec<i32> =
             self.partitions.iter().filter(|(_, p)| ready(p)).map(|(index, _)| *index).collect();
         let (led, orphans) = self.cluster.by_leader(&self.config.topic, &indexes);
-        self.stale |= !orphans.is_empty();
+        // A member without partitions must notice when its topic appears.
+        let is_unknown =
+            self.cluster.metadata(|m| m.topic(&self.config.topic).is_none_or(|t| t.leaders.is_empty()));
+        self.stale |= is_unknown || !orphans.is_empty();
         led
     }
 
@@ -187,6 +199,41 @@ impl Fetcher {
                 Done::Reset { partitions, answer }
             });
         }
+    }
+
+    /// Asks new leaders whether their logs still have the positions.
+    fn validate(&mut self, now: Instant) {
+        for (&index, partition) in self.partitions.iter_mut().filter(|_| self.config.validates) {
+            let leader = self.cluster.metadata(|m| m.leader(&self.config.topic, index));
+            let Some((leader, Position { epoch, .. })) = leader.zip(partition.position) else { continue };
+            let (node, current) = (leader.node, leader.epoch);
+            let is_ready = !partition.under_way && now >= partition.not_before;
+            if is_ready && (0..current).contains(&epoch) && partition.validated < current {
+                partition.under_way = true;
+                let (cluster, topic) = (Arc::clone(&self.cluster), self.config.topic.clone());
+                let ask = async move {
+                    let connection = cluster.node(Lane::Data, node).await?;
+                    offsets::end_of_epoch(&connection, (&topic, index), epoch, current).await
+                };
+                self.tasks.spawn(async move { Done::Validated { index, current, end: ask.await } });
+            }
+        }
+    }
+
+    async fn validated(&mut self, index: i32, current: i32, end: Result<i64, ClientError>) {
+        let Some(partition) = self.partitions.get_mut(&index) else { return };
+        partition.under_way = false;
+        let Some(position) = partition.position else { return };
+        partition.validated = if end.is_ok() { current } else { -1 };
+        let outcome = match end {
+            Ok(..0) => response::Fetched::OutOfRange,
+            Ok(offset) if offset < position.offset => {
+                response::Fetched::Diverged(Position { offset, ..position })
+            }
+            Ok(_) => return,
+            Err(error) => response::Fetched::Failed { error, new_leader: false },
+        };
+        self.take_in(index, position, outcome).await;
     }
 
     /// Sends a fetch to every leader that has none of ours.
@@ -250,6 +297,7 @@ impl Fetcher {
                 }
                 self.refresh_not_before = Instant::now() + self.refresh_backoff.next();
             }
+            Done::Validated { index, current, end } => self.validated(index, current, end).await,
             Done::Reset { partitions, answer } => self.resets(partitions, answer).await,
             Done::Fetched { node, partitions, answer } => {
                 self.polled.remove(&node);

@@ -13,6 +13,7 @@ const OFFSET_COMMIT: i16 = 8;
 const OFFSET_COMMIT_MAX: i16 = 9;
 const OFFSET_FETCH: i16 = 9;
 const LEAVE_GROUP: i16 = 13;
+const OFFSET_FOR_LEADER_EPOCH: i16 = 23;
 const DESCRIBE_GROUPS: i16 = 15;
 /// Up to here a group that does not exist is told as one without members.
 const DESCRIBE_GROUPS_MAX: i16 = 5;
@@ -130,6 +131,24 @@ pub(crate) async fn list(
         found.entry(*index).or_insert_with(missing);
     }
     Ok(found)
+}
+
+/// Where the leader of the `current` epoch says that an earlier one ends; −1: it does not know that epoch.
+pub(super) async fn end_of_epoch(
+    connection: &Connection,
+    (topic, index): (&str, i32),
+    epoch: i32,
+    current: i32,
+) -> Result<i64, ClientError> {
+    let partition =
+        Struct::new().with("Partition", index).with("CurrentLeaderEpoch", current).with("LeaderEpoch", epoch);
+    let topics = vec![Struct::new().with("Topic", topic).with("Partitions", vec![partition])];
+    let body = Struct::new().with("ReplicaId", -1).with("Topics", topics);
+    let version = connection.version(OFFSET_FOR_LEADER_EPOCH, i16::MAX)?;
+    let answer = connection.call(OFFSET_FOR_LEADER_EPOCH, version, &body).await?;
+    let reported = answer.structs("Topics").flat_map(|t| t.structs("Partitions")).next();
+    let code = reported.map_or(codes::UNKNOWN_TOPIC_OR_PARTITION, |p| p.i16("ErrorCode"));
+    ClientError::check("OffsetForLeaderEpoch", code).map(|()| reported.map_or(-1, |p| p.int("EndOffset")))
 }
 
 fn position(reported: &Struct) -> Result<Position, ClientError> {
