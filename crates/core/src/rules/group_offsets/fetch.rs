@@ -318,8 +318,10 @@ impl Fetch {
         self.note(group, (topic, index), found, cx);
         let is_table = one_log.topics.is_table(topic);
         let (entries, metadata) = entries_of(found, cx);
-        let held = if self.gives_sidings || is_table {
+        let held = if is_table {
             None
+        } else if self.gives_sidings {
+            self.last_commit((group, topic, index), log, cx).held_at_start(&entries)
         } else {
             let commit = self.last_commit((group, topic, index), log, cx);
             commit.leave_uncommitted();

@@ -65,6 +65,13 @@ impl LastCommit<'_> {
         self.read(number).passed.iter().any(|record| !self.may_have_run(*record)).then_some(number)
     }
 
+    /// The number at which any member stays: its group began in the outage, and has committed the start of the log while it waits there.
+    pub(super) fn held_at_start(&self, entries: &[(ClusterId, Entry)]) -> Option<i64> {
+        let (number, is_exact) = self.number(entries, None)?;
+        let next = *self.read(number).passed.first()?;
+        (is_exact && self.starts_at(next) && !self.may_have_run(next)).then_some(number)
+    }
+
     /// Whether a group with members, whose next record this is, may have been running at the loss of its cluster.
     fn may_have_run(&self, record: (ClusterId, i64)) -> bool {
         let is_unknown = self.one_log.outages.get(&record.0).is_some_and(|outage| outage.precedes_process());

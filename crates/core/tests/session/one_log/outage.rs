@@ -142,6 +142,16 @@ fn a_group_that_starts_in_the_lost_history_of_a_table_stays_at_its_commit() {
     assert_eq!(passed(&world.rig), None);
 }
 
+/// Java commits its position although it has read nothing.
+#[test]
+fn a_new_group_still_waits_after_it_has_committed_the_start_of_the_log() {
+    let mut world = World::empty();
+    world.switch(FAILED_OVER, |one_log| lose(one_log, false, &[]));
+    world.join();
+    assert_eq!((world.position(), world.commit(0), world.position()), (-1, 0, 0));
+    assert_eq!((goes_on(&mut world.rig, 0), passed(&world.rig)), (false, None));
+}
+
 #[test]
 fn neither_a_monitor_nor_a_reset_leaves_records_behind() {
     let mut world = World::empty();
