@@ -74,8 +74,8 @@ fn routed_logs(mesh: &VirtualCluster, topic: &str) -> Result<OneLog, NoLogs> {
     let Some(chain) = mesh.chain_of(topic).or_else(in_a_zone).map(|chain| mesh.chain(chain)) else {
         return Ok(OneLog::default());
     };
-    let migrated = mesh.migrated().and_then(|all| all.logs_of(topic));
-    migrated.or_else(|| chain.one_log.as_deref().cloned()).ok_or(NoLogs::Positions(chain.positions))
+    let logs = chain.logs().filter(|logs| chain.one_log.is_some() || logs.migrated.get(topic).is_some());
+    logs.map(|logs| OneLog::clone(logs)).ok_or(NoLogs::Positions(chain.positions))
 }
 
 fn refusal(name: &str, why: &NoLogs) -> Response {

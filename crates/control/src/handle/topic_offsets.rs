@@ -2,7 +2,7 @@
 
 use pointsman_core::{
     config::Positions,
-    log::{ClusterId, Log, OPEN, Span},
+    log::{Log, OPEN, Span},
     snapshot::OneLog,
 };
 use schemars::JsonSchema;
@@ -91,7 +91,7 @@ impl TopicOffsets {
                 spans: log
                     .spans()
                     .iter()
-                    .filter(|span| span.cluster != ClusterId::RETIRED)
+                    .filter(|span| span.is_read())
                     .map(|span| SpanOffsets::of(span, logs))
                     .collect(),
             }
@@ -111,8 +111,9 @@ impl TopicOffsets {
             let Some(offset) = committed(of.partition) else { continue };
             // Each span with the first offset in it that is neither committed nor deleted.
             let ahead = of.spans.iter().map(|span| {
-                let cluster = span.cluster.as_deref().and_then(|name| logs.named(name));
-                let start = cluster.map_or(0, |cluster| logs.start(cluster, &self.topic, of.partition));
+                let cluster =
+                    logs.all_terms().find(|(_, term)| span.cluster.as_ref() == Some(&term.cluster.name));
+                let start = cluster.map_or(0, |(cluster, _)| logs.start(cluster, &self.topic, of.partition));
                 (span, offset.max(span.first + (start - span.cluster_first).max(0)))
             });
             let mut ahead = ahead.filter(|(span, next)| span.end.is_none_or(|end| *next < end));
@@ -133,7 +134,7 @@ impl SpanOffsets {
             end: (span.end != OPEN).then(|| span.number(span.end)),
             cluster: logs.term(span.cluster).map(|term| term.cluster.name.clone()),
             cluster_first: span.real,
-            live: logs.clusters.is_live(span.cluster),
+            live: logs.is_reachable(span.cluster),
         }
     }
 }

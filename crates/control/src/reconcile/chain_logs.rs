@@ -1,5 +1,6 @@
 //! The logs of a chain with `positions: one_log`: which cluster holds which part of them, and which clusters clients are sent to.
 
+mod borrowed;
 mod fleet;
 mod kept;
 mod late;
@@ -18,10 +19,7 @@ use pointsman_core::{
     cluster::{Cluster, topology::Topology},
     groups::members::Members,
     limits::{JOIN_WAIT, STANDBY_TIMEOUT},
-    log::{
-        Back, ClusterId, Clusters, Log, Logs, MigratedTopics, Outage, Passed, SavedLogs, Tails, Topics,
-        migration::Placements,
-    },
+    log::{Back, ClusterId, Clusters, Log, Logs, Outage, Passed, SavedLogs, Tails, Topics},
     observe::status::Uncopied,
     snapshot::{OneLog, Term},
 };
@@ -49,8 +47,7 @@ pub(crate) struct ChainLogs {
     /// `None`: no cluster has been active yet.
     clusters: Option<Clusters>,
     logs: Logs,
-    /// Derived from the placements, so it is not stored.
-    pub(super) migrated: Arc<MigratedTopics>,
+    borrowed: borrowed::Borrowed,
     /// A switch has taken effect since a migration last began to hold produces.
     pub(crate) has_switched: bool,
     pub(super) passed: Arc<Passed>,
@@ -126,7 +123,7 @@ impl ChainLogs {
             joined_by: saved.clusters.as_ref().and_then(|c| c.joining).map(|_| now + JOIN_WAIT),
             clusters: saved.clusters,
             logs: saved.logs,
-            migrated: Arc::default(),
+            borrowed: borrowed::Borrowed::default(),
             has_switched: false,
             passed: Arc::new(Passed::restore(saved.passed)),
             measured: None,
@@ -175,10 +172,15 @@ impl ChainLogs {
     }
 
     fn number_clusters(&mut self) {
-        for name in &self.chain {
-            let next = self.ids.values().max().map_or(0, |last| last.0.saturating_add(1));
-            self.ids.entry(name.clone()).or_insert(ClusterId(next));
+        for name in self.chain.clone() {
+            self.number(name);
         }
+    }
+
+    /// The number of a cluster, which gets one if it is new.
+    fn number(&mut self, name: Arc<str>) -> ClusterId {
+        let next = self.ids.values().max().map_or(0, |last| last.0.saturating_add(1));
+        *self.ids.entry(name).or_insert(ClusterId(next))
     }
 
     /// Nobody can be sent to a cluster that the chain no longer has. The active one is left by a switch first.
@@ -208,22 +210,6 @@ impl ChainLogs {
 
     pub(crate) fn logs(&self) -> &Logs {
         &self.logs
-    }
-
-    /// Prepares the logs of migrated topics. `holders`: placements, each with a cluster that stands for this chain in them.
-    pub(crate) fn prepare_migrated<'a>(
-        &mut self,
-        holders: impl Iterator<Item = (&'a Placements, ClusterId)>,
-    ) {
-        let Some(home) = self.clusters.as_ref().map(|clusters| clusters.home) else { return };
-        let mut migrated = MigratedTopics::default();
-        for (placements, holder) in holders {
-            placements.prepare_logs(holder, (home, self.chain.len() > 1), &mut self.logs, &mut migrated);
-        }
-        if migrated != *self.migrated {
-            self.migrated = Arc::new(migrated);
-            self.compared.clear();
-        }
     }
 
     /// Whether the ends that a migration has read still hold, and no records wait to be offered again.
@@ -376,10 +362,10 @@ impl ChainLogs {
         (now < *last + STANDBY_TIMEOUT).then(|| now.saturating_sub(*first))
     }
 
-    /// The topics that a cluster has deleted since its spans were written. Sealed logs keep their spans, and their readers wait.
+    /// The topics that a cluster has deleted since its spans were written. Those that have left the chain keep their spans, and their readers wait.
     pub(super) fn deleted(&self, cluster: ClusterId, topology: &Topology) -> BTreeSet<Arc<str>> {
         let mut deleted = self.topics.deleted(cluster, topology);
-        deleted.retain(|topic| !self.migrated.sealed.contains(topic));
+        deleted.retain(|topic| !self.logs.has_left(topic));
         deleted
     }
 
@@ -417,6 +403,10 @@ impl ChainLogs {
         if was_seen && self.moved_at.is_some_and(|at| now < at + REFRESH_WAIT) {
             // That was before the switch, so the records on other clusters still count.
             return Arc::make_mut(&mut self.topics).forget_id(id, topic);
+        }
+        if self.is_shared(topic) {
+            // Sessions refuse it until its former chains are retired.
+            return;
         }
         tracing::warn!(cluster, "topic {topic} was created again: its offsets begin at 0");
         Arc::make_mut(&mut self.topics).restart(topic, id, generation);
@@ -459,8 +449,7 @@ impl ChainLogs {
             tails: self.tails.clone(),
             mirror: self.mirroring.shared.clone(),
             terms: members.iter().filter_map(term).collect(),
-            migrated: self.migrated.clone(),
-            inner: Vec::new(),
+            migrated: Arc::default(),
         }
     }
 
@@ -486,11 +475,12 @@ impl ChainLogs {
             }
             None => (self.clusters.as_ref(), &self.logs, &self.topics, self.in_doubt.clone()),
         };
-        let (clusters, logs, topics) = (clusters.cloned(), logs.clone(), topics.clone());
+        let (clusters, (logs, has_migrated), topics) =
+            (clusters.cloned(), self.without_migrated(logs), topics.clone());
         let fleet = self.saved_for_fleet();
         if let (Some(_), Some(clusters)) = (fleet, &clusters) {
             passed.retain(|cluster, _| !clusters.is_live(*cluster));
         }
-        SavedLogs { ids: self.ids.clone(), clusters, passed, logs, topics, in_doubt, fleet }
+        SavedLogs { ids: self.ids.clone(), clusters, passed, logs, has_migrated, topics, in_doubt, fleet }
     }
 }

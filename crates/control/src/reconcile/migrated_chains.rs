@@ -15,6 +15,11 @@ use std::{collections::BTreeMap, sync::Arc};
 pub(super) fn conflict(of: &VirtualClusterConfig, placements: &Placements) -> Option<String> {
     let chains: Vec<_> = of.chains().into_iter().map(|chain| chain.clusters).collect();
     let keeps_positions = of.replication.keeps_offsets() || of.positions == Positions::OneLog;
+    if let Some(topic) = placements.needs_one_log().filter(|_| of.positions != Positions::OneLog) {
+        return Some(format!(
+            "positions: the log of the migrated topic {topic} lies on several clusters of a chain: keep positions: one_log"
+        ));
+    }
     let mut holder_of: BTreeMap<&str, ClusterId> = BTreeMap::new();
     for (topic, placement) in &placements.topics {
         for holder in placement.holders.keys() {

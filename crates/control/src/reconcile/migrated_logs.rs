@@ -1,27 +1,63 @@
-//! The logs that migrated topics have on chains with `positions: one_log`: see `docs/decisions/0032-migration-with-one-log.md`.
+//! The logs of migrated topics between their placements and the chains with `positions: one_log`: see `docs/decisions/0032-one-flat-log.md`.
 
-use super::{chain::Chain, migrated_chains::places, virtual_cluster::VirtualCluster};
-use pointsman_core::log::migration::Placements;
-use std::collections::BTreeSet;
+use super::{chain::Chain, chain_logs::ChainLogs, migrated_chains::places, virtual_cluster::VirtualCluster};
+use pointsman_core::{Now, log::migration::Placements};
+use std::{collections::BTreeSet, sync::Arc};
 
-/// Makes the logs of all chains fit the placements. While new ones are being stored, both count: a crash may leave either.
-pub(super) fn prepare(virtual_clusters: &[VirtualCluster], chains: &mut [Chain]) {
+/// Gives the placements what switches have made of their logs, and the chains what jobs have. It precedes each snapshot and each switch of logs.
+pub(super) fn exchange(virtual_clusters: &mut [VirtualCluster], chains: &mut [Chain], now: Now) {
     for of in virtual_clusters {
-        let own: Vec<&Chain> = chains.iter().filter(|chain| chain.is_of(&of.config.name)).collect();
-        if own.iter().all(|chain| chain.one_log.is_none()) {
-            continue;
+        // No switch waits for the disk, and none may change the logs that a job has read. Produces stay held until the placements are stored.
+        if let Some(next) =
+            of.next_placements.take_if(|next| !are_steady(&of.config.name, [&of.placements, next], chains))
+        {
+            of.set_placements(next, chains, now);
         }
-        let mut holders = Vec::new();
-        for placements in std::iter::once(&of.placements).chain(&of.next_placements) {
-            holders.extend(places(placements, &own).into_iter().map(|(id, at)| (at, &**placements, id)));
+        let own: Vec<&Chain> = chains.iter().filter(|chain| chain.is_of(&of.config.name)).collect();
+        let (mut places, holders) = (places(&of.placements, &own), of.placements.holders());
+        places.retain(|id, _| holders.contains(id));
+        for placements in std::iter::once(&mut of.placements).chain(&mut of.next_placements) {
+            set_mode(placements, &own);
+            own.iter().flat_map(|chain| &chain.one_log).for_each(|logs| logs.give_back(placements));
         }
         for (index, chain) in chains.iter_mut().filter(|chain| chain.is_of(&of.config.name)).enumerate() {
             if let Some(logs) = &mut chain.one_log {
-                let here = holders.iter().filter(|(at, ..)| *at == index);
-                logs.prepare_migrated(here.map(|(_, placements, id)| (*placements, *id)));
+                logs.borrow(&of.placements, places.iter().find(|(_, at)| **at == index).map(|(id, _)| *id));
             }
         }
     }
+}
+
+/// Follows `positions`, and converts the placements of an older state.
+fn set_mode(placements: &mut Arc<Placements>, own: &[&Chain]) {
+    let has_one_log = own.iter().any(|chain| !chain.clusters.is_empty() && chain.one_log.is_some());
+    if placements.is_empty() || placements.has_one_log == has_one_log {
+        return;
+    }
+    let (places, holders) = (places(placements, own), placements.holders());
+    let logs = holders.iter().filter_map(|id| Some((*id, own[*places.get(id)?].one_log.as_ref()?.saved())));
+    match has_one_log {
+        true => Arc::make_mut(placements).flatten(&logs.collect()),
+        false => Arc::make_mut(placements).leave_one_log(),
+    }
+}
+
+/// Whether no chain is changing the logs that differ between two placements, and all clusters are live on those that topics leave or enter.
+pub(super) fn are_steady(name: &str, [before, after]: [&Placements; 2], chains: &[Chain]) -> bool {
+    let own: Vec<&Chain> = chains.iter().filter(|chain| chain.is_of(name)).collect();
+    let (places, involved) = (places(after, &own), involved(name, [before, after], chains));
+    let edited = after.topics.iter().filter(|(topic, _)| before.logs.of(topic) != after.logs.of(topic));
+    let edited = edited.filter_map(|(_, placement)| Some(own[*places.get(&placement.on)?]));
+    let is_steady = |chain: &Chain| {
+        chain.one_log.as_ref().is_none_or(|logs| {
+            chain.machine.active().is_some_and(|active| logs.is_on(active))
+                && !logs.is_switching()
+                && !logs.has_changed_migrated()
+        })
+    };
+    let involved = || involved.iter().map(|at| &chains[*at]);
+    edited.chain(involved()).all(is_steady)
+        && involved().flat_map(|chain| &chain.one_log).all(ChainLogs::allows_cut)
 }
 
 /// The chains with one log that topics leave or enter between two placements, by their index among all `chains`.

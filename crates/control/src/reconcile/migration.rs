@@ -4,6 +4,7 @@ mod barrier;
 mod steps;
 
 use super::{
+    chain_logs::ChainLogs,
     migrated_chains::{self, Before},
     reconciler::Reconciler,
 };
@@ -28,6 +29,11 @@ impl Reconciler {
         }
         let mut has_changed = false;
         for of in self.virtual_clusters.iter_mut().filter(|of| of.next_placements.is_none()) {
+            let own = self.chains.iter().filter(|chain| chain.is_of(&of.config.name));
+            if own.flat_map(|chain| &chain.one_log).any(ChainLogs::is_switching) {
+                // The logs of that switch would replace what is changed here.
+                continue;
+            }
             if let Some(next) = of.placements.with_due_copies(Clock::unix_ms()) {
                 tracing::info!(
                     virtual_cluster = &*of.config.name,

@@ -43,8 +43,8 @@ pub(super) fn virtual_cluster(
     let ours = passed_on(&config.security, ours);
     let supported =
         common_versions(generation, chains.iter().flat_map(|chain| members(chain, clusters)), &ours);
-    let published: Vec<_> = chains.iter().map(|of| chain(of, clusters)).collect();
-    let migrated = Migrated::new(&of.placements, of.barrier.clone(), &published);
+    let mut published: Vec<_> = chains.iter().map(|of| chain(of, clusters)).collect();
+    let migrated = Migrated::new(&of.placements, of.barrier.clone(), &mut published);
     snapshot::VirtualCluster {
         name: config.name.clone(),
         cluster_id: of.cluster_id.clone(),
@@ -88,6 +88,7 @@ fn chain(chain: &Chain, clusters: &[ClusterMonitor]) -> snapshot::Chain {
         positions: chain.positions,
         one_log: logs.map(|logs| Arc::new(logs.view(&clusters, active.as_ref()))),
         active,
+        migrated_logs: None,
         groups: handover.groups.clone(),
         commits: handover.commits.clone(),
         order_guard: handover.order_guard.clone(),

@@ -81,7 +81,7 @@ impl Reconciler {
         let now = around.clock.now();
         let mut chains: Vec<Chain> =
             config.virtual_clusters.iter().flat_map(|v| chains_of(v, state, now)).collect();
-        migrated_logs::prepare(&virtual_clusters, &mut chains);
+        migrated_logs::exchange(&mut virtual_clusters, &mut chains, now);
         virtual_clusters.iter_mut().for_each(|v| v.set_routes(&chains));
         virtual_clusters.iter().for_each(|v| v.watch_order(&chains, now));
         let generation = state.map_or(0, |s| s.generation) + 1;
@@ -167,8 +167,8 @@ impl Reconciler {
     pub(super) fn publish(&mut self, generation: u64) {
         debug_assert_eq!(generation, self.generation, "actions are carried out before the next step");
         if self.note_change() {
-            // A switch may need the seals before the next proposal is made.
-            migrated_logs::prepare(&self.virtual_clusters, &mut self.chains);
+            // A switch may need the logs before the next proposal is made.
+            self.exchange_logs();
         } else {
             let snapshot = self.snapshot();
             self.send_snapshot(snapshot);
@@ -182,9 +182,12 @@ impl Reconciler {
         self.await_barriers();
     }
 
-    /// Seals are derived here, so all instances of a fleet have the same ones for a generation.
+    pub(super) fn exchange_logs(&mut self) {
+        migrated_logs::exchange(&mut self.virtual_clusters, &mut self.chains, self.around.clock.now());
+    }
+
     pub(super) fn snapshot(&mut self) -> Snapshot {
-        migrated_logs::prepare(&self.virtual_clusters, &mut self.chains);
+        self.exchange_logs();
         for chain in &mut self.chains {
             if let Some(logs) = &mut chain.one_log {
                 logs.note_outages(&self.clusters, &chain.handover.groups, self.around.clock.now());
@@ -233,7 +236,7 @@ impl Reconciler {
             virtual_clusters: self
                 .virtual_clusters
                 .iter_mut()
-                .map(|v| (v.config.name.clone(), v.state()))
+                .map(|v| (v.config.name.clone(), v.state(&self.chains)))
                 .collect(),
         }
     }

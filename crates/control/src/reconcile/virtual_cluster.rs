@@ -113,7 +113,7 @@ impl VirtualCluster {
             // The home chain is known by its place.
             place.map_or(ChainIndex::HOME, ChainIndex)
         };
-        // Only a mesh translates migrated topics, also if it has one chain left.
+        // Only a mesh shifts the leader epochs of migrated topics, also if it has one chain left.
         let mut routes = match self.placements.is_empty() {
             true => self.config.topic_routes(index),
             false => Some(self.config.route_table(index)),
@@ -178,14 +178,16 @@ impl VirtualCluster {
         self.topic_ids.raised() != self.topics.raised
     }
 
-    pub(crate) fn state(&mut self) -> VirtualClusterState {
+    pub(crate) fn state(&mut self, chains: &[Chain]) -> VirtualClusterState {
         if self.has_new_incarnation() {
             self.topics = StoredTopics::of(&self.topic_ids, self.topics.at);
         }
         let SavedTopics { incarnations, real } = self.topics.saved.clone();
         let is_mesh = self.config.chains().len() > 1;
         let home = is_mesh.then(|| self.config.home().name);
-        let migrated = self.next_placements.as_ref().unwrap_or(&self.placements).clone();
+        let mut migrated = self.next_placements.as_ref().unwrap_or(&self.placements).clone();
+        let own = chains.iter().filter(|chain| chain.is_of(&self.config.name));
+        own.flat_map(|chain| &chain.one_log).for_each(|logs| logs.save_migrated(&mut migrated));
         let unrouted = self.config.unrouted.iter().chain(&self.proposed_chain).cloned().collect();
         VirtualClusterState { incarnations, topic_ids: real, home, unrouted, migrated, barrier: None }
     }

@@ -1,7 +1,7 @@
 //! The content of the state file. It keeps a virtual cluster and its home chain in one object.
 //!
-//! Format 2 also has further chains, format 3 migrated topics, format 4 stale members, and format 5 chains without a route. A state without
-//! these is written in format 1, which every release reads.
+//! Format 2 also has further chains, format 3 migrated topics, format 4 stale members, format 5 chains without a route, and format 6
+//! flat logs of migrated topics with one log. A state without these is written in format 1, which every release reads.
 
 use super::{ChainState, ClusterState, State, VirtualClusterState};
 use crate::state::chain_id::ChainId;
@@ -16,7 +16,7 @@ use serde::{Deserialize, Serialize};
 use std::{collections::BTreeMap, sync::Arc};
 
 /// The newest format that this release reads.
-pub(super) const NEWEST: u64 = 5;
+pub(super) const NEWEST: u64 = 6;
 
 /// The content of the file.
 #[derive(Serialize, Deserialize)]
@@ -69,8 +69,11 @@ fn is_empty(groups: &SavedGroups) -> bool {
 impl State {
     /// The oldest format that has everything of it.
     pub(super) fn format(&self) -> u64 {
-        if self.unrouted().next().is_some() {
+        if self.virtual_clusters.values().any(|of| of.migrated.has_one_log) {
             return NEWEST;
+        }
+        if self.unrouted().next().is_some() {
+            return 5;
         }
         if self.chains.values().any(|chain| !chain.stale_members.is_empty()) {
             return 4;

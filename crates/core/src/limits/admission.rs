@@ -11,7 +11,7 @@ pub const ACLS: usize = 100_000;
 pub const ACL_COMPARISONS: usize = 100_000_000;
 /// Bytes of a file with rules: [`ACLS`] in lines of 80 to 160 bytes.
 pub const MAX_ACLS_FILE: usize = 16 << 20;
-/// Characters that Pointsman adds to the metadata of a commit: 65 for one log, 48 for a migrated topic, and one escape. Clients keep
+/// Characters that Pointsman adds to the metadata of a commit: at most 76 for the stamp, and one escape. Clients keep
 /// 3,968 of the 4,096 that `offset.metadata.max.bytes` allows by default.
 pub const STAMPS: usize = 128;
 /// Bytes of the compiled regular expression of a subscription. It is dropped after each search.

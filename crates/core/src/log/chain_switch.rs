@@ -30,8 +30,6 @@ pub struct ChainSwitch {
     pub in_doubt: BTreeSet<ClusterId>,
     /// Whether `to` has copies of all records, at other offsets.
     pub is_replicated: bool,
-    /// See [`MigratedTopics::sealed`](super::MigratedTopics::sealed).
-    pub sealed: BTreeSet<Arc<str>>,
     /// The compacted topics. Their records keep their order.
     pub tables: BTreeSet<Arc<str>>,
     /// The topics of which no cluster says whether they are compacted. They keep their order too, and no reader misses a record.
@@ -76,7 +74,7 @@ impl Logs {
         let mut after = self.clone();
         for (topic, partitions) in topics {
             // Nothing was left behind in a log that has always been on the cluster where producers stay.
-            if by.is_in_place() && self.get(&topic, 0).is_none() {
+            if (by.is_in_place() && self.get(&topic, 0).is_none()) || self.has_left(&topic) {
                 continue;
             }
             let log = |partition| match self.get(&topic, partition) {
@@ -102,7 +100,7 @@ impl ChainSwitch {
 
     /// How many records of a compacted topic become readable behind the positions of readers, at most.
     pub fn passed_over(&self, logs: &Logs, topic: &str) -> u64 {
-        let logs = logs.of(topic).filter(|_| !self.sealed.contains(topic)).unwrap_or_default();
+        let logs = logs.of(topic).filter(|_| !logs.has_left(topic)).unwrap_or_default();
         let each = (0..).zip(logs).flat_map(|(partition, log)| {
             self.standbys(topic, partition).filter_map(move |(cluster, holding, end)| {
                 let passed = holding.returned.as_ref().and_then(|back| back.passed.get(topic, partition));
@@ -128,22 +126,17 @@ impl ChainSwitch {
         self.to == self.from && self.in_doubt.is_empty()
     }
 
-    /// Only the empty open span follows the producers. Records that got new numbers would lie behind the end of their migrated span.
-    fn sealed_log(&self, log: &Log, topic: &str, partition: i32) -> Log {
-        if log.open().cluster == self.to {
+    /// The log that is open on `from`. The restored log of a migrated topic can know of a switch that its chain does not.
+    fn reopened(&self, log: &Log) -> Log {
+        if log.open().cluster == self.from {
             return log.clone();
         }
-        let new = self.live.get(&self.to).filter(|_| log.end_on(self.to).is_none());
-        let rest =
-            new.and_then(|holding| holding.ends.get(topic, partition)).map(|end| log.rest(self.to, end));
         let end = log.open().real;
-        log.switched(&Switch { to: self.to, end, first: log.behind(end), rest: rest.into_iter().collect() })
+        log.switched(&Switch { to: self.from, end, first: log.in_doubt(end, self.seconds), rest: Vec::new() })
     }
 
     fn log(&self, log: &Log, topic: &str, partition: i32) -> Log {
-        if self.sealed.contains(topic) {
-            return self.sealed_log(log, topic, partition);
-        }
+        let log = &self.reopened(log);
         let start = |cluster| {
             let holding = self.live.get(&cluster);
             holding.and_then(|holding| holding.starts.get(topic, partition)).unwrap_or(0)

@@ -12,6 +12,25 @@ pub struct ClusterId(pub u16);
 impl ClusterId {
     /// Stands for clusters that a migrated topic has left for good. All its records count as deleted.
     pub const RETIRED: Self = Self(u16::MAX);
+    /// In the logs that a chain reads, the clusters of other chains have numbers from this one on.
+    const FOREIGN: u16 = 0x4000;
+
+    /// Whether it belongs to another chain. Readers wait for such a cluster, and no switch or commit of this chain changes anything there.
+    pub fn is_foreign(self) -> bool {
+        self.0 >= Self::FOREIGN
+    }
+
+    /// The number that a cluster of the placements has for the other chains.
+    #[must_use]
+    pub fn foreign(self) -> Self {
+        Self(self.0.saturating_add(Self::FOREIGN))
+    }
+
+    /// The inverse of [`ClusterId::foreign`].
+    #[must_use]
+    pub fn in_placements(self) -> Self {
+        if self == Self::RETIRED { self } else { Self(self.0.saturating_sub(Self::FOREIGN)) }
+    }
 }
 
 /// Number of a routing decision. It only grows.
@@ -35,9 +54,10 @@ impl Clusters {
         Self { home, joining: None, live: live.into_iter().map(|cluster| (cluster, 0)).collect() }
     }
 
-    /// The generation that took a live cluster in.
+    /// The generation that took a live cluster in. Nobody passes over a foreign one, so it has always been live.
     pub fn since(&self, cluster: ClusterId) -> Option<Generation> {
-        self.live.iter().find(|(live, _)| *live == cluster).map(|(_, since)| *since)
+        let own = self.live.iter().find(|(live, _)| *live == cluster).map(|(_, since)| *since);
+        own.or(cluster.is_foreign().then_some(0))
     }
 
     /// Whether readers are sent there.
@@ -50,7 +70,7 @@ impl Clusters {
         self.joining.is_some_and(|joining| self.since(cluster) >= Some(joining))
     }
 
-    /// The live clusters.
+    /// The live clusters of the chain itself.
     pub fn live(&self) -> impl Iterator<Item = ClusterId> {
         self.live.iter().map(|(cluster, _)| *cluster)
     }

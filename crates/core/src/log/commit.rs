@@ -45,7 +45,7 @@ pub struct JoinAgain;
 
 impl Member {
     fn stamp(&self, home: bool, at: Position) -> Stamp {
-        Stamp { generation: self.generation, home, at, began: self.began }
+        Stamp { generation: self.generation, home, at, began: self.began, moves: None }
     }
 }
 
@@ -65,7 +65,8 @@ impl Log {
         let is_blocked =
             span.first > at.number && (is_unmeasured() || !self.read(at, clusters, |_| 0).passed.is_empty());
         let at = if is_blocked { at } else { Position { number: span.number(place.offset), ..at } };
-        let all = !at.siding && (is_blocked || member.entered != Some(span.first));
+        // A position on a foreign cluster is only in the stamp, which has to outlast a failover.
+        let all = !at.siding && (is_blocked || cluster.is_foreign() || member.entered != Some(span.first));
         let ahead = |c| self.ahead(place, c).unwrap_or(0);
         let entry = |offset, home| Entry { offset, stamp: Some(member.stamp(home, at)) };
         let at_home =

@@ -21,7 +21,7 @@ impl Log {
         let open = *self.open();
         let copied = open.first.min(open.real);
         let whole = Span { first: open.first - copied, real: open.real - copied, ..open };
-        let gap = Span { first: 0, cluster: ClusterId::RETIRED, real: 0, end: whole.first, since: GAP };
+        let gap = Span { end: whole.first, since: GAP, ..Span::open(0, ClusterId::RETIRED, 0) };
         let spans = if whole.first > 0 { vec![gap, whole] } else { vec![whole] };
         Self::of(spans).unwrap_or_else(|| self.clone())
     }

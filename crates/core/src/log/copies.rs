@@ -1,19 +1,22 @@
 //! The spans as text, for the state file and for the copies on the clusters; and what a cluster's copy adds to the others.
 
-use super::{ClusterId, Log, Span, span::OPEN, switch::without_empty};
+use super::{ClusterId, Log, Span, dropped::DROPPED, span::OPEN, switch::without_empty};
 use std::{fmt, str::FromStr};
 
 /// `first:cluster:real:end:since` for each span, with `;` between them; an open end, and a `since` of 0, are left empty.
 impl fmt::Display for Log {
     fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
         for (index, span) in self.spans().iter().enumerate() {
-            let Span { first, cluster, real, end, since } = span;
+            let Span { first, cluster, real, end, since, is_dropped } = span;
             write!(out, "{}{first}:{}:{real}:", if index > 0 { ";" } else { "" }, cluster.0)?;
             if *end != OPEN {
                 write!(out, "{end}")?;
             }
-            if *since > 0 {
-                write!(out, ":{since}")?;
+            match (since, is_dropped) {
+                (0, false) => {}
+                (0, true) => write!(out, ":{DROPPED}")?,
+                (_, false) => write!(out, ":{since}")?,
+                (_, true) => write!(out, ":{since}:dropped")?,
             }
         }
         Ok(())
@@ -43,7 +46,8 @@ fn span(text: &str) -> Option<Span> {
         end => end.parse().ok()?,
     };
     let since = parts.next().map_or(Some(0), |since| since.parse().ok())?;
-    parts.next().is_none().then_some(Span { first, cluster, real, end, since })
+    let is_dropped = parts.next().map_or(Some(false), |word| (word == "dropped").then_some(true))?;
+    parts.next().is_none().then_some(Span { first, cluster, real, end, since, is_dropped })
 }
 
 impl Log {

@@ -25,6 +25,8 @@ pub struct Stamp {
     pub at: Position,
     /// The number at which the group began. On a cluster that does not know it, it has read what stands before this.
     pub began: i64,
+    /// For a migrated topic: the number of its migrations before the commit. It orders the commits of several chains.
+    pub moves: Option<u32>,
 }
 
 impl Stamp {
@@ -32,6 +34,7 @@ impl Stamp {
     pub fn write(&self, metadata: &mut String) {
         let kind = if self.home { 'h' } else { 'c' };
         *metadata += &format!("{MARK}{}{kind}{}/{}", self.generation, self.at.to_client(), self.began);
+        metadata.extend(self.moves.map(|moves| format!("/{moves}")));
     }
 
     /// Takes the stamp off the metadata of a committed offset.
@@ -40,10 +43,14 @@ impl Stamp {
         let text = &metadata[begin + MARK.len()..];
         let (generation, at) = text.split_once(['h', 'c'])?;
         let home = text.as_bytes()[generation.len()] == b'h';
-        let (at, began) = at.split_once('/')?;
+        let (at, rest) = at.split_once('/')?;
+        let (began, moves) = match rest.split_once('/') {
+            Some((began, moves)) => (began, Some(moves.parse().ok()?)),
+            None => (rest, None),
+        };
         let number = |text: &str| text.parse::<i64>().ok().filter(|number| *number >= 0);
         let (at, began) = (Position::from_client(number(at)?), number(began)?);
-        let stamp = Self { generation: generation.parse().ok()?, home, at, began };
+        let stamp = Self { generation: generation.parse().ok()?, home, at, began, moves };
         metadata.truncate(begin);
         Some(stamp)
     }

@@ -49,7 +49,7 @@ impl Log {
     pub fn deletions(&self, number: Option<i64>) -> SmallVec<[(ClusterId, i64); 2]> {
         let place = self.place(number.unwrap_or(i64::MAX));
         let mut found: SmallVec<[(ClusterId, i64); 2]> = SmallVec::new();
-        for span in &self.spans()[..=place.span] {
+        for span in self.spans()[..=place.span].iter().filter(|span| span.is_read()) {
             if number.is_some_and(|number| number <= span.first)
                 || found.iter().any(|(c, _)| *c == span.cluster)
             {
@@ -60,7 +60,8 @@ impl Log {
             found.push((span.cluster, before));
         }
         if found.is_empty() {
-            found.push((self.spans()[place.span].cluster, 0));
+            let first = self.spans()[place.span..].iter().find(|span| span.is_read());
+            found.push((first.unwrap_or(self.open()).cluster, 0));
         }
         found
     }

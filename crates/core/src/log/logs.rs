@@ -15,8 +15,13 @@ impl Logs {
     }
 
     /// The logs of a topic, in the order of its partitions.
-    pub(crate) fn of(&self, topic: &str) -> Option<&[Log]> {
+    pub fn of(&self, topic: &str) -> Option<&[Log]> {
         self.0.get(topic).map(|logs| &**logs)
+    }
+
+    /// Whether a topic has migrated to another chain. No switch of this one changes its logs.
+    pub fn has_left(&self, topic: &str) -> bool {
+        self.get(topic, 0).is_some_and(|log| log.open().cluster.is_foreign())
     }
 
     /// Whether no switch has changed any log.

@@ -13,21 +13,55 @@ impl Log {
         // No number is left out, so a position at the old end never lies before the start of the log. A span without records is replaced.
         let first = open.number(end);
         spans.extend((end != open.real).then_some(Span { end, ..open }));
-        spans.push(Span { first, cluster, real, end: OPEN, since: 0 });
-        Self::of(spans)
+        spans.push(Span::open(first, cluster, real));
+        Self::of(spans).map(Self::without_mark)
     }
 
-    /// The log without spans on other clusters than that of the open one. The last of them stays as [`ClusterId::RETIRED`], because it is the
-    /// end of the log while the open span has no record.
+    /// Drops an empty span that has come to stand before the open one of its cluster. The log would seem to [await its end](Self::awaits_end).
     #[must_use]
-    pub fn retired(&self) -> Self {
-        let is_former = |span: &&Span| span.cluster != self.open().cluster;
-        let last = self.spans().iter().rfind(is_former);
-        let kept = self.spans().iter().filter_map(|span| match is_former(&span) {
+    pub(super) fn without_mark(self) -> Self {
+        let [before @ .., mark, open] = self.spans() else { return self };
+        let spans = self
+            .awaits_end()
+            .then(|| [before, &[Span { since: mark.since.max(open.since), ..*open }]].concat());
+        spans.and_then(Self::of).map_or(self, Self::without_mark)
+    }
+
+    /// Closes an open span that a switch has begun and that ends at `end` without a record, so that a migration does not replace it. It shows that
+    /// its cluster has been active, and may have commits.
+    #[must_use]
+    pub(super) fn with_empty_span_kept(&self, end: i64) -> Self {
+        let [.., before, open] = self.spans() else { return self.clone() };
+        if end != open.real || before.number(before.end) == open.first {
+            return self.clone();
+        }
+        let last = [Span { end, ..*open }, Span::open(open.first.saturating_add(1), open.cluster, end)];
+        Self::of([&self.spans()[..self.spans().len() - 1], &last].concat()).unwrap_or_else(|| self.clone())
+    }
+
+    /// The log without the spans of former clusters. The last one with offsets stays as [`ClusterId::RETIRED`], because it is the end of the log
+    /// while the open span has no record.
+    #[must_use]
+    pub fn retired(&self, is_former: impl Fn(ClusterId) -> bool) -> Self {
+        let last = self.spans().iter().rfind(|span| is_former(span.cluster) && !span.is_empty());
+        let kept = self.spans().iter().filter_map(|span| match is_former(span.cluster) {
             true => (Some(span) == last).then_some(Span { cluster: ClusterId::RETIRED, ..*span }),
             false => Some(*span),
         });
-        Self::of(kept.collect()).unwrap_or_else(|| self.clone())
+        let log = Self::of(kept.collect()).unwrap_or_else(|| self.clone());
+        if self.awaits_end() { log } else { log.without_mark() }
+    }
+
+    /// Whether a number lies on a cluster of another chain.
+    pub fn is_foreign_at(&self, number: i64) -> bool {
+        self.spans()[self.place(number).span].cluster.is_foreign()
+    }
+
+    /// The clusters of the chain that a topic needs after it has left: those with records, and the first one, which alone has the oldest commits.
+    pub fn holders(&self) -> impl Iterator<Item = ClusterId> {
+        let filled = self.spans().iter().filter(|span| span.end != OPEN && !span.is_empty());
+        let all = self.spans().first().into_iter().chain(filled).map(|span| span.cluster);
+        all.filter(|cluster| !cluster.is_foreign())
     }
 
     /// The first offset of a cluster that a reader at this number has not read; `None`: the cluster has no span.

@@ -22,14 +22,14 @@ pub(super) struct Place {
 impl Log {
     /// A log that has always been on one cluster: numbers are its offsets.
     pub fn new(cluster: ClusterId) -> Self {
-        Self { spans: Arc::new([Span { first: 0, cluster, real: 0, end: OPEN, since: 0 }]) }
+        Self { spans: Arc::new([Span::open(0, cluster, 0)]) }
     }
 
     /// The log on a cluster that has copies of all records, from offset `start` on. Numbers below `first` lead to its first record.
     pub(super) fn replica(cluster: ClusterId, first: i64, start: i64) -> Self {
         // It must not look like a log that needs no translation.
         let first = first.saturating_add(i64::from(first == start));
-        Self { spans: Arc::new([Span { first, cluster, real: start, end: OPEN, since: 0 }]) }
+        Self { spans: Arc::new([Span::open(first, cluster, start)]) }
     }
 
     /// `None`: these are not the spans of a log.
@@ -112,8 +112,15 @@ impl Log {
         next.or_else(|| passed.iter().rfind(|span| span.cluster == cluster).map(|span| span.end))
     }
 
-    /// The generation in which a cluster began to give offsets of this partition a second time, or 0.
+    /// The generation in which a cluster began to give offsets of this partition a second time, or 0. A foreign one gives none.
     pub fn anew(&self, cluster: ClusterId) -> Generation {
-        self.spans.iter().filter(|span| span.cluster == cluster).map(|span| span.since).max().unwrap_or(0)
+        let its = self.spans.iter().filter(|span| span.cluster == cluster && !cluster.is_foreign());
+        its.map(|span| span.since).max().unwrap_or(0)
+    }
+
+    /// The same spans, changed one by one. `change` must keep their numbers.
+    #[must_use]
+    pub(super) fn mapped(&self, change: impl FnMut(&Span) -> Span) -> Self {
+        Self { spans: self.spans.iter().map(change).collect() }
     }
 }

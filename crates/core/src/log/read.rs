@@ -69,14 +69,6 @@ impl Section {
         self.span.cluster
     }
 
-    /// The same section of a chain whose own log has the reader on a siding: its requests and answers have the offsets of that siding.
-    #[must_use]
-    pub fn on_inner_siding(self) -> Self {
-        let shifted = |number| Position { number, siding: self.at.siding }.to_client();
-        let span = Span { real: shifted(self.span.real), end: shifted(self.span.end), ..self.span };
-        Self { span, offset: shifted(self.offset), ..self }
-    }
-
     /// The position that was asked for, as the client holds it.
     pub fn from(&self) -> i64 {
         self.at.to_client()

@@ -20,8 +20,11 @@ pub struct SavedLogs {
     /// What readers have left behind, by cluster.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub passed: BTreeMap<ClusterId, LogOffsets>,
-    /// The logs that a switch has changed.
+    /// The logs that a switch has changed, without those of migrated topics.
     pub logs: Logs,
+    /// Whether the chain has such topics. The placements have their logs.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub has_migrated: bool,
     /// Which topics their spans refer to.
     #[serde(default, skip_serializing_if = "Topics::is_empty")]
     pub topics: Arc<Topics>,
@@ -48,7 +51,7 @@ pub struct FleetLogs {
 impl SavedLogs {
     /// The name of the active cluster, and the generation that took a cluster in last; `None`: no log has spans.
     pub fn home(&self) -> Option<(&Arc<str>, u64)> {
-        let clusters = self.clusters.as_ref().filter(|_| !self.logs.is_empty())?;
+        let clusters = self.clusters.as_ref().filter(|_| !self.logs.is_empty() || self.has_migrated)?;
         let (name, _) = self.ids.iter().find(|(_, id)| **id == clusters.home)?;
         Some((name, clusters.newest()))
     }

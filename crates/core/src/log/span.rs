@@ -19,9 +19,16 @@ pub struct Span {
     /// Not 0: here the cluster gives offsets a second time (it lost records, or the topic was made anew). What was committed there in an
     /// earlier generation does not mean these records.
     pub since: Generation,
+    /// Its records are all deleted, so no reader needs its cluster. Commits, stray records and a return still refer to its offsets.
+    pub is_dropped: bool,
 }
 
 impl Span {
+    /// A span that producers write to.
+    pub(super) fn open(first: i64, cluster: ClusterId, real: i64) -> Self {
+        Self { first, cluster, real, end: OPEN, since: 0, is_dropped: false }
+    }
+
     /// The number of an offset. What lies outside of the span gets the nearest number.
     pub fn number(&self, offset: i64) -> i64 {
         self.first.saturating_add(offset.clamp(self.real, self.end) - self.real)

@@ -6,6 +6,7 @@
 
 use super::{ClusterId, Clusters, Entry, Generation, Log, Position, Span, Stamp, span::OPEN};
 use smallvec::SmallVec;
+use std::collections::BTreeSet;
 
 /// What a group has read of a partition.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -49,7 +50,8 @@ impl Log {
             let read = best.or_else(|| self.ahead(self.place(began), cluster));
             Some((cluster, read.unwrap_or(0)))
         };
-        (!entries.is_empty()).then(|| Standing { read: clusters.live().filter_map(read_of).collect(), began })
+        (!entries.is_empty())
+            .then(|| Standing { read: self.readable(clusters).filter_map(read_of).collect(), began })
     }
 
     /// Whether the entry on the active cluster says all that others could: it was committed in the present `generation`, and on no siding.
@@ -62,19 +64,30 @@ impl Log {
     pub fn standing_since(&self, clusters: &Clusters, began: i64) -> Standing {
         let place = self.place(began);
         let read = |cluster| (cluster, self.ahead(place, cluster).unwrap_or(0));
-        Standing { read: clusters.live().map(read).collect(), began }
+        Standing { read: self.readable(clusters).map(read).collect(), began }
+    }
+
+    /// The live clusters, and the foreign ones with a span.
+    fn readable(&self, clusters: &Clusters) -> impl Iterator<Item = ClusterId> {
+        let foreign = self.spans().iter().map(|span| span.cluster).filter(|cluster| cluster.is_foreign());
+        clusters.live().chain(foreign.collect::<BTreeSet<_>>())
     }
 
     /// Before the first switch, offsets of the first cluster are positions.
     fn stamp(&self, cluster: ClusterId, entry: &Entry) -> Option<Stamp> {
         let first = &self.spans()[0];
         let first = first.cluster == cluster && first.first == first.real;
-        let implied = || Stamp { generation: 0, home: true, at: Position::main(entry.offset), began: 0 };
+        let implied =
+            || Stamp { generation: 0, home: true, at: Position::main(entry.offset), began: 0, moves: None };
         entry.stamp.or_else(|| first.then(implied))
     }
 
     /// What a stamp says about a cluster that it was not written on.
     fn reported(&self, stamp: &Stamp, cluster: ClusterId) -> Option<i64> {
+        if cluster.is_foreign() {
+            // Nobody passes over its records, not even on the way to a siding.
+            return self.unread_on(cluster, stamp.at.number);
+        }
         let place = self.place_of(stamp.at)?;
         let here = self.spans()[place.span].cluster == cluster;
         if stamp.at.siding && !here { None } else { self.ahead(place, cluster) }
@@ -102,11 +115,13 @@ impl Log {
         };
         let mut left = self.spans().iter().filter_map(|span| Some((span, unread(span)?)));
         let Some((span, offset)) = left.next() else { return Position::main(latest) };
-        let siding = self
-            .spans()
-            .iter()
-            .filter(|later| later.first > span.first)
-            .any(|later| standing.on(later.cluster).is_some_and(|read| read > later.real));
+        // No entry can keep what is read on a foreign cluster, so it has no sidings.
+        let siding = !span.cluster.is_foreign()
+            && self
+                .spans()
+                .iter()
+                .filter(|later| later.first > span.first)
+                .any(|later| standing.on(later.cluster).is_some_and(|read| read > later.real));
         let number = span.number(offset);
         let waits = span.end == OPEN && offset == span.real;
         Position { number: if waits { number.min(latest) } else { number }, siding }

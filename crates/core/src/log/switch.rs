@@ -119,7 +119,7 @@ impl Log {
         for Rest { cluster, from, end, since } in
             rest.into_iter().filter(|rest| rest.from < rest.end || rest.since > 0)
         {
-            spans.push(Span { first, cluster, real: from, end, since });
+            spans.push(Span { end, since, ..Span::open(first, cluster, from) });
             first = first.saturating_add(end - from).saturating_add(1);
         }
         // Of a cluster whose end nobody knows, everything is offered that stands in no span.
@@ -127,7 +127,7 @@ impl Log {
             spans.iter().rfind(|span| span.cluster == switch.to).map_or((0, 0), |span| (span.end, span.since))
         };
         let (real, since) = to.map_or_else(last, |rest| (rest.from, rest.since));
-        spans.push(Span { first, cluster: switch.to, real, end: OPEN, since });
+        spans.push(Span { since, ..Span::open(first, switch.to, real) });
         // Numbers never run out: that would take 292 years at a thousand million records a second.
         Self::of(without_empty(spans)).unwrap_or_else(|| self.clone())
     }

@@ -81,13 +81,7 @@ impl Log {
             open.end = switch.end.max(open.real);
         }
         let known = spans.iter().rfind(|span| span.cluster == switch.to).map_or(0, |span| span.end);
-        let open = Span {
-            first: switch.first,
-            cluster: switch.to,
-            real: real.unwrap_or(known),
-            end: OPEN,
-            since: 0,
-        };
+        let open = Span::open(switch.first, switch.to, real.unwrap_or(known));
         if real.is_some() {
             spans.push(open);
             spans = without_empty(spans);
@@ -125,6 +119,7 @@ impl Log {
         if from >= offsets.end {
             return self.clone();
         }
+        spans[last].is_dropped = false;
         spans[last].end = offsets.end.max(spans[last].real);
         spans.insert(at + 1, Span { real: from, ..spans[at] });
         spans[at].end = from;
@@ -141,6 +136,7 @@ impl Log {
         let mut spans = self.spans().to_vec();
         let last = spans.iter().rposition(|span| span.cluster == cluster);
         if let Some([span, next, ..]) = last.map(|last| &mut spans[last..]) {
+            span.is_dropped &= end <= span.end;
             span.end = end.clamp(span.real, span.real.saturating_add(next.first - span.first));
         }
         Self::of(spans).unwrap_or_else(|| self.clone())

@@ -34,7 +34,10 @@ fn returned() -> (Log, Clusters) {
 }
 
 fn entry(offset: i64, generation: Generation, home: bool, number: i64) -> Entry {
-    Entry { offset, stamp: Some(Stamp { generation, home, at: Position::main(number), began: 0 }) }
+    Entry {
+        offset,
+        stamp: Some(Stamp { generation, home, at: Position::main(number), began: 0, moves: None }),
+    }
 }
 
 fn member(generation: Generation, home: ClusterId, read_at_home: i64) -> Member {
@@ -211,7 +214,13 @@ fn spans_without_records_are_forgotten_but_for_the_last_of_each_cluster() {
 
 #[test]
 fn a_stamp_stands_behind_the_metadata_of_the_client() {
-    let stamp = Stamp { generation: 12, home: true, at: Position { number: 345, siding: true }, began: 7 };
+    let stamp = Stamp {
+        generation: 12,
+        home: true,
+        at: Position { number: 345, siding: true },
+        began: 7,
+        moves: Some(3),
+    };
     let mut metadata = "mine".to_owned();
     stamp.write(&mut metadata);
     assert_eq!(Stamp::take(&mut metadata), Some(stamp));

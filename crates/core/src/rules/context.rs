@@ -96,7 +96,7 @@ impl<'a> Context<'a> {
 
     /// The context for a cluster that holds a part of the chain's logs; `None`: readers are not sent there.
     pub fn on_cluster(&self, cluster: ClusterId) -> Option<Context<'a>> {
-        if self.chain.one_log.as_ref()?.clusters.home == cluster {
+        if self.chain.logs()?.clusters.home == cluster {
             return Some(*self);
         }
         self.views.known[ChainIndex::HOME.0].holder(cluster)?;
@@ -268,7 +268,7 @@ impl Views {
         let chain = self.virtual_cluster.chain(id);
         let (side, active) = match role {
             Role::Serves(side) => (side, chain.serving(side)),
-            Role::Holds(cluster) => (Side::Consume, chain.one_log.as_ref().and_then(|log| log.term(cluster))),
+            Role::Holds(cluster) => (Side::Consume, chain.logs().and_then(|log| log.term(cluster))),
         };
         Context {
             virtual_cluster: &self.virtual_cluster,
@@ -327,7 +327,7 @@ impl Known {
         let sides = if together { &[Side::Produce][..] } else { &[Side::Produce, Side::Consume] };
         let serving = sides.iter().map(|side| (Role::Serves(*side), chain.serving(*side)));
         let holders = self.holders.iter().map(|(cluster, _)| {
-            (Role::Holds(*cluster), chain.one_log.as_ref().and_then(|one_log| one_log.term(*cluster)))
+            (Role::Holds(*cluster), chain.logs().and_then(|one_log| one_log.term(*cluster)))
         });
         serving.chain(holders).filter_map(|(role, term)| {
             Some(Source { cell: term?.cluster.topology.clone(), revision: self.of(role).revision })
@@ -337,9 +337,8 @@ impl Known {
     /// A term that serves both sides is named for produces first.
     fn places(&self, id: ChainIndex, chain: &Chain) -> impl Iterator<Item = Place> {
         let serves = |side| Some((Role::Serves(side), chain.serving(side)?));
-        let holds = |(cluster, _): &(ClusterId, _)| {
-            Some((Role::Holds(*cluster), chain.one_log.as_ref()?.term(*cluster)?))
-        };
+        let holds =
+            |(cluster, _): &(ClusterId, _)| Some((Role::Holds(*cluster), chain.logs()?.term(*cluster)?));
         let serving = [Side::Produce, Side::Consume].into_iter().filter_map(serves);
         let terms = serving.chain(self.holders.iter().filter_map(holds));
         terms.map(move |(role, term)| Place { since: term.since, chain: id, role })
@@ -360,11 +359,10 @@ impl Known {
 
 /// The clusters that readers are sent to, besides the active one.
 fn holders(chain: &Chain) -> Vec<(ClusterId, Arc<Topology>)> {
-    let Some(one_log) = chain.one_log.as_ref().filter(|one_log| !one_log.logs.is_empty()) else {
+    let Some(one_log) = chain.logs().filter(|one_log| !one_log.logs.is_empty()) else {
         return Vec::new();
     };
-    let others = one_log.clusters.live().filter(|cluster| *cluster != one_log.clusters.home);
-    others.filter_map(|id| Some((id, one_log.term(id)?.cluster.topology.load()))).collect()
+    one_log.others().map(|(id, term)| (id, term.cluster.topology.load())).collect()
 }
 
 /// One cluster of a chain in [`Views`], to be kept.

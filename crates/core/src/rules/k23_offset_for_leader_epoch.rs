@@ -19,8 +19,14 @@ pub(super) const RULE: Rule =
 /// a client whose position is beyond the end moves to it, all others go on where they are.
 pub(crate) fn end_of_older(topic: &str, partition: i32, epoch: i32, cx: &Context<'_>) -> Struct {
     let point = &cx.active.switch_point;
-    // In one log over several clusters no position is ever truncated.
-    let endless = cx.is_newer(epoch) || cx.chain.one_log.is_some();
+    // In one log over several clusters no position is ever truncated. In front of a mesh, the epoch is from before a migration.
+    let endless = cx.is_newer(epoch) || cx.chain.one_log.is_some() || cx.virtual_cluster.routes.is_some();
     let end = if endless { i64::MAX } else { point.end_of(epoch, topic, partition) };
+    let log = cx
+        .chain
+        .logs()
+        .and_then(|all| all.logs.get(topic, partition))
+        .filter(|_| (0..i64::MAX).contains(&end));
+    let end = log.map_or(end, |log| log.open().number(end));
     Struct::new().with("Partition", partition).with("LeaderEpoch", epoch).with("EndOffset", end)
 }

@@ -399,7 +399,7 @@ impl Session {
         } else if self.virtual_cluster.home().one_log.is_some() {
             self.note_active();
             self.leave_logs(&before, now, out);
-        } else if !self.virtual_cluster.has_placements_of(&before) {
+        } else if before.home().logs().is_some() || !self.virtual_cluster.has_placements_of(&before) {
             self.leave_logs(&before, now, out);
         }
         switched

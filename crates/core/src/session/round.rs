@@ -9,6 +9,7 @@ use super::{
     output::bad_request,
     pipeline::exchange::{Asker, Asking, Exchange, State},
     refuse::Cause,
+    switch_points::positions,
 };
 use crate::{
     Now,
@@ -42,7 +43,7 @@ impl Session {
     ) {
         let Some(exchange) = self.exchange_of(id) else { return };
         let (key, producer) = (exchange.rule.key, exchange.scan.producer);
-        let Some(one_log) = group_offsets::logs(key, cx) else {
+        let Some(one_log) = cx.chain.logs() else {
             return self.refuse(id, Cause::Broker, now, out);
         };
         match value::decode_request(&frame.slice(4..)) {
@@ -147,9 +148,17 @@ impl Session {
         now: Now,
         out: &mut Output,
     ) -> Result<(), DecodeError> {
-        let (_, answer) = value::decode_response(key.0, version, &frame.freeze().slice(4..))?;
+        let (_, mut answer) = value::decode_response(key.0, version, &frame.freeze().slice(4..))?;
         if has_moved(&answer) {
             self.forget_coordinator(peer, group);
+        }
+        if let Some((cx, exchange)) = self.views.of(peer).zip(self.exchange_of(id))
+            && key == ApiKey::OFFSET_FETCH
+            && cx.chain.one_log.is_none()
+            && exchange.since == Some(peer.since)
+        {
+            // The rules of switch points hold beside migrated topics too.
+            self.report_moved(positions::look(exchange, &mut answer, &cx), out);
         }
         self.inherit_at_commit(id, peer, key, &answer);
         self.call_answered(id, number, Some(answer), now, out);
@@ -267,7 +276,7 @@ impl Session {
 
 /// When a round stops waiting for others than the active cluster.
 fn deadline(calls: &[Call], cx: Option<&Context<'_>>, now: Now) -> Option<Now> {
-    let home = cx.and_then(|cx| Some(cx.chain.one_log.as_ref()?.clusters.home));
+    let home = cx.and_then(|cx| Some(cx.chain.logs()?.clusters.home));
     let is_home = |call: &Call| match call.to {
         Target::Coordinator(cluster, _) | Target::Leader(cluster, _) => Some(cluster) == home,
         Target::Branch(..) => false,

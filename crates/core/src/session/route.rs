@@ -72,9 +72,7 @@ impl Session {
             Route::Controller => Target::Whole(self.controller(exchange, cx).unwrap_or(any)),
             Route::ConfigResources => {
                 let (key, request) = (exchange.rule.key, exchange.decode(frame));
-                if group_offsets::logs(key, cx).is_some()
-                    && request.as_ref().is_some_and(|request| group_offsets::alters_sealed(request, cx))
-                {
+                if request.as_ref().is_some_and(|request| group_offsets::alters_former(key, request, cx)) {
                     return Target::Everywhere(Vec::new());
                 }
                 let named = request.as_ref().and_then(k32_describe_configs::node);
@@ -83,9 +81,14 @@ impl Session {
             }
             Route::All(_) => self.behind_slot(exchange, any, cx),
             Route::Coordinator(_) | Route::Coordinators(..)
-                if group_offsets::logs(exchange.rule.key, cx).is_some() =>
+                if let Some(clusters) =
+                    group_offsets::clusters(exchange.rule.key, || exchange.decode(frame), cx) =>
             {
-                Target::Everywhere(if last_chance { Vec::new() } else { unknown_coordinators(exchange, cx) })
+                Target::Everywhere(if last_chance {
+                    Vec::new()
+                } else {
+                    unknown_coordinators(exchange, clusters, cx)
+                })
             }
             Route::Coordinators(..) if exchange.scan.on_cluster.is_some() => {
                 former_coordinator(&exchange.scan, cx, last_chance).unwrap_or(Target::Nowhere)
@@ -232,8 +235,11 @@ impl Session {
 }
 
 /// The groups of a request whose coordinators are not known on the clusters that hold a part of the logs.
-fn unknown_coordinators(exchange: &Exchange, cx: &Context<'_>) -> Vec<(ClusterId, Texts)> {
-    let live = cx.chain.one_log.iter().flat_map(|one_log| one_log.clusters.live());
+fn unknown_coordinators(
+    exchange: &Exchange,
+    clusters: Vec<ClusterId>,
+    cx: &Context<'_>,
+) -> Vec<(ClusterId, Texts)> {
     let unknown = |cluster| {
         let groups = &exchange.scan.keys;
         let unknown: Texts = match cx.on_cluster(cluster) {
@@ -242,7 +248,7 @@ fn unknown_coordinators(exchange: &Exchange, cx: &Context<'_>) -> Vec<(ClusterId
         };
         (cluster, unknown)
     };
-    live.map(unknown).filter(|(_, groups)| !groups.is_empty()).collect()
+    clusters.into_iter().map(unknown).filter(|(_, groups)| !groups.is_empty()).collect()
 }
 
 /// The coordinator of a request's one group on [`Scan::on_cluster`].

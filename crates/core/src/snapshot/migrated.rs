@@ -1,11 +1,14 @@
 //! What sessions need of the migrated topics of a mesh.
 
-use super::{Chain, ChainIndex, OneLog, Term};
+use super::{
+    Chain, ChainIndex, OneLog, Term,
+    foreign::{Foreign, Holder},
+};
 use crate::{
     cluster::Cluster,
     log::{
-        ClusterId, Clusters, Log, Logs, Span,
-        migration::{Committed, Placement, Placements, chain_named},
+        ClusterId, Clusters,
+        migration::{Offsets, Placement, Placements, chain_named},
     },
 };
 use std::{
@@ -20,13 +23,9 @@ pub struct Migrated {
     pub placements: Arc<Placements>,
     /// What a migration waits for.
     pub barrier: Option<Barrier>,
-    /// Their logs, as readers see them: dropped spans are on no cluster.
-    pub one_log: Arc<OneLog>,
-    /// A chain that has only these logs, for the translations of `rules::numbers`.
-    pub(crate) chain: Chain,
     chains: BTreeMap<ClusterId, ChainIndex>,
-    /// For chains with a standby that has identical offsets, the clusters that a request can reach: the active one, or any during a switch.
-    reachable: BTreeMap<ClusterId, Vec<Arc<Cluster>>>,
+    /// The chains of the holders, each with its logs.
+    holders: BTreeMap<ClusterId, Chain>,
 }
 
 /// Requests that a connection has to complete before it passes the fence.
@@ -40,39 +39,47 @@ pub enum Barrier {
 }
 
 impl Migrated {
-    /// `None`: sessions have nothing to do.
-    pub fn new(placements: &Arc<Placements>, barrier: Option<Barrier>, of: &[Chain]) -> Option<Arc<Self>> {
+    /// Gives the chains `of` a snapshot what they need to read the logs of these topics. `None`: sessions have nothing to do.
+    pub fn new(
+        placements: &Arc<Placements>,
+        barrier: Option<Barrier>,
+        of: &mut [Chain],
+    ) -> Option<Arc<Self>> {
         if placements.is_empty() && barrier.is_none() {
             return None;
         }
-        let mut chains: BTreeMap<ClusterId, ChainIndex> = BTreeMap::new();
-        let (mut terms, mut reachable, mut inner) = (Vec::new(), BTreeMap::new(), Vec::new());
+        let (mut chains, ids) = (BTreeMap::new(), placements.holders());
         // Holders come first: a retired cluster may have become the standby of one.
-        for id in placements.holders().into_iter().chain(placements.clusters.keys().copied()) {
-            let found = Self::chain_named(&placements.name(id), of);
-            let Some(at) = found.filter(|at| chains.values().all(|taken| taken != at)) else { continue };
-            let Chain { active, last, clusters, one_log, .. } = &of[at.0];
-            let cluster = active.as_ref().or(last.as_ref()).map_or(&clusters[0], |term| &term.cluster);
-            chains.insert(id, at);
-            terms.push((id, Term { cluster: cluster.clone(), since: id.0.into(), ..Term::default() }));
-            if let Some(one_log) = one_log {
-                inner.push((id, one_log.clone()));
-            } else if clusters.len() > 1 {
-                reachable.insert(id, if active.is_some() { vec![cluster.clone()] } else { clusters.clone() });
-            }
+        for id in ids.iter().chain(placements.clusters.keys()) {
+            let found = Self::chain_named(&placements.name(*id), of);
+            chains.extend(found.filter(|at| chains.values().all(|taken| taken != at)).map(|at| (*id, at)));
         }
-        // All count as live: readers wait for a cluster that is down, and pass over nothing.
-        let all = placements.clusters.keys().copied().chain([ClusterId::RETIRED]);
-        let clusters = Clusters::new(ClusterId::RETIRED, all);
-        let one_log = Arc::new(OneLog {
-            clusters,
-            logs: placements.readable_logs(),
-            terms,
-            inner,
-            ..OneLog::default()
-        });
-        let chain = Chain { one_log: Some(one_log.clone()), ..Chain::default() };
-        Some(Arc::new(Self { placements: placements.clone(), barrier, one_log, chain, chains, reachable }))
+        let held: Vec<(ClusterId, ChainIndex)> =
+            ids.iter().filter_map(|id| Some((*id, *chains.get(id)?))).collect();
+        let shared: Vec<_> =
+            held.iter().map(|(id, at)| (*id, of[at.0].as_foreign(placements, *id))).collect();
+        let mut holders = BTreeMap::new();
+        for (id, at) in held {
+            let foreign =
+                shared.iter().filter(|(holder, _)| *holder != id).flat_map(|(_, all)| all.clone()).collect();
+            let chain = &mut of[at.0];
+            chain.hold(Holder { placements: placements.clone(), id, offsets: chain.offsets(), foreign });
+            holders.insert(id, chain.clone());
+        }
+        Some(Arc::new(Self { placements: placements.clone(), barrier, chains, holders }))
+    }
+
+    /// The chain of a holder, and its logs.
+    pub fn holder(&self, holder: ClusterId) -> Option<(&Chain, &OneLog)> {
+        let chain = self.holders.get(&holder)?;
+        Some((chain, chain.logs()?))
+    }
+
+    /// Where the spans of a topic that name this cluster of the placements are read: the logs of its chain, its number there, and the cluster.
+    pub fn place(&self, topic: &str, cluster: ClusterId) -> Option<(&OneLog, ClusterId, &Arc<Cluster>)> {
+        let (chain, logs) = self.holder(self.get(topic)?.holder_of(cluster))?;
+        let own = if chain.one_log.is_some() { logs.named(&self.placements.name(cluster))? } else { ACTIVE };
+        Some((logs, own, &logs.term(own)?.cluster))
     }
 
     /// The chain that a cluster stands for in placements.
@@ -89,67 +96,6 @@ impl Migrated {
         self.placements.topics.get(topic)
     }
 
-    /// The logs of a migrated topic in the offsets of clusters, with the one that gets its records as their home.
-    pub fn logs_of(&self, topic: &str) -> Option<OneLog> {
-        let (on, outer) = (self.get(topic)?.on, &*self.one_log);
-        let mut terms = outer.terms.clone();
-        let mut live: Vec<ClusterId> = outer.clusters.live().collect();
-        // The clusters of all chains get numbers above those of the chains.
-        let mut ids: BTreeMap<(ClusterId, ClusterId), ClusterId> = BTreeMap::new();
-        let first = self.placements.clusters.keys().last().map_or(0, |id| id.0 + 1);
-        for (chain, inner) in outer.inner.iter().filter(|(chain, _)| self.logs_on(*chain, topic).is_some()) {
-            terms.retain(|(id, _)| id != chain);
-            for (cluster, term) in &inner.terms {
-                let id = ClusterId(first.checked_add(u16::try_from(ids.len()).ok()?)?);
-                ids.insert((*chain, *cluster), id);
-                terms.push((id, term.clone()));
-                live.extend(inner.clusters.is_live(*cluster).then_some(id));
-            }
-        }
-        let id = |chain, cluster| ids.get(&(chain, cluster)).copied().unwrap_or(ClusterId::RETIRED);
-        let flattened = |partition: i32| {
-            let added = || outer.inner_log(on, topic, partition).map(|_| Log::new(on));
-            outer.logs.get(topic, partition).cloned().or_else(added)?.flattened(|chain| {
-                let inner = self.logs_on(chain, topic)?;
-                let log = inner.logs.get(topic, partition).cloned();
-                let log = log.unwrap_or_else(|| Log::new(inner.clusters.home));
-                Some(
-                    log.spans()
-                        .iter()
-                        .map(|span| Span { cluster: id(chain, span.cluster), ..*span })
-                        .collect(),
-                )
-            })
-        };
-        let mut logs = Logs::default();
-        logs.set(topic.into(), (0..).map_while(flattened).collect());
-        let home = self.logs_on(on, topic).map_or(on, |inner| id(on, inner.clusters.home));
-        Some(OneLog { clusters: Clusters::new(home, live), logs, terms, ..OneLog::default() })
-    }
-
-    /// The logs of the chain that a cluster stands for, if a topic has some there.
-    pub fn logs_on(&self, cluster: ClusterId, topic: &str) -> Option<&OneLog> {
-        self.one_log.inner_log(cluster, topic, 0).map(|(inner, _)| inner)
-    }
-
-    /// The meaning of what a chain answers to OffsetFetch. `None`: nothing, or a commit that did not pass Pointsman.
-    pub fn committed<'a>(
-        &self,
-        (topic, partition): (&str, i32),
-        cluster: ClusterId,
-        offset: i64,
-        metadata: &'a str,
-    ) -> Option<Committed<'a>> {
-        if self.logs_on(cluster, topic).is_some() {
-            let start = self.one_log.start(cluster, topic, partition);
-            self.placements.committed_on_log((topic, partition), cluster, (offset, start), metadata)
-        } else if self.has_standby(cluster) {
-            self.placements.committed_after_switch((topic, partition), cluster, offset, metadata)
-        } else {
-            self.get(topic)?.committed(cluster, offset, metadata)
-        }
-    }
-
     /// The chain that a cluster stands for.
     pub fn chain_of(&self, cluster: ClusterId) -> Option<ChainIndex> {
         self.chains.get(&cluster).copied()
@@ -160,41 +106,64 @@ impl Migrated {
         self.chains.iter().find(|(_, of)| **of == chain).map(|(cluster, _)| *cluster)
     }
 
-    /// Whether the chain that a cluster stands for has a standby with identical offsets.
-    pub fn has_standby(&self, cluster: ClusterId) -> bool {
-        self.reachable.contains_key(&cluster)
-    }
-
-    /// Whether the chain that a cluster stands for may have records that its active cluster lacks.
-    pub(crate) fn has_other_clusters(&self, cluster: ClusterId) -> bool {
-        let mut inner = self.one_log.inner.iter();
-        self.has_standby(cluster) || inner.any(|(id, inner)| *id == cluster && !inner.logs.is_empty())
-    }
-
-    /// Whether a standby has taken over that ends before the open span of a partition. A new record would get the offset of an old one.
-    pub(crate) fn is_behind(&self, topic: &str, partition: i32) -> bool {
-        let Some(open) = self.placements.logs.get(topic, partition).map(Log::open) else { return false };
-        let mut clusters = self.reachable.get(&open.cluster).into_iter().flatten();
-        open.real > 0 && clusters.any(|cluster| cluster.ends.end(topic, partition).unwrap_or(0) < open.real)
-    }
-
     /// Whether produces for a topic wait.
     pub(crate) fn holds(&self, topic: &str) -> bool {
         matches!(&self.barrier, Some(Barrier::Produces(_, topics)) if topics.contains(topic))
     }
 
-    /// Whether a cluster has the topic that its spans refer to; `None`: it is not known to have any of this name.
-    pub(crate) fn is_intact(&self, topic: &str, cluster: ClusterId) -> Option<bool> {
-        if let Some(inner) = self.logs_on(cluster, topic).filter(|inner| inner.is_sealed(topic)) {
-            let mut clusters = inner.terms.iter().map(|(id, _)| *id);
-            return Some(!clusters.any(|id| inner.is_replaced(id, topic) && inner.holds(id, topic)));
+    /// Whether a cluster of the placements has another topic of this name than its spans refer to.
+    pub fn is_replaced(&self, topic: &str, cluster: ClusterId) -> bool {
+        self.place(topic, cluster).is_some_and(|(logs, own, on)| {
+            logs.is_replaced(own, topic) || logs.migrated.is_replaced(topic, on)
+        })
+    }
+}
+
+/// The number that a chain without one log has for its active cluster, whichever that is.
+const ACTIVE: ClusterId = ClusterId(0);
+
+impl Chain {
+    fn offsets(&self) -> Offsets {
+        match (self.clusters.len(), &self.one_log) {
+            (..=1, _) => Offsets::Single,
+            (_, Some(_)) => Offsets::Independent,
+            (_, None) => Offsets::Identical,
         }
-        let (placement, active) = (self.get(topic)?, &self.one_log.term(cluster)?.cluster);
-        let id = active.topology.load().topics.get(topic)?.id;
-        // Just after a switch the id is still that on the cluster before.
-        Some(
-            !placement.is_replaced(cluster, id)
-                || self.placements.id_read_on(placement, cluster) != active.name,
-        )
+    }
+
+    /// The term that serves, or did last.
+    fn newest_term(&self) -> Term {
+        let first = || Term { cluster: self.clusters[0].clone(), ..Term::default() };
+        self.active.as_ref().or(self.last.as_ref()).cloned().unwrap_or_else(first)
+    }
+
+    /// Its clusters as the other chains read them.
+    fn as_foreign(&self, placements: &Placements, holder: ClusterId) -> Vec<Foreign> {
+        let foreign = |id: ClusterId, cluster, is_live: bool| Foreign {
+            id: id.foreign(),
+            term: Term::foreign(cluster),
+            is_reachable: is_live && self.is_live(),
+            offsets: self.offsets(),
+        };
+        let newest = self.newest_term();
+        let Some(logs) = &self.one_log else { return vec![foreign(holder, &newest.cluster, true)] };
+        let own = placements.clusters.iter().filter_map(|(id, name)| Some((*id, logs.named(name)?)));
+        own.filter_map(|(id, own)| Some(foreign(id, &logs.term(own)?.cluster, logs.clusters.is_live(own))))
+            .collect()
+    }
+
+    /// A chain with one log has borrowed the logs already, because its switches change them.
+    fn hold(&mut self, holder: Holder) {
+        if let Some(logs) = &mut self.one_log {
+            Arc::make_mut(logs).migrated = Arc::new(holder);
+            return;
+        }
+        self.migrated_logs = Some(Arc::new(OneLog {
+            clusters: Clusters::new(ACTIVE, [ACTIVE]),
+            logs: holder.placements.lend(holder.id, |_| ACTIVE),
+            terms: vec![(ACTIVE, self.newest_term())],
+            migrated: Arc::new(holder),
+            ..OneLog::default()
+        }));
     }
 }

@@ -4,6 +4,7 @@
 //! changes it. What grows by observation alone (leaders, coordinators, topic ids) sits in cells that snapshots share.
 
 mod arrivals;
+mod foreign;
 mod migrated;
 mod one_log;
 pub mod passthrough;
@@ -13,6 +14,7 @@ pub(crate) mod topic_lists;
 mod zones;
 
 pub use crate::routes::ChainIndex;
+pub use foreign::{Foreign, Holder};
 pub use migrated::{Barrier, Migrated};
 pub use one_log::OneLog;
 pub use side::Side;
@@ -299,6 +301,8 @@ pub struct Chain {
     pub positions: Positions,
     /// With [`Positions::OneLog`]: one log per partition, whichever clusters hold it.
     pub one_log: Option<Arc<OneLog>>,
+    /// Otherwise: the logs of its migrated topics. No switch changes them.
+    pub migrated_logs: Option<Arc<OneLog>>,
     /// Which groups were seen where. Shared between snapshots.
     pub groups: Arc<Groups>,
     /// Commits of transactions whose outcome may come to be unknown. Shared between snapshots.
@@ -336,6 +340,25 @@ pub struct Draining {
 }
 
 impl Chain {
+    /// The logs that offsets are translated by.
+    #[inline]
+    pub fn logs(&self) -> Option<&Arc<OneLog>> {
+        self.one_log.as_ref().or(self.migrated_logs.as_ref())
+    }
+
+    /// Between clusters that hold the same logs: the commit that was seen on another one and has not been copied to that of `term` yet. A log that
+    /// was not copied as far ends before it, and what is written there since was not read.
+    pub(crate) fn uncopied_commit(
+        &self,
+        term: &Term,
+        (group, topic, partition): (&str, &str, i32),
+        copied: i64,
+    ) -> Option<i64> {
+        let last = self.groups.committed_lately(group, topic, partition, &term.cluster.name, term.since)?;
+        let end = term.switch_point.ends.get(topic, partition)?;
+        Some(last.min(end)).filter(|offset| *offset > copied)
+    }
+
     /// The term that serves this side.
     pub fn serving(&self, side: Side) -> Option<&Term> {
         match (&self.consumers, side) {

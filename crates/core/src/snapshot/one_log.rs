@@ -1,13 +1,13 @@
-//! What sessions need of a chain with `positions: one_log`: its logs, and the clusters that hold them.
+//! What sessions need of a chain with `positions: one_log` or with migrated topics: its logs, and the clusters that hold them.
 
-use super::Term;
+use super::{Term, foreign::Holder};
 use crate::{
     Now,
     groups::Groups,
     limits::MAX_GENERATION,
     log::{
-        Blocked, ClusterId, Clusters, Generation, Log, Logs, MigratedTopics, OPEN, Outage, Passed, Position,
-        Reading, Span, Tails, Topics, mirror::Mirror,
+        Blocked, ClusterId, Clusters, Generation, Log, Logs, OPEN, Outage, Passed, Position, Reading, Span,
+        Tails, Topics, migration::ChainCommits, mirror::Mirror,
     },
 };
 use std::{collections::BTreeMap, ops::Range, sync::Arc};
@@ -17,7 +17,7 @@ use std::{collections::BTreeMap, ops::Range, sync::Arc};
 pub struct OneLog {
     /// The clusters that readers are sent to and commits are written on.
     pub clusters: Clusters,
-    /// The logs that a switch has changed. All others are on [`Clusters::home`], and their numbers are its offsets.
+    /// The logs that a switch or a migration has changed. All others are on [`Clusters::home`], and their numbers are its offsets.
     pub logs: Logs,
     /// Which topics their spans refer to.
     pub topics: Arc<Topics>,
@@ -33,23 +33,46 @@ pub struct OneLog {
     /// serve no produces; each [`Term::since`] stands for one cluster, so it tells their connections apart.
     pub terms: Vec<(ClusterId, Term)>,
     /// The migrated topics among the logs of a chain.
-    pub migrated: Arc<MigratedTopics>,
-    /// In the logs of a mesh's migrated topics: the logs of the chains that have their own. Their numbers are the offsets here.
-    pub inner: Vec<(ClusterId, Arc<OneLog>)>,
+    pub migrated: Arc<Holder>,
 }
 
 impl OneLog {
+    /// The terms of the chain's own clusters, and then those of foreign ones.
+    pub fn all_terms(&self) -> impl Iterator<Item = (ClusterId, &Term)> {
+        let own = self.terms.iter().map(|(id, term)| (*id, term));
+        own.chain(self.migrated.foreign.iter().map(|of| (of.id, &of.term)))
+    }
+
+    /// The clusters that requests can be sent to, besides the active one.
+    pub fn others(&self) -> impl Iterator<Item = (ClusterId, &Term)> {
+        self.all_terms().filter(|(id, _)| *id != self.clusters.home && self.is_reachable(*id))
+    }
+
+    /// Whether requests can be sent to a cluster.
+    pub fn is_reachable(&self, cluster: ClusterId) -> bool {
+        match cluster.is_foreign() {
+            true => self.migrated.foreign(cluster).is_some_and(|of| of.is_reachable),
+            false => self.clusters.is_live(cluster),
+        }
+    }
+
+    /// The rules for the commits of a partition, if its topic was migrated.
+    pub fn commits(&self, topic: &str, partition: i32) -> Option<ChainCommits<'_>> {
+        let (placement, log) = (self.migrated.get(topic)?, self.logs.get(topic, partition));
+        Some(ChainCommits { placement, holder: self.migrated.id, offsets: self.migrated.offsets, log })
+    }
+
     /// The term of a cluster; `None`: the chain does not have it any more.
     pub fn term(&self, cluster: ClusterId) -> Option<&Term> {
-        self.terms.iter().find(|(id, _)| *id == cluster).map(|(_, term)| term)
+        self.all_terms().find(|(id, _)| *id == cluster).map(|(_, term)| term)
     }
 
     /// The cluster of a term or of a broker connection, by its [`Term::since`].
     pub fn cluster(&self, since: u64) -> Option<ClusterId> {
-        self.terms.iter().find(|(_, term)| term.since == since).map(|(id, _)| *id)
+        self.all_terms().find(|(_, term)| term.since == since).map(|(id, _)| id)
     }
 
-    /// The cluster of this name in the configuration.
+    /// The chain's own cluster of this name in the configuration.
     pub fn named(&self, name: &str) -> Option<ClusterId> {
         self.terms.iter().find(|(_, term)| *term.cluster.name == *name).map(|(id, _)| *id)
     }
@@ -130,64 +153,21 @@ impl OneLog {
         if cluster == ClusterId::RETIRED {
             return i64::MAX;
         }
-        if let Some((inner, log)) = self.inner_log(cluster, topic, partition) {
-            return log.earliest(|cluster| inner.start(cluster, topic, partition));
-        }
+        let migrated = self.migrated.get(topic).and_then(|_| self.logs.get(topic, partition));
         let stored = || self.topics.start(cluster, (topic, partition), self.logs.get(topic, partition)?);
         self.term(cluster)
             .and_then(|term| term.cluster.ends.start(topic, partition))
             .or_else(stored)
             .unwrap_or(0)
+            .max(migrated.map_or(0, |log| log.dropped_before(cluster)))
     }
 
     /// The [`FirstUnread`](crate::groups::FirstUnread) of a cluster.
     pub fn first_unread(&self, cluster: ClusterId) -> impl Fn(&str, i32, i64) -> i64 {
         move |topic: &str, partition, number| {
-            // Where a group began in a migrated topic is no number of this chain.
-            let number = if self.migrated.all.contains(topic) { 0 } else { number };
             let unread = self.logs.get(topic, partition).and_then(|log| log.unread_on(cluster, number));
             unread.unwrap_or(number).max(self.start(cluster, topic, partition))
         }
-    }
-
-    /// [`OneLog::start`] for a reader of a log. It lies behind the spans in which an inner log has no record left for that reader.
-    pub fn start_for(
-        &self,
-        (log, at): (&Log, Position),
-        cluster: ClusterId,
-        topic: &str,
-        partition: i32,
-    ) -> i64 {
-        let layer = self.inner_log(cluster, topic, partition).filter(|_| !at.siding);
-        let exhausted = layer.map_or(0, |(inner, own)| {
-            log.exhausted(cluster, at.number, own, |on| inner.start(on, topic, partition))
-        });
-        self.start(cluster, topic, partition).max(exhausted)
-    }
-
-    /// The logs of the chain that a cluster stands for, with that of a partition; `None`: its numbers are offsets.
-    pub fn inner_log(&self, chain: ClusterId, topic: &str, partition: i32) -> Option<(&Self, &Log)> {
-        let (_, inner) = self.inner.iter().find(|(id, _)| *id == chain)?;
-        Some((&**inner, inner.logs.get(topic, partition)?))
-    }
-
-    /// Whether a topic has left this chain by a migration.
-    pub fn is_sealed(&self, topic: &str) -> bool {
-        self.migrated.sealed.contains(topic)
-    }
-
-    /// Whether a sealed log lacks a cluster that may have records or the newest commit of a group.
-    pub fn is_incomplete(&self, topic: &str, partition: i32) -> bool {
-        let log = self.logs.get(topic, partition).filter(|_| self.is_sealed(topic));
-        log.is_some_and(|log| log.holders().any(|cluster| !self.clusters.is_live(cluster)))
-    }
-
-    /// Whether a sealed log lacks a cluster that has been active, if only without records. A group that began then has committed only there.
-    pub fn may_lack_group(&self, topic: &str, partition: i32) -> bool {
-        let log = self.logs.get(topic, partition).filter(|_| self.is_sealed(topic));
-        let mut left_out = self.terms.iter().map(|(id, _)| *id).filter(|id| !self.clusters.is_live(*id));
-        self.is_incomplete(topic, partition)
-            || log.is_some_and(|log| left_out.any(|id| log.end_on(id).is_some()))
     }
 
     /// Whether a cluster has spans of a topic, as in [`Log::holders`].
@@ -210,9 +190,6 @@ impl OneLog {
 
     /// The number of the next record of a log, as last polled.
     pub fn latest(&self, log: &Log, topic: &str, partition: i32) -> i64 {
-        if let Some((inner, own)) = self.inner_log(log.open().cluster, topic, partition) {
-            return log.latest(inner.latest(own, topic, partition));
-        }
         let open = self.term(log.open().cluster);
         log.latest(open.and_then(|term| term.cluster.ends.end(topic, partition)).unwrap_or(0))
     }

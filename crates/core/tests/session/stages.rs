@@ -144,6 +144,7 @@ fn with_breaker(rule: &'static str) -> impl Fn() -> Rig {
 fn migrated_to(id: u128) -> Rig {
     let extent = |cluster: &str| Extent {
         cluster: cluster.into(),
+        chain: Vec::new(),
         id: Uuid::from_u128(id),
         epoch: 0,
         partitions: vec![0..0, 0..0],

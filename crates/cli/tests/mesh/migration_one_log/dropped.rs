@@ -22,7 +22,7 @@ fn assert_readable(chains: &Chains, expected: &[Entry]) {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_span_stays_while_any_cluster_of_its_chain_has_a_record() {
+async fn each_cluster_of_a_chain_keeps_its_span_while_it_has_a_record() {
     let mut chains = Chains::start().await;
     let on_standby = chains.write("a").await;
     chains.switch("old-standby");
@@ -33,7 +33,7 @@ async fn a_span_stays_while_any_cluster_of_its_chain_has_a_record() {
     expire_on(&chains, "old", [1, 2, 2]);
     expire_on(&chains, "old-standby", [2, 1, 2]);
 
-    shows(&chains.ground, "migrate status", "with a dropped span: 1; with a span that is still read: 2");
+    shows(&chains.ground, "migrate status", "with a dropped span: 3; with a span that is still read: 2");
     let left = vec![on_standby[PARTITIONS].clone(), on_active[PARTITIONS + 1].clone()];
     assert_readable(&chains, &[left, current].concat());
 }

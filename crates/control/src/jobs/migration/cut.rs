@@ -212,7 +212,10 @@ impl Cut<'_> {
         let copies = preflight::needs_copy(&settings, trial.copied(topic).is_some(), self.run.order.copy)?;
         if copies {
             standbys::check_copy([self.from, self.to].map(|chain| self.of.chain(chain)))?;
-            if [self.from, self.to].into_iter().any(|chain| one_log::has_log(self.of.chain(chain), topic)) {
+            if [self.from, self.to]
+                .into_iter()
+                .any(|chain| one_log::has_switched(self.of.chain(chain), topic))
+            {
                 return refuse(refusals::COPY_WITH_STANDBY.after("its chain has switched"));
             }
             trial.copy_starts(topic, &from, &name).map_err(Stop::Refused)?;
@@ -343,22 +346,12 @@ impl Cut<'_> {
         }
         Box::pin(self.copy_rest(&ends)).await?;
         for ((topic, from), to) in self.topics.iter().zip(&ends).zip(&self.targets) {
+            one_log::take_logs(&mut placements, self.of.chain(self.from), topic);
             self.copier
                 .migrate(&mut placements, topic, from, to)
                 .map_err(|why| Stop::Refused(why).of(topic))?;
-            if let Some(source) = &self.of.chain(self.from).one_log {
-                placements
-                    .leave_room(topic, from, &source.logs)
-                    .map_err(|why| Stop::Refused(why).of(topic))?;
-            }
-            for (chain, cluster, extent) in
-                [(self.from, &self.source.cluster, from), (self.to, &self.target.cluster, to)]
-            {
+            for (cluster, extent) in [(&self.source.cluster, from), (&self.target.cluster, to)] {
                 placements.read_id(topic, &extent.cluster, &cluster.name, extent.id);
-                if one_log::has_log(self.of.chain(chain), topic) {
-                    // The extent has numbers, not offsets of this cluster.
-                    continue;
-                }
                 // Readers skip what lies before a polled start, and the last poll may have seen a former topic of this name.
                 let each = || (0..).zip(&extent.partitions);
                 cluster.ends.take_starts(each().map(|(index, offsets)| (topic, index, offsets.start)));

@@ -14,9 +14,9 @@ use pointsman_core::{
         ClusterId, Span,
         migration::{Extent, Placements},
     },
-    snapshot::{ChainIndex, OneLog, VirtualCluster},
+    snapshot::VirtualCluster,
 };
-use std::{collections::BTreeMap, sync::Arc};
+use std::sync::Arc;
 use tokio::time::{sleep, timeout};
 
 type Suspect = (Arc<str>, ClusterId);
@@ -66,38 +66,18 @@ impl Migrations {
         }
     }
 
-    /// What the chain of a cluster has of a topic. `None`: that is not known.
+    /// What a cluster has of a topic. `None`: that is not known.
     async fn extent(&self, of: &VirtualCluster, topic: &str, cluster: ClusterId) -> Option<Extent> {
         let migrated = of.migrated()?;
-        let chain = migrated.chain_of(cluster)?;
-        let mut found = ask(Requests::new(of, chain, &self.dialer, self.clock).ok()?, topic).await?;
+        let (logs, own, _) = migrated.place(topic, cluster)?;
+        let chain = migrated.chain_of(logs.migrated.id)?;
+        let mut found =
+            ask(Requests::direct(of, chain, logs.term(own)?, &self.dialer, self.clock), topic).await?;
         for (index, offsets) in (0..).zip(&mut found.partitions) {
             offsets.start = offsets.start.min(polled_start(of, cluster, topic, index).unwrap_or(0));
         }
-        if let Some(inner) = migrated.logs_on(cluster, topic) {
-            let answers = Box::pin(self.ask_holders(of, chain, inner, topic)).await;
-            confirm_starts(&mut found, inner, topic, &answers);
-        }
-        Some(found)
-    }
-
-    /// What the clusters of a chain with one log have, in their own offsets. The chain itself answers from polled offsets.
-    async fn ask_holders(
-        &self,
-        of: &VirtualCluster,
-        chain: ChainIndex,
-        inner: &OneLog,
-        topic: &str,
-    ) -> BTreeMap<ClusterId, Extent> {
-        let mut answers = BTreeMap::new();
-        for (id, term) in &inner.terms {
-            if *id == inner.clusters.home || inner.holds(*id, topic) {
-                let answer = ask(Requests::direct(of, chain, term, &self.dialer, self.clock), topic).await;
-                // The answer has renewed the topic's id in the topology.
-                answers.extend(answer.filter(|_| !inner.is_replaced(*id, topic)).map(|found| (*id, found)));
-            }
-        }
-        answers
+        // The answer has renewed the topic's id in the topology.
+        (!migrated.is_replaced(topic, cluster)).then_some(found)
     }
 
     /// Returns whether the new placements are in effect. They are not if a job is running, or has changed the old ones.
@@ -126,15 +106,6 @@ async fn ask(mut requests: Requests, topic: &str) -> Option<Extent> {
     found.inspect_err(|why| tracing::debug!(topic, ?why, "no span is dropped")).ok()?
 }
 
-/// Lowers the starts of a chain with one log to what its clusters have confirmed. One without an answer counts as having all its records.
-fn confirm_starts(found: &mut Extent, inner: &OneLog, topic: &str, answers: &BTreeMap<ClusterId, Extent>) {
-    for (index, (at, offsets)) in (0..).zip(found.partitions.iter_mut().enumerate()) {
-        let start =
-            |on: ClusterId| answers.get(&on).and_then(|of| of.partitions.get(at)).map_or(0, |of| of.start);
-        offsets.start = offsets.start.min(inner.logs.get(topic, index).map_or(0, |log| log.earliest(start)));
-    }
-}
-
 /// Each look begins with others, so that those that are never confirmed keep none waiting.
 fn suspects(of: &VirtualCluster, look: usize) -> Vec<Suspect> {
     let Some(migrated) = of.migrated().filter(|all| all.barrier.is_none()) else { return Vec::new() };
@@ -143,13 +114,11 @@ fn suspects(of: &VirtualCluster, look: usize) -> Vec<Suspect> {
     all.iter().cycle().skip(first).take(all.len().min(limits::EMPTIED_TOPICS)).cloned().collect()
 }
 
-/// Where a partition begins on a chain. `None`: it is not known.
+/// Where a partition begins on a cluster of the placements. `None`: it is not known.
 fn polled_start(of: &VirtualCluster, cluster: ClusterId, topic: &str, index: i32) -> Option<i64> {
     let migrated = of.migrated()?;
-    if migrated.logs_on(cluster, topic).is_some() {
-        // Spans then lie over the numbers of that log, which no offset of a cluster can be compared with.
-        let inner = migrated.one_log.inner_log(cluster, topic, index);
-        return inner.map(|_| migrated.one_log.start(cluster, topic, index));
+    if migrated.placements.has_one_log {
+        return migrated.place(topic, cluster)?.2.ends.start(topic, index);
     }
     // A standby may have records that the active cluster lacks.
     let chain = of.chain(migrated.chain_of(cluster)?);
@@ -158,7 +127,8 @@ fn polled_start(of: &VirtualCluster, cluster: ClusterId, topic: &str, index: i32
 
 fn log(of: &VirtualCluster, all: &Placements, (topic, cluster): (&str, ClusterId), spans: usize) {
     let (virtual_cluster, name) = (&*of.name, all.name(cluster));
-    if all.partitions_with(topic, cluster, Span::is_read) > 0 {
+    let holder = all.topics.get(topic).map_or(cluster, |placement| placement.holder_of(cluster));
+    if all.partitions_with(topic, holder, Span::has_records) > 0 {
         tracing::info!(virtual_cluster, spans, "topic {topic}: empty spans on {name} were dropped");
     } else {
         tracing::info!(
@@ -184,25 +154,5 @@ mod tests {
         };
         assert_eq!([false, true, false].map(looks), [false, true, false]);
         assert!(Migrations::default().leads());
-    }
-
-    #[test]
-    fn a_chain_with_one_log_begins_at_the_first_record_that_no_cluster_has_confirmed_as_deleted() {
-        let extent =
-            |start: i64| Extent { partitions: std::iter::once(start..start).collect(), ..Extent::default() };
-        let mut inner = OneLog::default();
-        // The second span has the generation that marks a dropped span in the log of a migration.
-        let log: pointsman_core::log::Log = "0:0:0:10;11:1:70:74:2;15:1:74:".parse().unwrap();
-        inner.logs.set("orders".into(), [log].into());
-        let start = |starts: [Option<i64>; 2]| {
-            let answers = (0..).zip(starts).filter_map(|(id, start)| Some((ClusterId(id), extent(start?))));
-            let mut found = extent(15);
-            confirm_starts(&mut found, &inner, "orders", &answers.collect());
-            found.partitions[0].start
-        };
-
-        assert_eq!(start([Some(10), Some(74)]), 15);
-        assert_eq!([[Some(9), Some(74)], [Some(10), Some(73)]].map(start), [9, 14]);
-        assert_eq!([[None, Some(74)], [Some(10), None]].map(start), [0, 11]);
     }
 }

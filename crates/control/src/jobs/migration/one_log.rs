@@ -8,11 +8,15 @@ use super::{
 };
 use pointsman_core::{
     Now,
-    log::{ClusterId, Log, OPEN, migration::Extent},
+    log::{
+        ClusterId, Log, OPEN, Span,
+        migration::{Extent, Placements},
+    },
     snapshot::{Chain, ChainIndex, OneLog, Term, VirtualCluster},
 };
+use std::sync::Arc;
 
-/// Fails while records of a chain may still get new numbers. They would lie behind the end of their migrated span.
+/// Fails while records of a chain may still get new numbers. No other chain could give them any.
 pub(super) fn check_steady(chain: &Chain, topics: &Topics) -> Result<(), Stop> {
     let Some(logs) = &chain.one_log else { return Ok(()) };
     for (id, term) in &logs.terms {
@@ -34,7 +38,7 @@ pub(super) fn check_steady(chain: &Chain, topics: &Topics) -> Result<(), Stop> {
     Ok(())
 }
 
-/// Fails if the logs of a chain have changed since an attempt began. Its requests were translated by the old ones.
+/// Fails if the logs of a chain have changed since an attempt began.
 pub(super) fn check_unchanged(before: &Chain, now: &Chain, topics: &Topics) -> Result<(), Stop> {
     let (old, new) = (before.one_log.as_deref(), now.one_log.as_deref());
     let is_same = |topic: &str| {
@@ -48,8 +52,31 @@ pub(super) fn check_unchanged(before: &Chain, now: &Chain, topics: &Topics) -> R
 }
 
 /// Whether a topic's offsets on a chain are the numbers of a log.
-pub(super) fn has_log(chain: &Chain, topic: &str) -> bool {
+fn has_log(chain: &Chain, topic: &str) -> bool {
     chain.one_log.as_ref().is_some_and(|logs| logs.logs.get(topic, 0).is_some())
+}
+
+/// Whether a switch of a chain has ended a span of a topic.
+pub(super) fn has_switched(chain: &Chain, topic: &str) -> bool {
+    let Some(logs) = &chain.one_log else { return false };
+    // A switch leaves a gap before the next span of its chain, and a migration leads to another chain.
+    let is_switch = |two: &[Span]| {
+        two.iter().all(|span| !span.cluster.is_foreign()) && two[0].number(two[0].end) < two[1].first
+    };
+    let is_standby = |span: &Span| !span.cluster.is_foreign() && span.cluster != logs.clusters.home;
+    let mut all = logs.logs.of(topic).unwrap_or_default().iter().map(Log::spans);
+    all.any(|spans| {
+        logs.migrated.get(topic).is_none() || spans.iter().any(is_standby) || spans.windows(2).any(is_switch)
+    })
+}
+
+/// Gives the placements the logs that switches have made of a topic before its first migration.
+pub(super) fn take_logs(placements: &mut Placements, source: &Chain, topic: &Arc<str>) {
+    let Some(all) = source.one_log.as_ref().filter(|_| !placements.topics.contains_key(topic)) else {
+        return;
+    };
+    let names: Vec<_> = all.terms.iter().map(|(id, term)| (*id, term.cluster.name.clone())).collect();
+    all.logs.of(topic).into_iter().for_each(|logs| placements.take_logs(topic, logs, &names));
 }
 
 /// Requests to each cluster of a chain with one log.
@@ -76,7 +103,7 @@ fn ends(logs: &OneLog, (cluster, topic): (ClusterId, &str), found: &Extent) -> V
     ends.collect()
 }
 
-/// Whether a sealed log of a topic needs a cluster that the configuration no longer has in the chain.
+/// Whether the log of a topic needs a cluster that the configuration no longer has in the chain.
 fn has_removed_holder(logs: &OneLog, topic: &str) -> bool {
     let all = (0..).map_while(|index| logs.logs.get(topic, index));
     all.flat_map(Log::holders).any(|holder| logs.term(holder).is_none())
@@ -193,7 +220,8 @@ pub(super) async fn check_empty(
         );
     }
     for (id, mut cluster) in clusters(run, of, chain) {
-        if all().all(|log| log.end_on(id).is_none()) {
+        groups.extend(cluster.groups().await?);
+        if logs.terms.len() > 1 && all().all(|log| log.end_on(id).is_none()) {
             continue;
         }
         let found = cluster.extent(topic).await?.filter(|_| !logs.is_replaced(id, topic)).unwrap_or_default();
@@ -204,7 +232,6 @@ pub(super) async fn check_empty(
                 cluster.name
             ));
         }
-        groups.extend(cluster.groups().await?);
     }
     Ok(groups)
 }

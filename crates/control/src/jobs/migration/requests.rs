@@ -1,4 +1,4 @@
-//! What a migration asks one chain. Offsets are those of the chain: with one log, the numbers of that log.
+//! What a migration asks one chain. Offsets are those of the cluster that answers, unless [`Requests::translated`] has made them.
 
 use super::{job::Stop, standbys};
 use crate::{
@@ -36,6 +36,8 @@ pub(super) struct Requests {
     pub(super) cluster: Arc<Cluster>,
     /// The cluster that stands for the chain in placements.
     pub(super) name: Arc<str>,
+    /// See [`Extent::chain`].
+    chain: Vec<Arc<str>>,
 }
 
 impl Requests {
@@ -46,13 +48,33 @@ impl Requests {
         clock: Clock,
     ) -> Result<Self, Stop> {
         let name = standbys::name_of(of, chain)?;
-        let Some(cluster) = of.chain(chain).active.as_ref().map(|term| term.cluster.clone()) else {
+        let mut alone = of.branch(chain).unrestricted();
+        (alone.chains[0].one_log, alone.chains[0].migrated_logs) = (None, None);
+        let mut requests = Self::of_branch(alone, name, dialer, clock)?;
+        let clusters = of.chain(chain).one_log.iter().flat_map(|logs| &logs.terms);
+        requests.chain = clusters.map(|(_, term)| term.cluster.name.clone()).collect();
+        requests.chain.sort_by_key(|name| *name != requests.cluster.name);
+        Ok(requests)
+    }
+
+    /// Requests to a chain in the offsets that clients see.
+    pub(super) fn translated(
+        of: &VirtualCluster,
+        chain: ChainIndex,
+        dialer: &Dialer,
+        clock: Clock,
+    ) -> Result<Self, Stop> {
+        Self::of_branch(of.branch(chain).unrestricted(), standbys::name_of(of, chain)?, dialer, clock)
+    }
+
+    fn of_branch(of: VirtualCluster, name: Arc<str>, dialer: &Dialer, clock: Clock) -> Result<Self, Stop> {
+        let Some(cluster) = of.home().active.as_ref().map(|term| term.cluster.clone()) else {
             return Err(Stop::Failed(format!("cluster {name} is not available")));
         };
         // The ids that clients see must not change because of a topic that they do not see.
         let topic_ids = Arc::new(TopicIds::new(&of.name, []));
-        let branch = VirtualCluster { topic_ids, ..of.branch(chain).unrestricted() };
-        Ok(Self { client: OwnClient::new(&branch, dialer.clone(), clock), cluster, name })
+        let branch = VirtualCluster { topic_ids, ..of };
+        Ok(Self { client: OwnClient::new(&branch, dialer.clone(), clock), cluster, name, chain: Vec::new() })
     }
 
     /// Requests to one cluster of a chain, active or not, in its own offsets.
@@ -73,7 +95,12 @@ impl Requests {
         };
         let topic_ids = Arc::new(TopicIds::new(&of.name, []));
         let branch = VirtualCluster { topic_ids, chains: vec![alone], ..of.branch(chain).unrestricted() };
-        Self { client: OwnClient::new(&branch, dialer.clone(), clock), name: cluster.name.clone(), cluster }
+        Self {
+            client: OwnClient::new(&branch, dialer.clone(), clock),
+            name: cluster.name.clone(),
+            cluster,
+            chain: Vec::new(),
+        }
     }
 
     fn admin(&mut self) -> Admin<'_> {
@@ -112,9 +139,8 @@ impl Requests {
         let starts = self.offsets(topic, found.partitions.len(), Reader::Consumer, START).await?;
         let ends = self.offsets(topic, found.partitions.len(), Reader::Consumer, END).await?;
         let epoch = found.partitions.iter().map(|partition| partition.epoch).fold(0, i32::max);
-        // One log without records ends before the gap behind which it starts.
         let partitions = starts.into_iter().zip(ends).map(|(start, end)| start..end.max(start)).collect();
-        Ok(Some(Extent { cluster: self.name.clone(), id, epoch, partitions }))
+        Ok(Some(Extent { cluster: self.name.clone(), chain: self.chain.clone(), id, epoch, partitions }))
     }
 
     /// Whether the leaders have no record behind an extent, replicated or not.

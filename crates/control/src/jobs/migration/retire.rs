@@ -8,18 +8,18 @@ use super::{
     requests::Requests,
     standbys,
 };
-use crate::{
-    handle::MigrationStep,
-    kafka::admin::groups::{Commit, Commits},
-};
+use crate::{handle::MigrationStep, kafka::admin::groups::Commits};
 use pointsman_core::{
     log::{
         ClusterId,
-        migration::{Committed, Extent, Placement, Placements},
+        migration::{Extent, Offsets, Placement, Placements},
     },
-    snapshot::VirtualCluster,
+    snapshot::{Migrated, VirtualCluster},
 };
-use std::collections::{BTreeMap, BTreeSet};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::Arc,
+};
 
 pub(super) async fn attempt(run: &Run) -> Result<(), Stop> {
     let (of, order) = (run.virtual_cluster()?, &run.order);
@@ -66,10 +66,11 @@ impl Retiring<'_> {
             Some(chain) => self.run.requests(of, chain),
             None => refuse("one of its clusters is in no chain"),
         };
-        let (mut clusters, mut groups) = (Vec::new(), BTreeSet::new());
+        let mut groups = BTreeSet::new();
         for cluster in self.placement.former() {
             let mut requests = connect(cluster)?;
-            let with_log = of.migrated().filter(|all| all.logs_on(cluster, self.topic).is_some());
+            let with_log =
+                of.migrated().filter(|_| self.placements.has_one_log && self.placement.copied.is_none());
             let known = match with_log.and_then(|all| all.chain_of(cluster)) {
                 Some(chain) => Box::pin(one_log::check_empty(self.run, of, chain, self.topic)).await?,
                 None => self.check_active(of, cluster, &mut requests).await?,
@@ -77,7 +78,6 @@ impl Retiring<'_> {
             let known =
                 known.into_iter().filter(|(group, kind)| kind != "share" && group != checkpoint::GROUP);
             groups.extend(known.map(|(group, _)| group));
-            clusters.push((cluster, requests));
         }
         let mut present = connect(self.placement.on)?;
         if self.placement.copied.is_some() {
@@ -86,9 +86,9 @@ impl Retiring<'_> {
                 return refuse(format!("its copy on {} was deleted", present.cluster.name));
             }
         }
-        clusters.push((self.placement.on, present));
+        let mut clients = Box::new(self.as_clients(of)?);
         for group in groups.iter().filter(|_| !self.run.order.dry_run) {
-            self.copy_commits(of, group, &mut clusters).await.map_err(|stop| match stop {
+            self.copy_commits(group, &mut clients).await.map_err(|stop| match stop {
                 Stop::Refused(why) => Stop::Refused(format!(
                     "the offsets of group {group} cannot be copied ({why}): let it commit, or stop it"
                 )),
@@ -108,7 +108,11 @@ impl Retiring<'_> {
         let extent = requests.extent(self.topic).await?;
         let extent =
             extent.filter(|found| !self.placement.is_replaced(cluster, found.id)).unwrap_or_default();
-        if of.migrated().is_some_and(|all| all.has_standby(cluster)) {
+        if of
+            .migrated()
+            .and_then(|all| all.holder(cluster))
+            .is_some_and(|(_, logs)| logs.migrated.offsets == Offsets::Identical)
+        {
             standbys::check_complete(
                 self.placements,
                 (self.topic, cluster),
@@ -139,84 +143,38 @@ impl Retiring<'_> {
         }
     }
 
-    /// `clusters`: the present one is the last.
-    async fn copy_commits(
-        &self,
-        of: &VirtualCluster,
-        group: &str,
-        clusters: &mut [(ClusterId, Requests)],
-    ) -> Result<(), Stop> {
-        let mut found = Vec::new();
-        for (cluster, requests) in &mut *clusters {
-            let partitions = requests.committed(group, self.topic).await?;
-            found.extend(partitions.into_iter().map(|partition| (*cluster, partition)));
+    /// Requests to the present chain as clients make them: now, and when its former chains are not asked any more.
+    fn as_clients(&self, of: &VirtualCluster) -> Result<[Requests; 2], Stop> {
+        let Some(chain) = of.chain_of(self.topic) else {
+            return refuse("one of its clusters is in no chain");
+        };
+        if let Some(logs) = of.chain(chain).logs() {
+            let former = self.placement.former().flat_map(|holder| self.placement.clusters_of(holder));
+            if let Some(lost) =
+                former.filter_map(|id| logs.migrated.foreign(id.foreign())).find(|of| !of.is_reachable)
+            {
+                return Err(Stop::Failed(format!("cluster {} is not available", lost.term.cluster.name)));
+            }
         }
-        let commits = found.iter().filter_map(|(cluster, (index, commit))| {
-            let commit =
-                of.migrated()?.committed((self.topic, *index), *cluster, commit.offset, &commit.metadata)?;
-            Some(Found { cluster: *cluster, index: *index, commit })
+        let (mut placements, mut alone) = (self.placements.clone(), of.unrestricted());
+        placements.topics.values_mut().for_each(|of| of.holders.retain(|holder, _| *holder == of.on));
+        let migrated = Migrated::new(&Arc::new(placements), None, &mut alone.chains);
+        alone.branches = alone.branches.with_migrated(migrated);
+        let connect = |of| Requests::translated(of, chain, &self.run.all.dialer, self.run.all.clock);
+        Ok([connect(of)?, connect(&alone)?])
+    }
+
+    /// Commits the positions of a group that would change without the former chains.
+    async fn copy_commits(&self, group: &str, [now, retired]: &mut [Requests; 2]) -> Result<(), Stop> {
+        // A partition whose own commit changes meanwhile needs no copy, and none must replace that commit.
+        let before = retired.committed(group, self.topic).await?;
+        let newest = now.committed(group, self.topic).await?;
+        let after = retired.committed(group, self.topic).await?;
+        let [before, after] = [before, after].map(BTreeMap::from_iter);
+        let lacking = newest.into_iter().filter(|(index, commit)| {
+            before.get(index) == after.get(index) && after.get(index) != Some(commit)
         });
-        let copies = copies(self.placements, (self.topic, self.placement), &commits.collect::<Vec<_>>());
-        match clusters.last_mut() {
-            Some((_, present)) if !copies.is_empty() => present.commit(group, &copies).await,
-            _ => Ok(()),
-        }
-    }
-}
-
-/// The commit of a partition on a cluster.
-#[derive(Clone, Copy)]
-struct Found<'a> {
-    cluster: ClusterId,
-    index: i32,
-    commit: Committed<'a>,
-}
-
-/// The newest commits that the present cluster lacks, chosen as for the OffsetFetch of a client. Its own are the last of `all`.
-fn copies(placements: &Placements, (topic, placement): (&str, &Placement), all: &[Found<'_>]) -> Commits {
-    let mut newest: BTreeMap<i32, (ClusterId, Committed<'_>)> = BTreeMap::new();
-    for &Found { cluster, index, commit } in all {
-        if newest
-            .get(&index)
-            .is_none_or(|(_, known)| (known.moves, known.number) <= (commit.moves, commit.number))
-        {
-            newest.insert(index, (cluster, commit));
-        }
-    }
-    newest.retain(|_, (on, _)| *on != placement.on);
-    let copy = |(index, (_, commit)): (i32, (ClusterId, Committed<'_>))| {
-        let offset =
-            placements.logs.get(topic, index).and_then(|log| log.unread_on(placement.on, commit.number));
-        let metadata = placement.stamped(commit.number, commit.metadata);
-        ((topic.into(), index), Commit { offset: offset.unwrap_or(commit.number), metadata })
-    };
-    newest.into_iter().map(copy).collect()
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use std::sync::Arc;
-
-    #[test]
-    fn an_older_commit_is_not_copied_over_one_without_a_stamp() {
-        let extent = |cluster: &str, end: i64| Extent {
-            cluster: cluster.into(),
-            partitions: std::iter::once(0..end).collect(),
-            ..Extent::default()
-        };
-        let mut placements = Placements::default();
-        placements.migrate(&Arc::from("orders"), &extent("old", 10), &extent("new", 0)).unwrap();
-        let placement = &placements.topics["orders"];
-        let found = |cluster, offset: i64| {
-            let commit = placements.committed_after_switch(("orders", 0), cluster, offset, "")?;
-            Some(Found { cluster, index: 0, commit })
-        };
-        let copied = |present: i64| {
-            let all: Vec<_> =
-                [found(placement.before, 4), found(placement.on, present)].into_iter().flatten().collect();
-            copies(&placements, ("orders", placement), &all).len()
-        };
-        assert_eq!([-1, 3].map(copied), [1, 0]);
+        let copies: Commits = lacking.map(|(index, commit)| ((self.topic.into(), index), commit)).collect();
+        if copies.is_empty() { Ok(()) } else { now.commit(group, &copies).await }
     }
 }

@@ -4,10 +4,10 @@ use super::job::Job;
 use crate::clock::Clock;
 use pointsman_core::{
     log::{
-        ClusterId, OPEN, Span,
+        ClusterId, Span,
         migration::{Copied, Placement},
     },
-    snapshot::{Migrated, OneLog},
+    snapshot::Migrated,
 };
 use schemars::JsonSchema;
 use serde::Serialize;
@@ -58,8 +58,8 @@ pub(super) fn topics(migrated: &Migrated) -> Vec<MigratedTopic> {
                 cluster: all.name(cluster),
                 records,
                 stray_records: stray,
-                partitions: all.partitions_with(topic, cluster, Span::is_read),
-                dropped_partitions: all.partitions_with(topic, cluster, Span::is_dropped),
+                partitions: all.partitions_with(topic, cluster, Span::has_records),
+                dropped_partitions: all.partitions_with(topic, cluster, |span| span.is_dropped),
             }
         });
         MigratedTopic {
@@ -78,36 +78,22 @@ fn serves_in_s(copied: &Copied) -> u64 {
     if copied.serves { 0 } else { (copied.until_ms.saturating_sub(Clock::unix_ms()) / 1_000).max(1) }
 }
 
-/// Records in spans, and behind them. `None`: that is not known.
-pub(crate) fn remains(migrated: &Migrated, topic: &str, cluster: ClusterId) -> Option<(i64, i64)> {
-    if let Some(logs) = migrated.logs_on(cluster, topic) {
-        return remains_in_logs(logs, topic);
-    }
-    let on = &migrated.one_log.term(cluster)?.cluster;
-    let count = on.topology.load().topics.get(topic)?.partitions.len();
-    (0..).take(count).try_fold((0, 0), |sum, index| {
-        let offsets = on.ends.start(topic, index)?..on.ends.end(topic, index)?;
-        let (records, stray) = migrated.placements.remains(topic, index, cluster, &offsets);
-        Some((sum.0 + records, sum.1 + stray))
-    })
-}
-
-/// The same for all clusters of a chain with one log.
-fn remains_in_logs(logs: &OneLog, topic: &str) -> Option<(i64, i64)> {
-    let (mut records, mut stray) = (0, 0);
-    for (index, log) in (0..).map_while(|index| Some((index, logs.logs.get(topic, index)?))) {
-        for (id, term) in &logs.terms {
-            let Some(known) = log.end_on(*id) else { continue };
-            let known = if known == OPEN { log.open().real } else { known };
-            let ends = &term.cluster.ends;
-            let Some((start, end)) = ends.start(topic, index).zip(ends.end(topic, index)) else {
-                if log.holders().any(|holder| holder == *id) {
-                    return None;
-                }
+/// Records in the spans of a former chain, and behind them. `None`: that is not known.
+pub(crate) fn remains(migrated: &Migrated, topic: &str, holder: ClusterId) -> Option<(i64, i64)> {
+    let (all, (mut records, mut stray)) = (&migrated.placements, (0, 0));
+    for cluster in migrated.get(topic)?.clusters_of(holder) {
+        let Some((logs, own, on)) = migrated.place(topic, cluster) else { continue };
+        let (has_standby, is_needed) =
+            (logs.terms.len() > 1, logs.terms.len() == 1 || logs.holds(own, topic));
+        let count = on.topology.load().topics.get(topic).map(|found| found.partitions.len());
+        for index in (0..).take(count.or((!is_needed).then_some(0))?) {
+            if has_standby && logs.logs.get(topic, index).is_none_or(|log| log.end_on(own).is_none()) {
                 continue;
-            };
-            let known = known.max(start).min(end);
-            (records, stray) = (records + (known - start).max(0), stray + end - known);
+            }
+            let polled = on.ends.start(topic, index).zip(on.ends.end(topic, index));
+            let (start, end) = polled.or((!is_needed).then_some((0, 0)))?;
+            let found = all.remains(topic, index, cluster, &(start..end));
+            (records, stray) = (records + found.0, stray + found.1);
         }
     }
     Some((records, stray))

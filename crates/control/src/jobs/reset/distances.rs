@@ -6,7 +6,7 @@ use pointsman_core::{
 };
 use schemars::JsonSchema;
 use serde::Serialize;
-use std::{collections::BTreeMap, sync::Arc};
+use std::sync::Arc;
 
 /// What a reset means for one partition.
 #[derive(Debug, Clone, Copy, Serialize, JsonSchema)]
@@ -22,17 +22,15 @@ pub(crate) struct Figures {
 /// Measures in the logs of a virtual cluster.
 pub(super) struct Distances<'a> {
     of: &'a VirtualCluster,
-    /// By topic. Those of a migrated topic are made for all its partitions at once.
-    logs: BTreeMap<String, Option<Arc<OneLog>>>,
 }
 
 impl<'a> Distances<'a> {
     pub(super) fn new(of: &'a VirtualCluster) -> Self {
-        Self { of, logs: BTreeMap::new() }
+        Self { of }
     }
 
     pub(super) fn figures(
-        &mut self,
+        &self,
         (topic, index): (&str, i32),
         committed: Option<i64>,
         target: i64,
@@ -51,18 +49,13 @@ impl<'a> Distances<'a> {
     }
 
     /// The offset that lies so many records after another one; `None`: the log has no gaps.
-    pub(super) fn shifted(&mut self, (topic, index): (&str, i32), offset: i64, by: i64) -> Option<i64> {
+    pub(super) fn shifted(&self, (topic, index): (&str, i32), offset: i64, by: i64) -> Option<i64> {
         let all = self.logs(topic)?;
         Some(all.logs.get(topic, index)?.shifted(number(offset), by, |on| all.start(on, topic, index)))
     }
 
-    fn logs(&mut self, topic: &str) -> Option<&OneLog> {
-        let of = self.of;
-        let find = || {
-            let migrated = of.migrated().and_then(|all| all.logs_of(topic));
-            migrated.map(Arc::new).or_else(|| of.chain(of.chain_of(topic)?).one_log.clone())
-        };
-        self.logs.entry(topic.into()).or_insert_with(find).as_deref()
+    fn logs(&self, topic: &str) -> Option<&Arc<OneLog>> {
+        self.of.chain(self.of.chain_of(topic)?).logs()
     }
 }
 

@@ -116,7 +116,7 @@ impl Record {
 
     fn judge(&self, notes: Commits) -> Result<Earlier, ResetError> {
         let (mut plan, mut found) = (Plan::default(), Vec::new());
-        let mut distances = Distances::new(&self.view);
+        let distances = Distances::new(&self.view);
         for ((topic, partition), commit) in notes {
             let Ok(note) = serde_json::from_str::<Note>(&commit.metadata) else { continue };
             let Note { members, committed, target, end, .. } = note;

@@ -110,7 +110,7 @@ async fn moves(
     };
     let starts = requests.offsets_at(START, &partitions).await?;
     let ends = requests.offsets_at(END, &partitions).await?;
-    let mut distances = Distances::new(requests.client.virtual_cluster());
+    let distances = Distances::new(requests.client.virtual_cluster());
     let plan = |key: Log| {
         let [start, end, committed, looked_up] =
             [&starts, &ends, committed, &looked_up].map(|of| of.get(&key).copied());

@@ -36,7 +36,7 @@ pub(crate) struct Member {
 }
 
 /// A committed offset.
-#[derive(Debug)]
+#[derive(Debug, PartialEq, Eq)]
 pub(crate) struct Commit {
     pub(crate) offset: i64,
     pub(crate) metadata: String,

@@ -1,6 +1,6 @@
 //! The logs of a chain on an instance of a fleet: what it copies from the stored state, and what it exchanges with the others.
 
-use super::{ChainLogs, JOINED_INTERVAL, LateRecords};
+use super::{ChainLogs, JOINED_INTERVAL, LateRecords, borrowed::Borrowed};
 use pointsman_core::{
     Now,
     cluster::{Cluster, topology::Topology},
@@ -92,6 +92,8 @@ impl ChainLogs {
         }
         (self.ids, self.clusters) = (saved.ids.clone(), saved.clusters.clone());
         (self.logs, self.topics) = (saved.logs.clone(), saved.topics.clone());
+        // The stored logs lack those of migrated topics.
+        self.borrowed = Borrowed::default();
         self.in_doubt.clone_from(&saved.in_doubt);
         self.number_clusters();
         self.merge_passed(saved);

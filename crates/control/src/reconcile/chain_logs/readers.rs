@@ -94,8 +94,8 @@ impl ChainLogs {
     pub(in super::super) fn has_awaited_end(&mut self, active: &ClusterMonitor) -> bool {
         let (ends, reads) = (&active.shared.ends, active.shared.ends.reads());
         let Some(before) = self.awaited_at.filter(|before| *before != reads) else { return false };
-        let unsealed = self.logs.iter().filter(|(topic, _)| !self.migrated.sealed.contains(*topic));
-        let awaited = unsealed.flat_map(|(topic, logs)| {
+        let present = self.logs.iter().filter(|(topic, _)| !self.logs.has_left(topic));
+        let awaited = present.flat_map(|(topic, logs)| {
             (0..).zip(logs.iter()).filter(|(_, log)| log.awaits_end()).map(move |(index, _)| (topic, index))
         });
         let found = awaited.map(|(topic, index)| ends.end_after(topic, index, before).is_some()).max();

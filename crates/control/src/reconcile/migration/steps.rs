@@ -112,17 +112,16 @@ impl Reconciler {
     ) -> Result<BTreeSet<usize>, StepError> {
         let of = &self.virtual_clusters[at];
         let involved = migrated_logs::involved(&of.config.name, [before, after], &self.chains);
-        let mut logs = involved.iter().filter_map(|at| self.chains[*at].one_log.as_ref());
         // A snapshot has no placements without topics, although they may still name clusters.
         let is_current = *before == of.placements || before.is_empty() && of.placements.is_empty();
-        if !is_current || !logs.all(ChainLogs::allows_cut) {
+        if !is_current || !migrated_logs::are_steady(&of.config.name, [before, after], &self.chains) {
             return Err(StepError::Stale);
         }
         let why = conflict(&self.config, &of.config.name, after).or_else(|| self.unfit_instance(&of.config));
         why.map_or(Ok(involved), |why| Err(StepError::Refused(why)))
     }
 
-    /// Returns the generation of the new placements. It seals the source before that can switch.
+    /// Returns the generation of the new placements.
     fn store_placements(&mut self, at: usize, after: Arc<Placements>) -> u64 {
         let (of, now) = (&mut self.virtual_clusters[at], self.around.clock.now());
         if self.fleet.is_some() {

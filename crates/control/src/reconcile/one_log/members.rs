@@ -197,7 +197,10 @@ fn has_changed(logs: &mut ChainLogs, standby: &ClusterMonitor) -> bool {
     let Some(id) = logs.id(name).filter(|_| is_up) else { return false };
     let mut spans = logs.logs().clone();
     // No switch gives them spans.
-    logs.migrated.sealed.iter().for_each(|topic| spans.remove(topic));
+    logs.logs()
+        .iter()
+        .filter(|(topic, _)| logs.logs().has_left(topic))
+        .for_each(|(topic, _)| spans.remove(topic));
     logs.late.found(&spans, id, &standby.shared) || !deleted(logs, id, standby).is_empty()
 }
 

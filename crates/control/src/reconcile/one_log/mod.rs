@@ -23,7 +23,8 @@ impl Reconciler {
     pub(super) fn dropped_logs(&self, new: &Config) -> Vec<String> {
         let others = new.virtual_clusters.iter().filter(|v| v.positions != Positions::OneLog);
         let chains = others.flat_map(|v| self.chains.iter().filter(|chain| chain.is_of(&v.name)));
-        let has_spans = |logs: &ChainLogs| !logs.logs().is_empty() || logs.is_switching();
+        let has_spans =
+            |logs: &ChainLogs| !logs.without_migrated(logs.logs()).0.is_empty() || logs.is_switching();
         let dropped = chains.filter(|chain| chain.one_log.as_ref().is_some_and(has_spans));
         dropped.map(|chain| start::needs_one_log(&chain.id)).collect()
     }

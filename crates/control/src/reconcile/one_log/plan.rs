@@ -44,7 +44,6 @@ impl Plan {
             to,
             is_replicated,
             in_doubt: logs.in_doubt.clone(),
-            sealed: logs.migrated.sealed.clone(),
             seconds: u32::try_from(seconds).unwrap_or(u32::MAX),
             ..ChainSwitch::default()
         };
@@ -86,7 +85,8 @@ impl Plan {
         if !is_replicated {
             add_tables(logs, clusters, &mut switch, &mut known);
         }
-        known.retain(&exists);
+        let exists = |topic: &str| exists(topic) || logs.is_migrated(topic);
+        known.retain(exists);
         let gone =
             logs.logs().iter().map(|(topic, _)| topic).filter(|topic| !exists(topic)).cloned().collect();
         Some(Self { switch, clusters: after, returned, gone, topics: known })

@@ -25,9 +25,13 @@ impl Reconciler {
     }
 
     fn count_spans(&self, of: &VirtualCluster) -> Vec<TopicSpans> {
-        // The deleted spans of migrated topics are dropped without a switch.
-        let migrated =
-            of.placements.logs.iter().map(|(topic, logs)| TopicSpans::count(topic, logs, |_, _| -1));
+        // Without one log, the deleted spans of migrated topics are dropped without a switch. With it, their chains count them.
+        let migrated = of
+            .placements
+            .logs
+            .iter()
+            .filter(|_| !of.placements.has_one_log)
+            .map(|(topic, logs)| TopicSpans::count(topic, logs, |_, _| -1));
         let chains = self.chains.iter().filter(|chain| chain.is_of(&of.config.name));
         migrated.chain(chains.flat_map(|chain| count_chain(chain, &self.clusters))).collect()
     }
@@ -44,5 +48,5 @@ fn count_chain(chain: &Chain, clusters: &[ClusterMonitor]) -> Vec<TopicSpans> {
         let start = |cluster, partition| starts.get(&cluster).and_then(|all| all.get(topic, partition));
         TopicSpans::count(topic, logs, |cluster, partition| start(cluster, partition).unwrap_or(0))
     };
-    logs.logs().iter().filter(|(topic, _)| exists(topic)).map(count).collect()
+    logs.logs().iter().filter(|(topic, _)| exists(topic) && !logs.logs().has_left(topic)).map(count).collect()
 }

@@ -128,6 +128,7 @@ impl Reconciler {
 
     /// Makes the logs that come of a switch, in a task of its own: there may be many.
     pub(super) fn make_logs(&mut self, at: usize, to: &str, generation: u64) {
+        self.exchange_logs();
         self.report_switch(at, to);
         let chain = &self.chains[at];
         let Some(logs) = &chain.one_log else { return };
@@ -233,6 +234,7 @@ impl Reconciler {
             return;
         }
         self.note_term(at);
+        self.exchange_logs();
         // Each proposal of a fleet has a new generation. If one were left out, instances would conclude that they have missed the fence.
         if self.fleet.is_none() {
             self.publish_next();

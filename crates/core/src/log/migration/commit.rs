@@ -1,62 +1,164 @@
-//! Committed offsets of migrated topics. A commit is written on the topic's present cluster only. Its stamp has the offset as the client knows
-//! it, and says which of the commits on several clusters is the newest.
+//! Committed offsets of migrated topics. A commit is written on the topic's present chain only. Its [`Stamp`] has the number of migrations, which
+//! says whether another chain can have a newer one.
+//!
+//! | metadata ends with | written by |
+//! | --- | --- |
+//! | `#log:GENERATION(h or c)NUMBER/BEGAN/MOVES` | a chain with one log |
+//! | `\|pointsman-moved:MOVES:NUMBER` | any other chain: the short form, for a stamp without a generation |
+//! | the short form, then `#log:…` without `/MOVES` | state formats 3 to 5 with one log. The second part has the numbers of the chain's own log |
+//! | `#log:…` without `/MOVES`, or no stamp | the first chain, before the first migration |
 
 use super::Placement;
-use crate::{access::reserved::MIGRATION_STAMP as STAMP, log::ClusterId};
+use crate::{
+    access::reserved::MIGRATION_STAMP as SHORT,
+    log::{ClusterId, Clusters, Entry, Log, OPEN, Position, Stamp},
+};
 
-/// A commit as its client has made it.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Committed<'a> {
-    /// The number of the topic's migrations before it.
-    pub moves: u32,
-    /// The offset.
-    pub number: i64,
-    /// The metadata.
-    pub metadata: &'a str,
+/// How the offsets of a chain's clusters relate.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub enum Offsets {
+    /// It has one cluster.
+    #[default]
+    Single,
+    /// A span has the same records on all of them.
+    Identical,
+    /// Each has its own, and spans of its own.
+    Independent,
 }
 
-impl Placement {
-    /// The metadata that the cluster stores for a commit.
-    pub fn stamped(&self, number: i64, metadata: &str) -> String {
-        format!("{metadata}{STAMP}{}:{number}", self.moves)
+/// The commits of a partition on one of its chains.
+#[derive(Debug, Clone, Copy)]
+pub struct ChainCommits<'a> {
+    /// Where the topic is.
+    pub placement: &'a Placement,
+    /// The cluster that stands for the chain.
+    pub holder: ClusterId,
+    /// How its clusters relate.
+    pub offsets: Offsets,
+    /// The log as the chain reads it; `None`: the partition was added later, and its numbers are offsets.
+    pub log: Option<&'a Log>,
+}
+
+impl Entry {
+    /// The number of its topic's migrations before it was written.
+    pub fn moves(&self) -> u32 {
+        self.stamp.and_then(|stamp| stamp.moves).unwrap_or(0)
+    }
+}
+
+impl ChainCommits<'_> {
+    /// [`Stamp::moves`] of a new commit. On a former chain it counts as one from before the last migration.
+    pub fn moves(&self) -> u32 {
+        self.placement.moves.saturating_sub((self.placement.on != self.holder).into())
     }
 
-    /// The meaning of what a cluster has stored. `None`: nothing, or a commit that did not pass Pointsman.
-    pub fn committed<'a>(&self, cluster: ClusterId, offset: i64, metadata: &'a str) -> Option<Committed<'a>> {
-        let stamped = metadata.rsplit_once(STAMP).and_then(|(metadata, stamp)| {
-            let (moves, number) = stamp.split_once(':')?;
-            Some(Committed { moves: moves.parse().ok()?, number: number.parse().ok()?, metadata })
-        });
-        stamped.or((cluster == self.origin && offset >= 0).then_some(Committed {
-            moves: 0,
-            number: offset,
-            metadata,
-        }))
+    /// The entry on a cluster of a group that has read everything before a number, and nothing behind it.
+    pub fn exact(&self, cluster: ClusterId, number: i64, moves: u32) -> Entry {
+        let at = Position::main(Position::from_client(number).number);
+        let log = self.log.filter(|_| number >= 0);
+        let offset = log.map_or(number, |log| log.unread_on(cluster, at.number).unwrap_or(0));
+        let stamp = Stamp { generation: 0, home: true, at, began: at.number, moves: Some(moves) };
+        Entry { offset, stamp: Some(stamp) }
     }
+
+    /// The offset and the metadata of a commit in the short form.
+    pub fn short(&self, cluster: ClusterId, number: i64, metadata: &str) -> (i64, String) {
+        let moves = self.moves();
+        (self.exact(cluster, number, moves).offset, format!("{metadata}{SHORT}{moves}:{number}"))
+    }
+
+    /// The entry that a cluster has stored, in any form. Its stamp is taken off `metadata`. `None`: there is none, or it did not pass Pointsman.
+    pub fn read(&self, cluster: ClusterId, offset: i64, metadata: &mut String) -> Option<Entry> {
+        let long = Stamp::take(metadata);
+        let short = if long.is_some_and(|stamp| stamp.moves.is_some()) { None } else { take_short(metadata) };
+        let is_original = self.holder == self.placement.origin && offset >= 0;
+        let stamp = match (long, short) {
+            (Some(stamp), Some(short)) => Some(unlayered(stamp, short)),
+            (Some(stamp), None) if stamp.moves.is_some() => Some(stamp),
+            (Some(stamp), None) => Some(is_original.then(|| self.in_first_stay(stamp))?),
+            (None, None) if is_original && self.offsets == Offsets::Independent => None,
+            (None, short) => {
+                let found = short.or(is_original.then_some((0, offset)));
+                let least = self.read_at_least(cluster, offset);
+                let (moves, number) = found.or(least.map(|least| (0, least)))?;
+                return Some(self.exact(cluster, number.max(least.unwrap_or(number)), moves));
+            }
+        };
+        Some(Entry { offset, stamp })
+    }
+
+    /// With identical offsets, Pointsman supplies commits that are not replicated yet. They come with an older stamp or with none.
+    fn read_at_least(&self, cluster: ClusterId, offset: i64) -> Option<i64> {
+        let number = self.log.map(|log| log.read_at_least(cluster, offset));
+        let number = number.or((self.holder == self.placement.on).then_some(offset));
+        number.filter(|_| self.offsets == Offsets::Identical && offset >= 0)
+    }
+
+    /// A stamp from before the first migration says nothing of the records after it.
+    fn in_first_stay(&self, stamp: Stamp) -> Stamp {
+        let mut spans = self.log.iter().flat_map(|log| log.spans());
+        let end = spans.find(|span| span.cluster.is_foreign()).map_or(OPEN, |span| span.first);
+        let at = if stamp.at.number > end { Position::main(end) } else { stamp.at };
+        Stamp { at, began: stamp.began.min(end), ..stamp }
+    }
+
+    /// Makes the entries of earlier stays on this chain lose against all others, whatever their generations are.
+    pub fn rank(entries: &mut [(ClusterId, Entry)]) {
+        let newest = entries.iter().map(|(_, entry)| entry.moves()).max().unwrap_or(0);
+        for (_, entry) in entries.iter_mut().filter(|(_, entry)| entry.moves() < newest) {
+            let at = entry.stamp.map_or(Position::main(0), |stamp| stamp.at);
+            entry.stamp =
+                Some(Stamp { generation: 0, home: false, at, began: 0, moves: Some(entry.moves()) });
+        }
+    }
+
+    /// The moves of the newest of these [ranked](Self::rank) entries, and the number that it has committed.
+    pub fn last(&self, entries: &[(ClusterId, Entry)]) -> Option<(u32, i64)> {
+        let (cluster, newest) = entries.iter().max_by_key(|(_, entry)| entry.moves())?;
+        let number = match self.log {
+            Some(log) => {
+                log.last_commit(entries).unwrap_or_else(|| log.read_at_least(*cluster, newest.offset))
+            }
+            None => newest.offset,
+        };
+        Some((newest.moves(), number))
+    }
+
+    /// The same with the first number that the group has not read. Another chain cannot offer again what the group has passed over here.
+    /// `start` is where a cluster's log of this partition begins.
+    pub fn first_unread(
+        &self,
+        entries: &[(ClusterId, Entry)],
+        clusters: &Clusters,
+        start: impl Fn(ClusterId) -> i64,
+    ) -> Option<(u32, i64)> {
+        let (moves, last) = self.last(entries)?;
+        let log = self.log.filter(|_| self.offsets == Offsets::Independent && last >= 0);
+        let unread =
+            log.and_then(|log| Some(log.resume(&log.standing(clusters, entries)?, OPEN, start).number));
+        Some((moves, unread.map_or(last, |unread| unread.min(last))))
+    }
+}
+
+fn take_short(metadata: &mut String) -> Option<(u32, i64)> {
+    let (text, stamp) = metadata.rsplit_once(SHORT)?;
+    let (moves, number) = stamp.split_once(':')?;
+    let found = (moves.parse().ok()?, number.parse().ok()?);
+    metadata.truncate(text.len());
+    Some(found)
+}
+
+/// One stamp for a chain's stamp over a short one. Only the short one has the number that clients see.
+fn unlayered(inner: Stamp, (moves, number): (u32, i64)) -> Stamp {
+    let outer = Position::from_client(number.max(0));
+    // After one migration, all numbers of the chain have the same shift.
+    let is_shifted = moves == 1 || inner.began == inner.at.number;
+    let began =
+        if is_shifted && inner.home { outer.number - (inner.at.number - inner.began).max(0) } else { 0 };
+    // An entry on a standby may be a repair, which is newer than its number. As a siding it says nothing of the chain's other clusters.
+    let at = Position { siding: outer.siding || !inner.home, ..outer };
+    Stamp { at, began: began.max(0), moves: Some(moves), ..inner }
 }
 
 #[cfg(test)]
-mod tests {
-    use crate::{
-        access::reserved,
-        limits,
-        log::{
-            Generation, Position, Stamp,
-            migration::{Extent, Placement, Placements},
-        },
-    };
-
-    #[test]
-    fn both_stamps_and_the_escape_fit_in_the_stated_room() {
-        let [from, to] = ["a", "b"].map(|name| Extent { cluster: name.into(), ..Extent::default() });
-        let mut placements = Placements::default();
-        placements.migrate(&"t".into(), &from, &to).unwrap();
-        let placement = Placement { moves: u32::MAX, ..placements.topics["t"].clone() };
-
-        let mut stored = placement.stamped(i64::MIN, &reserved::escaped("#log:").unwrap());
-        let at = Position::from_client(i64::MAX);
-        Stamp { generation: Generation::MAX, home: true, at, began: i64::MAX }.write(&mut stored);
-
-        assert!(stored.len() - "#log:".len() <= limits::STAMPS, "{stored}");
-    }
-}
+mod tests;

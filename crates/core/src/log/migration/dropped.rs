@@ -2,7 +2,7 @@
 //! is retired.
 
 use super::{Extent, Placements};
-use crate::log::{ClusterId, Log, Logs, OPEN, Span};
+use crate::log::{ClusterId, Log, OPEN, Span};
 use std::{collections::BTreeSet, sync::Arc};
 
 impl Placements {
@@ -14,7 +14,7 @@ impl Placements {
         let mut found = BTreeSet::new();
         for (topic, logs) in self.logs.iter().filter(|(topic, _)| self.copied(topic).is_none()) {
             for (index, log) in (0..).zip(logs.iter()) {
-                let closed = log.spans().iter().filter(|span| span.is_read() && span.end != OPEN);
+                let closed = log.spans().iter().filter(|span| span.has_records() && span.end != OPEN);
                 let emptied = closed
                     .filter(|span| start(span.cluster, topic, index).is_some_and(|at| span.is_emptied(at)));
                 found.extend(emptied.map(|span| (topic.clone(), span.cluster)));
@@ -29,7 +29,12 @@ impl Placements {
     /// empty but ends before a span does is a replica that lacks records, so that span stays too.
     pub fn drop_emptied(&mut self, topic: &Arc<str>, cluster: ClusterId, found: &Extent) -> usize {
         let is_same = self.topics.get(topic).is_some_and(|of| {
-            of.copied.is_none() && of.holders.contains_key(&cluster) && !of.is_replaced(cluster, found.id)
+            let holder = of.holder_of(cluster);
+            // With one log the chain knows the ids on its other clusters, and the caller has compared them.
+            let is_known = !self.has_one_log || self.id_read_on(of, holder) == self.name(cluster);
+            of.copied.is_none()
+                && of.holders.contains_key(&holder)
+                && !(is_known && of.is_replaced(holder, found.id))
         });
         if !is_same || found.id.is_nil() {
             return 0;
@@ -47,20 +52,12 @@ impl Placements {
         count
     }
 
-    /// The logs for Fetch, ListOffsets and DeleteRecords. Commits need [`Placements::logs`].
-    pub fn readable_logs(&self) -> Logs {
-        let mut readable = self.logs.clone();
-        for (topic, logs) in self.logs.iter() {
-            if logs.iter().flat_map(Log::spans).any(Span::is_dropped) {
-                readable.set(topic.clone(), logs.iter().map(Log::readable).collect());
-            }
-        }
-        readable
-    }
-
-    /// The number of a topic's partitions that have such a span on a cluster.
-    pub fn partitions_with(&self, topic: &str, cluster: ClusterId, is_such: impl Fn(&Span) -> bool) -> usize {
-        let has = |log: &&Log| log.spans().iter().any(|span| span.cluster == cluster && is_such(span));
+    /// The number of a topic's partitions that have such a span on the chain of a holder.
+    pub fn partitions_with(&self, topic: &str, holder: ClusterId, is_such: impl Fn(&Span) -> bool) -> usize {
+        let Some(placement) = self.topics.get(topic) else { return 0 };
+        let has = |log: &&Log| {
+            log.spans().iter().any(|span| placement.holder_of(span.cluster) == holder && is_such(span))
+        };
         self.logs_of(topic).filter(has).count()
     }
 
@@ -72,6 +69,7 @@ impl Placements {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::log::Logs;
     use std::ops::Range;
     use uuid::Uuid;
 
@@ -84,7 +82,7 @@ mod tests {
 
     fn extent(cluster: &str, offsets: Range<i64>) -> Extent {
         let partitions = std::iter::once(offsets).collect();
-        Extent { cluster: cluster.into(), id: Uuid::max(), epoch: 0, partitions }
+        Extent { cluster: cluster.into(), chain: Vec::new(), id: Uuid::max(), epoch: 0, partitions }
     }
 
     /// The topic begins on `old`, and changes its cluster after every 10 records.
@@ -137,33 +135,11 @@ mod tests {
         assert_eq!(placements.drop_emptied(&topic(), OLD, &extent("old", 10..13)), 1);
 
         assert!(placements.emptied(|_, _, _| Some(10)).is_empty());
-        let readable = placements.readable_logs();
-        let log = readable.get("orders", 0).unwrap();
-        assert_eq!((log.latest(0), log.end_on(OLD)), (10, None));
+        let log = placements.logs.get("orders", 0).unwrap();
+        assert_eq!((log.latest(0), log.dropped_before(OLD)), (10, 10));
         assert_eq!(placements.remains("orders", 0, OLD, &(10..13)), (0, 3));
-        assert_eq!(placements.committed_after_switch(("orders", 0), OLD, 10, "").unwrap().number, 10);
         placements.migrate(&topic(), &extent("new", 0..5), &extent("old", 10..13)).unwrap();
         assert_eq!(text(&placements.logs), "0:0:0:10:2;10:1:0:5;15:0:10:");
-    }
-
-    #[test]
-    fn a_commit_on_a_chain_with_one_log_keeps_its_meaning_when_spans_are_dropped() {
-        let before = moved(4);
-        let mut after = before.clone();
-        after.drop_emptied(&topic(), OLD, &extent("old", 20..20));
-        after.drop_emptied(&topic(), NEW, &extent("new", 10..20));
-        assert_eq!(text(&after.logs), "10:1:0:10:2;20:0:10:20:2;30:1:10:20;40:0:20:");
-
-        for (chain, start) in [(OLD, 20), (NEW, 10)] {
-            for number in 0..45 {
-                let offset = before.logs.get("orders", 0).unwrap().unread_on(chain, number).unwrap();
-                let read = |metadata: &str| {
-                    after.committed_on_log(("orders", 0), chain, (offset, start), metadata).unwrap().number
-                };
-                assert_eq!(read(&before.topics["orders"].stamped(number, "")), number);
-                assert!(read("") <= number.max(30), "without its stamp, {number} skips no record");
-            }
-        }
     }
 
     #[test]
@@ -175,8 +151,8 @@ mod tests {
         assert_eq!(placements.drop_emptied(&topic(), OLD, &extent("old", 100..100)), 10);
 
         assert_eq!(text(&placements.logs), "180:0:90:100:2;190:1:90:100:2;200:0:100:");
-        let counts =
-            [Span::is_read, Span::is_dropped].map(|is| placements.partitions_with("orders", NEW, is));
+        let counts = [Span::is_read, |span: &Span| span.is_dropped]
+            .map(|is| placements.partitions_with("orders", NEW, is));
         assert_eq!(counts, [0, 1]);
     }
 }

@@ -3,13 +3,14 @@
 //! A migration ends the open span of each partition, and begins one on another cluster. The logs are those of [`one_log`](crate::log).
 //! Nothing here sends a request.
 
-mod chain_logs;
+mod chains;
 mod commit;
 mod copied;
 mod dropped;
+mod layered;
 mod standbys;
 
-pub use commit::Committed;
+pub use commit::{ChainCommits, Offsets};
 pub use copied::{Copied, CopyStart};
 pub use standbys::chain_named;
 
@@ -17,7 +18,7 @@ use crate::{
     limits::EPOCH_MARGIN,
     log::{ClusterId, Log, Logs},
 };
-use serde::{Deserialize, Serialize};
+use serde::{Deserialize, Deserializer, Serialize};
 use std::{collections::BTreeMap, ops::Range, sync::Arc};
 use uuid::Uuid;
 
@@ -25,12 +26,16 @@ use uuid::Uuid;
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Placements {
-    /// The name of each cluster that a topic is or was on. It stands for its chain: see [`chain_named`].
+    /// The name of each cluster that a topic is or was on. A holder stands for its chain: see [`chain_named`].
     pub clusters: BTreeMap<ClusterId, Arc<str>>,
     /// By topic.
     pub topics: BTreeMap<Arc<str>, Placement>,
     /// A partition without a log has all its records on the topic's present cluster.
+    #[serde(deserialize_with = "with_marks_read")]
     pub logs: Logs,
+    /// Whether the chains have one log. Otherwise spans name only holders, and have the same records on all clusters of their chains.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub has_one_log: bool,
 }
 
 /// Where a topic is.
@@ -52,6 +57,9 @@ pub struct Placement {
     /// For holders whose chain has switched: the standby on which the topic has that id.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub id_read_on: BTreeMap<ClusterId, Arc<str>>,
+    /// With one log: the other clusters of the holders' chains, each with its holder.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub standbys: BTreeMap<ClusterId, ClusterId>,
     /// Set: its records were copied at the last migration.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub copied: Option<Copied>,
@@ -60,8 +68,10 @@ pub struct Placement {
 /// A topic on one cluster, while nobody writes to it.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Extent {
-    /// The cluster.
+    /// The cluster that stands for its chain.
     pub cluster: Arc<str>,
+    /// With one log: the clusters of that chain. The first one is active, and has these offsets.
+    pub chain: Vec<Arc<str>>,
     /// The topic's id there.
     pub id: Uuid,
     /// The highest leader epoch, with the epoch base of the chain.
@@ -110,7 +120,7 @@ impl Placements {
         id
     }
 
-    /// Continues a topic on another cluster.
+    /// Continues a topic on another cluster. If a switch has given it logs, they must have been [taken](Self::take_logs).
     ///
     /// # Errors
     /// An offset could get a second meaning. The text says why, and the topic is unchanged.
@@ -131,6 +141,7 @@ impl Placements {
             epoch_shift: 0,
             holders,
             id_read_on: BTreeMap::new(),
+            standbys: BTreeMap::new(),
             copied: None,
         };
         let mut placement = self.topics.get(topic).cloned().unwrap_or(first);
@@ -143,11 +154,14 @@ impl Placements {
         {
             return Err(format!("{name} has a topic of this name with records: delete it there"));
         }
+        let [closes, opens] = [from, to].map(|of| self.id(of.chain.first().unwrap_or(&of.cluster)));
+        let has_one_log = !to.chain.is_empty();
         let moved = |(index, (old, new)): (i32, (&Range<i64>, &Range<i64>))| {
-            let log = self.logs.get(topic, index).cloned().unwrap_or_else(|| Log::new(source));
+            let log = self.logs.get(topic, index).cloned().unwrap_or_else(|| Log::new(closes));
+            let log = if has_one_log { log.with_empty_span_kept(old.end) } else { log };
             // Records that appeared behind the target's last span become part of the log.
-            let real = log.end_on(target).unwrap_or(new.start);
-            let moved = log.migrated(old.end, target, real).filter(|_| real <= new.end);
+            let real = log.end_on(opens).unwrap_or(new.start);
+            let moved = log.migrated(old.end, opens, real).filter(|_| real <= new.end);
             moved.ok_or_else(|| {
                 format!("partition {index} is shorter on a cluster than it was: records were lost there")
             })
@@ -159,6 +173,9 @@ impl Placements {
         placement.holders.insert(target, to.id.simple().to_string());
         self.logs.set(topic.clone(), logs);
         self.topics.insert(topic.clone(), placement);
+        self.has_one_log = has_one_log;
+        self.set_chain(topic, source, &from.chain);
+        self.set_chain(topic, target, &to.chain);
         Ok(())
     }
 
@@ -169,11 +186,12 @@ impl Placements {
         placement.copied = None;
         placement.holders.retain(|cluster, _| *cluster == placement.on);
         placement.id_read_on.retain(|cluster, _| *cluster == placement.on);
+        placement.standbys.retain(|_, holder| *holder == placement.on);
         if placement.origin != placement.on {
             placement.origin = ClusterId::RETIRED;
         }
-        let logs: Arc<[Log]> =
-            (0..).map_while(|index| self.logs.get(topic, index)).map(Log::retired).collect();
+        let retired = |log: &Log| log.retired(|cluster| placement.holder_of(cluster) != placement.on);
+        let logs: Arc<[Log]> = self.logs.of(topic).unwrap_or_default().iter().map(retired).collect();
         if !logs.is_empty() {
             self.logs.set(topic.clone(), logs);
         }
@@ -205,6 +223,16 @@ impl Placements {
     }
 }
 
+fn with_marks_read<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Logs, D::Error> {
+    let mut read = Logs::default();
+    for (topic, logs) in Logs::deserialize(deserializer)?.iter() {
+        read.set(topic.clone(), logs.iter().map(Log::with_marks_read).collect());
+    }
+    Ok(read)
+}
+
+#[cfg(test)]
+mod chain_tests;
 #[cfg(test)]
 mod tests;
 #[cfg(test)]

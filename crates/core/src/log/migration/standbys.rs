@@ -1,7 +1,7 @@
 //! Migrated topics on chains with a standby. With identical offsets a span means the same records on every cluster of its chain, so
 //! placements name a chain by one of its clusters, whichever of them is active.
 
-use super::{Committed, Placement, Placements};
+use super::{Placement, Placements};
 use crate::log::ClusterId;
 use std::{collections::BTreeSet, sync::Arc};
 use uuid::Uuid;
@@ -39,27 +39,6 @@ impl Placements {
             placement.id_read_on.insert(known, active.clone());
         }
     }
-
-    /// Like [`Placement::committed`], for a chain with a standby. After a switch its offset can come with an older stamp or with none:
-    /// Pointsman supplies commits that are not replicated yet. The offset alone tells how far the group has read at least.
-    pub fn committed_after_switch<'a>(
-        &self,
-        (topic, partition): (&str, i32),
-        cluster: ClusterId,
-        offset: i64,
-        metadata: &'a str,
-    ) -> Option<Committed<'a>> {
-        let placement = self.topics.get(topic)?;
-        let stamped = placement.committed(cluster, offset, metadata);
-        let least = match self.logs.get(topic, partition) {
-            _ if offset < 0 => return stamped,
-            Some(log) => log.read_at_least(cluster, offset),
-            None if cluster == placement.on => offset,
-            None => return stamped,
-        };
-        let commit = stamped.unwrap_or(Committed { moves: 0, number: least, metadata });
-        Some(Committed { number: commit.number.max(least), ..commit })
-    }
 }
 
 #[cfg(test)]
@@ -74,6 +53,7 @@ mod tests {
     fn there_and_back() -> Placements {
         let extent = |cluster: &str, end: i64| Extent {
             cluster: cluster.into(),
+            chain: Vec::new(),
             id: Uuid::max(),
             epoch: 0,
             partitions: std::iter::once(0..end).collect(),
@@ -91,24 +71,6 @@ mod tests {
         let found = |identical| ["a", "b", "c", "e"].map(|name| chain_named(name, &chains, identical));
         assert_eq!(found(true), [Some(0), Some(0), None, None]);
         assert_eq!(found(false), [None, None, Some(2), None]);
-    }
-
-    #[test]
-    fn a_commit_without_its_stamp_is_never_ahead_of_its_group() {
-        let placements = there_and_back();
-        let log = placements.logs.get("orders", 0).unwrap();
-        let stamp = |number| placements.topics["orders"].stamped(number, "");
-        let read = |cluster, number, metadata: &str| {
-            let offset = log.unread_on(cluster, number).unwrap();
-            placements.committed_after_switch(("orders", 0), cluster, offset, metadata).unwrap().number
-        };
-        for number in 0..20 {
-            let unstamped = [OLD, NEW].map(|cluster| read(cluster, number, ""));
-            assert_eq!(unstamped.into_iter().max(), Some(number), "both chains together know it");
-            assert_eq!([OLD, NEW].map(|cluster| read(cluster, number, &stamp(number))), [number; 2]);
-        }
-        assert_eq!(read(OLD, 18, &stamp(16)), 18, "the offset is newer than its stamp");
-        assert_eq!(placements.committed_after_switch(("orders", 0), NEW, -1, ""), None);
     }
 
     #[test]

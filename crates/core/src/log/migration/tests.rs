@@ -74,8 +74,9 @@ impl World {
         self.placements.logs.get(TOPIC, 0).cloned().unwrap_or_else(|| Log::new(self.on()))
     }
 
-    fn readable(&self) -> Log {
-        self.placements.readable_logs().get(TOPIC, 0).cloned().unwrap_or_else(|| self.log())
+    fn commits(&self, holder: ClusterId) -> Option<ChainCommits<'_>> {
+        let log = self.placements.logs.get(TOPIC, 0);
+        Some(ChainCommits { placement: self.placement()?, holder, offsets: Offsets::Single, log })
     }
 
     fn start(&self, id: ClusterId) -> i64 {
@@ -85,7 +86,13 @@ impl World {
     fn extent(&self, id: ClusterId) -> Extent {
         let of = &self.clusters[usize::from(id.0)];
         let partitions = std::iter::once(of.start..i64::try_from(of.records.len()).unwrap()).collect();
-        Extent { cluster: id.0.to_string().into(), id: Uuid::max(), epoch: of.epoch, partitions }
+        Extent {
+            cluster: id.0.to_string().into(),
+            chain: Vec::new(),
+            id: Uuid::max(),
+            epoch: of.epoch,
+            partitions,
+        }
     }
 
     fn send(&mut self) -> Verdict {
@@ -119,13 +126,18 @@ impl World {
             }
         }
         let all = Clusters::new(self.on(), [0, 1, 2, u16::MAX].map(ClusterId));
-        self.poll = self.readable().read(Position::main(self.position.0), &all, |id| self.start(id)).section;
+        let log = self.log();
+        self.poll = log
+            .read(Position::main(self.position.0), &all, |id| self.start(id).max(log.dropped_before(id)))
+            .section;
         Ok(())
     }
 
     fn commit(&mut self, position: (i64, usize)) {
-        let stamp =
-            self.placement().filter(|_| self.has(Rule::StampCommits)).map(|of| of.stamped(position.0, ""));
+        let stamp = self
+            .commits(self.on())
+            .filter(|_| self.has(Rule::StampCommits))
+            .map(|of| of.short(self.on(), position.0, "").1);
         let offset = self.log().unread_on(self.on(), position.0).unwrap();
         self.clusters[usize::from(self.on().0)].commit = Some((offset, stamp.unwrap_or_default()));
         self.committed = position;
@@ -137,9 +149,9 @@ impl World {
             placement.holders.keys().filter(|id| **id == placement.on || self.has(Rule::AskFormerClusters));
         let found = asked.filter_map(|id| {
             let (offset, metadata) = self.clusters[usize::from(id.0)].commit.as_ref()?;
-            placement.committed(*id, *offset, metadata)
+            self.commits(*id)?.read(*id, *offset, &mut metadata.clone())?.stamp
         });
-        let number = found.max_by_key(|commit| commit.moves).map_or(0, |commit| commit.number);
+        let number = found.max_by_key(|commit| commit.moves).map_or(0, |commit| commit.at.number);
         (self.position, self.poll) = (self.committed, None);
         ensure(number == self.committed.0, "a commit was lost")
     }
@@ -178,11 +190,11 @@ impl World {
         }
         self.placements.drop_emptied(&TOPIC.into(), id, &found);
         self.stored = self.placements.clone();
-        let (after, readable) = (self.log(), self.readable());
-        let mut asked = readable.spans().iter().filter(|span| span.cluster == id);
+        let after = self.log();
+        let mut asked = after.spans().iter().filter(|span| span.cluster == id && span.is_read());
         ensure(asked.all(|span| self.start(id) < span.end), "an empty span is still read")?;
         let bounds = |log: &Log| (log.earliest(|id| self.start(id)), log.latest(0));
-        ensure(bounds(&readable) == bounds(&before), "the log has another start or end")?;
+        ensure(bounds(&after) == bounds(&before), "the log has another start or end")?;
         let (earliest, number) = (bounds(&before).0, self.committed.0);
         let meaning = |log: &Log| {
             let unstamped =
@@ -244,22 +256,4 @@ fn the_model_finds_a_fault_without_any_one_rule() {
     for rule in of_records.into_iter().chain(others) {
         assert!((1..=10_000).any(|seed| play(seed, Some(rule)).is_err()), "{rule:?}");
     }
-}
-
-#[test]
-fn any_metadata_comes_back_from_under_its_stamp() {
-    let (mut world, mut random) = (World::default(), Seeded(1));
-    world.migrate(ClusterId(1)).unwrap();
-    let placement = world.placement().unwrap();
-    for _ in 0..1_000 {
-        let metadata: String =
-            (0..random.below(6)).map(|_| random.pick(&["|pointsman-moved:", "1", ":", "-", "é"])).collect();
-        let number = random.pick(&[-1, 0, 42, i64::MAX]);
-        let stamped = placement.stamped(number, &metadata);
-        assert_eq!(
-            placement.committed(placement.on, 0, &stamped),
-            Some(Committed { moves: 1, number, metadata: &metadata })
-        );
-    }
-    assert_eq!(placement.committed(placement.on, 5, "of another tool"), None);
 }

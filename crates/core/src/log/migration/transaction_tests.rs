@@ -48,7 +48,7 @@ impl World {
     fn extent(&self, id: ClusterId) -> Extent {
         let end = i64::try_from(self.clusters[usize::from(id.0)].len()).unwrap();
         let partitions = std::iter::once(0..end).collect();
-        Extent { cluster: id.0.to_string().into(), id: Uuid::max(), epoch: 0, partitions }
+        Extent { cluster: id.0.to_string().into(), chain: Vec::new(), id: Uuid::max(), epoch: 0, partitions }
     }
 
     fn send(&mut self) {

@@ -4,7 +4,7 @@
 //! After a planned switch a member commits on the cluster that it comes from, until it has joined on the new one. So what it has read counts.
 
 use super::{
-    Call, Next, Request, Then, answered, call, changed, entries, generation, is_unavailable, name_of,
+    Call, Next, Request, Then, answered, call, changed, entries, former, generation, is_unavailable, name_of,
 };
 use crate::{
     Now,
@@ -66,7 +66,7 @@ pub(super) struct Part {
     is_ignored: bool,
     /// What is written on the member's cluster.
     pub(super) home: Struct,
-    /// `None`: the numbers of its log are the offsets of the active cluster.
+    /// `None`: it is written on the active cluster alone.
     pub(super) plan: Option<Plan>,
 }
 
@@ -150,6 +150,16 @@ impl Commit {
     /// Takes the answer of the member's cluster, and writes on the others.
     fn spread(mut self, answers: &[Option<Struct>], cx: &Context<'_>, now: Now) -> Next {
         self.take_home(answers.first().and_then(Option::as_ref));
+        for (part, (_, asked)) in
+            self.parts.iter().zip(commits::partitions(&self.request)).filter(|(part, _)| part.code == 0)
+        {
+            former::note(
+                &self.one_log,
+                (&self.by.group, &part.name, part.index),
+                asked.int("CommittedOffset"),
+                cx,
+            );
+        }
         if let Some(producer) = self.by.producer {
             self.pend(producer, cx, now);
             return Next::Answer(self.answer(cx));
@@ -180,7 +190,7 @@ impl Commit {
         for cluster in self.one_log.clusters.live() {
             let entry = |part: &Part| {
                 let (_, entry) = part.plan.as_ref()?.commit.others.iter().find(|(on, _)| *on == cluster)?;
-                Some(entries::partition(part.index, entry, &part.metadata))
+                Some(entries::new(&self.one_log, (&part.name, part.index), entry, &part.metadata))
             };
             let written = self.accepted().filter_map(|part| Some((&*part.name, entry(part)?)));
             if let Some(call) = entries::write(cluster, &self.by.group, written) {
@@ -217,7 +227,13 @@ impl Commit {
         for part in self.accepted() {
             let saw =
                 |on, offset| self.one_log.note(&cx.chain.groups, group, (&part.name, part.index), on, offset);
-            saw(*home, part.home.int("CommittedOffset"));
+            let offset = part.home.int("CommittedOffset");
+            if cx.chain.one_log.is_none() && offset < 0 {
+                continue;
+            } else if cx.chain.one_log.is_none() && self.by.member.is_none() {
+                cx.chain.groups.share_reset((group, &part.name, part.index), name, cx.active.since, offset);
+            }
+            saw(*home, offset);
             let Some(Plan { commit, reported, is_whole }) = &part.plan else { continue };
             commit.others.iter().for_each(|(cluster, entry)| saw(*cluster, entry.offset));
             finished |= commit.join_again;
@@ -300,6 +316,14 @@ impl Committer {
             if part.code == 0 && self.home.0 != one_log.clusters.home {
                 part.code = error::UNKNOWN_MEMBER_ID;
             }
+            if let Some(commits) = one_log.commits(&part.name, index) {
+                let (offset, metadata) = commits.short(self.home.0, offset, &part.metadata);
+                part.home = part
+                    .home
+                    .with("CommittedOffset", offset)
+                    .with("CommittedMetadata", metadata)
+                    .with("CommittedLeaderEpoch", -1);
+            }
             return part;
         };
         // aiokafka commits once more without a member when it has lost its membership. Its old position must not replace the synced offset.
@@ -309,11 +333,9 @@ impl Committer {
             return Part { is_ignored: true, ..part };
         }
         let at = Position::from_client(offset);
-        let mut reported = self.reported(at, log, (&part.name, index), one_log, cx, now);
-        if let Some(reported) = reported.as_mut().filter(|_| one_log.migrated.all.contains(&part.name)) {
-            // The metadata has the position in the spans of other chains. Each cluster needs the newest.
-            reported.member.entered = None;
-        }
+        // A siding does not outlast a migration.
+        let at = Position { siding: at.siding && !log.is_foreign_at(at.number), ..at };
+        let reported = self.reported(at, log, (&part.name, index), one_log, cx, now);
         let before = reported.and_then(|reported| reported.at);
         let at = before.map_or(at, |before| log.on_siding(at, before));
         let planned = reported
@@ -324,7 +346,7 @@ impl Committer {
             part.code = error::UNKNOWN_MEMBER_ID;
             return part;
         };
-        part.home = entries::partition(index, &commit.home, &part.metadata);
+        part.home = entries::new(one_log, (&part.name, index), &commit.home, &part.metadata);
         part.plan = Some(Plan { commit, reported, is_whole: true });
         part
     }

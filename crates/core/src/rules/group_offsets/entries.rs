@@ -5,11 +5,12 @@ use crate::{
     limits::STANDBY_WAIT,
     log::{ClusterId, Entry, Stamp},
     rules::commits,
+    snapshot::OneLog,
 };
 use pointsman_wire::{ApiKey, value::Struct};
 
 /// The entry of a partition as OffsetCommit writes it. `metadata`: the client's.
-pub(super) fn partition(index: i32, entry: &Entry, metadata: &str) -> Struct {
+fn partition(index: i32, entry: &Entry, metadata: &str) -> Struct {
     let mut metadata = metadata.to_owned();
     if let Some(stamp) = &entry.stamp {
         stamp.write(&mut metadata);
@@ -20,6 +21,12 @@ pub(super) fn partition(index: i32, entry: &Entry, metadata: &str) -> Struct {
         .with("CommittedOffset", entry.offset)
         .with("CommittedLeaderEpoch", -1)
         .with("CommittedMetadata", metadata)
+}
+
+/// The same for an entry that is written now. The stamp of a migrated topic gets the number of its migrations.
+pub(super) fn new(logs: &OneLog, (topic, index): (&str, i32), entry: &Entry, metadata: &str) -> Struct {
+    let moves = logs.commits(topic, index).map(|commits| commits.moves());
+    partition(index, &Entry { stamp: entry.stamp.map(|stamp| Stamp { moves, ..stamp }), ..*entry }, metadata)
 }
 
 /// The entry of a partition in an answer to OffsetFetch, with what the client wrote; `None`: the group has none.
@@ -47,7 +54,7 @@ mod tests {
 
     #[test]
     fn clients_get_their_own_metadata_back() {
-        let stamp = Stamp { generation: 3, home: true, at: Position::main(150), began: 7 };
+        let stamp = Stamp { generation: 3, home: true, at: Position::main(150), began: 7, moves: None };
         let entry = Entry { offset: 70, stamp: Some(stamp) };
         let written = partition(2, &entry, "mine");
         assert_ne!(written.str("CommittedMetadata"), "mine");

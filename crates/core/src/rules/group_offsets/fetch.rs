@@ -4,7 +4,7 @@
 //! names partitions and its group has members. Others receive what was committed last: tools, and consumers that never join.
 
 use super::{
-    Call, Next, Request, Then, answered, call, changed, entries, generation, is_unavailable,
+    Call, Next, Request, Then, answered, call, changed, entries, former, generation, is_unavailable,
     last_commit::LastCommit, name_of, replicated, uncommitted,
 };
 use crate::{
@@ -70,7 +70,15 @@ pub(super) fn begin(request: &Request, one_log: Arc<OneLog>, cx: &Context<'_>) -
     let calls = pairs
         .map(|(group, cluster)| fetch.call(group, cluster, request.body.bool("RequireStable")))
         .collect();
-    Next::Ask(calls, Then::in_chain(move |answers, cx, now| fetch.answer(answers, cx, now)))
+    let former = former::Lookup::new(&fetch.one_log, &fetch.clusters, &fetch.groups, &request.body, cx);
+    let answer = Then::in_chain(move |answers, cx, now| fetch.answer(answers, cx, now));
+    Next::Ask(
+        calls,
+        match former {
+            Some(former) => former.before(answer),
+            None => answer,
+        },
+    )
 }
 
 impl Fetch {
@@ -166,8 +174,15 @@ impl Fetch {
             let Some(log) = changed(&self.one_log, topic, *index) else { return true };
             let own = on.iter().find(|(cluster, _)| *cluster == self.one_log.clusters.home);
             let own = own.and_then(|(_, partition)| entries::read(partition));
-            own.is_some_and(|(entry, _)| Log::is_conclusive(&entry, generation(&self.one_log, log)))
+            own.is_some_and(|(entry, _)| {
+                self.is_current(topic, &entry) && Log::is_conclusive(&entry, generation(&self.one_log, log))
+            })
         })
+    }
+
+    /// Whether an entry was written since the last migration of its topic, if there was any.
+    fn is_current(&self, topic: &str, entry: &Entry) -> bool {
+        self.one_log.migrated.get(topic).is_none_or(|placement| entry.moves() >= placement.moves)
     }
 
     /// A topic that the client named.
@@ -205,15 +220,7 @@ impl Fetch {
 
     /// Everything that the group has committed.
     fn all(&self, group: &str, found: &Found<'_>, cx: &Context<'_>) -> Vec<Struct> {
-        let one_log = &*self.one_log;
-        let mut places: BTreeSet<(&str, i32)> = found.keys().copied().collect();
-        for name in &one_log.migrated.sealed {
-            // The group may have committed only on a cluster that was not asked.
-            let all = (0..).take_while(|index| one_log.logs.get(name, *index).is_some());
-            places.extend(
-                all.filter(|index| one_log.may_lack_group(name, *index)).map(|index| (&**name, index)),
-            );
-        }
+        let places: BTreeSet<(&str, i32)> = found.keys().copied().collect();
         let names: BTreeSet<&str> = places.iter().map(|(name, _)| *name).collect();
         let topic = |name: &str| {
             let of_topic = places.range((name, i32::MIN)..=(name, i32::MAX));
@@ -229,12 +236,6 @@ impl Fetch {
 
     /// The answer for a partition for which a cluster returned an error.
     fn failed(&self, (topic, index): (&str, i32), found: &[(ClusterId, &Struct)]) -> Option<Struct> {
-        let is_unknown = found.iter().all(|(_, partition)| partition.int("CommittedOffset") < 0);
-        if self.one_log.is_incomplete(topic, index)
-            || (is_unknown && self.one_log.may_lack_group(topic, index))
-        {
-            return Some(fetched(index, -1, "").with("ErrorCode", error::COORDINATOR_LOAD_IN_PROGRESS));
-        }
         let changed = changed(&self.one_log, topic, index).is_some();
         let counts = |cluster: ClusterId| changed || cluster == self.one_log.clusters.home;
         let codes = found.iter().filter(|(cluster, _)| counts(*cluster)).map(|(_, p)| p.i16("ErrorCode"));
@@ -261,15 +262,16 @@ impl Fetch {
             else {
                 return fetched(index, began().unwrap_or(-1), "");
             };
+            if let Some(stamp) = entry.stamp.filter(|_| self.one_log.migrated.get(topic).is_some()) {
+                return fetched(index, stamp.at.number, &metadata);
+            }
             let epoch = own.get("CommittedLeaderEpoch").as_int().and_then(|epoch| i32::try_from(epoch).ok());
             let epoch = cx.virtual_epoch(epoch.unwrap_or(-1));
             return fetched(index, entry.offset, &metadata).with("CommittedLeaderEpoch", epoch);
         };
         let (entries, metadata) = entries_of(found, cx);
-        // A sealed log offers nothing again, so the group's first unread record counts. In a compacted one no group goes back.
-        let counts = !self.one_log.is_sealed(topic) || self.one_log.topics.is_table(topic);
         let last = self.last_commit((group, topic, index), log, cx).position(&entries, began());
-        let last = last.filter(|_| counts).map(|(number, _)| number);
+        let last = last.map(|(number, _)| number);
         let last = last.or_else(|| {
             let standing = self.standing(group, (topic, index), log, &entries, cx)?;
             Some(self.next_of(log, (topic, index), &standing).number)
@@ -330,7 +332,10 @@ impl Fetch {
         let began = || Some(log.standing_since(clusters, uncommitted::of_member(group, (topic, index), cx)?));
         let standing = self.standing(group, (topic, index), log, &entries, cx);
         // An entry would look like a commit, and the group would never follow its own policy again.
-        let needs_entries = standing.is_some();
+        // And a former chain may still get the commit of a member that releases the partition.
+        let is_inherited =
+            !entries.is_empty() && !entries.iter().any(|(_, entry)| self.is_current(topic, entry));
+        let needs_entries = standing.is_some() && !is_inherited;
         // What a group has passed over in a compacted topic is older than what it has read since, so it does not go back.
         let last = is_table.then(|| self.leave_behind((group, topic, index), log, &entries, cx)).flatten();
         let standing = last.map(|number| log.standing_since(clusters, number)).or(standing).or_else(began);
@@ -359,7 +364,7 @@ impl Fetch {
         for (cluster, entry) in
             repairs.into_iter().filter(|(cluster, _)| needs_entries && *cluster != clusters.home)
         {
-            let partition = entries::partition(index, &entry, &metadata);
+            let partition = entries::new(one_log, (topic, index), &entry, &metadata);
             taking.missing.entry((cluster, group)).or_default().push((topic, partition));
         }
         fetched(index, at.to_client(), &metadata)
@@ -401,7 +406,8 @@ impl Fetch {
         found: &[(ClusterId, &Struct)],
         cx: &Context<'_>,
     ) {
-        for (cluster, partition) in found {
+        // Without one log the session has noted what the cluster answered.
+        for (cluster, partition) in found.iter().filter(|_| cx.chain.one_log.is_some()) {
             let offset = partition.int("CommittedOffset");
             if offset >= 0 {
                 self.one_log.note(&cx.chain.groups, group, (topic, index), *cluster, offset);

@@ -29,6 +29,14 @@ impl LastCommit<'_> {
     ) -> Option<(i64, Option<Reading>)> {
         let ((group, topic, index), one_log) = (self.pair, self.one_log);
         let (number, is_exact) = self.number(entries, began)?;
+        if self.log.is_foreign_at(number) {
+            // An empty span may lie behind the end of the log.
+            let is_closed = number < self.log.open().first;
+            return Some((
+                if is_closed { number.min(one_log.latest(self.log, topic, index)) } else { number },
+                None,
+            ));
+        }
         let reading = self.read(number);
         // Members can have read far without a commit.
         let passes_all = self.runs_elsewhere && !one_log.topics.is_table(topic);
@@ -88,7 +96,7 @@ impl LastCommit<'_> {
     /// What the group has committed last, and whether that is exact.
     fn number(&self, entries: &[(ClusterId, Entry)], began: Option<i64>) -> Option<(i64, bool)> {
         let stamp = self.log.last_stamp(entries).map(|stamp| self.advanced(stamp)).or_else(|| {
-            let start = Stamp { generation: 0, home: false, at: Position::main(0), began: 0 };
+            let start = Stamp { generation: 0, home: false, at: Position::main(0), began: 0, moves: None };
             Some(self.advanced(start)).filter(|advanced| entries.is_empty() && *advanced != start)
         });
         // The coordinator's stamp is exact. It may be that of a reset into lost history.

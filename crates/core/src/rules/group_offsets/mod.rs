@@ -1,10 +1,11 @@
-//! The offsets of groups where logs lie on several clusters (`positions: one_log`).
+//! The offsets of groups where logs lie on several clusters (`positions: one_log`, and migrated topics).
 //!
 //! What a group has read is one offset for each cluster. So a request of a client becomes [rounds](super::round) of calls to the coordinators
 //! of its group on all live clusters, until there is one answer.
 //!
 //! ```text
 //!  OffsetFetch  ─▶ ask every live cluster ─────────▶ write missing entries ──▶ answer
+//!                  and former chains, if needed
 //!  OffsetCommit ─▶ write on the cluster that the ──▶ write on the others ────▶ answer
 //!                  member has joined
 //!  TxnOffset-   ─▶ write on the active cluster ───▶ answer
@@ -22,6 +23,7 @@ mod commit;
 mod delete;
 mod entries;
 mod fetch;
+mod former;
 mod last_commit;
 mod recover;
 mod replicated;
@@ -30,7 +32,7 @@ mod transaction;
 pub(crate) mod uncommitted;
 
 use super::{
-    Context,
+    Context, commits,
     round::{Call, Next, Target, Then},
 };
 use crate::{
@@ -45,7 +47,8 @@ use pointsman_wire::{
     ApiKey,
     value::{Struct, Value},
 };
-pub(crate) use settings::{alters_sealed, is_alteration};
+pub(crate) use settings::alters_former;
+use settings::is_alteration;
 use std::{sync::Arc, time::Duration};
 pub(crate) use transaction::committed;
 use uuid::Uuid;
@@ -65,10 +68,21 @@ pub(crate) fn concern(key: ApiKey) -> bool {
     )
 }
 
-/// The logs that a request about a group's offsets has to look at; `None`: the coordinator alone answers it.
-pub(crate) fn logs<'a>(key: ApiKey, cx: &Context<'a>) -> Option<&'a Arc<OneLog>> {
-    let one_log = cx.chain.one_log.as_ref().filter(|one_log| !one_log.logs.is_empty())?;
-    (concern(key) || is_alteration(key)).then_some(one_log)
+/// The clusters whose coordinators may be called for a request about groups; `None`: that of the active cluster alone answers it.
+pub(crate) fn clusters(
+    key: ApiKey,
+    request: impl FnOnce() -> Option<Struct>,
+    cx: &Context<'_>,
+) -> Option<Vec<ClusterId>> {
+    let logs = cx.chain.logs().filter(|_| concern(key))?;
+    let is_spread = cx.chain.one_log.is_some() && !logs.logs.is_empty();
+    let is_commit = matches!(key, ApiKey::OFFSET_COMMIT | ApiKey::TXN_OFFSET_COMMIT);
+    let matters = key == ApiKey::OFFSET_FETCH || (is_commit && !is_spread);
+    let request = (matters && logs.migrated.topics().next().is_some()).then(request).flatten();
+    let topics: Vec<_> =
+        request.iter().flat_map(commits::groups).flat_map(|of| former::topics(of, logs, cx)).collect();
+    let foreign = former::clusters(topics.iter().filter(|_| !is_commit), logs);
+    (is_spread || !topics.is_empty()).then(|| logs.clusters.live().chain(foreign).collect())
 }
 
 /// A translated request of a client.
@@ -121,17 +135,20 @@ fn is_unavailable(code: i16) -> bool {
     )
 }
 
-/// A log that a switch has changed, or that of a migrated topic; `None`: its numbers are the offsets of the active cluster.
+/// A log for which a group has an entry on each cluster. `None`: the entry on the active cluster says everything.
 fn changed<'a>(one_log: &'a OneLog, topic: &str, partition: i32) -> Option<&'a Log> {
-    one_log
-        .logs
-        .get(topic, partition)
-        .filter(|log| !log.is_identity() || one_log.migrated.all.contains(topic))
+    let log = one_log.logs.get(topic, partition)?;
+    match one_log.migrated.get(topic) {
+        // When a copy begins to serve, the offset of an entry no longer says how far its group has read.
+        Some(placement) => (one_log.migrated.has_one_log() && placement.copied.is_none()).then_some(log),
+        None => (!log.is_identity()).then_some(log),
+    }
 }
 
 /// The generation in which a member receives a position now.
 fn generation(one_log: &OneLog, log: &Log) -> Generation {
-    log.spans().iter().map(|span| span.since).fold(one_log.generation(), Generation::max)
+    let own = log.spans().iter().filter(|span| !span.cluster.is_foreign());
+    own.map(|span| span.since).fold(one_log.generation(), Generation::max)
 }
 
 /// The name of a topic in a translated request; `None`: its id is not known.

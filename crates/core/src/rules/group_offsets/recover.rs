@@ -61,7 +61,9 @@ pub(super) fn remember(
 fn reported(topic: &str, partition: &Struct, one_log: &OneLog, now: Now) -> Option<Reported> {
     let log = changed(one_log, topic, partition.i32("PartitionIndex"))?;
     let ((entry, _), generation) = (entries::read(partition)?, generation(one_log, log));
-    let stamp = entry.stamp.filter(|stamp| stamp.home && stamp.generation == generation)?;
+    let moves = one_log.commits(topic, partition.i32("PartitionIndex")).map(|commits| commits.moves());
+    let stamp =
+        entry.stamp.filter(|stamp| stamp.home && stamp.generation == generation && stamp.moves == moves)?;
     let home = one_log.clusters.home;
     let member = Member { generation, home, read_at_home: entry.offset, began: stamp.began, entered: None };
     Some(Reported { member, is_new: false, written: now, at: Some(stamp.at) })

@@ -9,17 +9,17 @@ use pointsman_wire::{ApiKey, value::Struct};
 const TOPIC: i64 = 2;
 
 /// Whether an API is AlterConfigs or IncrementalAlterConfigs.
-pub(crate) fn is_alteration(key: ApiKey) -> bool {
+pub(super) fn is_alteration(key: ApiKey) -> bool {
     matches!(key.0, 33 | 44)
 }
 
-/// Whether a request of such an API is about one topic, whose log is sealed.
-pub(crate) fn alters_sealed(request: &Struct, cx: &Context<'_>) -> bool {
-    let is_sealed = |resource: &Struct| {
+/// Whether a request changes the settings of one topic, which has left a chain with one log.
+pub(crate) fn alters_former(key: ApiKey, request: &Struct, cx: &Context<'_>) -> bool {
+    let has_left = |resource: &Struct| {
         resource.int("ResourceType") == TOPIC
-            && cx.chain.one_log.as_ref().is_some_and(|of| of.is_sealed(resource.str("ResourceName")))
+            && cx.chain.one_log.as_ref().is_some_and(|of| of.logs.has_left(resource.str("ResourceName")))
     };
-    request.array("Resources").len() == 1 && request.structs("Resources").all(is_sealed)
+    is_alteration(key) && request.array("Resources").len() == 1 && request.structs("Resources").all(has_left)
 }
 
 pub(super) fn begin(key: ApiKey, request: &Struct, one_log: &OneLog) -> Next {

@@ -7,7 +7,7 @@ use crate::{config::Positions, rules::Context};
 /// The number at which a member continues; `None`: it follows its own policy.
 pub(super) fn of_member(group: &str, (topic, index): (&str, i32), cx: &Context<'_>) -> Option<i64> {
     let chain = cx.chain;
-    // A chain sees only its part of a migrated topic. `rules/mesh/uncommitted.rs` answers for those.
+    // A group may have begun a migrated topic on any chain. `rules/mesh/uncommitted.rs` answers for those.
     let is_migrated = || cx.virtual_cluster.migrated().is_some_and(|all| all.get(topic).is_some());
     if chain.positions != Positions::OneLog || is_migrated() {
         return None;

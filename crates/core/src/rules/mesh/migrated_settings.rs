@@ -78,8 +78,9 @@ fn alter_former(asked: &Asked, migrated: &Migrated, request: &Struct, mut answer
         if is_empty || !answer.structs("Responses").any(|result| is_success(result, topic)) {
             continue;
         }
-        // A topic that was created again there is somebody else's.
-        let is_ours = |cluster: &ClusterId| migrated.is_intact(topic, *cluster) != Some(false);
+        // A topic that was created again there is somebody else's. A chain with one log knows that of each cluster itself.
+        let is_ours =
+            |holder: &ClusterId| migrated.placements.has_one_log || !migrated.is_replaced(topic, *holder);
         for chain in placement.former().filter(is_ours).filter_map(|cluster| migrated.chain_of(cluster)) {
             let body = Struct::new().with("ValidateOnly", request.bool("ValidateOnly"));
             calls.push(asked.call(chain, body.with("Resources", vec![change.clone()])));

@@ -34,7 +34,6 @@ use crate::{
         member::{Member, Partitions},
     },
     limits::MESH_CALL,
-    log::ClusterId,
     rules::{
         Side,
         round::{Answers, Call, Hints, Next, Target, Then},
@@ -162,16 +161,16 @@ impl Asked {
         self.shows(chain, topic) || self.virtual_cluster.migrated().is_some_and(is_former)
     }
 
-    /// The former cluster of a migrated topic on which the KIP-848 member of an OffsetCommit still owns it. It may be no member elsewhere.
-    fn releases_on(&self, commit: &Struct, topic: &Struct) -> Option<(ClusterId, ChainIndex)> {
+    /// The former chain of a migrated topic on which the KIP-848 member of an OffsetCommit still owns it. It may be no member elsewhere.
+    fn releases_on(&self, commit: &Struct, topic: &Struct) -> Option<ChainIndex> {
         let all = self.virtual_cluster.migrated().filter(|_| self.key == ApiKey::OFFSET_COMMIT)?;
         let name = self.name_of(topic, "Name")?;
         let placement = all.get(&name)?;
         let member = self.member(commit)?;
         let id =
             self.virtual_cluster.topic_ids.to_virtual(&all.placements.name(placement.on), &name, Uuid::nil());
-        let mut former = placement.former().filter_map(|cluster| Some((cluster, all.chain_of(cluster)?)));
-        former.find(|(_, chain)| member.chains.get(chain).is_some_and(|on| on.holds(id.into_bytes())))
+        let mut former = placement.former().filter_map(|cluster| all.chain_of(cluster));
+        former.find(|chain| member.chains.get(chain).is_some_and(|on| on.holds(id.into_bytes())))
     }
 
     fn names_migrated(&self, request: &Struct) -> bool {

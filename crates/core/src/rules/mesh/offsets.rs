@@ -46,10 +46,7 @@ impl Shares {
         let mut shares = Self { home_chain, home: Vec::new(), others: BTreeMap::new(), unknown: Vec::new() };
         for topic in request.array("Topics") {
             let chain = topic.as_struct().and_then(|topic| {
-                asked
-                    .releases_on(request, topic)
-                    .map(|(_, chain)| chain)
-                    .or_else(|| asked.chain_of(topic, "Name"))
+                asked.releases_on(request, topic).or_else(|| asked.chain_of(topic, "Name"))
             });
             match chain {
                 Some(chain) if chain == home_chain => shares.home.push(topic.clone()),

@@ -56,7 +56,8 @@ impl Asked {
             (Self::Nothing | Self::Known(_), _) => {}
             (Self::Section(section), _) => asked.push(section.cluster()),
             (Self::Time(time), Some(log)) if is_anywhere(*time) => {
-                for span in log.spans().iter().filter(|span| clusters.is_live(span.cluster)) {
+                for span in log.spans().iter().filter(|span| span.is_read() && clusters.is_live(span.cluster))
+                {
                     if !asked.contains(&span.cluster) {
                         asked.push(span.cluster);
                     }

@@ -10,7 +10,7 @@
 mod asked;
 pub(crate) mod combine;
 pub(crate) mod cut;
-pub(crate) mod migrated;
+pub(crate) mod epochs;
 pub(crate) mod request;
 pub(crate) mod response;
 
@@ -22,7 +22,7 @@ pub use asked::Asked;
 
 /// The logs that the offsets of an API are numbers of; `None`: they are the offsets of the active cluster.
 pub(crate) fn logs<'a>(key: ApiKey, cx: &Context<'a>) -> Option<&'a OneLog> {
-    let one_log = cx.chain.one_log.as_deref().filter(|one_log| !one_log.logs.is_empty())?;
+    let one_log = cx.chain.logs().filter(|one_log| !one_log.logs.is_empty())?;
     matches!(
         key,
         ApiKey::PRODUCE
@@ -31,5 +31,5 @@ pub(crate) fn logs<'a>(key: ApiKey, cx: &Context<'a>) -> Option<&'a OneLog> {
             | ApiKey::DELETE_RECORDS
             | ApiKey::OFFSET_FOR_LEADER_EPOCH
     )
-    .then_some(one_log)
+    .then_some(&**one_log)
 }

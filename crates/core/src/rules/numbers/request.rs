@@ -10,7 +10,6 @@ use crate::{
     log::{ClusterId, Log, Position, Section},
     rules::{Context, request::Scan},
     snapshot::OneLog,
-    support::error,
 };
 use pointsman_wire::{
     ApiKey,
@@ -19,7 +18,7 @@ use pointsman_wire::{
     error::DecodeError,
     tables::{delete_records_request as delete, fetch_request as fetch, list_offsets_request as list},
 };
-use std::{num::NonZero, sync::Arc};
+use std::sync::Arc;
 
 /// What a connection remembers of its client as a reader of logs.
 #[derive(Debug, Default)]
@@ -126,7 +125,7 @@ impl Asker<'_> {
         let partition =
             self.scan.partitions.get(self.count.checked_sub(1)?).filter(|p| p.refused.is_none())?;
         let topic = self.scan.topics.get(partition.topic)?;
-        let (name, one_log) = (topic.name.as_ref()?, self.cx.chain.one_log.as_deref()?);
+        let (name, one_log) = (topic.name.as_ref()?, self.cx.chain.logs()?);
         let log = one_log.logs.get(name, partition.index).filter(|log| !log.is_identity())?;
         Some((one_log, log, name, partition.index))
     }
@@ -154,10 +153,9 @@ impl Asker<'_> {
         let offset = read_i64(bytes);
         let Some((one_log, log, topic, partition)) = self.log().filter(|_| offset >= 0) else { return };
         let at = Position::from_client(self.reader.finished.next(topic, partition, offset));
-        let reading =
-            log.read(at, &one_log.clusters, |on| one_log.start_for((log, at), on, topic, partition));
-        if !reading.passed.is_empty() && one_log.is_sealed(topic) {
-            // These records would not be offered again, so the reader waits for their cluster.
+        let reading = log.read(at, &one_log.clusters, start(one_log, topic, partition));
+        if reading.section.is_some_and(|section| !one_log.is_reachable(section.cluster())) {
+            // The records of a foreign cluster would not be offered again, so the reader waits for it.
             return self.note(Asked::Nothing);
         }
         let was_rewound = self.reader.rewound.get(topic, partition).is_some();
@@ -177,7 +175,7 @@ impl Asker<'_> {
         }
         one_log.passed.add(topic, partition, &reading);
         for (span, offset) in one_log.unseen(log, reading.skipped(at.number)) {
-            if !one_log.topics.is_table(topic) && !one_log.is_sealed(topic) {
+            if !one_log.topics.is_table(topic) && !one_log.logs.has_left(topic) {
                 one_log.passed.lower(topic, partition, span.cluster, offset);
             }
         }
@@ -191,10 +189,7 @@ impl Asker<'_> {
         if at.siding && reading.section.is_none() {
             self.cx.chain.members.note_end_of_siding(topic, partition);
         }
-        let section = reading.section.map(|section| {
-            let has_inner = at.siding && one_log.inner_log(section.cluster(), topic, partition).is_some();
-            if has_inner { section.on_inner_siding() } else { section }
-        });
+        let section = reading.section;
         if let Some(section) = section {
             bytes.copy_from_slice(&section.offset.to_be_bytes());
         }
@@ -225,9 +220,6 @@ impl Asker<'_> {
             _ if self.version == 0 && is_anywhere(time) => Asked::Time(SEGMENT),
             _ => Asked::Time(time),
         };
-        if is_anywhere(time) && one_log.is_incomplete(topic, partition) {
-            self.scan.partitions[self.count - 1].refused = NonZero::new(error::NOT_LEADER_OR_FOLLOWER);
-        }
         self.note(asked);
     }
 }
@@ -259,7 +251,7 @@ pub(crate) fn fill_in(
 /// The offset up to which the cluster of `cx` deletes a partition; `None`: that of the request is right.
 fn deletion(scan: &Scan, number: usize, cx: &Context<'_>) -> Option<i64> {
     let Asked::Before(before) = *scan.asked.get(number)? else { return None };
-    let (partition, one_log) = (scan.partitions.get(number)?, cx.chain.one_log.as_deref()?);
+    let (partition, one_log) = (scan.partitions.get(number)?, cx.chain.logs()?);
     let topic = scan.topics.get(partition.topic)?.name.as_deref()?;
     let (log, cluster) = (one_log.logs.get(topic, partition.index)?, one_log.cluster(cx.active.since)?);
     log.deletions(before).into_iter().find(|(deletes, _)| *deletes == cluster).map(|(_, offset)| offset)

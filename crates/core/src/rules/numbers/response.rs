@@ -52,7 +52,7 @@ pub(crate) fn translate(
 
 /// Replaces the offsets of a response that acknowledges every batch. `None`: it is another one, and is unchanged.
 fn acknowledgement(version: i16, body: &mut [u8], scan: &Scan, cx: &Context<'_>) -> Option<()> {
-    let one_log = cx.chain.one_log.as_deref()?;
+    let one_log = cx.chain.logs()?;
     let cluster = one_log.cluster(cx.active.since)?;
     let mut topics = Topics::new(version, body)?;
     let mut ahead = topics;
@@ -199,11 +199,18 @@ impl Numbers {
         let number = self.place.partition?;
         let partition = &scan.partitions[number];
         let topic = scan.topics.get(partition.topic)?.name.as_deref()?;
-        let one_log = cx.chain.one_log.as_deref()?;
+        let one_log = cx.chain.logs()?;
         let log = one_log.logs.get(topic, partition.index)?;
         let cluster = one_log.cluster(cx.active.since)?;
+        let has_left = log.open().cluster.is_foreign();
         Some(match (key, scan.asked.get(number)) {
             (ApiKey::PRODUCE, _) => log.written(cluster, offset),
+            // The topic has left the chain while the request was in flight.
+            (ApiKey::LIST_OFFSETS, Some(Asked::Time(LATEST))) if has_left => log.open().first,
+            (ApiKey::LIST_OFFSETS, Some(Asked::Time(time))) if has_left && !is_anywhere(*time) => {
+                log.first_left(cluster, offset).unwrap_or(log.open().first)
+            }
+            (ApiKey::OFFSET_FOR_LEADER_EPOCH, _) if has_left => i64::MAX,
             (ApiKey::OFFSET_FOR_LEADER_EPOCH, _) => log.open().number(offset),
             (ApiKey::FETCH, Some(Asked::Section(section))) => match field.id {
                 fetch::RESPONSES_PARTITIONS_HIGH_WATERMARK

@@ -1,7 +1,7 @@
 //! Answers that show where a group without a commit begins (`positions: one_log`, and in a mesh): OffsetFetch, and the ListOffsets that follows.
 //!
 //! ListOffsets is read as the client gets it, so its offsets are the client's numbers. In a mesh that happens in front of the branches,
-//! because a chain has other numbers for a migrated topic. No answer is changed here.
+//! because a topic may migrate between the two requests. No answer is changed here.
 
 use crate::{
     config::Positions,
@@ -27,7 +27,7 @@ impl Session {
     /// Keeps the client id of a request whose answer has to be read.
     pub(crate) fn watch_beginnings<E>(&mut self, request: &Request<'_, Whole>) -> Result<(), E> {
         let has_one_log = || self.virtual_cluster.home().positions == Positions::OneLog;
-        // A branch or a migration job gets the offsets of one chain, and not those that clients see.
+        // A migration job gets the offsets of one cluster, and not those that clients see.
         let sees_one_of_several = || self.client.is_branch || self.virtual_cluster.migrated().is_some();
         let is_read = match request.key {
             ApiKey::OFFSET_FETCH => self.mesh.is_none() && (self.client.is_branch || has_one_log()),

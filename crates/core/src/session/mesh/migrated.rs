@@ -1,35 +1,22 @@
-//! Partitions of migrated topics. The session in front of the branches translates their offsets, as a session with one log does for the
-//! clusters of its chain. Branches see only the offsets of their own cluster.
+//! Migrated topics in front of the branches: the hold of a migration, and leader epochs. The branch of a topic's chain translates its offsets.
 
-use super::{branch_of, peer_of};
+use super::peer_of;
 use crate::{
     Now,
     access::acl::{Operation, Resource},
-    cluster::topology::Topology,
-    log::ClusterId,
-    rules::{
-        Context, Partitions, Side, View,
-        admission::error::POLICY_VIOLATION,
-        numbers::{self, Asked, cut::Cut},
-        request::Scan,
-    },
+    rules::{View, admission::error::POLICY_VIOLATION, numbers::epochs, request::Scan},
     session::{
-        ExchangeId, Output, Peer, Session,
+        ExchangeId, Output, Session,
         output::bad_request,
-        pipeline::exchange::{Part, State},
+        pipeline::exchange::State,
         split::{Split, merge::Answer},
-        stages::{Form, Hold, Request},
     },
-    snapshot::{Barrier, ChainIndex, Migrated, VirtualCluster},
+    snapshot::{Barrier, ChainIndex, VirtualCluster},
     support::error,
 };
 use bytes::BytesMut;
 use pointsman_wire::{ApiKey, error::DecodeError};
-use smallvec::{SmallVec, smallvec};
-use std::{
-    num::NonZero,
-    sync::{Arc, LazyLock},
-};
+use std::sync::Arc;
 
 /// What a connection knows of migrations.
 #[derive(Debug, Default)]
@@ -42,16 +29,6 @@ pub(super) struct Moves {
     moved_at: ExchangeId,
     /// A fetch session may have a topic that has left its broker.
     has_stale_sessions: bool,
-}
-
-/// Refusals name no leader: only branches know them.
-static NO_TOPOLOGY: LazyLock<Topology> = LazyLock::new(Topology::default);
-
-/// The context in which the logs are those of the migrated topics, and `cluster` answers.
-fn context<'a>(view: &'a View, migrated: &'a Migrated, cluster: Option<ClusterId>) -> Context<'a> {
-    let mut cx = view.context();
-    cx.chain = &migrated.chain;
-    cx.in_term(cluster.and_then(|cluster| migrated.one_log.term(cluster)).unwrap_or(cx.active), &NO_TOPOLOGY)
 }
 
 impl VirtualCluster {
@@ -90,28 +67,18 @@ impl Session {
             return;
         }
         let view = View::new(&self.views, ChainIndex::HOME, exchange.side);
-        let (cx, body, shape): (_, _, &Partitions) =
-            (context(&view, &migrated, None), &mut frame[at..], split.shape);
-        let asked = numbers::request::ask(api, body, scan, &mut self.reads.reader, &cx);
-        if let Err(error) = asked.and_then(|()| numbers::migrated::request(api, shape, body, scan, &migrated))
-        {
+        if let Err(error) = epochs::request(api, split.shape, &mut frame[at..], scan, &migrated) {
             return bad_request(error.to_string(), out);
         }
         for (present, chosen) in std::mem::take(&mut split.groups) {
             for number in chosen {
                 let partition = scan.partitions[number];
                 let topic = scan.topics[partition.topic].name.as_deref().unwrap_or_default();
-                let is_known =
-                    partition.older.is_some() || matches!(scan.asked.get(number), Some(Asked::Known(_)));
                 if api.0 == ApiKey::DELETE_RECORDS && migrated.placements.has_hidden_copy(topic) {
                     // No offset of the copy is known to be that of a record.
                     split.refused.entry(POLICY_VIOLATION).or_default().push(number);
-                } else if !is_known {
-                    let Some(peers) = peers(&migrated, api.0, scan, number, present) else {
-                        split.refused.entry(error::NOT_LEADER_OR_FOLLOWER).or_default().push(number);
-                        continue;
-                    };
-                    peers.into_iter().for_each(|peer| split.groups.entry(peer).or_default().push(number));
+                } else if partition.older.is_none() {
+                    split.groups.entry(present).or_default().push(number);
                 } else if rights
                     .as_ref()
                     .is_none_or(|of| of.allows(Operation::Describe, Resource::Topic, topic))
@@ -125,74 +92,15 @@ impl Session {
         let lists = split.groups.values_mut().chain(split.refused.values_mut()).chain([&mut split.answered]);
         lists.for_each(|chosen| chosen.sort_unstable());
         scan.migrated = Some(migrated.clone());
-        self.split_partitions(id, &frame, split, &cx, now, out);
+        self.split_partitions(id, &frame, split, &view.context(), now, out);
     }
 
-    /// In a branch: refuses the batches whose cluster ends before their open span.
-    ///
-    /// The session in front cannot decide this: a request may wait in a branch over a switch, and only the branch's order guard keeps later
-    /// batches from passing a refused one.
-    #[inline]
-    pub(crate) fn refuse_behind(&mut self, request: &Request<'_, impl Form>) -> Result<(), Hold> {
-        let Some(migrated) = self.virtual_cluster.migrated() else { return Ok(()) };
-        let Some(exchange) = self.pipeline.get_mut(request.id) else {
-            return Ok(());
-        };
-        let scan = &mut *exchange.scan;
-        for partition in
-            scan.partitions.iter_mut().skip(request.form.first()).filter(|of| of.refused.is_none())
-        {
-            let topic = scan.topics[partition.topic].name.as_deref();
-            if topic.is_some_and(|topic| migrated.is_behind(topic, partition.index)) {
-                partition.refused = NonZero::new(error::NOT_LEADER_OR_FOLLOWER);
-            }
-        }
-        Ok(())
-    }
-
-    /// The placements that a request was routed by, and the cluster behind a branch.
-    fn routed_by(&self, id: ExchangeId, peer: Peer) -> Option<(Arc<Migrated>, ClusterId)> {
-        let migrated = self.exchange_of(id)?.scan.migrated.as_ref()?;
-        Some((migrated.clone(), migrated.cluster_of(branch_of(peer)?)?))
-    }
-
-    /// Puts the offsets of a cluster into its part of a DeleteRecords.
-    pub(crate) fn fill_in_migrated(&self, id: ExchangeId, part: &Part, body: &mut [u8]) {
-        let Some(exchange) = self.exchange_of(id).filter(|e| e.rule.key == ApiKey::DELETE_RECORDS) else {
-            return;
-        };
-        let Some((migrated, cluster)) = self.routed_by(id, part.peer) else { return };
-        let view = View::new(&self.views, ChainIndex::HOME, Side::Produce);
-        let cx = context(&view, &migrated, Some(cluster));
-        let filled = numbers::request::fill_in(exchange.version, body, &exchange.scan, &part.chosen, &cx);
-        debug_assert!(filled.is_ok(), "it was walked before");
-    }
-
-    /// The answer of a branch to a part of a request, as the client sees it.
-    pub(crate) fn numbered_migrated(
-        &mut self,
-        id: ExchangeId,
-        peer: Peer,
-        answer: Answer,
-    ) -> Result<Answer, DecodeError> {
-        let Some(((migrated, cluster), exchange)) = self.routed_by(id, peer).zip(self.exchange_of(id)) else {
-            return Ok(answer);
-        };
-        let view = View::new(&self.views, ChainIndex::HOME, exchange.side);
-        let cx = context(&view, &migrated, Some(cluster));
-        let (api, scan, mut body) =
-            ((exchange.rule.key, exchange.version), &exchange.scan, Vec::from(answer));
-        let may_end = api.0 == ApiKey::FETCH && !scan.asked.iter().all(Asked::is_plain);
-        let mut cut = if may_end { numbers::cut::cut(api.1, &mut body, scan)? } else { Cut::default() };
-        numbers::response::translate(api, &mut body, scan, &cx)?;
-        numbers::migrated::response(api, &mut body, scan, (&migrated, cluster))?;
-        if migrated.has_other_clusters(cluster)
-            && let Some(exchange) = self.exchange(id)
-        {
-            // Another cluster of the chain may have what this one lacks, so the reader waits and is not led to the next span.
-            cut.missing.drain(..).for_each(|number| exchange.scan.asked[number] = Asked::Nothing);
-        }
-        self.note_cut(id, &cut, &cx);
+    /// The answer of a branch to a part of a request, with the leader epochs that the client sees.
+    pub(crate) fn shift_epochs(&self, id: ExchangeId, answer: Answer) -> Result<Answer, DecodeError> {
+        let Some(exchange) = self.exchange_of(id) else { return Ok(answer) };
+        let Some(migrated) = &exchange.scan.migrated else { return Ok(answer) };
+        let mut body = Vec::from(answer);
+        epochs::response(exchange.api(), &mut body, &exchange.scan, migrated)?;
         Ok(body.into())
     }
 
@@ -274,36 +182,4 @@ impl Session {
         !self.pipeline.ids().any(counts)
             && branch.is_none_or(|branch| branch.waiting.is_empty() && !branch.session.is_routing())
     }
-}
-
-/// The branches that get a partition; `None`: one of their clusters has lost the topic or records, and the client retries.
-fn peers(
-    migrated: &Migrated,
-    key: ApiKey,
-    scan: &Scan,
-    number: usize,
-    present: Peer,
-) -> Option<SmallVec<[Peer; 2]>> {
-    let partition = scan.partitions[number];
-    let topic = scan.topics[partition.topic].name.as_deref()?;
-    let Some(placement) = migrated.get(topic) else { return Some(smallvec![present]) };
-    let mut all = migrated.one_log.clusters.clone();
-    all.home = placement.on;
-    let asked = scan.asked.get(number).unwrap_or(&Asked::Home);
-    let log = migrated.one_log.logs.get(topic, partition.index);
-    let mut clusters = asked.clusters(log, &all)?;
-    clusters.retain(|cluster| *cluster != ClusterId::RETIRED);
-    if clusters.is_empty() && *asked != Asked::Nothing {
-        // Nothing is left to delete. The cluster of the first span that is read knows where the log begins.
-        let first = log.and_then(|log| log.spans().iter().find(|span| span.is_read()));
-        clusters.push(first.map_or(placement.on, |span| span.cluster));
-    }
-    let peer = |cluster| {
-        let is_intact = migrated.is_intact(topic, cluster).unwrap_or(cluster == placement.on);
-        // For a batch the branch decides: see `refuse_behind`.
-        let is_behind =
-            key != ApiKey::PRODUCE && cluster == placement.on && migrated.is_behind(topic, partition.index);
-        migrated.chain_of(cluster).filter(|_| is_intact && !is_behind).map(peer_of)
-    };
-    clusters.into_iter().map(peer).collect()
 }

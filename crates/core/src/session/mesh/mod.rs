@@ -455,7 +455,7 @@ impl Session {
                     State::Merging(merge) => {
                         let at = super::complete::body_at(exchange.rule.key, exchange.version, &frame)?;
                         merge.take(peer);
-                        let part = self.numbered_migrated(id, peer, frame.slice(at..))?;
+                        let part = self.shift_epochs(id, frame.slice(at..))?;
                         if let Some(State::Merging(merge)) =
                             self.exchange(id).map(|exchange| &mut exchange.state)
                         {

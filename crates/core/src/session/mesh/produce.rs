@@ -91,11 +91,6 @@ impl Session {
                 incoming.until = Some(now + limits::HOLD_POLL);
                 return false;
             }
-            if chain.is_some()
-                && migrated.get(name).and_then(|of| migrated.is_intact(name, of.on)) == Some(false)
-            {
-                (chain, code) = (None, error::NOT_LEADER_OR_FOLLOWER);
-            }
             if let Some(exchange) = self.exchange(body.id) {
                 exchange.scan.migrated = Some(migrated);
             }

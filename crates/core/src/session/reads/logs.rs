@@ -2,6 +2,7 @@
 
 use crate::{
     Now,
+    cluster::Cluster,
     log::Log,
     observe::signal::Signal,
     rules::{
@@ -17,7 +18,7 @@ use crate::{
         split::{Split, merge::Answer},
         stages::{Form, Hold, Request, Verdict, Whole},
     },
-    snapshot::VirtualCluster,
+    snapshot::{OneLog, VirtualCluster},
     support::error,
 };
 use pointsman_wire::{
@@ -65,52 +66,61 @@ impl Session {
         Ok(())
     }
 
-    /// Refuses the partitions of a topic that was created again, until the control plane has dropped the spans of the former one. So it
-    /// does with a log that [awaits its end](Log::awaits_end).
+    /// Refuses the partitions whose open span is not on the active cluster: the topic was created again or has left the chain, or a replica has
+    /// taken over that ends before that span. So it does with a log that [awaits its end](Log::awaits_end).
     #[inline]
-    pub(crate) fn refuse_replaced(
+    pub(crate) fn refuse_misplaced(
         &mut self,
         request: &mut Request<'_, impl Form>,
         cx: &Context<'_>,
     ) -> Result<(), Hold> {
-        if cx.chain.one_log.is_some() {
-            self.mark_replaced(request.id, request.form.first(), cx, request.out);
+        if cx.chain.logs().is_some() {
+            self.mark_misplaced(request.id, request.form.first(), cx, request.out);
         }
         Ok(())
     }
 
     /// Partitions before number `first` are skipped.
-    fn mark_replaced(&mut self, id: ExchangeId, first: usize, cx: &Context<'_>, out: &mut Output) {
-        // With `acks=0` a producer gets no offset, and does not retry.
-        let Some(exchange) = self.pipeline.get_mut(id).filter(|e| !e.scan.no_response) else { return };
-        let Some(one_log) = numbers::logs(exchange.rule.key, cx) else { return };
-        let (scan, home) = (&mut *exchange.scan, one_log.clusters.home);
-        let Some(partitions) = scan.partitions.get_mut(first..) else { return };
-        let mut topics = Vec::new();
-        for of_topic in partitions.chunk_by_mut(|a, b| a.topic == b.topic) {
+    fn mark_misplaced(&mut self, id: ExchangeId, first: usize, cx: &Context<'_>, out: &mut Output) {
+        let Some(exchange) = self.pipeline.get_mut(id) else { return };
+        let Some(logs) = numbers::logs(exchange.rule.key, cx) else { return };
+        let (scan, cluster) = (&mut *exchange.scan, &cx.active.cluster);
+        let (mut topics, mut number) = (Vec::new(), first);
+        for of_topic in
+            scan.partitions.get_mut(first..).unwrap_or_default().chunk_by_mut(|a, b| a.topic == b.topic)
+        {
+            let numbers = number..;
+            number += of_topic.len();
             let Some(name) = &scan.topics[of_topic[0].topic].name else { continue };
-            let is_replaced = one_log.is_replaced(home, name);
-            if (is_replaced || one_log.topics.is_table(name)) && !one_log.is_sealed(name) {
-                let is_closed =
-                    |index| is_replaced || one_log.logs.get(name, index).is_some_and(Log::awaits_end);
-                for partition in of_topic.iter_mut().filter(|partition| is_closed(partition.index)) {
+            // With `acks=0` a producer gets no offset, and does not retry.
+            let is_replaced = (!scan.no_response && logs.is_replaced(logs.clusters.home, name))
+                || logs.migrated.is_replaced(name, cluster);
+            let is_table = !scan.no_response && logs.topics.is_table(name);
+            if !is_replaced && !is_table && logs.migrated.get(name).is_none() {
+                continue;
+            }
+            for (number, partition) in numbers.zip(of_topic) {
+                let is_elsewhere =
+                    matches!(scan.asked.get(number), Some(Asked::Section(of)) if of.cluster().is_foreign());
+                let is_stale = is_replaced
+                    || (is_table && logs.logs.get(name, partition.index).is_some_and(Log::awaits_end));
+                let is_unfit = is_stale || is_behind(logs, cluster, name, partition.index);
+                if logs.logs.has_left(name) || (is_unfit && !is_elsewhere) {
                     partition.refused = partition.refused.or(NonZero::new(error::NOT_LEADER_OR_FOLLOWER));
-                    topics.push(name.clone());
+                    topics.extend(is_stale.then(|| name.clone()));
                 }
             }
         }
         topics.dedup();
-        if !topics.is_empty()
-            && let Some(term) = one_log.term(home)
-        {
-            out.signals.push(Signal::TopologyStale { cluster: term.cluster.name.clone(), topics });
+        if !topics.is_empty() {
+            out.signals.push(Signal::TopologyStale { cluster: cluster.name.clone(), topics });
         }
     }
 
     /// Puts into a part of a request what its cluster alone is asked.
     pub(crate) fn fill_in(&self, id: ExchangeId, part: &Part, body: &mut [u8]) {
         if self.mesh.is_some() {
-            return self.fill_in_migrated(id, part, body);
+            return;
         }
         let exchange = self.exchange_of(id).filter(|exchange| exchange.rule.key == ApiKey::DELETE_RECORDS);
         let Some((exchange, cx)) = exchange.zip(self.views.of(part.peer)) else { return };
@@ -126,7 +136,7 @@ impl Session {
         answer: Answer,
     ) -> Result<Answer, DecodeError> {
         if self.mesh.is_some() {
-            return self.numbered_migrated(id, peer, answer);
+            return self.shift_epochs(id, answer);
         }
         let Some(view) = View::of(&self.views, peer) else { return Ok(answer) };
         let (cx, exchange) = (view.context(), self.pipeline.get_mut(id));
@@ -143,7 +153,7 @@ impl Session {
     }
 
     /// Remembers where positions lead to that nothing could be read from, and where spans end for clients.
-    pub(crate) fn note_cut(&mut self, id: ExchangeId, cut: &Cut, cx: &Context<'_>) {
+    fn note_cut(&mut self, id: ExchangeId, cut: &Cut, cx: &Context<'_>) {
         let Some(scan) = self.pipeline.get_mut(id).map(|exchange| &mut exchange.scan) else { return };
         for (number, from) in &cut.tails {
             let partition = scan.partitions[*number];
@@ -166,8 +176,10 @@ impl Session {
                 continue;
             };
             let end = cx.active.cluster.ends.end(name, partition.index);
-            if is_missing && end.is_none_or(|end| section.offset <= end) {
-                // Records were deleted. Where the log begins now will be known with the next poll.
+            let has_replicas =
+                cx.chain.logs().is_some_and(|logs| logs.migrated.has_replicas(section.cluster()));
+            if is_missing && (has_replicas || end.is_none_or(|end| section.offset <= end)) {
+                // Records were deleted, and the next poll shows where the log begins. Or another replica may have them.
                 scan.asked[number] = Asked::Nothing;
             } else {
                 self.reads.reader.finished.lead(name, partition.index, section.from(), section.end());
@@ -206,7 +218,7 @@ impl Session {
     fn reads_on(&self, exchange: &Exchange, before: &VirtualCluster) -> bool {
         let is_read = matches!(exchange.state, State::Whole | State::Merging(_));
         let open = |virtual_cluster: &VirtualCluster, topic: &TopicRef, partition: i32| {
-            let one_log = virtual_cluster.home().one_log.as_ref()?;
+            let one_log = virtual_cluster.home().logs()?;
             one_log.logs.get(topic.name.as_deref()?, partition).map(|log| log.open().first)
         };
         let has_ended = |partition: &PartitionRef| {
@@ -224,17 +236,19 @@ impl Session {
         let Some(exchange) = self.exchange_of(id).filter(|exchange| !exchange.scan.asked.is_empty()) else {
             return;
         };
-        let one_log = self.virtual_cluster.home().one_log.iter();
-        let others = one_log.flat_map(|one_log| {
-            let others = one_log.clusters.live().filter(|cluster| *cluster != one_log.clusters.home);
-            others.filter_map(|cluster| one_log.term(cluster))
-        });
+        let others = self.virtual_cluster.home().logs().into_iter().flat_map(|logs| logs.others());
         let topics: Vec<_> = exchange.scan.topics.iter().filter_map(|topic| topic.name.clone()).collect();
-        out.signals.extend(others.map(|term| {
+        out.signals.extend(others.map(|(_, term)| {
             let cluster = term.cluster.name.clone();
             Signal::TopologyStale { cluster, topics: topics.clone() }
         }));
     }
+}
+
+/// Whether a replica has taken over that ends before the open span of a partition. A new record would get the offset of an old one.
+fn is_behind(logs: &OneLog, active: &Cluster, topic: &str, partition: i32) -> bool {
+    let log = logs.logs.get(topic, partition).filter(|_| logs.migrated.has_replicas(logs.clusters.home));
+    log.is_some_and(|log| active.ends.end(topic, partition).unwrap_or(0) < log.open().real)
 }
 
 /// The brokers for a request about logs that lie on several clusters. `None`: a cluster does not have a topic, as far as is known.
@@ -272,7 +286,7 @@ pub(crate) fn over_clusters(
 }
 
 fn way(topic: &TopicRef, partition: &PartitionRef, asked: &Asked, any: Peer, cx: &Context<'_>) -> Way {
-    let one_log = cx.chain.one_log.as_deref();
+    let one_log = cx.chain.logs();
     let Some((one_log, name)) = one_log.zip(topic.name.as_deref()) else {
         return Way::Brokers(smallvec![any]);
     };
@@ -280,7 +294,9 @@ fn way(topic: &TopicRef, partition: &PartitionRef, asked: &Asked, any: Peer, cx:
     let Some(clusters) = asked.clusters(log, &one_log.clusters) else { return Way::Nowhere };
     let mut brokers = SmallVec::new();
     for cluster in clusters {
-        let Some(cx) = cx.on_cluster(cluster) else { return Way::Nowhere };
+        let migrated = cx.virtual_cluster.migrated().filter(|_| cluster.is_foreign());
+        let is_replaced = migrated.is_some_and(|all| all.is_replaced(name, cluster.in_placements()));
+        let Some(cx) = cx.on_cluster(cluster).filter(|_| !is_replaced) else { return Way::Nowhere };
         match cx.leader(name, partition.index) {
             Some(leader) => brokers.push(leader),
             None if !cx.topology.topics.contains_key(name) => return Way::UnknownTopic,

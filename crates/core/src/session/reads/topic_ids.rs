@@ -7,7 +7,7 @@ use uuid::Uuid;
 impl Session {
     /// Replaces the topic ids of the active cluster with those of the cluster that a part goes to.
     pub(crate) fn name_topics(&self, id: ExchangeId, part: &Part, body: &mut [u8]) {
-        if self.virtual_cluster.home().one_log.is_none() {
+        if self.virtual_cluster.home().logs().is_none() {
             return;
         }
         let Some((exchange, cx)) = self.exchange_of(id).zip(self.views.of(part.peer)) else { return };

@@ -143,8 +143,7 @@ impl Session {
         // Before limits and breakers, so that they do not count a redirected batch.
         request.run(PRODUCE, |r| self.redirect(r, cx))?;
         request.run(PRODUCE, |r| self.limit_batches(r))?;
-        request.run(PRODUCE, |r| self.refuse_behind(r))?;
-        request.run(ALL, |r| self.refuse_replaced(r, cx))?;
+        request.run(ALL, |r| self.refuse_misplaced(r, cx))?;
         request.run(PRODUCE, |r| self.await_topics(r, cx))?;
         request.run(PRODUCE, |r| self.follow_first_batches(r))?;
         request.run(PRODUCE, |r| self.check_openings(r, cx))?;

@@ -100,7 +100,7 @@ fn fetched(group: &str, answer: &mut Struct, cx: &Context<'_>, given: &mut Optio
         for partition in topic.structs_mut("Partitions").filter(|p| p.i16("ErrorCode") == 0) {
             let (index, offset) = (partition.i32("PartitionIndex"), partition.int("CommittedOffset"));
             let better = match offset {
-                _ if keeps_offsets => not_copied(group, &name, index, offset, cx),
+                _ if keeps_offsets => cx.chain.uncopied_commit(cx.active, (group, &name, index), offset),
                 ..0 => beginning(group, &name, index, cx),
                 0.. => None,
             };
@@ -139,16 +139,6 @@ fn beginning(group: &str, topic: &str, partition: i32, cx: &Context<'_>) -> Opti
     };
     groups::beginning(groups, *positions, &stay, (group, presence), topic, partition)
         .or_else(|| uncommitted::of_running(group, (topic, partition), cx))
-}
-
-/// Between clusters that hold the same logs: the commit that was seen on the other one and has not been copied yet. A log that was not
-/// copied as far ends before it, and what is written there since was not read.
-fn not_copied(group: &str, topic: &str, partition: i32, copied: i64, cx: &Context<'_>) -> Option<i64> {
-    let groups = &cx.chain.groups;
-    let active = cx.active;
-    let last = groups.committed_lately(group, topic, partition, &active.cluster.name, active.since)?;
-    let end = active.switch_point.ends.get(topic, partition)?;
-    Some(last.min(end)).filter(|offset| *offset > copied)
 }
 
 /// The name of a topic in an answer that has its name or its virtual id.

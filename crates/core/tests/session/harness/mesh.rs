@@ -68,18 +68,17 @@ impl Rig {
 
     /// Adds migrated topics to a mesh. The client has a new connection.
     pub(crate) fn place_topics(&mut self, placements: Placements) {
-        let migrated = Migrated::new(&Arc::new(placements), None, &self.view.chains);
-        self.view = Arc::new(VirtualCluster {
-            branches: Branches::new(self.view.branches.state.clone()).with_migrated(migrated),
-            ..self.mesh_view(self.view.chains.clone(), self.view.routes.clone())
-        });
+        let mut view = self.mesh_view(self.view.chains.clone(), self.view.routes.clone());
+        view.branches =
+            view.branches.with_migrated(Migrated::new(&Arc::new(placements), None, &mut view.chains));
+        self.view = Arc::new(view);
         self.reconnect();
     }
 
     /// Another snapshot of a mesh with migrated topics, in which a migration waits for something else.
     pub(crate) fn set_barrier(&mut self, barrier: Option<Barrier>) {
         let placements = &self.view.migrated().expect("migrated topics").placements;
-        let migrated = Migrated::new(placements, barrier, &self.view.chains);
+        let migrated = Migrated::new(placements, barrier, &mut self.view.chains.clone());
         self.view = Arc::new(VirtualCluster {
             branches: Branches::new(self.view.branches.state.clone()).with_migrated(migrated),
             ..self.mesh_view(self.view.chains.clone(), self.view.routes.clone())
@@ -89,8 +88,8 @@ impl Rig {
         self.absorb(out);
     }
 
-    fn mesh_view(&self, chains: Vec<Chain>, routes: Option<Arc<Routes>>) -> VirtualCluster {
-        let migrated = self.view.migrated().and_then(|all| Migrated::new(&all.placements, None, &chains));
+    fn mesh_view(&self, mut chains: Vec<Chain>, routes: Option<Arc<Routes>>) -> VirtualCluster {
+        let migrated = self.view.migrated().and_then(|all| Migrated::new(&all.placements, None, &mut chains));
         VirtualCluster {
             realm: self.view.realm.clone(),
             acls: self.view.acls.clone(),

@@ -32,6 +32,7 @@ pub(crate) fn migrated() -> (Rig, Arc<Cluster>) {
     set_end(&standby, OPEN - 1);
     let extent = |cluster: &str, start: i64| Extent {
         cluster: cluster.into(),
+        chain: Vec::new(),
         id: Uuid::from_u128(0xb1),
         epoch: 0,
         partitions: vec![start..OPEN, start..OPEN],

@@ -82,7 +82,7 @@ fn start(cluster: ClusterId) -> i64 {
 
 fn extent(cluster: usize, end: i64) -> Extent {
     let partitions = std::iter::once(0..end).collect();
-    Extent { cluster: cluster.to_string().into(), id: Uuid::max(), epoch: 0, partitions }
+    Extent { cluster: cluster.to_string().into(), chain: Vec::new(), id: Uuid::max(), epoch: 0, partitions }
 }
 
 fn two_clusters() -> Placements {

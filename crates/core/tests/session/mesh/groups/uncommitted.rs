@@ -76,6 +76,7 @@ fn after_a_switch_of_its_home_it_continues_where_it_began_in_one_log() {
 pub(crate) fn migrate(rig: &mut Rig, [from, to]: [&str; 2], chain: usize) {
     let extent = |cluster: &str, end: i64| Extent {
         cluster: cluster.into(),
+        chain: Vec::new(),
         id: Uuid::from_u128(0xb1),
         epoch: 0,
         partitions: vec![0..end, 0..end],

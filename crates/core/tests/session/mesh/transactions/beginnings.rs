@@ -39,6 +39,7 @@ fn in_transaction() -> Rig {
     let (mut rig, mut placements) = (rig(), Placements::default());
     let extent = |cluster: &str| Extent {
         cluster: cluster.into(),
+        chain: Vec::new(),
         id: Uuid::from_u128(0xb1),
         epoch: 0,
         partitions: vec![0..0, 0..0],

@@ -1,8 +1,8 @@
-//! What the frames of migrated topics need beyond the numbers of one log: mainly leader epochs, which have a shift for each topic.
+//! The leader epochs of migrated topics. Each topic has a shift, so that they never go back for clients.
 
-use super::{Asked, response::Place};
+use super::response::Place;
 use crate::{
-    log::{ClusterId, migration::Placement},
+    log::migration::Placement,
     rules::{Partitions, request::Scan},
     snapshot::Migrated,
 };
@@ -13,14 +13,14 @@ use pointsman_wire::{
     edit::walk_mut,
     error::DecodeError,
     schema::Entity,
-    tables::{delete_records_request as delete, fetch_response as fetch},
+    tables::fetch_response as fetch,
 };
 
 fn placement<'a>(migrated: &'a Migrated, scan: &Scan, number: usize) -> Option<&'a Placement> {
     migrated.get(scan.topics.get(scan.partitions.get(number)?.topic)?.name.as_deref()?)
 }
 
-/// Takes a request after [`ask`](super::request::ask). Epochs from before the last migration become −1, so clients need no new metadata.
+/// Takes the shift off the epochs of a request. Epochs from before the last migration become −1, so clients need no new metadata.
 pub(crate) fn request(
     (key, version): (ApiKey, i16),
     shape: &Partitions,
@@ -42,29 +42,23 @@ pub(crate) fn request(
             if asks_for_end && (0..placement.epoch_shift).contains(&epoch) {
                 scan.partitions[number].older = Some(epoch);
             }
-        } else if (key, event.field.id) == (ApiKey::DELETE_RECORDS, delete::TOPICS_PARTITIONS_OFFSET)
-            && matches!(scan.asked.get(number), Some(Asked::Before(_)))
-        {
-            // A cluster deletes nothing unless its own offset is filled in.
-            bytes.fill(0);
         }
     })
 }
 
-/// Shifts the epochs in the answer of a cluster. Those of a former cluster become −1.
+/// Shifts the epochs in the answer of a chain.
 pub(crate) fn response(
     (key, version): (ApiKey, i16),
     body: &mut [u8],
     scan: &Scan,
-    (migrated, cluster): (&Migrated, ClusterId),
+    migrated: &Migrated,
 ) -> Result<(), DecodeError> {
     let mut place = Place::default();
     walk_mut(key.response(version)?, version, body, |event, bytes| {
         place.follow(event, bytes, scan);
         let shown = |epoch: i32| match place.partition.and_then(|number| placement(migrated, scan, number)) {
-            Some(placement) if placement.on != cluster || epoch < 0 => -1,
-            Some(placement) => epoch.saturating_add(placement.epoch_shift),
-            None => epoch,
+            Some(placement) if epoch >= 0 => epoch.saturating_add(placement.epoch_shift),
+            _ => epoch,
         };
         if event.field.entity == Entity::LeaderEpoch
             && let Ok(epoch) = <[u8; 4]>::try_from(&*bytes).map(i32::from_be_bytes)

@@ -4,7 +4,7 @@
 use super::*;
 use crate::{
     cluster::LogOffsets,
-    log::{Back, ChainSwitch, Clusters, Entry, Holding, Member},
+    log::{Back, ChainSwitch, Clusters, Entry, Holding, Member, Position, Stamp},
     support::seeded::Seeded,
 };
 use std::collections::{BTreeMap, BTreeSet};
@@ -17,11 +17,9 @@ const BOTH: [ClusterId; 2] = [ClusterId(0), ClusterId(1)];
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Rule {
     CutOnlyWholeChains,
-    CloseAtTheCut,
-    LeaveRoom,
-    SwitchesKeepSealedSpans,
-    WaitForSealedSpans,
-    StampCountsBeforeTheOpenSpan,
+    TakeLogsAtTheCut,
+    WaitForForeignSpans,
+    AskFormerChain,
     CommitOnAllClusters,
 }
 
@@ -29,7 +27,7 @@ enum Rule {
 struct Cluster {
     /// Values count from 0.
     records: Vec<usize>,
-    commit: Option<(Entry, String)>,
+    commit: Option<(i64, String)>,
     passed: Option<i64>,
 }
 
@@ -38,7 +36,6 @@ struct Chain {
     members: [Cluster; 2],
     clusters: Clusters,
     logs: Logs,
-    migrated: MigratedTopics,
     entered: Option<i64>,
 }
 
@@ -54,6 +51,7 @@ struct World {
     /// The values that the group has got, and those of them that it has committed.
     got: BTreeSet<usize>,
     committed: BTreeSet<usize>,
+    last_commit: i64,
     /// The last commit, if it is in the span before the first migration and all clusters could take it.
     before_first_cut: Option<i64>,
     meanings: BTreeMap<i64, usize>,
@@ -88,20 +86,8 @@ impl Chain {
         self.members[index(cluster)].records.len().try_into().unwrap()
     }
 
-    fn start(&self) -> i64 {
-        self.log().earliest(|_| 0)
-    }
-
-    fn latest(&self) -> i64 {
-        self.log().latest(self.end(self.clusters.home))
-    }
-
     fn is_whole(&self) -> bool {
         self.clusters.live().count() == 2
-    }
-
-    fn is_sealed(&self) -> bool {
-        self.migrated.sealed.contains(TOPIC)
     }
 
     fn note_passed(&mut self, passed: &[(ClusterId, i64)]) {
@@ -109,24 +95,6 @@ impl Chain {
             let known = &mut self.members[index(*cluster)].passed;
             *known = Some(known.unwrap_or(*offset).min(*offset));
         }
-    }
-
-    /// Its answer to OffsetFetch.
-    fn committed(&self) -> Option<(i64, &str)> {
-        let stored = |cluster| Some((cluster, self.members[index(cluster)].commit.as_ref()?));
-        let all: Vec<(ClusterId, &(Entry, String))> = self.clusters.live().filter_map(stored).collect();
-        let (_, newest) = *all
-            .iter()
-            .max_by_key(|(_, commit)| commit.0.stamp.map(|stamp| (stamp.generation, stamp.home)))?;
-        let entries: Vec<(ClusterId, Entry)> =
-            all.iter().map(|(cluster, commit)| (*cluster, commit.0)).collect();
-        let log = self.log();
-        let number = if self.is_sealed() {
-            log.resume(&log.standing(&self.clusters, &entries)?, self.latest(), |_| 0).number
-        } else {
-            log.last_commit(&entries)?
-        };
-        Some((number, newest.1.as_str()))
     }
 }
 
@@ -143,8 +111,21 @@ impl World {
         self.placements.topics.get(TOPIC).map_or(0, |placement| placement.moves)
     }
 
-    fn log(&self) -> Log {
-        self.placements.logs.get(TOPIC, 0).cloned().unwrap_or_else(|| Log::new(self.on()))
+    fn names(&self, chain: ClusterId) -> [(ClusterId, Arc<str>); 2] {
+        BOTH.map(|own| (own, self.placements.name(ClusterId(chain.0 + 2 * own.0))))
+    }
+
+    /// Gives the placements the log of the present chain.
+    fn take_logs(&mut self) {
+        if let Some(logs) = self.chains[index(self.on())].logs.of(TOPIC) {
+            self.placements.take_logs(&TOPIC.into(), logs, &self.names(self.on()));
+        }
+    }
+
+    fn lend(&mut self) {
+        for (holder, chain) in BOTH.into_iter().zip(&mut self.chains) {
+            chain.logs = self.placements.lend(holder, |name| ClusterId(name.parse::<u16>().unwrap() / 2));
+        }
     }
 
     fn send(&mut self) {
@@ -155,53 +136,57 @@ impl World {
     }
 
     fn fetch(&mut self) -> Verdict {
-        let (all, waits) = (Clusters::new(self.on(), BOTH), self.has(Rule::WaitForSealedSpans));
-        let reading =
-            self.log().read(Position::main(self.position), &all, |id| self.chains[index(id)].start());
-        let Some(outer) = reading.section else { return Ok(()) };
-        let chain = &mut self.chains[index(outer.cluster())];
-        let reading = chain.log().read(Position::main(outer.offset), &chain.clusters, |_| 0);
-        if waits && chain.is_sealed() && !reading.passed.is_empty() {
-            return Ok(());
-        }
+        let on = self.on();
+        let chain = &mut self.chains[index(on)];
+        let reading = chain.log().read(Position::main(self.position), &chain.clusters, |_| 0);
         chain.note_passed(&reading.passed);
-        let Some(inner) = reading.section else { return Ok(()) };
-        let records = &chain.members[index(inner.cluster())].records;
-        let Some(&value) = records.get(usize::try_from(inner.offset).unwrap()) else { return Ok(()) };
-        let number = inner.base(inner.offset);
-        if !outer.has(number) {
-            self.position = outer.end();
+        let Some(section) = reading.section else { return Ok(()) };
+        let (chain, cluster) = match section.cluster() {
+            cluster if cluster.is_foreign() => (other(on), ClusterId(cluster.in_placements().0 / 2)),
+            cluster => (on, cluster),
+        };
+        let chain = &self.chains[index(chain)];
+        if !chain.clusters.is_live(cluster) {
+            if !self.has(Rule::WaitForForeignSpans) {
+                self.position = section.end();
+            }
             return Ok(());
         }
-        let number = outer.base(number);
+        let records = &chain.members[index(cluster)].records;
+        let Some(&value) = records.get(usize::try_from(section.offset).unwrap()) else { return Ok(()) };
+        let number = section.base(section.offset);
         self.position = number + 1;
         ensure(*self.meanings.entry(number).or_insert(value) == value, "a number stands for two records")?;
         ensure(self.got.insert(value) || self.has_failed, "a record was repeated without a failover")
     }
 
     fn commit(&mut self) -> Verdict {
-        let (on, outer, position) = (self.on(), self.log(), self.position);
-        let metadata =
-            self.placements.topics.get(TOPIC).map(|of| of.stamped(position, "")).unwrap_or_default();
-        let at = Position::main(outer.committed_on(on, Position::main(position)).ok_or("no span")?);
-        let (everywhere, is_before) =
-            (self.has(Rule::CommitOnAllClusters), self.moves() == 1 && position < outer.open().first);
+        let (on, position, at) = (self.on(), self.position, Position::main(self.position));
+        let (moves, everywhere) =
+            (Some(self.moves()).filter(|moves| *moves > 0), self.has(Rule::CommitOnAllClusters));
         let chain = &mut self.chains[index(on)];
         let (log, home) = (chain.log(), chain.clusters.home);
-        self.before_first_cut = (is_before && chain.is_whole()).then_some(position);
-        self.committed = self.got.clone();
+        self.before_first_cut =
+            (moves == Some(1) && log.is_foreign_at(position) && chain.is_whole()).then_some(position);
+        (self.committed, self.last_commit) = (self.got.clone(), position);
         if chain.logs.get(TOPIC, 0).is_none() {
-            chain.members[index(home)].commit = Some((Entry { offset: at.number, stamp: None }, metadata));
+            chain.members[index(home)].commit = Some((position, String::new()));
             return Ok(());
         }
-        let entered = chain.entered.filter(|_| !everywhere);
+        let entered = chain.entered;
         let member = Member { generation: self.generation, home, read_at_home: 0, began: at.number, entered };
         let commit = log.commit(at, &member, &chain.clusters).map_err(|_| "a commit was refused")?;
         let reading = log.read(at, &chain.clusters, |_| 0);
         chain.note_passed(&reading.passed);
         chain.entered = commit.entered;
-        for (cluster, entry) in commit.others.into_iter().chain([(home, commit.home)]) {
-            chain.members[index(cluster)].commit = Some((entry, metadata.clone()));
+        let others = commit
+            .others
+            .into_iter()
+            .filter(|_| everywhere || entered != commit.entered || !log.is_foreign_at(position));
+        for (cluster, entry) in others.chain([(home, commit.home)]) {
+            let mut metadata = String::new();
+            Stamp { moves, ..entry.stamp.unwrap() }.write(&mut metadata);
+            chain.members[index(cluster)].commit = Some((entry.offset, metadata));
         }
         Ok(())
     }
@@ -209,22 +194,37 @@ impl World {
     /// The number of migrations before the group's commit on a chain, and its position.
     fn committed_on(&self, id: ClusterId) -> Option<(u32, i64)> {
         let chain = &self.chains[index(id)];
-        let (offset, metadata) = chain.committed()?;
-        if self.placements.is_empty() {
-            return Some((0, offset));
+        let log = chain.log();
+        let placement = self.placements.topics.get(TOPIC);
+        let commits = placement.map(|placement| ChainCommits {
+            placement,
+            holder: id,
+            offsets: Offsets::Independent,
+            log: Some(&log),
+        });
+        let entry = |cluster| {
+            let (offset, mut metadata) = chain.members[index(cluster)].commit.clone()?;
+            let Some(commits) = commits else {
+                return Some((cluster, Entry { offset, stamp: Stamp::take(&mut metadata) }));
+            };
+            Some((cluster, commits.read(cluster, offset, &mut metadata)?))
+        };
+        let mut entries: Vec<_> = chain.clusters.live().filter_map(entry).collect();
+        ChainCommits::rank(&mut entries);
+        match commits {
+            None => Some((0, log.last_commit(&entries)?)),
+            Some(commits) if id == self.on() => commits.last(&entries),
+            Some(commits) => commits.first_unread(&entries, &chain.clusters, |_| 0),
         }
-        let commit = self.placements.committed_on_log((TOPIC, 0), id, (offset, chain.start()), metadata)?;
-        let by_offset = self.log().read_at_least(id, offset);
-        Some((
-            commit.moves,
-            if self.has(Rule::StampCountsBeforeTheOpenSpan) { commit.number } else { by_offset },
-        ))
     }
 
     fn rejoin(&mut self) -> Verdict {
         let (present, former) = (self.committed_on(self.on()), other(self.on()));
         let mut newest = present;
-        if self.moves() > 0 && present.is_none_or(|(moves, _)| moves < self.moves()) {
+        if self.has(Rule::AskFormerChain)
+            && self.moves() > 0
+            && present.is_none_or(|(moves, _)| moves < self.moves())
+        {
             let chain = &self.chains[index(former)];
             if chain.log().holders().any(|cluster| !chain.clusters.is_live(cluster)) {
                 return Ok(());
@@ -232,6 +232,10 @@ impl World {
             newest = newest.max(self.committed_on(former));
         }
         (self.position, self.got) = (newest.map_or(0, |(_, number)| number), self.committed.clone());
+        // All numbers of a gap mean the same position.
+        let between = self.position.min(self.last_commit)..self.position.max(self.last_commit);
+        let records = self.chains[index(self.on())].log().records(between, |_| 0);
+        ensure(self.has_failed || records == 0, "a commit was lost")?;
         let expected = self.before_first_cut.filter(|_| self.moves() == 1);
         ensure(
             expected.is_none_or(|number| number == self.position),
@@ -242,13 +246,13 @@ impl World {
     /// Takes a lost cluster in. If there is none, producers go to the other cluster: by a failover if `polled` says how old its end is.
     fn switch(&mut self, id: ClusterId, polled: Option<i64>) {
         self.generation += 1;
-        let (generation, keeps) = (self.generation, self.has(Rule::SwitchesKeepSealedSpans));
+        let generation = self.generation;
         let chain = &mut self.chains[index(id)];
         let (from, standby) = (chain.clusters.home, other(chain.clusters.home));
         let end = chain.end(from);
         let holding = |end| Holding { ends: offsets(end), ..Holding::default() };
         // The poll of a standby can be old too. On a present chain that only repeats records.
-        let standby_end = if chain.is_sealed() && chain.is_whole() { 0 } else { chain.end(standby) };
+        let standby_end = if chain.logs.has_left(TOPIC) && chain.is_whole() { 0 } else { chain.end(standby) };
         let mut switch = ChainSwitch {
             generation,
             from,
@@ -256,7 +260,6 @@ impl World {
             topics: Some([(Arc::from(TOPIC), 1)].into()),
             exact: offsets(end),
             live: [(from, holding(end)), (standby, holding(standby_end))].into(),
-            sealed: if keeps { chain.migrated.sealed.clone() } else { BTreeSet::new() },
             ..ChainSwitch::default()
         };
         if !chain.is_whole() {
@@ -274,6 +277,10 @@ impl World {
         }
         chain.clusters.home = switch.to;
         chain.logs = chain.logs.switched(&switch);
+        if self.moves() > 0 {
+            self.take_logs();
+            self.lend();
+        }
     }
 
     fn migrate(&mut self) -> Verdict {
@@ -283,25 +290,17 @@ impl World {
         let (topic, source) = (Arc::<str>::from(TOPIC), self.on());
         let [from, to] = [source, other(source)].map(|id| {
             let chain = &self.chains[index(id)];
-            let partitions = std::iter::once(chain.start()..chain.latest().max(chain.start())).collect();
-            Extent { cluster: id.0.to_string().into(), id: Uuid::max(), epoch: 0, partitions }
+            let home = chain.clusters.home;
+            let partitions = std::iter::once(0..chain.end(home)).collect();
+            let chain = [home, other(home)].map(|own| self.names(id)[index(own)].1.clone()).into();
+            Extent { cluster: id.0.to_string().into(), chain, id: Uuid::max(), epoch: 0, partitions }
         });
+        if self.has(Rule::TakeLogsAtTheCut) {
+            self.take_logs();
+        }
         self.placements.migrate(&topic, &from, &to).map_err(|_| "a migration was refused")?;
-        if self.has(Rule::LeaveRoom) {
-            self.placements
-                .leave_room(&topic, &from, &self.chains[index(source)].logs)
-                .map_err(|_| "no room")?;
-        }
-        let closes = self.has(Rule::CloseAtTheCut);
-        for (id, chain) in BOTH.into_iter().zip(&mut self.chains) {
-            let (before, home) = (chain.log(), chain.clusters.home);
-            chain.migrated = MigratedTopics::default();
-            self.placements.prepare_logs(id, (home, true), &mut chain.logs, &mut chain.migrated);
-            if !closes {
-                chain.logs.set(topic.clone(), [before].into());
-            }
-        }
-        Ok(())
+        self.lend();
+        ensure(!self.chains[index(self.on())].log().awaits_end(), "the log is closed")
     }
 
     fn step(&mut self, random: &mut Seeded, may_fail: bool) -> Verdict {
@@ -320,9 +319,12 @@ impl World {
 }
 
 fn play(seed: u64, without: Option<Rule>) -> Verdict {
-    let (mut world, mut random) =
-        (World { without, ..World::default() }, Seeded(seed.wrapping_mul(0x9e37_79b9_7f4a_7c15)));
-    world.placements.clusters = BOTH.into_iter().map(|id| (id, id.0.to_string().into())).collect();
+    let (mut world, mut random) = (
+        World { without, generation: 2, ..World::default() },
+        Seeded(seed.wrapping_mul(0x9e37_79b9_7f4a_7c15)),
+    );
+    // Clusters 0 and 2 are the first chain.
+    world.placements.clusters = (0..4).map(ClusterId).map(|id| (id, id.0.to_string().into())).collect();
     world.chains.iter_mut().for_each(|chain| chain.clusters = Clusters::new(BOTH[0], BOTH));
     (0..60).try_for_each(|_| world.step(&mut random, seed & 3 != 0))?;
     for id in BOTH {
@@ -331,6 +333,8 @@ fn play(seed: u64, without: Option<Rule>) -> Verdict {
         }
     }
     (0..world.sent + 60).try_for_each(|_| world.fetch())?;
+    let text = serde_json::to_string(&world.placements).unwrap();
+    assert_eq!(serde_json::from_str::<Placements>(&text).unwrap(), world.placements);
     ensure(world.got.len() == world.sent, "records were never read")
 }
 
@@ -342,9 +346,9 @@ fn no_record_is_skipped_and_only_failovers_repeat_any_in_10_000_histories() {
 #[test]
 fn the_model_finds_a_fault_without_any_one_rule() {
     use Rule::*;
-    let of_records =
-        [CutOnlyWholeChains, CloseAtTheCut, LeaveRoom, SwitchesKeepSealedSpans, WaitForSealedSpans];
-    for rule in of_records.into_iter().chain([StampCountsBeforeTheOpenSpan, CommitOnAllClusters]) {
+    for rule in
+        [CutOnlyWholeChains, TakeLogsAtTheCut, WaitForForeignSpans, AskFormerChain, CommitOnAllClusters]
+    {
         assert!((1..=10_000).any(|seed| play(seed, Some(rule)).is_err()), "{rule:?}");
     }
 }

@@ -1,0 +1,102 @@
+//! The logs of migrated topics among those of a chain. The placements own and store them, and the chain's switches change them.
+
+use super::ChainLogs;
+use pointsman_core::log::{ClusterId, Logs, migration::Placements};
+use std::sync::Arc;
+
+/// What a chain has borrowed.
+#[derive(Default)]
+pub(super) struct Borrowed {
+    placements: Arc<Placements>,
+    /// The cluster that stands for the chain there.
+    holder: ClusterId,
+    /// The logs as they were then.
+    logs: Logs,
+    /// The active cluster then.
+    home: Option<ClusterId>,
+}
+
+impl ChainLogs {
+    /// Takes the logs of the topics that are on this chain, or have left it. `holder`: the cluster that stands for it, if there are any.
+    pub(in super::super) fn borrow(&mut self, placements: &Arc<Placements>, holder: Option<ClusterId>) {
+        let (holder, home) = (holder.unwrap_or(ClusterId::RETIRED), self.clusters.as_ref().map(|of| of.home));
+        let before = &self.borrowed;
+        if Arc::ptr_eq(&before.placements, placements) && (before.holder, before.home) == (holder, home) {
+            return;
+        }
+        let logs = placements.lend(holder, |name| self.number(name));
+        let next = Borrowed { placements: placements.clone(), holder, logs: logs.clone(), home };
+        let before = std::mem::replace(&mut self.borrowed, next);
+        for (topic, _) in before.placements.topics_of(before.holder).chain(placements.topics_of(holder)) {
+            self.logs.remove(topic);
+            self.compared.clear();
+            if !self.is_migrated(topic) {
+                // It is retired. What the chain still has of that name is another topic.
+                Arc::make_mut(&mut self.topics).retain(|other| *other != **topic);
+            }
+        }
+        for (topic, logs) in logs.iter() {
+            self.logs.set(topic.clone(), logs.clone());
+            // Restored placements can know of a switch that the chain does not.
+            let open = logs.iter().map(|log| log.open().cluster);
+            self.in_doubt.extend(open.filter(|on| !on.is_foreign() && home.is_some_and(|home| home != *on)));
+        }
+    }
+
+    /// Whether a topic is migrated, and this chain holds it.
+    pub(in super::super) fn is_migrated(&self, topic: &str) -> bool {
+        let Borrowed { placements, holder, .. } = &self.borrowed;
+        placements.topics.get(topic).is_some_and(|placement| placement.holders.contains_key(holder))
+    }
+
+    /// Whether other chains have records or commits of a topic.
+    pub(super) fn is_shared(&self, topic: &str) -> bool {
+        self.is_migrated(topic) && self.borrowed.placements.topics[topic].holders.len() > 1
+    }
+
+    /// The migrated topics that have other `logs` than were borrowed.
+    fn changed<'a>(&'a self, logs: &'a Logs) -> impl Iterator<Item = &'a Arc<str>> {
+        let Borrowed { placements, holder, logs: before, .. } = &self.borrowed;
+        let present = placements.topics.iter().filter(move |(_, placement)| placement.on == *holder);
+        present.map(|(topic, _)| topic).filter(|topic| logs.of(topic) != before.of(topic))
+    }
+
+    /// Whether [`ChainLogs::give_back`] has something to do.
+    pub(in super::super) fn has_changed_migrated(&self) -> bool {
+        self.changed(&self.logs).next().is_some()
+    }
+
+    /// Writes what the chain has made of the borrowed logs into the placements.
+    pub(in super::super) fn give_back(&self, placements: &mut Arc<Placements>) {
+        self.write(&self.logs, placements);
+    }
+
+    /// The same for a state, which has the logs of a switch before they take effect.
+    pub(in super::super) fn save_migrated(&self, placements: &mut Arc<Placements>) {
+        self.write(self.next.as_ref().map_or(&self.logs, |next| &next.logs), placements);
+    }
+
+    fn write(&self, logs: &Logs, placements: &mut Arc<Placements>) {
+        let names: Vec<_> = self.ids.iter().map(|(name, id)| (*id, name.clone())).collect();
+        let lent = &self.borrowed.placements.logs;
+        for topic in self.changed(logs) {
+            match logs.of(topic) {
+                // A job has changed them meanwhile, and its logs count.
+                _ if placements.logs.of(topic) != lent.of(topic) => {}
+                Some(logs) => Arc::make_mut(placements).take_logs(topic, logs, &names),
+                None if self.is_shared(topic) => {}
+                None => Arc::make_mut(placements).logs.remove(topic),
+            }
+        }
+    }
+
+    /// These logs without those of migrated topics, and whether there were any.
+    pub(in super::super) fn without_migrated(&self, logs: &Logs) -> (Logs, bool) {
+        let (mut own, mut has_migrated) = (logs.clone(), false);
+        for (topic, _) in self.borrowed.placements.topics_of(self.borrowed.holder) {
+            has_migrated |= own.of(topic).is_some();
+            own.remove(topic);
+        }
+        (own, has_migrated)
+    }
+}

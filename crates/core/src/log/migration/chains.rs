@@ -1,0 +1,81 @@
+//! The log of a migrated topic as each of its chains reads it: see `docs/decisions/0032-one-flat-log.md`.
+//!
+//! The placements own the log. A chain borrows it with its own numbers for its own clusters, and with [foreign](ClusterId::foreign) ones for
+//! all others. It gives back what its switches have made of it. Neither step changes a number or an offset.
+
+use super::{Placement, Placements};
+use crate::log::{ClusterId, Log, Logs, Span};
+use std::sync::Arc;
+
+impl Placement {
+    /// The holder that stands for the chain of a cluster.
+    pub fn holder_of(&self, cluster: ClusterId) -> ClusterId {
+        self.standbys.get(&cluster).copied().unwrap_or(cluster)
+    }
+
+    /// A holder, and the other clusters of its chain that have offsets of their own.
+    pub fn clusters_of(&self, holder: ClusterId) -> impl Iterator<Item = ClusterId> {
+        let standbys = self.standbys.iter().filter(move |(_, of)| **of == holder);
+        std::iter::once(holder).chain(standbys.map(|(cluster, _)| *cluster))
+    }
+}
+
+impl Placements {
+    /// The topics that are on the chain of a holder, or have left it and are not retired.
+    pub fn topics_of(&self, holder: ClusterId) -> impl Iterator<Item = (&Arc<str>, &Placement)> {
+        self.topics.iter().filter(move |(_, placement)| placement.holders.contains_key(&holder))
+    }
+
+    /// The logs of these topics for that chain. `own` gives its number for one of its clusters.
+    pub fn lend(&self, holder: ClusterId, mut own: impl FnMut(Arc<str>) -> ClusterId) -> Logs {
+        let mut lent = Logs::default();
+        for (topic, placement) in self.topics_of(holder) {
+            let Some(logs) = self.logs.of(topic) else { continue };
+            let ids: Vec<_> = placement.clusters_of(holder).map(|id| (id, own(self.name(id)))).collect();
+            let seen = |id: ClusterId| ids.iter().find(|of| of.0 == id).map_or(id.foreign(), |of| of.1);
+            let log = |log: &Log| log.mapped(|span| Span { cluster: seen(span.cluster), ..*span });
+            lent.set(topic.clone(), logs.iter().map(log).collect());
+        }
+        lent
+    }
+
+    /// Takes the logs of a topic from the chain that it is on. `names`: the clusters of that chain, with its numbers for them.
+    pub fn take_logs(&mut self, topic: &Arc<str>, logs: &[Log], names: &[(ClusterId, Arc<str>)]) {
+        let ids: Vec<_> = names.iter().map(|(own, name)| (*own, self.id(name))).collect();
+        let stored = |id: ClusterId| match ids.iter().find(|of| of.0 == id) {
+            _ if id.is_foreign() => id.in_placements(),
+            found => found.map_or(ClusterId::RETIRED, |of| of.1),
+        };
+        let log = |log: &Log| log.mapped(|span| Span { cluster: stored(span.cluster), ..*span });
+        self.logs.set(topic.clone(), logs.iter().map(log).collect());
+        if let Some(on) = self.topics.get(topic).map(|placement| placement.on) {
+            self.add_standbys(topic, on, names.iter().map(|(_, name)| name));
+        }
+    }
+
+    /// Notes the clusters that the chain of a holder has now.
+    pub(super) fn set_chain(&mut self, topic: &str, holder: ClusterId, names: &[Arc<str>]) {
+        let ids: Vec<ClusterId> = names.iter().map(|name| self.id(name)).collect();
+        if let Some(placement) = self.topics.get_mut(topic) {
+            placement.standbys.extend(ids.into_iter().map(|id| (id, holder)));
+            placement.standbys.remove(&holder);
+        }
+    }
+
+    /// Adds those of a chain's clusters that have a span. A chain remembers removed clusters too, so those of other holders stay theirs.
+    pub(super) fn add_standbys<'a>(
+        &mut self,
+        topic: &str,
+        holder: ClusterId,
+        names: impl Iterator<Item = &'a Arc<str>>,
+    ) {
+        let ids: Vec<ClusterId> = names.map(|name| self.id(name)).collect();
+        let has_span = |id: &ClusterId| {
+            self.logs.of(topic).unwrap_or_default().iter().any(|log| log.end_on(*id).is_some())
+        };
+        let Some(Placement { standbys, holders, .. }) = self.topics.get_mut(topic) else { return };
+        for id in ids.into_iter().filter(|id| !holders.contains_key(id)).filter(has_span) {
+            standbys.entry(id).or_insert(holder);
+        }
+    }
+}
