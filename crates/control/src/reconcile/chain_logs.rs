@@ -314,6 +314,7 @@ impl ChainLogs {
         }
         (self.clusters, self.logs, self.topics) = (Some(next.clusters), next.logs, next.topics);
         self.has_switched = true;
+        self.borrowed.expire();
         self.late.check_soon(now);
         self.compared.clear();
         self.policies_compared = None;

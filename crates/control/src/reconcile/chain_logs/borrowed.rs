@@ -1,7 +1,7 @@
 //! The logs of migrated topics among those of a chain. The placements own and store them, and the chain's switches change them.
 
 use super::ChainLogs;
-use pointsman_core::log::{ClusterId, Logs, migration::Placements};
+use pointsman_core::log::{ClusterId, Log, Logs, migration::Placements};
 use std::sync::Arc;
 
 /// What a chain has borrowed.
@@ -14,6 +14,13 @@ pub(super) struct Borrowed {
     logs: Logs,
     /// The active cluster then.
     home: Option<ClusterId>,
+}
+
+impl Borrowed {
+    /// A switch has replaced the logs with what it made of earlier ones, so they have to be borrowed again.
+    pub(super) fn expire(&mut self) {
+        self.home = None;
+    }
 }
 
 impl ChainLogs {
@@ -33,6 +40,12 @@ impl ChainLogs {
             if !self.is_migrated(topic) {
                 // It is retired. What the chain still has of that name is another topic.
                 Arc::make_mut(&mut self.topics).retain(|other| *other != **topic);
+            }
+        }
+        // A switch can bring back the log of a topic that was retired meanwhile.
+        for (topic, logs) in self.logs.clone().iter().take_while(|_| !placements.is_unused()) {
+            if logs.iter().flat_map(Log::spans).any(|span| span.cluster.is_foreign()) {
+                self.logs.remove(topic);
             }
         }
         for (topic, logs) in logs.iter() {
@@ -98,5 +111,42 @@ impl ChainLogs {
             own.remove(topic);
         }
         (own, has_migrated)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::{super::SwitchedLogs, *};
+    use pointsman_core::{Now, log::migration::Extent};
+
+    #[test]
+    fn a_switch_of_a_former_chain_does_not_bring_back_a_retired_log() {
+        let extent = |name: &str, end| Extent {
+            cluster: name.into(),
+            chain: vec![name.into()],
+            partitions: std::iter::once(0..end).collect(),
+            ..Extent::default()
+        };
+        let mut placements = Placements::default();
+        placements.migrate(&"t".into(), &extent("a", 5), &extent("b", 0)).expect("it can move");
+        let mut chain = ChainLogs::new(None, Some(&"a".into()), &["a".into()], Now::ZERO);
+        chain.borrow(&Arc::new(placements.clone()), Some(ClusterId(0)));
+        assert!(chain.logs.has_left("t"));
+        let (clusters, logs) = (chain.clusters.clone().expect("it is active"), chain.logs.clone());
+        chain.prepare(SwitchedLogs {
+            generation: 9,
+            clusters,
+            logs,
+            topics: Arc::default(),
+            returned: Vec::new(),
+        });
+        placements.retire(&"t".into());
+        let retired = Arc::new(placements);
+        chain.borrow(&retired, None);
+
+        assert!(chain.adopt(9, Now::ZERO));
+        chain.borrow(&retired, None);
+
+        assert!(chain.logs.is_empty(), "{:?}", chain.logs);
     }
 }
