@@ -117,7 +117,14 @@ impl ChainCommits<'_> {
         let (cluster, newest) = entries.iter().max_by_key(|(_, entry)| entry.moves())?;
         let number = match self.log {
             Some(log) => {
-                log.last_commit(entries).unwrap_or_else(|| log.read_at_least(*cluster, newest.offset))
+                log.last_commit(entries).unwrap_or_else(|| {
+                    // A commit without a stamp says nothing of other clusters, whose spans may have come to stand before its own.
+                    let unread =
+                        log.spans().iter().find(|span| span.cluster != *cluster || newest.offset <= span.end);
+                    unread.map_or(0, |span| {
+                        if span.cluster == *cluster { span.number(newest.offset) } else { span.first }
+                    })
+                })
             }
             None => newest.offset,
         };
