@@ -145,7 +145,13 @@ impl Placements {
             copied: None,
         };
         let mut placement = self.topics.get(topic).cloned().unwrap_or(first);
-        if placement.is_replaced(source, from.id) || placement.is_replaced(target, to.id) {
+        // Just after a switch the id is still that on the cluster before. A chain with one log compares those of all its clusters itself.
+        let is_replaced = |holder, found: &Extent| {
+            let is_known =
+                found.chain.first().is_none_or(|active| *active == self.id_read_on(&placement, holder));
+            is_known && placement.is_replaced(holder, found.id)
+        };
+        if is_replaced(source, from) || is_replaced(target, to) {
             return Err(
                 "it was deleted and created again on a cluster: run `pointsman migrate retire` first".into(),
             );

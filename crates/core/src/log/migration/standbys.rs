@@ -74,6 +74,22 @@ mod tests {
     }
 
     #[test]
+    fn a_topic_does_not_count_as_created_again_just_after_a_switch() {
+        let can_move = |active: &str| {
+            let extent = |holder: &str, active: &str, id| Extent {
+                cluster: holder.into(),
+                chain: vec![active.into()],
+                id,
+                epoch: 0,
+                partitions: std::iter::once(0..10).collect(),
+            };
+            let to = extent("new", active, Uuid::from_u128(7));
+            there_and_back().migrate(&"orders".into(), &extent("old", "old", Uuid::max()), &to).is_ok()
+        };
+        assert_eq!(["new-standby", "new"].map(can_move), [true, false]);
+    }
+
+    #[test]
     fn the_id_of_a_topic_follows_the_active_cluster_and_leaves_no_trace_after_a_failback() {
         let (mut placements, id) = (there_and_back(), Uuid::from_u128(7));
         placements.read_id("orders", "new", &Arc::from("new-standby"), id);
