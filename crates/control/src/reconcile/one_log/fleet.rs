@@ -1,4 +1,4 @@
-//! One log in a fleet (docs/decisions/0031-one-log-in-a-fleet.md). Only the leader changes the logs, and they take effect when etcd has them.
+//! One log in a fleet (docs/decisions/0021-fleet.md). Only the leader changes the logs, and they take effect when etcd has them.
 //!
 //! ```text
 //!  planned:  settle ─▶ fence ─▶ activate ─▶ make logs ─▶ store them ─▶ all publish the new cluster
