@@ -22,12 +22,24 @@ use pointsman_wire::{
 use std::hash::BuildHasher;
 use uuid::Uuid;
 
+/// The record of a client among the open connections. The branches of a mesh write to the same record.
+#[derive(Debug, Clone, Default)]
+pub(super) struct Activity {
+    tracker: Tracker,
+}
+
+impl Activity {
+    pub(super) fn note_principal(&self, name: &str) {
+        self.tracker.principal(name);
+    }
+}
+
 impl Session {
     /// Records the client and the version at the first request of each API. The client id may choose another zone.
     #[inline]
     pub(super) fn track_header(&mut self, header: &RequestHeader<'_>) {
         self.note_client_id(header.client_id.unwrap_or_default());
-        if self.client.tracker.is_new(header.key) && !self.client.is_branch {
+        if self.activity.tracker.is_new(header.key) && !self.client.is_branch {
             self.track_api(header);
         }
     }
@@ -35,9 +47,9 @@ impl Session {
     #[cold]
     fn track_api(&mut self, header: &RequestHeader<'_>) {
         let (address, id) = (self.access.host(), header.client_id.unwrap_or_default());
-        self.client.tracker.api(&self.metrics.open, address, id, (header.key, header.version));
+        self.activity.tracker.api(&self.metrics.open, address, id, (header.key, header.version));
         if let Some(identity) = self.identity() {
-            self.client.tracker.principal(&identity.name);
+            self.activity.note_principal(&identity.name);
         }
     }
 
@@ -46,7 +58,7 @@ impl Session {
         let software =
             request.map(|body| (body.str("ClientSoftwareName"), body.str("ClientSoftwareVersion")));
         if let Some((name, version)) = software {
-            self.client.tracker.software(name, version);
+            self.activity.tracker.software(name, version);
         }
         self.client.quirks = Quirks::of_software(software);
     }
@@ -56,11 +68,11 @@ impl Session {
     pub(super) fn track_consumer(&mut self, request: &Request<'_, Whole>, cx: &Context<'_>) -> Verdict {
         let Some(exchange) = self.pipeline.get(request.id) else { return Ok(()) };
         if is_fetch(exchange.rule.key) {
-            track_topics(&mut self.client.tracker, exchange, TopicUse::CONSUME, cx.topology);
+            track_topics(&mut self.activity.tracker, exchange, TopicUse::CONSUME, cx.topology);
         } else if exchange.scan.member.is_some()
             && let Some(group) = exchange.scan.keys.first()
         {
-            self.client.tracker.group(group);
+            self.activity.tracker.group(group);
         }
         Ok(())
     }
@@ -70,7 +82,7 @@ impl Session {
     pub(super) fn track_producer(&mut self, done: &Exchange) {
         if self.mesh.is_none() {
             let topology = self.views.topology(ChainIndex::HOME, done.side);
-            track_topics(&mut self.client.tracker, done, TopicUse::PRODUCE, topology);
+            track_topics(&mut self.activity.tracker, done, TopicUse::PRODUCE, topology);
         }
     }
 

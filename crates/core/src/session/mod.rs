@@ -45,15 +45,13 @@ use crate::{
     cluster::topology::Topology,
     config::Address,
     groups::members::Members,
-    observe::{
-        clients::Tracker,
-        metrics::{ApiMetrics, CloseReason, VirtualClusterMetrics},
-    },
+    observe::metrics::{ApiMetrics, CloseReason, VirtualClusterMetrics},
     rules::{Side, View, Views},
     snapshot::{Chain, ChainIndex, Term, VirtualCluster},
     support::work::Executor,
 };
 use access::Access;
+use activity::Activity;
 use groups::Member;
 use links::{BOOTSTRAP, Link};
 use mesh::Mesh;
@@ -64,7 +62,7 @@ use pipeline::{
     exchange::{Exchange, ExchangeId, State, Waiting},
 };
 use pointsman_wire::ApiKey;
-use producers::{first::FirstBatches, opening::Arrivals, redirect::Redirects};
+use producers::Writes;
 use quirks::Quirks;
 use reads::Reads;
 use std::{collections::BTreeMap, net::Ipv4Addr, sync::Arc};
@@ -108,6 +106,8 @@ pub struct Session {
     /// `None`: clients of all zones see the same.
     origin: Option<Box<zone::Origin>>,
     metering: Metering,
+    activity: Activity,
+    writes: Writes,
     reads: Reads,
     member: Member,
     drain: Drain,
@@ -131,12 +131,6 @@ struct Client {
     number: u64,
     /// How its library behaves.
     quirks: &'static Quirks,
-    /// `None` until it produces after a switch.
-    redirects: Option<Box<Redirects>>,
-    arrivals: Arrivals,
-    first_batches: FirstBatches,
-    /// Its record among the open connections.
-    tracker: Tracker,
     /// The broker that serves what any broker can serve.
     home: Option<Peer>,
 }
@@ -160,10 +154,6 @@ impl Session {
                 slot,
                 number,
                 quirks: &quirks::SILENT,
-                redirects: None,
-                arrivals: Arrivals::default(),
-                first_batches: FirstBatches::default(),
-                tracker: Tracker::default(),
                 home: None,
             },
             pipeline: Pipeline::default(),
@@ -172,6 +162,8 @@ impl Session {
             access: Access::new(Ipv4Addr::UNSPECIFIED.into()),
             origin: None,
             metering: Metering::new(&metrics.traffic),
+            activity: Activity::default(),
+            writes: Writes::default(),
             reads: Reads::default(),
             member: Member::default(),
             drain: Drain::default(),
@@ -391,7 +383,7 @@ impl Session {
         // Not by its revision: another cluster's topology may have the same.
         self.views = Views::new(virtual_cluster.clone());
         let before = std::mem::replace(&mut self.virtual_cluster, virtual_cluster);
-        self.client.arrivals.adopt(before.home(), self.virtual_cluster.home(), now);
+        self.writes.adopt(before.home(), self.virtual_cluster.home(), now);
         self.enter_drain();
         if switched != Switched::default() {
             self.note_active();

@@ -162,7 +162,7 @@ impl Session {
         if self.access.authentication.presence.is_none() {
             self.access.authentication.presence = Some(self.metrics.clients.enter((&identity).into()));
         }
-        self.client.tracker.principal(&identity.name);
+        self.activity.note_principal(&identity.name);
         self.access.authentication.identity = Some(identity);
     }
 

@@ -306,7 +306,7 @@ impl Session {
             session.client.is_branch = true;
             let name = self.virtual_cluster.routes.as_ref().and_then(|routes| routes.chain_names.get(&chain));
             session.client.chain_apis = name.map(|name| self.metrics.chain_apis.of(name));
-            session.client.tracker = self.client.tracker.clone();
+            session.activity = self.activity.clone();
             session.client.quirks = self.client.quirks;
             session.access = self.access.of_branch();
             *place = Some(Box::new(Branch {

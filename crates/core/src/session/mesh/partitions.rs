@@ -76,7 +76,7 @@ impl Session {
         }
         let is_produce = |exchange: &Exchange| exchange.rule.key == ApiKey::PRODUCE;
         let may_overtake =
-            self.client.first_batches.has_refused(now) && self.exchange_of(id).is_some_and(is_produce);
+            self.writes.first_batches().has_refused(now) && self.exchange_of(id).is_some_and(is_produce);
         match owner {
             Owner::Nobody => self.send_to_chain(id, ChainIndex::HOME, frame, out),
             Owner::Chain(chain) if !may_overtake => self.send_to_chain(id, chain, frame, out),
@@ -125,7 +125,7 @@ impl Session {
         now: Now,
         out: &mut Output,
     ) {
-        let Self { virtual_cluster, pipeline, client, .. } = self;
+        let Self { virtual_cluster, pipeline, writes, .. } = self;
         let Some(exchange) = pipeline.get_mut(id) else { return };
         let (rule, version, side) = (exchange.rule, exchange.version, exchange.side);
         let Ok(message) = rule.key.request(version) else { return };
@@ -140,7 +140,7 @@ impl Session {
         for (number, partition) in scan.partitions.iter().enumerate() {
             let topic = &scan.topics[partition.topic];
             let chosen: &mut Vec<usize> = match virtual_cluster.chain_of_topic(topic) {
-                Some(_) if client.first_batches.refuses(topic, partition, now) => {
+                Some(_) if writes.first_batches().refuses(topic, partition, now) => {
                     refused.entry(error::NOT_LEADER_OR_FOLLOWER).or_default()
                 }
                 Some(chain) => groups.entry(peer_of(chain)).or_default(),

@@ -123,7 +123,7 @@ impl Session {
             return false;
         };
         partition.note_batch(records);
-        self.client.first_batches.refuses(topic, partition, now)
+        self.writes.first_batches().refuses(topic, partition, now)
     }
 
     /// Remembers a topic of a transaction. Only a known one, whose name takes no memory of its own.

@@ -91,11 +91,11 @@ impl Session {
     #[inline]
     pub(crate) fn follow_first_batches(&mut self, request: &Request<'_, impl Form>) -> Result<(), Hold> {
         let (id, from, now) = (request.id, request.form.first(), request.now);
-        if !self.client.first_batches.in_flight.is_empty() && self.awaits_first_batch(id, from) {
+        if !self.writes.first_batches.in_flight.is_empty() && self.awaits_first_batch(id, from) {
             return Err(Hold { asked: Asked::Openings, until: now + limits::LOOKUP_WAIT });
         }
         let Some(exchange) = self.pipeline.get_mut(id) else { return Ok(()) };
-        let (scan, batches) = (&mut *exchange.scan, &mut self.client.first_batches);
+        let (scan, batches) = (&mut *exchange.scan, &mut self.writes.first_batches);
         for partition in scan.partitions.iter_mut().skip(from).filter(|of| of.refused.is_none()) {
             let Some(batch) = partition.producer else { continue };
             let topic = &scan.topics[partition.topic];
@@ -110,12 +110,12 @@ impl Session {
 
     /// Whether a batch from number `from` on follows a first batch in flight.
     fn awaits_first_batch(&mut self, id: ExchangeId, from: usize) -> bool {
-        if self.client.first_batches.newest < self.pipeline.ids().start {
-            self.client.first_batches.in_flight.clear();
+        if self.writes.first_batches.newest < self.pipeline.ids().start {
+            self.writes.first_batches.in_flight.clear();
             return false;
         }
         let Some(scan) = self.exchange_of(id).map(|exchange| &exchange.scan) else { return false };
-        let before = |of: &PartitionRef| self.client.first_batches.request_before(&scan.topics[of.topic], of);
+        let before = |of: &PartitionRef| self.writes.first_batches.request_before(&scan.topics[of.topic], of);
         scan.partitions
             .iter()
             .skip(from)

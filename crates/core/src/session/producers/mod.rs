@@ -1,7 +1,30 @@
 //! Producers over a switch: their first batches, the order of the others, their slots, and their transactions.
 
-pub(super) mod first;
+mod first;
 pub(super) mod opening;
 mod order;
-pub(super) mod redirect;
+mod redirect;
 pub(super) mod transactions;
+
+use crate::{Now, snapshot::Chain};
+use first::FirstBatches;
+
+/// What the producers of a connection have written, beyond a single request.
+#[derive(Debug, Default)]
+pub(crate) struct Writes {
+    /// `None` until the client produces after a switch.
+    redirects: Option<Box<redirect::Redirects>>,
+    arrivals: opening::Arrivals,
+    first_batches: FirstBatches,
+}
+
+impl Writes {
+    pub(super) fn adopt(&mut self, before: &Chain, after: &Chain, now: Now) {
+        self.arrivals.adopt(before, after, now);
+    }
+
+    /// For the session in front of a mesh, which refuses batches before they reach a branch.
+    pub(super) fn first_batches(&mut self) -> &mut FirstBatches {
+        &mut self.first_batches
+    }
+}

@@ -34,7 +34,7 @@ type LastBatch = (Producer, (i64, u32));
 
 /// What a connection knows of the logs that its producers have moved to.
 #[derive(Debug, Default)]
-pub(crate) struct Arrivals {
+pub(super) struct Arrivals {
     /// By producer id, partition and topic.
     last: BTreeMap<(i64, i32, Arc<str>), LastBatch>,
     /// Until then partitions keep the slots that they had before a switch, so no batch of this connection has passed another instance.
@@ -46,7 +46,7 @@ pub(crate) struct Arrivals {
 
 impl Arrivals {
     /// Notes when a new snapshot begins another term.
-    pub(crate) fn adopt(&mut self, before: &Chain, after: &Chain, now: Now) {
+    pub(super) fn adopt(&mut self, before: &Chain, after: &Chain, now: Now) {
         let ids = |chain: &Chain| chain.last.as_ref().map(|term| term.producer_ids);
         // The first term that a process serves may have begun in another one.
         if before.last.is_some() && ids(before) != ids(after) {
@@ -109,30 +109,30 @@ impl Session {
         if self.follows_opening(id) {
             return Err(now + limits::LOOKUP_WAIT);
         }
-        let running = self.client.arrivals.lookup.take().filter(|lookup| lookup.request == (id, first));
+        let running = self.writes.arrivals.lookup.take().filter(|lookup| lookup.request == (id, first));
         let Some(lookup) = running.or_else(|| self.begin_lookup((id, first), cx, now, out)) else {
             return Ok(BTreeMap::new());
         };
         if now < lookup.until && self.links.keys().any(|peer| self.owes(*peer, &lookup)) {
-            return Err(self.client.arrivals.lookup.insert(lookup).until);
+            return Err(self.writes.arrivals.lookup.insert(lookup).until);
         }
         let opens = self.end_lookup(&lookup, cx, now, out);
         if !opens.is_empty() {
             // The order guard tracks them like resent batches, so that none overtakes them on another connection.
             self.note_part_failed(id, &opens.keys().copied().collect::<Vec<_>>(), now);
-            self.client.arrivals.opening = Some(id);
+            self.writes.arrivals.opening = Some(id);
         }
         Ok(opens)
     }
 
     /// Whether an earlier request with an opening batch is in flight.
     fn follows_opening(&self, id: ExchangeId) -> bool {
-        self.client.arrivals.opening.is_some_and(|opening| opening < id && self.is_in_flight(opening))
+        self.writes.arrivals.opening.is_some_and(|opening| opening < id && self.is_in_flight(opening))
     }
 
     /// Takes a leader's answer.
     pub(crate) fn opening_response(&mut self, question: Question, frame: &Bytes) -> Result<(), DecodeError> {
-        if let Some(lookup) = self.client.arrivals.lookup.as_mut().filter(|of| of.request == question.request)
+        if let Some(lookup) = self.writes.arrivals.lookup.as_mut().filter(|of| of.request == question.request)
         {
             lookup.read(question.api, frame)?;
         }
@@ -176,18 +176,18 @@ impl Session {
             let has_moved = moves.is_some() || (!ids.is_first_term() && ids.is_of_another_term(batch.id));
             let index = partition.index;
             if !has_moved
-                || self.client.arrivals.follows(batch, (topic.clone(), index), moves.unwrap_or(0), cx)
+                || self.writes.arrivals.follows(batch, (topic.clone(), index), moves.unwrap_or(0), cx)
             {
                 continue;
             }
-            self.client.first_batches.note_sent(&scan.topics[partition.topic], partition, id);
+            self.writes.first_batches.note_sent(&scan.topics[partition.topic], partition, id);
             if batch.sequence == 0 || cx.chain.order_guard.has_earlier(batch, topic, index, now) {
                 continue;
             }
             let leader = self.broker_of_batch(id, Some(topic), index, cx)?;
             let upstream = moves.map_or_else(|| ids.upstream(batch.id), |of| ids.after_moves(batch.id, of));
             let had_records = cx.active.switch_point.ends.get(topic, index).is_some_and(|end| end > 0);
-            let is_sole = now < self.client.arrivals.sole_until;
+            let is_sole = now < self.writes.arrivals.sole_until;
             found.entry((topic.clone(), index)).or_insert(Candidate {
                 number,
                 leader,

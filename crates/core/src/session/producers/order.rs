@@ -104,7 +104,7 @@ impl Session {
         if let Some((producer, name)) = partition.producer.zip(known) {
             self.order_guard().answered(producer, name, partition.index, code, now);
         } else if SENT_AGAIN.contains(&code) {
-            self.client.first_batches.note_refused(topic, partition, now);
+            self.writes.first_batches.note_refused(topic, partition, now);
         }
     }
 

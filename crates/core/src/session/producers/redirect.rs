@@ -23,7 +23,7 @@ use std::{collections::BTreeSet, num::NonZero, sync::Arc};
 
 /// The redirects of a connection in one term.
 #[derive(Debug)]
-pub(crate) struct Redirects {
+pub(super) struct Redirects {
     /// The generation of the term.
     since: u64,
     /// Nothing is redirected before this time.
@@ -51,8 +51,8 @@ impl Session {
             return Ok(());
         }
         let (since, first, now) = (cx.active.since, request.form.first(), request.now);
-        self.client.redirects.take_if(|redirects| redirects.since != since);
-        let redirects = self.client.redirects.get_or_insert_with(|| {
+        self.writes.redirects.take_if(|redirects| redirects.since != since);
+        let redirects = self.writes.redirects.get_or_insert_with(|| {
             Box::new(Redirects { since, from: now + limits::REDIRECT_DELAY, done: BTreeSet::new() })
         });
         let is_in_place = matches!(exchange.scan.leader, Leader::One(peer) if cx.slot(peer.node) == slot);
