@@ -18,7 +18,6 @@ use std::{
     collections::{BTreeMap, BTreeSet},
     sync::Arc,
 };
-use tokio::sync::oneshot;
 use tokio_util::sync::DropGuard;
 
 pub(super) struct Fleet {
@@ -50,7 +49,6 @@ pub(super) struct Fleet {
     pub(super) chains: Vec<ChainNotes>,
     pub(super) relay: Relay,
     pub(super) commands: Commands,
-    pub(super) roll_calls: RollCalls,
     pub(super) traffic: TrafficNotes,
     pub(super) migrations: MigrationNotes,
     /// Requests for the status that wait until a switch is stored or dropped.
@@ -111,23 +109,6 @@ pub(super) struct Commands {
     /// An answer is sent when its generation is stored.
     pub(super) answers: BTreeMap<Arc<str>, (u64, Answer)>,
     pub(super) inbox: Inbox,
-}
-
-/// Which instances answer, for dry runs.
-#[derive(Default)]
-pub(super) struct RollCalls {
-    /// The highest number that this instance has begun or read.
-    pub(super) newest: u64,
-    /// Those that wait for answers.
-    pub(super) open: Vec<RollCall>,
-    /// The instances that have left lately, and until when they are named.
-    pub(super) left: BTreeMap<Arc<str>, Now>,
-}
-
-pub(super) struct RollCall {
-    pub(super) number: u64,
-    pub(super) until: Now,
-    pub(super) reply: oneshot::Sender<Vec<Arc<str>>>,
 }
 
 /// Limits, circuit breakers and usage. Facts wait here for the end of a round, because at the start the rules are not in force yet.

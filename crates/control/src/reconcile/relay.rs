@@ -2,6 +2,9 @@
 //!
 //! A command and its answer travel in reports. A usage query travels as facts: its answers are too large for reports, which every instance
 //! reads in every round.
+//!
+//! A roll call finds an instance that has just stopped: it still has its lease, and is not behind until the next generation. The asking
+//! instance raises a number in its report, and all others repeat the highest one that they read.
 
 use crate::handle::{CommandError, Decision, UsageAnswers};
 use pointsman_core::{
@@ -10,19 +13,32 @@ use pointsman_core::{
     fleet::{Addressee, Answer, Forwarded, Outcome, Relayed, View},
     limits::FLEET_COMMANDS,
 };
-use std::{collections::BTreeMap, mem::discriminant, sync::Arc};
+use std::{collections::BTreeMap, mem::discriminant, sync::Arc, time::Duration};
 use tokio::sync::oneshot::Sender;
 use uuid::Uuid;
 
-/// The open questions of this instance, by id.
+/// How long a roll call waits for answers.
+const ROLL_CALL_WAIT: Duration = Duration::from_secs(1);
+/// How long roll calls name an instance after it has left or lost its lease.
+const REMEMBERED: Duration = Duration::from_secs(30);
+
 #[derive(Default)]
-pub(super) struct Relay(BTreeMap<Arc<str>, (Relayed, Question)>);
+pub(super) struct Relay {
+    /// The questions of this instance, by id.
+    open: BTreeMap<Arc<str>, (Relayed, Question)>,
+    /// The highest roll call that this instance has begun or read.
+    roll_call: u64,
+    /// The instances that have left lately, and until when they are named.
+    left: BTreeMap<Arc<str>, Now>,
+}
 
 pub(super) enum Question {
     /// To the leader.
     Command(Forwarded, Sender<Result<Decision, CommandError>>),
     /// To these instances.
     Usage(BTreeMap<Arc<str>, Parts>, Sender<UsageAnswers>),
+    /// To all instances but the caller.
+    RollCall { number: u64, caller: Arc<str>, silent: Vec<Arc<str>>, reply: Sender<Vec<Arc<str>>> },
 }
 
 /// The answer of one instance, as far as it has come.
@@ -35,19 +51,39 @@ pub(super) struct Parts {
 impl Relay {
     /// Returns the id to send the question with. `None`: it cannot be sent or too many of its kind are open, and it has failed.
     pub(super) fn ask(&mut self, question: Question, can_send: bool, now: Now) -> Option<Arc<str>> {
-        let alike = self.0.values().filter(|(_, open)| discriminant(open) == discriminant(&question));
+        let alike = self.open.values().filter(|(_, open)| discriminant(open) == discriminant(&question));
         if !can_send || alike.count() >= FLEET_COMMANDS {
             question.end(Err(Refusal::NoLeader));
             return None;
         }
         let id: Arc<str> = Uuid::new_v4().to_string().into();
-        self.0.insert(id.clone(), (Relayed::new(now), question));
+        self.open.insert(id.clone(), (Relayed::new(now), question));
         Some(id)
+    }
+
+    /// Begins a roll call. Any number of them take the same room in a report, so none is refused.
+    pub(super) fn call_roll(&mut self, caller: Arc<str>, reply: Sender<Vec<Arc<str>>>, now: Now) {
+        self.roll_call = self.roll_call.saturating_add(1);
+        let question = Question::RollCall { number: self.roll_call, caller, silent: Vec::new(), reply };
+        self.open.insert(Uuid::new_v4().to_string().into(), (Relayed::until(now + ROLL_CALL_WAIT), question));
+    }
+
+    /// The roll call for this instance's report.
+    pub(super) fn roll_call(&self) -> u64 {
+        self.roll_call
+    }
+
+    /// Notes the roll calls in a new view, and who has left since the old one.
+    pub(super) fn note_view(&mut self, old: &View, new: &View, now: Now) {
+        let numbers = new.instances.values().filter_map(|report| report.roll_call);
+        self.roll_call = numbers.fold(self.roll_call, u64::max);
+        self.left.extend(old.instances.keys().map(|name| (name.clone(), now + REMEMBERED)));
+        self.left.retain(|name, _| !new.instances.contains_key(name));
     }
 
     /// The commands for this instance's report.
     pub(super) fn commands(&self) -> impl Iterator<Item = (Arc<str>, Forwarded)> {
-        self.0.iter().filter_map(|(id, (relayed, question))| {
+        self.open.iter().filter_map(|(id, (relayed, question))| {
             let Question::Command(command, _) = question else { return None };
             Some((id.clone(), Forwarded { election: relayed.election()?, ..command.clone() }))
         })
@@ -60,7 +96,7 @@ impl Relay {
         (index, count): (usize, usize),
         text: Box<str>,
     ) {
-        if let Some((_, Question::Usage(answers, _))) = self.0.get_mut(id)
+        if let Some((_, Question::Usage(answers, _))) = self.open.get_mut(id)
             && let Some(parts) = answers.get_mut(instance)
         {
             parts.count = Some(count);
@@ -70,8 +106,9 @@ impl Relay {
 
     /// Addresses new commands to the leader, and ends the questions that are answered or never will be.
     pub(super) fn advance(&mut self, view: &View, leader: Addressee, now: Now) {
-        for (id, (mut relayed, question)) in std::mem::take(&mut self.0) {
-            let end = match &question {
+        self.left.retain(|_, until| now < *until);
+        for (id, (mut relayed, mut question)) in std::mem::take(&mut self.open) {
+            let end = match &mut question {
                 Question::Command(..) => {
                     let answer = view.instances.values().find_map(|report| report.answers.get(&id));
                     answer.cloned().or_else(|| relayed.wait(leader, now).err().map(Err))
@@ -80,17 +117,26 @@ impl Relay {
                     let has_ended = relayed.is_overdue(now) || answers.values().all(Parts::is_complete);
                     has_ended.then_some(Err(Refusal::NoAnswer))
                 }
+                Question::RollCall { number, caller, silent, .. } => {
+                    let behind = view.instances.iter().filter(|(name, report)| {
+                        **name != *caller && report.roll_call.is_some_and(|read| read < *number)
+                    });
+                    *silent = behind.map(|(name, _)| name.clone()).collect();
+                    let has_ended = relayed.is_overdue(now) || silent.is_empty();
+                    silent.extend(self.left.keys().cloned());
+                    has_ended.then_some(Err(Refusal::NoAnswer))
+                }
             };
             match end {
                 Some(of_leader) => question.end(of_leader),
-                None => drop(self.0.insert(id, (relayed, question))),
+                None => drop(self.open.insert(id, (relayed, question))),
             }
         }
     }
 }
 
 impl Question {
-    /// Replies with what has come. A usage query needs nothing of the leader.
+    /// Replies with what has come. Only a command needs the leader's answer.
     fn end(self, of_leader: Answer) {
         match self {
             Self::Command(command, reply) => {
@@ -109,6 +155,7 @@ impl Question {
                 let text = |parts: Parts| parts.is_complete().then(|| parts.texts.into_values().collect());
                 drop(reply.send(answers.into_iter().map(|(name, parts)| (name, text(parts))).collect()));
             }
+            Self::RollCall { silent, reply, .. } => drop(reply.send(silent)),
         }
     }
 }

@@ -34,7 +34,12 @@ pub struct Inbox(VecDeque<Arc<str>>);
 impl Relayed {
     /// A command that is given now.
     pub fn new(now: Now) -> Self {
-        Self { election: None, until: now + FLEET_COMMAND_WAIT }
+        Self::until(now + FLEET_COMMAND_WAIT)
+    }
+
+    /// A question with a deadline of its own.
+    pub fn until(until: Now) -> Self {
+        Self { election: None, until }
     }
 
     /// The election that it is addressed to; `None`: there was no leader yet, and it is in no report.

@@ -10,6 +10,7 @@ use pointsman_core::{
     failover::{Command, Refusal},
     fleet::{Answer, Forwarded, Outcome},
 };
+use std::sync::Arc;
 use tokio::sync::oneshot;
 
 impl Reconciler {
@@ -27,6 +28,12 @@ impl Reconciler {
         let Some(fleet) = &mut self.fleet else { return };
         let question = Question::Command(Forwarded { election: 0, chain, command, reason, caller }, reply);
         fleet.relay.ask(question, !fleet.is_cut_off(), self.around.clock.now());
+    }
+
+    /// Replies with the instances that do not answer. Without a fleet there are none.
+    pub(in super::super) fn begin_roll_call(&mut self, reply: oneshot::Sender<Vec<Arc<str>>>) {
+        let Some(fleet) = &mut self.fleet else { return drop(reply.send(Vec::new())) };
+        fleet.relay.call_roll(fleet.member.name().clone(), reply, self.around.clock.now());
     }
 
     pub(super) fn advance_relay(&mut self) {

@@ -9,7 +9,6 @@ mod follow;
 mod lead;
 mod peers;
 mod placements;
-mod roll_call;
 mod traffic;
 mod witness;
 
@@ -18,7 +17,7 @@ use super::{
     chain_logs::ChainLogs,
     cluster::ClusterMonitor,
     events::Event,
-    membership::{Commands, Figures, Fleet, MigrationNotes, RollCalls, TrafficNotes},
+    membership::{Commands, Figures, Fleet, MigrationNotes, TrafficNotes},
     reconciler::Reconciler,
     relay::Relay,
 };
@@ -74,7 +73,6 @@ impl Reconciler {
             chains: Vec::new(),
             relay: Relay::default(),
             commands: Commands::default(),
-            roll_calls: RollCalls::default(),
             traffic: TrafficNotes::default(),
             migrations,
             deferred: Vec::new(),
@@ -125,7 +123,7 @@ impl Reconciler {
         let is_switching =
             |chain: &Chain| chain.machine.parting().is_some() || chain.machine.fence().is_some();
         fleet.log_peers(&view, self.chains.iter().any(is_switching));
-        fleet.note_roll_calls(&view, now);
+        fleet.relay.note_view(fleet.member.view(), &view, now);
         fleet.member.on_view(view, renewed, Clock::boot_time());
         fleet.figures.problem = None;
         let is_replaced = std::mem::replace(&mut fleet.revision, stored.revision) != fleet.revision;
@@ -209,7 +207,6 @@ impl Reconciler {
         }
         (0..self.chains.len()).for_each(|at| self.update_witnesses(at));
         self.advance_relay();
-        self.end_roll_calls();
         self.learn_topics();
         self.exchange_traffic();
         self.release_facts();
@@ -356,7 +353,7 @@ impl Reconciler {
             serves_without_etcd: fleet.config.on_state_loss == OnStateLoss::Serve,
             passed_barrier: self.migration.agreed(),
             serves_all_migrations: true,
-            roll_call: Some(fleet.roll_calls.newest),
+            roll_call: Some(fleet.relay.roll_call()),
             migrations: fleet.migrations.notice.clone(),
         };
         fleet.link.report(report, fleet.member.is_eligible());
