@@ -3,7 +3,7 @@
 //! and the benchmark made of them.
 //!
 //! Nothing here may know how a proxy works: drill and benchmark judge any proxy by the same rules. The one exception
-//! is the simulator, which runs Pointsman's own pure failover machine and is behind the feature `sim`.
+//! is the feature `sim`, whose models run Pointsman's own rules.
 
 #[cfg(feature = "bench")]
 pub mod bench;
