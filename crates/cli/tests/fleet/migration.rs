@@ -418,3 +418,27 @@ async fn no_chain_is_added_while_an_instance_could_not_read_it() {
 
     assert_eq!(world.cluster_of_topic(0), "primary");
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs etcd"]
+async fn one_log_is_not_turned_on_while_an_instance_could_not_read_the_migrated_topics() {
+    let Some(mut world) = World::new("one_log_is_not_turned_on_for_migrated_topics").await else { return };
+    world.add_mesh(1, FENCE);
+    world.until_prints(0, "migrate orders --to secondary", "done");
+    world.instances[0].process.kill();
+    let key = encoded(&format!("/pointsman/fleet/instances/{}", host(0)));
+    world.etcd[0].call("/v3/kv/deleterange", &json!({ "key": key })).expect("deleted");
+    // It serves only other virtual clusters, so it does not disagree on `positions`.
+    let lease = world.register("older", r#"{ "version": "0.1.0" }"#);
+    let chains =
+        "chain: [primary]\n    routes: [{ topics: 'new-*', chain: [secondary] }]\n    positions: one_log";
+
+    world.spawn(FENCE, |text| text.replace("chain: [primary, secondary]", chains));
+
+    let new = &mut world.instances[1];
+    let exit = block_in_place(|| new.process.wait_exit(LIMIT)).expect("it ends");
+    assert!(exit.code() == Some(1) && new.log().contains("instance older cannot read"), "{}", new.log());
+    world.etcd[0].call("/v3/lease/revoke", &json!({ "ID": lease })).expect("revoked");
+    let next = world.add_with_chains(FENCE, chains);
+    assert_eq!(world.cluster_of_topic(next), "secondary");
+}

@@ -195,6 +195,7 @@ pub async fn start(startup: Startup) -> Result<ControlPlane, StartError> {
         .await;
         let state = state.map_err(StartError::OneLog)?.unwrap_or_default();
         migration::check_start(&startup.config, Some(&state)).map_err(StartError::OneLog)?;
+        fleet::check_conversion(&startup.config, &state, &joined.first.view).map_err(StartError::OneLog)?;
         return Ok(launch(
             startup,
             Arc::new(Forgotten),

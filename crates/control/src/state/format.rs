@@ -2,6 +2,9 @@
 //!
 //! Format 2 also has further chains, format 3 migrated topics, format 4 stale members, format 5 chains without a route, and format 6
 //! flat logs of migrated topics with one log. A state without these is written in format 1, which every release reads.
+//!
+//! An instance of a fleet ends when it reads a newer format. So whatever leads to format 5 or 6 first checks `Report::serves_all_migrations`
+//! of all instances: a further chain, a migration, and a start that turns one log on.
 
 use super::{ChainState, ClusterState, State, VirtualClusterState};
 use crate::state::chain_id::ChainId;

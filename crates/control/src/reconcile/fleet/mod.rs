@@ -12,6 +12,8 @@ mod placements;
 mod traffic;
 mod witness;
 
+pub(super) use placements::check_conversion;
+
 use super::{
     chain::Chain,
     chain_logs::ChainLogs,

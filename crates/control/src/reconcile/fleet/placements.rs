@@ -4,8 +4,13 @@ use super::super::{
     chain::Chain, cluster::ClusterMonitor, migrated_chains::places, migration::conflict,
     reconciler::Reconciler, virtual_cluster::VirtualCluster,
 };
-use crate::clock::Clock;
-use pointsman_core::{Now, log::migration::Placements};
+use crate::{clock::Clock, state::State};
+use pointsman_core::{
+    Now,
+    config::{Config, Positions},
+    fleet::View,
+    log::migration::Placements,
+};
 use std::collections::BTreeSet;
 
 impl Reconciler {
@@ -37,6 +42,25 @@ impl Reconciler {
         }
         fleet.migrations.conflict = found;
     }
+}
+
+/// Fails if this instance would store placements in format 6 while another one cannot read that. One log converts them without a job.
+///
+/// Agreement on `positions` is not enough: an instance that lacks the virtual cluster reads the whole state too.
+pub(in super::super) fn check_conversion(config: &Config, state: &State, view: &View) -> Result<(), String> {
+    let converted =
+        config.virtual_clusters.iter().filter(|of| of.positions == Positions::OneLog).find(|of| {
+            let stored = state.virtual_clusters.get(&of.name);
+            stored.is_some_and(|stored| !stored.migrated.is_empty() && !stored.migrated.has_one_log)
+        });
+    // An instance without a version is starting, like this one.
+    let older =
+        view.instances.iter().find(|(_, report)| !report.version.is_empty() && !report.serves_all_migrations);
+    let Some((of, (instance, _))) = converted.zip(older) else { return Ok(()) };
+    Err(format!(
+        "virtual cluster {}: instance {instance} cannot read a state with migrated topics and one log: upgrade all instances first",
+        of.name
+    ))
 }
 
 /// Asks all clusters of the chains that topics have left or entered: only the leader's job has seen their ids and offsets. Standbys count too,
