@@ -12,7 +12,7 @@ use pointsman_core::{
     fleet::{Addressee, Answer, DifferingPart, Digests, Inbox, Lease, Member, Permit, Progress},
     observe::status::{FleetStatus, InstanceStatus},
     snapshot::Snapshot,
-    traffic::fleet::{SharedRules, Update},
+    traffic::sharing::{SharedRules, Update},
 };
 use std::{
     collections::{BTreeMap, BTreeSet},

@@ -12,7 +12,7 @@ use pointsman_core::{
     access::{acl::AclsCell, auth::login::RealmCell},
     config::{Address, ChainConfig, VirtualClusterConfig},
     fleet::deal,
-    groups::mesh::MeshState,
+    groups::cross_chain::MeshState,
     log::migration::Placements,
     routes::{ChainIndex, Routes},
     snapshot::{

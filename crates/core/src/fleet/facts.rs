@@ -3,7 +3,7 @@
 //! Tables note their changes here, without waiting for anything. The control plane sends them through etcd in batches, and applies
 //! those of other instances. To share something new, add a [`Fact`]. Instances skip facts that they do not know.
 
-use crate::{limits::FLEET_JOURNAL, traffic::fleet::Update};
+use crate::{limits::FLEET_JOURNAL, traffic::sharing::Update};
 use serde::{Deserialize, Serialize};
 use std::{
     collections::{BTreeMap, VecDeque},

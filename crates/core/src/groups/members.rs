@@ -11,12 +11,12 @@
 
 mod arrivals;
 mod drained;
-mod fleet;
 pub mod inherited;
 mod interruptions;
 mod life;
 mod owners;
 mod revocation;
+mod sharing;
 #[cfg(test)]
 mod tests;
 

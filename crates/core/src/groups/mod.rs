@@ -4,8 +4,8 @@
 //! that was read on one cluster begin on the next one where that took over, and says what was left unread. Nothing here
 //! decides which cluster serves.
 
+pub mod cross_chain;
 pub mod members;
-pub mod mesh;
 mod offsets;
 pub(crate) mod reported;
 pub mod reset;

@@ -5,11 +5,11 @@
 //! are read before their first commit, see `uncommitted.rs`, and `beginnings.rs` with one log.
 
 mod beginnings;
-mod fleet;
 mod former;
 mod positions;
 mod report;
 mod saved;
+mod sharing;
 #[cfg(test)]
 mod tests;
 mod uncommitted;

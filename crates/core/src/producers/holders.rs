@@ -6,23 +6,23 @@
 //! switch must abort first.
 //!
 //! Before a planned switch transactions are *held*: those that are open may end, and no other begins. Both are decided under one lock, so
-//! from then on the number of open ones only falls. A migration does the same for the producers of its topics (`migration.rs`).
+//! from then on the number of open ones only falls. A migration does the same for the producers of its topics (`topic_usage.rs`).
 
-mod mesh;
-mod migration;
+mod chain_choice;
 mod renewal;
+mod topic_usage;
 
-pub use migration::Companions;
-pub(crate) use migration::Wait;
 pub use renewal::Renewed;
+pub use topic_usage::Companions;
+pub(crate) use topic_usage::Wait;
 
 use crate::{Now, limits::TRANSACTIONAL_IDS, producers::producer_ids::ProducerIds};
-use migration::Usage;
 use std::{
     collections::{BTreeSet, HashMap, VecDeque},
     sync::{Arc, Mutex, MutexGuard, PoisonError, atomic::AtomicBool},
     time::Duration,
 };
+use topic_usage::Usage;
 
 /// Bytes of an entry without its transactional id, which is stored in two tables.
 const ENTRY: usize = 200;

@@ -9,9 +9,9 @@
 //! The guard also tracks every batch for a while after a switch. Leaders may be moving then, and a batch for the new leader could overtake
 //! an earlier one that the former leader refuses.
 
-mod fleet;
+mod kept_slots;
 
-pub(crate) use fleet::MigratedSlots;
+pub(crate) use kept_slots::MigratedSlots;
 
 use crate::{
     Now,
@@ -74,7 +74,7 @@ pub struct OrderGuard {
     sessions: AtomicU64,
     table: Mutex<Table>,
     /// Only in a fleet.
-    fleet: OnceLock<Mutex<fleet::KeptSlots>>,
+    fleet: OnceLock<Mutex<kept_slots::KeptSlots>>,
 }
 
 #[derive(Debug)]

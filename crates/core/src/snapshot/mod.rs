@@ -28,7 +28,7 @@ use crate::{
     },
     config::{Address, Positions, ProduceConfig, Replication},
     failover::{Readers, SwitchPoint},
-    groups::{Groups, members::Members, mesh::MeshState},
+    groups::{Groups, cross_chain::MeshState, members::Members},
     producers::{commits::Commits, openings::Openings, order_guard::OrderGuard, producer_ids::ProducerIds},
     routes::Routes,
     snapshot::{passthrough::View, topic_ids::TopicIds, topic_lists::TopicLists},

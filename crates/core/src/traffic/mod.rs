@@ -9,9 +9,9 @@ pub mod breaker;
 pub(crate) mod bucket;
 mod budgets;
 pub(crate) mod client_quotas;
-pub mod fleet;
 pub(crate) mod produced;
 pub mod quotas;
+pub mod sharing;
 pub mod usage;
 
 use crate::{

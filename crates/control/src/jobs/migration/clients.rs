@@ -1,6 +1,6 @@
 //! What only the instance that serves a client knows, and forbids a cut. In a fleet each instance checks its own clients.
 
-use super::{job::Topics, one_log};
+use super::{chain_checks, job::Topics};
 use pointsman_core::{Now, snapshot::Chain};
 
 /// Why topics cannot leave their chain now, although produces are held.
@@ -9,7 +9,7 @@ pub(crate) fn objection(source: &Chain, topics: &Topics, now: Now) -> Option<Str
         let retry =
             source.order_guard.awaits(topic, now).then_some("a producer has yet to resend a failed batch");
         retry
-            .or_else(|| one_log::awaited_rejoin(source, topic, now))
+            .or_else(|| chain_checks::awaited_rejoin(source, topic, now))
             .map(|why| format!("topic {topic}: {why}"))
     })
 }

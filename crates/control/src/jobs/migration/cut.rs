@@ -8,14 +8,14 @@
 //! new. Compacted topics are copied after the preflight, and their rest after the ends are read.
 
 use super::{
-    Run,
+    Run, chain_checks,
     clients::objection,
     copy::{Copier, Side},
-    direct, fleet,
+    direct,
     job::{Stop, Topics, refuse},
-    one_log, placements, preflight,
+    placements, preflight,
     requests::Requests,
-    span_limit, standbys,
+    single_instance, span_limit, standbys,
     transactions::{self, Held},
 };
 use crate::handle::MigrationStep;
@@ -99,8 +99,8 @@ async fn attempt(
         preflight::check_names(topics, &new)?;
         Box::pin(span_limit::check(run, &of)).await?;
         standbys::check_apart(of.chain(from), of.chain(to))?;
-        one_log::check_steady(of.chain(from), topics)?;
-        one_log::check_steady(of.chain(to), topics)?;
+        chain_checks::check_steady(of.chain(from), topics)?;
+        chain_checks::check_steady(of.chain(to), topics)?;
         let copier = Copier::new(&source, &target, &run.all.dialer);
         let mut cut =
             Box::new(Cut { run, of, topics, from, to, source, target, targets: Vec::new(), copier });
@@ -196,17 +196,23 @@ impl Cut<'_> {
 
     /// Like [`Cut::preflight`], for the standbys of chains with one log.
     async fn check_logs(&mut self, topic: &str, validate_only: bool) -> Result<bool, Stop> {
-        Box::pin(one_log::check_source(self.run, &self.of, self.from, topic)).await?;
+        Box::pin(chain_checks::check_source(self.run, &self.of, self.from, topic)).await?;
         let returns = placements(&self.of).holds(topic, &self.target.name);
         let target = (&*self.of, self.to);
-        Box::pin(one_log::prepare_target(self.run, target, (&mut self.source, returns), topic, validate_only))
-            .await
+        Box::pin(chain_checks::prepare_target(
+            self.run,
+            target,
+            (&mut self.source, returns),
+            topic,
+            validate_only,
+        ))
+        .await
     }
 
     async fn check(&mut self, topic: &Arc<str>, validate_only: bool) -> Result<(), Stop> {
         let (from, settings) = preflight::source(&mut self.source, topic).await?;
         if self.run.is_in_fleet() {
-            Box::pin(fleet::check_topic(&mut self.source, topic, &from, &settings)).await?;
+            Box::pin(single_instance::check_topic(&mut self.source, topic, &from, &settings)).await?;
         }
         let (name, mut trial) = (self.target.name.clone(), Placements::clone(&placements(&self.of)));
         let copies = preflight::needs_copy(&settings, trial.copied(topic).is_some(), self.run.order.copy)?;
@@ -214,7 +220,7 @@ impl Cut<'_> {
             standbys::check_copy([self.from, self.to].map(|chain| self.of.chain(chain)))?;
             if [self.from, self.to]
                 .into_iter()
-                .any(|chain| one_log::has_switched(self.of.chain(chain), topic))
+                .any(|chain| chain_checks::has_switched(self.of.chain(chain), topic))
             {
                 return refuse(refusals::COPY_WITH_STANDBY.after("its chain has switched"));
             }
@@ -342,11 +348,11 @@ impl Cut<'_> {
             }
         };
         if self.run.is_in_fleet() {
-            Box::pin(fleet::check_held(&mut self.source, held, self.topics, &ends)).await?;
+            Box::pin(single_instance::check_held(&mut self.source, held, self.topics, &ends)).await?;
         }
         Box::pin(self.copy_rest(&ends)).await?;
         for ((topic, from), to) in self.topics.iter().zip(&ends).zip(&self.targets) {
-            one_log::take_logs(&mut placements, self.of.chain(self.from), topic);
+            chain_checks::take_logs(&mut placements, self.of.chain(self.from), topic);
             self.copier
                 .migrate(&mut placements, topic, from, to)
                 .map_err(|why| Stop::Refused(why).of(topic))?;
@@ -388,7 +394,7 @@ impl Cut<'_> {
         let check = |chain: ChainIndex| -> Result<(), Stop> {
             let (before, now) = (self.of.chain(chain), now.chains.get(chain.0));
             standbys::check_no_switch(before, now)?;
-            now.map_or(Ok(()), |now| one_log::check_unchanged(before, now, self.topics))
+            now.map_or(Ok(()), |now| chain_checks::check_unchanged(before, now, self.topics))
         };
         check(self.from).and_then(|()| check(self.to))
     }

@@ -2,19 +2,19 @@
 //!
 //! A command is a job that runs in a task of its own, one at a time. Jobs are not stored: only their results are.
 
+mod chain_checks;
 mod clients;
 mod copy;
 mod cut;
 mod direct;
 mod emptied;
 mod evacuate;
-mod fleet;
 mod job;
-mod one_log;
 mod preflight;
 mod relay;
 mod requests;
 mod retire;
+mod single_instance;
 mod span_limit;
 mod standbys;
 mod status;

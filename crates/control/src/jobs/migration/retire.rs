@@ -1,10 +1,10 @@
 //! The end of a migration: the former clusters of a topic are let go when nothing there is needed any more.
 
 use super::{
-    Run,
+    Run, chain_checks,
     copy::checkpoint,
     job::{Stop, refuse},
-    one_log, placements,
+    placements,
     requests::Requests,
     standbys,
 };
@@ -72,7 +72,7 @@ impl Retiring<'_> {
             let with_log =
                 of.migrated().filter(|_| self.placements.has_one_log && self.placement.copied.is_none());
             let known = match with_log.and_then(|all| all.chain_of(cluster)) {
-                Some(chain) => Box::pin(one_log::check_empty(self.run, of, chain, self.topic)).await?,
+                Some(chain) => Box::pin(chain_checks::check_empty(self.run, of, chain, self.topic)).await?,
                 None => self.check_active(of, cluster, &mut requests).await?,
             };
             let known =

@@ -9,7 +9,7 @@ mod follow;
 mod lead;
 mod peers;
 mod placements;
-mod traffic;
+mod usage;
 mod witness;
 
 pub(super) use placements::check_conversion;

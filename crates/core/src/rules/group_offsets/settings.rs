@@ -1,6 +1,6 @@
 //! A change of the settings of a topic that has left the chain. It goes to all clusters, because any of them may have records of the topic.
 //!
-//! The mesh sends one such request for each topic: see `rules/mesh/migrated_settings.rs`.
+//! The mesh sends one such request for each topic: see `rules/mesh/former_settings.rs`.
 
 use super::{Call, Next, Target, Then};
 use crate::{limits::STANDBY_TIMEOUT, rules::Context, snapshot::OneLog, support::error};

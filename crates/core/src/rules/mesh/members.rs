@@ -13,11 +13,11 @@ use super::{Answers, Asked, Call, Next, Then, by_topic_id, is_retriable, partiti
 use crate::{
     access::acl::Operation,
     groups::{
-        members::Place,
-        mesh::{
+        cross_chain::{
             member::{Member, Partitions},
             subscription::{SearchError, Source},
         },
+        members::Place,
     },
     limits,
     rules::Side,

@@ -5,12 +5,12 @@
 
 mod acls;
 mod coordinators;
+mod former_chains;
+mod former_settings;
 mod groups;
 mod lists;
 mod members;
 mod metadata;
-mod migrated;
-mod migrated_settings;
 mod offsets;
 mod parts;
 mod recovery;
@@ -29,7 +29,7 @@ use crate::{
     Now,
     access::acl::{Operation, Resource, Rights},
     cluster::topology::{Slots, Topology},
-    groups::mesh::{
+    groups::cross_chain::{
         MeshState,
         member::{Member, Partitions},
     },

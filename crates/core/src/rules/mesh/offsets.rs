@@ -16,7 +16,7 @@ use super::{
     repeated::GroupEntries,
 };
 use crate::{
-    groups::mesh::member::{self, Committer},
+    groups::cross_chain::member::{self, Committer},
     observe::signal::Signal,
     rules::{
         Side,

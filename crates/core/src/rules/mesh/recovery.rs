@@ -4,13 +4,13 @@
 //! both, and keeps its partitions. A commit that comes first rebuilds what it needs, and stores nothing.
 
 use super::{
-    Answers, Asked, Call, Hints, Next, Target, Then, is_retriable, migrated, partitions_by_id,
+    Answers, Asked, Call, Hints, Next, Target, Then, former_chains, is_retriable, partitions_by_id,
     table::{Begin, answered},
 };
 use crate::{
     groups::{
+        cross_chain::member::{Member, Partitions},
         members::{Place, Standing},
-        mesh::member::{Member, Partitions},
     },
     log::ClusterId,
     rules::{Side, commits},
@@ -42,7 +42,9 @@ struct Recovery {
 
 /// Serves a request by its rule. An unknown member is recovered first.
 pub(crate) fn serve(begin: Begin, asked: &Asked, request: Struct) -> Next {
-    let Some(epoch) = unknown_epoch(asked, &request) else { return migrated::serve(begin, asked, request) };
+    let Some(epoch) = unknown_epoch(asked, &request) else {
+        return former_chains::serve(begin, asked, request);
+    };
     let mut recovery = Recovery { asked: asked.clone(), request, epoch, groups: BTreeMap::new() };
     let chains = recovery.chains();
     let calls = chains.iter().map(|chain| recovery.describe(*chain)).collect();
@@ -236,6 +238,11 @@ impl Recovery {
             member.resume(self.epoch, self.asked.now);
             self.asked.recovered = Some(Arc::new(member));
         }
-        answered(|asked, request| migrated::serve(begin, asked, request), &self.asked, self.request, retry)
+        answered(
+            |asked, request| former_chains::serve(begin, asked, request),
+            &self.asked,
+            self.request,
+            retry,
+        )
     }
 }

@@ -6,7 +6,7 @@
 use super::{Answers, Asked, Next, Then};
 use crate::{
     access::acl::Operation,
-    groups::mesh::idle_offsets::{Offsets, Partition},
+    groups::cross_chain::idle_offsets::{Offsets, Partition},
     rules::commits::{self, ONE_GROUP},
     snapshot::ChainIndex,
 };

@@ -3,7 +3,8 @@
 
 use super::{Answers, Asked, Call, Next, Then, by_topic_id, join, partitions_by_id};
 use crate::{
-    access::acl::Rights, groups::mesh::member::Partitions, limits, snapshot::ChainIndex, support::error,
+    access::acl::Rights, groups::cross_chain::member::Partitions, limits, snapshot::ChainIndex,
+    support::error,
 };
 use pointsman_wire::{
     ApiKey,

@@ -3,7 +3,7 @@
 //!
 //! AddOffsetsToTxn names no topic. If it begins a transaction, it is answered here, and sent when TxnOffsetCommit has named the chain.
 
-mod migrated;
+mod cut;
 mod unknown;
 
 use super::{
@@ -37,7 +37,7 @@ pub(super) fn begin(asked: &Asked, request: Struct) -> Next {
     let (producer, holders) = (producer(&request), &asked.virtual_cluster.home().commits.holders);
     // With any request that a coordinator accepts, such a producer would take the transactional id back.
     let is_replaced = producer.id >= 0 && holders.is_replaced(producer);
-    if !is_replaced && let Some(next) = migrated::begin(asked, &request) {
+    if !is_replaced && let Some(next) = cut::begin(asked, &request) {
         return next;
     }
     if !is_replaced && let Some(next) = unknown::begin(asked, producer, &request) {

@@ -13,7 +13,7 @@
 
 mod beginning;
 mod fetch;
-mod migrated;
+mod moves;
 mod partitions;
 mod produce;
 
@@ -61,7 +61,7 @@ pub(crate) struct Mesh {
     /// What they have answered, to be looked at.
     replies: VecDeque<(ChainIndex, Bytes)>,
     share: ShareCell,
-    moves: migrated::Moves,
+    moves: moves::Moves,
     /// The first request of a transaction, if it waits for a migration or a renewal.
     beginning: Option<beginning::Beginning>,
     /// Memory that is used again.

@@ -1,6 +1,6 @@
 //! What migrated topics change in the other rules of a mesh. Their offsets are translated in the branch of their chain, like all others.
 
-use super::{Asked, Next, migrated_settings as settings, table::Begin, uncommitted};
+use super::{Asked, Next, former_settings as settings, table::Begin, uncommitted};
 use crate::{
     log::Position,
     rules::commits::{self, groups},
