@@ -7,6 +7,7 @@ mod docs;
 mod imports;
 mod layers;
 mod layout;
+mod names;
 mod rust;
 
 pub(crate) use rust::is_test_file;
@@ -50,6 +51,7 @@ fn faults(root: &Path, files: &[File]) -> Faults {
         faults.extend(layout::whitespace(file));
         if file.path.ends_with(".rs") {
             faults.extend(rust::check(file));
+            faults.extend(names::check(file));
         }
     }
     faults.extend(circles::check(files));
