@@ -193,6 +193,9 @@ pub const SURVEY_WAIT: Duration = Duration::from_secs(4);
 /// How long a switch waits for the final end offsets of the old cluster: two polls of 20,000 partitions of each broker take about 200 ms.
 /// A partition without one leaves more room in its log.
 pub const ENDS_WAIT: Duration = Duration::from_secs(1);
+
+/// How long a planned switch with one log asks a silent leader for its end offsets before it gives up: three attempts. Clients wait meanwhile.
+pub const FENCED_ENDS_WAIT: Duration = Duration::from_secs(3);
 /// How long after `hold` a cluster that is back stays left out while a partition has no leader to report its end offset. Groups can read
 /// the last records of such a partition again.
 pub const RETURN_WAIT: Duration = Duration::from_secs(10);

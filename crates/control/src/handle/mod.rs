@@ -83,6 +83,8 @@ pub enum StepError {
     Refused(String),
     /// The placements have changed since the job read them, for example at a switch of any chain. It has to read them again.
     Stale,
+    /// Requests from before its barrier are still in flight.
+    Overdue,
 }
 
 /// The other instances of a fleet with their answers to a usage query; `None`: it did not come in time.

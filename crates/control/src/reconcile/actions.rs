@@ -1,16 +1,7 @@
 //! Steps of a chain's failover machine, and the actions that they return.
 
-use super::{
-    catch_up::CatchUp, cluster::ClusterMonitor, events::Event, one_log::copies_caught_up,
-    reconciler::Reconciler,
-};
-use crate::state::Ticket;
-use pointsman_core::{
-    failover::{Action, Input, Machine, Moment},
-    limits::FENCE_WAIT,
-};
-use std::pin::Pin;
-use tokio::time::timeout;
+use super::{cluster::ClusterMonitor, reconciler::Reconciler};
+use pointsman_core::failover::{Action, Input, Machine, Moment};
 
 impl Reconciler {
     /// Steps the machine of a chain for each cluster whose standing has changed.
@@ -47,7 +38,8 @@ impl Reconciler {
         let was_unsettled =
             self.chains[at].machine.settling().is_some_and(|since| !self.has_settled(at, since));
         let chain = &mut self.chains[at];
-        chain.machine.set_settles(chain.settles(self.fleet.is_some()));
+        // Passthrough sees no requests.
+        chain.machine.set_settles(chain.passthrough.is_none());
         chain.note_unready(&self.clusters);
         let was_parting = chain.machine.parting().is_some();
         let members = self.clusters.iter().filter(|c| chain.clusters.contains(&c.config.name));
@@ -63,7 +55,7 @@ impl Reconciler {
         } else if was_unsettled {
             tracing::warn!(
                 virtual_cluster = chain.id.name(),
-                "the switch goes on although produces may be in flight; clients will retry them"
+                "produces are still in flight, and the switch goes on; clients will retry them"
             );
         }
         if self.fleet.is_some() {
@@ -85,9 +77,7 @@ impl Reconciler {
                 if let Some(passthrough) = &mut chain.passthrough {
                     passthrough.planned = chain.machine.planned().is_some();
                 }
-                if self.settle(at, generation) {
-                    return;
-                }
+                self.begin_fence(at, now);
                 self.prepare_drain(at);
                 self.publish(generation);
                 let ticket = self.save();
@@ -130,80 +120,5 @@ impl Reconciler {
                 self.save();
             }
         }
-    }
-
-    /// Starts the second phase of a switch when no connection uses an older snapshot and the state is stored. A planned switch also waits for
-    /// new end offsets, or until the target has all records. The wait is bounded. `generation`: that of the switch.
-    pub(super) fn await_fence(&self, at: usize, generation: u64, ticket: Ticket) {
-        self.poll_planned(at);
-        // A fleet first waits for all its instances.
-        if self.fleet.is_none() {
-            self.await_local_fence(at, generation, ticket);
-        }
-    }
-
-    /// The two clusters of a planned switch during its fence.
-    fn planned(&self, at: usize) -> Vec<&ClusterMonitor> {
-        let names = self.chains[at].machine.planned().into_iter().flatten();
-        names.filter_map(|name| self.clusters.iter().find(|c| c.config.name == *name)).collect()
-    }
-
-    /// Requests their end offsets, which arrive while the fence passes. [`CatchUp`] polls by itself.
-    pub(super) fn poll_planned(&self, at: usize) {
-        if self.chains[at].rules.catch_up.is_zero() {
-            for cluster in self.planned(at) {
-                drop(cluster.poller.asker().poll());
-            }
-        }
-    }
-
-    pub(super) fn await_local_fence(&self, at: usize, generation: u64, ticket: Ticket) {
-        let (fence, events, published) =
-            (self.around.fence.clone(), self.events.clone(), self.snapshots.borrow().generation);
-        let chain = &self.chains[at];
-        let id = chain.id.clone();
-        let planned = self.planned(at);
-        let patience = chain.rules.catch_up;
-        if let [from, to] = planned[..]
-            && !patience.is_zero()
-        {
-            let caught_up: Pin<Box<dyn Future<Output = bool> + Send>> = if chain.is_replicated() {
-                Box::pin(copies_caught_up([from, to], patience, &self.around.dialer, id.clone()))
-            } else {
-                let (catch_up, id) = (CatchUp::new([from, to], patience), id.clone());
-                Box::pin(async move { catch_up.reached(&id).await })
-            };
-            self.around.tasks.spawn(async move {
-                let all = async { tokio::join!(fence.passed(id.virtual_cluster(), published), ticket.stored()) };
-                if timeout(FENCE_WAIT, all).await.is_err() {
-                    tracing::warn!(
-                        virtual_cluster = id.name(),
-                        generation,
-                        "connections or the state store did not follow within {FENCE_WAIT:?}; the switch goes on"
-                    );
-                }
-                let event = if caught_up.await { Event::Fenced } else { Event::Behind };
-                events.send(event(id, generation));
-            });
-            return;
-        }
-        let polls: Vec<_> = planned.into_iter().map(|c| c.poller.asker().polled()).collect();
-        let polls = async move {
-            for poll in polls {
-                poll.await;
-            }
-        };
-        self.around.tasks.spawn(async move {
-            let passed = fence.passed(id.virtual_cluster(), published);
-            let all = async { tokio::join!(passed, ticket.stored(), polls) };
-            if timeout(FENCE_WAIT, all).await.is_err() {
-                tracing::warn!(
-                    virtual_cluster = id.name(),
-                    generation,
-                    "connections, the state store or brokers did not follow within {FENCE_WAIT:?}; the switch goes on"
-                );
-            }
-            events.send(Event::Fenced(id, generation));
-        });
     }
 }

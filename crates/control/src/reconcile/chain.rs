@@ -302,6 +302,9 @@ impl Chain {
             }
             Reason::Command => "an operator's command".into(),
             Reason::Reconfigured => format!("the chain no longer has {from}"),
+            Reason::Behind if self.replication == Replication::None => {
+                format!("{to} stays active: it did not report all end offsets")
+            }
             Reason::Behind => format!("{to} stays active: the other cluster lacked records of it"),
         }
     }

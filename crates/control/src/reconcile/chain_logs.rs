@@ -1,11 +1,11 @@
 //! The logs of a chain with `positions: one_log`: which cluster holds which part of them, and which clusters clients are sent to.
 
 mod borrowed;
-mod fleet;
 mod kept;
 mod late;
 mod mirroring;
 mod readers;
+mod shared;
 mod switched;
 
 pub(crate) use switched::SwitchedLogs;
@@ -17,6 +17,7 @@ use mirroring::Mirroring;
 use pointsman_core::{
     Now,
     cluster::{Cluster, topology::Topology},
+    failover::moves::{Kind, Move, Step},
     groups::members::Members,
     limits::{JOIN_WAIT, STANDBY_TIMEOUT},
     log::{Back, ClusterId, Clusters, Log, Logs, Outage, Passed, SavedLogs, Tails, Topics},
@@ -91,19 +92,15 @@ pub(crate) struct ChainLogs {
     joined_by: Option<Now>,
     /// When to check next whether they have.
     joined_check: Now,
-    /// Until the produces in flight are answered, no other begins: generation of the snapshot that says so.
-    pub(super) settling: Option<u64>,
-    /// Whether all produces were answered before the fence, so that the ends of the old logs can be known exactly; `None`: the switch did not wait.
-    pub(super) settled: Option<bool>,
-    /// Since when the old cluster has had no produce in flight.
-    pub(super) quiet_since: Option<Now>,
-    /// Generation of the switch whose logs are being made or stored.
-    pub(super) pending: Option<u64>,
+    /// The move that is changing these logs.
+    pub(super) moving: Option<Move>,
+    /// The reads of the old cluster's ends when the last fence began.
+    pub(super) fenced_reads: i64,
     /// Until when the leader of a fleet waits for these logs, to store them together with the activation.
     pub(super) awaited_until: Now,
     next: Option<SwitchedLogs>,
     /// Only in a fleet.
-    shared: Option<fleet::Shared>,
+    shared: Option<shared::Shared>,
 }
 
 impl ChainLogs {
@@ -148,10 +145,8 @@ impl ChainLogs {
             returned_at: BTreeMap::new(),
             awaited_at: Some(i64::MAX),
             retry_at: Now::ZERO,
-            settling: None,
-            settled: None,
-            quiet_since: None,
-            pending: None,
+            moving: None,
+            fenced_reads: 0,
             awaited_until: Now::ZERO,
             next: None,
             shared: None,
@@ -261,19 +256,33 @@ impl ChainLogs {
 
     /// Whether a switch is in progress.
     pub(super) fn is_switching(&self) -> bool {
-        self.pending.is_some() || self.settling.is_some() || self.fence().is_some()
+        self.moving.is_some_and(|of| of.kind() == Kind::InPlace || of.step() > Step::Fence)
     }
 
-    /// Whether the logs of a switch are being made. A state with them follows.
-    pub(super) fn is_making(&self) -> bool {
-        self.pending.is_some() && self.next.is_none()
+    /// The generation of the move whose logs are being made. A state with them follows.
+    pub(super) fn measuring(&self) -> Option<u64> {
+        self.moving?.at(Step::Measure)
+    }
+
+    pub(super) fn in_place(&self) -> Option<Move> {
+        self.moving.filter(|of| of.kind() == Kind::InPlace)
+    }
+
+    /// The generation since which a switch in place holds produces.
+    pub(super) fn settling(&self) -> Option<u64> {
+        self.in_place().filter(|_| self.fence().is_none()).map(|of| of.generation())
+    }
+
+    /// The generation of the fence of a switch in place. Only a fleet has one.
+    pub(crate) fn fence(&self) -> Option<u64> {
+        self.in_place()
+            .filter(|of| self.shared.is_some() && of.step() >= Step::Fence)
+            .map(|of| of.generation())
     }
 
     /// A new switch begins: nothing comes of the one before it.
     pub(super) fn interrupt(&mut self) {
-        (self.settling, self.settled, self.pending, self.next) = (None, None, None, None);
-        self.quiet_since = None;
-        self.set_fence(None);
+        (self.moving, self.next) = (None, None);
     }
 
     /// Takes note of the term in which a cluster serves. Readers use its connections also when producers have left it.
@@ -281,14 +290,6 @@ impl ChainLogs {
         if let Some(id) = self.id(&term.cluster.name) {
             self.terms.insert(id, term);
         }
-    }
-
-    /// While produces in flight are answered: the term that answers them.
-    pub(crate) fn settling_term(&self, members: &[Arc<Cluster>]) -> Option<Term> {
-        self.settling?;
-        let home = self.clusters.as_ref()?.home;
-        let cluster = members.iter().find(|c| self.id(&c.name) == Some(home))?;
-        self.terms.get(&home).map(|term| Term { cluster: cluster.clone(), ..term.clone() })
     }
 
     /// Keeps logs that are to be stored before they take effect.

@@ -38,8 +38,6 @@ pub(crate) enum Event {
     Behind(ChainId, u64),
     /// How far consumers have read on the cluster that the switch of this generation has left.
     DrainChecked(ChainId, u64, Progress),
-    /// The produces in flight were answered that the snapshot of this generation let end, or the wait for them is over.
-    Settled(ChainId, u64, bool),
     /// The logs that come of a switch.
     LogsMade(ChainId, Box<SwitchedLogs>),
     /// The logs of the switch of this generation are stored.

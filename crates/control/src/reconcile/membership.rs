@@ -87,8 +87,6 @@ impl MigrationNotes {
 pub(super) struct ChainNotes {
     /// The last fence that the whole fleet has passed while this instance led.
     pub(super) passed: u64,
-    /// When a switch in place of the logs stops waiting for produces.
-    pub(super) settles_by: Now,
     /// The progress of this instance's consumers in the drain of a switch.
     pub(super) drain: Option<(u64, Progress)>,
     /// The switch at which this instance has last passed on its commits in doubt.

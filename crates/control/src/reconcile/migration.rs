@@ -1,8 +1,5 @@
 //! Migrated topics in the reconcile loop: the configurations that can serve them, and their upkeep between jobs.
 
-mod barrier;
-mod steps;
-
 use super::{
     chain_logs::ChainLogs,
     migrated_chains::{self, Before},

@@ -1,6 +1,7 @@
 //! What the reconcile loop knows of the migration in progress.
 
 use crate::handle::StepError;
+use pointsman_core::failover::moves::Move;
 use std::{collections::BTreeSet, sync::Arc};
 use tokio::sync::oneshot;
 
@@ -23,16 +24,10 @@ pub(crate) struct Progress {
 /// A step that waits for all instances.
 pub(super) struct PendingStep {
     pub(super) virtual_cluster: Arc<str>,
-    pub(super) generation: u64,
-    pub(super) awaits: Awaits,
+    pub(super) moving: Move,
+    /// The chains whose clusters need a copy of what is stored.
+    pub(super) chains: BTreeSet<usize>,
     pub(super) reply: Reply,
-}
-
-pub(super) enum Awaits {
-    /// Each instance has passed the barrier of the generation. None is waited out while it is registered.
-    Barrier,
-    /// The generation is confirmed, and the clusters of these chains have a copy of it.
-    Store(BTreeSet<usize>),
 }
 
 impl Progress {

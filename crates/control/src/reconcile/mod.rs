@@ -24,6 +24,7 @@ mod migrated_logs;
 mod migration;
 mod migration_copies;
 mod migration_progress;
+mod moved_positions;
 mod moves;
 mod one_log;
 mod passthrough;
@@ -32,7 +33,6 @@ mod reconciler;
 mod relay;
 mod reroutes;
 mod run;
-mod settling;
 mod shadowed;
 mod slots;
 mod span_limit;
@@ -43,7 +43,6 @@ mod switch_points;
 mod tables;
 #[cfg(test)]
 mod tests;
-mod transactions;
 mod unrouted;
 mod virtual_cluster;
 

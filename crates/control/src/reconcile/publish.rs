@@ -71,9 +71,8 @@ fn chain(chain: &Chain, clusters: &[ClusterMonitor]) -> snapshot::Chain {
     let clusters: Vec<_> = members(chain, clusters).map(|c| c.shared.clone()).collect();
     let term = |name: &Arc<str>| clusters.iter().find(|c| c.name == *name).map(|c| term(chain, c));
     let (logs, serving) = (chain.one_log.as_ref(), chain.serving());
-    let settling = logs.and_then(|logs| logs.settling_term(&clusters));
-    let is_settling = settling.is_some() || machine.settling().is_some();
-    let active = settling.or_else(|| serving.and_then(term));
+    let is_settling = machine.settling().is_some() || logs.is_some_and(|logs| logs.settling().is_some());
+    let active = serving.and_then(term);
     let is_active =
         |of: &&ClusterMonitor| active.as_ref().is_some_and(|term| term.cluster.name == of.config.name);
     let versions = monitors.iter().find(is_active).and_then(ClusterMonitor::api_versions);

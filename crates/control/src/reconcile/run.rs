@@ -1,7 +1,7 @@
 //! The reconcile loop: it takes in events, signals and requests, and steps the failover machines.
 
 use super::{
-    cluster::ClusterMonitor, events::Event, fleet, moves, reconciler::Reconciler, status,
+    cluster::ClusterMonitor, events::Event, fleet, moved_positions, reconciler::Reconciler, status,
     switch_points::DRAIN_INTERVAL, tables,
 };
 use crate::{handle::Request, state::chain_id::ChainId, watch::probe::Report};
@@ -9,7 +9,7 @@ use pointsman_core::{
     Now,
     cluster::health::{BrokerState, Outcome},
     config::refusals,
-    failover::Input,
+    failover::{Input, moves::Step},
     observe::signal::Signal,
 };
 use std::time::Duration;
@@ -57,11 +57,18 @@ impl Reconciler {
             .iter()
             .filter_map(|chain| chain.passthrough.as_ref()?.deadline())
             .filter(|_| !self.follows());
+        let moves = self.move_deadlines().filter(|_| !self.follows());
         let mut running = self.chains.iter().map(|chain| &chain.machine);
         let drains = running.any(|m| m.trailing() || m.parting().is_some());
         let idle = if self.fleet.is_some() { fleet::TICK } else { IDLE };
         let longest = if drains { DRAIN_INTERVAL } else { idle };
-        probes.chain(machines).chain(slots).min().unwrap_or(Now::MAX).min(self.around.clock.now() + longest)
+        probes
+            .chain(machines)
+            .chain(slots)
+            .chain(moves)
+            .min()
+            .unwrap_or(Now::MAX)
+            .min(self.around.clock.now() + longest)
     }
 
     /// Starts due probes, steps the machines whose clusters or timers have changed, and stores what is new.
@@ -87,13 +94,12 @@ impl Reconciler {
             if self.chains[at].machine.deadline().is_some_and(|due| due <= now) {
                 self.step(at, Input::Timer);
             }
-            self.check_transactions(at);
-            self.check_settling(at);
+            self.advance_chain(at);
             self.check_logs(at, now);
             self.step_slot_timers(at, now);
         }
         self.check_migrated_topics();
-        self.check_migration();
+        self.advance_migration();
         self.want_spares();
         self.evictions.update(now, tables::all(&self.clusters, &self.virtual_clusters, &self.chains));
         self.save_news();
@@ -126,7 +132,7 @@ impl Reconciler {
                 }
             }
             Event::Fenced(id, generation) => self.with_chain(&id, |this, at| {
-                this.step(at, Input::Fenced { generation });
+                this.on_fenced(at, generation);
                 this.step_slots(at, &Input::Fenced { generation });
             }),
             Event::Answered(id, generation) => self.with_chain(&id, |this, at| {
@@ -145,12 +151,9 @@ impl Reconciler {
             Event::DrainChecked(id, switch, progress) => {
                 self.with_chain(&id, |this, at| this.on_drain_checked(at, switch, progress));
             }
-            Event::Settled(id, generation, answered) => {
-                self.with_chain(&id, |this, at| this.on_settled(at, generation, answered));
-            }
             Event::LogsMade(id, made) => self.with_chain(&id, |this, at| this.on_logs_made(at, *made)),
             Event::LogsStored(id, generation) => {
-                self.with_chain(&id, |this, at| this.on_logs_stored(at, generation));
+                self.with_chain(&id, |this, at| this.complete_step(at, Step::Store, generation));
             }
         }
     }
@@ -202,7 +205,7 @@ impl Reconciler {
                 );
             }
             Signal::PositionsMoved { virtual_cluster, cluster, moved } => {
-                moves::log(virtual_cluster, cluster, moved);
+                moved_positions::log(virtual_cluster, cluster, moved);
             }
             Signal::CommitDropped { virtual_cluster, group } => {
                 let (virtual_cluster, group) = (&**virtual_cluster, &**group);

@@ -22,7 +22,8 @@
 //! A fence or a command that was meant for another generation is void.
 
 mod command;
-mod fleet;
+mod following;
+pub mod moves;
 mod parting;
 mod policy;
 mod saved;
@@ -47,6 +48,7 @@ use crate::{
     config::{Failback, FailoverConfig},
     limits::{EPOCH_MARGIN, FENCE_WAIT},
 };
+use moves::{Kind, Move, Step};
 use parting::Parting;
 use std::{collections::HashMap, sync::Arc, time::Duration};
 use switch_points::drain::ConsumerPhase;
@@ -166,6 +168,8 @@ pub struct Machine {
     phase: Phase,
     /// A planned move that waits for transactions or produces.
     parting: Option<Parting>,
+    /// See [`Machine::take_move`].
+    fenced: Option<Move>,
     settles: bool,
     consumer_phase: ConsumerPhase,
     /// Epoch base of the active cluster, or of the next one.
@@ -248,6 +252,7 @@ impl Machine {
             full_topic: None,
             phase: Phase::Closed(None),
             parting: None,
+            fenced: None,
             settles: false,
             consumer_phase: ConsumerPhase::Together,
             epoch_base: 0,
@@ -327,7 +332,7 @@ impl Machine {
             Phase::Closing(_, deadline) => Some(*deadline),
             Phase::Serving(active) => {
                 let failback = self.failback_at(active).map(|(at, _)| at);
-                let parting = self.parting.as_ref().map(|parting| parting.until);
+                let parting = self.parting.as_ref().map(|parting| parting.moving.deadline());
                 // A failback that is due waits as well.
                 parting.or(failback).into_iter().chain(self.consumer_deadline()).min()
             }
@@ -354,8 +359,8 @@ impl Machine {
             Input::Behind { generation } if generation == self.since => self.stay(),
             Input::Behind { .. } => {}
             Input::Fenced { generation } => self.pass_consumers_fence(generation, moment.now),
-            Input::TransactionsEnded => self.end_wait(None, moment.now),
-            Input::Settled { generation } => self.end_wait(Some(generation), moment.now),
+            Input::TransactionsEnded => self.complete(Step::Prepare, self.since, moment.now),
+            Input::Settled { generation } => self.complete(Step::Hold, generation, moment.now),
             Input::Read { .. } | Input::Committed { .. } => self.note_drain(&input),
             Input::Timer => self.expire_fence(moment.now),
         }
@@ -489,6 +494,7 @@ impl Machine {
         }
         self.since = next(moment.generation);
         let left = PendingSwitch { from, wanted, forced: false, reason, trouble, drained, resumable };
+        self.fenced = Some(Move::new(Kind::Failover, Step::Fence, self.since, moment.now));
         let patience = if left.is_planned() { self.rules.catch_up } else { Duration::ZERO };
         self.phase = Phase::Closing(left, moment.now + FENCE_WAIT + patience);
         interrupted.into_iter().chain([Action::Fence { generation: self.since }]).collect()

@@ -1,10 +1,14 @@
-//! The time before a planned move: open transactions may end, for `transaction_wait` at most, and then the cluster *settles*.
+//! The first two steps of a planned switch, during which the old cluster still serves: open transactions end, and then it *settles*.
 //!
-//! To settle is to answer the produces in flight while no other request begins, for [`SETTLE_WAIT`] at most. A produce without an answer
-//! would be retried on the new cluster, although the old one may have written it. A cluster that loses quorum is left at once.
+//! To settle is to answer the produces in flight while no other request begins. A produce without an answer would be retried on the new
+//! cluster, although the old one may have written it. A cluster that loses quorum is left at once.
 
-use super::{Action, Machine, Moment, Phase, Reason, next};
-use crate::{Now, cluster::health::Standing, limits::SETTLE_WAIT};
+use super::{
+    Action, Machine, Moment, Phase, Reason,
+    moves::{Kind, Move, Step, Turn},
+    next,
+};
+use crate::{Now, cluster::health::Standing};
 use std::sync::Arc;
 
 /// A planned move that has not begun.
@@ -12,9 +16,7 @@ use std::sync::Arc;
 pub(super) struct Parting {
     pub(super) to: Arc<str>,
     pub(super) reason: Reason,
-    pub(super) until: Now,
-    /// As [`Machine::settling`].
-    pub(super) settling: Option<u64>,
+    pub(super) moving: Move,
 }
 
 impl Machine {
@@ -25,7 +27,7 @@ impl Machine {
 
     /// The generation since which the active cluster settles.
     pub fn settling(&self) -> Option<u64> {
-        self.parting.as_ref()?.settling
+        self.parting.as_ref()?.moving.at(Step::Hold)
     }
 
     /// Sets whether the active cluster settles before a planned move. By default it does not.
@@ -38,28 +40,48 @@ impl Machine {
         if !matches!(self.phase, Phase::Serving(_)) {
             return self.leave(Some(to), reason, None, moment);
         }
-        self.parting =
-            Some(Parting { to, reason, until: moment.now + self.rules.transaction_wait, settling: None });
+        self.parting = Some(self.new_parting((to, reason), None, moment.now));
         self.advance_parting(moment).unwrap_or_default()
     }
 
-    /// Ends the wait for the produces of this generation, or (`None`) for transactions.
-    pub(super) fn end_wait(&mut self, settling: Option<u64>, now: Now) {
-        if let Some(parting) = self.parting.as_mut().filter(|parting| parting.settling == settling) {
-            parting.until = now;
-        }
+    /// A switch that holds produces since the generation `settling`, or (`None`) waits for transactions.
+    pub(super) fn new_parting(
+        &self,
+        (to, reason): (Arc<str>, Reason),
+        settling: Option<u64>,
+        now: Now,
+    ) -> Parting {
+        let moving = match settling {
+            Some(generation) => Move::new(Kind::Switch, Step::Hold, generation, now),
+            None => Move::new(Kind::Switch, Step::Prepare, self.since, now)
+                .with_deadline(now + self.rules.transaction_wait),
+        };
+        Parting { to, reason, moving }
+    }
+
+    /// Hands over the move whose fence has just begun.
+    pub fn take_move(&mut self) -> Option<Move> {
+        self.fenced.take()
+    }
+
+    pub(super) fn complete(&mut self, step: Step, generation: u64, now: Now) {
+        self.parting.iter_mut().for_each(|parting| parting.moving.complete(step, generation, now));
     }
 
     /// The next step of a planned move that has waited long enough.
     pub(super) fn advance_parting(&mut self, moment: &mut Moment<'_>) -> Option<Vec<Action>> {
-        let parting = self.parting.take_if(|parting| parting.until <= moment.now)?;
+        let turn = self.parting.as_ref()?.moving.turn(moment.now)?;
+        let mut parting = self.parting.take()?;
         let can_answer = self.active().is_some_and(|active| self.standing(active) == Standing::Quorum);
-        if !self.settles || !can_answer || parting.settling.is_some() {
-            return Some(self.leave(Some(parting.to), parting.reason, None, moment));
+        if !self.settles || !can_answer || turn != Turn::Enter(Step::Hold) {
+            let actions = self.leave(Some(parting.to), parting.reason, None, moment);
+            parting.moving.enter(Step::Fence, self.since, moment.now);
+            self.fenced = Some(parting.moving);
+            return Some(actions);
         }
         let generation = next(moment.generation);
-        self.parting =
-            Some(Parting { until: moment.now + SETTLE_WAIT, settling: Some(generation), ..parting });
+        parting.moving.enter(Step::Hold, generation, moment.now);
+        self.parting = Some(parting);
         Some(vec![Action::Announce { generation }])
     }
 }

@@ -159,8 +159,7 @@ async fn warn_of_standbys(
 
 /// Waits until no Fetch could take new records of a former cluster for those of its span.
 async fn await_fetches(run: &Run, to: ChainIndex) -> Result<(), Stop> {
-    let fetched = timeout(limits::SETTLE_WAIT, run.step(MigrationStep::Await(Barrier::Fetches(to)))).await;
-    fetched.map_err(|_| Stop::Failed("a Fetch from before the last migration is still in flight".into()))?
+    run.step(MigrationStep::Await(Barrier::Fetches(to))).await
 }
 
 pub(super) fn source_of(of: &VirtualCluster, topics: &Topics) -> Result<ChainIndex, Stop> {

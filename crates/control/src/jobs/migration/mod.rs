@@ -249,6 +249,9 @@ impl Run {
         let result = self.handle.migrate(self.name.clone(), step).await.map_err(|_| Stop::Interrupted)?;
         result.map_err(|error| match error {
             StepError::Refused(why) => Stop::Refused(why),
+            StepError::Overdue => {
+                Stop::Failed("the topics did not come to rest: requests for them are still in flight".into())
+            }
             StepError::Stale => {
                 Stop::Failed("a migrated topic or one of its chains has changed meanwhile".into())
             }

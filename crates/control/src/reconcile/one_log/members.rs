@@ -54,7 +54,8 @@ impl Reconciler {
             // Without new logs, clients get the next epochs before any further copy is written.
             let moves_logs = chain.machine.heading().is_some_and(|to| !logs.is_on(to));
             let is_fenced = chain.machine.switching() && moves_logs;
-            let is_step = logs.is_making() || if self.fleet.is_some() { is_planned } else { is_fenced };
+            let is_step =
+                logs.measuring().is_some() || if self.fleet.is_some() { is_planned } else { is_fenced };
             if !logs.copies.is_due(version, chain.handover.saved_beginnings, is_step && !migrates) {
                 continue;
             }
@@ -161,8 +162,7 @@ impl Reconciler {
             self.save();
         }
         if changes.contains(&Change::Returned) && has_room && !is_parting {
-            self.generation += 1;
-            self.await_answers(at, self.generation);
+            self.move_in_place(at, now);
         }
     }
 }

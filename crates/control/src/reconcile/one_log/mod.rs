@@ -1,6 +1,6 @@
 //! Chains with `positions: one_log`: their logs, and what switches make of them. The rules are in [`pointsman_core::log`].
 
-mod fleet;
+mod following;
 mod members;
 mod plan;
 mod replica;
@@ -10,7 +10,7 @@ mod switch;
 
 use super::{chain_logs::ChainLogs, publish, reconciler::Reconciler};
 use crate::{handle::topic_offsets::NoLogs, state::chain_id::ChainId};
-pub(super) use fleet::check_others;
+pub(super) use following::check_others;
 use pointsman_core::{
     config::{Config, Positions},
     snapshot::OneLog,

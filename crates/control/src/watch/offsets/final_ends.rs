@@ -35,7 +35,12 @@ impl Task {
     pub(super) async fn final_ends(&mut self, wanted: Wanted) -> LogOffsets {
         self.refresh();
         let deadline = Instant::now() + ENDS_WAIT;
-        let Wanted::Settled { quiet_since } = wanted else { return self.all_ends(deadline).await };
+        let Wanted::Settled { quiet_since } = wanted else {
+            let (begun, ends) = (self.clock.now(), self.all_ends(deadline).await);
+            let all: usize = self.brokers.values().map(|broker| broker.logs.len()).sum();
+            self.full_round = (ends.known().count() == all).then(|| (begun, Instant::now()));
+            return ends;
+        };
         let (mut ends, mut read_at) = match self.full_round.take().zip(quiet_since) {
             Some(((begun, ended), quiet_since)) if begun >= quiet_since => (self.ends.all(), ended),
             _ => (self.all_ends(deadline).await, Instant::now()),

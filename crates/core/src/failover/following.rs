@@ -1,8 +1,8 @@
 //! The failover machine in a fleet. Only the leader steps it. The others copy its phase from the stored state, so each of them can go on
 //! where the leader ended, also in the middle of a switch.
 
-use super::{ConsumerPhase, Consumers, Machine, Parting, Phase, Phases, Saved};
-use crate::{Now, cluster::health::Standing, config::FailoverConfig, limits::SETTLE_WAIT};
+use super::{ConsumerPhase, Consumers, Machine, Phase, Phases, Saved};
+use crate::{Now, cluster::health::Standing, config::FailoverConfig};
 use std::sync::Arc;
 
 impl Saved {
@@ -77,8 +77,7 @@ impl Machine {
         let Some(phases) = saved.phases.clone() else { return };
         let Phases { last, epoch_base, parting, settling, pending, fence, drain, .. } = *phases;
         (self.last, self.term, self.epoch_base) = (last, saved.term, epoch_base);
-        let until = now + settling.map_or(self.rules.transaction_wait, |_| SETTLE_WAIT);
-        self.parting = parting.map(|(to, reason)| Parting { to, reason, until, settling });
+        self.parting = parting.map(|parting| self.new_parting(parting, settling, now));
         match (pending, fence, drain) {
             (Some(left), Some(_), _) => self.phase = Phase::Closing(left, Now::MAX),
             (Some(left), None, _) => self.phase = Phase::Closed(Some(left)),

@@ -1,14 +1,6 @@
 //! One log in a fleet (docs/decisions/0021-fleet.md). Only the leader changes the logs, and they take effect when etcd has them.
 //!
-//! ```text
-//!  planned:  settle ─▶ fence ─▶ activate ─▶ make logs ─▶ store them ─▶ all publish the new cluster
-//!  failover:           fence ─▶ activate ─▶ make logs ─▶ store them ─▶ all publish the new cluster
-//!  in place: settle ─▶ fence ─────────────▶ make logs ─▶ store them ─▶ all publish the same cluster
-//! ```
-//!
 //! The activation is stored together with the logs, unless these take long.
-//!
-//! A switch in place needs a fence here. Otherwise one instance could fetch by the old spans what another has produced by the new ones.
 
 use super::super::{chain::Chain, cluster::ClusterMonitor, publish, reconciler::Reconciler};
 use crate::{reconcile::chain_logs::ChainLogs, state::ChainState};
@@ -16,7 +8,6 @@ use pointsman_core::{
     Now,
     config::{Config, Positions, Replication},
     fleet::View,
-    limits::SETTLE_WAIT,
     log::{Clusters, SavedLogs},
 };
 
@@ -50,8 +41,6 @@ impl Reconciler {
         if follows {
             self.clusters.iter().for_each(|cluster| logs.share_replaced(&cluster.shared));
             self.clusters.iter().filter(|of| of.has_topics).for_each(|of| logs.share_new_topics(&of.shared));
-        } else {
-            self.advance_in_place(at, now);
         }
     }
 
@@ -59,35 +48,7 @@ impl Reconciler {
     pub(in super::super) fn awaits_logs(&self) -> bool {
         let now = self.around.clock.now();
         let mut all = self.chains.iter().filter_map(|chain| chain.one_log.as_ref());
-        all.any(|logs| logs.is_making() && now < logs.awaited_until)
-    }
-
-    /// Goes on with a switch in place when the whole fleet is ready for its next step.
-    fn advance_in_place(&mut self, at: usize, now: Now) {
-        let Chain { one_log: Some(logs), machine, .. } = &self.chains[at] else { return };
-        let (Some(fleet), Some(active)) = (&self.fleet, machine.active().cloned()) else { return };
-        let has_settled = logs.settling.is_some_and(|generation| {
-            let is_stored = generation <= fleet.state.generation;
-            is_stored && (self.has_settled(at, generation) || now >= fleet.chains[at].settles_by)
-        });
-        let passed = logs.fence().filter(|fence| logs.pending.is_none() && fleet.member.has_passed(*fence));
-        if has_settled && logs.settling.is_some_and(|generation| !self.has_settled(at, generation)) {
-            tracing::warn!(
-                virtual_cluster = self.chains[at].id.name(),
-                "not all instances have confirmed within {SETTLE_WAIT:?} that their produces are answered; the switch in place goes on, \
-                 and clients will retry the unanswered ones"
-            );
-        }
-        let Some(logs) = &mut self.chains[at].one_log else { return };
-        if has_settled {
-            logs.settling = None;
-            logs.set_fence(Some(self.generation + 1));
-            self.publish_next();
-        } else if let Some(fence) = passed {
-            // A produce that is written later lands in the new open span.
-            logs.settled = Some(true);
-            self.make_logs(at, &active, fence);
-        }
+        all.any(|logs| logs.measuring().is_some() && now < logs.awaited_until)
     }
 
     /// Whether the members on all other instances have joined again since a cluster was taken in.

@@ -1,6 +1,6 @@
 //! The wait for open transactions before a planned switch. Meanwhile no new transaction begins.
 
-use super::{chain::Chain, reconciler::Reconciler};
+use super::super::{chain::Chain, reconciler::Reconciler};
 use pointsman_core::{Now, failover::Input, observe::status::WaitStatus};
 
 impl Chain {
@@ -10,7 +10,7 @@ impl Chain {
     }
 
     /// Notes how long a planned switch has waited for transactions, when it begins.
-    pub(super) fn stop_waiting(&mut self, now: Now) {
+    pub(in super::super) fn stop_waiting(&mut self, now: Now) {
         let Some(since) = self.waits_since.take() else { return };
         let (took, open) = (now.saturating_sub(since), self.open_transactions(now));
         if open > 0 {

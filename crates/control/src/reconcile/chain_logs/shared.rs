@@ -4,6 +4,7 @@ use super::{ChainLogs, JOINED_INTERVAL, LateRecords, borrowed::Borrowed};
 use pointsman_core::{
     Now,
     cluster::{Cluster, topology::Topology},
+    failover::moves::{Kind, Move, Step},
     fleet::facts::{Fact, Journal},
     groups::members::Members,
     limits::JOIN_WAIT,
@@ -15,8 +16,6 @@ pub(super) struct Shared {
     journal: Arc<Journal>,
     /// As [`FleetLogs::version`].
     version: u64,
-    /// As [`FleetLogs::fence`].
-    fence: Option<u64>,
     /// The members on this instance have joined again since this generation.
     rejoined: u64,
     /// When to check that next.
@@ -29,14 +28,8 @@ impl ChainLogs {
     /// Makes these the logs of an instance in a fleet.
     pub(crate) fn share(&mut self, journal: Arc<Journal>) {
         self.passed.share(journal.clone());
-        self.shared = Some(Shared {
-            journal,
-            version: 0,
-            fence: None,
-            rejoined: 0,
-            check_at: Now::ZERO,
-            listed: BTreeMap::new(),
-        });
+        self.shared =
+            Some(Shared { journal, version: 0, rejoined: 0, check_at: Now::ZERO, listed: BTreeMap::new() });
         self.set_version(0);
     }
 
@@ -51,25 +44,9 @@ impl ChainLogs {
         });
     }
 
-    /// The generation of the fence of a switch in place. Only a fleet has one.
-    pub(crate) fn fence(&self) -> Option<u64> {
-        self.shared.as_ref()?.fence
-    }
-
-    pub(in super::super) fn set_fence(&mut self, fence: Option<u64>) {
-        if let Some(shared) = &mut self.shared {
-            shared.fence = fence;
-        }
-    }
-
-    /// The generation since which a switch in place has waited for the produces of a fleet.
-    pub(crate) fn settling_in_fleet(&self) -> Option<u64> {
-        self.shared.as_ref().and(self.settling)
-    }
-
     pub(super) fn saved_for_fleet(&self) -> Option<FleetLogs> {
         let shared = self.shared.as_ref()?;
-        Some(FleetLogs { version: shared.version, settling: self.settling, fence: shared.fence })
+        Some(FleetLogs { version: shared.version, settling: self.settling(), fence: self.fence() })
     }
 
     /// Copies what the leader has stored, and drops what this instance has decided since.
@@ -85,8 +62,8 @@ impl ChainLogs {
             self.mirroring.left = before.filter(|_| is_newer);
         }
         self.interrupt();
-        self.settling = settling;
-        self.set_fence(fence);
+        let step = fence.zip(Some(Step::Fence)).or(settling.zip(Some(Step::Hold)));
+        self.moving = step.map(|(generation, step)| Move::new(Kind::InPlace, step, generation, now));
         if self.shared.as_ref().is_some_and(|shared| shared.version != version) {
             self.set_version(version);
         }

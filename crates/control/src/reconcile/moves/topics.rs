@@ -9,21 +9,20 @@
 //! whatever placements are stored.
 
 use super::{
-    super::{chain_logs::ChainLogs, migrated_logs, reconciler::Reconciler},
-    conflict,
+    super::{chain_logs::ChainLogs, migrated_logs, migration::conflict, reconciler::Reconciler},
+    store::await_copies,
 };
 use crate::{
     handle::{MigrationStep, StepError},
-    reconcile::migration_progress::{Awaits, PendingStep, Reply},
+    reconcile::migration_progress::{PendingStep, Reply},
 };
 use pointsman_core::{
     config::{Positions, Replication, VirtualClusterConfig, refusals},
-    limits::LOGS_WAIT,
+    failover::moves::{Kind, Move, Step, Turn},
     log::migration::Placements,
     snapshot::Barrier,
 };
 use std::{collections::BTreeSet, future::Future, sync::Arc};
-use tokio::time::timeout;
 
 impl Reconciler {
     /// Makes a step of a job. Its reply is dropped, now or later, unless this instance has decided since the job began.
@@ -35,27 +34,32 @@ impl Reconciler {
         }
         self.give_up_step();
         let begun = match step {
-            MigrationStep::Check => {
-                self.check_support(at).map(|()| (self.decide(), Awaits::Store([].into())))
+            MigrationStep::Check => self.check_support(at).map(|()| (Step::Store, self.decide(), [].into())),
+            MigrationStep::Await(barrier) => {
+                let step = if matches!(barrier, Barrier::Fetches(_)) { Step::Prepare } else { Step::Hold };
+                Ok((step, self.raise(at, barrier), [].into()))
             }
-            MigrationStep::Await(barrier) => Ok((self.raise(at, barrier), Awaits::Barrier)),
             MigrationStep::Store { before, after } => self
                 .check_store(at, &before, &after)
-                .map(|chains| (self.store_placements(at, after), Awaits::Store(chains))),
+                .map(|chains| (Step::Store, self.store_placements(at, after), chains)),
             MigrationStep::Release => return self.release(at, reply),
         };
         match begun {
-            Ok((generation, awaits)) => {
-                self.migration.step = Some(PendingStep { virtual_cluster: name, generation, awaits, reply });
+            Ok((step, generation, chains)) => {
+                let moving = Move::new(Kind::Migration, step, generation, self.around.clock.now());
+                self.migration.step = Some(PendingStep { virtual_cluster: name, moving, chains, reply });
             }
             Err(why) => drop(reply.send(Err(why))),
         }
     }
 
-    /// The job has stopped waiting for its last step.
+    /// The last step is overdue, or its job has stopped waiting for it.
     fn give_up_step(&mut self) {
-        let step = self.migration.step.take().filter(|step| matches!(step.awaits, Awaits::Barrier));
-        for instance in step.iter().flat_map(|step| self.before_barrier(step.generation)) {
+        let Some(step) = self.migration.step.take().filter(|step| step.moving.step() <= Step::Hold) else {
+            return;
+        };
+        drop(step.reply.send(Err(StepError::Overdue)));
+        for instance in self.before_barrier(step.moving.generation()) {
             tracing::warn!(
                 "instance {instance} has not confirmed that its requests for a migration have ended"
             );
@@ -149,16 +153,33 @@ impl Reconciler {
     }
 
     /// Completes the step that all instances have confirmed.
-    pub(in super::super) fn check_migration(&mut self) {
+    pub(in super::super) fn advance_migration(&mut self) {
         self.end_inherited_barriers();
-        let is_complete = self.migration.step.as_ref().is_some_and(|step| match step.awaits {
-            Awaits::Barrier => self.has_passed_barrier(step.generation),
-            Awaits::Store(_) => self.is_confirmed(step.generation),
-        });
-        let Some(step) = self.migration.step.take_if(|_| is_complete) else { return };
-        let Awaits::Store(chains) = step.awaits else { return drop(step.reply.send(Ok(()))) };
-        let logs = chains.iter().filter_map(|at| self.chains[*at].one_log.as_ref());
-        self.reply_when_copied(step.virtual_cluster, logs.map(ChainLogs::copied).collect(), step.reply);
+        let Some(mut moving) = self.migration.step.as_ref().map(|step| step.moving) else { return };
+        let (step, generation, now) = (moving.step(), moving.generation(), self.around.clock.now());
+        // No instance is waited out at a barrier while it is registered.
+        let is_complete = if step == Step::Store {
+            self.is_confirmed(generation)
+        } else {
+            self.has_passed_barrier(generation)
+        };
+        if is_complete {
+            moving.complete(step, generation, now);
+        }
+        match moving.turn(now) {
+            None => {}
+            Some(Turn::GiveUp) => self.give_up_step(),
+            // The job takes the turn, because it may still be cancelled.
+            Some(Turn::Enter(_) | Turn::Release) => {
+                let Some(step) = self.migration.step.take() else { return };
+                let logs = step.chains.iter().filter_map(|at| self.chains[*at].one_log.as_ref());
+                self.reply_when_copied(
+                    step.virtual_cluster,
+                    logs.map(ChainLogs::copied).collect(),
+                    step.reply,
+                );
+            }
+        }
     }
 
     /// No record may be written by the stored placements while an instance has older ones.
@@ -176,7 +197,6 @@ impl Reconciler {
         }
     }
 
-    /// Waits for a limited time until the clusters have the placements. A start may restore them from there.
     fn reply_when_copied(
         &self,
         name: Arc<str>,
@@ -184,17 +204,7 @@ impl Reconciler {
         reply: Reply,
     ) {
         self.around.tasks.spawn(async move {
-            let copied = async move {
-                for copy in copies {
-                    copy.await;
-                }
-            };
-            if timeout(LOGS_WAIT, copied).await.is_err() {
-                tracing::warn!(
-                    virtual_cluster = &*name,
-                    "the migration was not copied to all clusters within {LOGS_WAIT:?}; it goes on"
-                );
-            }
+            await_copies(&name, copies).await;
             drop(reply.send(Ok(())));
         });
     }

@@ -1,11 +1,32 @@
-//! The barriers of a migration: each instance waits until its connections have passed them. Unlike a fence, that has no deadline.
+//! The hold of a move: each instance waits until its connections have no produce in flight, for a chain or for the topics of a barrier.
 
-use super::super::{events::Event, reconciler::Reconciler};
+use super::super::{chain_logs::ChainLogs, events::Event, reconciler::Reconciler};
 use crate::jobs::migration::objection;
 use pointsman_core::snapshot::{Barrier, VirtualCluster};
 use std::sync::Arc;
 
 impl Reconciler {
+    /// Begins to wait for the produces of a chain, once its hold is published.
+    pub(super) fn await_answers(&mut self, at: usize) {
+        let (chain, published) = (&mut self.chains[at], self.snapshots.borrow().generation);
+        let held = chain.machine.settling().or(chain.one_log.as_ref().and_then(ChainLogs::settling));
+        let Some(generation) = held.filter(|generation| *generation <= published) else { return };
+        if std::mem::replace(&mut chain.settling, generation) != generation {
+            let (fence, events, id) = (self.around.fence.clone(), self.events.clone(), chain.id.clone());
+            // The snapshot that follows the hold ends this wait at the latest.
+            self.around.tasks.spawn(async move {
+                fence.passed(id.virtual_cluster(), generation).await;
+                events.send(Event::Answered(id, generation));
+            });
+        }
+    }
+
+    /// Whether no instance has a produce in flight on a chain that has been held since this generation.
+    pub(in super::super) fn has_settled(&self, at: usize, generation: u64) -> bool {
+        self.chains[at].settled >= generation
+            && self.reports_on(at).all(|report| report.settled >= generation)
+    }
+
     /// Begins to wait for the barriers of the snapshot that was just published.
     pub(in super::super) fn await_barriers(&self) {
         let snapshot = self.snapshots.borrow().clone();

@@ -1,0 +1,155 @@
+//! The fence of a switch or a failover: the wait until nothing uses the old cluster, and the last checks before the new one becomes active.
+
+use super::super::{
+    catch_up::CatchUp, chain::Chain, cluster::ClusterMonitor, events::Event, one_log::copies_caught_up,
+    reconciler::Reconciler,
+};
+use crate::state::Ticket;
+use pointsman_core::{
+    Now,
+    failover::{
+        Input,
+        moves::{Kind, Step, Turn},
+    },
+    limits::{ENDS_WAIT, FENCE_WAIT, METADATA_GAP},
+};
+use std::{pin::Pin, sync::Arc, time::Duration};
+use tokio::time::{sleep, timeout};
+
+impl Reconciler {
+    /// The logs of a chain take the move over from its machine. Nothing comes of an earlier one.
+    pub(in super::super) fn begin_fence(&mut self, at: usize, now: Now) {
+        let reads = self.planned(at).first().map(|old| old.shared.ends.reads());
+        let Chain { machine, one_log: Some(logs), rules, .. } = &mut self.chains[at] else { return };
+        let is_planned = machine.planned().is_some_and(|[from, _]| logs.is_on(from));
+        logs.interrupt();
+        logs.moving = machine.take_move().filter(|of| is_planned || of.kind() == Kind::Failover);
+        logs.fenced_reads = reads.unwrap_or(0);
+        if is_planned {
+            machine.extend_fence(now + 4 * FENCE_WAIT + rules.catch_up);
+        }
+    }
+
+    /// The fence has passed. A planned switch with one log stays in it until it knows where the old logs end: acknowledged records behind a
+    /// guessed end would follow newer ones.
+    pub(in super::super) fn on_fenced(&mut self, at: usize, generation: u64) {
+        let (now, missing) = (self.around.clock.now(), self.missing_ends(at, generation).unwrap_or_default());
+        let Chain { id, machine, one_log, .. } = &mut self.chains[at];
+        let Some((moving, topic)) =
+            one_log.as_mut().and_then(|logs| logs.moving.as_mut()).zip(missing.first())
+        else {
+            return self.step(at, Input::Fenced { generation });
+        };
+        let pause = if moving.deadline() == Now::MAX { Duration::ZERO } else { METADATA_GAP };
+        moving.miss_ends(now);
+        if moving.turn(now) == Some(Turn::GiveUp) {
+            tracing::error!(
+                virtual_cluster = id.name(),
+                "the switch was cancelled: a leader of topic {topic} does not report its end offset; switch again when it does, or force \
+                 the switch, which delivers its last records late"
+            );
+            return self.step(at, Input::Behind { generation });
+        }
+        machine.extend_fence(now + 4 * ENDS_WAIT);
+        let (id, events) = (id.clone(), self.events.clone());
+        let Some(old) = self.planned(at).first().copied() else { return };
+        if !pause.is_zero() {
+            old.refresher.look_up(&missing);
+        }
+        let asker = old.poller.asker();
+        self.around.tasks.spawn(async move {
+            sleep(pause).await;
+            drop(timeout(2 * ENDS_WAIT, asker.present_ends()).await);
+            events.send(Event::Fenced(id, generation));
+        });
+    }
+
+    /// The topics with a leader that has not reported its end since the fence. A partition without a leader must not keep clients on its cluster.
+    fn missing_ends(&self, at: usize, generation: u64) -> Option<Vec<Arc<str>>> {
+        let logs = self.chains[at].one_log.as_ref().filter(|_| !self.chains[at].is_replicated())?;
+        logs.moving.filter(|of| of.kind() == Kind::Switch && of.at(Step::Fence) == Some(generation))?;
+        let old = &self.planned(at).first().copied().filter(|old| old.health.verdict().quorum())?.shared;
+        let topology = old.topology.load();
+        let missing = topology.topics.values().filter(|topic| {
+            let mut led = (0..).zip(&topic.partitions).filter(|(_, partition)| partition.leader >= 0);
+            !topic.name.starts_with("__")
+                && led.any(|(index, _)| old.ends.end_after(&topic.name, index, logs.fenced_reads).is_none())
+        });
+        Some(missing.map(|topic| topic.name.clone()).collect())
+    }
+
+    /// Starts the second phase of a switch when no connection uses an older snapshot and the state is stored. A planned switch also waits for
+    /// new end offsets, or until the target has all records. The wait is bounded. `generation`: that of the switch.
+    pub(in super::super) fn await_fence(&self, at: usize, generation: u64, ticket: Ticket) {
+        self.poll_planned(at);
+        // A fleet first waits for all its instances.
+        if self.fleet.is_none() {
+            self.await_local_fence(at, generation, ticket);
+        }
+    }
+
+    /// The two clusters of a planned switch during its fence.
+    fn planned(&self, at: usize) -> Vec<&ClusterMonitor> {
+        let names = self.chains[at].machine.planned().into_iter().flatten();
+        names.filter_map(|name| self.clusters.iter().find(|c| c.config.name == *name)).collect()
+    }
+
+    /// Requests their end offsets, which arrive while the fence passes. [`CatchUp`] polls by itself.
+    pub(in super::super) fn poll_planned(&self, at: usize) {
+        if self.chains[at].rules.catch_up.is_zero() {
+            for cluster in self.planned(at) {
+                drop(cluster.poller.asker().poll());
+            }
+        }
+    }
+
+    pub(in super::super) fn await_local_fence(&self, at: usize, generation: u64, ticket: Ticket) {
+        let (fence, events, published) =
+            (self.around.fence.clone(), self.events.clone(), self.snapshots.borrow().generation);
+        let chain = &self.chains[at];
+        let id = chain.id.clone();
+        let planned = self.planned(at);
+        let patience = chain.rules.catch_up;
+        if let [from, to] = planned[..]
+            && !patience.is_zero()
+        {
+            let caught_up: Pin<Box<dyn Future<Output = bool> + Send>> = if chain.is_replicated() {
+                Box::pin(copies_caught_up([from, to], patience, &self.around.dialer, id.clone()))
+            } else {
+                let (catch_up, id) = (CatchUp::new([from, to], patience), id.clone());
+                Box::pin(async move { catch_up.reached(&id).await })
+            };
+            self.around.tasks.spawn(async move {
+                let all = async { tokio::join!(fence.passed(id.virtual_cluster(), published), ticket.stored()) };
+                if timeout(FENCE_WAIT, all).await.is_err() {
+                    tracing::warn!(
+                        virtual_cluster = id.name(),
+                        generation,
+                        "connections or the state store did not follow within {FENCE_WAIT:?}; the switch goes on"
+                    );
+                }
+                let event = if caught_up.await { Event::Fenced } else { Event::Behind };
+                events.send(event(id, generation));
+            });
+            return;
+        }
+        let polls: Vec<_> = planned.into_iter().map(|c| c.poller.asker().polled()).collect();
+        let polls = async move {
+            for poll in polls {
+                poll.await;
+            }
+        };
+        self.around.tasks.spawn(async move {
+            let passed = fence.passed(id.virtual_cluster(), published);
+            let all = async { tokio::join!(passed, ticket.stored(), polls) };
+            if timeout(FENCE_WAIT, all).await.is_err() {
+                tracing::warn!(
+                    virtual_cluster = id.name(),
+                    generation,
+                    "connections, the state store or brokers did not follow within {FENCE_WAIT:?}; the switch goes on"
+                );
+            }
+            events.send(Event::Fenced(id, generation));
+        });
+    }
+}
