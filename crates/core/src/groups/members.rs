@@ -112,6 +112,15 @@ impl Table {
         members.last_mut()
     }
 
+    /// A reset removes only the members that the active cluster lists. This ends the commits of those that a switch has left behind.
+    fn reset_stale(&mut self, group: &str) {
+        for (cluster, left) in self.left.clone() {
+            let members =
+                self.groups.get(&(cluster, group.into())).into_iter().flat_map(|of| &mut of.members);
+            members.filter(|member| member.is_stale(left)).for_each(Member::reset);
+        }
+    }
+
     fn is_active(&self, cluster: &Arc<str>) -> bool {
         self.active.as_ref().is_none_or(|(active, _)| active == cluster)
     }
@@ -254,7 +263,15 @@ impl Members {
     pub(crate) fn has_former_positions(&self, serving: &Arc<str>, group: &str, id: &str, since: u64) -> bool {
         let Some((cluster, joined)) = self.joined_on(serving, group, id) else { return false };
         joined < since
-            || self.table().find(&cluster, group, id).is_some_and(|m| m.standing() == Standing::Unassigned)
+            || self
+                .table()
+                .find(&cluster, group, id)
+                .is_some_and(|m| m.standing() == Standing::Unassigned || m.is_reset())
+    }
+
+    /// Whether a member that joined on this cluster has positions from before a reset.
+    pub(crate) fn is_reset(&self, cluster: &Arc<str>, group: &str, id: &str) -> bool {
+        self.table().find(cluster, group, id).is_some_and(|member| member.is_reset())
     }
 
     /// Whether a member had the empty assignment when its cluster was left.

@@ -103,6 +103,7 @@ impl Members {
                 stale.iter().for_each(|member| table.inherit(cluster, group, member));
             }
         }
+        saved.0.get(RESET).into_iter().flat_map(BTreeMap::keys).for_each(|group| table.reset_stale(group));
         drop(table);
         members
     }

@@ -36,6 +36,8 @@ pub(super) struct Member {
     standing: Standing,
     /// It has to join again although its cluster was not left.
     is_recalled: bool,
+    /// Its group was reset while it was stale. Its last commit would undo that.
+    is_reset: bool,
     /// Whether it has partitions, and so perhaps something to commit.
     owns: bool,
     /// When its last heartbeat was accepted.
@@ -113,7 +115,15 @@ impl Member {
 
     /// It has joined through another instance of the fleet, which waits for its partitions.
     pub(super) fn of_other_instance(id: &str, since: u64, standing: Standing) -> Self {
-        Self { id: id.to_owned(), since, standing, is_recalled: false, owns: false, last_seen: Now::ZERO }
+        Self {
+            id: id.to_owned(),
+            since,
+            standing,
+            is_recalled: false,
+            is_reset: false,
+            owns: false,
+            last_seen: Now::ZERO,
+        }
     }
 
     /// It has joined through a former process. It is recalled, because the positions that it received are not known.
@@ -142,6 +152,11 @@ impl Member {
     /// It has to join again.
     pub(super) fn recall(&mut self) {
         self.is_recalled = true;
+    }
+
+    /// Its group is reset, and no coordinator will refuse its commits for that.
+    pub(super) fn reset(&mut self) {
+        (self.is_recalled, self.is_reset) = (true, true);
     }
 
     /// A classic member has committed, and begins to join.
@@ -205,6 +220,10 @@ impl Member {
 
     pub(super) fn owns(&self) -> bool {
         self.owns
+    }
+
+    pub(super) fn is_reset(&self) -> bool {
+        self.is_reset
     }
 
     pub(super) fn is_recalled(&self) -> bool {

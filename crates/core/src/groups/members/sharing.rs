@@ -53,6 +53,7 @@ impl Members {
     /// Notifies the other instances, or else the next process, that members of a group must not rejoin with their positions.
     pub fn share_reset(&self, group: &str) {
         let mut table = self.table();
+        table.reset_stale(group);
         if let Some(journal) = &table.journal {
             journal.note(Fact::Reset(group.into()));
         } else {
@@ -66,10 +67,11 @@ impl Members {
         if let Fact::Reported(cluster, partition, position) = fact {
             return self.table().learn_reported(cluster, partition, position, now);
         }
-        if let Fact::Reset(group) = fact
-            && !self.resets.was_reset(group)
-        {
-            self.resets.hold(group, now);
+        if let Fact::Reset(group) = fact {
+            self.table().reset_stale(group);
+            if !self.resets.was_reset(group) {
+                self.resets.hold(group, now);
+            }
         }
         let (Fact::Joined((cluster, group, id), ..)
         | Fact::Joining((cluster, group, id), _)

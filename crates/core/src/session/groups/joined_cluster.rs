@@ -14,13 +14,16 @@ impl Session {
         self.joined_on_live(group, member) == Some(true)
     }
 
-    /// Whether the cluster that a member joined on is live. `None`: the member is unknown, or no log has spans.
+    /// Whether the cluster that a member joined on is live, and its group was not reset since. `None`: the member is unknown, or no log has spans.
     pub(super) fn joined_on_live(&self, group: &str, member: &str) -> Option<bool> {
         let home = self.virtual_cluster.home();
         let one_log = home.one_log.as_ref().filter(|_| self.has_one_log())?;
         let serving = self.serving(Side::Consume)?;
         let (cluster, _) = home.members.joined_on(&serving.cluster.name, group, member)?;
-        Some(one_log.named(&cluster).is_some_and(|cluster| one_log.clusters.is_live(cluster)))
+        Some(
+            !home.members.is_reset(&cluster, group, member)
+                && one_log.named(&cluster).is_some_and(|cluster| one_log.clusters.is_live(cluster)),
+        )
     }
 
     /// A coordinator has accepted the heartbeat of a classic member. `joined`: the generation of those that join now.
