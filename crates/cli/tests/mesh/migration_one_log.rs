@@ -254,6 +254,22 @@ async fn groups_in_the_former_chain_skip_nothing_when_the_current_one_fails_over
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_group_that_has_read_the_former_chain_goes_on_without_its_lost_cluster() {
+    let mut chains = Chains::start().await;
+    let positions = ends(&chains.write("a").await);
+    chains.commit("idle", &positions);
+    chains.migrate("new");
+    chains.crash();
+
+    chains.kill("old");
+
+    let unread = chains.write("b").await;
+    let mut idle = Member::join(chains.client("idle"), "idle");
+    idle.read(&chains.ground, &unread).await;
+    idle.got.assert_sequence(&unread);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn readers_wait_for_a_lost_cluster_of_the_former_chain_and_skip_nothing() {
     let mut chains = Chains::start().await;
     let [on_old, on_lost, ..] = visit_all(&mut chains).await;

@@ -42,6 +42,8 @@ const CHUNK: usize = 256;
 /// Beginnings are kept, stored and shared as the switch points of a cluster whose name is this and the incarnation of the topic. They are
 /// numbers of the log. If they hold on one cluster only, `@` and its name follow.
 const LOG: &str = "log #";
+/// An entry of this name, without offsets, marks a topic that its group commits in transactions.
+const PENDING: &str = "log #pending";
 
 /// Where the groups of one virtual cluster are. Bounded by [`limits::GROUP_POSITIONS`]; beyond it those without any commit are forgotten,
 /// and then those that were not seen for longest.
@@ -181,6 +183,9 @@ impl Groups {
         since: u64,
         offset: i64,
     ) {
+        if !self.has_had_pending(group, topic) {
+            self.table().put(group, topic, 0, &PENDING.into(), NOWHERE);
+        }
         match self.place(group, topic, partition, cluster, since) {
             Place::Gone => self.saw(group, topic, partition, cluster, since, offset),
             // What it had committed there in an earlier stay is safe.
@@ -189,6 +194,13 @@ impl Groups {
                 self.saw(group, topic, partition, cluster, since, 0);
             }
         }
+    }
+
+    /// Whether the offsets of a group may include [pending](Self::saw_pending) ones.
+    pub(crate) fn has_had_pending(&self, group: &str, topic: &str) -> bool {
+        let table = self.table();
+        let clusters = table.groups.peek(group).and_then(|group| group.topics.get(topic));
+        clusters.is_some_and(|all| all.iter().any(|on| *on.cluster == *PENDING))
     }
 
     /// A group, or a member of it that is known, shows signs of life.

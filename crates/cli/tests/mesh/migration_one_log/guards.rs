@@ -70,8 +70,7 @@ async fn a_topic_does_not_leave_a_chain_that_no_longer_has_a_cluster_with_its_re
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_group_waits_for_a_former_cluster_that_has_its_only_commit_but_no_record() {
-    const COORDINATOR_LOAD_IN_PROGRESS: i16 = 14;
+async fn a_group_gets_its_position_while_the_former_cluster_with_its_only_commit_is_lost() {
     let mut chains = Chains::start().await;
     let positions = ends(&chains.write("a").await);
     chains.switch("old-standby");
@@ -85,12 +84,19 @@ async fn a_group_waits_for_a_former_cluster_that_has_its_only_commit_but_no_reco
 
     chains.kill("old-standby");
 
+    chains.ground.until("old-standby is left out", |status| {
+        status["virtual_clusters"][0]["one_log"]["left_out"][0] == "old-standby"
+    });
     let topic = Struct::new().with("Name", TOPIC).with("PartitionIndexes", vec![Value::from(0_i32)]);
-    let request = Struct::new().with("GroupId", "idle").with("Topics", vec![topic]);
     let mut connection = Raw::new(chains.ground.proxy.bootstrap().parse().expect("an address"), None);
-    for _ in 0..3 {
-        let answer = chains.ground.proxy.until(|| connection.call(9, 7, &request));
-        assert_eq!(answer.i16("ErrorCode"), COORDINATOR_LOAD_IN_PROGRESS, "{answer:?}");
+    for (group, expected) in [("idle", 0..=positions[0]), ("new", -1..=-1)] {
+        let request = Struct::new().with("GroupId", group).with("Topics", vec![topic.clone()]);
+        let answer = chains
+            .ground
+            .proxy
+            .until(|| connection.call(9, 7, &request).filter(|answer| answer.i16("ErrorCode") == 0));
+        let found = answer.structs("Topics").flat_map(|topic| topic.structs("Partitions")).next();
+        assert!(found.is_some_and(|found| expected.contains(&found.int("CommittedOffset"))), "{answer:?}");
     }
     chains.bring_back("old-standby").await;
     let found = chains.positions("idle");

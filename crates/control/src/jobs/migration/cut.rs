@@ -18,7 +18,10 @@ use super::{
     single_instance, span_limit, standbys,
     transactions::{self, Held},
 };
-use crate::handle::MigrationStep;
+use crate::{
+    handle::MigrationStep,
+    kafka::{Admin, OwnClient},
+};
 use pointsman_core::{
     config::refusals,
     limits,
@@ -114,6 +117,7 @@ async fn attempt(
                 return Err(Stop::Failed(format!("topics are being created on {new}")));
             }
             Box::pin(transactions::check_coordinators(&cut.of, topics, &mut cut.target)).await?;
+            Box::pin(cut.read_commits()).await?;
             Box::pin(cut.copy_ahead()).await?;
             if goal == Goal::Copy {
                 return Ok(());
@@ -276,6 +280,23 @@ impl Cut<'_> {
         if copies {
             let placed = placements(&self.of);
             self.copier.plan(&mut self.target, (topic, &*placed), from, (to, &settings)).await?;
+        }
+        Ok(())
+    }
+
+    /// Lets the source's chain learn the commits of idle groups. They count while one of its clusters is lost.
+    async fn read_commits(&mut self) -> Result<(), Stop> {
+        let chain = self.of.chain(self.from);
+        if chain.one_log.is_none() || chain.clusters.len() < 2 {
+            return Ok(());
+        }
+        let mut client =
+            OwnClient::new(self.of.branch(self.from), self.run.all.dialer.clone(), self.run.all.clock);
+        for (group, _) in self.source.groups().await? {
+            // A group that Pointsman may not read cannot consume through it.
+            if let Err(error) = Admin::Session(&mut client).committed(&group).await {
+                tracing::debug!(group, ?error, "no commits before a migration");
+            }
         }
         Ok(())
     }

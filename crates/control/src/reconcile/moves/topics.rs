@@ -135,6 +135,10 @@ impl Reconciler {
             of.next_placements = Some(after);
         }
         of.refresh_state(now);
+        self.chains
+            .iter_mut()
+            .filter(|chain| chain.is_of(&of.config.name))
+            .for_each(|chain| chain.refresh_state(now));
         self.decide()
     }
 

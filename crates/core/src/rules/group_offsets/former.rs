@@ -3,7 +3,10 @@
 //! This is one step between the answers of the chain's own clusters and [`fetch`](super::fetch). It asks the other chains if it has to, and
 //! edits those answers. Afterwards they look as if the group had always committed on this chain.
 
-use super::{Next, Then, call, name_of};
+use super::{
+    Next, Then, call, name_of,
+    remembered::{self, Remembered},
+};
 use crate::{
     limits::STANDBY_TIMEOUT,
     log::{
@@ -261,7 +264,20 @@ impl Lookup {
             commits.placement.clusters_of(holder).filter_map(|cluster| self.migrated.place(topic, cluster));
         let seen = (!all.is_empty(), configured.count() == answers.len());
         if commits.log.is_some_and(|log| !suffice(log, logs, &answers, seen)) {
-            return Err(Unknown);
+            let is_left_out = !chain.is_live()
+                || (!logs.is_whole() && logs.clusters.live().all(|id| answers.contains_key(&id)));
+            if commits.offsets != Offsets::Independent || !is_left_out {
+                return Err(Unknown);
+            }
+            return match remembered::position(
+                &self.migrated,
+                (&group.id, topic, index),
+                logs.topics.is_table(topic),
+            ) {
+                Remembered::AtLeast(number) => Ok(Some(((commits.moves(), number), metadata))),
+                Remembered::NoCommit if all.is_empty() => Ok(None),
+                Remembered::NoCommit | Remembered::InDoubt => Err(Unknown),
+            };
         }
         let found = match logs.topics.is_table(topic) {
             // No group goes back in a compacted topic.

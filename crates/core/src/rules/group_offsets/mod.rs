@@ -26,6 +26,7 @@ mod fetch;
 mod former;
 mod last_commit;
 mod recover;
+mod remembered;
 mod replicated;
 mod settings;
 mod transaction;
