@@ -122,6 +122,9 @@ fn outcome(status: &str, name: &str, decided: &Value, begun: Instant) -> Option<
     }
     let wanted = decided["to"].as_str().unwrap_or("none");
     let why = match switch["cause"].as_str() {
+        Some("behind") if chain["replication"] == "none" => {
+            "a leader did not report its end offset; switch again, or use --force"
+        }
         Some("behind") => "it lacked records; see the log",
         _ => "it lost quorum meanwhile",
     };

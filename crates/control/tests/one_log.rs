@@ -360,15 +360,24 @@ async fn readers_wait_for_no_group_before_a_cluster_that_holds_nothing() {
 }
 
 #[tokio::test]
-async fn a_silent_broker_does_not_keep_the_ends_of_the_others_from_a_planned_switch() {
+async fn a_planned_switch_gives_up_while_a_leader_does_not_report_its_ends() {
     let (primary, _secondary, _, mut control) = started(|_| {}).await;
     until_polled(&control, 0, 200).await;
     until_polled(&control, 1, 70).await;
     primary.pause(0, true);
     control.until_brokers(0, "unhealthy", 1).await;
     primary.set_end(210);
+    let command = Command::Switch { to: "secondary".into(), seen: None, force: false };
+    control.plane.handle().command("main".into(), command).await.expect("it runs").expect("it is decided");
+    control
+        .until_status("the switch is given up", |status| {
+            format!("{status:?}").contains("did not report all end offsets")
+        })
+        .await;
+    assert_eq!(spans(&control.snapshots.borrow()), None);
+
+    primary.pause(0, false);
     switch(&mut control, "secondary").await;
-    // The last partition has another leader.
     assert_eq!(spans(&control.snapshots.borrow()).as_deref(), Some("0:0:0:210;211:1:70:"));
     control.stop().await;
 }

@@ -31,7 +31,7 @@ impl World {
     /// Whether the machine was too busy for a deadline. Records may then come twice or late. `switches`: how many were asked for.
     pub(super) fn missed_a_deadline(&self, switches: usize) -> bool {
         let signs = [
-            "produces may be in flight",
+            "produces are still in flight",
             "the lease has ended",
             "Clients are refused",
             "did not confirm",

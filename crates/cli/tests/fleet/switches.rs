@@ -20,7 +20,7 @@ async fn switch_with_batch_in_flight(world: &World, instance: u8, [from, to]: [&
     producing.await.expect("acknowledged");
     if log(to, 0).await.contains(&value) {
         // Only on a machine that is too busy for the deadline.
-        world.until(0, |_| world.instances.iter().any(|i| i.log().contains("produces may be in flight")));
+        world.until(0, |_| world.instances.iter().any(|i| i.log().contains("produces are still in flight")));
     }
 }
 

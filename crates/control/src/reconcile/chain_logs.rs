@@ -94,8 +94,8 @@ pub(crate) struct ChainLogs {
     joined_check: Now,
     /// The move that is changing these logs.
     pub(super) moving: Option<Move>,
-    /// The reads of the old cluster's ends when the last fence began.
-    pub(super) fenced_reads: i64,
+    /// When the last fence began, and the reads of the old cluster's ends then.
+    pub(super) fenced: (Now, i64),
     /// Until when the leader of a fleet waits for these logs, to store them together with the activation.
     pub(super) awaited_until: Now,
     next: Option<SwitchedLogs>,
@@ -146,7 +146,7 @@ impl ChainLogs {
             awaited_at: Some(i64::MAX),
             retry_at: Now::ZERO,
             moving: None,
-            fenced_reads: 0,
+            fenced: (now, 0),
             awaited_until: Now::ZERO,
             next: None,
             shared: None,

@@ -46,9 +46,9 @@ use crate::{
     Now,
     cluster::health::Standing,
     config::{Failback, FailoverConfig},
-    limits::{EPOCH_MARGIN, FENCE_WAIT},
+    limits::{EPOCH_MARGIN, FENCE_WAIT, RETURN_WAIT},
 };
-use moves::{Kind, Move, Step};
+use moves::{Move, Step};
 use parting::Parting;
 use std::{collections::HashMap, sync::Arc, time::Duration};
 use switch_points::drain::ConsumerPhase;
@@ -180,7 +180,7 @@ pub struct Machine {
     last: Option<Arc<str>>,
     /// Generation of the newest fence or activation; 0: there was none since the state began.
     since: u64,
-    /// When the active cluster became so.
+    /// When the active cluster became so. The wait for a failback counts from here.
     activated: Now,
     /// An operator chose the active cluster: no automatic failback.
     pinned: bool,
@@ -494,7 +494,6 @@ impl Machine {
         }
         self.since = next(moment.generation);
         let left = PendingSwitch { from, wanted, forced: false, reason, trouble, drained, resumable };
-        self.fenced = Some(Move::new(Kind::Failover, Step::Fence, self.since, moment.now));
         let patience = if left.is_planned() { self.rules.catch_up } else { Duration::ZERO };
         self.phase = Phase::Closing(left, moment.now + FENCE_WAIT + patience);
         interrupted.into_iter().chain([Action::Fence { generation: self.since }]).collect()
@@ -530,7 +529,9 @@ impl Machine {
             return close.into_iter().chain(report).collect();
         };
         self.since = next(moment.generation);
-        self.activated = moment.now;
+        // Each attempt holds clients, so the next failback waits until Kafka may have elected another leader.
+        let lacked_ends = reason == Reason::Behind && self.rules.catch_up.is_zero();
+        self.activated = moment.now + if lacked_ends { RETURN_WAIT } else { Duration::ZERO };
         if self.last.replace(cluster.clone()).is_some_and(|last| last != cluster) {
             self.term = self.term.saturating_add(1);
         }

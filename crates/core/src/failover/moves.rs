@@ -4,7 +4,7 @@
 //! | --- | --- | --- | --- | --- | --- |
 //! | [`Kind::Switch`] | goes on | goes on | gives up | yes | yes |
 //! | [`Kind::Failover`] | | | yes | yes | yes |
-//! | [`Kind::InPlace`] | | gives up | yes | yes | yes |
+//! | [`Kind::InPlace`] | | gives up, except in a fleet | yes | yes | yes |
 //! | [`Kind::Migration`] | gives up | gives up | | yes | yes |
 //!
 //! A cell says what follows if the step is overdue. With "yes" the work of the step has its own limits. Clients are released after the last

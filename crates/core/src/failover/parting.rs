@@ -59,7 +59,7 @@ impl Machine {
         Parting { to, reason, moving }
     }
 
-    /// Hands over the move whose fence has just begun.
+    /// Hands over the planned move whose fence has just begun.
     pub fn take_move(&mut self) -> Option<Move> {
         self.fenced.take()
     }

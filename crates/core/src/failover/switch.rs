@@ -46,7 +46,7 @@ pub enum Reason {
     Command,
     /// The configuration took the active cluster out of the chain.
     Reconfigured,
-    /// The cluster that was meant lacked records: the one before goes on.
+    /// The cluster that was meant lacked records, or end offsets were missing: the one before goes on.
     Behind,
 }
 

@@ -42,7 +42,7 @@ const CHUNK: usize = 256;
 /// Beginnings are kept, stored and shared as the switch points of a cluster whose name is this and the incarnation of the topic. They are
 /// numbers of the log. If they hold on one cluster only, `@` and its name follow.
 const LOG: &str = "log #";
-/// An entry of this name, without offsets, marks a topic that its group commits in transactions.
+/// A beginning under this name marks a topic that its group commits in transactions.
 const PENDING: &str = "log #pending";
 
 /// Where the groups of one virtual cluster are. Bounded by [`limits::GROUP_POSITIONS`]; beyond it those without any commit are forgotten,
@@ -183,9 +183,7 @@ impl Groups {
         since: u64,
         offset: i64,
     ) {
-        if !self.has_had_pending(group, topic) {
-            self.table().put(group, topic, 0, &PENDING.into(), NOWHERE);
-        }
+        self.began((group, topic, 0), PENDING, 0);
         match self.place(group, topic, partition, cluster, since) {
             Place::Gone => self.saw(group, topic, partition, cluster, since, offset),
             // What it had committed there in an earlier stay is safe.

@@ -144,7 +144,10 @@ impl OneLog {
     ) {
         let Some(term) = self.term(on) else { return };
         // A cluster that this process has not activated has a placeholder, which must not get into the stored state.
-        let since = if term.since > MAX_GENERATION { 0 } else { term.since };
+        let known = || {
+            groups.committed_on((group, topic, partition), &term.cluster.name).map_or(0, |(_, since)| since)
+        };
+        let since = if term.since > MAX_GENERATION { known().max(1) } else { term.since };
         groups.saw(group, topic, partition, &term.cluster.name, since, offset);
     }
 

@@ -20,7 +20,7 @@ use super::{
 };
 use crate::{
     handle::MigrationStep,
-    kafka::{Admin, OwnClient},
+    kafka::{Admin, CallError, OwnClient},
 };
 use pointsman_core::{
     config::refusals,
@@ -33,6 +33,7 @@ use tokio::time::{Instant, sleep, timeout};
 
 /// The ends must stay the same for so long. A Produce with acks=0 may still be on its way.
 const QUIET: Duration = Duration::from_millis(20);
+const GROUP_AUTHORIZATION_FAILED: i16 = 30;
 
 struct Cut<'a> {
     run: &'a Run,
@@ -293,9 +294,14 @@ impl Cut<'_> {
         let mut client =
             OwnClient::new(self.of.branch(self.from), self.run.all.dialer.clone(), self.run.all.clock);
         for (group, _) in self.source.groups().await? {
-            // A group that Pointsman may not read cannot consume through it.
-            if let Err(error) = Admin::Session(&mut client).committed(&group).await {
-                tracing::debug!(group, ?error, "no commits before a migration");
+            match Admin::Session(&mut client).committed(&group).await {
+                // A group that Pointsman may not read cannot consume through it.
+                Ok(_) | Err(CallError::Code { code: GROUP_AUTHORIZATION_FAILED, .. }) => {}
+                Err(error) => {
+                    return Err(Stop::Failed(format!(
+                        "the commits of group {group:?} cannot be read: {error}"
+                    )));
+                }
             }
         }
         Ok(())

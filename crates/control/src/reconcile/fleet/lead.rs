@@ -25,6 +25,9 @@ impl Reconciler {
         let now = self.around.clock.now();
         for at in 0..self.chains.len() {
             self.chains[at].one_log.iter_mut().for_each(|logs| logs.lead(now));
+            if self.chains[at].machine.planned().is_some() {
+                self.begin_fence(at, now);
+            }
             self.refresh_state(at, now);
             // A reload may have removed the active cluster while this instance followed.
             let (clusters, rules) = (self.chains[at].clusters.clone(), self.chains[at].rules.clone());

@@ -9,7 +9,7 @@ use pointsman_core::{
     Now,
     failover::{
         Input,
-        moves::{Kind, Step, Turn},
+        moves::{Kind, Move, Step, Turn},
     },
     limits::{ENDS_WAIT, FENCE_WAIT, METADATA_GAP},
 };
@@ -23,8 +23,11 @@ impl Reconciler {
         let Chain { machine, one_log: Some(logs), rules, .. } = &mut self.chains[at] else { return };
         let is_planned = machine.planned().is_some_and(|[from, _]| logs.is_on(from));
         logs.interrupt();
-        logs.moving = machine.take_move().filter(|of| is_planned || of.kind() == Kind::Failover);
-        logs.fenced_reads = reads.unwrap_or(0);
+        let kind = if is_planned { Kind::Switch } else { Kind::Failover };
+        // A new leader finds the fence without its move.
+        let taken = machine.take_move().filter(|of| of.kind() == kind);
+        logs.moving = Some(taken.unwrap_or_else(|| Move::new(kind, Step::Fence, machine.since(), now)));
+        logs.fenced = (now, reads.unwrap_or(0));
         if is_planned {
             machine.extend_fence(now + 4 * FENCE_WAIT + rules.catch_up);
         }
@@ -56,7 +59,10 @@ impl Reconciler {
         if !pause.is_zero() {
             old.refresher.look_up(&missing);
         }
-        let asker = old.poller.asker();
+        let (asker, reads) = (old.poller.asker(), old.shared.ends.reads());
+        if let Some(logs) = self.chains[at].one_log.as_mut().filter(|_| pause.is_zero()) {
+            logs.fenced.1 = reads;
+        }
         self.around.tasks.spawn(async move {
             sleep(pause).await;
             drop(timeout(2 * ENDS_WAIT, asker.present_ends()).await);
@@ -67,13 +73,17 @@ impl Reconciler {
     /// The topics with a leader that has not reported its end since the fence. A partition without a leader must not keep clients on its cluster.
     fn missing_ends(&self, at: usize, generation: u64) -> Option<Vec<Arc<str>>> {
         let logs = self.chains[at].one_log.as_ref().filter(|_| !self.chains[at].is_replicated())?;
-        logs.moving.filter(|of| of.kind() == Kind::Switch && of.at(Step::Fence) == Some(generation))?;
+        let moving =
+            logs.moving.filter(|of| of.kind() == Kind::Switch && of.at(Step::Fence) == Some(generation))?;
         let old = &self.planned(at).first().copied().filter(|old| old.health.verdict().quorum())?.shared;
         let topology = old.topology.load();
+        // A poll that was in flight at the fence may have read an earlier end.
+        let is_stale = moving.deadline() == Now::MAX && old.ends.polled() < Some(logs.fenced.0);
+        let reads = if is_stale { i64::MAX } else { logs.fenced.1 };
         let missing = topology.topics.values().filter(|topic| {
             let mut led = (0..).zip(&topic.partitions).filter(|(_, partition)| partition.leader >= 0);
             !topic.name.starts_with("__")
-                && led.any(|(index, _)| old.ends.end_after(&topic.name, index, logs.fenced_reads).is_none())
+                && led.any(|(index, _)| old.ends.end_after(&topic.name, index, reads).is_none())
         });
         Some(missing.map(|topic| topic.name.clone()).collect())
     }

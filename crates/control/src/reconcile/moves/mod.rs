@@ -80,7 +80,8 @@ impl Reconciler {
         match moving.turn(now) {
             None | Some(Turn::Enter(Step::Prepare | Step::Hold)) => {}
             // Otherwise one instance could fetch by the old spans what another has produced by the new ones. A single one stays in its hold.
-            Some(Turn::Enter(Step::Fence)) if self.fleet.is_some() => {
+            // The fence also waits out an instance that does not confirm the hold, so a fleet need not give up.
+            Some(Turn::Enter(Step::Fence) | Turn::GiveUp) if self.fleet.is_some() => {
                 moving.enter(Step::Fence, self.generation + 1, now);
                 self.publish_next();
             }

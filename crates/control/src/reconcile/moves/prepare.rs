@@ -26,7 +26,7 @@ impl Chain {
 
 impl Reconciler {
     /// Holds new transactions back during a planned switch, and steps the machine when no transaction is open any more.
-    pub(super) fn check_transactions(&mut self, at: usize) {
+    pub(in super::super) fn check_transactions(&mut self, at: usize) {
         let now = self.around.clock.now();
         let chain = &mut self.chains[at];
         let waits = chain.machine.parting().is_some();

@@ -53,7 +53,7 @@ impl Reconciler {
             let is_planned = chain.machine.settling().is_some() || chain.machine.planned().is_some();
             // Without new logs, clients get the next epochs before any further copy is written.
             let moves_logs = chain.machine.heading().is_some_and(|to| !logs.is_on(to));
-            let is_fenced = chain.machine.switching() && moves_logs;
+            let is_fenced = (chain.machine.switching() || chain.machine.settling().is_some()) && moves_logs;
             let is_step =
                 logs.measuring().is_some() || if self.fleet.is_some() { is_planned } else { is_fenced };
             if !logs.copies.is_due(version, chain.handover.saved_beginnings, is_step && !migrates) {

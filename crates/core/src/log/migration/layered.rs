@@ -55,7 +55,10 @@ impl Placements {
 
     /// Makes the spans name chains again. No topic may [need one log](Self::needs_one_log).
     pub fn leave_one_log(&mut self) {
-        self.topics.values_mut().for_each(|placement| placement.standbys.clear());
+        for placement in self.topics.values_mut() {
+            placement.standbys.clear();
+            placement.has_known_commits = false;
+        }
         self.has_one_log = false;
     }
 }

@@ -63,6 +63,9 @@ pub struct Placement {
     /// Set: its records were copied at the last migration.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub copied: Option<Copied>,
+    /// Its last migration has read the commits of all groups, so that its chains remember them. Only with one log.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub has_known_commits: bool,
 }
 
 /// A topic on one cluster, while nobody writes to it.
@@ -143,6 +146,7 @@ impl Placements {
             id_read_on: BTreeMap::new(),
             standbys: BTreeMap::new(),
             copied: None,
+            has_known_commits: false,
         };
         let mut placement = self.topics.get(topic).cloned().unwrap_or(first);
         // Just after a switch the id is still that on the cluster before. A chain with one log compares those of all its clusters itself.
@@ -176,6 +180,7 @@ impl Placements {
             (0..).zip(from.partitions.iter().zip(&to.partitions)).map(moved).collect::<Result<_, _>>()?;
         (placement.on, placement.before, placement.moves) = (target, source, placement.moves + 1);
         placement.epoch_shift = placement.epoch_shift.saturating_add(from.epoch).saturating_add(EPOCH_MARGIN);
+        placement.has_known_commits = has_one_log;
         placement.holders.insert(target, to.id.simple().to_string());
         self.logs.set(topic.clone(), logs);
         self.topics.insert(topic.clone(), placement);

@@ -4,7 +4,6 @@
 //! that Pointsman remembers, as they do within a chain. A migration reads them all before it moves a topic.
 
 use crate::{
-    groups::Place,
     log::{OPEN, Span},
     snapshot::Migrated,
 };
@@ -14,7 +13,7 @@ pub(super) enum Remembered {
     /// It has read everything before this number, and perhaps more.
     AtLeast(i64),
     NoCommit,
-    /// Its last offset may be that of an aborted transaction.
+    /// It may have unknown commits, or its last offset may be that of an aborted transaction.
     InDoubt,
 }
 
@@ -24,7 +23,7 @@ pub(super) fn position(migrated: &Migrated, pair: (&str, &str, i32), is_table: b
         return Remembered::NoCommit;
     };
     let chains = || placement.holders.keys().filter_map(|holder| Some(migrated.holder(*holder)?.0));
-    if chains().any(|chain| chain.groups.has_had_pending(group, topic)) {
+    if !placement.has_known_commits || chains().any(|chain| chain.groups.has_had_pending(group, topic)) {
         return Remembered::InDoubt;
     }
     if !chains().any(|chain| chain.groups.has_committed(pair)) {
@@ -33,10 +32,7 @@ pub(super) fn position(migrated: &Migrated, pair: (&str, &str, i32), is_table: b
     let read = |span: &Span| {
         let chain = migrated.holder(placement.holder_of(span.cluster));
         let name = migrated.placements.name(span.cluster);
-        match chain.map(|(chain, _)| chain.groups.place(group, topic, index, &name, u64::MAX)) {
-            Some(Place::Here(offset)) => offset,
-            _ => 0,
-        }
+        chain.and_then(|(chain, _)| chain.groups.committed_on(pair, &name)).map_or(0, |(offset, _)| offset)
     };
     let spans = || log.spans().iter().filter(|span| span.has_records() && span.end != OPEN);
     // No group goes back in a compacted topic.
