@@ -13,13 +13,9 @@ const CROSS_CUTTING: [&str; 5] = ["fleet", "mesh", "migrat", "one_log", "traffic
 const FOLDERS: [&str; 7] =
     ["access", "chain_logs", "failover", "groups", "producers", "reset", "switch_points"];
 
-/// Files that are older than the rule. Add none.
-const EXEMPT: [&str; 3] =
-    ["failover/fleet.rs", "reconcile/chain_logs/fleet.rs", "reconcile/one_log/fleet.rs"];
-
 pub(super) fn check(File { path, .. }: &File) -> Option<String> {
     let inner = ROOTS.iter().find_map(|root| path.strip_prefix(root))?;
-    if is_test_file(path) || EXEMPT.contains(&inner) {
+    if is_test_file(path) {
         return None;
     }
     let feature = |name: &str| CROSS_CUTTING.iter().find(|start| name.starts_with(**start));

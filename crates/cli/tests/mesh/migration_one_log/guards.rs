@@ -91,10 +91,10 @@ async fn a_group_gets_its_position_while_the_former_cluster_with_its_only_commit
     let mut connection = Raw::new(chains.ground.proxy.bootstrap().parse().expect("an address"), None);
     for (group, expected) in [("idle", 0..=positions[0]), ("new", -1..=-1)] {
         let request = Struct::new().with("GroupId", group).with("Topics", vec![topic.clone()]);
-        let answer = chains
-            .ground
-            .proxy
-            .until(|| connection.call(9, 7, &request).filter(|answer| answer.i16("ErrorCode") == 0));
+        let answer = chains.ground.proxy.until(|| {
+            let answer = connection.call(9, 7, &request)?;
+            if answer.i16("ErrorCode") == 0 { Ok(answer) } else { Err(format!("{answer:?}")) }
+        });
         let found = answer.structs("Topics").flat_map(|topic| topic.structs("Partitions")).next();
         assert!(found.is_some_and(|found| expected.contains(&found.int("CommittedOffset"))), "{answer:?}");
     }
