@@ -83,7 +83,11 @@ impl Applications {
 
     pub(crate) fn add_topic(&self, name: &str, partitions: u16, is_table: bool) -> Topic {
         let topics = &mut self.day().topics;
-        topics.push(judge::Topic { is_table, ..judge::Topic::default() });
+        topics.push(judge::Topic {
+            is_table,
+            strands_records: self.setup.strands_records(),
+            ..judge::Topic::default()
+        });
         Topic { name: name.to_owned(), partitions, is_table, index: topics.len() - 1 }
     }
 

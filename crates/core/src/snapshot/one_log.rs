@@ -116,9 +116,9 @@ impl OneLog {
                 let waits = match self.topics.is_table(topic) {
                     true => !was_polled || !outage.follows(since),
                     false if is_passed(span.real) => false,
-// Most of these spans are those of idle partitions. Only the positions of other readers show records.
-false if was_polled => is_passed(OPEN) && !outage.follows(since),
-false => is_first() || !outage.follows(since),
+                    // Most of these spans are those of idle partitions. Only the positions of other readers show records.
+                    false if was_polled => is_passed(OPEN) && !outage.follows(since),
+                    false => is_first() || !outage.follows(since),
                 };
                 waits.then_some(outage)
             })

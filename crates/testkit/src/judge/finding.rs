@@ -39,7 +39,7 @@ pub enum Kind {
     NeverWritten,
     /// Two different records were read at one offset.
     OffsetReused,
-    /// A record that an outage has moved came after a newer one. On a table this is [`Self::OutOfOrder`].
+    /// A record that an outage has moved came after a newer one. On a table this is [`Self::OutOfOrder`], unless the newer one follows again.
     Late,
     /// A reader of a table ran when a cluster was lost, and never got the last value of a key from before that.
     PassedOver,

@@ -31,6 +31,8 @@ pub struct Day {
 pub struct Topic {
     /// Whether it is compacted. Readers then need only the last value of each key.
     pub is_table: bool,
+    /// Whether clients see only the records of the active cluster. A reader then gets those from before its start when their cluster serves again.
+    pub strands_records: bool,
     /// Its producers. No two of them use the same key.
     pub writers: Vec<Writer>,
     /// Its consumers. A group counts as one.

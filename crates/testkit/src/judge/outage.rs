@@ -6,6 +6,9 @@ use std::time::Duration;
 
 use super::{Reader, Topic, Write, Writer};
 
+/// The end of a lost log is known from a poll each second. Nobody can wait for the records behind it.
+const UNPOLLED: Duration = Duration::from_millis(1_100);
+
 /// A record among those that one writer has sent to one partition.
 #[derive(Clone, Copy)]
 pub(super) struct Place {
@@ -45,7 +48,9 @@ impl<'a> Outage<'a> {
         Self {
             time,
             last_answer: time.start + delay,
-            running: running.map(|reader| Progress::new(reader, time.start, ids)).collect(),
+            running: running
+                .map(|reader| Progress::new(reader, time.start, ids).rewound(time, ids))
+                .collect(),
             starting: starting.map(|reader| Progress::new(reader, time.end, ids)).collect(),
         }
     }
@@ -59,8 +64,10 @@ impl<'a> Outage<'a> {
             |running: &Progress| running.had.contains_key(&*write.id) && running.is_before(place);
         let has_skipped =
             |starting: &Progress| !starting.is_before(place) && starting.had.get(&*write.id) != Some(&true);
-        let may_move =
-            self.running.iter().any(was_needed) || (is_tail && !self.starting.iter().any(has_skipped));
+        let is_unpolled = write.acknowledged().is_none_or(|at| at + UNPOLLED >= self.time.start);
+        let may_move = is_unpolled
+            || self.running.iter().any(was_needed)
+            || (is_tail && !self.starting.iter().any(has_skipped));
         at >= self.time.start && self.may_hold(write) && may_move
     }
 
@@ -107,6 +114,16 @@ impl<'a> Progress<'a> {
             }
         }
         Self { reader, positions, had }
+    }
+
+    /// A group goes back to its commit when it rejoins during the outage, and then needs the records behind that again.
+    fn rewound(mut self, outage: &Range<Duration>, ids: &Written) -> Self {
+        for read in self.reader.reads.iter().filter(|read| outage.contains(&read.at)) {
+            if let Some(&(writer, index)) = ids.get(&*read.id) {
+                self.positions.entry((writer, read.partition)).and_modify(|last| *last = index.min(*last));
+            }
+        }
+        self
     }
 
     fn is_before(&self, place: Place) -> bool {

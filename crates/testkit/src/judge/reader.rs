@@ -60,7 +60,7 @@ impl<'a> Replay<'a> {
             Some(earlier) if self.counts(earlier) => self.verdict.add(Kind::Repeated, || describe(read)),
             None if index < newest => {
                 let example = || format!("{}, after {}", describe(read), writer.writes[newest].id);
-                self.verdict.add(self.disorder(read, writer, place), example);
+                self.verdict.add(self.disorder(read, writer, (place, newest)), example);
             }
             _ => {}
         }
@@ -75,15 +75,27 @@ impl<'a> Replay<'a> {
         self.seen.get(&*write.id).is_some_and(|read| self.counts(read))
     }
 
-    fn disorder(&self, read: &Read, writer: &Writer, place: Place) -> Kind {
+    fn disorder(&self, read: &Read, writer: &Writer, (place, newest): (Place, usize)) -> Kind {
         let (write, is_tail) = (&writer.writes[place.index], self.first[&place.stream] < place.index);
         let Evidence { topic, outages, .. } = self.evidence;
-        if !topic.is_table
-            && outages.iter().any(|outage| {
+        // A group that goes back to its commit gets old values and then the newer ones again, as from Kafka.
+        let is_replayed = || {
+            let mut later = self.reader.reads.iter().skip_while(|other| !std::ptr::eq(*other, read));
+            later.any(|other| {
+                writer.writes[newest..].iter().any(|new| new.id == other.id && new.key == write.key)
+            })
+        };
+        let is_late = outages.iter().any(|outage| match topic.is_table {
+            true => outage.explains_miss(self.reader, write, place) && is_replayed(),
+            false => {
                 outage.explains_late(write, place, read.at, is_tail)
                     || (is_tail && outage.explains_own_skip(self.reader, write, place))
-            })
-        {
+            }
+        });
+        let was_stranded = topic.strands_records
+            && self.reader.starts_at_end
+            && write.acknowledged() < Some(self.reader.started);
+        if is_late || was_stranded {
             Kind::Late
         } else if writer.is_idempotent {
             Kind::OutOfOrder

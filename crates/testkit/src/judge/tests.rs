@@ -254,3 +254,26 @@ fn the_longest_silence_is_measured() {
     let silences: Vec<_> = verdicts.into_iter().map(|verdict| verdict.silence).collect();
     assert_eq!(silences, [s(10)..s(30), s(94)..s(101)]);
 }
+
+#[test]
+fn only_the_last_second_of_a_lost_log_may_move_without_a_reader() {
+    let lost_at = |start| log("aa", &[1, 0]).outage(start, 50).reader(|r| r.started = s(90)).found();
+    assert_eq!((lost_at(1), lost_at(2)), (vec![Late], vec![OutOfOrder]));
+}
+
+#[test]
+fn a_follower_may_get_a_value_that_it_has_passed_over_only_before_the_newer_one_again() {
+    assert_eq!(table("aa", &[1, 0, 1]).outage(5, 50).found(), [Late, Repeated]);
+    assert_eq!(table("aa", &[1, 0, 1]).found(), [OutOfOrder, Repeated]);
+    assert_eq!(table("aa", &[1, 0]).outage(5, 50).found(), [WrongValue, OutOfOrder]);
+}
+
+#[test]
+fn only_records_from_before_its_start_can_be_stranded_for_a_reader() {
+    let found = |strands_records, started| {
+        let mut day = log("aaa", &[2, 1]).reader(|r| (r.starts_at_end, r.started) = (true, s(started)));
+        day.topics[0].strands_records = strands_records;
+        day.found()
+    };
+    assert_eq!([found(true, 15), found(true, 5), found(false, 15)], [[Late], [OutOfOrder], [OutOfOrder]]);
+}
