@@ -384,7 +384,10 @@ fn a_failback_that_is_given_up_is_tried_again_after_the_hold_and_keeps_what_a_co
     world.standing("a", Standing::Quorum);
     world.at(30 * S);
     world.step(Input::Behind { generation: world.machine.since() });
-    assert_eq!((world.active(), world.machine.deadline()), (Some("b"), Some(60 * S)));
+    assert_eq!(
+        (world.active(), world.machine.deadline()),
+        (Some("b"), Some(60 * S + crate::limits::RETURN_WAIT))
+    );
 
     let mut world = World::serving();
     world.command(switch("b", false)).unwrap();
