@@ -1,7 +1,7 @@
 //! A broker's port: accepts, reads frames, answers in order.
 
 use crate::{
-    apis::{self, Answer, Call, Client},
+    apis::{self, Answer, Call, Client, k18_api_versions},
     fault::{self, Action},
     world::Shared,
 };
@@ -159,10 +159,19 @@ impl Connection {
             Some(Action::Drop) => return Ok(()),
             Some(Action::Close) => return Err(io::ErrorKind::ConnectionAborted.into()),
             Some(Action::Delay(by)) => delay += by,
-            Some(Action::Alter(alter)) => alter(&mut answer),
+            Some(Action::Alter(alter)) => {
+                if key == k18_api_versions::KEY {
+                    k18_api_versions::complete(&mut answer);
+                }
+                alter(&mut answer);
+            }
             None => {}
         }
-        let frame = encode_response(key, version, correlation, &answer).map_err(|e| {
+        let frame = match key {
+            k18_api_versions::KEY => k18_api_versions::encode(version, correlation, answer),
+            _ => encode_response(key, version, correlation, &answer),
+        };
+        let frame = frame.map_err(|e| {
             io::Error::new(io::ErrorKind::InvalidData, format!("api {key} version {version}: {e}"))
         })?;
         if !delay.is_zero() {

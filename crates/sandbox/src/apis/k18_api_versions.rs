@@ -5,9 +5,11 @@ use crate::{
     errors::{INVALID_REQUEST, UNSUPPORTED_VERSION},
     world::Shared,
 };
-use pointsman_wire::Struct;
+use bytes::BufMut;
+use pointsman_wire::{EncodeError, Struct, encode_response, frame::SIZE_LEN};
+use std::sync::OnceLock;
 
-pub(super) const KEY: i16 = 18;
+pub(crate) const KEY: i16 = 18;
 const PRODUCE: i16 = 0;
 /// From this version on a client says which software it is.
 const NAMED: i16 = 3;
@@ -16,6 +18,13 @@ const NAMED: i16 = 3;
 const FEATURES: [(&str, i16, i16); 3] =
     [("group.version", 0, 1), ("metadata.version", 7, 29), ("transaction.version", 0, 2)];
 
+/// In a response `ApiKeys` follows the size, the correlation id and the error code.
+const KEYS_AT: usize = 10;
+
+/// The encoded `ApiKeys` of the flexible versions. Every probe and every connection asks for them.
+static ENCODED_KEYS: OnceLock<Vec<u8>> = OnceLock::new();
+
+/// A successful answer lacks `ApiKeys`: [`complete`] or [`encode`] adds them.
 pub(super) fn handle(call: &Call<'_>) -> Answer {
     let supported = FEATURES.map(|(name, min, max)| {
         Struct::new().with("Name", name).with("MinVersion", min).with("MaxVersion", max)
@@ -30,11 +39,44 @@ pub(super) fn handle(call: &Call<'_>) -> Answer {
     let offset = call.shared.lock().brokers[call.broker].view.offset;
     Answer::Body(
         Struct::new()
-            .with("ApiKeys", keys(&SERVED))
             .with("SupportedFeatures", array(supported))
             .with("FinalizedFeaturesEpoch", offset)
             .with("FinalizedFeatures", array(finalized)),
     )
+}
+
+pub(crate) fn complete(answer: &mut Struct) {
+    if lacks_keys(answer) {
+        answer.set("ApiKeys", keys(&SERVED));
+    }
+}
+
+/// The frame of the completed answer.
+pub(crate) fn encode(version: i16, correlation: i32, mut answer: Struct) -> Result<Vec<u8>, EncodeError> {
+    if version < NAMED || !lacks_keys(&answer) {
+        complete(&mut answer);
+        return encode_response(KEY, version, correlation, &answer);
+    }
+    let bare = encode_response(KEY, version, correlation, &answer)?;
+    // An empty compact array is one byte.
+    let (head, tail) = (&bare[SIZE_LEN..KEYS_AT], &bare[KEYS_AT + 1..]);
+    let Some(keys) = ENCODED_KEYS.get() else {
+        complete(&mut answer);
+        let frame = encode_response(KEY, version, correlation, &answer)?;
+        ENCODED_KEYS.get_or_init(|| frame[KEYS_AT..frame.len() - tail.len()].to_vec());
+        return Ok(frame);
+    };
+    let size = head.len() + keys.len() + tail.len();
+    let mut frame = Vec::with_capacity(SIZE_LEN + size);
+    frame.put_uint(size as u64, SIZE_LEN);
+    for part in [head, keys, tail] {
+        frame.put_slice(part);
+    }
+    Ok(frame)
+}
+
+fn lacks_keys(answer: &Struct) -> bool {
+    !answer.has("ErrorCode") && !answer.has("ApiKeys")
 }
 
 /// Letters and digits, with dots and dashes in between (KIP-511).

@@ -7,7 +7,7 @@ mod k02_list_offsets;
 mod k03_metadata;
 mod k10_find_coordinator;
 mod k17_sasl_handshake;
-mod k18_api_versions;
+pub(crate) mod k18_api_versions;
 mod k19_create_topics;
 mod k20_delete_topics;
 mod k21_delete_records;
