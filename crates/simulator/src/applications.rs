@@ -132,11 +132,16 @@ impl Applications {
         let starts_at_end = strands && notes.client > 0;
         readers.push(Reader { name: name.clone(), started, starts_at_end, partitions, ..Reader::default() });
         let group = if members == 0 { "" } else { &name };
+        let defaults = ConsumerConfig::new(client(self.setup.bootstrap(), &name), group, &topic.name);
         let config = ConsumerConfig {
+            session_timeout: self.setup.scaled(defaults.session_timeout),
+            rebalance_timeout: self.setup.scaled(defaults.rebalance_timeout),
+            heartbeat_interval: self.setup.scaled(defaults.heartbeat_interval),
+            commit_interval: self.setup.scaled(defaults.commit_interval),
             max_wait: FETCH_WAIT,
             // Without one log, any other client reads at the offsets of the former cluster until it rejoins.
             validates: strands || (notes.topic + notes.client).is_multiple_of(2),
-            ..ConsumerConfig::new(client(self.setup.bootstrap(), &name), group, &topic.name)
+            ..defaults
         };
         let all = Vec::from_iter(0..i32::from(topic.partitions));
         for _ in 0..members.max(1) {
@@ -156,6 +161,8 @@ impl Applications {
             .iter_mut()
             .flat_map(|topic| &mut topic.writers)
             .for_each(|writer| writer.alive_at = sys::now());
+        // This ends their pauses.
+        self.pace.send_modify(|_| ());
     }
 
     /// Lets the writers write, at first fast.

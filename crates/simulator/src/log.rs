@@ -45,12 +45,16 @@ pub(crate) fn as_process(name: &str, run: impl FnOnce()) {
 
 pub(crate) fn note(text: &str) {
     let mut log = log();
+    let is_fault = FAULTS.iter().any(|fault| text.contains(fault));
+    if !is_fault && !log.is_shown {
+        return;
+    }
     let line = format!("{:9.4} {:8} {}", sys::now().as_secs_f64(), log.process, text.trim_end());
     if log.is_shown {
         // A closed pipe must not panic: the panic would be logged.
         let _ = writeln!(io::stdout(), "{line}");
     }
-    if FAULTS.iter().any(|fault| text.contains(fault)) {
+    if is_fault {
         log.faults.push(line);
     }
 }

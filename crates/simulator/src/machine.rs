@@ -98,7 +98,7 @@ impl Machine {
 
     /// Runs the process that is due first. If there is none until the deadline, it moves the clock there and returns false.
     fn next_turn(&mut self, deadline: Duration) -> bool {
-        let readable = sys::readable(self.processes.values().map(|process| process.epoll));
+        let readable = sys::network::readable(self.processes.values().map(|process| process.epoll));
         for (process, is_readable) in self.processes.values_mut().zip(readable) {
             if !process.is_woken && (is_readable || process.blocking.is_waiting.load(Relaxed)) {
                 process.is_woken = true;

@@ -18,15 +18,10 @@ mod stage;
 mod sys;
 
 use clap::Parser;
-use std::{
-    env, io, iter,
-    num::NonZero,
-    ops::Range,
-    process::{Command, ExitCode},
-    sync::atomic::{AtomicU64, Ordering::Relaxed},
-    thread,
-    time::Instant,
-};
+use std::{collections::BTreeMap, io, num::NonZero, ops::Range, process::ExitCode, thread, time::Instant};
+
+/// The exit code of a seed's process that has printed its faults.
+const FAILED: i32 = 1;
 
 /// Runs Pointsman with brokers, clients and faults on a virtual clock, and judges by the records.
 #[derive(Parser)]
@@ -49,7 +44,12 @@ struct Options {
 fn main() -> io::Result<ExitCode> {
     let options = Options::parse();
     let passed = match options.seed {
-        Some(seed) => seed::run(seed, options.log)?,
+        Some(seed) => {
+            sys::process::pin(0);
+            let outcome = seed::run(seed, options.log)?;
+            print!("{}", outcome.report);
+            outcome.has_passed
+        }
         None => run_all(&options.seeds, options.jobs.map_or_else(thread::available_parallelism, Ok)?)?,
     };
     Ok(if passed { ExitCode::SUCCESS } else { ExitCode::FAILURE })
@@ -57,27 +57,36 @@ fn main() -> io::Result<ExitCode> {
 
 /// Each seed gets a new process, so that no global state of an earlier one can change it.
 fn run_all(seeds: &Range<u64>, jobs: NonZero<usize>) -> io::Result<bool> {
-    let (program, started) = (env::current_exe()?, Instant::now());
-    let (next, failed) = (AtomicU64::new(seeds.start), AtomicU64::new(0));
-    let work = || {
-        for seed in iter::repeat_with(|| next.fetch_add(1, Relaxed)).take_while(|seed| seeds.contains(seed)) {
-            match Command::new(&program).args(["--seed", &seed.to_string()]).output() {
-                Ok(output) if output.status.success() => continue,
-                Ok(output) if !output.stdout.is_empty() => {
-                    print!("{}", String::from_utf8_lossy(&output.stdout));
-                }
-                other => println!("seed {seed} fails without a result: {other:?}"),
-            }
-            failed.fetch_add(1, Relaxed);
+    let (started, count, mut failed) = (Instant::now(), seeds.end - seeds.start, 0);
+    let (mut seeds, mut idle, mut running) = (seeds.clone(), Vec::from_iter(0..jobs.get()), BTreeMap::new());
+    while !seeds.is_empty() || !running.is_empty() {
+        for (job, seed) in idle.drain(..).zip(&mut seeds) {
+            running.insert(sys::process::fork(|| run_child(job, seed))?, (job, seed));
         }
-    };
-    thread::scope(|scope| (0..jobs.get()).for_each(|_| drop(scope.spawn(work))));
-    let (count, failed) = (seeds.end - seeds.start, failed.into_inner());
+        let (child, status) = sys::process::wait()?;
+        let Some((job, seed)) = running.remove(&child) else { continue };
+        idle.push(job);
+        failed += u64::from(!status.success());
+        if !matches!(status.code(), Some(0 | FAILED)) {
+            println!("seed {seed} fails without a result: {status}");
+        }
+    }
     println!(
         "{failed} of {count} seeds failed, {:.2} seeds per second",
         count as f64 / started.elapsed().as_secs_f64()
     );
     Ok(failed == 0)
+}
+
+/// Returns the exit code.
+fn run_child(job: usize, seed: u64) -> i32 {
+    sys::process::pin(job);
+    match seed::run(seed, None) {
+        Ok(outcome) if outcome.has_passed => return 0,
+        Ok(outcome) => print!("{}", outcome.report),
+        Err(error) => println!("seed {seed} fails without a result: {error}"),
+    }
+    FAILED
 }
 
 fn range(text: &str) -> Result<Range<u64>, &'static str> {

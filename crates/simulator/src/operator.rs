@@ -86,7 +86,7 @@ impl Stage {
     }
 
     pub(crate) fn begin_migration(&mut self, topic: &str, chain: usize) -> Command {
-        let to = self.setup.chains[chain][0];
+        let to = self.setup.shown(self.setup.chains[chain][0]);
         self.begin(MIGRATIONS, json!({ "action": "move", "topics": [topic], "to": to, "create": true }))
     }
 

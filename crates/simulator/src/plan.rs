@@ -68,7 +68,7 @@ pub(crate) enum Fault {
 
 pub(crate) fn draw(setup: &Setup, rng: &mut Rng) -> Vec<Step> {
     let (mut steps, mut is_lost) = (Vec::new(), false);
-    let count = 3 + rng.below(6);
+    let count = if setup.is_long { 3 + rng.below(6) } else { [1, 1, 2, 2, 2, 3, 3, 4][rng.below(8)] };
     while steps.len() < count || is_lost {
         let event = match is_lost {
             true if rng.chance(35) => Event::Quiet,
@@ -80,10 +80,10 @@ pub(crate) fn draw(setup: &Setup, rng: &mut Rng) -> Vec<Step> {
         let delay = if rng.chance(70) {
             setup.latency * u32::try_from(rng.below(40)).unwrap_or(0)
         } else {
-            rng.ms(0, 3_000)
+            setup.scaled(rng.ms(0, 3_000))
         };
         let fault = (event == Event::Quiet || rng.chance(35)).then(|| (delay, draw_fault(setup, rng)));
-        let pause = if rng.chance(25) { rng.ms(0, 300) } else { rng.ms(1_000, 7_000) };
+        let pause = if rng.chance(25) { rng.ms(0, 300) } else { setup.scaled(rng.ms(1_000, 7_000)) };
         steps.push(Step { event, fault, pause });
     }
     steps

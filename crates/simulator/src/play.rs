@@ -14,6 +14,7 @@ use std::{iter, time::Duration};
 const PARTITIONS: u16 = 2;
 /// How long readers go on after they have everything. An old value of a key could still arrive.
 const AFTERMATH: Duration = Duration::from_secs(4);
+const CHECK_INTERVAL: Duration = Duration::from_millis(100);
 
 pub(crate) struct Play {
     stage: Stage,
@@ -23,6 +24,8 @@ pub(crate) struct Play {
     prices: Topic,
     /// The newest topic. It is on the last chain.
     seasonal: Topic,
+    /// Those of `orders` and `prices` that have applications.
+    followed: Vec<Topic>,
     migrations: usize,
     /// The chain that has lost a cluster, and when.
     lost: Option<(usize, Duration)>,
@@ -40,17 +43,24 @@ impl Play {
         // Pointsman keeps a table in order over a switch only with one log.
         let (orders, prices) = (create(0, "orders", false)?, create(0, "prices", !setup.strands_records())?);
         let seasonal = create(setup.chains.len() - 1, "b-0", false)?;
-        Ok(Self { stage, applications, orders, prices, seasonal, migrations: 0, lost: None })
+        Ok(Self {
+            stage,
+            applications,
+            orders,
+            prices,
+            seasonal,
+            followed: Vec::new(),
+            migrations: 0,
+            lost: None,
+        })
     }
 
     pub(crate) fn run(&mut self, steps: &[Step]) -> Result<(), String> {
         (0..self.stage.setup.instances).for_each(|instance| self.stage.start_instance(instance));
         self.stage.await_complete()?;
-        for topic in [self.orders.clone(), self.prices.clone(), self.seasonal.clone()] {
-            self.open(&topic);
-        }
+        self.open_topics(steps);
         self.start_further_readers();
-        self.stage.machine.run_for(Duration::from_secs(2));
+        self.idle(Duration::from_secs(2));
         for (step, number) in steps.iter().zip(1..) {
             log::note(&format!("step {number}: {step:?}"));
             self.apply(step).map_err(|why| format!("step {number}: {why}"))?;
@@ -193,6 +203,28 @@ impl Play {
         self.stage.await_complete()
     }
 
+    fn idle(&mut self, time: Duration) {
+        self.stage.machine.run_for(self.stage.setup.scaled(time));
+    }
+
+    /// A short day has applications on the topics that its events concern, and seldom on others.
+    fn open_topics(&mut self, steps: &[Step]) {
+        let Stage { rng, setup, .. } = &mut self.stage;
+        let has = |is_meant: fn(Event) -> bool| steps.iter().any(|step| is_meant(step.event));
+        let has_all = setup.is_long || rng.chance(5);
+        let has_orders = has(|event| matches!(event, Event::Migrate | Event::Reset)) || rng.chance(40);
+        self.followed.extend((has_all || has_orders).then(|| self.orders.clone()));
+        self.followed.extend((has_all || !has_orders).then(|| self.prices.clone()));
+        self.followed.clone().iter().for_each(|topic| self.open(topic));
+        if has_all
+            || has(|event| {
+                matches!(event, Event::Grow | Event::Switch { chain: 1 } | Event::Lose { chain: 1, .. })
+            })
+        {
+            self.open(&self.seasonal.clone());
+        }
+    }
+
     /// Starts a writer and a group.
     fn open(&mut self, topic: &Topic) {
         let Stage { machine, rng, .. } = &mut self.stage;
@@ -203,7 +235,7 @@ impl Play {
     /// Starts readers that need the whole history, most of them with `assign`.
     fn start_further_readers(&mut self) {
         let Stage { machine, rng, setup, .. } = &mut self.stage;
-        for topic in [&self.orders, &self.prices].into_iter().filter(|_| !setup.strands_records()) {
+        for topic in self.followed.iter().filter(|_| !setup.strands_records()) {
             self.applications.start_reader(machine, topic, usize::from(rng.chance(30)));
         }
     }
@@ -215,7 +247,7 @@ impl Play {
         self.applications.expect_progress();
         self.wait(|play| play.findings(|kind| kind == Kind::Dead).is_empty());
         self.catch_up();
-        self.stage.machine.run_for(AFTERMATH);
+        self.idle(AFTERMATH);
         self.stage.check_instances()
     }
 
@@ -230,9 +262,10 @@ impl Play {
 
     /// What is still missing after the wait is left to the judge.
     fn wait(&mut self, is_done: impl Fn(&Self) -> bool) {
-        let deadline = sys::now() + PATIENCE;
-        while sys::now() < deadline && !is_done(self) {
-            self.stage.machine.run_for(Duration::from_secs(1));
+        let started = sys::now();
+        while sys::now() < started + PATIENCE && !is_done(self) {
+            // Most waits are short, and each check runs the judge.
+            self.stage.machine.run_for(CHECK_INTERVAL + sys::now().saturating_sub(started) / 4);
         }
     }
 }

@@ -1,9 +1,9 @@
-//! One seed in this process: draws the day, plays it and prints the result.
+//! One seed in this process: draws the day, plays it and reports the result.
 
 use crate::{log, plan, play::Play, setup::Setup, sys};
 use pointsman_control::clock::Clock;
 use pointsman_testkit::{judge::Class, rng::Rng};
-use std::{env, fs, io, panic, path::PathBuf, process, thread};
+use std::{env, fs, io, mem::ManuallyDrop, panic, path::PathBuf, process, thread};
 use tracing::Level;
 
 /// Futures are large without optimisation.
@@ -11,8 +11,13 @@ const STACK: usize = 64 << 20;
 /// On a disk, each replacement of the state file starts a write.
 const IN_MEMORY: &str = "/dev/shm";
 
-/// Returns whether the seed has passed.
-pub(crate) fn run(seed: u64, shown: Option<Level>) -> io::Result<bool> {
+pub(crate) struct Outcome {
+    pub(crate) has_passed: bool,
+    /// Whole lines, for one write.
+    pub(crate) report: String,
+}
+
+pub(crate) fn run(seed: u64, shown: Option<Level>) -> io::Result<Outcome> {
     pointsman_socket::raise_limit()?;
     let memory = Some(PathBuf::from(IN_MEMORY)).filter(|path| path.is_dir());
     let directory =
@@ -21,12 +26,12 @@ pub(crate) fn run(seed: u64, shown: Option<Level>) -> io::Result<bool> {
     drop(fs::remove_dir_all(&directory));
     fs::create_dir(&directory)?;
     env::set_current_dir(&directory)?;
-    let passed = thread::Builder::new().stack_size(STACK).spawn(move || simulate(seed, shown))?.join();
+    let outcome = thread::Builder::new().stack_size(STACK).spawn(move || simulate(seed, shown))?.join();
     fs::remove_dir_all(&directory)?;
-    Ok(passed.unwrap_or(false))
+    outcome.map_err(|_| io::Error::other("the simulator has panicked"))
 }
 
-fn simulate(seed: u64, shown: Option<Level>) -> bool {
+fn simulate(seed: u64, shown: Option<Level>) -> Outcome {
     sys::enter(seed);
     Clock::simulate_boot_time(sys::now);
     log::start(shown);
@@ -36,19 +41,21 @@ fn simulate(seed: u64, shown: Option<Level>) -> bool {
     let played = panic::catch_unwind(|| play(&setup, &steps, rng)).unwrap_or_else(|_| Err("a panic".into()));
     let (summary, mut faults) = played.unwrap_or_else(|why| (String::new(), vec![why]));
     faults.extend(log::fault());
-    println!("seed {seed} {}: {summary}", if faults.is_empty() { "passes" } else { "fails" });
-    faults.iter().for_each(|fault| println!("  {fault}"));
-    if !faults.is_empty() || shown.is_some() {
-        print!("{setup:?}\n{}", setup.config(0));
-        steps.iter().zip(1..).for_each(|(step, number)| println!("{number}. {step:?}"));
-        println!("replay: cargo xtask simulate --seed {seed} --log info\n");
+    let has_passed = faults.is_empty();
+    let mut lines = vec![format!("seed {seed} {}: {summary}", if has_passed { "passes" } else { "fails" })];
+    lines.extend(faults.iter().map(|fault| format!("  {fault}")));
+    if !has_passed || shown.is_some() {
+        lines.push(format!("{setup:?}\n{}", setup.config(0).trim_end()));
+        lines.extend(steps.iter().zip(1..).map(|(step, number)| format!("{number}. {step:?}")));
+        lines.push(format!("replay: cargo xtask simulate --seed {seed} --log info\n"));
     }
-    faults.is_empty()
+    Outcome { has_passed, report: lines.join("\n") + "\n" }
 }
 
 /// A summary, and the faults.
 fn play(setup: &Setup, steps: &[plan::Step], rng: Rng) -> Result<(String, Vec<String>), String> {
-    let mut play = Play::new(setup, rng)?;
+    // The process ends next, which frees everything faster.
+    let mut play = ManuallyDrop::new(Play::new(setup, rng)?);
     // After a failed step the judge would count records that are only in flight.
     let faults =
         play.run(steps).map_or_else(|why| vec![why], |()| play.findings(|kind| kind.class() == Class::Fault));

@@ -7,11 +7,15 @@ use std::time::Duration;
 const SLOTS: [u16; 3] = [9092, 9093, 9094];
 pub(crate) const ETCD: &str = "127.0.0.1:2379";
 pub(crate) const STATE_FILE: &str = "state.json";
+/// Idle time costs CPU time, so a short day divides its pauses and the clients' intervals by this.
+const SPEED_UP: u32 = 4;
 /// The clusters of each chain. The second chain has the topics `b-*`.
 static CHAINS: [[&str; 2]; 2] = [["a1", "a2"], ["b1", "b2"]];
 
 #[derive(Clone, Debug)]
 pub(crate) struct Setup {
+    /// A long day has many events, all applications and default timings. It costs as much as ten short ones.
+    pub(crate) is_long: bool,
     /// More than one are a fleet.
     pub(crate) instances: usize,
     /// The names of each chain's clusters.
@@ -30,20 +34,27 @@ pub(crate) struct Setup {
 
 impl Setup {
     pub(crate) fn draw(rng: &mut Rng) -> Self {
-        let (is_one_log, is_mesh) = (rng.chance(75), rng.chance(60));
+        let (is_long, is_one_log, is_mesh) = (rng.chance(2), rng.chance(75), rng.chance(50));
+        let costly_percent = if is_long { 25 } else { 6 };
         let has_standbys = !is_mesh || rng.chance(if is_one_log { 90 } else { 50 });
         let chains = CHAINS.iter().take(1 + usize::from(is_mesh));
         Self {
-            instances: if rng.chance(25) { 3 } else { 1 },
+            is_long,
+            instances: if rng.chance(costly_percent) { 3 } else { 1 },
             chains: chains.map(|chain| &chain[..=usize::from(has_standbys)]).collect(),
-            brokers: if rng.chance(25) { 3 } else { 1 },
+            brokers: if rng.chance(costly_percent) { 3 } else { 1 },
             is_one_log,
             prefix: if rng.chance(20) { "team." } else { "" },
             fails_back: rng.chance(30) && is_one_log,
             strict_first_sequence: rng.chance(50),
-            has_large_records: rng.chance(20),
+            has_large_records: rng.chance(costly_percent),
             latency: Duration::from_micros([200, 2_000, 10_000][rng.below(3)]),
         }
+    }
+
+    /// A time of a long day, or its counterpart on a short one.
+    pub(crate) fn scaled(&self, time: Duration) -> Duration {
+        if self.is_long { time } else { time / SPEED_UP }
     }
 
     pub(crate) fn is_fleet(&self) -> bool {
@@ -62,7 +73,7 @@ impl Setup {
     /// Whether Pointsman accepts a migration between the chains.
     pub(crate) fn can_migrate(&self) -> bool {
         let is_possible = self.is_one_log || !self.has_standbys();
-        self.chains.len() > 1 && self.prefix.is_empty() && is_possible
+        self.chains.len() > 1 && is_possible
     }
 
     pub(crate) fn clusters(&self) -> impl Iterator<Item = &'static str> {
@@ -105,7 +116,8 @@ impl Setup {
 
     fn cluster_line(&self, name: &str) -> String {
         let servers: Vec<String> = self.ports(name).iter().map(|port| format!("127.0.0.1:{port}")).collect();
-        format!("  {name}: {{ bootstrap_servers: {servers:?} }}\n")
+        let health = if self.is_long { "" } else { ", health: { interval: 1s, unhealthy_after: 2 }" };
+        format!("  {name}: {{ bootstrap_servers: {servers:?}{health} }}\n")
     }
 
     fn routes(&self) -> String {

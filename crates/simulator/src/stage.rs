@@ -35,6 +35,9 @@ pub(crate) struct Stage {
 impl Stage {
     /// Starts the clusters and etcd.
     pub(crate) fn new(setup: &Setup, mut rng: Rng) -> Result<Self, String> {
+        if !setup.has_large_records {
+            network::keep_in_memory();
+        }
         let mut machine = Machine::new(Rng::new(rng.bits()), setup.latency);
         let mut clusters = BTreeMap::new();
         if setup.is_fleet() {
@@ -45,7 +48,7 @@ impl Stage {
             let spec = ClusterSpec {
                 ports,
                 strict_first_sequence,
-                tick: TICK,
+                tick: if setup.brokers > 1 { TICK } else { TICK * 2 },
                 ..ClusterSpec::new(name, setup.brokers.into())
             };
             clusters.insert(name, Arc::new(complete(&mut machine, name, Cluster::start(spec))?));
@@ -66,7 +69,7 @@ impl Stage {
             let (cluster, name) = (self.clusters[on].clone(), format!("{}{name}", self.setup.prefix));
             cluster.create_topic(&name, partitions.into(), self.setup.brokers.into(), &policy)?;
             if is_table {
-                self.machine.spawn(on, compact(cluster, name));
+                self.machine.spawn(on, compact(cluster, name, self.setup.scaled(COMPACTION_INTERVAL)));
             }
         }
         Ok(())
@@ -187,9 +190,9 @@ fn complete<T: Send + 'static>(
     result.map_err(|error| format!("{cluster} does not start: {error}"))
 }
 
-async fn compact(cluster: Arc<Cluster>, topic: String) {
+async fn compact(cluster: Arc<Cluster>, topic: String, interval: Duration) {
     loop {
-        sleep(COMPACTION_INTERVAL).await;
+        sleep(interval).await;
         cluster.compact(&topic);
     }
 }

@@ -5,16 +5,18 @@
 
 #![allow(unsafe_code, reason = "a function of the C library cannot be replaced without it")]
 
+mod descriptors;
 mod memory;
 pub(crate) mod network;
+pub(crate) mod process;
+mod unix;
 
-use libc::{c_int, c_long, c_uint, c_void, clockid_t, epoll_event, pollfd, size_t, ssize_t, timespec};
+use libc::{c_int, c_long, c_uint, c_void, clockid_t, epoll_event, size_t, ssize_t, timespec};
 use pointsman_testkit::rng::Rng;
 use std::{
     cell::RefCell,
     hash::{DefaultHasher, Hash, Hasher},
     os::fd::RawFd,
-    ptr, slice,
     sync::{
         Mutex, MutexGuard, OnceLock, PoisonError,
         atomic::{AtomicU64, Ordering::Relaxed},
@@ -61,7 +63,8 @@ pub(crate) struct Idle {
 
 /// Begins the one simulation of this process. Call it on a new thread: hash maps take their keys once for each thread.
 pub(crate) fn enter(seed: u64) {
-    network::draw_id();
+    memory::reserve_arena();
+    unix::draw_id();
     // SAFETY: it takes a number.
     unsafe { libc::alarm(REAL_LIMIT) };
     SIMULATION.get_or_init(|| Mutex::new(Simulation { rng: Rng::new(!seed), digest: DefaultHasher::new() }));
@@ -102,15 +105,6 @@ pub(crate) fn take_idle(waker: &Waker) -> Option<Idle> {
     idle
 }
 
-/// Which of these descriptors are readable. Negative ones are not.
-pub(crate) fn readable(descriptors: impl Iterator<Item = RawFd>) -> Vec<bool> {
-    let mut polled: Vec<pollfd> =
-        descriptors.map(|fd| pollfd { fd, events: libc::POLLIN, revents: 0 }).collect();
-    // SAFETY: the pointer and the length are those of the vector.
-    unsafe { libc::poll(polled.as_mut_ptr(), polled.len() as libc::nfds_t, 0) };
-    polled.iter().map(|polled| polled.revents != 0).collect()
-}
-
 fn narrow(result: c_long) -> c_int {
     c_int::try_from(result).unwrap_or(-1)
 }
@@ -149,8 +143,8 @@ unsafe extern "C" fn epoll_wait(
     most: c_int,
     timeout: c_int,
 ) -> c_int {
-    // SAFETY: the caller's arguments, and no signal mask.
-    let found = unsafe { libc::epoll_pwait(epoll, events, most, 0, ptr::null()) };
+    // SAFETY: the caller's arguments.
+    let found = unsafe { network::take_events(epoll, events, most) };
     let waker = TURN.with_borrow_mut(|turn| {
         turn.rounds += 1;
         let timer = match (found, timeout) {
@@ -163,19 +157,6 @@ unsafe extern "C" fn epoll_wait(
     });
     waker.into_iter().for_each(Waker::wake);
     found
-}
-
-#[unsafe(no_mangle)]
-unsafe extern "C" fn recv(socket: c_int, buffer: *mut c_void, length: size_t, flags: c_int) -> ssize_t {
-    /// More would only take time.
-    const HASHED: usize = 128;
-    // SAFETY: the caller's arguments, and no address.
-    let read = unsafe { libc::recvfrom(socket, buffer, length, flags, ptr::null_mut(), ptr::null_mut()) };
-    if let Ok(read @ 1..) = usize::try_from(read) {
-        // SAFETY: the kernel has filled that much of the buffer.
-        add_to_digest(unsafe { slice::from_raw_parts(buffer.cast(), read.min(length).min(HASHED)) });
-    }
-    read
 }
 
 /// Pointsman writes it into the copies of its state.

@@ -1,140 +1,116 @@
-//! The network of a simulation: each TCP socket is a Unix socket, whose abstract name contains its IPv4 address.
+//! The socket and epoll calls of a simulation. They go to [`Descriptors`] in memory, or else to the kernel's [`unix`] sockets.
 //!
-//! The kernel delivers to a Unix socket before the call returns and has no timers for it, so its behaviour repeats exactly. No real port is
-//! used, and no other process can be reached.
+//! No real port is used, and no other process can be reached.
 
-use super::{is_simulated, narrow};
-use libc::{c_int, c_long, c_void, sockaddr, sockaddr_in, socklen_t};
+use super::{
+    add_to_digest,
+    descriptors::{Descriptors, FIRST, Result},
+    is_simulated, narrow, unix,
+};
+use libc::{
+    c_int, c_uint, c_ulong, c_void, epoll_event, iovec, pollfd, size_t, sockaddr, sockaddr_in, socklen_t,
+    ssize_t, syscall,
+};
 use std::{
-    collections::BTreeMap,
-    hash::{BuildHasher, RandomState},
-    net::{Ipv4Addr, SocketAddrV4},
+    net::SocketAddrV4,
     os::fd::RawFd,
-    sync::{Mutex, MutexGuard, PoisonError},
-    thread,
+    ptr, slice,
+    sync::{Mutex, MutexGuard, OnceLock, PoisonError},
 };
 
-/// Ports from here on are assigned by the network.
-const EPHEMERAL: u16 = 32_768;
-const NAME_LENGTH: u32 = 21;
 const ADDRESS_LENGTH: u32 = 16;
-const _: () = assert!(size_of::<Name>() == NAME_LENGTH as usize);
+/// The bytes of each read that enter the digest. More would only take time.
+const HASHED: usize = 64;
 
-static NETWORK: Mutex<Network> =
-    Mutex::new(Network { id: 0, names: 0, highest: 0, listeners: BTreeMap::new() });
+static MEMORY: OnceLock<Mutex<Descriptors>> = OnceLock::new();
 
-struct Network {
-    /// Keeps simulations on one machine apart.
-    id: u64,
-    names: u32,
-    /// The highest descriptor of a socket.
-    highest: RawFd,
-    /// The last socket that listened at each address. If it is closed, the kernel refuses connections.
-    listeners: BTreeMap<SocketAddrV4, Name>,
-}
-
-/// A `sockaddr_un`.
-#[derive(Clone, Copy, Default)]
-#[repr(C, packed)]
-struct Name {
-    family: u16,
-    /// Zero makes the name abstract.
-    zero: u8,
-    network: u64,
-    serial: u32,
-    ip: u32,
-    port: u16,
-}
-
-fn network() -> MutexGuard<'static, Network> {
-    NETWORK.lock().unwrap_or_else(PoisonError::into_inner)
-}
-
-/// Gives the network its id, while chance is still real. Another thread draws it, so that this one has no hash keys yet.
-pub(super) fn draw_id() {
-    let drawn = thread::spawn(|| RandomState::new().hash_one(())).join();
-    network().id = drawn.unwrap_or_default();
+/// Keeps all later sockets in memory. That is faster, but `splice` fails on them, and writes never block.
+pub(crate) fn keep_in_memory() {
+    MEMORY.get_or_init(Mutex::default);
 }
 
 /// The connecting end of each open connection.
 pub(crate) fn connections() -> Vec<RawFd> {
-    let highest = network().highest;
-    let dials =
-        |socket: &RawFd| Name::of(*socket, libc::SYS_getpeername).is_some_and(|peer| peer.port < EPHEMERAL);
-    (0..=highest).filter(dials).collect()
+    memory().map_or_else(unix::connections, |mut memory| memory.connections())
 }
 
 /// Ends a connection in both directions.
 pub(crate) fn cut(socket: RawFd) {
-    // SAFETY: it takes numbers, and the descriptor stays open.
-    unsafe { libc::shutdown(socket, libc::SHUT_RDWR) };
+    shutdown(socket, libc::SHUT_RDWR);
 }
 
-impl Name {
-    fn new(address: SocketAddrV4) -> Self {
-        let mut network = network();
-        network.names += 1;
-        let free = EPHEMERAL | u16::try_from(network.names % u32::from(EPHEMERAL)).unwrap_or(0);
-        Self {
-            family: u16::try_from(libc::AF_UNIX).unwrap_or(0),
-            zero: 0,
-            network: network.id,
-            serial: network.names,
-            ip: address.ip().to_bits(),
-            port: if address.port() == 0 { free } else { address.port() },
-        }
+/// Which of these epoll instances have events. Negative descriptors have none.
+pub(crate) fn readable(epolls: impl Iterator<Item = RawFd>) -> Vec<bool> {
+    if let Some(mut memory) = memory() {
+        return epolls.map(|epoll| memory.has_events(epoll)).collect();
     }
-
-    /// The result of `getsockname` or `getpeername`, if it is a name in this network.
-    fn of(socket: c_int, call: c_long) -> Option<Self> {
-        let (mut name, mut length) = (Self::default(), NAME_LENGTH);
-        // SAFETY: the kernel writes at most `length` bytes, and any bytes are a valid name.
-        let result = unsafe { libc::syscall(call, socket, &raw mut name, &raw mut length) };
-        (result == 0 && { name.network } == network().id).then_some(name)
-    }
-
-    /// Calls `bind` or `connect`.
-    fn pass(self, socket: c_int, call: c_long) -> c_int {
-        // SAFETY: the kernel reads the name, which has this length.
-        narrow(unsafe { libc::syscall(call, socket, &raw const self, NAME_LENGTH) })
-    }
-
-    fn address(self) -> SocketAddrV4 {
-        SocketAddrV4::new(self.ip.into(), self.port)
-    }
+    let mut polled: Vec<pollfd> = epolls.map(|fd| pollfd { fd, events: libc::POLLIN, revents: 0 }).collect();
+    // SAFETY: the pointer and the length are those of the vector.
+    unsafe { libc::poll(polled.as_mut_ptr(), polled.len() as libc::nfds_t, 0) };
+    polled.iter().map(|polled| polled.revents != 0).collect()
 }
 
-fn fail(code: c_int) -> c_int {
+/// `epoll_wait` without waiting.
+///
+/// # Safety
+/// `events` has room for `most` events.
+pub(super) unsafe fn take_events(epoll: c_int, events: *mut epoll_event, most: c_int) -> c_int {
+    let Some(mut memory) = memory() else {
+        // SAFETY: the caller's arguments, and no signal mask.
+        return unsafe { libc::epoll_pwait(epoll, events, most, 0, ptr::null()) };
+    };
+    for found in 0..most {
+        let Some(event) = memory.next_event(epoll) else { return found };
+        // SAFETY: see above.
+        unsafe { events.offset(found as isize).write(event) };
+    }
+    most
+}
+
+pub(super) fn fail(code: c_int) -> c_int {
     // SAFETY: each thread has its own `errno`.
     unsafe { libc::__errno_location().write(code) };
     -1
 }
 
+fn memory() -> Option<MutexGuard<'static, Descriptors>> {
+    MEMORY.get().map(|memory| memory.lock().unwrap_or_else(PoisonError::into_inner))
+}
+
+fn memory_of(descriptor: RawFd) -> Option<MutexGuard<'static, Descriptors>> {
+    if descriptor >= FIRST { memory() } else { None }
+}
+
+fn status<T>(result: Result<T>) -> c_int {
+    result.map_or_else(fail, |_| 0)
+}
+
+fn size(result: Result<usize>) -> ssize_t {
+    result.map_or_else(|code| fail(code) as ssize_t, usize::cast_signed)
+}
+
 /// # Safety
 /// `address` points to a `sockaddr_in`: [`socket`] refuses other families.
-unsafe fn read(address: *const sockaddr) -> SocketAddrV4 {
+unsafe fn read_address(address: *const sockaddr) -> SocketAddrV4 {
     // SAFETY: see above.
     let address = unsafe { address.cast::<sockaddr_in>().read_unaligned() };
     SocketAddrV4::new(u32::from_be(address.sin_addr.s_addr).into(), u16::from_be(address.sin_port))
 }
 
 /// # Safety
-/// The arguments of `getsockname` or `getpeername`.
-unsafe fn report(call: c_long, socket: c_int, address: *mut sockaddr, length: *mut socklen_t) -> c_int {
-    // SAFETY: the caller provides `length`, and that many bytes at `address`.
+/// `length` is valid, and `to` has that many bytes.
+unsafe fn write_address(address: SocketAddrV4, to: *mut sockaddr, length: *mut socklen_t) {
+    // SAFETY: see above.
     unsafe {
-        let Some(name) = Name::of(socket, call).filter(|_| length.read() >= ADDRESS_LENGTH) else {
-            return narrow(libc::syscall(call, socket, address, length));
-        };
-        address.cast::<sockaddr_in>().write_unaligned(sockaddr_in {
-            sin_family: u16::try_from(libc::AF_INET).unwrap_or(0),
-            sin_port: name.port.to_be(),
-            sin_addr: libc::in_addr { s_addr: name.ip.to_be() },
-            sin_zero: [0; 8],
-        });
-        length.write(ADDRESS_LENGTH);
+        if length.replace(ADDRESS_LENGTH) >= ADDRESS_LENGTH {
+            to.cast::<sockaddr_in>().write_unaligned(sockaddr_in {
+                sin_family: u16::try_from(libc::AF_INET).unwrap_or(0),
+                sin_port: address.port().to_be(),
+                sin_addr: libc::in_addr { s_addr: address.ip().to_bits().to_be() },
+                sin_zero: [0; 8],
+            });
+        }
     }
-    0
 }
 
 /// Only simulations have sockets.
@@ -144,35 +120,26 @@ extern "C" fn socket(family: c_int, kind: c_int, _protocol: c_int) -> c_int {
     if !is_simulated() || family != libc::AF_INET || !is_stream {
         return fail(libc::EAFNOSUPPORT);
     }
-    // SAFETY: it takes numbers.
-    let socket = narrow(unsafe { libc::syscall(libc::SYS_socket, libc::AF_UNIX, kind, 0) });
-    let mut network = network();
-    network.highest = network.highest.max(socket);
-    socket
+    memory().map_or_else(|| unix::socket(kind), |mut memory| memory.open())
 }
 
 #[unsafe(no_mangle)]
 unsafe extern "C" fn bind(socket: c_int, address: *const sockaddr, _: socklen_t) -> c_int {
     // SAFETY: the caller passes an address of the socket's family.
-    Name::new(unsafe { read(address) }).pass(socket, libc::SYS_bind)
+    let address = unsafe { read_address(address) };
+    memory().map_or_else(|| unix::bind(socket, address), |mut memory| status(memory.bind(socket, address)))
 }
 
 #[unsafe(no_mangle)]
 extern "C" fn listen(socket: c_int, backlog: c_int) -> c_int {
-    let Some(name) = Name::of(socket, libc::SYS_getsockname) else { return fail(libc::EINVAL) };
-    network().listeners.insert(name.address(), name);
-    // SAFETY: it takes numbers.
-    narrow(unsafe { libc::syscall(libc::SYS_listen, socket, backlog) })
+    memory().map_or_else(|| unix::listen(socket, backlog), |mut memory| status(memory.listen(socket)))
 }
 
 #[unsafe(no_mangle)]
 unsafe extern "C" fn connect(socket: c_int, address: *const sockaddr, _: socklen_t) -> c_int {
     // SAFETY: the caller passes an address of the socket's family.
-    let listener = network().listeners.get(&unsafe { read(address) }).copied();
-    let Some(listener) = listener else { return fail(libc::ECONNREFUSED) };
-    // This fails for a socket that has an address already.
-    Name::new(SocketAddrV4::new(Ipv4Addr::LOCALHOST, 0)).pass(socket, libc::SYS_bind);
-    listener.pass(socket, libc::SYS_connect)
+    let to = unsafe { read_address(address) };
+    memory().map_or_else(|| unix::connect(socket, to), |mut memory| status(memory.connect(socket, to)))
 }
 
 #[unsafe(no_mangle)]
@@ -182,30 +149,175 @@ unsafe extern "C" fn accept4(
     length: *mut socklen_t,
     flags: c_int,
 ) -> c_int {
-    // SAFETY: the kernel gets no pointers, and `report` those of the caller.
+    let socket = match memory() {
+        Some(mut memory) => memory.accept(listener).unwrap_or_else(fail),
+        // SAFETY: the kernel gets no pointers.
+        None => narrow(unsafe { syscall(libc::SYS_accept4, listener, 0_usize, 0_usize, flags) }),
+    };
+    if socket >= 0 && !peer.is_null() {
+        // SAFETY: the caller's arguments.
+        unsafe { getpeername(socket, peer, length) };
+    }
+    socket
+}
+
+#[unsafe(no_mangle)]
+unsafe extern "C" fn getsockname(socket: c_int, to: *mut sockaddr, length: *mut socklen_t) -> c_int {
+    let address = memory()
+        .map_or_else(|| unix::address(socket, libc::SYS_getsockname), |mut memory| memory.address(socket));
+    // SAFETY: the caller's arguments.
+    status(address.map(|address| unsafe { write_address(address, to, length) }))
+}
+
+#[unsafe(no_mangle)]
+unsafe extern "C" fn getpeername(socket: c_int, to: *mut sockaddr, length: *mut socklen_t) -> c_int {
+    let address = memory().map_or_else(
+        || unix::address(socket, libc::SYS_getpeername),
+        |mut memory| memory.peer_address(socket),
+    );
+    // SAFETY: the caller's arguments.
+    status(address.map(|address| unsafe { write_address(address, to, length) }))
+}
+
+/// These sockets need none of TCP's options.
+#[unsafe(no_mangle)]
+extern "C" fn setsockopt(_: c_int, _: c_int, _: c_int, _: *const c_void, _: socklen_t) -> c_int {
+    0
+}
+
+/// Every option is zero. That includes `SO_ERROR`, because `connect` fails at once or never.
+#[unsafe(no_mangle)]
+unsafe extern "C" fn getsockopt(
+    _: c_int,
+    _: c_int,
+    _: c_int,
+    value: *mut u8,
+    length: *mut socklen_t,
+) -> c_int {
+    // SAFETY: the caller provides `length`, and that many bytes.
+    unsafe { value.write_bytes(0, length.read() as usize) };
+    0
+}
+
+#[unsafe(no_mangle)]
+unsafe extern "C" fn recv(socket: c_int, buffer: *mut u8, length: size_t, flags: c_int) -> ssize_t {
+    let read = match memory_of(socket) {
+        Some(mut memory) => size(memory.input(socket).map(|input| {
+            let read = input.len().min(length);
+            // SAFETY: the caller provides `length` bytes.
+            unsafe { buffer.copy_from_nonoverlapping(input.as_ptr(), read) };
+            if flags & libc::MSG_PEEK == 0 {
+                input.drain(..read);
+            }
+            read
+        })),
+        // SAFETY: the caller's arguments, and no address.
+        None => unsafe {
+            libc::recvfrom(socket, buffer.cast(), length, flags, ptr::null_mut(), ptr::null_mut())
+        },
+    };
+    if let Ok(read @ 1..) = usize::try_from(read) {
+        // SAFETY: that much of the buffer is filled.
+        add_to_digest(unsafe { slice::from_raw_parts(buffer, read.min(length).min(HASHED)) });
+    }
+    read
+}
+
+/// Rust programs ignore `SIGPIPE`, so no flag matters.
+#[unsafe(no_mangle)]
+unsafe extern "C" fn send(socket: c_int, bytes: *const u8, length: size_t, _flags: c_int) -> ssize_t {
+    // SAFETY: the caller's arguments.
+    unsafe { write(socket, bytes, length) }
+}
+
+#[unsafe(no_mangle)]
+unsafe extern "C" fn write(descriptor: c_int, bytes: *const u8, length: size_t) -> ssize_t {
+    // SAFETY: the caller provides `length` bytes.
+    unsafe { writev(descriptor, &iovec { iov_base: bytes.cast_mut().cast(), iov_len: length }, 1) }
+}
+
+#[unsafe(no_mangle)]
+unsafe extern "C" fn writev(descriptor: c_int, parts: *const iovec, count: c_uint) -> ssize_t {
+    // SAFETY: the caller provides `count` parts and their bytes.
     unsafe {
-        let socket = narrow(libc::syscall(libc::SYS_accept4, listener, 0_usize, 0_usize, flags));
-        if socket >= 0 && !peer.is_null() {
-            report(libc::SYS_getpeername, socket, peer, length);
-        }
-        socket
+        let Some(mut memory) = memory_of(descriptor) else {
+            return narrow(syscall(libc::SYS_writev, descriptor, parts, count as usize)) as ssize_t;
+        };
+        let bytes = |part: &iovec| slice::from_raw_parts(part.iov_base.cast(), part.iov_len);
+        let parts = slice::from_raw_parts(parts, count as usize);
+        size(parts.iter().map(|part| memory.write(descriptor, bytes(part))).sum())
     }
 }
 
 #[unsafe(no_mangle)]
-unsafe extern "C" fn getsockname(socket: c_int, address: *mut sockaddr, length: *mut socklen_t) -> c_int {
-    // SAFETY: the caller's arguments.
-    unsafe { report(libc::SYS_getsockname, socket, address, length) }
+extern "C" fn shutdown(socket: c_int, how: c_int) -> c_int {
+    match memory_of(socket) {
+        Some(mut memory) => status(memory.shutdown(socket, how)),
+        // SAFETY: it takes numbers.
+        None => narrow(unsafe { syscall(libc::SYS_shutdown, socket, how) }),
+    }
 }
 
 #[unsafe(no_mangle)]
-unsafe extern "C" fn getpeername(socket: c_int, address: *mut sockaddr, length: *mut socklen_t) -> c_int {
-    // SAFETY: the caller's arguments.
-    unsafe { report(libc::SYS_getpeername, socket, address, length) }
+unsafe extern "C" fn close(descriptor: c_int) -> c_int {
+    match memory_of(descriptor) {
+        Some(mut memory) => status(memory.close(descriptor)),
+        // SAFETY: the caller owns the descriptor.
+        None => narrow(unsafe { syscall(libc::SYS_close, descriptor) }),
+    }
 }
 
-/// Unix sockets need none of TCP's options.
+/// Linux passes a variadic integer like a fixed one.
 #[unsafe(no_mangle)]
-extern "C" fn setsockopt(_: c_int, _: c_int, _: c_int, _: *const c_void, _: socklen_t) -> c_int {
-    0
+unsafe extern "C" fn fcntl(descriptor: c_int, command: c_int, argument: usize) -> c_int {
+    match memory_of(descriptor) {
+        Some(mut memory) if command == libc::F_DUPFD_CLOEXEC => {
+            memory.duplicate(descriptor).unwrap_or_else(fail)
+        }
+        Some(_) if command == libc::F_GETFL => libc::O_NONBLOCK,
+        Some(_) => 0,
+        // SAFETY: the caller's arguments.
+        None => narrow(unsafe { syscall(libc::SYS_fcntl, descriptor, command, argument) }),
+    }
+}
+
+#[unsafe(no_mangle)]
+unsafe extern "C" fn ioctl(descriptor: c_int, request: c_ulong, argument: usize) -> c_int {
+    if request == libc::FIONBIO && memory_of(descriptor).is_some() {
+        return 0;
+    }
+    // SAFETY: the caller's arguments.
+    narrow(unsafe { syscall(libc::SYS_ioctl, descriptor, request, argument) })
+}
+
+#[unsafe(no_mangle)]
+extern "C" fn eventfd(value: c_uint, flags: c_int) -> c_int {
+    // SAFETY: it takes numbers.
+    let real = || narrow(unsafe { syscall(libc::SYS_eventfd2, value, flags) });
+    memory().map_or_else(real, |mut memory| memory.open())
+}
+
+#[unsafe(no_mangle)]
+extern "C" fn epoll_create1(flags: c_int) -> c_int {
+    // SAFETY: it takes a number.
+    let real = || narrow(unsafe { syscall(libc::SYS_epoll_create1, flags) });
+    memory().map_or_else(real, |mut memory| memory.open())
+}
+
+#[unsafe(no_mangle)]
+unsafe extern "C" fn epoll_ctl(
+    epoll: c_int,
+    operation: c_int,
+    watched: c_int,
+    event: *mut epoll_event,
+) -> c_int {
+    match memory() {
+        // Tokio's pipe for signals. A simulation gets none.
+        Some(_) if watched < FIRST => 0,
+        Some(mut memory) if operation == libc::EPOLL_CTL_DEL => status(memory.watch(watched, None)),
+        // SAFETY: the other operations have an event.
+        Some(mut memory) => status(memory.watch(watched, Some((epoll, unsafe { event.read() })))),
+        // SAFETY: the caller's arguments.
+        None => narrow(unsafe { syscall(libc::SYS_epoll_ctl, epoll, operation, watched, event) }),
+    }
 }
