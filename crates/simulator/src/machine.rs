@@ -3,23 +3,19 @@
 //! A process is a tokio runtime. It runs until it has no work, and that takes no virtual time. When a message wakes it, its next turn comes after a
 //! random latency. The clock jumps from one turn to the next.
 
-use crate::{log, sys};
-use pointsman_testkit::rng::Rng;
-use std::{
-    collections::BTreeMap,
-    future::poll_fn,
-    os::fd::RawFd,
-    sync::{
-        Arc, Barrier,
-        atomic::{AtomicBool, Ordering::Relaxed},
-    },
-    task::Poll,
-    time::Duration,
+use crate::{
+    log,
+    sys::{self, blocking::Blocking},
 };
+use pointsman_testkit::rng::Rng;
+use std::{collections::BTreeMap, future::poll_fn, os::fd::RawFd, sync::Arc, task::Poll, time::Duration};
 use tokio::{
     runtime::{Builder, Runtime},
     sync::oneshot,
 };
+
+/// The blocking thread lives longer than any day.
+const KEEP_ALIVE: Duration = Duration::from_secs(86_400);
 
 /// All processes, by name.
 pub(crate) struct Machine {
@@ -38,13 +34,6 @@ struct Process {
     /// It has work, and `due` includes the latency.
     is_woken: bool,
     frozen_until: Duration,
-}
-
-/// The thread of `spawn_blocking`. It runs only while the scheduler waits for it, and ends when its queue is empty.
-struct Blocking {
-    is_waiting: AtomicBool,
-    /// The thread and the scheduler meet before and after its work.
-    meeting: Barrier,
 }
 
 /// The result of a task, once it has ended.
@@ -100,7 +89,7 @@ impl Machine {
     fn next_turn(&mut self, deadline: Duration) -> bool {
         let readable = sys::network::readable(self.processes.values().map(|process| process.epoll));
         for (process, is_readable) in self.processes.values_mut().zip(readable) {
-            if !process.is_woken && (is_readable || process.blocking.is_waiting.load(Relaxed)) {
+            if !process.is_woken && (is_readable || process.blocking.has_work()) {
                 process.is_woken = true;
                 process.due = process.due.min(sys::now() + draw_latency(&mut self.rng, self.latency));
             }
@@ -134,19 +123,19 @@ fn draw_latency(rng: &mut Rng, usual: Duration) -> Duration {
 
 impl Process {
     fn new() -> Self {
-        let blocking = Arc::new(Blocking { is_waiting: AtomicBool::new(false), meeting: Barrier::new(2) });
+        let blocking = Arc::new(Blocking::default());
         let (named, started, stopped) = (blocking.clone(), blocking.clone(), blocking.clone());
         let runtime = Builder::new_current_thread()
             .enable_all()
             .max_blocking_threads(1)
-            .thread_keep_alive(Duration::ZERO)
+            .thread_keep_alive(KEEP_ALIVE)
             // Tokio asks for the name in the call of `spawn_blocking` that starts the thread.
             .thread_name_fn(move || {
-                named.is_waiting.store(true, Relaxed);
+                named.on_spawn();
                 "blocking".into()
             })
-            .on_thread_start(move || started.meet())
-            .on_thread_stop(move || stopped.meet())
+            .on_thread_start(move || started.on_start())
+            .on_thread_stop(move || stopped.on_stop())
             .build()
             .expect("descriptors for a runtime");
         Self { runtime, blocking, epoll: -1, due: sys::now(), is_woken: true, frozen_until: Duration::ZERO }
@@ -158,18 +147,5 @@ impl Process {
         let idle = self.runtime.block_on(idle);
         (self.epoll, self.is_woken) = (idle.epoll, false);
         self.due = idle.timer.map_or(Duration::MAX, |timer| sys::now() + timer);
-    }
-}
-
-impl Blocking {
-    fn meet(&self) {
-        self.meeting.wait();
-    }
-
-    fn run(&self) {
-        if self.is_waiting.swap(false, Relaxed) {
-            self.meet();
-            self.meet();
-        }
     }
 }

@@ -57,6 +57,7 @@ fn main() -> io::Result<ExitCode> {
 
 /// Each seed gets a new process, so that no global state of an earlier one can change it.
 fn run_all(seeds: &Range<u64>, jobs: NonZero<usize>) -> io::Result<bool> {
+    sys::process::move_code_to_huge_pages();
     let (started, count, mut failed) = (Instant::now(), seeds.end - seeds.start, 0);
     let (mut seeds, mut idle, mut running) = (seeds.clone(), Vec::from_iter(0..jobs.get()), BTreeMap::new());
     while !seeds.is_empty() || !running.is_empty() {

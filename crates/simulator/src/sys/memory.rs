@@ -14,7 +14,7 @@ const LARGEST: usize = 1 << 20;
 const SIZES: usize = LARGEST.ilog2() as usize + 1;
 /// A block is aligned to its size, up to this.
 const ALIGNMENT: usize = 128;
-const HUGE_PAGE: usize = 2 << 20;
+pub(super) const HUGE_PAGE: usize = 2 << 20;
 const ARENA: usize = 64 << 20;
 
 thread_local! {
@@ -70,6 +70,22 @@ unsafe impl GlobalAlloc for Recycler {
             // SAFETY: `dealloc` has written the address into a free block.
             block => free[class].replace(unsafe { *block.cast() }),
         })
+    }
+
+    unsafe fn realloc(&self, block: *mut u8, layout: Layout, size: usize) -> *mut u8 {
+        // SAFETY: the caller guarantees that the new layout is valid. Both blocks have the copied bytes.
+        unsafe {
+            let wanted = Layout::from_size_align_unchecked(size, layout.align());
+            if class(layout).is_some() && class(layout) == class(wanted) {
+                return block;
+            }
+            let new = self.alloc(wanted);
+            if !new.is_null() {
+                new.copy_from_nonoverlapping(block, size.min(layout.size()));
+                self.dealloc(block, layout);
+            }
+            new
+        }
     }
 
     unsafe fn dealloc(&self, block: *mut u8, layout: Layout) {

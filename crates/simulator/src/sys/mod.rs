@@ -5,6 +5,7 @@
 
 #![allow(unsafe_code, reason = "a function of the C library cannot be replaced without it")]
 
+pub(crate) mod blocking;
 mod descriptors;
 mod memory;
 pub(crate) mod network;

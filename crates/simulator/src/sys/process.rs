@@ -1,10 +1,13 @@
 //! The real processes that run seeds. A fork costs less than a new start of this large program.
 
+use super::memory::HUGE_PAGE;
 use libc::{cpu_set_t, pid_t};
 use std::{
-    io, mem,
+    fs, io, mem,
+    ops::Range,
     os::unix::process::ExitStatusExt,
     process::{self, ExitStatus},
+    ptr,
 };
 
 /// Runs `child` in a copy of this process, which exits with its result. The caller must be the only thread.
@@ -39,4 +42,34 @@ pub(crate) fn pin(job: usize) {
             libc::sched_setaffinity(0, size, &raw const chosen);
         }
     }
+}
+
+/// Moves the code of this program to huge pages. Children then share it without page faults, and miss the TLB less often.
+///
+/// Profilers find no symbols afterwards. If a step fails, the code stays where it is.
+pub(crate) fn move_code_to_huge_pages() {
+    let maps = fs::read_to_string("/proc/self/maps").unwrap_or_default();
+    let own = (pin as *const ()).addr();
+    let Some(code) = maps.lines().filter_map(addresses).find(|range| range.contains(&own)) else { return };
+    let (length, room) = (code.len(), code.len() + HUGE_PAGE);
+    let (access, kind) = (libc::PROT_READ | libc::PROT_WRITE, libc::MAP_PRIVATE | libc::MAP_ANONYMOUS);
+    // SAFETY: the copy lies within the new mapping. It replaces the code in one step, with the same bytes.
+    unsafe {
+        let mapping = libc::mmap(ptr::null_mut(), room, access, kind, -1, 0);
+        if mapping == libc::MAP_FAILED {
+            return;
+        }
+        let copy = mapping.byte_add(code.start.wrapping_sub(mapping.addr()) % HUGE_PAGE);
+        libc::madvise(copy, length, libc::MADV_HUGEPAGE);
+        libc::memcpy(copy, ptr::with_exposed_provenance(code.start), length);
+        if libc::mprotect(copy, length, libc::PROT_READ | libc::PROT_EXEC) == 0 {
+            libc::mremap(copy, length, length, libc::MREMAP_MAYMOVE | libc::MREMAP_FIXED, code.start);
+        }
+    }
+}
+
+/// The addresses in a line of `/proc/self/maps`.
+fn addresses(line: &str) -> Option<Range<usize>> {
+    let mut numbers = line.split(['-', ' ']).map(|number| usize::from_str_radix(number, 16).ok());
+    Some(numbers.next()??..numbers.next()??)
 }
