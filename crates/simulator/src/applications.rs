@@ -138,7 +138,7 @@ impl Applications {
             rebalance_timeout: self.setup.scaled(defaults.rebalance_timeout),
             heartbeat_interval: self.setup.scaled(defaults.heartbeat_interval),
             commit_interval: self.setup.scaled(defaults.commit_interval),
-            max_wait: FETCH_WAIT,
+            max_wait: if self.setup.is_long { FETCH_WAIT } else { FETCH_WAIT / 2 },
             // Without one log, any other client reads at the offsets of the former cluster until it rejoins.
             validates: strands || (notes.topic + notes.client).is_multiple_of(2),
             ..defaults

@@ -6,6 +6,8 @@ use std::time::Duration;
 
 /// The longest [`Fault::Stall`]. It is too short to look like an outage.
 pub(crate) const STALL_MS: usize = 700;
+/// The numbers of events that a short day draws from. A lost cluster returns even after the last one.
+const SHORT_DAYS: [usize; 16] = [1, 1, 1, 1, 1, 1, 1, 1, 1, 2, 2, 2, 2, 2, 3, 4];
 
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Step {
@@ -68,10 +70,10 @@ pub(crate) enum Fault {
 
 pub(crate) fn draw(setup: &Setup, rng: &mut Rng) -> Vec<Step> {
     let (mut steps, mut is_lost) = (Vec::new(), false);
-    let count = if setup.is_long { 3 + rng.below(6) } else { [1, 1, 2, 2, 2, 3, 3, 4][rng.below(8)] };
+    let count = if setup.is_long { 3 + rng.below(6) } else { SHORT_DAYS[rng.below(SHORT_DAYS.len())] };
     while steps.len() < count || is_lost {
         let event = match is_lost {
-            true if rng.chance(35) => Event::Quiet,
+            true if rng.chance(if setup.is_long { 35 } else { 15 }) => Event::Quiet,
             true => Event::Return,
             false => draw_event(setup, rng),
         };
@@ -85,6 +87,10 @@ pub(crate) fn draw(setup: &Setup, rng: &mut Rng) -> Vec<Step> {
         let fault = (event == Event::Quiet || rng.chance(35)).then(|| (delay, draw_fault(setup, rng)));
         let pause = if rng.chance(25) { rng.ms(0, 300) } else { setup.scaled(rng.ms(1_000, 7_000)) };
         steps.push(Step { event, fault, pause });
+    }
+    // The end of the day has waits of its own.
+    if let Some(last) = steps.last_mut() {
+        last.pause = setup.scaled(last.pause);
     }
     steps
 }
@@ -107,7 +113,7 @@ fn draw_event(setup: &Setup, rng: &mut Rng) -> Event {
 
 fn draw_fault(setup: &Setup, rng: &mut Rng) -> Fault {
     let (instance, time) = (rng.below(setup.instances), rng.ms(0, 5_000));
-    let down = if rng.chance(60) { Duration::ZERO } else { time };
+    let down = if rng.chance(60) { Duration::ZERO } else { setup.scaled(time) };
     loop {
         return match rng.below(12) {
             0 | 1 => Fault::Restart { instance, down },

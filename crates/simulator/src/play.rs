@@ -14,6 +14,8 @@ use std::{iter, time::Duration};
 const PARTITIONS: u16 = 2;
 /// How long readers go on after they have everything. An old value of a key could still arrive.
 const AFTERMATH: Duration = Duration::from_secs(4);
+/// It still covers the rejoin of a group after a switch.
+const SHORT_AFTERMATH: Duration = Duration::from_millis(1_500);
 const CHECK_INTERVAL: Duration = Duration::from_millis(100);
 
 pub(crate) struct Play {
@@ -57,10 +59,12 @@ impl Play {
 
     pub(crate) fn run(&mut self, steps: &[Step]) -> Result<(), String> {
         (0..self.stage.setup.instances).for_each(|instance| self.stage.start_instance(instance));
+        // The first probes need about this long.
+        self.stage.machine.run_for(CHECK_INTERVAL + self.stage.setup.latency * 10);
         self.stage.await_complete()?;
         self.open_topics(steps);
         self.start_further_readers();
-        self.idle(Duration::from_secs(2));
+        self.stage.machine.run_for(self.stage.setup.scaled(Duration::from_secs(2)));
         for (step, number) in steps.iter().zip(1..) {
             log::note(&format!("step {number}: {step:?}"));
             self.apply(step).map_err(|why| format!("step {number}: {why}"))?;
@@ -203,10 +207,6 @@ impl Play {
         self.stage.await_complete()
     }
 
-    fn idle(&mut self, time: Duration) {
-        self.stage.machine.run_for(self.stage.setup.scaled(time));
-    }
-
     /// A short day has applications on the topics that its events concern, and seldom on others.
     fn open_topics(&mut self, steps: &[Step]) {
         let Stage { rng, setup, .. } = &mut self.stage;
@@ -247,7 +247,7 @@ impl Play {
         self.applications.expect_progress();
         self.wait(|play| play.findings(|kind| kind == Kind::Dead).is_empty());
         self.catch_up();
-        self.idle(AFTERMATH);
+        self.stage.machine.run_for(if self.stage.setup.is_long { AFTERMATH } else { SHORT_AFTERMATH });
         self.stage.check_instances()
     }
 

@@ -36,7 +36,7 @@ fn simulate(seed: u64, shown: Option<Level>) -> Outcome {
     Clock::simulate_boot_time(sys::now);
     log::start(shown);
     let mut rng = Rng::new(seed);
-    let setup = Setup::draw(&mut rng);
+    let setup = Setup::draw(seed, &mut rng);
     let steps = plan::draw(&setup, &mut rng);
     let played = panic::catch_unwind(|| play(&setup, &steps, rng)).unwrap_or_else(|_| Err("a panic".into()));
     let (summary, mut faults) = played.unwrap_or_else(|why| (String::new(), vec![why]));

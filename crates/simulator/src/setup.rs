@@ -33,9 +33,10 @@ pub(crate) struct Setup {
 }
 
 impl Setup {
-    pub(crate) fn draw(rng: &mut Rng) -> Self {
-        let (is_long, is_one_log, is_mesh) = (rng.chance(2), rng.chance(75), rng.chance(50));
-        let costly_percent = if is_long { 25 } else { 6 };
+    pub(crate) fn draw(seed: u64, rng: &mut Rng) -> Self {
+        let (is_long, is_one_log) = (seed % 100 == 99, rng.chance(75));
+        let (mesh_percent, costly_percent) = if is_long { (60, 25) } else { (40, 3) };
+        let is_mesh = rng.chance(mesh_percent);
         let has_standbys = !is_mesh || rng.chance(if is_one_log { 90 } else { 50 });
         let chains = CHAINS.iter().take(1 + usize::from(is_mesh));
         Self {
@@ -106,17 +107,22 @@ impl Setup {
         };
         let clusters: String = self.clusters().map(|name| self.cluster_line(name)).collect();
         let positions = if self.is_one_log { "one_log" } else { "switch_point" };
+        let hold = self.scaled(Duration::from_secs(2));
         let failback = if self.fails_back { "automatic" } else { "manual" };
         format!(
             "admin: {{ listen: {admin} }}\nstate: {state}\nclusters:\n{clusters}virtual_clusters:\n  main:\n    \
-             listen: {host}:{first}-{last}\n    positions: {positions}\n    failover: {{ failback: {failback}, hold: 2s }}\n{}",
+             listen: {host}:{first}-{last}\n    positions: {positions}\n    failover: {{ failback: {failback}, hold: {hold:?} }}\n{}",
             self.routes()
         )
     }
 
     fn cluster_line(&self, name: &str) -> String {
         let servers: Vec<String> = self.ports(name).iter().map(|port| format!("127.0.0.1:{port}")).collect();
-        let health = if self.is_long { "" } else { ", health: { interval: 1s, unhealthy_after: 2 }" };
+        let health = if self.is_long {
+            ""
+        } else {
+            ", health: { interval: 1s, unhealthy_after: 2, healthy_after: 1 }"
+        };
         format!("  {name}: {{ bootstrap_servers: {servers:?}{health} }}\n")
     }
 

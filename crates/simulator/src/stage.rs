@@ -17,8 +17,8 @@ use tokio_util::sync::CancellationToken;
 
 /// How long anything may take, in virtual time. It covers a session timeout and a rebalance.
 pub(crate) const PATIENCE: Duration = Duration::from_secs(120);
-/// Brokers answer requests at once. Only their timeouts wait for this.
-const TICK: Duration = Duration::from_millis(250);
+/// Brokers answer requests at once. Only timeouts and rebalances wait for this.
+const TICK: Duration = Duration::from_millis(125);
 const COMPACTION_INTERVAL: Duration = Duration::from_secs(3);
 
 pub(crate) struct Stage {
@@ -48,7 +48,7 @@ impl Stage {
             let spec = ClusterSpec {
                 ports,
                 strict_first_sequence,
-                tick: if setup.brokers > 1 { TICK } else { TICK * 2 },
+                tick: TICK,
                 ..ClusterSpec::new(name, setup.brokers.into())
             };
             clusters.insert(name, Arc::new(complete(&mut machine, name, Cluster::start(spec))?));

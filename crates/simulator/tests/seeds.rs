@@ -10,7 +10,7 @@ fn simulate(args: &[&str]) -> String {
     text
 }
 
-/// Without optimisation each takes seconds. Decision 36 lists why some later seeds fail.
+/// Decision 36 lists why some later seeds fail.
 #[test]
 fn the_first_seeds_have_no_violation() {
     assert!(simulate(&["--seeds", "0..16"]).starts_with("0 of "));

@@ -46,7 +46,7 @@ pub(crate) fn pin(job: usize) {
 
 /// Moves the code of this program to huge pages. Children then share it without page faults, and miss the TLB less often.
 ///
-/// Profilers find no symbols afterwards. If a step fails, the code stays where it is.
+/// If a step fails, the code stays where it is.
 pub(crate) fn move_code_to_huge_pages() {
     let maps = fs::read_to_string("/proc/self/maps").unwrap_or_default();
     let own = (pin as *const ()).addr();
