@@ -435,6 +435,9 @@ pub const PENDING_ID_MS: i32 = 6_000;
 /// How long franz-go's validations wait for its members to rejoin after a consumer drain. With Kafka's defaults a heartbeat takes 3 s, and the
 /// first rebalance of a group one or two delays of 3 s.
 pub const REJOIN_AFTER_DRAIN: Duration = Duration::from_secs(10);
+
+/// Groups in a rebalance that a drain waits for. One is enough to keep it waiting; 256 names take 8 MiB at most.
+pub const REBALANCING_GROUPS: usize = 256;
 /// Bytes of a direction where they are copied: 10,000 connections that all do so in both directions hold 320 MiB.
 pub const PASSTHROUGH_COPY: usize = 16 << 10;
 /// A TLS ClientHello must be complete this long after the connection was accepted.

@@ -7,6 +7,7 @@
 mod beginnings;
 mod former;
 mod positions;
+mod rebalances;
 mod report;
 mod saved;
 mod sharing;
@@ -57,6 +58,8 @@ struct Table {
     groups: table::Table<Box<str>, Group>,
     /// Members of classic groups that were recently active.
     members: table::Table<(Box<str>, Box<str>), ()>,
+    /// Until when each group that is between two assignments is waited for.
+    rebalances: BTreeMap<Box<str>, Now>,
     /// Client ids that look for their first offset in a partition.
     starts: table::Table<beginnings::Key, beginnings::Start>,
     /// The newest generation of the logs, and when it was first seen; `None`: no switch has changed a log.
@@ -82,6 +85,7 @@ impl Default for Table {
             groups,
             members,
             starts,
+            rebalances: BTreeMap::new(),
             generation: None,
             sightings: 0,
             beginnings: 0,
@@ -157,6 +161,7 @@ impl Groups {
         table.groups.at(now);
         table.members.at(now);
         table.starts.at(now);
+        table.rebalances.retain(|_, until| now < *until);
     }
 
     /// How much is remembered of groups, of members, and of clients that start to read.

@@ -118,7 +118,12 @@ impl Handover {
     /// Returns a check of the drain's progress, if [`DRAIN_INTERVAL`] has passed since the last one ended. The check reads
     /// all groups, so it must not run on the reconcile loop. `since`: the generation in which the old cluster became
     /// active.
-    pub(crate) fn check(&mut self, since: u64, now: Now) -> Option<impl FnOnce() -> Progress + Send + use<>> {
+    pub(crate) fn check(
+        &mut self,
+        since: u64,
+        is_leaving: bool,
+        now: Now,
+    ) -> Option<impl FnOnce() -> Progress + Send + use<>> {
         let drained = self.drained.as_mut().filter(|d| now >= d.checked)?;
         let ends = &drained.cluster.ends;
         if drained.ends.is_none() && ends.polled().is_some_and(|at| at >= drained.begun) {
@@ -129,7 +134,7 @@ impl Handover {
         let (groups, readers, name) =
             (self.groups.clone(), drained.readers.clone(), drained.cluster.name.clone());
         Some(move || {
-            if readers.behind(&ends) > 0 {
+            if readers.behind(&ends) > 0 || (!is_leaving && groups.is_rebalancing()) {
                 return Progress::Behind;
             }
             let done = groups.members() == 0 && groups.uncommitted(&name, since, &ends) == 0;

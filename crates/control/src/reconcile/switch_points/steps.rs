@@ -49,8 +49,10 @@ impl Reconciler {
     /// Checks how far consumers have read during a drain. There may be many groups, so a task of its own does it.
     pub(in super::super) fn check_drain(&mut self, at: usize, now: Now) {
         let Chain { machine, handover, id, .. } = &mut self.chains[at];
-        let (Consumers::Stay { on, .. }, Some(_)) = (machine.consumers(), machine.active()) else { return };
-        let Some(check) = handover.check(on.since, now) else { return };
+        let (Consumers::Stay { on, leaving }, Some(_)) = (machine.consumers(), machine.active()) else {
+            return;
+        };
+        let Some(check) = handover.check(on.since, leaving, now) else { return };
         let (events, id, switch) = (self.events.clone(), id.clone(), machine.since());
         let check = move || events.send(Event::DrainChecked(id, switch, check()));
         self.around.tasks.tracker.spawn_blocking(check);

@@ -98,7 +98,10 @@ impl Session {
         let hides_positions = key == ApiKey::JOIN_GROUP && self.hides_positions(group);
         match place {
             Place::Elsewhere if key == ApiKey::OFFSET_COMMIT && self.may_commit(group, member) => Ok(()),
-            Place::Elsewhere => Err(self.refuse_former_member(id, key, (group, member))),
+            Place::Elsewhere => {
+                self.virtual_cluster.home().groups.note_rebalance(group, false, now);
+                Err(self.refuse_former_member(id, key, (group, member)))
+            }
             Place::Here(Standing::Unassigned) if matches!(key, ApiKey::OFFSET_COMMIT | ApiKey::HEARTBEAT) => {
                 self.note_stable(group);
                 Err(self.refuse_member(id, error::REBALANCE_IN_PROGRESS))
