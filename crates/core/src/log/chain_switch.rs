@@ -1,6 +1,6 @@
 //! A switch of a whole chain: what is known of its clusters becomes the [`Switch`] of each partition.
 
-use super::{ClusterId, Generation, Log, Logs, OPEN, Rest, Returned, Switch};
+use super::{ClusterId, Generation, Log, Logs, OPEN, Rest, Returned, Switch, table::WATCHED};
 use crate::{cluster::LogOffsets, limits::TABLE_ROOM};
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -167,7 +167,12 @@ impl ChainSwitch {
         if self.in_doubt.is_empty() { log } else { log.with_room_before_open() }
     }
 
-    /// Puts late records before newer ones, if the topic is or may be compacted.
+    /// Whether the readers of a topic note what they pass over on `from`.
+    fn keeps_history(&self, topic: &str) -> bool {
+        !self.is_replicated && !self.tables.contains(topic) && !self.live.contains_key(&self.from)
+    }
+
+    /// Puts late records before newer ones, if the topic is or may be compacted, or if its readers have waited for them.
     fn in_order(&self, log: &Log, topic: &str, partition: i32) -> Log {
         let awaited = self.exact.get(topic, partition).filter(|_| log.awaits_end());
         let mut log = awaited.map_or_else(|| log.clone(), |end| log.with_end(end));
@@ -180,6 +185,17 @@ impl ChainSwitch {
             {
                 back.passed.get(topic, partition).unwrap_or(OPEN)..end
             } else {
+                // A span of unknown length keeps the records that no reader has passed over.
+                let is_watched = log
+                    .spans()
+                    .iter()
+                    .rfind(|span| span.cluster == cluster)
+                    .is_some_and(|span| log.is_watched(span));
+                if let Some(back) = holding.returned.as_ref().filter(|_| is_watched) {
+                    let known =
+                        [&back.passed, &back.kept].into_iter().filter_map(|of| of.get(topic, partition));
+                    log = log.resized(cluster, known.fold(end, i64::min));
+                }
                 continue;
             };
             log = log.repeated(cluster, offsets, self.switch(&log, topic, partition).first);
@@ -199,6 +215,9 @@ impl ChainSwitch {
         let (end, first) = match (exact, self.polled.get(topic, partition)) {
             (Some(end), _) => (end, log.behind(end)),
             (None, Some(end)) => (end, log.with_room(end)),
+            (None, None) if self.keeps_history(topic) => {
+                (begin, log.in_doubt(begin, self.seconds).saturating_add(WATCHED))
+            }
             (None, None) => (begin, log.in_doubt(begin, self.seconds)),
         };
         let first = if self.in_doubt.is_empty() { first } else { log.in_doubt(end, self.seconds) };
@@ -325,7 +344,7 @@ mod tests {
         let mut old = ChainSwitch { seconds: 9, ..to_b(false) };
         old.forget_ends();
         let logs = Logs::default().switched(&old);
-        assert_eq!(texts(&logs, "orders"), ["0:0:0:0;9000000:1:70:", "0:0:0:0;9000000:1:0:"]);
+        assert_eq!(texts(&logs, "orders"), ["0:0:0:0;9500000:1:70:", "0:0:0:0;9500000:1:0:"]);
     }
 
     #[test]
@@ -338,7 +357,7 @@ mod tests {
             ..to_b(false)
         };
         let logs = Logs::default().switched(&unknown);
-        assert_eq!(texts(&logs, "orders"), ["0:0:0:0;9000000:1:70:", "0:0:0:0;9000000:1:0:"]);
+        assert_eq!(texts(&logs, "orders"), ["0:0:0:0;9500000:1:70:", "0:0:0:0;9500000:1:0:"]);
     }
 
     #[test]

@@ -13,6 +13,8 @@ use std::ops::Range;
 const PLANNED_GAP: i64 = TABLE_ROOM + 1;
 /// No failover with a known end leaves a gap like this: it leaves two rooms at most, and each dropped span of an idle table adds one.
 const GAP_OF_DOUBT: i64 = 20 * ROOM;
+/// Added to that gap if every reader that crosses it leaves a note. Logs from state formats 2 to 4 can lack these notes.
+pub(super) const WATCHED: i64 = ROOM / 2;
 /// Each span takes one number more than it has records. So a few dropped spans without records leave a gap below this.
 const GAP_OF_EMPTY_SPANS: i64 = 10;
 
@@ -159,6 +161,13 @@ impl Log {
             let is_exact = gap < ROOM || gap % PLANNED_GAP == 0;
             (span.is_empty() && !is_exact).then_some((span, gap <= GAP_OF_DOUBT))
         })
+    }
+
+    /// Whether this span has an unknown length, and nobody gets past it without a stored note.
+    pub fn is_watched(&self, span: &Span) -> bool {
+        let next = self.spans().iter().find(|next| next.first > span.first);
+        self.unmeasured().any(|(of, was_polled)| of == span && !was_polled)
+            && next.is_some_and(|next| next.first % ROOM == WATCHED)
     }
 
     /// The [unmeasured](Self::unmeasured) spans whose rest a reader skips with these numbers, each with the first offset of that rest.

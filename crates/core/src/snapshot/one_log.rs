@@ -112,13 +112,12 @@ impl OneLog {
             spans.find_map(|(span, was_polled)| {
                 let outage = &**self.outages.get(&span.cluster)?;
                 let is_passed = |offset| self.passed.has(topic, partition, (span.cluster, offset));
-                let is_first = || span.first <= log.earliest(|cluster| self.start(cluster, topic, partition));
                 let waits = match self.topics.is_table(topic) {
                     true => !was_polled || !outage.follows(since),
-                    false if is_passed(span.real) => false,
-                    // Most of these spans are those of idle partitions. Only the positions of other readers show records.
-                    false if was_polled => is_passed(OPEN) && !outage.follows(since),
-                    false => is_first() || !outage.follows(since),
+                    // Most polled ones are those of idle partitions. Only the positions of other readers show records.
+                    false => {
+                        (!was_polled || is_passed(OPEN)) && !is_passed(span.real) && !outage.follows(since)
+                    }
                 };
                 waits.then_some(outage)
             })

@@ -5,7 +5,7 @@
 
 use crate::{
     groups::{Groups, Place},
-    log::{ClusterId, Depth, Entry, Log, Position, Reading, Stamp},
+    log::{ClusterId, Depth, Entry, Log, Position, Reading, Span, Stamp},
     snapshot::OneLog,
 };
 
@@ -59,7 +59,7 @@ impl LastCommit<'_> {
             let Some(term) = one_log.term(span.cluster) else { continue };
             let place = self.groups.place(group, topic, index, &term.cluster.name, u64::MAX);
             if let Place::Here(offset) = place
-                && offset < span.end
+                && (offset < span.end || self.log.is_watched(span))
                 && self.may_have_run((span.cluster, offset))
             {
                 one_log.passed.lower(&topic.into(), index, span.cluster, offset.max(span.real));
@@ -70,7 +70,14 @@ impl LastCommit<'_> {
     /// The number in lost history at which a member without sidings stays, because its group may leave nothing behind.
     pub(super) fn held(&self, entries: &[(ClusterId, Entry)], began: Option<i64>) -> Option<i64> {
         let (number, _) = self.number(entries, began)?;
-        self.read(number).passed.iter().any(|record| !self.may_have_run(*record)).then_some(number)
+        let reading = self.read(number);
+        let is_unnoted = |(span, offset): (&Span, i64)| {
+            self.log.is_watched(span)
+                && !self.one_log.passed.has(self.pair.1, self.pair.2, (span.cluster, offset))
+        };
+        let is_held = reading.passed.iter().any(|record| !self.may_have_run(*record))
+            || self.one_log.unseen(self.log, reading.skipped(number)).any(is_unnoted);
+        is_held.then_some(number)
     }
 
     /// The number at which any member stays: its group began in the outage, and has committed the start of the log while it waits there.
@@ -89,8 +96,10 @@ impl LastCommit<'_> {
     /// Whether the log starts with this record, on a cluster that can come back.
     fn starts_at(&self, record: (ClusterId, i64)) -> bool {
         let ((_, topic, index), one_log) = (self.pair, self.one_log);
+        let first = &self.log.spans()[0];
         one_log.outages.contains_key(&record.0)
-            && self.log.depth(record, |on| one_log.start(on, topic, index)) == Depth::LogStart
+            && (record == (first.cluster, first.real)
+                || self.log.depth(record, |on| one_log.start(on, topic, index)) == Depth::LogStart)
     }
 
     /// What the group has committed last, and whether that is exact.

@@ -174,15 +174,23 @@ impl Asker<'_> {
             return self.note(Asked::Nothing);
         }
         one_log.passed.add(topic, partition, &reading);
-        for (span, offset) in one_log.unseen(log, reading.skipped(at.number)) {
-            if !one_log.topics.is_table(topic) && !one_log.logs.has_left(topic) {
+        let mut passed = reading.passed.clone();
+        if reading.section.is_some_and(|section| section.number(section.offset) > at.number)
+            && !one_log.topics.is_table(topic)
+            && !one_log.logs.has_left(topic)
+        {
+            for (span, offset) in log
+                .unseen(reading.skipped(at.number))
+                .filter(|(span, _)| !one_log.clusters.is_live(span.cluster))
+            {
                 one_log.passed.lower(topic, partition, span.cluster, offset);
+                passed.extend(log.is_watched(span).then_some((span.cluster, offset)));
             }
         }
         let is_unstored = |(on, _): &(ClusterId, i64)| {
             one_log.outages.contains_key(on) && one_log.passed.is_unstored(topic, partition, *on)
         };
-        if reading.passed.iter().any(is_unstored) && !one_log.topics.is_table(topic) {
+        if passed.iter().any(is_unstored) && !one_log.topics.is_table(topic) {
             // After a crash these records would not be offered again.
             return self.note(Asked::Nothing);
         }
