@@ -14,7 +14,10 @@ use std::{
     sync::{Arc, Mutex, MutexGuard, PoisonError},
     time::Duration,
 };
-use tokio::{sync::watch, time::timeout};
+use tokio::{
+    sync::{mpsc, watch},
+    time::timeout,
+};
 use tokio_util::task::TaskTracker;
 
 /// The names of their processes.
@@ -130,10 +133,20 @@ impl Applications {
         let (started, partitions, strands) =
             (sys::now(), topic.partitions.into(), self.setup.strands_records());
         let starts_at_end = strands && notes.client > 0;
-        readers.push(Reader { name: name.clone(), started, starts_at_end, partitions, ..Reader::default() });
+        readers.push(Reader {
+            name: name.clone(),
+            started,
+            starts_at_end,
+            partitions,
+            commits: (members > 0 && !strands).then(Vec::new),
+            ..Reader::default()
+        });
         let group = if members == 0 { "" } else { &name };
         let defaults = ConsumerConfig::new(client(self.setup.bootstrap(), &name), group, &topic.name);
+        let (commits, committed) = mpsc::unbounded_channel();
+        machine.spawn(READERS, notes.clone().note_commits(committed));
         let config = ConsumerConfig {
+            commits: Some(commits),
             session_timeout: self.setup.scaled(defaults.session_timeout),
             rebalance_timeout: self.setup.scaled(defaults.rebalance_timeout),
             heartbeat_interval: self.setup.scaled(defaults.heartbeat_interval),
@@ -242,6 +255,16 @@ impl Notes {
             }
             Err(why) => writer.errors.push(error(&why, matches!(why, ProduceError::Refused(_)))),
         });
+    }
+
+    async fn note_commits(self, mut committed: mpsc::UnboundedReceiver<(i32, i64)>) {
+        while let Some((partition, offset)) = committed.recv().await {
+            let reader = &mut self.day.lock().topics[self.topic].readers[self.client];
+            tracing::debug!("{} commits {partition}/{offset}", reader.name);
+            if let Some(commits) = &mut reader.commits {
+                commits.push((sys::now(), partition.cast_unsigned(), offset.cast_unsigned()));
+            }
+        }
     }
 
     /// `has_own_offsets`: each cluster counts alone. The leader epoch then tells them apart.

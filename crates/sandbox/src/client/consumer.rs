@@ -78,6 +78,8 @@ pub struct ConsumerConfig {
     pub partition_max_bytes: i32,
     /// Whether a new leader is asked where the epoch of a position ends, as Java and librdkafka do (KIP-320). Default false.
     pub validates: bool,
+    /// Gets the partition and the offset of each acknowledged commit. Default none.
+    pub commits: Option<mpsc::UnboundedSender<(i32, i64)>>,
 }
 
 impl ConsumerConfig {
@@ -98,6 +100,7 @@ impl ConsumerConfig {
             max_bytes: 50 * 1024 * 1024,
             partition_max_bytes: 1024 * 1024,
             validates: false,
+            commits: None,
         }
     }
 }

@@ -99,6 +99,8 @@ pub struct Reader {
     pub partitions: u32,
     /// When it was last reset to the beginning. It has to read everything after that.
     pub rewound: Option<Duration>,
+    /// For a group whose commits are known: the time, partition and offset of each.
+    pub commits: Option<Vec<(Duration, u32, u64)>>,
     /// Its records, in the order in which it got them.
     pub reads: Vec<Read>,
     /// The errors that its application got.

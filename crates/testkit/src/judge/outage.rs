@@ -49,7 +49,7 @@ impl<'a> Outage<'a> {
             time,
             last_answer: time.start + delay,
             running: running
-                .map(|reader| Progress::new(reader, time.start, ids).rewound(time, ids))
+                .map(|reader| Progress::new(reader, time.start, ids).rewound(time.start, ids))
                 .collect(),
             starting: starting.map(|reader| Progress::new(reader, time.end, ids)).collect(),
         }
@@ -116,11 +116,19 @@ impl<'a> Progress<'a> {
         Self { reader, positions, had }
     }
 
-    /// A group goes back to its commit when it rejoins during the outage, and then needs the records behind that again.
-    fn rewound(mut self, outage: &Range<Duration>, ids: &Written) -> Self {
-        for read in self.reader.reads.iter().filter(|read| outage.contains(&read.at)) {
-            if let Some(&(writer, index)) = ids.get(&*read.id) {
-                self.positions.entry((writer, read.partition)).and_modify(|last| *last = index.min(*last));
+    /// A group goes back to its last commit when it rejoins after the loss, and needs the records behind that again.
+    fn rewound(mut self, lost: Duration, ids: &Written) -> Self {
+        let Some(commits) = &self.reader.commits else { return self };
+        let reset = self.reader.rewound.filter(|at| *at < lost).unwrap_or_default();
+        self.positions.clear();
+        for read in self.reader.reads.iter().filter(|read| read.at < lost) {
+            let last = commits
+                .iter()
+                .rfind(|(at, partition, _)| (reset..lost).contains(at) && *partition == read.partition);
+            if let Some(&(writer, index)) =
+                ids.get(&*read.id).filter(|_| last.is_some_and(|last| read.offset < last.2))
+            {
+                self.positions.insert((writer, read.partition), index);
             }
         }
         self

@@ -277,3 +277,10 @@ fn only_records_from_before_its_start_can_be_stranded_for_a_reader() {
     };
     assert_eq!([found(true, 15), found(true, 5), found(false, 15)], [[Late], [OutOfOrder], [OutOfOrder]]);
 }
+
+#[test]
+fn what_a_running_group_has_not_committed_moves_to_the_end() {
+    let mut day = after_outage(&[4, 0, 1, 2, 3]).other(0, &PROMPT);
+    day.topics[0].readers[1].commits = Some(vec![(s(2), 0, 1), (s(45), 0, 5)]);
+    assert_eq!(day.found(), [OutOfOrder, Late, Late, Late]);
+}

@@ -254,6 +254,12 @@ impl Member {
         for partition in answer.structs("Topics").flat_map(|t| t.structs("Partitions")) {
             ClientError::check("OffsetCommit", partition.i16("ErrorCode"))?;
         }
+        if let Some(commits) = &self.config.commits {
+            for (index, position) in &changes {
+                // Nobody has to listen.
+                let _ = commits.send((*index, position.offset));
+            }
+        }
         self.committed.extend(changes);
         Ok(())
     }

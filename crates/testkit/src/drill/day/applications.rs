@@ -160,6 +160,7 @@ impl<'a> Applications<'a> {
                     starts_at_end: client.spec.settings.values().any(|value| value == "latest"),
                     partitions: client.spec.partitions,
                     rewound: client.rewound,
+                    commits: None,
                     reads: records::reads(&events, clock),
                     errors,
                 });
