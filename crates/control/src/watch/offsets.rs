@@ -255,7 +255,16 @@ impl Task {
             let dialer = self.dialer.clone();
             asked.spawn(async move {
                 let parts = (&logs[ends.clone()], &logs[starts.clone()]);
-                let answer = timeout(OFFSETS_INTERVAL, ask(&address, &dialer, kept, parts)).await;
+                let answer = async {
+                    // A broken connection must not leave the ends unknown for another interval.
+                    if kept.is_some()
+                        && let Ok(answer) = ask(&address, &dialer, kept, parts).await
+                    {
+                        return Ok(answer);
+                    }
+                    ask(&address, &dialer, None, parts).await
+                };
+                let answer = timeout(OFFSETS_INTERVAL, answer).await;
                 (node, address, logs, ends.start, starts.start, answer)
             });
         }
@@ -302,7 +311,8 @@ fn led(topology: &Topology) -> BTreeMap<NodeId, Vec<Log>> {
 fn turn(next: &mut usize, all: usize, many: usize) -> std::ops::Range<usize> {
     let from = if *next < all { *next } else { 0 };
     let until = all.min(from + many);
-    *next = until;
+    // Otherwise the poll after a new partition would cover only that one.
+    *next = if until < all { until } else { 0 };
     from..until
 }
 
@@ -331,6 +341,7 @@ mod tests {
         }
         assert_eq!(turns, [0..5, 5..10, 10..12, 0..5]);
         assert_eq!(turn(&mut next, 3, 5), 0..3, "after partitions have gone");
+        assert_eq!(turn(&mut next, 4, 5), 0..4, "after a partition was added");
         assert_eq!(turn(&mut next, 0, 5), 0..0);
     }
 }
