@@ -8,7 +8,7 @@ use pointsman_core::{
     fleet::facts::{Fact, Journal},
     groups::members::Members,
     limits::JOIN_WAIT,
-    log::{ClusterId, Clusters, FleetLogs, SavedLogs, Tails},
+    log::{ClusterId, Clusters, FleetLogs, OPEN, SavedLogs, Tails},
 };
 use std::{collections::BTreeMap, sync::Arc};
 
@@ -74,6 +74,17 @@ impl ChainLogs {
         self.in_doubt.clone_from(&saved.in_doubt);
         self.number_clusters();
         self.merge_passed(saved);
+    }
+
+    /// Takes the ends that the leader has read on a cluster that it has left. With an older poll this instance would conclude that records are lost.
+    pub(in super::super) fn raise_ends(&self, left: &Cluster) {
+        let (Some(id), polled) = (self.id(&left.name), left.ends.all()) else { return };
+        let ends = polled.known().filter_map(|(topic, index, polled)| {
+            let end =
+                self.logs.get(topic, index)?.end_on(id).filter(|end| (polled + 1..OPEN).contains(end))?;
+            Some((topic, index, end))
+        });
+        left.ends.take_ends(ends);
     }
 
     /// Takes a stored state in, also the leader's own.

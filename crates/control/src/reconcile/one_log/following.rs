@@ -23,7 +23,11 @@ impl Chain {
         let term = active.map(|cluster| publish::term(self, &cluster.shared));
         let Some(logs) = &mut self.one_log else { return };
         let nothing = SavedLogs::default();
+        let before = clusters.iter().find(|cluster| logs.is_home(&cluster.config.name));
         logs.follow(stored.one_log.as_deref().unwrap_or(&nothing), now);
+        if let Some(left) = before.filter(|cluster| !logs.is_home(&cluster.config.name)) {
+            logs.raise_ends(&left.shared);
+        }
         let Some(term) = term else { return };
         logs.begin(&term.cluster.name);
         if logs.is_on(&term.cluster.name) {
