@@ -8,6 +8,8 @@ use super::{Reader, Topic, Write, Writer};
 
 /// The end of a lost log is known from a poll each second. Nobody can wait for the records behind it.
 const UNPOLLED: Duration = Duration::from_millis(1_100);
+/// The time from a loss until producers have resent what was in flight. It covers a restart of Pointsman.
+const RESENT_WITHIN: Duration = Duration::from_secs(20);
 
 /// A record among those that one writer has sent to one partition.
 #[derive(Clone, Copy)]
@@ -96,6 +98,11 @@ impl<'a> Outage<'a> {
             && is_first
             && last.is_none_or(|last| self.may_hold(&writer.writes[last]))
             && next.is_some_and(|write| write.transaction.is_some() && write.acknowledged().is_none())
+    }
+
+    /// Whether a record may be on both clusters, because the lost one did not answer. Compaction can have removed it there.
+    pub(super) fn explains_resend(&self, write: &Write) -> bool {
+        write.acknowledged().is_some_and(|at| at >= self.time.start && at - self.time.start < RESENT_WITHIN)
     }
 
     /// Whether the lost cluster may have the only copy of a record.

@@ -86,7 +86,10 @@ impl<'a> Replay<'a> {
             })
         };
         let is_late = outages.iter().any(|outage| match topic.is_table {
-            true => outage.explains_miss(self.reader, write, place) && is_replayed(),
+            true => {
+                (outage.explains_miss(self.reader, write, place) || outage.explains_resend(write))
+                    && is_replayed()
+            }
             false => {
                 outage.explains_late(write, place, read.at, is_tail)
                     || (is_tail && outage.explains_own_skip(self.reader, write, place))
