@@ -36,7 +36,7 @@ impl Plan {
         generation: u64,
     ) -> Option<Self> {
         let (before, to) = (logs.clusters()?, logs.id(to)?);
-        let (is_replicated, chain) = (chain.is_replicated(), &chain.clusters);
+        let (is_replicated, machine, chain) = (chain.is_replicated(), &chain.machine, &chain.clusters);
         let seconds = (Clock::unix_ms() / 1000).saturating_sub(FIXED_DAY);
         let mut switch = ChainSwitch {
             generation,
@@ -62,7 +62,8 @@ impl Plan {
                 switch.likely = topics(cluster);
             }
             let serves = match cluster.health.verdict().standing {
-                Standing::Quorum => true,
+                // The other instances of a fleet can find a loss before its leader does.
+                Standing::Quorum => machine.standing(&cluster.config.name) != Standing::Lost,
                 Standing::Unknown => !is_back && !logs.in_doubt.contains(&id),
                 Standing::Lost => false,
             };
