@@ -27,7 +27,7 @@ pub(super) type Written<'a> = HashMap<&'a str, (usize, usize)>;
 pub(super) struct Outage<'a> {
     time: &'a Range<Duration>,
     /// The last time at which the lost cluster's acknowledgement can reach an application.
-    last_answer: Duration,
+    pub(super) last_answer: Duration,
     /// The readers that ran at the loss, as they were then.
     running: Vec<Progress<'a>>,
     /// The readers that started from the beginning during the outage, as they were at its end.
