@@ -361,6 +361,23 @@ mod tests {
     }
 
     #[test]
+    fn a_span_of_unknown_length_keeps_what_no_reader_has_passed_over() {
+        let mut lost = ChainSwitch { seconds: 900, ..to_b(false) };
+        lost.forget_ends();
+        let (a, b) = (offsets(&[("orders", &[205, 30])]), offsets(&[("orders", &[90, 5])]));
+        let back = Back { passed: offsets(&[("orders", &[190])]), kept: a.clone() };
+        let live = [(A, Holding { returned: Some(back), ..holding(&a) }), (B, holding(&b))].into();
+        let in_place =
+            ChainSwitch { generation: 5, from: B, to: B, exact: b, live, ..ChainSwitch::default() };
+
+        let logs = Logs::default().switched(&lost).switched(&in_place);
+
+        let first =
+            |partition| logs.get("orders", partition).map(|log| (log.spans()[0].cluster, log.spans()[0].end));
+        assert_eq!([0, 1].map(first), [Some((A, 190)), Some((A, 30))]);
+    }
+
+    #[test]
     fn a_cluster_that_is_back_brings_what_was_left_behind() {
         let logs = Logs::default().switched(&to_b(false));
         let (a, b) = (offsets(&[("orders", &[205, 30])]), offsets(&[("orders", &[90])]));

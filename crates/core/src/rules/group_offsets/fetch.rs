@@ -53,6 +53,8 @@ struct Taking<'a> {
     silent: Vec<ClusterId>,
     /// A standby cluster without which a group could not be answered.
     blocked_by: Option<ClusterId>,
+    /// The group at hand passes over records, and that is not stored yet.
+    awaits_store: bool,
 }
 
 /// Asks all clusters about all groups.
@@ -98,7 +100,14 @@ impl Fetch {
 
     /// Writes the entries that clusters lack, and answers. One that cannot be written is written with the first commit.
     fn answer(&self, answers: &[Option<Struct>], cx: &Context<'_>, now: Now) -> Next {
-        let mut taking = Taking { cx, now, missing: BTreeMap::new(), silent: Vec::new(), blocked_by: None };
+        let mut taking = Taking {
+            cx,
+            now,
+            missing: BTreeMap::new(),
+            silent: Vec::new(),
+            blocked_by: None,
+            awaits_store: false,
+        };
         let each = self.groups.iter().zip(answers.chunks(self.clusters.len()));
         let answer = commits::of_groups(
             each.map(|(group, answers)| self.group(group, answers, &mut taking)).collect(),
@@ -165,6 +174,9 @@ impl Fetch {
                 asked.opt_str("MemberId").is_some() || cx.chain.members.has_some(&cx.active.cluster.name, id);
             asked.structs("Topics").map(|topic| self.named((id, is_member), topic, &found, taking)).collect()
         };
+        if std::mem::take(&mut taking.awaits_store) {
+            return refused(error::COORDINATOR_LOAD_IN_PROGRESS);
+        }
         Struct::new().with("GroupId", id).with("Topics", topics)
     }
 
@@ -209,6 +221,11 @@ impl Fetch {
                 }
                 Some(log) => {
                     self.leave_behind((group, name, index), log, &entries_of(on, taking.cx).0, taking.cx);
+                    // After a crash the records before its position would not be offered again.
+                    let is_unstored =
+                        |on: &ClusterId| self.one_log.passed.is_unstored(&name.into(), index, *on);
+                    taking.awaits_store |=
+                        !self.one_log.topics.is_table(name) && self.one_log.outages.keys().any(is_unstored);
                     self.position(group, place, on, taking.cx)
                 }
                 None => self.position(group, place, on, taking.cx),

@@ -411,3 +411,29 @@ fn a_running_reader_that_goes_back_to_the_beginning_waits_like_a_new_one() {
     assert_eq!([0, 20, 50].map(|position| goes_on(&mut rig, position)), [true, true, false]);
     assert_eq!(passed(&rig), None);
 }
+
+#[test]
+fn a_new_reader_of_a_plain_topic_waits_before_a_span_of_unknown_length() {
+    let mut rig = after_switch("0:0:0:0;220000000500000:1:0:");
+    change(&mut rig, |one_log| lose(one_log, false, &[]));
+    rig.wait(MS);
+    assert_eq!((goes_on(&mut rig, 0), passed(&rig)), (false, None));
+}
+
+#[test]
+fn a_group_gets_a_position_behind_lost_records_only_when_that_is_stored() {
+    let (mut world, passed) = (World::new(), Arc::new(Passed::restore([].into())));
+    world.switch(FAILED_OVER, |one_log| {
+        lose(one_log, false, &["g"]);
+        one_log.passed = passed.clone();
+    });
+    let topic =
+        Struct::new().with("Name", "orders").with("PartitionIndexes", vec![pointsman_wire::Value::from(0)]);
+    let group = Struct::new().with("GroupId", "g").with("Topics", vec![topic]);
+
+    let reply = world.ask(9, 8, &Struct::new().with("Groups", vec![group]));
+
+    assert_eq!(reply.structs("Groups").next().map(|group| group.i16("ErrorCode")), Some(14));
+    passed.confirm(&passed.all());
+    assert_eq!(world.position(), 200);
+}
