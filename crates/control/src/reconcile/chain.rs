@@ -15,7 +15,7 @@ use pointsman_core::{
     config::{Config, FailoverConfig, Positions, Replication, VirtualClusterConfig, duration_text},
     failover::{Drained, Ended, Machine, Reason, Switch},
     groups::members::Members,
-    limits::SWITCH_HISTORY,
+    limits::{INHERITED_MEMBERS, SWITCH_HISTORY},
     log::SavedLogs,
     observe::status::{DrainStatus, Stranded, SwitchStatus, WaitStatus},
     snapshot::passthrough::View,
@@ -83,9 +83,11 @@ impl Chain {
         let mut handover = Handover::new(state);
         if let Some(state) = state.filter(|_| one_log.is_some()) {
             handover.members = Arc::new(Members::restore(&state.stale_members, now));
-        } else if let Some(age) = state.and_then(failback_age).filter(|_| !config.replication.keeps_offsets())
-        {
-            handover.members.note_failback(age, now);
+        } else if let Some(state) = state.filter(|_| !config.replication.keeps_offsets()) {
+            note_restart(&handover.members, state);
+            if let Some(age) = failback_age(state) {
+                handover.members.note_failback(age, now);
+            }
         }
         Self {
             id,
@@ -355,11 +357,26 @@ impl Chain {
     }
 }
 
+/// Notes where a former process has left consumers, and whether it has just moved them there.
+fn note_restart(members: &Members, state: &ChainState) {
+    let terms = state.switches.iter().rev().filter_map(|switch| Some((switch.to.as_deref()?, switch)));
+    let mut pairs = terms.clone().zip(terms.clone().skip(1));
+    let moved = pairs.find_map(|((to, switch), (before, _))| (to != before).then_some(switch));
+    let recent = moved.filter(|switch| age(switch) < INHERITED_MEMBERS);
+    if let Some(cluster) = terms.map(|(to, _)| to).next().or(state.failover.active.as_deref()) {
+        members.note_restart(cluster, recent.map(|switch| switch.generation));
+    }
+}
+
+fn age(switch: &SwitchStatus) -> Duration {
+    Duration::from_millis(Clock::unix_ms().saturating_sub(switch.at_ms))
+}
+
 /// The time since the last switch, if its cluster had been left for another one before.
 fn failback_age(state: &ChainState) -> Option<Duration> {
     let last = state.switches.last()?;
     let was_left = state.switches.iter().any(|switch| switch.from == last.to && switch.to != last.to);
-    was_left.then(|| Duration::from_millis(Clock::unix_ms().saturating_sub(last.at_ms)))
+    was_left.then(|| age(last))
 }
 
 /// `2 of 3 brokers are healthy, 2 needed`, and what else keeps brokers from counting.

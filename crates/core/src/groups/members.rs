@@ -15,6 +15,7 @@ pub mod inherited;
 mod interruptions;
 mod life;
 mod owners;
+mod restart;
 mod revocation;
 mod sharing;
 #[cfg(test)]
@@ -57,6 +58,7 @@ struct Table {
     /// By cluster: generation of the last switch from it to another one.
     left: HashMap<Arc<str>, u64>,
     inheritance: inherited::Inheritance,
+    restart: Option<restart::Restart>,
     now: Now,
     /// The first time that was told after the last switch.
     switched: Option<Now>,
@@ -80,6 +82,7 @@ impl Table {
             active: None,
             left: HashMap::new(),
             inheritance: inherited::Inheritance::default(),
+            restart: None,
             now: Now::ZERO,
             switched: None,
             interruptions: 0,
@@ -193,6 +196,8 @@ impl Members {
         if let Some((before, _)) = table.active.replace((cluster.clone(), since)) {
             table.left.insert(before, since);
             table.switched = None;
+        } else if let Some(restart) = table.restart.as_mut().filter(|restart| restart.cluster != *cluster) {
+            restart.switch = since;
         }
     }
 
@@ -300,11 +305,16 @@ impl Members {
 
     /// Generation of the last switch from one cluster to another; 0: there was none.
     pub(crate) fn last_switch(&self) -> u64 {
-        self.table().left.values().copied().max().unwrap_or(0)
+        let table = self.table();
+        let unseen = table.restart.as_ref().filter(|_| table.journal.is_none()).map(|restart| restart.switch);
+        table.left.values().copied().chain(unseen).max().unwrap_or(0)
     }
 
     /// A member that joined before this generation has to join its group again. Returns whether it has to, for this or another reason.
     pub(crate) fn recall_older(&self, cluster: &Arc<str>, group: &str, id: &str, since: u64) -> bool {
+        if since > 0 {
+            self.adopt_unknown(cluster, group, id);
+        }
         self.table().find(cluster, group, id).is_some_and(|member| {
             if member.since < since {
                 member.recall();

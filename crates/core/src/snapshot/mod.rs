@@ -381,8 +381,13 @@ impl Chain {
         self.active.is_some() || self.switching
     }
 
+    /// Whether the offsets that consumers hold stay valid at its switches.
+    pub(crate) fn keeps_positions(&self) -> bool {
+        self.replication.keeps_offsets() || self.one_log.is_some()
+    }
+
     fn seen_from_home(&self) -> Elsewhere {
-        let keeps_positions = self.replication.keeps_offsets() || self.one_log.is_some();
+        let keeps_positions = self.keeps_positions();
         Elsewhere { keeps_positions, members: self.members.clone(), groups: self.groups.clone() }
     }
 

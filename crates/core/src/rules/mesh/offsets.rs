@@ -156,8 +156,17 @@ pub(super) fn is_marked(generation: i32) -> bool {
 /// giving its partitions up. A heartbeat cannot tell, because Pointsman may answer it with REBALANCE_IN_PROGRESS.
 pub(super) fn has_moved(asked: &Asked, request: &Struct) -> bool {
     let (group, member) = (request.str("GroupId"), request.str("MemberId"));
-    let home = asked.virtual_cluster.branch(asked.home_of(group));
-    let since = home.moved_elsewhere(Some(group));
+    let home_chain = asked.home_of(group);
+    let home = asked.virtual_cluster.branch(home_chain);
+    // After a crash a chain may not know that the group reads its topics.
+    let since = request
+        .structs("Topics")
+        .filter_map(|topic| asked.chain_of(topic, "Name"))
+        .filter(|chain| *chain != home_chain)
+        .map(|chain| asked.virtual_cluster.chain(chain))
+        .filter(|chain| !chain.keeps_positions())
+        .map(|chain| chain.members.last_switch())
+        .fold(home.moved_elsewhere(Some(group)), u64::max);
     let chain = home.home();
     // The home chain may be switching too.
     let Some(term) = chain.serving(Side::Consume).or(chain.last.as_ref()) else { return false };

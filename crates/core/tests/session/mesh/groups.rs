@@ -344,6 +344,22 @@ fn a_member_from_before_a_restart_rejoins_after_a_switch_of_another_chain() {
 }
 
 #[test]
+fn a_restart_after_a_switch_of_another_chain_admits_no_former_member() {
+    // In the second case the chain has forgotten that the group reads its topics.
+    for (reads, api, request) in
+        [("apricots", (12, 3), member("g", "m")), ("apples", (8, 7), commit(&["apricots"]))]
+    {
+        let mut rig = group();
+        joined(&mut rig, "g", "m", reads);
+        switch(&mut rig);
+        rig.restart_mesh();
+        rig.view.chains[0].members.note_restart("c1", None);
+        rig.view.chains[1].members.note_restart("c2b", Some(2));
+        assert_eq!(reported(&mut rig, api, &request), UNKNOWN_MEMBER_ID);
+    }
+}
+
+#[test]
 fn an_offset_is_not_committed_if_its_chain_switches_while_the_member_is_checked() {
     let mut rig = group();
     rig.ask(8, 7, &commit(&["apricots"]));
