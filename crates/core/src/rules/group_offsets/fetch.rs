@@ -226,13 +226,38 @@ impl Fetch {
                         |on: &ClusterId| self.one_log.passed.is_unstored(&name.into(), index, *on);
                     taking.awaits_store |=
                         !self.one_log.topics.is_table(name) && self.one_log.outages.keys().any(is_unstored);
-                    self.position(group, place, on, taking.cx)
+                    let last = self.position(group, place, on, taking.cx);
+                    match self.left_by_member(place, log, on, taking.cx) {
+                        Some(first) if first < last.int("CommittedOffset") => {
+                            last.with("CommittedOffset", first)
+                        }
+                        _ => last,
+                    }
                 }
                 None => self.position(group, place, on, taking.cx),
             }
         };
         let partitions: Vec<Struct> = indexes(asked).map(&mut partition).collect();
         self.topic(asked, taking.cx).with("Partitions", partitions)
+    }
+
+    /// The first record that a group has to go back for, if the request may be that of a member. It can have joined through another instance or a
+    /// former process, and would skip that record at its last commit.
+    fn left_by_member(
+        &self,
+        (topic, index): (&str, i32),
+        log: &Log,
+        found: &[(ClusterId, &Struct)],
+        cx: &Context<'_>,
+    ) -> Option<i64> {
+        let (one_log, members) = (&*self.one_log, &cx.chain.members);
+        if one_log.topics.is_table(topic) || !(members.is_shared() || members.may_inherit()) {
+            return None;
+        }
+        let standing = log.standing(&one_log.clusters, &entries_of(found, cx).0)?;
+        let standing = standing.skipping(|cluster, offset| one_log.tails.skip(topic, index, cluster, offset));
+        let next = log.resume(&standing, i64::MAX, |cluster| one_log.start(cluster, topic, index));
+        next.siding.then_some(next.number)
     }
 
     /// Everything that the group has committed.
