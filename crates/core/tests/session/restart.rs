@@ -227,3 +227,12 @@ fn a_member_that_has_committed_the_end_of_its_siding_joins_again_after_a_crash()
 
     assert_ne!(world.heartbeat(), 0);
 }
+
+#[test]
+fn a_member_that_joined_through_the_former_process_goes_back_for_what_it_has_passed_over() {
+    let mut world = crate::group_offsets::after_an_outage(120);
+
+    world.restart(&SavedMembers::default());
+
+    assert_eq!(world.position(), 120);
+}
