@@ -167,9 +167,12 @@ impl ChainSwitch {
         if self.in_doubt.is_empty() { log } else { log.with_room_before_open() }
     }
 
-    /// Whether the readers of a topic note what they pass over on `from`.
+    /// Whether `from` is lost with all its ends unknown, and the readers of a topic note what they pass over there.
     fn keeps_history(&self, topic: &str) -> bool {
-        !self.is_replicated && !self.tables.contains(topic) && !self.live.contains_key(&self.from)
+        self.polled.is_empty()
+            && !self.is_replicated
+            && !self.tables.contains(topic)
+            && !self.live.contains_key(&self.from)
     }
 
     /// Puts late records before newer ones, if the topic is or may be compacted, or if its readers have waited for them.

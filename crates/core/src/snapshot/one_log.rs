@@ -114,10 +114,13 @@ impl OneLog {
                 let is_passed = |offset| self.passed.has(topic, partition, (span.cluster, offset));
                 let waits = match self.topics.is_table(topic) {
                     true => !was_polled || !outage.follows(since),
-                    // Most polled ones are those of idle partitions. Only the positions of other readers show records.
-                    false => {
-                        (!was_polled || is_passed(OPEN)) && !is_passed(span.real) && !outage.follows(since)
+                    false if is_passed(span.real) => false,
+                    // A running group starts again at the first record if its commit is not known.
+                    false if log.is_watched(span) => {
+                        !outage.follows(since) || span.first <= self.earliest(log, topic, partition)
                     }
+                    // Most others are those of idle partitions. Only the positions of other readers show records.
+                    false => is_passed(OPEN) && !outage.follows(since),
                 };
                 waits.then_some(outage)
             })
@@ -191,6 +194,12 @@ impl OneLog {
     pub fn is_finished(&self, topic: &str, partition: i32, at: Position) -> bool {
         let skip = |cluster, offset| self.tails.skip(topic, partition, cluster, offset);
         self.logs.get(topic, partition).is_some_and(|log| log.is_finished(at, skip))
+    }
+
+    /// The number of the first record of a log. A lost span may have records although it looks empty.
+    pub fn earliest(&self, log: &Log, topic: &str, partition: i32) -> i64 {
+        let known = log.earliest(|cluster| self.start(cluster, topic, partition));
+        self.unseen(log, 0..known).next().map_or(known, |(span, _)| span.first)
     }
 
     /// The number of the next record of a log, as last polled.

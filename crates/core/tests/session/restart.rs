@@ -230,7 +230,7 @@ fn a_member_that_has_committed_the_end_of_its_siding_joins_again_after_a_crash()
 
 #[test]
 fn a_member_that_joined_through_the_former_process_goes_back_for_what_it_has_passed_over() {
-    let mut world = crate::group_offsets::after_an_outage(120);
+    let mut world = after_an_outage(120);
 
     world.restart(&SavedMembers::default());
 

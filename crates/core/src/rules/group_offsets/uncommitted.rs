@@ -24,7 +24,7 @@ pub(super) fn of_member(group: &str, (topic, index): (&str, i32), cx: &Context<'
         (chain.groups.has_new_generation() && !is_new) || cx.virtual_cluster.has_switched_elsewhere();
     // Below the start of the log the client would follow its policy.
     let start = match log {
-        Some((all, log)) => log.earliest(|cluster| all.start(cluster, topic, index)),
+        Some((all, log)) => all.earliest(log, topic, index),
         None => cx.active.cluster.ends.start(topic, index).unwrap_or(0),
     };
     rejoins.then_some(began.max(start))

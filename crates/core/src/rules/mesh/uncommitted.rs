@@ -59,7 +59,9 @@ fn beginning(asked: &Asked, migrated: &Migrated, group: &Struct, (topic, index):
     // Below the start of the log the client would follow its policy.
     let (_, logs) = migrated.holder(migrated.get(topic)?.on)?;
     let start = |cluster| logs.start(cluster, topic, index);
-    let first =
-        logs.logs.get(topic, index).map_or_else(|| start(logs.clusters.home), |log| log.earliest(start));
+    let first = logs
+        .logs
+        .get(topic, index)
+        .map_or_else(|| start(logs.clusters.home), |log| logs.earliest(log, topic, index));
     Some(began.max(first))
 }

@@ -219,8 +219,7 @@ impl Asker<'_> {
         let Some((one_log, log, topic, partition)) = self.log() else { return };
         let asked = match time {
             EARLIEST => {
-                let known = log.earliest(start(one_log, topic, partition));
-                let first = one_log.unseen(log, 0..known).next().map_or(known, |(span, _)| span.first);
+                let first = one_log.earliest(log, topic, partition);
                 // Where the open span begins its cluster knows best.
                 if first < log.open().first { Asked::Known(first) } else { Asked::Time(EARLIEST) }
             }

@@ -416,7 +416,6 @@ fn a_running_reader_that_goes_back_to_the_beginning_waits_like_a_new_one() {
 fn a_new_reader_of_a_plain_topic_waits_before_a_span_of_unknown_length() {
     let mut rig = after_switch("0:0:0:0;220000000500000:1:0:");
     change(&mut rig, |one_log| lose(one_log, false, &[]));
-    rig.wait(MS);
     assert_eq!((goes_on(&mut rig, 0), passed(&rig)), (false, None));
 }
 
