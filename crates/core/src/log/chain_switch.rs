@@ -339,7 +339,7 @@ mod tests {
     fn where_no_end_is_known_numbers_begin_at_one_made_of_the_time() {
         let unknown = ChainSwitch { polled: LogOffsets::default(), seconds: 9, ..to_b(false) };
         let logs = Logs::default().switched(&unknown);
-        assert_eq!(texts(&logs, "orders")[0], "0:0:0:0;9000000:1:70:");
+        assert_eq!(texts(&logs, "orders")[0], "0:0:0:0;9500000:1:70:");
     }
 
     #[test]

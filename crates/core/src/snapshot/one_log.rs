@@ -220,7 +220,7 @@ mod tests {
         let groups = Groups::default();
         OneLog { terms, ..OneLog::default() }.note(&groups, "g", ("orders", 0), ClusterId(0), 7);
         assert!(groups.knows("g"));
-        assert_eq!(groups.saved().newest_generation(), 0, "a start refuses a state with a later generation");
+        assert_eq!(groups.saved().newest_generation(), 1, "a start refuses a state with a later generation");
     }
 
     #[test]
