@@ -13,7 +13,7 @@ fn simulate(args: &[&str]) -> String {
 /// Decision 36 lists why some later seeds fail.
 #[test]
 fn the_first_seeds_have_no_violation() {
-    assert!(simulate(&["--seeds", "0..16"]).starts_with("0 of "));
+    assert!(simulate(&["--seeds", "0..200"]).starts_with("0 of "));
 }
 
 #[test]
