@@ -175,7 +175,8 @@ impl Session {
             let Ok(at) = body_at(exchange.rule.key, exchange.version, frame) else { continue };
             let (due, peer, mut editor) = (*until <= now, *peer, Editor::new());
             let seen = edits(exchange, &frame[at..], &view.context(), &mut editor);
-            if seen.as_ref().is_ok_and(|seen| !due && seen.unknown_topics > 0) {
+            let lacks_topic = seen.as_ref().is_ok_and(|seen| seen.unknown_topics > 0);
+            if lacks_topic && !due {
                 continue;
             }
             let answer =
@@ -186,6 +187,10 @@ impl Session {
             match noted {
                 Ok(reply) => self.ready(id, peer, reply, at),
                 Err(error) => close(CloseReason::BadResponse, error.to_string(), out),
+            }
+            if lacks_topic {
+                // A fetch session would keep the id of a deleted topic, and its client would never read the new one.
+                self.reads.end_fetch_sessions();
             }
         }
     }

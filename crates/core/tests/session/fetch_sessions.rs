@@ -152,3 +152,18 @@ fn a_fetch_that_starts_anew_is_served_whatever_session_it_names() {
         assert_eq!(rig.reply().i16("ErrorCode"), 0);
     }
 }
+
+#[test]
+fn a_session_ends_if_its_broker_keeps_the_id_of_a_deleted_topic() {
+    let mut rig = with_session();
+    rig.ask(1, 13, &in_session(&[], 77, 1));
+    let (sent, unknown) = (rig.sent_one(), Struct::new().with("PartitionIndex", 0).with("ErrorCode", 100));
+    let topic = Struct::new().with("TopicId", [0xde_u8; 16]).with("Partitions", vec![unknown]);
+    rig.answer(&sent, &Struct::new().with("SessionId", 77).with("Responses", vec![topic]));
+    rig.wait(pointsman_core::limits::LOOKUP_WAIT);
+    rig.reply();
+
+    rig.ask(1, 13, &in_session(&[], 77, 2));
+
+    assert_eq!((rig.sent().len(), rig.reply().i16("ErrorCode")), (0, 70));
+}
