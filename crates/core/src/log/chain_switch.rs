@@ -30,6 +30,8 @@ pub struct ChainSwitch {
     pub in_doubt: BTreeSet<ClusterId>,
     /// Whether `to` has copies of all records, at other offsets.
     pub is_replicated: bool,
+    /// An older instance of a fleet may not note what its readers pass over.
+    pub is_in_fleet: bool,
     /// The compacted topics. Their records keep their order.
     pub tables: BTreeSet<Arc<str>>,
     /// The topics of which no cluster says whether they are compacted. They keep their order too, and no reader misses a record.
@@ -169,7 +171,8 @@ impl ChainSwitch {
 
     /// Whether `from` is lost with all its ends unknown, and the readers of a topic note what they pass over there.
     fn keeps_history(&self, topic: &str) -> bool {
-        self.polled.is_empty()
+        !self.is_in_fleet
+            && self.polled.is_empty()
             && !self.is_replicated
             && !self.tables.contains(topic)
             && !self.live.contains_key(&self.from)
@@ -373,7 +376,11 @@ mod tests {
         let in_place =
             ChainSwitch { generation: 5, from: B, to: B, exact: b, live, ..ChainSwitch::default() };
 
-        let logs = Logs::default().switched(&lost).switched(&in_place);
+        let logs = Logs::default().switched(&lost);
+        let log = logs.get("orders", 1).expect("a log");
+        assert_eq!((log.latest(0), log.including_watched(900_500_000)), (900_500_000, 0));
+
+        let logs = logs.switched(&in_place);
 
         let first =
             |partition| logs.get("orders", partition).map(|log| (log.spans()[0].cluster, log.spans()[0].end));

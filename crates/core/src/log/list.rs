@@ -8,7 +8,10 @@ impl Log {
     /// the last one that has: whoever has read everything is shown no lag.
     pub fn latest(&self, end: i64) -> i64 {
         let open = self.open();
-        if end > open.real {
+        // No number before the open span is known to be behind all records of a span of unknown length.
+        if end > open.real
+            || matches!(self.spans(), [.., last, _] if last.is_empty() && self.is_watched(last))
+        {
             return open.number(end);
         }
         let filled = self.spans().iter().rfind(|span| span.end != OPEN && !span.is_empty());

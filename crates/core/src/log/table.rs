@@ -170,6 +170,12 @@ impl Log {
             && next.is_some_and(|next| next.first % ROOM == WATCHED)
     }
 
+    /// Like [`Log::including_lost`], for a [watched](Self::is_watched) span.
+    pub fn including_watched(&self, number: i64) -> i64 {
+        let before = self.spans().windows(2).find(|two| two[1].first == number && self.is_watched(&two[0]));
+        before.map_or(number, |two| two[0].first)
+    }
+
     /// The [unmeasured](Self::unmeasured) spans whose rest a reader skips with these numbers, each with the first offset of that rest.
     pub fn unseen(&self, skipped: Range<i64>) -> impl Iterator<Item = (&Span, i64)> {
         let firsts = self.spans()[self.place(skipped.start).span].first..skipped.end;

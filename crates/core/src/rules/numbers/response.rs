@@ -223,6 +223,7 @@ impl Numbers {
             (ApiKey::LIST_OFFSETS, Some(Asked::Time(LATEST))) => log.latest(offset),
             (ApiKey::LIST_OFFSETS, Some(Asked::Time(time))) if is_anywhere(*time) => {
                 let found = log.at_time(|asked| (asked == cluster).then_some(offset)).unwrap_or(-1);
+                let found = if *time >= 0 { log.including_watched(found) } else { found };
                 let builds_table = *time >= 0 && one_log.topics.is_table(topic);
                 if builds_table { log.including_lost(found, &one_log.clusters) } else { found }
             }
