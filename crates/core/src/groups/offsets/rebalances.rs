@@ -8,11 +8,11 @@ use std::time::Duration;
 const FIRST_FETCH: Duration = Duration::from_millis(500);
 
 impl Groups {
-    /// A member is joining its group, or (`is_assigned`) has just got its partitions.
-    pub(crate) fn note_rebalance(&self, group: &str, is_assigned: bool, now: Now) {
+    /// A member is joining its group, or (`is_over`) has just got its partitions or left.
+    pub(crate) fn note_rebalance(&self, group: &str, is_over: bool, now: Now) {
         let all = &mut self.table().rebalances;
         if all.len() < REBALANCING_GROUPS || all.contains_key(group) {
-            all.insert(group.into(), now + if is_assigned { FIRST_FETCH } else { LIVES });
+            all.insert(group.into(), now + if is_over { FIRST_FETCH } else { LIVES });
         }
     }
 
@@ -28,10 +28,10 @@ mod tests {
 
     #[test]
     fn a_group_is_awaited_until_it_can_have_fetched_or_is_silent() {
-        for (is_assigned, wait) in [(false, LIVES), (true, FIRST_FETCH)] {
+        for (is_over, wait) in [(false, LIVES), (true, FIRST_FETCH)] {
             let groups = Groups::default();
             groups.note_rebalance("g", false, Now::ZERO);
-            groups.note_rebalance("g", is_assigned, Now::ZERO);
+            groups.note_rebalance("g", is_over, Now::ZERO);
             groups.set_time(wait / 2);
             assert!(groups.is_rebalancing());
             groups.set_time(wait);

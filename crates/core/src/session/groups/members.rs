@@ -86,17 +86,13 @@ impl Session {
         };
         self.note_membership(key, &group, &member, &body, since);
         let code = body.i16("ErrorCode");
-        if key != ApiKey::LEAVE_GROUP
-            && (matches!(
-                code,
-                error::MEMBER_ID_REQUIRED | error::REBALANCE_IN_PROGRESS | error::UNKNOWN_MEMBER_ID
-            ) || (code == 0 && key != ApiKey::HEARTBEAT))
-        {
-            self.virtual_cluster.home().groups.note_rebalance(
-                &group,
-                code == 0 && key == ApiKey::SYNC_GROUP,
-                now,
-            );
+        let is_over = key == ApiKey::LEAVE_GROUP || (code == 0 && key == ApiKey::SYNC_GROUP);
+        let joins = matches!(
+            code,
+            error::MEMBER_ID_REQUIRED | error::REBALANCE_IN_PROGRESS | error::UNKNOWN_MEMBER_ID
+        ) || (code == 0 && key == ApiKey::JOIN_GROUP);
+        if is_over || joins {
+            self.virtual_cluster.home().groups.note_rebalance(&group, is_over, now);
         }
         let known = matches!(body.i16("ErrorCode"), 0 | error::REBALANCE_IN_PROGRESS);
         if known && matches!(key, ApiKey::HEARTBEAT | ApiKey::SYNC_GROUP) {
