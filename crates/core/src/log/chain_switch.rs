@@ -1,6 +1,6 @@
 //! A switch of a whole chain: what is known of its clusters becomes the [`Switch`] of each partition.
 
-use super::{ClusterId, Generation, Log, Logs, OPEN, Rest, Returned, Switch, table::WATCHED};
+use super::{ClusterId, Generation, Log, Logs, OPEN, Rest, Returned, Switch, switch::WATCHED};
 use crate::{cluster::LogOffsets, limits::TABLE_ROOM};
 use std::{
     collections::{BTreeMap, BTreeSet},

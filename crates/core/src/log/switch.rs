@@ -5,6 +5,8 @@ use smallvec::SmallVec;
 
 /// Numbers left free by a failover: more than a partition takes between two polls of its end.
 pub(super) const ROOM: i64 = 1_000_000;
+/// Added to the gap behind a span of unknown length if every reader that crosses it leaves a note. Older states lack these notes.
+pub(super) const WATCHED: i64 = ROOM / 2;
 
 /// A switch of one partition.
 #[derive(Debug, Clone, PartialEq, Eq)]

@@ -4,7 +4,7 @@
 
 use super::{
     ChainSwitch, ClusterId, Clusters, Log, Logs, OPEN, Span, Switch,
-    switch::{ROOM, without_empty},
+    switch::{ROOM, WATCHED, without_empty},
 };
 use crate::{cluster::LogOffsets, limits::TABLE_ROOM};
 use std::ops::Range;
@@ -13,8 +13,6 @@ use std::ops::Range;
 const PLANNED_GAP: i64 = TABLE_ROOM + 1;
 /// No failover with a known end leaves a gap like this: it leaves two rooms at most, and each dropped span of an idle table adds one.
 const GAP_OF_DOUBT: i64 = 20 * ROOM;
-/// Added to that gap if every reader that crosses it leaves a note. Logs from state formats 2 to 4 can lack these notes.
-pub(super) const WATCHED: i64 = ROOM / 2;
 /// Each span takes one number more than it has records. So a few dropped spans without records leave a gap below this.
 const GAP_OF_EMPTY_SPANS: i64 = 10;
 

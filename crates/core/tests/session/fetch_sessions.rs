@@ -2,7 +2,7 @@
 
 use crate::{
     bodies::{TopicPartitions, errors, fetch, good},
-    harness::{Rig, Sent},
+    harness::{Rig, Sent, observation, primary_topics, topic},
 };
 use pointsman_core::{limits::FETCH_SESSIONS, observe::metrics::VirtualClusterMetrics, session::Session};
 use pointsman_wire::value::Struct;
@@ -130,8 +130,11 @@ fn a_session_of_an_answer_that_was_held_or_streamed_is_known_too() {
     answer.structs_mut("Responses").for_each(|t| t.set("TopicId", [9; 16]));
     rig.answer(&sent, &answer);
     assert!(rig.replies().is_empty());
-    // when it is given after all
-    rig.wait(pointsman_core::limits::LOOKUP_WAIT);
+    // when the topology learns it
+    let mut topics = primary_topics();
+    topics.push(topic("new", u128::from_be_bytes([9; 16]), &[1], 0));
+    rig.primary.topology.merge(&observation("primary", topics), rig.now);
+    rig.tick();
     rig.reply();
     // then
     rig.ask(1, 13, &in_session(&[], 77, 1));
@@ -165,5 +168,5 @@ fn a_session_ends_if_its_broker_keeps_the_id_of_a_deleted_topic() {
 
     rig.ask(1, 13, &in_session(&[], 77, 2));
 
-    assert_eq!((rig.sent().len(), rig.reply().i16("ErrorCode")), (0, 70));
+    assert_eq!((rig.sent().len(), rig.reply().i16("ErrorCode")), (0, GONE));
 }
