@@ -5,8 +5,9 @@ use crate::{
     cluster::topology::Topology,
     rules::{self, Side, View},
     snapshot::ChainIndex,
+    support::error,
 };
-use pointsman_wire::{ApiKey, header};
+use pointsman_wire::{ApiKey, Struct, header};
 use std::sync::Arc;
 
 impl Session {
@@ -16,6 +17,25 @@ impl Session {
         let Some(body) = self.metadata_without_leaders(id) else { return false };
         self.answer_with(id, &body, out);
         true
+    }
+
+    /// The answer to a FindCoordinator while no broker of the active cluster answers. A failover follows, and a closed connection would end
+    /// a consumer of kafkajs.
+    pub(crate) fn without_coordinator(&self, id: ExchangeId) -> Option<Struct> {
+        /// Consumers name one group. The answer to many would take far more memory than their request.
+        const LONGEST: usize = 4_096;
+        let exchange = self.exchange_of(id).filter(|e| e.rule.key == ApiKey::FIND_COORDINATOR)?;
+        let request = exchange.decode(exchange.original.as_ref().filter(|frame| frame.len() <= LONGEST)?)?;
+        let nobody = Struct::new()
+            .with("ErrorCode", error::COORDINATOR_NOT_AVAILABLE)
+            .with("NodeId", -1)
+            .with("Port", -1);
+        let each: Vec<Struct> = request
+            .array("CoordinatorKeys")
+            .iter()
+            .map(|key| nobody.clone().with("Key", key.clone()))
+            .collect();
+        Some(nobody.with("Coordinators", each))
     }
 
     fn metadata_without_leaders(&self, id: ExchangeId) -> Option<Vec<u8>> {

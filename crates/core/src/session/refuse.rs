@@ -87,6 +87,9 @@ impl Session {
         if view.is_none() && self.answer_without_leaders(id, out) {
             return;
         }
+        if let Some(answer) = view.as_ref().and_then(|_| self.without_coordinator(id)) {
+            return self.answer(id, &answer, out);
+        }
         let cx = view.as_ref().map(View::context);
         let keeps_id = || {
             self.is_still_member(&scan)

@@ -346,3 +346,19 @@ fn a_snapshot_that_changes_nothing_disturbs_nothing() {
     rig.answer(&sent, &good(&sent));
     assert_eq!(errors(2, &rig.reply())[0].2, 0);
 }
+
+#[test]
+fn a_search_for_a_coordinator_is_retriable_between_the_loss_of_a_cluster_and_the_failover() {
+    for version in [2, 4] {
+        let mut rig = Rig::new();
+        let keys = vec![pointsman_wire::Value::from("g")];
+        rig.ask(10, version, &Struct::new().with("Key", "g").with("CoordinatorKeys", keys));
+
+        for _ in 0..10 {
+            rig.sent().iter().for_each(|sent| rig.fail(sent.node, 0));
+        }
+
+        let reply = rig.reply();
+        assert_eq!(reply.structs("Coordinators").next().unwrap_or(&reply).i16("ErrorCode"), 15);
+    }
+}
