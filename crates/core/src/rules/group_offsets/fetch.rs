@@ -388,8 +388,13 @@ impl Fetch {
             began: standing.as_ref().map_or_else(|| one_log.latest(log, topic, index), |s| s.began),
             entered: None,
         };
-        let at =
-            last.map(Position::main).or_else(|| Some(self.next_of(log, (topic, index), standing.as_ref()?)));
+        let at = last.map(Position::main).or_else(|| {
+            let next = self.next_of(log, (topic, index), standing.as_ref()?);
+            // Its Fetch would pass over these records, which moves them for all readers.
+            let stops = self.gives_sidings
+                && self.last_commit((group, topic, index), log, cx).has_read_lost_after(next.number);
+            Some(Position { siding: next.siding || stops, ..next })
+        });
         let at = at.map(|at| held.filter(|number| *number < at.number).map_or(at, Position::main));
         let now = Reported { member, is_new: standing.is_none(), written: taking.now, at };
         let (cluster, members) = (&cx.active.cluster.name, &cx.chain.members);

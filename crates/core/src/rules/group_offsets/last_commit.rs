@@ -87,6 +87,20 @@ impl LastCommit<'_> {
         (is_exact && self.starts_at(next) && !self.may_have_run(next)).then_some(number)
     }
 
+    /// Whether the group has committed records of a lost cluster behind the live span with this number.
+    pub(super) fn has_read_lost_after(&self, number: i64) -> bool {
+        let one_log = self.one_log;
+        let is_lost = |span: &&Span| span.has_records() && !one_log.clusters.is_live(span.cluster);
+        let is_read = |span: &Span| {
+            let commit = one_log
+                .term(span.cluster)
+                .and_then(|term| self.groups.committed_on(self.pair, &term.cluster.name));
+            commit.is_some_and(|(offset, _)| offset > span.real)
+        };
+        !self.log.is_foreign_at(number)
+            && self.log.spans().iter().filter(is_lost).any(|span| span.first > number && is_read(span))
+    }
+
     /// Whether a group with members, whose next record this is, may have been running at the loss of its cluster.
     fn may_have_run(&self, record: (ClusterId, i64)) -> bool {
         let is_unknown = self.one_log.outages.get(&record.0).is_some_and(|outage| outage.precedes_process());

@@ -1,7 +1,10 @@
 //! Who passes over the records of the lost primary, and who waits for them.
 
 use super::*;
-use crate::{bodies::produce, group_offsets::World};
+use crate::{
+    bodies::produce,
+    group_offsets::{SIDING, World, after_an_outage},
+};
 use pointsman_core::{
     Now,
     cluster::{CleanupPolicies, LogOffsets},
@@ -435,4 +438,11 @@ fn a_group_gets_a_position_behind_lost_records_only_when_that_is_stored() {
     assert_eq!(reply.structs("Groups").next().map(|group| group.i16("ErrorCode")), Some(14));
     passed.confirm(&passed.all());
     assert_eq!(world.position(), 200);
+}
+
+#[test]
+fn a_member_that_goes_back_does_not_pass_over_what_it_has_committed_on_a_lost_cluster() {
+    let mut world = after_an_outage(120);
+    change(&mut world.rig, |one_log| one_log.clusters.leave_out(SECONDARY));
+    assert_eq!(world.position(), SIDING + 120);
 }
