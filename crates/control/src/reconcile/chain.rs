@@ -16,7 +16,6 @@ use pointsman_core::{
     failover::{Drained, Ended, Machine, Reason, Switch},
     groups::members::Members,
     limits::{INHERITED_MEMBERS, SWITCH_HISTORY},
-    log::SavedLogs,
     observe::status::{DrainStatus, Stranded, SwitchStatus, WaitStatus},
     snapshot::passthrough::View,
 };
@@ -25,6 +24,9 @@ use std::{
     sync::Arc,
     time::Duration,
 };
+
+/// Least time between two writes of the state because stale members have changed.
+const MEMBERS_INTERVAL: Duration = Duration::from_secs(1);
 
 pub(crate) struct Chain {
     pub(crate) id: ChainId,
@@ -58,6 +60,8 @@ pub(crate) struct Chain {
     /// Number of consumer drains by how they ended. Has every end.
     pub(crate) drains: BTreeMap<Ended, u64>,
     pub(super) differences: Differences,
+    /// The last call of [`Chain::refresh_state`].
+    refreshed: Now,
 }
 
 impl Chain {
@@ -83,7 +87,10 @@ impl Chain {
         let mut handover = Handover::new(state);
         if let Some(state) = state.filter(|_| one_log.is_some()) {
             handover.members = Arc::new(Members::restore(&state.stale_members, now));
-        } else if let Some(state) = state.filter(|_| !config.replication.keeps_offsets()) {
+        } else if let Some(state) = state {
+            handover.members = Arc::new(Members::restore_listed(&state.stale_members, now));
+        }
+        if let Some(state) = state.filter(|_| one_log.is_none() && !config.replication.keeps_offsets()) {
             note_restart(&handover.members, state);
             if let Some(age) = failback_age(state) {
                 handover.members.note_failback(age, now);
@@ -110,6 +117,7 @@ impl Chain {
             switches_by_cause: by_cause,
             drains: Ended::ALL.map(|ended| (ended, 0)).into(),
             differences: Differences::default(),
+            refreshed: now,
         }
     }
 
@@ -313,6 +321,7 @@ impl Chain {
 
     /// Copies the positions of groups for the state that is stored next. With identical offsets nothing depends on them.
     pub(crate) fn refresh_state(&mut self, now: Now) {
+        self.refreshed = now;
         if self.stores_groups() {
             self.handover.refresh_groups(now);
         }
@@ -337,12 +346,16 @@ impl Chain {
     /// Whether there are groups that the stored state lacks, and it is time to store them.
     pub(crate) fn has_news(&self, now: Now) -> bool {
         let new_groups = self.stores_groups() && self.handover.has_new_groups(now);
-        new_groups || self.one_log.as_ref().is_some_and(|logs| logs.has_news(&self.handover.members, now))
+        let new_members = now >= self.refreshed + MEMBERS_INTERVAL && self.handover.members.has_news();
+        new_groups || new_members || self.one_log.as_ref().is_some_and(|logs| logs.has_news(now))
     }
 
     pub(crate) fn state(&self) -> ChainState {
         let one_log = self.one_log.as_ref().map(|logs| Arc::new(logs.saved()));
-        let stale_members = self.handover.members.saved(one_log.as_deref().and_then(SavedLogs::home));
+        let stale_members = self.handover.members.saved(match &one_log {
+            Some(logs) => logs.home(),
+            None => self.machine.last().filter(|_| self.clusters.len() > 1).map(|cluster| (cluster, 0)),
+        });
         ChainState {
             failover: self.machine.saved(),
             switches_total: self.switches_total,

@@ -33,8 +33,6 @@ use tokio::sync::watch;
 
 /// Least time between two writes of the state because readers have left records behind. They wait for that write.
 const PASSED_INTERVAL: Duration = Duration::from_millis(100);
-/// The same for changes of stale members.
-const MEMBERS_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Longest time after a switch in which the topic ids of the new cluster may still be older than the switch.
 const REFRESH_WAIT: Duration = Duration::from_secs(5);
@@ -455,11 +453,10 @@ impl ChainLogs {
         }
     }
 
-    /// Whether readers have left something behind that the stored state lacks or stale members have changed, and it is time to store it.
-    pub(crate) fn has_news(&self, members: &Members, now: Now) -> bool {
+    /// Whether readers have left something behind that the stored state lacks, and it is time to store it.
+    pub(crate) fn has_news(&self, now: Now) -> bool {
         let (at, changes) = self.saved_at;
-        (now >= at + PASSED_INTERVAL && self.passed.changes() != changes)
-            || (now >= at + MEMBERS_INTERVAL && members.has_news())
+        now >= at + PASSED_INTERVAL && self.passed.changes() != changes
     }
 
     /// The next state has what readers have left behind until now.

@@ -40,7 +40,11 @@ impl Fence for NeverPassed {
 }
 
 fn start(state: Option<&State>) -> (Reconciler, UnboundedReceiver<Event>) {
-    let config = Config::parse(CONFIG, "pointsman.yaml", Path::new("")).expect("valid");
+    start_with(CONFIG, state)
+}
+
+fn start_with(config: &str, state: Option<&State>) -> (Reconciler, UnboundedReceiver<Event>) {
+    let config = Config::parse(config, "pointsman.yaml", Path::new("")).expect("valid");
     let around = Surroundings {
         clock: Clock::start(),
         fence: Arc::new(NeverPassed),
@@ -88,6 +92,22 @@ async fn a_fence_is_copied_only_if_it_leads_back_to_the_cluster_of_the_logs() {
         assert!(machine.switching() && machine.heading().is_some_and(|next| &**next == to), "{machine:?}");
         assert_eq!(has_copy_to_write(&reconciler), is_copied, "the fence before {to}");
     }
+}
+
+#[tokio::test(start_paused = true)]
+async fn stale_members_outlast_a_restart_without_one_log() {
+    let config = CONFIG.replace("one_log", "switch_point");
+    let mut state = start_with(&config, None).0.state();
+    let (id, chain) = state.chains.iter_mut().next().expect("a chain");
+    let id = id.clone();
+    chain.failover.active = Some("b".into());
+    chain.stale_members =
+        serde_json::from_str(r#"{"a":{"g":[{"id":"one","since":1,"owns":true}]}}"#).expect("members");
+
+    let (reconciler, _events) = start_with(&config, Some(&state));
+
+    assert!(reconciler.chains[0].handover.members.has_joined(&"a".into(), "g", "one"));
+    assert_eq!(reconciler.state().chains[&id].stale_members, state.chains[&id].stale_members);
 }
 
 /// Waits for the next poll of the offsets of `a`, and returns when it has ended.

@@ -1,8 +1,8 @@
-//! With one log: stale members that joined through a former process.
+//! Stale members that joined through a former process.
 //!
-//! The state that a switch stores lists the members that it leaves behind, so a restart forgets none of them. They can still commit on the
-//! cluster that they come from, and are removed before their group returns. Valid members are not stored: the list would be out of date
-//! at each rebalance. Sessions find those that the list lacks (`session/groups/inherited.rs`).
+//! The state that a switch stores lists the members that it leaves behind, so a restart forgets none of them. They are removed before their
+//! group returns. With one log they can still commit on the cluster that they come from. Valid members are not stored: the list would be out
+//! of date at each rebalance. With one log, sessions find those that the list lacks (`session/groups/inherited.rs`).
 //!
 //! A member leaves the stored list when it is removed or joins again, and at the latest when its session must have timed out.
 //!
@@ -87,11 +87,17 @@ impl SavedMembers {
 impl Members {
     /// The table of a process that starts at `now` from a stored state.
     pub fn restore(saved: &SavedMembers, now: Now) -> Self {
+        let members = Self::restore_listed(saved, now);
+        members.table().inheritance.until = now + INHERITED_MEMBERS;
+        members
+    }
+
+    /// The same without one log. The cluster decides about members that the state lacks.
+    pub fn restore_listed(saved: &SavedMembers, now: Now) -> Self {
         let members = Self::default();
         let mut table = members.table();
         table.now = now;
         table.groups.at(now);
-        table.inheritance.until = now + INHERITED_MEMBERS;
         for (cluster, groups) in &saved.0 {
             if &**cluster == RESET {
                 table.inheritance.resets =
@@ -108,8 +114,8 @@ impl Members {
         members
     }
 
-    /// The members that are stale in a state. `home`: its active cluster, and the generation that took a cluster in last; `None`: it has no
-    /// spans. The state may be that of a switch that sessions do not know yet.
+    /// The members that are stale in a state. `home`: its active cluster, and the generation that took a cluster in last; `None`: nobody
+    /// can be stale. The state may be that of a switch that sessions do not know yet.
     pub fn saved(&self, home: Option<(&Arc<str>, u64)>) -> SavedMembers {
         let mut table = self.table();
         table.inheritance.has_news = false;
