@@ -2,6 +2,7 @@
 
 mod copy;
 mod day;
+mod tiered;
 
 use crate::support;
 use crate::support::{BINARY, Listen, Proxy, Scratch, patient, servers};

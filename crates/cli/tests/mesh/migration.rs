@@ -492,13 +492,22 @@ async fn what_is_not_safe_is_refused_and_an_evacuation_moves_the_rest() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_topic_with_tiered_storage_is_refused_before_anything_changes() {
+async fn a_topic_with_tiered_storage_is_created_with_it_on_the_target() {
     let ground = ground_with(&[("remote.storage.enable", "true")]).await;
 
-    expect(&ground, "migrate orders --to new --create", 1, "topic orders: a migration with tiered storage");
+    there(&ground);
 
-    expect(&ground, "migrate status", 0, "no topic was migrated");
-    assert_eq!(ground.secondary.leader(TOPIC, 0), None, "it was not created");
+    assert_eq!(settings::settings(&ground, "remote.storage.enable"), ["true"; 2]);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_topic_with_tiered_storage_moves_to_a_topic_without_it() {
+    let ground = ground_with(&[("remote.storage.enable", "true")]).await;
+    ground.secondary.create_topic(TOPIC, PARTITIONS, 2, &[]).expect("a topic");
+
+    there(&ground);
+
+    assert_eq!(settings::settings(&ground, "remote.storage.enable"), ["true", "false"]);
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

@@ -16,7 +16,7 @@ use pointsman_wire::{
     batch::{ATTRIBUTES_AT, BATCH_LENGTH_AT, CRC_AT, HEADER_LEN, LOG_OVERHEAD},
     crc::crc32c,
 };
-use std::{process::Command, sync::PoisonError};
+use std::{net::SocketAddr, process::Command, sync::PoisonError};
 
 const TOPIC: &str = "table";
 
@@ -47,13 +47,14 @@ fn with_lz4(plain: &[u8]) -> Vec<u8> {
     bytes
 }
 
-fn write(cluster: &Cluster, batch: Vec<u8>) {
+/// Writes to partition 0.
+pub(super) fn write(to: SocketAddr, topic: &str, batch: Vec<u8>) {
     let topic = Struct::new()
-        .with("Name", TOPIC)
+        .with("Name", topic)
         .with("PartitionData", vec![Struct::new().with("Records", Bytes::from(batch))]);
     let request = Struct::new().with("Acks", -1).with("TimeoutMs", 60_000).with("TopicData", vec![topic]);
     wait_for(LIMIT, || {
-        let answer = Raw::new(cluster.address(0), None).call(0, 8, &request)?;
+        let answer = Raw::new(to, None).call(0, 8, &request)?;
         let mut partitions =
             answer.structs("Responses").flat_map(|topic| topic.structs("PartitionResponses"));
         let is_written = partitions.any(|partition| partition.int("ErrorCode") == 0);
@@ -72,7 +73,7 @@ fn compress_with_gzip(cluster: &Cluster) {
 }
 
 /// Repeats a command until it prints this.
-fn prints(proxy: &Proxy, words: &str, message: &str) {
+pub(super) fn prints(proxy: &Proxy, words: &str, message: &str) {
     let printed = wait_for(LIMIT, || {
         let mut command = Command::new(BINARY);
         command.args(words.split(' ')).args(["--admin", &format!("127.0.0.1:{}", proxy.admin)]);
@@ -81,6 +82,18 @@ fn prints(proxy: &Proxy, words: &str, message: &str) {
         if text.contains(message) { Ok(()) } else { Err(text) }
     });
     printed.unwrap_or_else(|text| panic!("{words}: {text}\n{}", proxy.log()));
+}
+
+/// A mesh whose home chain is `old`.
+pub(super) fn start_proxy(old: &Cluster, new: &Cluster) -> Proxy {
+    let (port, clusters) =
+        (free_ports(1).expect("a port")[0], format!("{{ old: {}, new: {} }}", patient(old), patient(new)));
+    Proxy::start_on(vec![port], |admin| {
+        format!(
+            "admin: {{ listen: 127.0.0.1:{admin} }}\nstate: {{ file: state.json }}\nclusters: {clusters}\n\
+             virtual_clusters:\n  main: {{ listen: 127.0.0.1:{port}, chain: [old], routes: [{{ topics: 'new-*', chain: [new] }}] }}\n"
+        )
+    })
 }
 
 #[test]
@@ -101,7 +114,7 @@ fn a_compacted_topic_is_copied_with_gaps_in_plain_and_in_compressed_batches() {
     old.create_topic(TOPIC, 1, 1, &settings).expect("a topic");
     // The last batch is so much newer that it begins a segment.
     for batch in [plain("a1 b1 a2", 3_600_000), with_lz4(&plain("c1 d1 c2 e1", 3_600_000)), plain("f1", 0)] {
-        write(&old, batch);
+        write(old.address(0), TOPIC, batch);
     }
     let read = |bootstrap: &str| -> Result<String, String> {
         let records = kafka.admin()?.read_topic(bootstrap, TOPIC)?;
@@ -116,14 +129,7 @@ fn a_compacted_topic_is_copied_with_gaps_in_plain_and_in_compressed_batches() {
         read(&old.bootstrap()).and_then(|found| if found == original { Ok(()) } else { Err(found) })
     })
     .expect("the cleaner runs");
-    let (port, clusters) =
-        (free_ports(1).expect("a port")[0], format!("{{ old: {}, new: {} }}", patient(&old), patient(&new)));
-    let proxy = Proxy::start_on(vec![port], |admin| {
-        format!(
-            "admin: {{ listen: 127.0.0.1:{admin} }}\nstate: {{ file: state.json }}\nclusters: {clusters}\n\
-             virtual_clusters:\n  main: {{ listen: 127.0.0.1:{port}, chain: [old], routes: [{{ topics: 'new-*', chain: [new] }}] }}\n"
-        )
-    });
+    let proxy = start_proxy(&old, &new);
 
     prints(&proxy, "migrate table --to new --create --copy", "the batch at offset 3 is compressed with lz4");
     compress_with_gzip(&new);

@@ -117,11 +117,6 @@ table! {
         why: "the offsets of a migrated topic are not translated to those of the replica",
         remedy: "use `replication: none` with `positions: one_log`",
     }
-    MIGRATION_WITH_TIERED_STORAGE: NotYet {
-        what: "a migration with tiered storage",
-        why: "reads and lookups in the remote tier are not tested over two clusters",
-        remedy: "leave the topic where it is",
-    }
     MIGRATION_WITH_SHARED_CLUSTER: NotYet {
         what: "a migration between chains that share a cluster",
         why: "the state knows a chain by one of its clusters, and a cluster holds one log of a topic",

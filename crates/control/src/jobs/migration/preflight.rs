@@ -29,9 +29,6 @@ pub(super) fn check_names(topics: &Topics, cluster: &str) -> Result<(), Stop> {
 pub(super) async fn source(requests: &mut Requests, topic: &str) -> Result<(Extent, Settings), Stop> {
     let extent = transactions::supported_extent(requests, topic).await?;
     let settings = requests.settings(topic).await?;
-    if value(&settings, "remote.storage.enable") == "true" {
-        return refuse(refusals::MIGRATION_WITH_TIERED_STORAGE.to_string());
-    }
     for (group, kind) in requests.groups().await? {
         let reads = match &*kind {
             "share" => requests.share_group_reads(&group, topic).await?,

@@ -9,6 +9,8 @@ pub(super) const LATEST: i64 = -1;
 pub(super) const EARLIEST: i64 = -2;
 /// ListOffsets: the record with the latest time.
 pub(super) const MAX_TIMESTAMP: i64 = -3;
+/// ListOffsets: the last record in the remote tier (KIP-1005).
+pub(super) const LATEST_TIERED: i64 = -5;
 /// ListOffsets 0: the start of some segment.
 pub(super) const SEGMENT: i64 = i64::MIN;
 

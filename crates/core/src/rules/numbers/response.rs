@@ -2,7 +2,7 @@
 
 use super::{
     Asked,
-    asked::{LATEST, is_anywhere},
+    asked::{LATEST, LATEST_TIERED, is_anywhere},
     logs,
     request::read_i64,
 };
@@ -205,6 +205,12 @@ impl Numbers {
         let has_left = log.open().cluster.is_foreign();
         Some(match (key, scan.asked.get(number)) {
             (ApiKey::PRODUCE, _) => log.written(cluster, offset),
+            // No record of the open span is tiered. The nearest number would say that its first one is.
+            (ApiKey::LIST_OFFSETS, Some(Asked::Time(LATEST_TIERED)))
+                if has_left || offset < log.open().real =>
+            {
+                -1
+            }
             // The topic has left the chain while the request was in flight.
             (ApiKey::LIST_OFFSETS, Some(Asked::Time(LATEST))) if has_left => log.open().first,
             (ApiKey::LIST_OFFSETS, Some(Asked::Time(time))) if has_left && !is_anywhere(*time) => {
