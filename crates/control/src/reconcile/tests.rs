@@ -104,7 +104,7 @@ async fn stale_members_outlast_a_restart_without_one_log() {
     chain.stale_members =
         serde_json::from_str(r#"{"a":{"g":[{"id":"one","since":1,"owns":true}]}}"#).expect("members");
 
-    let (reconciler, _events) = start_with(&config, Some(&state));
+    let (mut reconciler, _events) = start_with(&config, Some(&state));
 
     assert!(reconciler.chains[0].handover.members.has_joined(&"a".into(), "g", "one"));
     assert_eq!(reconciler.state().chains[&id].stale_members, state.chains[&id].stale_members);
