@@ -124,7 +124,7 @@ pub struct ChainState {
     pub commits_in_doubt: Vec<i64>,
     /// With `positions: one_log`: which cluster holds which part of each log. `None`: the active one holds them from the beginning.
     pub one_log: Option<Arc<SavedLogs>>,
-    /// With `positions: one_log`: the group members that switches have left behind.
+    /// The group members that switches have left behind.
     pub stale_members: Arc<SavedMembers>,
 }
 
