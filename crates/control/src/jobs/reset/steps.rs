@@ -171,6 +171,10 @@ pub(super) async fn commit(requests: &mut Requests<'_>, plan: &Plan) -> Result<(
             );
         }
     }
+    let is_committing = requests.client.virtual_cluster().branches.state.unfenced.watch(requests.group);
+    while is_committing() {
+        tokio::time::sleep(super::RETRY_PAUSE).await;
+    }
     let commit = |moved: &Move| (moved.log(), Commit { offset: moved.target, metadata: String::new() });
     let (group, commits) = (requests.group, plan.partitions.iter().map(commit).collect());
     Ok(requests.admin().commit(group, &commits).await?)

@@ -18,6 +18,8 @@ use std::{
 pub struct MeshState {
     pub(crate) members: Members,
     pub(crate) idle_offsets: IdleOffsets,
+    /// What a reset has to wait for.
+    pub unfenced: super::reset::UnfencedCommits,
     /// When clients last created, deleted or extended a topic of each chain.
     topic_changes: Mutex<BTreeMap<ChainIndex, Now>>,
     migrations: Mutex<Migrations>,

@@ -6,8 +6,11 @@
 mod holds;
 mod seeks;
 mod target;
+mod unfenced;
 
 pub use holds::Holds;
 pub(crate) use seeks::Listed;
 pub use seeks::{Seek, SeekProgress, Seeks, SeeksByPartition};
 pub use target::{Known, Selection, Target};
+pub(crate) use unfenced::UnfencedCommit;
+pub use unfenced::UnfencedCommits;

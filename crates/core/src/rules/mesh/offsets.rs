@@ -16,7 +16,10 @@ use super::{
     repeated::GroupEntries,
 };
 use crate::{
-    groups::cross_chain::member::{self, Committer},
+    groups::{
+        cross_chain::member::{self, Committer},
+        reset::UnfencedCommit,
+    },
     observe::signal::Signal,
     rules::{
         Side,
@@ -192,7 +195,8 @@ pub(super) fn commit(asked: &Asked, request: Struct) -> Next {
     }
     let Shares { home_chain, home, others, unknown: lacking } = shares;
     let (member, unrouted) = (Member::of(asked, &request), Struct::new().with("Topics", unknown(&lacking)));
-    let rest = Elsewhere { asked: asked.clone(), request, others, member };
+    let in_flight = member.is_some().then(|| asked.state().unfenced.begin(request.str("GroupId")));
+    let rest = Elsewhere { asked: asked.clone(), request, others, member, _in_flight: in_flight };
     if !home.is_empty() {
         return asked.call(home_chain, rest.request.clone().with("Topics", home.clone())).then(
             move |answer| {
@@ -216,6 +220,7 @@ struct Elsewhere {
     request: Struct,
     others: BTreeMap<usize, Vec<Value>>,
     member: Option<Member>,
+    _in_flight: Option<UnfencedCommit>,
 }
 
 impl Elsewhere {
