@@ -134,7 +134,9 @@ impl Handover {
         let (groups, readers, name) =
             (self.groups.clone(), drained.readers.clone(), drained.cluster.name.clone());
         Some(move || {
-            if readers.behind(&ends) > 0 || (!is_leaving && groups.is_rebalancing()) {
+            let may_fetch =
+                || groups.is_rebalancing() || groups.has_unfetched(&name, &ends, &readers.fetched());
+            if (!is_leaving && may_fetch()) || readers.behind(&ends) > 0 {
                 return Progress::Behind;
             }
             let done = groups.members() == 0 && groups.uncommitted(&name, since, &ends) == 0;

@@ -40,6 +40,15 @@ impl Readers {
         Reading { readers: self.clone(), number }
     }
 
+    /// The partitions that some connection has asked for.
+    pub fn fetched(&self) -> LogOffsets {
+        let mut all = LogOffsets::default();
+        for (topic, partition, offset) in self.table().values().flat_map(|reader| reader.at.known()) {
+            all.set(topic, partition, offset);
+        }
+        all
+    }
+
     /// Connections of which it is not known that they have read everything before `ends`.
     pub fn behind(&self, ends: &LogOffsets) -> usize {
         self.table().values().filter(|r| r.unknown || r.at.any_below(ends)).count()

@@ -1,7 +1,7 @@
-//! Classic groups between two assignments. They fetch nothing, so a drain would take them for finished.
+//! Groups that are about to fetch: they rebalance, reconnect or look for their offsets. A drain would take them for finished.
 
-use super::{Groups, LIVES};
-use crate::{Now, limits::REBALANCING_GROUPS};
+use super::{CHUNK, Groups, LIVES};
+use crate::{Now, cluster::LogOffsets, limits::REBALANCING_GROUPS};
 use std::time::Duration;
 
 /// The time from an assignment to the first Fetch.
@@ -20,11 +20,55 @@ impl Groups {
     pub fn is_rebalancing(&self) -> bool {
         !self.table().rebalances.is_empty()
     }
+
+    /// Whether a member reads topics that a restart has forgotten.
+    fn has_unknown_reader(&self) -> bool {
+        let table = self.table();
+        table.journal.is_none()
+            && table.now <= LIVES
+            && table.members.iter().any(|((group, _), ())| table.groups.peek(group).is_none())
+    }
+
+    /// Whether a running group has uncommitted records in a partition that nobody has `fetched`. After a start any group may be running.
+    /// In a fleet this is unknown, because it may fetch through another instance.
+    pub fn has_unfetched(&self, cluster: &str, ends: &LogOffsets, fetched: &LogOffsets) -> bool {
+        (fetched.is_empty() && self.has_unknown_reader())
+            || self.names().chunks(CHUNK).any(|chunk| {
+                let table = self.table();
+                let is_unfetched = |group: &str, topic: &str| {
+                    ends.of(topic).any(|(index, end)| {
+                        fetched.get(topic, index).is_none()
+                            && table.spot(group, topic, index, cluster).offset.max(0) < end
+                    })
+                };
+                table.journal.is_none()
+                    && chunk.iter().any(|name| {
+                        let running = table.groups.peek(name).filter(|group| group.seen + LIVES >= table.now);
+                        running
+                            .is_some_and(|group| group.topics.keys().any(|topic| is_unfetched(name, topic)))
+                    })
+            })
+    }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_running_group_is_awaited_in_each_partition_with_records() {
+        let (groups, topic) = (Groups::default(), "orders".into());
+        let (mut ends, mut fetched) = (LogOffsets::default(), LogOffsets::default());
+        groups.saw("g", "orders", 0, &"primary".into(), 1, 5);
+        ends.set(&topic, 0, 5);
+        assert!(!groups.has_unfetched("primary", &ends, &fetched));
+        ends.set(&topic, 1, 1);
+        assert!(groups.has_unfetched("primary", &ends, &fetched));
+        fetched.set(&topic, 1, 0);
+        assert!(!groups.has_unfetched("primary", &ends, &fetched));
+        groups.set_time(LIVES * 2);
+        assert!(!groups.has_unfetched("primary", &ends, &LogOffsets::default()));
+    }
 
     #[test]
     fn a_group_is_awaited_until_it_can_have_fetched_or_is_silent() {
