@@ -200,6 +200,14 @@ impl Applications {
         group.name.clone()
     }
 
+    /// The reset is done. It has undone the commits that the group made while it was retried.
+    pub(crate) fn confirm_rewound(&self, topic: &Topic) {
+        let Reader { commits, rewound, .. } = &mut self.day().topics[topic.index].readers[0];
+        if let Some(commits) = commits {
+            commits.retain(|(at, ..)| Some(*at) < *rewound);
+        }
+    }
+
     pub(crate) fn has_records_in_flight(&self) -> bool {
         !self.deliveries.is_empty()
     }

@@ -3,7 +3,7 @@
 use crate::{
     applications::{Applications, READERS, Topic},
     log,
-    plan::{Event, STALL_MS, Step},
+    plan::{Event, Fault, STALL_MS, Step},
     setup::Setup,
     stage::{PATIENCE, Stage},
     sys,
@@ -16,6 +16,8 @@ const PARTITIONS: u16 = 2;
 const AFTERMATH: Duration = Duration::from_secs(4);
 /// It still covers the rejoin of a group after a switch.
 const SHORT_AFTERMATH: Duration = Duration::from_millis(1_500);
+/// A partition that is retried after this can miss a long poll of its consumer, and with it a drain.
+const RETRY_BACKOFF: Duration = Duration::from_millis(100);
 const CHECK_INTERVAL: Duration = Duration::from_millis(100);
 
 pub(crate) struct Play {
@@ -31,6 +33,8 @@ pub(crate) struct Play {
     migrations: usize,
     /// The chain that has lost a cluster, and when.
     lost: Option<(usize, Duration)>,
+    /// Until when clients may be waiting to reconnect.
+    reconnected_at: Duration,
 }
 
 impl Play {
@@ -54,6 +58,7 @@ impl Play {
             followed: Vec::new(),
             migrations: 0,
             lost: None,
+            reconnected_at: Duration::ZERO,
         })
     }
 
@@ -114,7 +119,7 @@ impl Play {
                 let group = self.applications.mark_rewound(&self.orders);
                 let command = self.stage.begin_reset(&group, &self.orders.name);
                 self.strike(step)?;
-                self.stage.complete(command)
+                self.stage.complete(command).map(|()| self.applications.confirm_rewound(&self.orders))
             }
             Event::Create => {
                 let name = format!("b-{}", self.applications.day().topics.len());
@@ -142,6 +147,9 @@ impl Play {
         let Some((delay, fault)) = step.fault else { return Ok(()) };
         self.stage.machine.run_for(delay);
         log::note(&format!("{fault:?}"));
+        if matches!(fault, Fault::Cut { .. }) {
+            self.reconnected_at = sys::now() + RETRY_BACKOFF;
+        }
         self.stage.strike(fault)
     }
 
@@ -151,7 +159,8 @@ impl Play {
         }
         let active = self.stage.active(chain)?;
         // Only a drain that nothing disturbs has to deliver the last records.
-        if !self.stage.setup.strands_records() || step.fault.is_none() {
+        if !self.stage.setup.strands_records() || (step.fault.is_none() && sys::now() >= self.reconnected_at)
+        {
             self.burst();
         }
         let standby = self.stage.setup.chains[chain].iter().find(|cluster| **cluster != active);

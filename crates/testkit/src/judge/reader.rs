@@ -95,9 +95,10 @@ impl<'a> Replay<'a> {
                     || (is_tail && outage.explains_own_skip(self.reader, write, place))
             }
         });
-        let was_stranded = topic.strands_records
-            && self.reader.starts_at_end
-            && write.acknowledged() < Some(self.reader.started);
+        // A drain waits neither for a group that has not started, nor for one that has not learnt of a new partition.
+        let was_unknown = write.partition >= self.reader.partitions
+            || (self.reader.starts_at_end && write.acknowledged() < Some(self.reader.started));
+        let was_stranded = topic.strands_records && was_unknown;
         if is_late || was_stranded {
             Kind::Late
         } else if writer.is_idempotent {
