@@ -17,6 +17,7 @@ pub mod live;
 pub mod prometheus;
 mod reconcile;
 pub mod reload;
+mod replication;
 pub mod state;
 pub mod tasks;
 pub mod text_file;

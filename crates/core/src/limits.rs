@@ -22,6 +22,7 @@ mod admission;
 mod http;
 mod migration;
 mod producers;
+mod replication;
 mod spans;
 mod tables;
 
@@ -29,6 +30,7 @@ pub use self::http::*;
 pub use admission::*;
 pub use migration::*;
 pub use producers::*;
+pub use replication::*;
 pub use spans::*;
 use std::{num::NonZeroU32, time::Duration};
 pub use tables::*;

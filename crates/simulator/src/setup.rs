@@ -9,6 +9,8 @@ pub(crate) const ETCD: &str = "127.0.0.1:2379";
 pub(crate) const STATE_FILE: &str = "state.json";
 /// Idle time costs CPU time, so a short day divides its pauses and the clients' intervals by this.
 const SPEED_UP: u32 = 4;
+/// Seeds from this one on have a replication.
+const REPLICATED: u64 = 1_000_000;
 /// The clusters of each chain. The second chain has the topics `b-*`.
 static CHAINS: [[&str; 2]; 2] = [["a1", "a2"], ["b1", "b2"]];
 
@@ -22,6 +24,8 @@ pub(crate) struct Setup {
     pub(crate) chains: Vec<&'static [&'static str]>,
     pub(crate) brokers: u16,
     pub(crate) is_one_log: bool,
+    /// With `replication: asynchronous`.
+    pub(crate) is_replicated: bool,
     /// What `as` adds to names.
     pub(crate) prefix: &'static str,
     pub(crate) fails_back: bool,
@@ -34,14 +38,16 @@ pub(crate) struct Setup {
 
 impl Setup {
     pub(crate) fn draw(seed: u64, rng: &mut Rng) -> Self {
-        let (is_long, is_one_log) = (seed % 100 == 99, rng.chance(75));
+        let is_replicated = seed >= REPLICATED;
+        let (is_long, is_one_log) = (seed % 100 == 99, rng.chance(75) || is_replicated);
         let (mesh_percent, costly_percent) = if is_long { (60, 25) } else { (40, 3) };
         let is_mesh = rng.chance(mesh_percent);
-        let has_standbys = !is_mesh || rng.chance(if is_one_log { 90 } else { 50 });
+        let has_standbys = !is_mesh || is_replicated || rng.chance(if is_one_log { 90 } else { 50 });
         let chains = CHAINS.iter().take(1 + usize::from(is_mesh));
         Self {
             is_long,
-            instances: if rng.chance(costly_percent) { 3 } else { 1 },
+            is_replicated,
+            instances: if rng.chance(costly_percent) && !is_replicated { 3 } else { 1 },
             chains: chains.map(|chain| &chain[..=usize::from(has_standbys)]).collect(),
             brokers: if rng.chance(costly_percent) { 3 } else { 1 },
             is_one_log,
@@ -74,7 +80,7 @@ impl Setup {
     /// Whether Pointsman accepts a migration between the chains.
     pub(crate) fn can_migrate(&self) -> bool {
         let is_possible = self.is_one_log || !self.has_standbys();
-        self.chains.len() > 1 && is_possible
+        self.chains.len() > 1 && is_possible && !self.is_replicated
     }
 
     pub(crate) fn clusters(&self) -> impl Iterator<Item = &'static str> {
@@ -106,12 +112,16 @@ impl Setup {
             format!("{{ file: {STATE_FILE} }}")
         };
         let clusters: String = self.clusters().map(|name| self.cluster_line(name)).collect();
-        let positions = if self.is_one_log { "one_log" } else { "switch_point" };
+        let mode = match (self.is_replicated, self.is_one_log) {
+            (true, _) => "replication: asynchronous",
+            (_, true) => "positions: one_log",
+            _ => "positions: switch_point",
+        };
         let hold = self.scaled(Duration::from_secs(2));
         let failback = if self.fails_back { "automatic" } else { "manual" };
         format!(
             "admin: {{ listen: {admin} }}\nstate: {state}\nclusters:\n{clusters}virtual_clusters:\n  main:\n    \
-             listen: {host}:{first}-{last}\n    positions: {positions}\n    failover: {{ failback: {failback}, hold: {hold:?} }}\n{}",
+             listen: {host}:{first}-{last}\n    {mode}\n    failover: {{ failback: {failback}, hold: {hold:?} }}\n{}",
             self.routes()
         )
     }

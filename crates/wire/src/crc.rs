@@ -14,10 +14,10 @@ static BYTES: [u32; 256] = bytes();
 /// `ZEROS[k][n]` is what n · 256ᵏ zero bytes multiply by.
 static ZEROS: [[u32; 256]; 4] = zeros();
 
-/// The CRC-32C of `bytes`. One byte at a time: for headers and tests, not for the bytes of traffic.
+/// The CRC-32C of `bytes`.
 #[must_use]
 pub fn crc32c(bytes: &[u8]) -> u32 {
-    !raw(!0, bytes)
+    ::crc32c::crc32c(bytes)
 }
 
 /// What a CRC-32C changes by (to be combined by exclusive or) when the bytes that it covers are changed by `change`

@@ -6,6 +6,8 @@
 
 mod api_key;
 pub mod batch;
+pub mod builder;
+pub mod codec;
 pub mod crc;
 pub mod cursor;
 pub mod edit;

@@ -9,7 +9,7 @@ use crate::{
 };
 
 /// The bit of `attributes` that gives all records the time of their batch.
-const LOG_APPEND_TIME: i16 = 1 << 3;
+pub const LOG_APPEND_TIME: i16 = 1 << 3;
 
 /// A record of a batch.
 #[derive(Debug)]
@@ -20,6 +20,14 @@ pub struct Record<'a> {
     pub timestamp: i64,
     /// Key, value and headers.
     pub content: &'a [u8],
+}
+
+impl<'a> Record<'a> {
+    /// Its key; `None`: it is null.
+    #[must_use]
+    pub fn key(&self) -> Option<&'a [u8]> {
+        with_length(self.content)
+    }
 }
 
 /// A batch without a producer, whose one record has this value (below 2 GiB) and no key.

@@ -1,4 +1,4 @@
-//! A connection to one broker, with one request at a time.
+//! A connection to one broker, with one call at a time.
 //!
 //! It has no deadlines: each caller sets its own. It allocates memory only for data that has arrived, never because of
 //! a length in a response.
@@ -38,6 +38,8 @@ pub(crate) struct Connection {
     api_versions: ApiVersions,
     metadata_offset: Option<i64>,
     renamer: Option<Box<Renamer>>,
+    /// Requests whose responses were not read.
+    in_flight: usize,
 }
 
 impl From<Opened> for Connection {
@@ -49,6 +51,7 @@ impl From<Opened> for Connection {
             correlation: 0,
             api_versions: ApiVersions::default(),
             metadata_offset: None,
+            in_flight: 0,
             renamer: opened.renaming.map(|renaming| Box::new(Renamer::new(renaming))),
         }
     }
@@ -80,7 +83,8 @@ impl Connection {
 
     /// Returns a kept connection. If its login expires soon, it logs in again first (KIP-368). `None`: there is none, or that failed.
     pub(crate) async fn renew(kept: Option<Self>, dialer: &Dialer) -> Option<Self> {
-        let kept = kept?;
+        // A call may have failed, or may have been given up.
+        let kept = kept.filter(|kept| kept.in_flight == 0)?;
         if kept.until.is_none_or(|until| Instant::now() < until) {
             return Some(kept);
         }
@@ -133,10 +137,42 @@ impl Connection {
         versions: RangeInclusive<i16>,
         request: &Struct,
     ) -> Result<Struct, CallError> {
-        let missing = || CallError::Protocol(format!("api {key} has no version in common"));
-        let version = self.version(key, versions).ok_or_else(missing)?;
+        let version = self.common_version(key, versions)?;
         let frame = self.exchange(key, version, request).await?;
         self.decode(key, version, &frame)
+    }
+
+    /// Sends all requests before it reads a response. Those must be small, or the broker would stop reading.
+    pub(super) async fn call_all(
+        &mut self,
+        key: ApiKey,
+        versions: RangeInclusive<i16>,
+        requests: &[Struct],
+    ) -> Result<Vec<Struct>, CallError> {
+        let (version, before, mut answers) =
+            (self.common_version(key, versions)?, self.correlation, Vec::new());
+        for request in requests {
+            let frame = self.encode(key, version, request)?;
+            self.send(&frame).await?;
+        }
+        self.correlation = before;
+        for _ in requests {
+            self.correlation = self.correlation.wrapping_add(1);
+            let frame = self.receive().await?.freeze().slice(SIZE_LEN..);
+            answers.push(self.decode(key, version, &frame)?);
+        }
+        Ok(answers)
+    }
+
+    fn common_version(&self, key: ApiKey, wanted: RangeInclusive<i16>) -> Result<i16, CallError> {
+        self.version(key, wanted)
+            .ok_or_else(|| CallError::Protocol(format!("api {key} has no version in common")))
+    }
+
+    fn encode(&mut self, key: ApiKey, version: i16, request: &Struct) -> Result<Vec<u8>, CallError> {
+        (self.correlation, self.in_flight) = (self.correlation.wrapping_add(1), self.in_flight + 1);
+        encode_request(key.0, version, self.correlation, Some(CLIENT), request)
+            .map_err(|e| CallError::Protocol(e.to_string()))
     }
 
     fn decode(&self, key: ApiKey, version: i16, frame: &Bytes) -> Result<Struct, CallError> {
@@ -152,9 +188,7 @@ impl Connection {
     }
 
     async fn exchange(&mut self, key: ApiKey, version: i16, request: &Struct) -> Result<Bytes, CallError> {
-        self.correlation = self.correlation.wrapping_add(1);
-        let frame = encode_request(key.0, version, self.correlation, Some(CLIENT), request);
-        let frame = frame.map_err(|e| CallError::Protocol(e.to_string()))?;
+        let frame = self.encode(key, version, request)?;
         // ApiVersions has no names, and its response may have another version than its request.
         if self.renamer.is_some() && key != ApiKey::API_VERSIONS {
             return Ok(self.relay(&frame).await?.freeze().slice(SIZE_LEN..));
@@ -165,10 +199,18 @@ impl Connection {
 
     /// Sends a frame that a session has made, and returns the response. Both include their size.
     pub(super) async fn relay(&mut self, frame: &[u8]) -> Result<BytesMut, CallError> {
+        self.send(frame).await?;
+        self.receive().await
+    }
+
+    async fn send(&mut self, frame: &[u8]) -> Result<(), CallError> {
         let renamed =
             self.renamer.as_mut().map(|renamer| renamer.request(Bytes::copy_from_slice(frame), true));
         let renamed = renamed.transpose().map_err(CallError::Protocol)?;
-        self.stream.write_all(renamed.as_deref().unwrap_or(frame)).await?;
+        Ok(self.stream.write_all(renamed.as_deref().unwrap_or(frame)).await?)
+    }
+
+    async fn receive(&mut self) -> Result<BytesMut, CallError> {
         let body = self.read_frame().await?;
         let mut response = BytesMut::from(&u32::try_from(body.len()).unwrap_or(u32::MAX).to_be_bytes()[..]);
         response.extend_from_slice(&body);
@@ -192,6 +234,7 @@ impl Connection {
                 return Err(CallError::Io(io::ErrorKind::UnexpectedEof.into()));
             }
         }
+        self.in_flight = self.in_flight.saturating_sub(1);
         Ok(self.received.split().freeze())
     }
 

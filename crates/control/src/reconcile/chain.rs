@@ -82,7 +82,11 @@ impl Chain {
         by_cause.extend(state.iter().flat_map(|s| &s.switches_by_cause));
         let one_log = (config.positions == Positions::OneLog).then(|| {
             let saved = state.and_then(|state| state.one_log.as_deref());
-            ChainLogs::new(saved, machine.active(), &clusters, now)
+            let mut logs = ChainLogs::new(saved, machine.active(), &clusters, now);
+            if config.replication != Replication::Asynchronous {
+                logs.drop_places();
+            }
+            logs
         });
         let mut handover = Handover::new(state);
         if let Some(state) = state.filter(|_| one_log.is_some()) {

@@ -4,6 +4,7 @@ mod borrowed;
 mod kept;
 mod late;
 mod mirroring;
+mod places;
 mod readers;
 mod shared;
 mod switched;
@@ -71,6 +72,7 @@ pub(crate) struct ChainLogs {
     pub(super) in_doubt: BTreeSet<ClusterId>,
     pub(super) late: LateRecords,
     pub(crate) copies: Copies,
+    pub(crate) copiers: places::Copiers,
     /// With a replication: the last measurements of its lag.
     pub(crate) uncopied: watch::Sender<Vec<Uncopied>>,
     /// When to measure it again.
@@ -133,6 +135,7 @@ impl ChainLogs {
             in_doubt: saved.in_doubt,
             late: LateRecords::new(now),
             copies: Copies::default(),
+            copiers: places::Copiers::default(),
             uncopied: watch::Sender::default(),
             lag_due: now,
             mirroring: Mirroring::loading(),
@@ -379,6 +382,7 @@ impl ChainLogs {
         let mut changed = false;
         for topic in self.deleted(id, &topology) {
             if !self.is_home(&cluster.name) {
+                changed |= topology.topics.contains_key(&topic) && self.empty_places(&topic, id);
                 self.late.check_soon(now);
             } else if topology.topics.contains_key(&topic) {
                 self.created_again(&topic, (id, &cluster.name), generation, now);

@@ -38,6 +38,8 @@ pub(crate) enum Event {
     Behind(ChainId, u64),
     /// How far consumers have read on the cluster that the switch of this generation has left.
     DrainChecked(ChainId, u64, Progress),
+    /// A request of a copier.
+    Copier(ChainId, crate::replication::Request),
     /// The logs that come of a switch.
     LogsMade(ChainId, Box<SwitchedLogs>),
     /// The logs of the switch of this generation are stored.

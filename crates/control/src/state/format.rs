@@ -1,7 +1,8 @@
 //! The content of the state file. It keeps a virtual cluster and its home chain in one object.
 //!
-//! Format 2 also has further chains, format 3 migrated topics, format 4 stale members, format 5 chains without a route, and format 6
-//! flat logs of migrated topics with one log. A state without these is written in format 1, which every release reads.
+//! Format 2 also has further chains, format 3 migrated topics, format 4 stale members, format 5 chains without a route, format 6
+//! flat logs of migrated topics with one log, and format 7 replicated logs. A state without these is written in format 1, which every
+//! release reads.
 //!
 //! An instance of a fleet ends when it reads a newer format. So whatever leads to format 5 or 6 first checks `Report::serves_all_migrations`
 //! of all instances: a further chain, a migration, and a start that turns one log on.
@@ -19,7 +20,7 @@ use serde::{Deserialize, Serialize};
 use std::{collections::BTreeMap, sync::Arc};
 
 /// The newest format that this release reads.
-pub(super) const NEWEST: u64 = 6;
+pub(super) const NEWEST: u64 = 7;
 
 /// The content of the file.
 #[derive(Serialize, Deserialize)]
@@ -72,8 +73,11 @@ fn is_empty(groups: &SavedGroups) -> bool {
 impl State {
     /// The oldest format that has everything of it.
     pub(super) fn format(&self) -> u64 {
-        if self.virtual_clusters.values().any(|of| of.migrated.has_one_log) {
+        if self.chains.values().flat_map(|chain| &chain.one_log).any(|saved| saved.logs.has_places()) {
             return NEWEST;
+        }
+        if self.virtual_clusters.values().any(|of| of.migrated.has_one_log) {
+            return 6;
         }
         if self.unrouted().next().is_some() {
             return 5;

@@ -133,14 +133,22 @@ impl Refresher {
 
     /// Polls these topics soon. If there are none or too many, all topics are polled.
     pub(crate) fn look_up(&self, topics: &[Arc<str>]) {
-        let mut what = self.stale.what();
-        what.topics.extend(topics.iter().cloned());
-        if topics.is_empty() || what.topics.len() > STALE_TOPICS {
-            what.topics.clear();
-            what.all = true;
+        self.lookups()(topics);
+    }
+
+    /// [`look_up`](Self::look_up) for another task.
+    pub(crate) fn lookups(&self) -> impl Fn(&[Arc<str>]) + Send + Sync + use<> {
+        let stale = self.stale.clone();
+        move |topics: &[Arc<str>]| {
+            let mut what = stale.what();
+            what.topics.extend(topics.iter().cloned());
+            if topics.is_empty() || what.topics.len() > STALE_TOPICS {
+                what.topics.clear();
+                what.all = true;
+            }
+            drop(what);
+            stale.news.notify_one();
         }
-        drop(what);
-        self.stale.news.notify_one();
     }
 
     /// Sets the brokers to ask, best first.

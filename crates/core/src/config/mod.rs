@@ -319,6 +319,8 @@ pub enum Replication {
     /// MirrorMaker 2 or its like: the same records under the same topic names, at other offsets.
     #[serde(rename = "mirrormaker2")]
     MirrorMaker2,
+    /// Pointsman itself, after the acknowledgement. Clients see the same offsets on every cluster.
+    Asynchronous,
 }
 
 impl Replication {
@@ -328,6 +330,7 @@ impl Replication {
             Self::None => "none",
             Self::IdenticalOffsets => "identical_offsets",
             Self::MirrorMaker2 => "mirrormaker2",
+            Self::Asynchronous => "asynchronous",
         }
     }
 

@@ -135,8 +135,13 @@ fn read_virtual_cluster(
         Mode::Kafka => read_advertise(&table, listen.as_ref(), slots, problems),
         Mode::Passthrough(_) => listen.as_ref().map_or("".into(), |l| l.bind.to_string().into()),
     };
-    let words =
-        [Replication::None, Replication::IdenticalOffsets, Replication::MirrorMaker2].map(|r| (r.word(), r));
+    let words = [
+        Replication::None,
+        Replication::Asynchronous,
+        Replication::IdenticalOffsets,
+        Replication::MirrorMaker2,
+    ]
+    .map(|r| (r.word(), r));
     let replication = table.get("replication").and_then(|field| field.choice(&words, problems));
     let replication = replication.unwrap_or_default();
     let mut failover = read_failover(table.get("failover"), replication, &mut mode, problems);
@@ -222,6 +227,7 @@ fn read_positions(field: Option<&Field<'_>>, replication: Replication, problems:
         Replication::IdenticalOffsets => {
             (Positions::Committed, "a committed offset is right on every cluster of the chain")
         }
+        Replication::Asynchronous => (Positions::OneLog, "clients see the same offsets on every cluster"),
         Replication::MirrorMaker2 => {
             (Positions::OneLog, "groups continue at the offsets that the replication has synced")
         }

@@ -11,6 +11,8 @@ pub enum Unready {
     Ends,
     /// The end of a compacted log. No planned move goes there: the last records of that log would follow newer ones.
     TableEnds,
+    /// Its copy has not caught up. An automatic failback waits for that.
+    Copy,
 }
 
 impl Machine {
@@ -72,7 +74,7 @@ impl Machine {
             let ready = match self.unready(c) {
                 None => seen.since,
                 Some(Unready::Ends) => seen.since + RETURN_WAIT,
-                Some(Unready::TableEnds) => return None,
+                Some(Unready::TableEnds | Unready::Copy) => return None,
             };
             Some((ready.max(self.activated) + self.rules.hold, c.clone()))
         });

@@ -124,7 +124,7 @@ impl ChainSwitch {
     }
 
     /// Whether a log may stay as it is, if other clusters add nothing to it.
-    fn is_in_place(&self) -> bool {
+    pub(super) fn is_in_place(&self) -> bool {
         self.to == self.from && self.in_doubt.is_empty()
     }
 
@@ -138,7 +138,12 @@ impl ChainSwitch {
     }
 
     fn log(&self, log: &Log, topic: &str, partition: i32) -> Log {
-        let log = &self.reopened(log);
+        if log.is_replicated()
+            && let Some(promoted) = self.promoted(log, topic, partition)
+        {
+            return promoted;
+        }
+        let log = &self.reopened(&log.without_places(|_| true));
         let start = |cluster| {
             let holding = self.live.get(&cluster);
             holding.and_then(|holding| holding.starts.get(topic, partition)).unwrap_or(0)

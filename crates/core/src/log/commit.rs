@@ -55,8 +55,11 @@ impl Log {
     pub fn commit(&self, at: Position, member: &Member, clusters: &Clusters) -> Result<Commit, JoinAgain> {
         let place = self.live_place(at, clusters).ok_or(JoinAgain)?;
         let cluster = self.spans()[place.span].cluster;
-        let speaks_of =
-            |c| clusters.since(c).is_some_and(|since| since.max(self.anew(c)) <= member.generation);
+        let speaks_of = |c| {
+            clusters
+                .since(c)
+                .is_some_and(|since| self.is_replicated() || since.max(self.anew(c)) <= member.generation)
+        };
         if !speaks_of(cluster) || !speaks_of(member.home) {
             return Err(JoinAgain);
         }
@@ -67,7 +70,7 @@ impl Log {
         let at = if is_blocked { at } else { Position { number: span.number(place.offset), ..at } };
         // A position on a foreign cluster is only in the stamp, which has to outlast a failover.
         let all = !at.siding && (is_blocked || cluster.is_foreign() || member.entered != Some(span.first));
-        let ahead = |c| self.ahead(place, c).unwrap_or(0);
+        let ahead = |c| self.ahead(place, c).or_else(|| self.copied_offset(c, at.number)).unwrap_or(0);
         let entry = |offset, home| Entry { offset, stamp: Some(member.stamp(home, at)) };
         let at_home =
             if at.siding && cluster != member.home { member.read_at_home } else { ahead(member.home) };

@@ -1,26 +1,36 @@
 //! The spans as text, for the state file and for the copies on the clusters; and what a cluster's copy adds to the others.
 
-use super::{ClusterId, Log, Span, dropped::DROPPED, span::OPEN, switch::without_empty};
+use super::{ClusterId, Log, Places, Span, dropped::DROPPED, span::OPEN, switch::without_empty};
 use std::{fmt, str::FromStr};
 
-/// `first:cluster:real:end:since` for each span, with `;` between them; an open end, and a `since` of 0, are left empty.
+/// `first:cluster:real:end:since` for each span, with `;` between them; an open end, and a `since` of 0, are left empty. The
+/// places of each standby follow as `|cluster/is_whole/diverged/spans`.
 impl fmt::Display for Log {
     fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
-        for (index, span) in self.spans().iter().enumerate() {
-            let Span { first, cluster, real, end, since, is_dropped } = span;
-            write!(out, "{}{first}:{}:{real}:", if index > 0 { ";" } else { "" }, cluster.0)?;
-            if *end != OPEN {
-                write!(out, "{end}")?;
-            }
-            match (since, is_dropped) {
-                (0, false) => {}
-                (0, true) => write!(out, ":{DROPPED}")?,
-                (_, false) => write!(out, ":{since}")?,
-                (_, true) => write!(out, ":{since}:dropped")?,
-            }
-        }
-        Ok(())
+        write_spans(self.spans(), out)?;
+        self.all_places().iter().try_for_each(|of| {
+            let diverged = of.diverged.map(|number| number.to_string()).unwrap_or_default();
+            write!(out, "|{}/{}/{diverged}/", of.cluster.0, u8::from(of.is_whole))?;
+            write_spans(of.spans(), out)
+        })
     }
+}
+
+fn write_spans(spans: &[Span], out: &mut fmt::Formatter<'_>) -> fmt::Result {
+    for (index, span) in spans.iter().enumerate() {
+        let Span { first, cluster, real, end, since, is_dropped } = span;
+        write!(out, "{}{first}:{}:{real}:", if index > 0 { ";" } else { "" }, cluster.0)?;
+        if *end != OPEN {
+            write!(out, "{end}")?;
+        }
+        match (since, is_dropped) {
+            (0, false) => {}
+            (0, true) => write!(out, ":{DROPPED}")?,
+            (_, false) => write!(out, ":{since}")?,
+            (_, true) => write!(out, ":{since}:dropped")?,
+        }
+    }
+    Ok(())
 }
 
 /// The text is none of a log.
@@ -31,9 +41,25 @@ impl FromStr for Log {
     type Err = NoLog;
 
     fn from_str(text: &str) -> Result<Self, NoLog> {
-        let spans: Option<Vec<Span>> = text.split(';').map(span).collect();
-        spans.filter(|spans| !spans.is_empty()).and_then(Self::of).ok_or(NoLog)
+        let mut parts = text.split('|');
+        let log = parts.next().and_then(spans).and_then(Self::of);
+        log.and_then(|log| log.placed(parts.map(places).collect::<Option<_>>()?)).ok_or(NoLog)
     }
+}
+
+fn places(text: &str) -> Option<Places> {
+    let mut parts = text.splitn(4, '/');
+    let cluster = ClusterId(parts.next()?.parse().ok()?);
+    let is_whole = parts.next().filter(|flag| matches!(*flag, "0" | "1"))? == "1";
+    let diverged = match parts.next()? {
+        "" => None,
+        number => Some(number.parse().ok().filter(|number| *number >= 0)?),
+    };
+    Some(Places { cluster, spans: spans(parts.next()?)?, is_whole, diverged })
+}
+
+fn spans(text: &str) -> Option<Vec<Span>> {
+    if text.is_empty() { Some(Vec::new()) } else { text.split(';').map(span).collect() }
 }
 
 fn span(text: &str) -> Option<Span> {

@@ -15,7 +15,7 @@ impl Log {
             return open.number(end);
         }
         let filled = self.spans().iter().rfind(|span| span.end != OPEN && !span.is_empty());
-        filled.map_or(0, |span| span.number(span.end))
+        filled.map_or(if self.is_replicated() { open.first } else { 0 }, |span| span.number(span.end))
     }
 
     /// The number of the first record. `start` is where a cluster's log of this partition begins, as last known, also of one that is down.

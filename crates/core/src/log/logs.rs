@@ -29,6 +29,11 @@ impl Logs {
         self.0.is_empty()
     }
 
+    /// Whether standbys copy any of them.
+    pub fn has_places(&self) -> bool {
+        self.iter().any(|(_, logs)| logs.iter().any(Log::is_replicated))
+    }
+
     /// Replaces the logs of a topic, in the order of its partitions.
     pub fn set(&mut self, topic: Arc<str>, logs: Arc<[Log]>) {
         self.0.insert_mut(topic, logs);

@@ -1,15 +1,17 @@
 //! The log of one partition: its spans, in the order in which they are read.
 
-use super::{ClusterId, Generation, Position, Span, span::OPEN};
+use super::{ClusterId, Generation, Places, Position, Span, span::OPEN};
 use std::sync::Arc;
 
 /// The spans of one partition. Copies share them.
 ///
-/// Always true: each record lies in one span; the spans of one cluster, taken together, have no gap in its offsets; the last span is open;
-/// no number stands for two records, ever.
+/// Always true: each record lies in one span; the spans of one cluster, taken together, have no gap in its offsets, unless a copy has
+/// hidden some; the last span is open; no number stands for two records, ever.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Log {
     spans: Arc<[Span]>,
+    /// By cluster; `None`: it is not replicated.
+    places: Option<Arc<[Places]>>,
 }
 
 /// A place in the log: a span, and an offset from its first to its end.
@@ -22,27 +24,43 @@ pub(super) struct Place {
 impl Log {
     /// A log that has always been on one cluster: numbers are its offsets.
     pub fn new(cluster: ClusterId) -> Self {
-        Self { spans: Arc::new([Span::open(0, cluster, 0)]) }
+        Self { spans: Arc::new([Span::open(0, cluster, 0)]), places: None }
     }
 
     /// The log on a cluster that has copies of all records, from offset `start` on. Numbers below `first` lead to its first record.
     pub(super) fn replica(cluster: ClusterId, first: i64, start: i64) -> Self {
         // It must not look like a log that needs no translation.
         let first = first.saturating_add(i64::from(first == start));
-        Self { spans: Arc::new([Span::open(first, cluster, start)]) }
+        Self { spans: Arc::new([Span::open(first, cluster, start)]), places: None }
     }
 
     /// `None`: these are not the spans of a log.
     pub(super) fn of(spans: Vec<Span>) -> Option<Self> {
-        // `Span::number` saturates at `OPEN`, so a span that begins there could overlap the one before it.
-        let sound =
-            spans.iter().all(|span| (0..OPEN).contains(&span.first) && (0..=span.end).contains(&span.real));
-        let ordered = sound
-            && spans.windows(2).all(|two| {
-                two[0].end < OPEN && two[0].first < two[1].first && two[0].number(two[0].end) <= two[1].first
-            });
         let open = spans.last().is_some_and(|span| span.end == OPEN);
-        (ordered && open).then(|| Self { spans: spans.into() })
+        (are_ordered(&spans) && open).then(|| Self { spans: spans.into(), places: None })
+    }
+
+    /// The log with these places; `None`: they are not those of a log.
+    pub(super) fn placed(self, mut all: Vec<Places>) -> Option<Self> {
+        all.sort_by_key(|of| of.cluster);
+        let lie_on = |spans: &[Span], cluster| {
+            spans.iter().all(|span| span.cluster == cluster)
+                && spans.windows(2).all(|two| two[0].end <= two[1].real)
+        };
+        let active = self.open().cluster;
+        let is_sound = |of: &Places| {
+            of.cluster != active
+                && are_ordered(of.spans())
+                && lie_on(of.spans(), of.cluster)
+                && lie_on(&self.spans, active)
+        };
+        let are_sound = all.iter().all(is_sound) && all.windows(2).all(|two| two[0].cluster < two[1].cluster);
+        are_sound.then(|| Self { places: (!all.is_empty()).then(|| all.into()), ..self })
+    }
+
+    /// What each standby has of it.
+    pub fn all_places(&self) -> &[Places] {
+        self.places.as_deref().unwrap_or_default()
     }
 
     /// Its spans.
@@ -121,6 +139,14 @@ impl Log {
     /// The same spans, changed one by one. `change` must keep their numbers.
     #[must_use]
     pub(super) fn mapped(&self, change: impl FnMut(&Span) -> Span) -> Self {
-        Self { spans: self.spans.iter().map(change).collect() }
+        Self { spans: self.spans.iter().map(change).collect(), places: None }
     }
+}
+
+fn are_ordered(spans: &[Span]) -> bool {
+    // `Span::number` saturates at `OPEN`, so a span that begins there could overlap the one before it.
+    spans.iter().all(|span| (0..OPEN).contains(&span.first) && (0..=span.end).contains(&span.real))
+        && spans.windows(2).all(|two| {
+            two[0].end < OPEN && two[0].first < two[1].first && two[0].number(two[0].end) <= two[1].first
+        })
 }

@@ -35,7 +35,7 @@ impl Span {
     }
 
     /// The offset of a number, at most the end.
-    pub(super) fn offset(&self, number: i64) -> i64 {
+    pub fn offset(&self, number: i64) -> i64 {
         self.real.saturating_add(number.saturating_sub(self.first).max(0)).min(self.end)
     }
 

@@ -23,6 +23,11 @@ impl Log {
     /// What a group has read. `entries` must hold the answer of every live cluster: without one of them the group could be sent past what
     /// it has not read there. `None`: it has no commit there: see [`Log::standing_since`].
     pub fn standing(&self, clusters: &Clusters, entries: &[(ClusterId, Entry)]) -> Option<Standing> {
+        if self.is_replicated() {
+            // Nobody passes over any record, so the newest commit says everything.
+            let newest = self.last_stamp(entries)?;
+            return Some(Standing { began: newest.began, ..self.standing_since(clusters, newest.at.number) });
+        }
         let stamped: SmallVec<[_; 4]> = entries
             .iter()
             .map(|(cluster, entry)| (*cluster, entry.offset, self.stamp(*cluster, entry)))
@@ -76,7 +81,7 @@ impl Log {
     /// Before the first switch, offsets of the first cluster are positions.
     fn stamp(&self, cluster: ClusterId, entry: &Entry) -> Option<Stamp> {
         let first = &self.spans()[0];
-        let first = first.cluster == cluster && first.first == first.real;
+        let first = self.is_replicated() || (first.cluster == cluster && first.first == first.real);
         let implied =
             || Stamp { generation: 0, home: true, at: Position::main(entry.offset), began: 0, moves: None };
         entry.stamp.or_else(|| first.then(implied))
@@ -136,7 +141,9 @@ impl Log {
     /// The stamp of [`Log::last_commit`]. Unless it is the coordinator's, the group may have read on in its span.
     pub fn last_stamp(&self, entries: &[(ClusterId, Entry)]) -> Option<Stamp> {
         let stamps = entries.iter().filter_map(|(cluster, entry)| self.stamp(*cluster, entry));
-        stamps.max_by_key(|stamp| (stamp.generation, stamp.home))
+        stamps.max_by_key(|stamp| {
+            (stamp.generation, stamp.home, self.is_replicated().then_some(stamp.at.number))
+        })
     }
 }
 

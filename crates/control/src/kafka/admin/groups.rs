@@ -136,6 +136,11 @@ impl Admin<'_> {
         self.call(ApiKey::OFFSET_DELETE, 0..=0, request.with("GroupId", group)).await.map(drop)
     }
 
+    /// The node id of a group's coordinator.
+    pub(crate) async fn coordinator(&mut self, group: &str) -> Result<i32, CallError> {
+        Ok(self.call(ApiKey::FIND_COORDINATOR, 0..=3, Struct::new().with("Key", group)).await?.i32("NodeId"))
+    }
+
     /// Makes a cluster that has never had a group create `__consumer_offsets`, by asking for the coordinator of any.
     pub(crate) async fn prepare_groups(&mut self, group: &str) -> Result<(), CallError> {
         self.send(ApiKey::FIND_COORDINATOR, 0..=3, Struct::new().with("Key", group)).await.map(drop)

@@ -22,8 +22,19 @@ impl Admin<'_> {
     pub(crate) async fn fetch(
         &mut self,
         offsets: &[(Log, i64)],
+        bytes: [i32; 2],
+        only_committed: bool,
+    ) -> Result<Results<Struct>, CallError> {
+        self.await_records(offsets, bytes, only_committed, 0).await
+    }
+
+    /// As [`fetch`](Self::fetch), but the broker waits so long for a first record.
+    pub(crate) async fn await_records(
+        &mut self,
+        offsets: &[(Log, i64)],
         [partition_bytes, total_bytes]: [i32; 2],
         only_committed: bool,
+        wait_ms: i32,
     ) -> Result<Results<Struct>, CallError> {
         let entry = |offset: i64| {
             Struct::new().with("FetchOffset", offset).with("PartitionMaxBytes", partition_bytes)
@@ -31,6 +42,8 @@ impl Admin<'_> {
         let request = FETCH
             .request(offsets.iter().map(|(log, offset)| (log, entry(*offset))))
             .with("ReplicaId", -1)
+            .with("MaxWaitMs", wait_ms)
+            .with("MinBytes", wait_ms.min(1))
             .with("MaxBytes", total_bytes)
             .with("IsolationLevel", i8::from(only_committed));
         let answer = self.send(ApiKey::FETCH, 0..=BY_NAME, request).await?;
@@ -43,10 +56,7 @@ impl Admin<'_> {
         batches: &[(Log, Bytes)],
         wait_ms: i32,
     ) -> Result<Results<i64>, CallError> {
-        let entries = batches.iter().map(|(log, batch)| (log, Struct::new().with("Records", batch.clone())));
-        let request = PRODUCE.request(entries).with("Acks", -1).with("TimeoutMs", wait_ms);
-        let answer = self.send(ApiKey::PRODUCE, 0..=BY_NAME, request).await?;
-        Ok(PRODUCED.read(&answer, |entry| check(ApiKey::PRODUCE, entry).map(|()| entry.int("BaseOffset"))))
+        Ok(produced(&self.send(ApiKey::PRODUCE, 0..=BY_NAME, produce(batches, wait_ms)).await?))
     }
 
     /// The id of a new idempotent producer.
@@ -54,4 +64,25 @@ impl Admin<'_> {
         let request = Struct::new().with("TransactionalId", Value::Null);
         Ok(self.call(ApiKey::INIT_PRODUCER_ID, ANY, request).await?.int("ProducerId"))
     }
+}
+
+impl crate::kafka::Connection {
+    /// As [`Admin::produce`] for several requests, which are in flight together.
+    pub(crate) async fn produce_all(
+        &mut self,
+        requests: &[Vec<(Log, Bytes)>],
+        wait_ms: i32,
+    ) -> Result<Vec<Results<i64>>, CallError> {
+        let requests: Vec<Struct> = requests.iter().map(|batches| produce(batches, wait_ms)).collect();
+        Ok(self.call_all(ApiKey::PRODUCE, 0..=BY_NAME, &requests).await?.iter().map(produced).collect())
+    }
+}
+
+fn produce(batches: &[(Log, Bytes)], wait_ms: i32) -> Struct {
+    let entries = batches.iter().map(|(log, batch)| (log, Struct::new().with("Records", batch.clone())));
+    PRODUCE.request(entries).with("Acks", -1).with("TimeoutMs", wait_ms)
+}
+
+fn produced(answer: &Struct) -> Results<i64> {
+    PRODUCED.read(answer, |entry| check(ApiKey::PRODUCE, entry).map(|()| entry.int("BaseOffset")))
 }

@@ -109,6 +109,23 @@ impl Admin<'_> {
         self.call(ApiKey::CREATE_TOPICS, 2..=7, request.with("validateOnly", validate_only)).await.map(drop)
     }
 
+    /// Sets some settings of a topic, and keeps the others.
+    pub(crate) async fn alter(
+        &mut self,
+        topic: &str,
+        settings: Vec<(String, String)>,
+    ) -> Result<(), CallError> {
+        const INCREMENTAL_ALTER_CONFIGS: ApiKey = ApiKey(44);
+        let set = |(name, value): (String, String)| Struct::new().with("Name", name).with("Value", value);
+        let resource = Struct::new()
+            .with("ResourceType", TOPIC)
+            .with("ResourceName", topic)
+            .with("Configs", settings.into_iter().map(set).collect::<Vec<_>>());
+        self.call(INCREMENTAL_ALTER_CONFIGS, ANY, Struct::new().with("Resources", vec![resource]))
+            .await
+            .map(drop)
+    }
+
     /// Raises the number of partitions of a topic.
     pub(crate) async fn grow(
         &mut self,

@@ -125,6 +125,18 @@ impl Reconciler {
         {
             let caught_up: Pin<Box<dyn Future<Output = bool> + Send>> = if chain.is_replicated() {
                 Box::pin(copies_caught_up([from, to], patience, &self.around.dialer, id.clone()))
+            } else if let Some(copier) =
+                chain.one_log.as_ref().and_then(|logs| logs.copiers.to(&to.config.name))
+            {
+                let (copied, id) = (copier.caught_up(patience), id.clone());
+                Box::pin(async move {
+                    let Err(why) = copied.await else { return true };
+                    tracing::error!(
+                        virtual_cluster = id.name(),
+                        "the switch was cancelled after {patience:?}: {why}; switch again when the copy has caught up"
+                    );
+                    false
+                })
             } else {
                 let (catch_up, id) = (CatchUp::new([from, to], patience), id.clone());
                 Box::pin(async move { catch_up.reached(&id).await })

@@ -4,10 +4,13 @@ use super::{
     super::{chain::Chain, cluster::ClusterMonitor, copies::Copies, reconciler::Reconciler},
     plan::{deleted, topics},
 };
+use crate::replication::Copier;
 use crate::{reconcile::chain_logs::ChainLogs, state::State};
 use pointsman_core::{
     Now,
     cluster::health::Standing,
+    config::Replication,
+    failover::Unready,
     limits::{GROUPS_BLOCKED, LEAVE_OUT_AFTER, RETURN_WAIT},
 };
 use std::time::Duration;
@@ -32,9 +35,14 @@ impl Chain {
         let is_replicated = self.is_replicated();
         let mut logs = self.one_log.as_mut().filter(|_| !is_replicated);
         let members = clusters.iter().filter(|cluster| self.clusters.contains(&cluster.config.name));
-        let unready =
-            members.filter_map(|of| Some((of.config.name.clone(), logs.as_mut()?.unready(of)?))).collect();
-        self.machine.set_unready(unready);
+        let unready = members.filter_map(|of| {
+            let (logs, name) = (logs.as_mut()?, &of.config.name);
+            let is_behind = self.replication == Replication::Asynchronous
+                && !logs.copiers.to(name).is_some_and(Copier::is_ready);
+            let why = logs.unready(of).filter(|why| !is_behind || *why == Unready::TableEnds);
+            Some((name.clone(), why.or(is_behind.then_some(Unready::Copy))?))
+        });
+        self.machine.set_unready(unready.collect());
     }
 }
 
@@ -96,6 +104,7 @@ impl Reconciler {
         self.watch_copies(at, now);
         if !self.follows() && self.chains[at].one_log.is_some() {
             self.decide_logs(at, self.have_others_rejoined(at), now);
+            self.run_copiers(at);
             self.chains[at].note_unready(&self.clusters);
         }
     }
@@ -126,6 +135,7 @@ impl Reconciler {
             changes.push(Change::Published);
         }
         changes.extend(logs.measure_spans(next).then_some(Change::Published));
+        changes.extend((logs.copiers.hold.is_some() && now >= logs.retry_at).then_some(Change::Returned));
         let checks_ends = !is_parting && now >= logs.retry_at && logs.late.is_due(now);
         for cluster in self.clusters.iter().filter(|cluster| clusters.contains(&cluster.config.name)) {
             let name = &cluster.config.name;

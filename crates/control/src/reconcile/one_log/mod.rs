@@ -1,5 +1,6 @@
 //! Chains with `positions: one_log`: their logs, and what switches make of them. The rules are in [`pointsman_core::log`].
 
+mod copiers;
 mod following;
 mod members;
 mod plan;

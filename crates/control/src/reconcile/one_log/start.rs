@@ -82,6 +82,14 @@ pub(in super::super) async fn restore(
                      read; keep replication: none, or see \"Leaving one log\" in docs/guide/one-log.md"
                 ));
             }
+            if of.replication != Replication::Asynchronous
+                && own.is_some_and(|own| has_late_records(own, &chain.clusters))
+            {
+                return Err(format!(
+                    "virtual cluster {id}: replication: a standby may have records that are still to be delivered; keep replication: \
+                     asynchronous until it has rejoined, or remove it from the chain and lose them"
+                ));
+            }
             if of.positions != Positions::OneLog || !reads_copies {
                 continue;
             }
@@ -112,6 +120,15 @@ fn add_beginnings(state: &mut State, copy: &State, id: &ChainId) {
     {
         own.groups = Arc::new(own.groups.with_beginnings_of(&copied.groups));
     }
+}
+
+fn has_late_records(chain: &ChainState, clusters: &[Arc<str>]) -> bool {
+    let Some(saved) = &chain.one_log else { return false };
+    let mut places =
+        saved.logs.iter().flat_map(|(_, logs)| logs.iter()).flat_map(pointsman_core::log::Log::all_places);
+    places.any(|of| {
+        of.diverged.is_some() && clusters.iter().any(|name| saved.ids.get(name) == Some(&of.cluster))
+    })
 }
 
 fn has_closed_spans(chain: &ChainState) -> bool {

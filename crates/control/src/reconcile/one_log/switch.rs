@@ -76,7 +76,10 @@ impl Reconciler {
         let new_ends = new.map(|new| new.poller.asker().present_ends());
         let (mut before, id, events) = (logs.logs().clone(), chain.id.clone(), self.events.clone());
         gone.iter().for_each(|topic| before.remove(topic));
-        self.around.tasks.spawn(async move {
+        let Some(logs) = &mut self.chains[at].one_log else { return };
+        logs.moving = Some(moving);
+        let copied = logs.copiers.settle(to, moving.kind() == Kind::InPlace);
+        self.around.tasks.spawn(async move { let copied = copied.await;
             if let Some((ends, polled, is_exact)) = ends {
                 // The poller may have to end another poll first.
                 let limit = 2 * ENDS_WAIT;
@@ -96,7 +99,7 @@ impl Reconciler {
             if let Some(ends) = new_ends {
                 switch.take_table_ends(&timeout(2 * ENDS_WAIT, ends).await.unwrap_or_default());
             }
-            report_passed_over(&switch, &before, &mut topics);
+            switch.take_copied_ends(&before, &copied); report_passed_over(&switch, &before, &mut topics);
             let logs = tokio::task::spawn_blocking(move || before.switched(&switch)).await;
             let logs = logs.unwrap_or_else(|error| {
                 // Clients would wait for ever.
@@ -109,8 +112,5 @@ impl Reconciler {
             let made = SwitchedLogs { generation, clusters, logs, topics: topics.into(), returned };
             events.send(Event::LogsMade(id, Box::new(made)));
         });
-        if let Some(logs) = &mut self.chains[at].one_log {
-            logs.moving = Some(moving);
-        }
     }
 }

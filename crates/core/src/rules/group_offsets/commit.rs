@@ -338,7 +338,11 @@ impl Committer {
         let reported = self.reported(at, log, (&part.name, index), one_log, cx, now);
         let before = reported.and_then(|reported| reported.at);
         let at = before.map_or(at, |before| log.on_siding(at, before));
+        // The copier brings later commits to the standbys. A failover must not undo one that goes back.
+        let goes_back = log.is_replicated() && before.is_none_or(|before| at.number < before.number);
+        let entering = |of: Reported| Reported { member: Member { entered: None, ..of.member }, ..of };
         let planned = reported
+            .map(|reported| if goes_back { entering(reported) } else { reported })
             .and_then(|reported| Some((log.commit(at, &reported.member, &one_log.clusters).ok()?, reported)));
         let Some((commit, reported)) =
             planned.filter(|(_, reported)| !self.is_in_doubt(at, reported, log, &part, one_log, cx))

@@ -142,7 +142,7 @@ fn changed<'a>(one_log: &'a OneLog, topic: &str, partition: i32) -> Option<&'a L
     match one_log.migrated.get(topic) {
         // When a copy begins to serve, the offset of an entry no longer says how far its group has read.
         Some(placement) => (one_log.migrated.has_one_log() && placement.copied.is_none()).then_some(log),
-        None => (!log.is_identity()).then_some(log),
+        None => (!log.is_identity() || log.is_replicated()).then_some(log),
     }
 }
 

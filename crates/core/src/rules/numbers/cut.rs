@@ -4,7 +4,10 @@ use super::{
     request::read_i64,
     response::{Place, base_offset},
 };
-use crate::{log::Section, rules::request::Scan};
+use crate::{
+    log::{Section, copy::without_fillers},
+    rules::request::Scan,
+};
 use pointsman_wire::{
     ApiKey,
     batch::{BatchEvent, BatchHeader, Batches},
@@ -69,7 +72,7 @@ impl Aborted {
     }
 }
 
-/// Takes batches behind the end of their section out of the complete body of an answer, whose offsets are the cluster's.
+/// Takes fillers, and batches behind the end of their section, out of the complete body of an answer, whose offsets are the cluster's.
 pub(crate) fn cut(version: i16, body: &mut Vec<u8>, scan: &Scan) -> Result<Cut, DecodeError> {
     let message = ApiKey::FETCH.response(version)?;
     let (mut editor, mut found, mut place) = (Editor::new(), Cut::default(), Place::default());
@@ -93,13 +96,17 @@ pub(crate) fn cut(version: i16, body: &mut Vec<u8>, scan: &Scan) -> Result<Cut, 
             Kind::Chunk { .. } => {
                 let Walked { end, tail } = walk(&section, bytes, &mut aborted);
                 found.tails.extend(tail.map(|from| (number, from)));
-                let Some(end) = end else { return };
+                let shown = without_fillers(&bytes[..end.unwrap_or(bytes.len())]);
+                let Some(size) = shown.as_ref().map(Vec::len).or(end) else { return };
                 let mut shorter = Vec::new();
                 // The length of bytes is written as the count of an array is.
-                Writer::new(&mut shorter).array_len(Some(end), message.is_flexible(version));
+                Writer::new(&mut shorter).array_len(Some(size), message.is_flexible(version));
                 edits.replace(length.start, length.len(), &shorter);
-                edits.replace(event.at + end, event.len - end, &[]);
-                if end == 0 {
+                match shown {
+                    Some(shown) => edits.replace(event.at, event.len, &shown),
+                    None => edits.replace(event.at + size, event.len - size, &[]),
+                }
+                if size == 0 {
                     found.finished.push(number);
                 }
             }

@@ -1,0 +1,132 @@
+//! The connections of one task to the brokers of a cluster. Each request has a deadline.
+
+use super::link::{Fault, Side};
+use crate::kafka::{
+    Admin, CallError, Connection, Log,
+    admin::offsets::{END, START},
+};
+use pointsman_core::{
+    limits::{COPY_PARTITION_BYTES, COPY_REQUEST},
+    log::copy::Fetched,
+};
+use std::{collections::BTreeMap, ops::Range};
+use tokio::time::timeout;
+
+/// How long a leader may wait for its followers: less than [`COPY_REQUEST`].
+pub(super) const ACKS_MS: i32 = 10_000;
+
+pub(super) struct Brokers {
+    pub(super) side: Side,
+    connections: BTreeMap<i32, Connection>,
+}
+
+impl Side {
+    pub(super) fn leader(&self, (topic, index): &Log) -> Result<i32, Fault> {
+        self.cluster
+            .topology
+            .load()
+            .leader(topic, *index)
+            .ok_or_else(|| self.transient("the partition has no leader"))
+    }
+
+    /// The brokers that the cluster lists.
+    pub(super) fn nodes(&self) -> Vec<i32> {
+        self.cluster
+            .topology
+            .load()
+            .brokers
+            .iter()
+            .filter(|(_, of)| of.listed)
+            .map(|(node, _)| *node)
+            .collect()
+    }
+
+    /// Gives a request its deadline.
+    pub(super) fn ask<T>(
+        &self,
+        request: impl Future<Output = Result<T, CallError>>,
+    ) -> impl Future<Output = Result<T, Fault>> {
+        let request = Box::pin(request);
+        async {
+            timeout(COPY_REQUEST, request)
+                .await
+                .map_err(|_| self.transient("a broker does not answer"))?
+                .map_err(|error| self.fault(&error))
+        }
+    }
+
+    /// The part of a response about one partition.
+    pub(super) fn part<T>(&self, part: Option<Result<T, CallError>>) -> Result<T, Fault> {
+        part.ok_or_else(|| self.transient("a response lacks the partition"))?
+            .map_err(|error| self.fault(&error))
+    }
+}
+
+impl Brokers {
+    pub(super) fn new(side: &Side) -> Self {
+        Self { side: side.clone(), connections: BTreeMap::new() }
+    }
+
+    pub(super) async fn connection(&mut self, node: i32) -> Result<(&Side, &mut Connection), Fault> {
+        let Self { side, connections } = self;
+        let address = side
+            .cluster
+            .topology
+            .load()
+            .address(node)
+            .cloned()
+            .ok_or_else(|| side.transient("a broker has no address"))?;
+        let connection = side
+            .ask(Connection::reopen(connections.remove(&node), &side.dialer, &address, COPY_REQUEST))
+            .await?;
+        Ok((side, connections.entry(node).or_insert(connection)))
+    }
+
+    pub(super) async fn admin(&mut self, node: i32) -> Result<(&Side, Admin<'_>), Fault> {
+        self.connection(node).await.map(|(side, connection)| (side, Admin::Broker(connection)))
+    }
+
+    /// With ZooKeeper only the controller changes topics. With KRaft it stands for any broker.
+    pub(super) async fn controller(&mut self) -> Result<(&Side, Admin<'_>), Fault> {
+        let node = self.side.cluster.topology.load().controller.or_else(|| self.side.nodes().pop());
+        self.admin(node.unwrap_or(-1)).await
+    }
+
+    /// The offsets of these logs. Those with an error are left out.
+    pub(super) async fn offsets(&mut self, logs: &[Log]) -> BTreeMap<Log, Range<i64>> {
+        let (mut led, mut found) = (BTreeMap::<i32, Vec<Log>>::new(), BTreeMap::new());
+        for log in logs {
+            if let Ok(leader) = self.side.leader(log) {
+                led.entry(leader).or_default().push(log.clone());
+            }
+        }
+        for (node, logs) in led {
+            let Ok((side, mut admin)) = self.admin(node).await else { continue };
+            let both =
+                side.ask(async { Ok((admin.poll(&logs, START).await?, admin.poll(&logs, END).await?)) });
+            let Ok((starts, ends)) = both.await else { continue };
+            let starts = BTreeMap::from_iter(starts.found);
+            found.extend(
+                ends.found
+                    .into_iter()
+                    .filter_map(|(at, end)| Some((logs[at].clone(), *starts.get(&at)?..end))),
+            );
+        }
+        found
+    }
+
+    /// Reads one partition without waiting. It returns at least one batch, if there is any.
+    pub(super) async fn read(
+        &mut self,
+        log: &Log,
+        offset: i64,
+        bytes: usize,
+        only_committed: bool,
+    ) -> Result<Fetched, Fault> {
+        let (side, mut admin) = self.admin(self.side.leader(log)?).await?;
+        let (wanted, bytes) =
+            ([(log.clone(), offset)], i32::try_from(bytes.min(COPY_PARTITION_BYTES)).unwrap_or(0));
+        side.part(side.ask(admin.fetch(&wanted, [bytes; 2], only_committed)).await?.remove(log))
+            .map(Fetched::from)
+    }
+}

@@ -1,0 +1,163 @@
+//! Copies committed offsets to a standby: those of running groups each second, and those of all groups now and then.
+//!
+//! They are read from the coordinators, so only those of committed transactions follow. The stamp of a copy has the exact position, and its offset
+//! never lies behind the copied records.
+
+use super::{
+    brokers::Brokers,
+    link::{Fault, Link, Side},
+};
+use crate::kafka::{
+    Admin,
+    admin::groups::{Commit, Commits},
+};
+use pointsman_core::{
+    Now,
+    log::{Entry, Stamp},
+};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::Arc,
+    time::Duration,
+};
+use tokio::time::timeout;
+
+const INTERVAL: Duration = Duration::from_secs(1);
+/// Time between two lists of all groups. That also renews entries which have expired on the standby.
+const LIST_INTERVAL: Duration = Duration::from_secs(30);
+/// Idle groups in one round, so that running ones do not wait for all of them.
+const IDLE_ROUND: usize = 200;
+
+/// The coordinators of one cluster.
+struct Coordinators {
+    brokers: Brokers,
+    nodes: BTreeMap<Box<str>, i32>,
+}
+
+struct Follower {
+    link: Arc<Link>,
+    source: Coordinators,
+    target: Coordinators,
+    /// The groups of the last list that were not copied since.
+    listed: Vec<Box<str>>,
+    list_at: Now,
+    /// How many partitions had a copy at the last list. Further ones need the commits of idle groups too.
+    copies: usize,
+}
+
+pub(super) async fn run(link: Arc<Link>) {
+    let [source, target] = [&link.source, &link.target]
+        .map(|side| Coordinators { brokers: Brokers::new(side), nodes: BTreeMap::new() });
+    let mut follower =
+        Follower { link: link.clone(), source, target, listed: Vec::new(), list_at: Now::ZERO, copies: 0 };
+    loop {
+        let _ = timeout(INTERVAL, link.commits_due.notified()).await;
+        let begun = link.now();
+        if link.is_up() && follower.round().await {
+            link.commits_copied.send_replace(Some(begun));
+        }
+    }
+}
+
+impl Follower {
+    /// Returns whether nothing has failed.
+    async fn round(&mut self) -> bool {
+        let mut is_whole = self.list().await;
+        let mut groups = BTreeSet::from_iter(self.link.around.groups.alive());
+        groups.extend(self.listed.drain(self.listed.len().saturating_sub(IDLE_ROUND)..));
+        for group in groups {
+            let Err(fault) = self.copy(&group).await else { continue };
+            let cluster = &*self.link.target.cluster.name;
+            match fault {
+                Fault::Transient(why) => {
+                    tracing::debug!(cluster, %group, "the commits are copied later: {why}")
+                }
+                Fault::Lasting(why) => tracing::warn!(cluster, %group, "the commits cannot be copied: {why}"),
+            }
+            self.source.nodes.remove(&group);
+            self.target.nodes.remove(&group);
+            (is_whole, self.list_at) = (false, self.list_at.min(self.link.now() + 5 * INTERVAL));
+            if !self.link.is_up() {
+                break;
+            }
+        }
+        is_whole
+    }
+
+    /// Lists all groups if it is time. Returns false if a broker has not answered.
+    async fn list(&mut self) -> bool {
+        let copies = self.link.partitions().values().filter(|of| of.cursor.is_some()).count();
+        if !self.listed.is_empty() || (self.link.now() < self.list_at && copies <= self.copies) {
+            return true;
+        }
+        let (mut nodes, mut is_whole) = (BTreeMap::new(), true);
+        for node in self.link.source.nodes() {
+            match self.source.groups(node).await {
+                Ok(groups) => nodes.extend(
+                    groups
+                        .into_iter()
+                        .filter(|(_, kind)| kind != "share")
+                        .map(|(group, _)| (group.into(), node)),
+                ),
+                Err(_) => is_whole = false,
+            }
+        }
+        self.listed = nodes.keys().cloned().collect();
+        self.target.nodes.retain(|group, _| nodes.contains_key(group));
+        (self.source.nodes, self.copies) = (nodes, copies);
+        self.list_at = self.link.now() + if is_whole { LIST_INTERVAL } else { INTERVAL };
+        is_whole
+    }
+
+    async fn copy(&mut self, group: &str) -> Result<(), Fault> {
+        // A reset reaches the active cluster first, so in this order it is not undone.
+        let (mut found, all) = (self.target.committed(group).await?, self.source.committed(group).await?);
+        let (link, mut changed) = (&self.link, Commits::new());
+        for (log, commit) in all {
+            let Some((source, mut metadata)) = entry(commit) else { continue };
+            let Some(end) = link.partitions().get(&log).map(|of| of.cursor.map_or(0, |cursor| cursor.offset))
+            else {
+                continue;
+            };
+            let known = found.remove(&log).and_then(entry).map(|(entry, _)| entry);
+            if let Some(Entry { offset, stamp: Some(stamp) }) =
+                link.log(&log).copied_entry(source, (link.target.id, known), end)
+            {
+                stamp.write(&mut metadata);
+                changed.insert(log, Commit { offset, metadata });
+            }
+        }
+        if changed.is_empty() {
+            return Ok(());
+        }
+        let (side, mut admin) = self.target.of(group).await?;
+        let _writing = link.begin_write().await;
+        side.ask(admin.commit(group, &changed)).await
+    }
+}
+
+impl Coordinators {
+    async fn of(&mut self, group: &str) -> Result<(&Side, Admin<'_>), Fault> {
+        if !self.nodes.contains_key(group) {
+            let (side, mut admin) = self.brokers.controller().await?;
+            self.nodes.insert(group.into(), side.ask(admin.coordinator(group)).await?);
+        }
+        self.brokers.admin(self.nodes[group]).await
+    }
+
+    async fn committed(&mut self, group: &str) -> Result<Commits, Fault> {
+        let (side, mut admin) = self.of(group).await?;
+        side.ask(admin.committed(group)).await
+    }
+
+    async fn groups(&mut self, node: i32) -> Result<Vec<(String, String)>, Fault> {
+        let (side, mut admin) = self.brokers.admin(node).await?;
+        side.ask(admin.groups()).await
+    }
+}
+
+/// An entry, and the metadata that its client wrote.
+fn entry(Commit { offset, mut metadata }: Commit) -> Option<(Entry, String)> {
+    let stamp = Stamp::take(&mut metadata);
+    (offset >= 0).then_some((Entry { offset, stamp }, metadata))
+}

@@ -1,0 +1,169 @@
+//! How far a standby is behind: for operators, for a failback, and for a planned switch.
+
+use super::link::{Fault, Link, Owner, Partition};
+use crate::kafka::Log;
+use pointsman_core::{
+    Now,
+    limits::{COPY_READY_LAG, FENCE_WAIT},
+    log::OPEN,
+    observe::replication::{CopyProgress, CopyState, TopicCopy},
+};
+use std::{
+    collections::{BTreeMap, VecDeque},
+    sync::Arc,
+    time::Duration,
+};
+use tokio::time::{sleep, timeout};
+
+const INTERVAL: Duration = Duration::from_secs(1);
+/// Time between two checks while a planned switch waits.
+const CHECK_INTERVAL: Duration = Duration::from_millis(10);
+/// Former ends that are kept of a partition that is behind. Beyond that every second one is dropped, which overstates the lag.
+const MARKS: usize = 32;
+
+/// Where the copy of a partition stands.
+struct Standing {
+    state: CopyState,
+    /// Whether a switch would serve the copy. Otherwise the records stay on their cluster.
+    is_whole: bool,
+    /// The numbers at which the copy and the log end.
+    copied: i64,
+    end: i64,
+    /// The offsets of the log, and those that the copy lacks.
+    records: i64,
+    missing: i64,
+}
+
+/// The ends of a log that its copy has not reached, each with the time at which the first record after the former one was seen.
+#[derive(Default)]
+struct Marks(VecDeque<(i64, Now)>);
+
+pub(super) async fn run(link: Arc<Link>) {
+    let mut marks = BTreeMap::new();
+    loop {
+        sleep(INTERVAL).await;
+        link.progress.send_replace(measure(&link, &mut marks));
+    }
+}
+
+/// See [`Copier::caught_up`](super::Copier::caught_up).
+pub(super) async fn caught_up(link: Arc<Link>, patience: Duration) -> Result<(), String> {
+    let (begun, mut why) = (link.now(), "the end offsets are not known".to_owned());
+    link.commits_due.notify_one();
+    let copied = async {
+        // Late records may still be delivered, so the ends are read again after any wait.
+        loop {
+            link.source.asker.present_ends().await;
+            if first_behind(&link).is_none() {
+                return;
+            }
+            while let Some(behind) = first_behind(&link) {
+                why = behind;
+                sleep(CHECK_INTERVAL).await;
+            }
+        }
+    };
+    timeout(patience, copied).await.map_err(|_| why)?;
+    // The old cluster is asked for commits too, so this only matters if that is lost next.
+    let mut commits = link.commits_copied.subscribe();
+    drop(timeout(FENCE_WAIT, commits.wait_for(|at| *at >= Some(begun))).await);
+    Ok(())
+}
+
+fn first_behind(link: &Link) -> Option<String> {
+    let (view, topology, partitions) = (link.view(), link.source.cluster.topology.load(), link.partitions());
+    let topics = topology.topics.values().filter(|of| (view.wants)(&of.name));
+    topics.flat_map(|of| (0..).take(of.partitions.len()).map(|index| (of.name.clone(), index))).find_map(
+        |log| {
+            let partition = partitions.get(&log).cloned().unwrap_or_default();
+            let standing = Standing::of(link, &log, &partition);
+            let is_done = standing.state == CopyState::Following
+                && standing.missing == 0
+                && partition.owner == Owner::Lane;
+            (!is_done && !standing.is_left_out()).then(|| {
+                let why = reason(&partition).map(|why| format!(" ({why})")).unwrap_or_default();
+                format!(
+                    "partition {} of topic {} is not in sync, and lacks {} records{why}",
+                    log.1, log.0, standing.missing
+                )
+            })
+        },
+    )
+}
+
+fn measure(link: &Link, marks: &mut BTreeMap<Log, Marks>) -> CopyProgress {
+    let (now, mut before, mut topics) = (link.now(), std::mem::take(marks), Vec::<TopicCopy>::new());
+    let mut is_ready = link.is_up();
+    for (log, partition) in link.partitions().clone() {
+        let (standing, mut own) =
+            (Standing::of(link, &log, &partition), before.remove(&log).unwrap_or_default());
+        let lag = own.lag(&standing, now);
+        is_ready &=
+            standing.is_left_out() || (standing.state == CopyState::Following && lag < COPY_READY_LAG);
+        let mut topic = topics
+            .pop_if(|last| last.topic == log.0)
+            .unwrap_or_else(|| TopicCopy { topic: log.0.clone(), ..TopicCopy::default() });
+        if standing.state > topic.state || topic.reason.is_none() {
+            topic.reason = reason(&partition).map(|why| format!("partition {}: {why}", log.1));
+        }
+        (topic.state, topic.lag_seconds) =
+            (topic.state.max(standing.state), topic.lag_seconds.max(lag.as_secs()));
+        topic.partitions += 1;
+        topic.stopped_partitions += u32::from(standing.state == CopyState::Stopped);
+        topic.records += standing.records.unsigned_abs();
+        topic.lag_records += standing.missing.unsigned_abs();
+        topics.push(topic);
+        marks.extend((!own.0.is_empty()).then_some((log, own)));
+    }
+    let commits_age_seconds = link.commits_copied.borrow().map(|at| now.saturating_sub(at).as_secs());
+    CopyProgress { is_ready, commits_age_seconds, topics: topics.into() }
+}
+
+fn reason(partition: &Partition) -> Option<&String> {
+    partition.fault.as_ref().map(|(Fault::Transient(why) | Fault::Lasting(why))| why)
+}
+
+impl Standing {
+    fn of(link: &Link, key @ (topic, index): &Log, partition: &Partition) -> Self {
+        let (log, source) = (link.log(key), &link.source.cluster.ends);
+        let places = log.places(link.target.id);
+        let offset = partition
+            .cursor
+            .map(|cursor| cursor.offset)
+            .or_else(|| link.target.cluster.ends.end(topic, *index));
+        let copied = places
+            .and_then(|of| Some(of.end(offset.unwrap_or(of.open()?.real)).min(of.diverged.unwrap_or(OPEN))));
+        let start = source.start(topic, *index).unwrap_or(0);
+        let (first, end) =
+            (log.earliest(|_| start), log.open().number(source.end(topic, *index).unwrap_or(0)));
+        let (copied, is_whole) = (copied.unwrap_or(0).max(first), places.is_some_and(|of| of.is_whole));
+        let state = match () {
+            () if matches!(partition.fault, Some(Fault::Lasting(_))) => CopyState::Stopped,
+            () if places.is_some_and(|of| of.diverged.is_some()) => CopyState::Rejoining,
+            () if is_whole => CopyState::Following,
+            () => CopyState::FirstCopy,
+        };
+        let [records, missing] = [first, copied].map(|from| log.records(from..end, |_| start));
+        Self { state, is_whole, copied, end, records, missing }
+    }
+
+    /// Whether no switch waits for it: it has no copy, and will get none without an operator.
+    fn is_left_out(&self) -> bool {
+        self.state == CopyState::Stopped && !self.is_whole
+    }
+}
+
+impl Marks {
+    /// For how long the first record that the copy lacks has been known.
+    fn lag(&mut self, standing: &Standing, now: Now) -> Duration {
+        let Self(marks) = self;
+        marks.retain(|(end, _)| standing.missing > 0 && *end > standing.copied);
+        if marks.len() >= MARKS {
+            *marks = marks.make_contiguous().chunks(2).map(|two| (two[two.len() - 1].0, two[0].1)).collect();
+        }
+        if standing.missing > 0 && marks.back().is_none_or(|(end, _)| *end < standing.end) {
+            marks.push_back((standing.end, now));
+        }
+        marks.front().map_or(Duration::ZERO, |(_, seen)| now.saturating_sub(*seen))
+    }
+}

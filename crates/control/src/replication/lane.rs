@@ -1,0 +1,284 @@
+//! A lane copies the partitions that have the same leaders on both clusters. It checks the offset of each answer, and never resends a batch.
+
+use super::{
+    brokers::{ACKS_MS, Brokers},
+    link::{Fault, Link, Owner},
+};
+use crate::kafka::{CallError, Log};
+use pointsman_core::{
+    Now,
+    limits::{COPY_FETCH_BYTES, COPY_PARTITION_BYTES, COPY_WINDOW, OFFSETS_INTERVAL},
+    log::{
+        Span,
+        copy::{Cursor, Fetched, Packed, Packing},
+    },
+};
+use std::{collections::BTreeMap, sync::Arc, time::Duration};
+use tokio::{sync::mpsc, task::spawn_blocking, time::sleep};
+use uuid::Uuid;
+
+/// How long a Fetch waits for records. Another partition joins the lane only after it.
+const WAIT_MS: u16 = 250;
+/// A lane with more partitions leaves the idle ones out of its fetches, until a poll of their ends shows records.
+const ALWAYS_FETCHED: usize = 100;
+const IDLE_AFTER: Duration = Duration::from_secs(30);
+/// More bytes are packed on a thread of their own, so that no probe waits.
+const PACKED_INLINE: usize = 128 << 10;
+/// OUT_OF_ORDER_SEQUENCE_NUMBER, INVALID_PRODUCER_EPOCH and UNKNOWN_PRODUCER_ID: the broker does not continue the run.
+const RUN_ENDED: [i16; 3] = [45, 47, 59];
+
+/// The lanes of a copier, by the node ids of their brokers.
+#[derive(Default)]
+pub(super) struct Lanes(BTreeMap<[i32; 2], mpsc::UnboundedSender<(Log, Copying)>>);
+
+/// A partition in a lane.
+pub(super) struct Copying {
+    /// What is left of the span that is being copied.
+    pub(super) rest: Span,
+    pub(super) cursor: Cursor,
+    pub(super) packing: Packing,
+    /// Of its topic on both clusters. Requests name it by name.
+    pub(super) ids: [Uuid; 2],
+    /// The source offset at which its first copy may have ended.
+    pub(super) history_end: i64,
+    pub(super) active_at: Now,
+}
+
+struct Lane {
+    link: Arc<Link>,
+    nodes: [i32; 2],
+    source: Brokers,
+    target: Brokers,
+    partitions: BTreeMap<Log, Copying>,
+    /// The revisions of both topologies at the last check, and when the next one is due in any case.
+    checked: ([u64; 2], Now),
+}
+
+impl Lanes {
+    pub(super) fn add(&mut self, link: &Arc<Link>, log: &Log, copying: Copying) -> Result<(), Fault> {
+        let nodes = [link.source.leader(log)?, link.target.leader(log)?];
+        link.edit(log, |of| (of.owner, of.cursor) = (Owner::Lane, Some(copying.cursor)));
+        let lane = self.0.entry(nodes).or_insert_with(|| {
+            let (sender, added) = mpsc::unbounded_channel();
+            let (source, target) = (Brokers::new(&link.source), Brokers::new(&link.target));
+            let lane = Lane {
+                link: link.clone(),
+                nodes,
+                source,
+                target,
+                partitions: BTreeMap::new(),
+                checked: Default::default(),
+            };
+            link.around.tasks.spawn(Box::pin(lane.run(added)));
+            sender
+        });
+        lane.send((log.clone(), copying)).map_err(|_| Fault::Transient("the copier has ended".into()))
+    }
+}
+
+impl Lane {
+    async fn run(mut self, mut added: mpsc::UnboundedReceiver<(Log, Copying)>) {
+        loop {
+            if self.partitions.is_empty() {
+                (self.source, self.target) =
+                    (Brokers::new(&self.link.source), Brokers::new(&self.link.target));
+                let Some((log, copying)) = added.recv().await else { return };
+                self.partitions.insert(log, copying);
+            }
+            self.partitions.extend(std::iter::from_fn(|| added.try_recv().ok()));
+            if let Err(fault) = self.copy().await {
+                std::mem::take(&mut self.partitions)
+                    .keys()
+                    .for_each(|log| self.link.give_back(log, Err(fault.clone())));
+            }
+        }
+    }
+
+    async fn copy(&mut self) -> Result<(), Fault> {
+        let fetched = self.fetch().await?;
+        let bytes = fetched.iter().map(|(_, of)| of.records.len()).sum();
+        self.link.pace(bytes).await;
+        self.check();
+        let mut waiting = self.pack(fetched, bytes).await?;
+        while waiting.values().any(|of| !of.batches.is_empty()) {
+            self.write(&mut waiting).await?;
+            waiting.retain(|log, _| self.partitions.contains_key(log));
+        }
+        for (log, Packed { jump, .. }) in waiting {
+            let Some(&Copying { rest, history_end, .. }) = self.partitions.get(&log) else { continue };
+            if jump.is_some() || rest.real >= rest.end.min(history_end) {
+                self.link.edit(&log, |of| of.gap = jump.map(|to| [rest.first, rest.number(to)]));
+                self.remove(&log, Ok(()));
+            }
+        }
+        Ok(())
+    }
+
+    /// Returns the partitions with records.
+    async fn fetch(&mut self) -> Result<Vec<(Log, Fetched)>, Fault> {
+        let (wanted, bytes) = (self.wanted(), self.fetch_bytes());
+        if wanted.is_empty() {
+            sleep(Duration::from_millis(WAIT_MS.into())).await;
+            return Ok(Vec::new());
+        }
+        let (side, mut admin) = self.source.admin(self.nodes[0]).await?;
+        let (mut answers, mut found) =
+            (side.ask(admin.await_records(&wanted, bytes, true, WAIT_MS.into())).await?, Vec::new());
+        for (log, offset) in wanted {
+            match self.link.source.part(answers.remove(&log)).map(Fetched::from) {
+                Ok(fetched) if !fetched.records.is_empty() => found.push((log, fetched)),
+                Ok(fetched) if fetched.stable <= offset => {
+                    self.link.advance(&log, self.partitions[&log].cursor)
+                }
+                Ok(_) => {}
+                Err(fault) => self.remove(&log, Err(fault)),
+            }
+        }
+        Ok(found)
+    }
+
+    /// Brokers fill a response in the order of the request, so the partitions come first that have waited longest.
+    fn wanted(&self) -> Vec<(Log, i64)> {
+        let (now, ends) = (self.link.now(), &self.link.source.cluster.ends);
+        let is_wanted = |((topic, index), of): &(&Log, &Copying)| {
+            self.partitions.len() <= ALWAYS_FETCHED
+                || now < of.active_at + IDLE_AFTER
+                || ends.end(topic, *index) != Some(of.rest.real)
+        };
+        let mut wanted: Vec<_> = self.partitions.iter().filter(is_wanted).collect();
+        wanted.sort_by_key(|(_, of)| of.active_at);
+        wanted.into_iter().map(|(log, of)| (log.clone(), of.rest.real)).collect()
+    }
+
+    /// For each partition, and in all. With a rate, all lanes together fetch the bytes of one second.
+    fn fetch_bytes(&self) -> [i32; 2] {
+        let [sources, targets] =
+            [&self.link.source, &self.link.target].map(|of| of.cluster.topology.load().brokers.len().max(2));
+        let rate = self.link.around.view.borrow().rate.and_then(|rate| usize::try_from(rate.get()).ok());
+        let share = rate.unwrap_or(usize::MAX).min(COPY_FETCH_BYTES) / (sources * targets);
+        [COPY_PARTITION_BYTES, share].map(|bytes| i32::try_from(bytes.max(1)).unwrap_or(i32::MAX))
+    }
+
+    /// Gives back the partitions that have other leaders, topics or places now, or that somebody else has written to.
+    fn check(&mut self) {
+        let link = &self.link;
+        let revisions = [&link.source, &link.target].map(|of| of.cluster.topology.load().revision);
+        if revisions == self.checked.0 && link.now() < self.checked.1 {
+            return;
+        }
+        self.checked = (revisions, link.now() + OFFSETS_INTERVAL);
+        let view = link.view();
+        self.partitions.retain(|log @ (topic, index), of| {
+            let is_same = link.topic_ids(topic) == Some(of.ids)
+                && link.log(log).places(link.target.id).is_some_and(|of| of.open().is_some());
+            // A poll may be older than the last write.
+            let is_settled = link.target.cluster.ends.polled() > Some(of.active_at);
+            let stays = is_same
+                && (view.wants)(topic)
+                && [link.source.leader(log), link.target.leader(log)] == self.nodes.map(Ok)
+                && link
+                    .target
+                    .cluster
+                    .ends
+                    .end(topic, *index)
+                    .is_none_or(|end| !is_settled || end == of.cursor.offset);
+            if !stays {
+                link.edit(log, |known| known.cursor = known.cursor.filter(|_| is_same));
+                link.give_back(log, Ok(()));
+            }
+            stays
+        });
+    }
+
+    async fn pack(
+        &mut self,
+        fetched: Vec<(Log, Fetched)>,
+        bytes: usize,
+    ) -> Result<BTreeMap<Log, Packed>, Fault> {
+        let work: Vec<_> = fetched
+            .into_iter()
+            .filter_map(|(log, fetched)| {
+                self.partitions.get(&log).map(|of| (log, fetched, of.packing, of.rest))
+            })
+            .collect();
+        let pack = || {
+            Vec::from_iter(
+                work.into_iter()
+                    .map(|(log, fetched, packing, rest)| (log, packing.pack(&fetched, rest.real..rest.end))),
+            )
+        };
+        let all = if bytes <= PACKED_INLINE {
+            pack()
+        } else {
+            spawn_blocking(pack).await.map_err(|error| Fault::Lasting(error.to_string()))?
+        };
+        let mut waiting = BTreeMap::new();
+        for (log, packed) in all {
+            match packed {
+                Ok(packed) => drop(waiting.insert(log, packed)),
+                Err(error) => self.remove(&log, Err(error.into())),
+            }
+        }
+        Ok(waiting)
+    }
+
+    /// Writes the next batches of each partition, as many as can be in flight.
+    async fn write(&mut self, waiting: &mut BTreeMap<Log, Packed>) -> Result<(), Fault> {
+        let (mut requests, mut cursors) = (vec![Vec::new(); COPY_WINDOW], vec![Vec::new(); COPY_WINDOW]);
+        for (log, Packed { batches, .. }) in waiting {
+            let mut cursor = self.partitions[log].cursor;
+            for at in 0..COPY_WINDOW.min(batches.len()) {
+                // No sequence orders the first batch of a run, so it goes alone.
+                let begins_run = !cursor.continues(batches[0].count, batches[0].has_fillers);
+                if at == 0 || !begins_run {
+                    let batch = batches.remove(0);
+                    requests[at]
+                        .push((log.clone(), cursor.append(batch.bytes, batch.count, batch.has_fillers)));
+                    cursors[at].push(cursor);
+                }
+                if begins_run {
+                    break;
+                }
+            }
+        }
+        requests.retain(|batches| !batches.is_empty());
+        let (side, connection) = self.target.connection(self.nodes[1]).await?;
+        let _writing = self.link.begin_write().await;
+        let answers = side.ask(connection.produce_all(&requests, ACKS_MS)).await?;
+        for ((batches, cursors), mut answer) in requests.into_iter().zip(cursors).zip(answers) {
+            for ((log, _), cursor) in batches.into_iter().zip(cursors) {
+                self.take_answer(&log, answer.remove(&log), cursor);
+            }
+        }
+        Ok(())
+    }
+
+    /// `after`: the end of the copy with this batch.
+    fn take_answer(&mut self, log: &Log, answer: Option<Result<i64, CallError>>, after: Cursor) {
+        let Some(of) = self.partitions.get_mut(log) else { return };
+        if matches!(&answer, Some(Err(CallError::Code { code, .. })) if RUN_ENDED.contains(code)) {
+            self.link.edit(log, |known| known.cursor = Some(Cursor { run: None, ..of.cursor }));
+        }
+        match self.link.target.part(answer) {
+            Ok(offset) if offset == of.cursor.offset => {
+                let count = after.offset - offset;
+                of.rest = Span { first: of.rest.first + count, real: of.rest.real + count, ..of.rest };
+                (of.cursor, of.active_at) = (after, self.link.now());
+                self.link.advance(log, after);
+            }
+            Ok(_) => {
+                self.link.edit(log, |known| known.cursor = None);
+                self.remove(
+                    log,
+                    Err(self.link.target.transient("a batch has got another offset than expected")),
+                );
+            }
+            Err(fault) => self.remove(log, Err(fault)),
+        }
+    }
+
+    fn remove(&mut self, log: &Log, outcome: Result<(), Fault>) {
+        self.partitions.remove(log);
+        self.link.give_back(log, outcome);
+    }
+}

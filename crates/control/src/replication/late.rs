@@ -1,0 +1,178 @@
+//! Delivers the records that only a standby has: they are produced again on the active cluster.
+//!
+//! For a compacted topic produces are held during the last comparison and the write. Otherwise a newer value could come between the two.
+
+use super::{
+    brokers::{ACKS_MS, Brokers},
+    link::{Fault, Hold, Link, Owner, Request},
+};
+use crate::kafka::Log;
+use pointsman_core::{
+    limits::{COPY_LATE_BYTES, COPY_REQUEST},
+    log::{
+        OPEN, Span,
+        copy::{FetchedBatch, LateRecords},
+    },
+};
+use std::sync::Arc;
+use tokio::{sync::oneshot, time::timeout};
+
+/// Partitions that share one hold. Each takes two or three requests of it.
+const HELD: usize = 16;
+
+struct Deliverer {
+    link: Arc<Link>,
+    active: Brokers,
+    standby: Brokers,
+}
+
+/// The late records of a partition on their way.
+struct Delivery {
+    log: Log,
+    records: LateRecords,
+    /// They were compared with the active cluster's records before this number.
+    compared: i64,
+    /// The offset at which that cluster's log begins.
+    start: i64,
+    batch_bytes: usize,
+}
+
+pub(super) async fn run(link: Arc<Link>) {
+    loop {
+        link.late.notified().await;
+        let _alone = link.around.delivering.lock().await;
+        let mut deliverer = Deliverer {
+            active: Brokers::new(&link.source),
+            standby: Brokers::new(&link.target),
+            link: link.clone(),
+        };
+        let all: Vec<(Log, Owner)> =
+            link.partitions().iter().map(|(log, of)| (log.clone(), of.owner)).collect();
+        let mut tables = Vec::new();
+        for (log, owner) in all {
+            let Owner::Late(place, batch_bytes) = owner else { continue };
+            let is_table = link.view().topics.is_table(&log.0);
+            match deliverer.prepare(&log, place, (is_table, batch_bytes)).await {
+                Ok(delivery) if is_table && delivery.records.count() > 0 => tables.push(delivery),
+                Ok(delivery) => link.give_back(&log, deliverer.write(&delivery, None).await),
+                Err(fault) => link.give_back(&log, Err(fault)),
+            }
+            if tables.len() >= HELD
+                || tables.iter().map(|of| of.records.size()).sum::<usize>() >= COPY_LATE_BYTES
+            {
+                deliverer.write_tables(std::mem::take(&mut tables)).await;
+            }
+        }
+        deliverer.write_tables(tables).await;
+    }
+}
+
+impl Deliverer {
+    /// Reads the late records, and compares them with all that the active cluster has got since.
+    async fn prepare(
+        &mut self,
+        log: &Log,
+        place: Span,
+        (is_table, batch_bytes): (bool, usize),
+    ) -> Result<Delivery, Fault> {
+        let mut records = LateRecords::new(place, is_table);
+        while let Some(offset) = records.wanted() {
+            let fetched = self.standby.read(log, offset, usize::MAX, true).await?;
+            fetched.batches()?.iter().try_for_each(|batch| records.add(batch))?;
+            if records.wanted() == Some(offset) {
+                return Err(self.link.target.transient("a transaction is still open"));
+            }
+        }
+        let offsets = self.active.offsets(std::slice::from_ref(log)).await.remove(log);
+        let start = self.link.source.part(offsets.map(Ok))?.start;
+        let mut delivery = Delivery { log: log.clone(), records, compared: place.first, start, batch_bytes };
+        self.compare(&mut delivery).await.map(|()| delivery)
+    }
+
+    /// Compares up to the end that the active cluster has now.
+    async fn compare(&mut self, delivery: &mut Delivery) -> Result<(), Fault> {
+        let (log, mut ends) = (self.link.log(&delivery.log), None);
+        let mut next = delivery.compared;
+        while delivery.records.count() > 0 {
+            let rest = log.rest_from(next, delivery.start);
+            let [stable, end] = ends.unwrap_or([OPEN; 2]);
+            if rest.real >= end {
+                break;
+            }
+            let is_decided = rest.real < stable;
+            let fetched = self.active.read(&delivery.log, rest.real, usize::MAX, is_decided).await?;
+            let batches = fetched.batches()?;
+            for batch in batches.iter().filter(|batch| batch.header.base_offset < rest.end) {
+                if is_decided || !batch.header.is_transactional() {
+                    delivery.records.compare(batch)?;
+                } else if delivery.records.shares_key(batch)? {
+                    return Err(self.link.source.transient("an open transaction has a key of a late record"));
+                }
+            }
+            if batches.is_empty() && ends.is_some() {
+                return Err(self.link.source.transient("its records cannot be read"));
+            }
+            ends.get_or_insert([fetched.stable, fetched.end]);
+            next = rest.number(batches.last().map_or(rest.real, FetchedBatch::end));
+            delivery.compared = if is_decided { next } else { delivery.compared };
+        }
+        Ok(())
+    }
+
+    async fn write_tables(&mut self, mut tables: Vec<Delivery>) {
+        if tables.is_empty() {
+            return;
+        }
+        // This keeps the hold short. A fault shows again below.
+        for delivery in &mut tables {
+            let _ = self.compare(delivery).await;
+        }
+        let (reply, held) = oneshot::channel();
+        (self.link.around.ask)(Request::Hold(reply));
+        let hold = timeout(COPY_REQUEST, held).await.ok().and_then(Result::ok);
+        for mut delivery in tables {
+            let outcome = match &hold {
+                Some(hold) => self.write_held(&mut delivery, hold).await,
+                None => Err(not_held()),
+            };
+            self.link.give_back(&delivery.log, outcome);
+        }
+    }
+
+    async fn write_held(&mut self, delivery: &mut Delivery, hold: &Hold) -> Result<(), Fault> {
+        self.compare(delivery).await?;
+        self.write(delivery, Some(hold)).await
+    }
+
+    async fn write(
+        &mut self,
+        Delivery { log, records, batch_bytes, .. }: &Delivery,
+        hold: Option<&Hold>,
+    ) -> Result<(), Fault> {
+        let link = &self.link;
+        for batch in records.batches(*batch_bytes)? {
+            let (side, mut admin) = self.active.admin(link.source.leader(log)?).await?;
+            let _writing = link.begin_write().await;
+            if hold.is_some_and(Hold::is_closed) {
+                return Err(not_held());
+            } else if link.topic_ids(&log.0).is_none() || !link.log(log).has_diverged() {
+                return Err(Fault::Transient("the topic was created again".into()));
+            }
+            side.part(side.ask(admin.produce(&[(log.clone(), batch)], ACKS_MS)).await?.remove(log))?;
+        }
+        if let count @ 1.. = records.count() {
+            tracing::info!(
+                cluster = &*link.target.cluster.name,
+                topic = &*log.0,
+                partition = log.1,
+                "{count} late records were delivered"
+            );
+        }
+        link.edit(log, |of| of.delivered = records.end());
+        Ok(())
+    }
+}
+
+fn not_held() -> Fault {
+    Fault::Transient("produces could not be held for its late records".into())
+}

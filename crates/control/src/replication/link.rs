@@ -1,0 +1,299 @@
+//! What the tasks of one copier share with each other, and with the reconcile loop.
+
+use crate::{
+    clock::Clock,
+    kafka::{CallError, Log},
+    tasks::Tasks,
+    watch::offsets::Asker,
+};
+use pointsman_core::{
+    Now,
+    cluster::Cluster,
+    groups::Groups,
+    log::{
+        self, ClusterId, Logs, Places, Span, Topics,
+        copy::{BadBatch, Cursor},
+    },
+    observe::replication::CopyProgress,
+};
+use pointsman_socket::Dialer;
+use std::{
+    collections::BTreeMap,
+    future::pending,
+    num::NonZero,
+    sync::{Arc, Mutex, MutexGuard, PoisonError},
+    time::Duration,
+};
+use tokio::{
+    sync::{Notify, oneshot, watch},
+    time::sleep_until,
+};
+use tokio_util::task::{TaskTracker, task_tracker::TaskTrackerToken};
+
+/// The pause after the first failure in a row. Each further one doubles it.
+const RETRY: Duration = Duration::from_millis(50);
+const LONGEST_RETRY: Duration = Duration::from_secs(2);
+/// The pause after a fault that needs an operator.
+const RETRY_STOPPED: Duration = Duration::from_secs(10);
+
+/// One of the two clusters.
+#[derive(Clone)]
+pub(crate) struct Side {
+    pub(crate) id: ClusterId,
+    pub(crate) cluster: Arc<Cluster>,
+    pub(crate) dialer: Dialer,
+    pub(crate) asker: Asker,
+    pub(crate) look_up: Arc<LookUp>,
+}
+
+/// Polls the metadata of topics soon.
+type LookUp = dyn Fn(&[Arc<str>]) + Send + Sync;
+
+/// What a copier gets from its chain.
+pub(crate) struct Around {
+    pub(crate) view: watch::Receiver<View>,
+    pub(crate) ask: Box<dyn Fn(Request) + Send + Sync>,
+    pub(crate) groups: Arc<Groups>,
+    /// Two standbys may have the same late records, so only one delivers at a time.
+    pub(crate) delivering: Arc<tokio::sync::Mutex<()>>,
+    pub(crate) clock: Clock,
+    /// The copier's own group.
+    pub(crate) tasks: Tasks,
+}
+
+/// What the reconcile loop has decided.
+#[derive(Clone)]
+pub(crate) struct View {
+    pub(crate) logs: Logs,
+    pub(crate) topics: Arc<Topics>,
+    /// The clusters that have quorum and have listed their topics.
+    pub(crate) up: Vec<ClusterId>,
+    /// Whether a topic is to be copied.
+    pub(crate) wants: Arc<dyn Fn(&str) -> bool + Send + Sync>,
+    /// Bytes per second for each standby.
+    pub(crate) rate: Option<NonZero<u64>>,
+}
+
+/// What a copier needs of the reconcile loop. A dropped reply means no.
+#[derive(Debug)]
+pub(crate) enum Request {
+    /// The reply follows when the changes are stored.
+    Change(Vec<Change>, oneshot::Sender<()>),
+    /// The reply follows when no Produce is in flight.
+    Hold(oneshot::Sender<Hold>),
+}
+
+/// Produces are held until this is dropped, or is closed because time is up.
+pub(crate) type Hold = oneshot::Sender<()>;
+
+/// New places of a partition on a standby.
+#[derive(Debug)]
+pub(crate) struct Change {
+    pub(crate) log: Log,
+    /// The active cluster and the standby.
+    pub(crate) clusters: [ClusterId; 2],
+    /// The change is void if it has others by now.
+    pub(crate) before: Option<Places>,
+    pub(crate) after: Option<Places>,
+}
+
+pub(super) struct Link {
+    pub(super) source: Side,
+    pub(super) target: Side,
+    pub(super) around: Around,
+    partitions: Mutex<BTreeMap<Log, Partition>>,
+    /// Wakes the survey.
+    pub(super) due: Notify,
+    /// Wakes the delivery of late records.
+    pub(super) late: Notify,
+    /// Wakes the copy of commits.
+    pub(super) commits_due: Notify,
+    /// When the last round began that has copied the commits of all running groups.
+    pub(super) commits_copied: watch::Sender<Option<Now>>,
+    /// The writes in flight. Once it is closed, no other begins.
+    pub(super) writes: TaskTracker,
+    pub(super) progress: watch::Sender<CopyProgress>,
+    /// Until when the bytes so far have used up the rate.
+    paced: Mutex<Now>,
+}
+
+/// What is known of the copy of a partition. All of it can be read from the clusters again.
+#[derive(Debug, Clone, Default)]
+pub(super) struct Partition {
+    pub(super) owner: Owner,
+    /// When the survey takes it next.
+    pub(super) due: Now,
+    /// The end of the copy, as last checked or acknowledged.
+    pub(super) cursor: Option<Cursor>,
+    /// The numbers of a long gap at the end of the copy.
+    pub(super) gap: Option<[i64; 2]>,
+    /// The late records before this number are delivered.
+    pub(super) delivered: i64,
+    /// The last fault, until the copy gets further.
+    pub(super) fault: Option<Fault>,
+    failures: u32,
+}
+
+/// The task that works on a partition.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub(super) enum Owner {
+    #[default]
+    Survey,
+    Lane,
+    /// With the place whose records are late, and the largest batch that the topic takes.
+    Late(Span, usize),
+}
+
+/// Why the copy of a partition does not go on.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(super) enum Fault {
+    /// It should end by itself.
+    Transient(String),
+    /// It needs an operator, and the text says what to do.
+    Lasting(String),
+}
+
+impl From<BadBatch> for Fault {
+    fn from(error: BadBatch) -> Self {
+        Self::Lasting(error.to_string())
+    }
+}
+
+impl Side {
+    pub(super) fn transient(&self, why: &str) -> Fault {
+        Fault::Transient(format!("{}: {why}", self.cluster.name))
+    }
+
+    pub(super) fn fault(&self, error: &CallError) -> Fault {
+        let CallError::Code { code, api, text } = error else { return self.transient(&error.to_string()) };
+        let text = text
+            .as_ref()
+            .filter(|text| !text.is_empty())
+            .map(|text| format!(" ({text})"))
+            .unwrap_or_default();
+        let why = format!("{} answers {api} with error code {code}{text}", self.cluster.name);
+        let remedy = match code {
+            10 | 18 => "raise the topic's max.message.bytes and segment.bytes",
+            29..=31 => "give Pointsman's user that right there",
+            32 => "let the topic accept the records' timestamps",
+            17 | 40 | 44 => "make that cluster accept the topic and its settings",
+            87 => "a record is invalid there, for example because it has no key",
+            _ => return Fault::Transient(why),
+        };
+        Fault::Lasting(format!("{why}: {remedy}"))
+    }
+}
+
+impl Link {
+    pub(super) fn new(source: Side, target: Side, around: Around) -> Self {
+        let (partitions, due, late, commits_due, commits_copied, writes, progress, paced) =
+            Default::default();
+        Self {
+            source,
+            target,
+            around,
+            partitions,
+            due,
+            late,
+            commits_due,
+            commits_copied,
+            writes,
+            progress,
+            paced,
+        }
+    }
+
+    pub(super) fn now(&self) -> Now {
+        self.around.clock.now()
+    }
+
+    pub(super) fn view(&self) -> View {
+        self.around.view.borrow().clone()
+    }
+
+    /// Whether both clusters answer.
+    pub(super) fn is_up(&self) -> bool {
+        [self.source.id, self.target.id].iter().all(|id| self.around.view.borrow().up.contains(id))
+    }
+
+    pub(super) fn log(&self, (topic, index): &Log) -> log::Log {
+        self.around
+            .view
+            .borrow()
+            .logs
+            .get(topic, *index)
+            .cloned()
+            .unwrap_or_else(|| log::Log::new(self.source.id))
+    }
+
+    /// The ids of a topic on both clusters; `None`: one lacks it, or has another topic than the log refers to.
+    pub(super) fn topic_ids(&self, topic: &str) -> Option<[uuid::Uuid; 2]> {
+        let id = |side: &Side| {
+            let topology = side.cluster.topology.load();
+            let is_replaced = self.around.view.borrow().topics.is_replaced(side.id, topic, &topology);
+            topology.topics.get(topic).filter(|_| !is_replaced).map(|of| of.id)
+        };
+        Some([id(&self.source)?, id(&self.target)?])
+    }
+
+    pub(super) fn partitions(&self) -> MutexGuard<'_, BTreeMap<Log, Partition>> {
+        self.partitions.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    pub(super) fn edit(&self, log: &Log, edit: impl FnOnce(&mut Partition)) {
+        self.partitions().get_mut(log).map(edit);
+    }
+
+    /// The copy of a partition has got this far without a fault.
+    pub(super) fn advance(&self, log: &Log, cursor: Cursor) {
+        self.edit(log, |of| (of.cursor, of.fault, of.failures) = (Some(cursor), None, 0));
+    }
+
+    /// Gives a partition to the survey: at once, or after a fault with a pause.
+    pub(super) fn give_back(&self, log: &Log, outcome: Result<(), Fault>) {
+        let (cluster, (topic, partition)) = (&*self.target.cluster.name, log);
+        self.edit(log, |of| {
+            let pause = match &outcome {
+                Ok(()) => Duration::ZERO,
+                Err(Fault::Transient(why)) => {
+                    tracing::debug!(cluster, %topic, partition, "the copy is retried: {why}");
+                    [&self.source, &self.target]
+                        .iter()
+                        .for_each(|side| (side.look_up)(std::slice::from_ref(topic)));
+                    LONGEST_RETRY.min(RETRY * (1 << of.failures.min(8)))
+                }
+                Err(fault @ Fault::Lasting(why)) => {
+                    if of.fault.as_ref() != Some(fault) {
+                        tracing::error!(cluster, %topic, partition, "the copy has stopped: {why}");
+                    }
+                    RETRY_STOPPED
+                }
+            };
+            (of.owner, of.due, of.failures) =
+                (Owner::Survey, self.now() + pause, of.failures.saturating_add(outcome.is_err().into()));
+            of.fault = outcome.err();
+        });
+        self.due.notify_one();
+    }
+
+    /// Has to be held during a write. It never comes once a switch has begun to read the ends.
+    pub(super) async fn begin_write(&self) -> TaskTrackerToken {
+        let token = Some(self.writes.token()).filter(|_| !self.writes.is_closed());
+        match token {
+            Some(token) => token,
+            None => pending().await,
+        }
+    }
+
+    /// Waits until the rate allows these bytes.
+    pub(super) async fn pace(&self, bytes: usize) {
+        let Some(rate) = self.around.view.borrow().rate.filter(|_| bytes > 0) else { return };
+        let until = {
+            let mut paced = self.paced.lock().unwrap_or_else(PoisonError::into_inner);
+            let until = self.now().max(*paced);
+            *paced = until + Duration::from_secs_f64(bytes as f64 / rate.get() as f64);
+            until
+        };
+        sleep_until(self.around.clock.instant(until)).await;
+    }
+}

@@ -1,0 +1,24 @@
+//! Limits of `replication: asynchronous`.
+
+use std::time::Duration;
+
+/// The most bytes of one batch after decompression: 64 times what a broker accepts by default.
+pub const COPY_PLAIN_BATCH: usize = 64 << 20;
+/// Batches of a partition in flight. A broker recognises only the last five of a producer.
+pub const COPY_WINDOW: usize = 5;
+/// Bytes that one Fetch reads of a partition, and the most that is merged into one batch.
+pub const COPY_PARTITION_BYTES: usize = 1 << 20;
+/// Bytes of all fetches for one standby. The pairs of brokers share them, and hold about as much again as batches to write.
+pub const COPY_FETCH_BYTES: usize = 32 << 20;
+/// The longest gap that is filled in a copy without a closed place. Each place doubles it, so 10¹⁰ offsets have at most 24 places.
+pub const COPY_FILLED_GAP: i64 = 1_024;
+/// Fillers for one fetch of a partition: about 3 MB before compression.
+pub const COPY_FILLERS: i64 = 100_000;
+/// Plain bytes of late records that are read before they are delivered.
+pub const COPY_LATE_BYTES: usize = 16 << 20;
+/// A log with no more offsets needs no first copy. After an early failover its records are late, like any others.
+pub const COPY_SHORT_HISTORY: i64 = 10_000;
+/// The longest time for a request of the copier, with its connection.
+pub const COPY_REQUEST: Duration = Duration::from_secs(15);
+/// An automatic failback waits until no partition lags more than this. Ends are polled each second.
+pub const COPY_READY_LAG: Duration = Duration::from_secs(2);

@@ -1,0 +1,147 @@
+//! Records that a failover has left on a cluster. They are produced again on the active one: once, and never over a newer value.
+//!
+//! The active cluster's log is the only memory of this. It is read from the failover on, and shows what is still due.
+
+use super::{
+    fetched::{BadBatch, FetchedBatch},
+    fillers::is_filler,
+    pack::Merger,
+    run,
+};
+use crate::{limits::COPY_LATE_BYTES, log::Span};
+use bytes::Bytes;
+use pointsman_wire::codec::Codec;
+use std::collections::BTreeMap;
+
+/// The first late records of one place, as many as are held in memory at a time.
+#[derive(Debug)]
+pub struct LateRecords {
+    place: Span,
+    /// The offset to read next.
+    next: i64,
+    records: Vec<Late>,
+    bytes: usize,
+    /// Only for a compacted topic: the number of each key's last record, until the key has a newer one.
+    keys: Option<BTreeMap<Box<[u8]>, i64>>,
+    /// The records before this number were delivered.
+    delivered: i64,
+}
+
+#[derive(Debug)]
+struct Late {
+    number: i64,
+    timestamp: i64,
+    content: Box<[u8]>,
+    codec: Codec,
+}
+
+impl LateRecords {
+    /// None yet, of a closed place.
+    pub fn new(place: Span, is_table: bool) -> Self {
+        Self {
+            place,
+            next: place.real,
+            records: Vec::new(),
+            bytes: 0,
+            keys: is_table.then(BTreeMap::new),
+            delivered: place.first,
+        }
+    }
+
+    /// The offset to read next on the place's cluster; `None`: it has all records, or is full.
+    pub fn wanted(&self) -> Option<i64> {
+        (self.next < self.place.end && self.bytes < COPY_LATE_BYTES).then_some(self.next)
+    }
+
+    /// The number from which on the place has further records to deliver.
+    pub fn end(&self) -> i64 {
+        self.place.number(self.next).max(self.delivered)
+    }
+
+    /// The bytes that it holds.
+    pub fn size(&self) -> usize {
+        self.bytes
+    }
+
+    /// Takes the next batch of the place.
+    pub fn add(&mut self, batch: &FetchedBatch<'_>) -> Result<(), BadBatch> {
+        let Some(next) = self.wanted() else { return Ok(()) };
+        self.next = batch.end().max(next);
+        if !batch.is_committed {
+            return Ok(());
+        }
+        let codec = batch.codec()?;
+        batch.each(|record| {
+            if (next..self.place.end).contains(&record.offset) && !is_filler(record) {
+                let number = self.place.number(record.offset);
+                self.records.push(Late {
+                    number,
+                    timestamp: record.timestamp,
+                    content: record.content.into(),
+                    codec,
+                });
+                self.bytes += size_of::<Late>() + record.content.len();
+                if let Some((keys, key)) = self.keys.as_mut().zip(record.key()) {
+                    keys.insert(key.into(), number);
+                }
+            }
+            Ok(())
+        })
+    }
+
+    /// Takes a batch that the active cluster has behind the place's first number.
+    pub fn compare(&mut self, batch: &FetchedBatch<'_>) -> Result<(), BadBatch> {
+        let former = run::late_end(&batch.header);
+        if let Some(end) = former.filter(|end| *end <= self.place.number(self.place.end)) {
+            self.delivered = self.delivered.max(end);
+        }
+        let Some(keys) = self.keys.as_mut().filter(|keys| batch.is_committed && !keys.is_empty()) else {
+            return Ok(());
+        };
+        batch.each(|record| {
+            // A record that was late itself is as old as its former number.
+            let is_newer =
+                |key: &&[u8]| keys.get(*key).is_some_and(|number| former.is_none_or(|end| end > *number));
+            if let Some(key) = record.key().filter(is_newer) {
+                keys.remove(key);
+            }
+            Ok(())
+        })
+    }
+
+    /// Whether a batch has one of the keys that are due. If its transaction is open, nobody knows yet which value is right.
+    pub fn shares_key(&self, batch: &FetchedBatch<'_>) -> Result<bool, BadBatch> {
+        let (Some(keys), true) = (&self.keys, batch.is_committed) else { return Ok(false) };
+        let mut found = false;
+        batch.each(|record| {
+            found |= record.key().is_some_and(|key| keys.contains_key(key));
+            Ok(())
+        })?;
+        Ok(found)
+    }
+
+    /// The number of records that are due.
+    pub fn count(&self) -> usize {
+        self.due().len()
+    }
+
+    /// Those records as batches of up to so many bytes. Each has to be acknowledged before the next one is sent.
+    pub fn batches(&self, batch_bytes: usize) -> Result<Vec<Bytes>, BadBatch> {
+        let (due, mut merger, mut taken) = (self.due(), Merger::new(batch_bytes, 0), 0);
+        due.iter().try_for_each(|late| merger.push(late.timestamp, &late.content, Some(late.codec)))?;
+        let batches = merger.finish()?.into_iter().map(|batch| {
+            taken += batch.count.unsigned_abs() as usize;
+            run::late(batch.bytes, due[taken - 1].number + 1)
+        });
+        Ok(batches.collect())
+    }
+
+    fn due(&self) -> Vec<&Late> {
+        let last: Option<std::collections::BTreeSet<i64>> =
+            self.keys.as_ref().map(|keys| keys.values().copied().collect());
+        let is_due = |late: &&Late| {
+            late.number >= self.delivered && last.as_ref().is_none_or(|last| last.contains(&late.number))
+        };
+        self.records.iter().filter(is_due).collect()
+    }
+}

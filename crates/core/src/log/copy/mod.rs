@@ -1,0 +1,15 @@
+//! The batches of a copy: see `docs/decisions/0037-replication.md`. Nothing here sends a request.
+
+mod fetched;
+mod fillers;
+mod late;
+mod pack;
+mod run;
+#[cfg(test)]
+mod tests;
+
+pub use fetched::{BadBatch, Fetched, FetchedBatch};
+pub use fillers::{is_filler, without_fillers};
+pub use late::LateRecords;
+pub use pack::{Batch, Packed, Packing};
+pub use run::{Cursor, Run};

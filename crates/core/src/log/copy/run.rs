@@ -1,0 +1,84 @@
+//! The producer ids of the copier. They say where a batch belongs, so a copy needs no stored progress.
+//!
+//! ```text
+//!  63       59   57 56                                                0
+//!   0 0 0 0 1 0  0  f  the offset at which the run begins                 f: it may have fillers
+//!   0 0 0 0 1 0  1  0  the former number after a batch of late records
+//! ```
+//!
+//! No cluster assigns such an id, and no translated id looks like one (`producers/producer_ids.rs`).
+
+use bytes::Bytes;
+use pointsman_wire::{
+    BatchHeader,
+    batch::{patch_base_offset, patch_producer},
+};
+
+const VALUE: i64 = (1 << 56) - 1;
+const PLAIN: i64 = 1 << 59;
+const FILLED: i64 = PLAIN | 1 << 56;
+const LATE: i64 = PLAIN | 1 << 57;
+
+/// Adjacent batches of a copy under one producer id. Their sequence counts from the first offset, so a broker refuses a batch at a wrong
+/// place, and recognises a repeated one.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Run {
+    start: i64,
+    /// Readers open the batches of such a run only.
+    pub(super) has_fillers: bool,
+}
+
+/// The end of a copy.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Cursor {
+    /// The offset that the standby has to give the next batch.
+    pub offset: i64,
+    /// The run of the last batch; `None`: the next one begins a run.
+    pub run: Option<Run>,
+}
+
+impl Run {
+    /// The run of a batch, and the offset that the batch was meant for; `None`: it is no copy.
+    pub fn of(header: &BatchHeader) -> Option<(Self, i64)> {
+        let (kind, start) = (header.producer_id & !VALUE, header.producer_id & VALUE);
+        matches!(kind, PLAIN | FILLED)
+            .then(|| (Self { start, has_fillers: kind == FILLED }, start + i64::from(header.base_sequence)))
+    }
+}
+
+impl Cursor {
+    /// Whether a batch of so many records continues the run. Otherwise no sequence ties it to the batches before it.
+    pub fn continues(&self, count: i32, has_fillers: bool) -> bool {
+        // Some brokers refuse a batch across the wrap of the sequence.
+        self.run.is_some_and(|run| {
+            run.has_fillers >= has_fillers && self.offset - run.start < i64::from(i32::MAX - count)
+        })
+    }
+
+    /// Addresses a batch to the end of the copy, and moves behind it.
+    pub fn append(&mut self, batch: Vec<u8>, count: i32, has_fillers: bool) -> Bytes {
+        let run = self
+            .run
+            .filter(|_| self.continues(count, has_fillers))
+            .unwrap_or(Run { start: self.offset, has_fillers });
+        let sequence = i32::try_from(self.offset - run.start).unwrap_or(i32::MAX);
+        *self = Self { offset: self.offset + i64::from(count), run: Some(run) };
+        addressed(batch, run.start | if run.has_fillers { FILLED } else { PLAIN }, sequence)
+    }
+}
+
+/// A batch of late records, whose former numbers end at `end`.
+pub(super) fn late(batch: Vec<u8>, end: i64) -> Bytes {
+    addressed(batch, LATE | end, 0)
+}
+
+/// The `end` of a [`late`] batch.
+pub(super) fn late_end(header: &BatchHeader) -> Option<i64> {
+    (header.producer_id & !VALUE == LATE).then_some(header.producer_id & VALUE)
+}
+
+fn addressed(mut batch: Vec<u8>, producer: i64, sequence: i32) -> Bytes {
+    let patched = patch_base_offset(&mut batch, 0) && patch_producer(&mut batch, producer, 0, sequence);
+    debug_assert!(patched, "a batch has a header");
+    batch.into()
+}

@@ -1,0 +1,108 @@
+//! Record batches that are made of single records, with any codec.
+
+use crate::{
+    batch::{
+        ATTRIBUTES_AT, BASE_OFFSET_AT, BASE_TIMESTAMP_AT, BATCH_LENGTH_AT, CRC_AT, HEADER_LEN,
+        LAST_OFFSET_DELTA_AT, LOG_OVERHEAD, MAGIC_AT, MAX_TIMESTAMP_AT, PARTITION_LEADER_EPOCH_AT,
+        RECORDS_COUNT_AT,
+    },
+    codec::Codec,
+    crc::crc32c,
+    record::Record,
+};
+use std::io;
+
+/// The most bytes of a record beside its key, value and headers: length, attributes, timestamp and offset.
+pub const RECORD_OVERHEAD: usize = 5 + 1 + 10 + 5;
+
+/// A batch that takes records in the order of their offsets.
+#[derive(Debug, Default)]
+pub struct Builder {
+    records: Vec<u8>,
+    count: i32,
+    base_offset: i64,
+    last_offset: i64,
+    base_timestamp: i64,
+    max_timestamp: i64,
+}
+
+impl Builder {
+    /// Appends a record.
+    pub fn push(&mut self, record: &Record<'_>) {
+        if self.count == 0 {
+            (self.base_offset, self.base_timestamp, self.max_timestamp) =
+                (record.offset, record.timestamp, record.timestamp);
+        }
+        let deltas = [
+            record.timestamp.wrapping_sub(self.base_timestamp),
+            record.offset.wrapping_sub(self.base_offset),
+        ]
+        .map(zigzag);
+        let length = 1 + deltas.map(varint_len).iter().sum::<usize>() + record.content.len();
+        // The 0 is its attributes.
+        for number in [(length as u64) << 1, 0, deltas[0], deltas[1]] {
+            put_varint(&mut self.records, number);
+        }
+        self.records.extend_from_slice(record.content);
+        self.count += 1;
+        (self.last_offset, self.max_timestamp) = (record.offset, self.max_timestamp.max(record.timestamp));
+    }
+
+    /// The number of its records.
+    #[must_use]
+    pub fn count(&self) -> i32 {
+        self.count
+    }
+
+    /// Its bytes without compression.
+    #[must_use]
+    pub fn size(&self) -> usize {
+        HEADER_LEN + self.records.len()
+    }
+
+    /// The batch, without a producer or a leader epoch.
+    pub fn finish(&self, codec: Codec) -> io::Result<Vec<u8>> {
+        let mut batch = vec![0xff; HEADER_LEN];
+        codec.compress(&self.records, &mut batch)?;
+        let length = i32::try_from(batch.len() - LOG_OVERHEAD).map_err(io::Error::other)?;
+        let last =
+            i32::try_from(self.last_offset.wrapping_sub(self.base_offset)).map_err(io::Error::other)?;
+        put(&mut batch, BATCH_LENGTH_AT, &length.to_be_bytes());
+        put(&mut batch, MAGIC_AT, &[2]);
+        put(&mut batch, LAST_OFFSET_DELTA_AT, &last.to_be_bytes());
+        put(&mut batch, BASE_TIMESTAMP_AT, &self.base_timestamp.to_be_bytes());
+        put(&mut batch, MAX_TIMESTAMP_AT, &self.max_timestamp.to_be_bytes());
+        put(&mut batch, RECORDS_COUNT_AT, &self.count.to_be_bytes());
+        restamp(&mut batch, self.base_offset, codec as i16);
+        Ok(batch)
+    }
+}
+
+/// Gives a whole batch this base offset, these attributes and a new checksum, and removes its leader epoch.
+pub fn restamp(batch: &mut [u8], base_offset: i64, attributes: i16) {
+    put(batch, BASE_OFFSET_AT, &base_offset.to_be_bytes());
+    put(batch, PARTITION_LEADER_EPOCH_AT, &(-1_i32).to_be_bytes());
+    put(batch, ATTRIBUTES_AT, &attributes.to_be_bytes());
+    let crc = crc32c(&batch[ATTRIBUTES_AT..]);
+    put(batch, CRC_AT, &crc.to_be_bytes());
+}
+
+fn zigzag(number: i64) -> u64 {
+    ((number << 1) ^ (number >> 63)).cast_unsigned()
+}
+
+fn varint_len(number: u64) -> usize {
+    (number | 1).ilog2() as usize / 7 + 1
+}
+
+fn put_varint(out: &mut Vec<u8>, mut number: u64) {
+    while number >= 0x80 {
+        out.push(number.to_le_bytes()[0] | 0x80);
+        number >>= 7;
+    }
+    out.push(number.to_le_bytes()[0]);
+}
+
+fn put(header: &mut [u8], at: usize, field: &[u8]) {
+    header[at..at + field.len()].copy_from_slice(field);
+}
