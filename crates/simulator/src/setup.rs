@@ -47,7 +47,11 @@ impl Setup {
         Self {
             is_long,
             is_replicated,
-            instances: if rng.chance(costly_percent) && !is_replicated { 3 } else { 1 },
+            instances: if rng.chance(if is_replicated { costly_percent.max(10) } else { costly_percent }) {
+                3
+            } else {
+                1
+            },
             chains: chains.map(|chain| &chain[..=usize::from(has_standbys)]).collect(),
             brokers: if rng.chance(costly_percent) { 3 } else { 1 },
             is_one_log,
@@ -80,7 +84,7 @@ impl Setup {
     /// Whether Pointsman accepts a migration between the chains.
     pub(crate) fn can_migrate(&self) -> bool {
         let is_possible = self.is_one_log || !self.has_standbys();
-        self.chains.len() > 1 && is_possible && !self.is_replicated
+        self.chains.len() > 1 && is_possible
     }
 
     pub(crate) fn clusters(&self) -> impl Iterator<Item = &'static str> {

@@ -67,7 +67,10 @@ impl Stage {
         let policy = [("cleanup.policy", if is_table { "compact" } else { "delete" })];
         for on in self.setup.chains[chain] {
             let (cluster, name) = (self.clusters[on].clone(), format!("{}{name}", self.setup.prefix));
-            cluster.create_topic(&name, partitions.into(), self.setup.brokers.into(), &policy)?;
+            // The copier has to create the first topics on the standbys.
+            if !self.setup.is_replicated || !self.instances.is_empty() || *on == self.setup.chains[chain][0] {
+                cluster.create_topic(&name, partitions.into(), self.setup.brokers.into(), &policy)?;
+            }
             if is_table {
                 self.machine.spawn(on, compact(cluster, name, self.setup.scaled(COMPACTION_INTERVAL)));
             }

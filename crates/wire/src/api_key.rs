@@ -24,6 +24,7 @@ impl ApiKey {
     pub const SASL_HANDSHAKE: Self = Self(17);
     pub const API_VERSIONS: Self = Self(18);
     pub const CREATE_TOPICS: Self = Self(19);
+    pub const DELETE_TOPICS: Self = Self(20);
     pub const DELETE_RECORDS: Self = Self(21);
     pub const INIT_PRODUCER_ID: Self = Self(22);
     pub const OFFSET_FOR_LEADER_EPOCH: Self = Self(23);
@@ -102,6 +103,7 @@ mod tests {
             (ApiKey::SASL_HANDSHAKE, "SaslHandshake"),
             (ApiKey::API_VERSIONS, "ApiVersions"),
             (ApiKey::CREATE_TOPICS, "CreateTopics"),
+            (ApiKey::DELETE_TOPICS, "DeleteTopics"),
             (ApiKey::DELETE_RECORDS, "DeleteRecords"),
             (ApiKey::INIT_PRODUCER_ID, "InitProducerId"),
             (ApiKey::OFFSET_FOR_LEADER_EPOCH, "OffsetForLeaderEpoch"),

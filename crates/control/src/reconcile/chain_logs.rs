@@ -379,6 +379,7 @@ impl ChainLogs {
         if self.compared.insert(id, topology.revision) == Some(topology.revision) {
             return false;
         }
+        self.copiers.lacking.insert(id, self.topics.deleted(id, &topology));
         let mut changed = false;
         for topic in self.deleted(id, &topology) {
             if !self.is_home(&cluster.name) {
@@ -452,6 +453,7 @@ impl ChainLogs {
             outages: self.outages.clone(),
             tails: self.tails.clone(),
             mirror: self.mirroring.shared.clone(),
+            deletions: self.copiers.deleted.clone(),
             terms: members.iter().filter_map(term).collect(),
             migrated: Arc::default(),
         }

@@ -88,7 +88,12 @@ impl Handover {
         match fact {
             Fact::Traffic(_) | Fact::UsageAsked(..) | Fact::UsageAnswered(..) => {}
             // The logs take these in.
-            Fact::Passed(..) | Fact::Tail(..) | Fact::GroupBlocked(_) | Fact::TopicReplaced(..) => {}
+            Fact::Passed(..)
+            | Fact::Tail(..)
+            | Fact::GroupBlocked(_)
+            | Fact::TopicReplaced(..)
+            | Fact::Deleted(..)
+            | Fact::CopyWaits(..) => {}
             Fact::InDoubt(producer) => self.commits.asked(*producer),
             Fact::Joined((_, group, _), ..) | Fact::Joining((_, group, _), _) => {
                 self.groups.mark_seen(group, None);

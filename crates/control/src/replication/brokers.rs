@@ -9,6 +9,7 @@ use pointsman_core::{
     limits::{COPY_PARTITION_BYTES, COPY_REQUEST},
     log::copy::Fetched,
 };
+use pointsman_wire::batch::BatchHeader;
 use std::{collections::BTreeMap, ops::Range};
 use tokio::time::timeout;
 
@@ -111,6 +112,25 @@ impl Brokers {
                     .into_iter()
                     .filter_map(|(at, end)| Some((logs[at].clone(), *starts.get(&at)?..end))),
             );
+        }
+        found
+    }
+
+    /// The headers of the batches with these offsets, with one request for each leader. Large batches and errors are left out.
+    pub(super) async fn headers(&mut self, wanted: Vec<(Log, i64)>) -> BTreeMap<Log, BatchHeader> {
+        const BYTES: [i32; 2] = [32 << 10, 8 << 20];
+        let mut found = BTreeMap::new();
+        for node in self.side.nodes() {
+            let led: Vec<_> =
+                wanted.iter().filter(|(log, _)| self.side.leader(log) == Ok(node)).cloned().collect();
+            if led.len() < 2 {
+                continue;
+            }
+            let Ok((side, mut admin)) = self.admin(node).await else { continue };
+            let answers = side.ask(admin.fetch(&led, BYTES, false)).await.unwrap_or_default();
+            found.extend(answers.into_iter().filter_map(|(log, of)| {
+                Some((log, Fetched::from(of.ok()?).batches().ok()?.first()?.header))
+            }));
         }
         found
     }

@@ -53,7 +53,7 @@ pub(super) async fn run(link: Arc<Link>) {
     loop {
         let _ = timeout(INTERVAL, link.commits_due.notified()).await;
         let begun = link.now();
-        if link.is_up() && follower.round().await {
+        if link.view().share.leads && link.is_up() && follower.round().await {
             link.commits_copied.send_replace(Some(begun));
         }
     }
@@ -86,7 +86,12 @@ impl Follower {
 
     /// Lists all groups if it is time. Returns false if a broker has not answered.
     async fn list(&mut self) -> bool {
-        let copies = self.link.partitions().values().filter(|of| of.cursor.is_some()).count();
+        let copies = self
+            .link
+            .partitions()
+            .values()
+            .filter(|of| of.cursor.is_some() || of.owner == super::link::Owner::Peer)
+            .count();
         if !self.listed.is_empty() || (self.link.now() < self.list_at && copies <= self.copies) {
             return true;
         }
@@ -115,10 +120,7 @@ impl Follower {
         let (link, mut changed) = (&self.link, Commits::new());
         for (log, commit) in all {
             let Some((source, mut metadata)) = entry(commit) else { continue };
-            let Some(end) = link.partitions().get(&log).map(|of| of.cursor.map_or(0, |cursor| cursor.offset))
-            else {
-                continue;
-            };
+            let end = link.end_of_copy(&log, link.partitions().get(&log)).unwrap_or(0);
             let known = found.remove(&log).and_then(entry).map(|(entry, _)| entry);
             if let Some(Entry { offset, stamp: Some(stamp) }) =
                 link.log(&log).copied_entry(source, (link.target.id, known), end)

@@ -53,7 +53,7 @@ pub(super) async fn caught_up(link: Arc<Link>, patience: Duration) -> Result<(),
     let copied = async {
         // Late records may still be delivered, so the ends are read again after any wait.
         loop {
-            link.source.asker.present_ends().await;
+            tokio::join!(link.source.asker.present_ends(), link.target.asker.present_ends());
             if first_behind(&link).is_none() {
                 return;
             }
@@ -70,25 +70,30 @@ pub(super) async fn caught_up(link: Arc<Link>, patience: Duration) -> Result<(),
     Ok(())
 }
 
+/// The first partition that is not in sync. The leader takes all such partitions over, because the others have stopped at the fence.
 fn first_behind(link: &Link) -> Option<String> {
-    let (view, topology, partitions) = (link.view(), link.source.cluster.topology.load(), link.partitions());
+    let (view, topology, mut first) = (link.view(), link.source.cluster.topology.load(), None);
     let topics = topology.topics.values().filter(|of| (view.wants)(&of.name));
-    topics.flat_map(|of| (0..).take(of.partitions.len()).map(|index| (of.name.clone(), index))).find_map(
-        |log| {
-            let partition = partitions.get(&log).cloned().unwrap_or_default();
-            let standing = Standing::of(link, &log, &partition);
-            let is_done = standing.state == CopyState::Following
-                && standing.missing == 0
-                && partition.owner == Owner::Lane;
-            (!is_done && !standing.is_left_out()).then(|| {
-                let why = reason(&partition).map(|why| format!(" ({why})")).unwrap_or_default();
-                format!(
-                    "partition {} of topic {} is not in sync, and lacks {} records{why}",
-                    log.1, log.0, standing.missing
-                )
-            })
-        },
-    )
+    for log in topics.flat_map(|of| (0..).take(of.partitions.len()).map(|index| (of.name.clone(), index))) {
+        let partition = link.partitions().get(&log).cloned().unwrap_or_default();
+        let standing = Standing::of(link, &log, &partition);
+        let is_checked = partition.owner == Owner::Lane
+            || (partition.owner == Owner::Peer && standing.copied == standing.end);
+        if standing.is_left_out()
+            || (standing.state == CopyState::Following && standing.missing == 0 && is_checked)
+        {
+            continue;
+        }
+        link.take_over(&log);
+        first.get_or_insert_with(|| {
+            let why = reason(&partition).map(|why| format!(" ({why})")).unwrap_or_default();
+            format!(
+                "partition {} of topic {} is not in sync, and lacks {} records{why}",
+                log.1, log.0, standing.missing
+            )
+        });
+    }
+    first
 }
 
 fn measure(link: &Link, marks: &mut BTreeMap<Log, Marks>) -> CopyProgress {
@@ -127,15 +132,13 @@ impl Standing {
     fn of(link: &Link, key @ (topic, index): &Log, partition: &Partition) -> Self {
         let (log, source) = (link.log(key), &link.source.cluster.ends);
         let places = log.places(link.target.id);
-        let offset = partition
-            .cursor
-            .map(|cursor| cursor.offset)
-            .or_else(|| link.target.cluster.ends.end(topic, *index));
-        let copied = places
-            .and_then(|of| Some(of.end(offset.unwrap_or(of.open()?.real)).min(of.diverged.unwrap_or(OPEN))));
+        let offset = link.end_of_copy(key, Some(partition));
+        let copied = places.and_then(|of| {
+            Some(of.end(offset.or(of.open().map(|open| open.real))?).min(of.diverged.unwrap_or(OPEN)))
+        });
         let start = source.start(topic, *index).unwrap_or(0);
         let (first, end) =
-            (log.earliest(|_| start), log.open().number(source.end(topic, *index).unwrap_or(0)));
+            (log.rest_from(0, start).first, log.open().number(source.end(topic, *index).unwrap_or(0)));
         let (copied, is_whole) = (copied.unwrap_or(0).max(first), places.is_some_and(|of| of.is_whole));
         let state = match () {
             () if matches!(partition.fault, Some(Fault::Lasting(_))) => CopyState::Stopped,
@@ -143,7 +146,8 @@ impl Standing {
             () if is_whole => CopyState::Following,
             () => CopyState::FirstCopy,
         };
-        let [records, missing] = [first, copied].map(|from| log.records(from..end, |_| start));
+        let [records, missing] = [first, copied]
+            .map(|from| log.records(from..end, |on| if on == link.source.id { start } else { OPEN }));
         Self { state, is_whole, copied, end, records, missing }
     }
 

@@ -9,7 +9,7 @@ use pointsman_core::{
     Now,
     limits::{COPY_FETCH_BYTES, COPY_PARTITION_BYTES, COPY_WINDOW, OFFSETS_INTERVAL},
     log::{
-        Span,
+        Places, Span,
         copy::{Cursor, Fetched, Packed, Packing},
     },
 };
@@ -154,7 +154,7 @@ impl Lane {
     fn fetch_bytes(&self) -> [i32; 2] {
         let [sources, targets] =
             [&self.link.source, &self.link.target].map(|of| of.cluster.topology.load().brokers.len().max(2));
-        let rate = self.link.around.view.borrow().rate.and_then(|rate| usize::try_from(rate.get()).ok());
+        let rate = self.link.rate().and_then(|rate| usize::try_from(rate).ok());
         let share = rate.unwrap_or(usize::MAX).min(COPY_FETCH_BYTES) / (sources * targets);
         [COPY_PARTITION_BYTES, share].map(|bytes| i32::try_from(bytes.max(1)).unwrap_or(i32::MAX))
     }
@@ -170,11 +170,12 @@ impl Lane {
         let view = link.view();
         self.partitions.retain(|log @ (topic, index), of| {
             let is_same = link.topic_ids(topic) == Some(of.ids)
-                && link.log(log).places(link.target.id).is_some_and(|of| of.open().is_some());
+                && link.log(log).places(link.target.id).and_then(Places::shift) == Some(of.cursor.shift);
             // A poll may be older than the last write.
             let is_settled = link.target.cluster.ends.polled() > Some(of.active_at);
             let stays = is_same
                 && (view.wants)(topic)
+                && link.partitions().get(log).is_some_and(|known| link.owns(&view, log, known))
                 && [link.source.leader(log), link.target.leader(log)] == self.nodes.map(Ok)
                 && link
                     .target

@@ -9,6 +9,7 @@ use crate::{
 use pointsman_core::{
     Now,
     cluster::Cluster,
+    fleet::facts::{Fact, Journal},
     groups::Groups,
     log::{
         self, ClusterId, Logs, Places, Span, Topics,
@@ -36,6 +37,9 @@ const LONGEST_RETRY: Duration = Duration::from_secs(2);
 /// The pause after a fault that needs an operator.
 const RETRY_STOPPED: Duration = Duration::from_secs(10);
 
+/// How long the leader keeps a partition of another instance, unless it stores a place earlier.
+const TAKEN: Duration = Duration::from_secs(2);
+
 /// One of the two clusters.
 #[derive(Clone)]
 pub(crate) struct Side {
@@ -53,6 +57,10 @@ type LookUp = dyn Fn(&[Arc<str>]) + Send + Sync;
 pub(crate) struct Around {
     pub(crate) view: watch::Receiver<View>,
     pub(crate) ask: Box<dyn Fn(Request) + Send + Sync>,
+    /// False for good once the permit of this instance has had a gap.
+    pub(crate) has_permit: Box<dyn Fn() -> bool + Send + Sync>,
+    /// Only in a fleet.
+    pub(crate) journal: Option<Arc<Journal>>,
     pub(crate) groups: Arc<Groups>,
     /// Two standbys may have the same late records, so only one delivers at a time.
     pub(crate) delivering: Arc<tokio::sync::Mutex<()>>,
@@ -64,6 +72,8 @@ pub(crate) struct Around {
 /// What the reconcile loop has decided.
 #[derive(Clone)]
 pub(crate) struct View {
+    pub(crate) share: super::Share,
+    pub(crate) active: ClusterId,
     pub(crate) logs: Logs,
     pub(crate) topics: Arc<Topics>,
     /// The clusters that have quorum and have listed their topics.
@@ -81,6 +91,8 @@ pub(crate) enum Request {
     Change(Vec<Change>, oneshot::Sender<()>),
     /// The reply follows when no Produce is in flight.
     Hold(oneshot::Sender<Hold>),
+    /// A standby has followed the deletions of these topics and generations.
+    Deleted(ClusterId, BTreeMap<Arc<str>, u64>),
 }
 
 /// Produces are held until this is dropped, or is closed because time is up.
@@ -121,7 +133,7 @@ pub(super) struct Link {
 #[derive(Debug, Clone, Default)]
 pub(super) struct Partition {
     pub(super) owner: Owner,
-    /// When the survey takes it next.
+    /// When the survey takes it next, or when the fault of another instance expires.
     pub(super) due: Now,
     /// The end of the copy, as last checked or acknowledged.
     pub(super) cursor: Option<Cursor>,
@@ -132,6 +144,8 @@ pub(super) struct Partition {
     /// The last fault, until the copy gets further.
     pub(super) fault: Option<Fault>,
     failures: u32,
+    /// Until when the leader works on it in the place of another instance.
+    pub(super) taken_until: Now,
 }
 
 /// The task that works on a partition.
@@ -140,6 +154,8 @@ pub(super) enum Owner {
     #[default]
     Survey,
     Lane,
+    /// Another instance of the fleet.
+    Peer,
     /// With the place whose records are late, and the largest batch that the topic takes.
     Late(Span, usize),
 }
@@ -244,6 +260,49 @@ impl Link {
         self.partitions().get_mut(log).map(edit);
     }
 
+    /// Whether this instance works on a partition.
+    pub(super) fn owns(&self, view: &View, log: &Log, of: &Partition) -> bool {
+        let places = || view.logs.get(&log.0, log.1)?.places(self.target.id);
+        let is_steady = || {
+            places().is_some_and(|of| of.open().is_some() && of.diverged.is_none()) && (view.wants)(&log.0)
+        };
+        match view.share.leads {
+            true => view.share.has(log) || self.now() < of.taken_until || !is_steady(),
+            false => view.share.has(log) && is_steady(),
+        }
+    }
+
+    /// The offset at which a partition ends on the standby, as last known.
+    pub(super) fn end_of_copy(&self, (topic, index): &Log, of: Option<&Partition>) -> Option<i64> {
+        of.and_then(|of| Some(of.cursor?.offset)).or_else(|| self.target.cluster.ends.end(topic, *index))
+    }
+
+    /// On the leader: works on a partition for a while, whoever owns it.
+    pub(super) fn take_over(&self, log: &Log) {
+        self.edit(log, |of| of.taken_until = self.now() + TAKEN);
+        self.due.notify_one();
+    }
+
+    /// See [`Fact::CopyWaits`].
+    pub(super) fn tell_fleet(&self, (topic, index): &Log, why: Option<&str>) {
+        if let Some(journal) = &self.around.journal {
+            journal.note(Fact::CopyWaits((self.target.id.0, topic.clone(), *index), why.map(Into::into)));
+        }
+    }
+
+    /// Another instance cannot copy a partition. It repeats that after each attempt.
+    pub(super) fn note_stop(&self, log: &Log, why: &str) {
+        if let Some(of) = self.partitions().get_mut(log).filter(|of| of.owner == Owner::Peer) {
+            (of.fault, of.due) = (Some(Fault::Lasting(why.into())), self.now() + RETRY_STOPPED * 3 / 2);
+        }
+    }
+
+    /// This instance's part of the bytes per second.
+    pub(super) fn rate(&self) -> Option<u64> {
+        let view = self.around.view.borrow();
+        view.rate.map(|rate| rate.get().div_ceil(view.share.instances()))
+    }
+
     /// The copy of a partition has got this far without a fault.
     pub(super) fn advance(&self, log: &Log, cursor: Cursor) {
         self.edit(log, |of| (of.cursor, of.fault, of.failures) = (Some(cursor), None, 0));
@@ -266,6 +325,7 @@ impl Link {
                     if of.fault.as_ref() != Some(fault) {
                         tracing::error!(cluster, %topic, partition, "the copy has stopped: {why}");
                     }
+                    self.tell_fleet(log, Some(why));
                     RETRY_STOPPED
                 }
             };
@@ -278,7 +338,8 @@ impl Link {
 
     /// Has to be held during a write. It never comes once a switch has begun to read the ends.
     pub(super) async fn begin_write(&self) -> TaskTrackerToken {
-        let token = Some(self.writes.token()).filter(|_| !self.writes.is_closed());
+        let token =
+            Some(self.writes.token()).filter(|_| !self.writes.is_closed() && (self.around.has_permit)());
         match token {
             Some(token) => token,
             None => pending().await,
@@ -287,11 +348,11 @@ impl Link {
 
     /// Waits until the rate allows these bytes.
     pub(super) async fn pace(&self, bytes: usize) {
-        let Some(rate) = self.around.view.borrow().rate.filter(|_| bytes > 0) else { return };
+        let Some(rate) = self.rate().filter(|_| bytes > 0) else { return };
         let until = {
             let mut paced = self.paced.lock().unwrap_or_else(PoisonError::into_inner);
             let until = self.now().max(*paced);
-            *paced = until + Duration::from_secs_f64(bytes as f64 / rate.get() as f64);
+            *paced = until + Duration::from_secs_f64(bytes as f64 / rate as f64);
             until
         };
         sleep_until(self.around.clock.instant(until)).await;

@@ -6,25 +6,31 @@
 //! | `lane.rs` | copies the partitions of one pair of brokers. After any error a partition goes back to the survey |
 //! | `late.rs` | delivers the records that a failover has left on the standby |
 //! | `commits.rs` | copies committed offsets |
+//! | `deletions.rs` | repeats the deletions of clients |
 //! | `lag.rs` | says how far the copy is |
 //!
 //! A copier passes no session, and changes no log: it asks the reconcile loop for that.
 
 mod brokers;
 mod commits;
+mod deletions;
 mod lag;
 mod lane;
 mod late;
 mod link;
+mod share;
 mod survey;
 mod topics;
 
 pub(crate) use link::{Around, Change, Hold, Request, Side, View};
+pub(crate) use share::Share;
 
+use crate::kafka::Log;
 use link::Link;
-use pointsman_core::{cluster::Cluster, cluster::LogOffsets, limits::ENDS_WAIT};
+use pointsman_core::{cluster::Cluster, cluster::LogOffsets, limits::ENDS_WAIT, log::ClusterId};
 use std::{sync::Arc, time::Duration};
 use tokio::time::timeout;
+use tokio_util::task::TaskTracker;
 
 /// The tasks that keep one standby up to date. They end when this is dropped.
 pub(crate) struct Copier(Arc<Link>);
@@ -36,6 +42,7 @@ impl Copier {
         tasks.spawn(Box::pin(survey::run(link.clone())));
         tasks.spawn(Box::pin(late::run(link.clone())));
         tasks.spawn(Box::pin(commits::run(link.clone())));
+        tasks.spawn(Box::pin(deletions::run(link.clone())));
         tasks.spawn(lag::run(link.clone()));
         Self(link)
     }
@@ -43,6 +50,43 @@ impl Copier {
     /// The active cluster and the standby.
     pub(crate) fn clusters(&self) -> [&Arc<Cluster>; 2] {
         [&self.0.source.cluster, &self.0.target.cluster]
+    }
+
+    /// Whether it copies between these two, and may still write.
+    pub(crate) fn serves(&self, pair: &[Side; 2]) -> bool {
+        (self.0.around.has_permit)()
+            && self
+                .clusters()
+                .into_iter()
+                .zip(pair)
+                .all(|(own, of)| Arc::ptr_eq(&own.topology, &of.cluster.topology))
+    }
+
+    /// Takes a [`Fact::CopyWaits`](pointsman_core::fleet::facts::Fact::CopyWaits) of another instance.
+    pub(crate) fn learn(&self, standby: ClusterId, log: &Log, why: Option<&str>) {
+        match why {
+            _ if standby != self.0.target.id => {}
+            Some(why) => self.0.note_stop(log, why),
+            None => self.0.take_over(log),
+        }
+    }
+
+    /// Ends the copy when its writes are answered, or after [`ENDS_WAIT`]. Returns those writes.
+    pub(crate) fn end(self) -> TaskTracker {
+        let (link, writes) = (self.0.clone(), self.0.writes.clone());
+        writes.close();
+        link.around.tasks.spawn(async move { self.await_writes().await });
+        writes
+    }
+
+    async fn await_writes(&self) {
+        if timeout(ENDS_WAIT, self.0.writes.wait()).await.is_err() {
+            tracing::warn!(
+                cluster = &*self.0.target.cluster.name,
+                "copies are still in flight, and the switch goes on; consumers may get their records twice"
+            );
+        }
+        self.0.around.tasks.stop.cancel();
     }
 
     /// Whether a planned switch would have to wait only briefly.
@@ -63,13 +107,7 @@ impl Copier {
         self.0.writes.close();
         async move {
             let Self(link) = &self;
-            if timeout(ENDS_WAIT, link.writes.wait()).await.is_err() {
-                tracing::warn!(
-                    cluster = &*link.target.cluster.name,
-                    "copies are still in flight, and the switch goes on; consumers may get their records twice"
-                );
-            }
-            link.around.tasks.stop.cancel();
+            self.await_writes().await;
             let mut ends = timeout(ENDS_WAIT, link.target.asker.present_ends()).await.unwrap_or_default();
             for ((topic, index), partition) in link.partitions().iter() {
                 if let (None, Some(cursor)) = (ends.get(topic, *index), partition.cursor) {

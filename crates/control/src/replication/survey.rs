@@ -11,10 +11,11 @@ use pointsman_core::{
     Now,
     limits::COPY_SHORT_HISTORY,
     log::{
-        self, OPEN, Places, Span,
+        self, Deletion, OPEN, Places, Span,
         copy::{Cursor, Packing, Run},
     },
 };
+use pointsman_wire::batch::BatchHeader;
 use std::{
     collections::{BTreeMap, BTreeSet},
     ops::Range,
@@ -40,6 +41,8 @@ struct Survey {
     lanes: Lanes,
     /// For each topic whose settings are on the standby: when they were compared, and the largest batch.
     configured: BTreeMap<Arc<str>, (Now, usize)>,
+    /// The last batches on the standby, as far as they were read together for this round.
+    last_batches: BTreeMap<Log, BatchHeader>,
     /// When the present round began.
     begun: Now,
 }
@@ -77,10 +80,11 @@ pub(super) async fn run(link: Arc<Link>) {
     let mut survey = Survey {
         source,
         target,
-        topics: Topics::new(&link),
+        topics: Topics::new(&link.source, &link.target),
         lanes: Lanes::default(),
         configured: BTreeMap::new(),
         begun: Now::ZERO,
+        last_batches: BTreeMap::new(),
         link: link.clone(),
     };
     loop {
@@ -108,15 +112,25 @@ impl Survey {
             topology
                 .topics
                 .get(topic)
-                .filter(|_| (view.wants)(topic) || has_places(topic))
+                .filter(|_| ((view.wants)(topic) || has_places(topic)) && !view.logs.has_left(topic))
                 .map_or(0, |of| i32::try_from(of.partitions.len()).unwrap_or(0))
         };
         let mut partitions = link.partitions();
-        partitions.retain(|(topic, index), of| of.owner != Owner::Survey || *index < count(topic));
+        partitions.retain(|(topic, index), of| {
+            !matches!(of.owner, Owner::Survey | Owner::Peer) || *index < count(topic)
+        });
         for topic in topology.topics.keys() {
             let all = 0..count(topic);
             if partitions.range((topic.clone(), 0)..(topic.clone(), all.end)).count() < all.len() {
                 all.for_each(|index| _ = partitions.entry((topic.clone(), index)).or_default());
+            }
+        }
+        for (log, of) in
+            partitions.iter_mut().filter(|(_, of)| matches!(of.owner, Owner::Survey | Owner::Peer))
+        {
+            let owner = if link.owns(&view, log, of) { Owner::Survey } else { Owner::Peer };
+            if owner != of.owner || (owner == Owner::Peer && of.due <= link.now()) {
+                (of.owner, of.due, of.cursor, of.fault) = (owner, Now::ZERO, None, None);
             }
         }
         self.configured.retain(|topic, _| has_places(topic) && count(topic) > 0);
@@ -128,6 +142,11 @@ impl Survey {
         let due = self.create_due().await;
         // In this order a copy cannot seem longer than its source.
         let (mut targets, mut sources) = (self.target.offsets(&due).await, self.source.offsets(&due).await);
+        let ends = targets
+            .iter()
+            .filter(|(_, offsets)| !offsets.is_empty())
+            .map(|(key, offsets)| (key.clone(), offsets.end - 1));
+        self.last_batches = self.target.headers(ends.collect()).await;
         let mut changes = Vec::new();
         for key in &due {
             let outcome = match (sources.remove(key), targets.remove(key)) {
@@ -145,6 +164,7 @@ impl Survey {
         }
         self.store(changes).await;
         self.compare_settings().await;
+        self.restore_topics().await;
     }
 
     /// Returns the partitions that are due, after it has created what the standby lacks of them.
@@ -162,7 +182,19 @@ impl Survey {
         due.sort();
         let topics: BTreeSet<Arc<str>> = due.iter().map(|(topic, _)| topic.clone()).collect();
         for topic in topics {
-            if let Err(fault) = self.topics.create(&topic).await {
+            if self
+                .link
+                .view()
+                .topics
+                .deletions
+                .get(&self.link.target.id)
+                .and_then(|due| due.get(&topic))
+                .is_some_and(|due| due.0 == Deletion::Topic)
+            {
+                let fault = self.link.target.transient("the former topic of this name is being deleted");
+                due.extract_if(.., |log| log.0 == topic)
+                    .for_each(|log| self.link.give_back(&log, Err(fault.clone())));
+            } else if let Err(fault) = self.topics.create(&topic).await {
                 let is_missing = |log: &mut Log| log.0 == topic && self.link.target.leader(log).is_err();
                 due.extract_if(.., is_missing).for_each(|log| self.link.give_back(&log, Err(fault.clone())));
             }
@@ -183,11 +215,19 @@ impl Survey {
             }
             _ if !(link.view().wants)(&key.0) => Next::Store(None),
             Some(places) if places.open().is_some() => self.resume(found, places).await?,
+            // The topic has returned from another chain.
+            Some(places) if !places.spans().is_empty() => {
+                continued(found, places, places.end(found.target.end))
+            }
             _ => self.begin(found).await?,
         };
         match next {
+            Next::Store(_) | Next::Deliver(_) if !link.view().share.leads => {
+                link.tell_fleet(key, None);
+                return Err(Fault::Transient("the leader has to store a new place".into()));
+            }
             Next::Store(after) => {
-                link.edit(key, |of| (of.cursor, of.gap) = (None, None));
+                link.edit(key, |of| (of.cursor, of.gap, of.taken_until) = (None, None, Now::ZERO));
                 return Ok(Some(Change {
                     log: key.clone(),
                     clusters: [link.source.id, link.target.id],
@@ -230,7 +270,9 @@ impl Survey {
             ));
         }
         // A lane may have written there before it learnt that the topic was created again.
-        if !target.is_empty() && !matches!(self.origin(key, target.start).await?, Origin::Misplaced(_)) {
+        if !target.is_empty()
+            && !matches!(self.origin((key, None), target.start).await?, Origin::Misplaced(_))
+        {
             return Err(Fault::Lasting(format!(
                 "{} has records of its own: delete the topic there, or exclude it",
                 self.link.target.cluster.name
@@ -245,13 +287,14 @@ impl Survey {
         let (Found { key, log, known, source, target }, start) =
             (found, places.open().map_or(0, |open| open.real));
         let (written, end) = (start.max(target.start)..target.end, places.end(target.end));
-        let cursor = match known.cursor.filter(|known| known.offset == target.end) {
+        let shift = places.shift().unwrap_or(0);
+        let cursor = match known.cursor.filter(|known| (known.offset, known.shift) == (target.end, shift)) {
             Some(known) => known,
-            None if written.is_empty() => Cursor { offset: target.end, run: None },
-            None => match self.origin(key, target.end - 1).await? {
-                Origin::Copy(run) => Cursor { offset: target.end, run: Some(run) },
+            None if written.is_empty() => Cursor { offset: target.end, run: None, shift },
+            None => match self.origin((key, Some(shift)), target.end - 1).await? {
+                Origin::Copy(run) => Cursor { offset: target.end, run: Some(run), shift },
                 last => {
-                    return Ok(match self.first_wrong(key, written, last).await? {
+                    return Ok(match self.first_wrong((key, Some(shift)), written, last).await? {
                         // Compaction may prefer the hidden batch, so its records are copied again.
                         (offset, Origin::Misplaced(meant)) => {
                             continued(found, places, places.end(offset.min(meant)))
@@ -293,7 +336,7 @@ impl Survey {
     /// The first of these offsets that has no copy at its right place. `found`: what the last one has.
     async fn first_wrong(
         &mut self,
-        key: &Log,
+        key: (&Log, Option<i64>),
         offsets: Range<i64>,
         mut found: Origin,
     ) -> Result<(i64, Origin), Fault> {
@@ -308,15 +351,30 @@ impl Survey {
         Ok((high, found))
     }
 
-    async fn origin(&mut self, key: &Log, offset: i64) -> Result<Origin, Fault> {
-        let fetched = self.target.read(key, offset, 1, false).await?;
-        let header = fetched
-            .batches()?
-            .first()
-            .ok_or_else(|| self.link.target.transient("its records cannot be read"))?
-            .header;
+    /// `shift`: that of the place to which the offset belongs.
+    async fn origin(&mut self, (key, shift): (&Log, Option<i64>), offset: i64) -> Result<Origin, Fault> {
+        let header = match self
+            .last_batches
+            .remove(key)
+            .filter(|last| (last.base_offset..=last.last_offset()).contains(&offset))
+        {
+            Some(last) => last,
+            None => {
+                let fetched = self.target.read(key, offset, 1, false).await?;
+                fetched
+                    .batches()?
+                    .first()
+                    .ok_or_else(|| self.link.target.transient("its records cannot be read"))?
+                    .header
+            }
+        };
         Ok(match Run::of(&header) {
-            Some((run, meant)) if meant == header.base_offset => Origin::Copy(run),
+            Some((run, meant))
+                if meant == header.base_offset
+                    && shift.is_none_or(|shift| Run::has_shift(&header, shift)) =>
+            {
+                Origin::Copy(run)
+            }
             Some((_, meant)) => Origin::Misplaced(meant),
             None => Origin::Foreign,
         })
@@ -330,6 +388,26 @@ impl Survey {
         let bytes = self.topics.configure(topic).await?;
         self.configured.insert(topic.clone(), (self.link.now(), bytes));
         Ok(bytes)
+    }
+
+    /// Creates the topics and partitions with late records that a failover has kept from reaching the active cluster.
+    async fn restore_topics(&self) {
+        let (link, view) = (&self.link, self.link.view());
+        let topology = link.source.cluster.topology.load();
+        let is_late = |log: &log::Log| log.places(link.target.id).is_some_and(|of| of.diverged.is_some());
+        let lacking = view.logs.iter().filter(|(topic, logs)| {
+            logs.iter().skip(topology.topics.get(*topic).map_or(0, |of| of.partitions.len())).any(is_late)
+        });
+        let lacking: Vec<Arc<str>> = lacking.map(|(topic, _)| topic.clone()).collect();
+        for topic in lacking.iter().filter(|topic| {
+            view.share.leads && !view.topics.deleted(link.source.id, &topology).contains(*topic)
+        }) {
+            let mut back = Topics::new(&link.target, &link.source);
+            if let Err(Fault::Transient(why) | Fault::Lasting(why)) = back.create(topic).await {
+                tracing::debug!(%topic, "the topic is created later: {why}");
+            }
+            (link.source.look_up)(std::slice::from_ref(topic));
+        }
     }
 
     async fn compare_settings(&mut self) {

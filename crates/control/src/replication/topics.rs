@@ -2,7 +2,7 @@
 
 use super::{
     brokers::{ACKS_MS, Brokers},
-    link::{Fault, Link},
+    link::{Fault, Side},
 };
 use crate::kafka::admin::topics::{NewTopic, Setting};
 use std::{slice::from_ref, sync::Arc};
@@ -35,8 +35,8 @@ pub(super) struct Topics {
 }
 
 impl Topics {
-    pub(super) fn new(link: &Link) -> Self {
-        Self { source: Brokers::new(&link.source), target: Brokers::new(&link.target) }
+    pub(super) fn new(source: &Side, target: &Side) -> Self {
+        Self { source: Brokers::new(source), target: Brokers::new(target) }
     }
 
     /// Creates the topic or the partitions that the standby lacks.

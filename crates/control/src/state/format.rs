@@ -73,7 +73,13 @@ fn is_empty(groups: &SavedGroups) -> bool {
 impl State {
     /// The oldest format that has everything of it.
     pub(super) fn format(&self) -> u64 {
-        if self.chains.values().flat_map(|chain| &chain.one_log).any(|saved| saved.logs.has_places()) {
+        if self
+            .chains
+            .values()
+            .flat_map(|chain| &chain.one_log)
+            .any(|saved| saved.logs.has_places() || !saved.topics.deletions.is_empty())
+            || self.virtual_clusters.values().any(|of| of.migrated.logs.has_places())
+        {
             return NEWEST;
         }
         if self.virtual_clusters.values().any(|of| of.migrated.has_one_log) {

@@ -84,9 +84,7 @@ pub(super) fn read_fleet(
     let on_state_loss =
         table.get("on_state_loss").and_then(|f| f.choice(&losses, problems)).unwrap_or_default();
     for of in virtual_clusters {
-        if of.replication == super::Replication::Asynchronous {
-            refuse(field, of, &refusals::REPLICATION_IN_FLEET, problems);
-        } else if of.positions == Positions::OneLog && on_state_loss == OnStateLoss::Serve {
+        if of.positions == Positions::OneLog && on_state_loss == OnStateLoss::Serve {
             refuse(field, of, &refusals::SERVING_WITHOUT_ETCD, problems);
         }
     }

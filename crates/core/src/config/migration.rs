@@ -22,7 +22,6 @@ impl Config {
             (self.state == StateConfig::None, &refusals::MIGRATION_WITHOUT_STATE),
             (fleet.is_some_and(|of| of.on_state_loss == OnStateLoss::Serve), &refusals::SERVING_WITHOUT_ETCD),
             (of.replication == Replication::MirrorMaker2, &refusals::MIGRATION_WITH_MIRRORMAKER),
-            (of.replication == Replication::Asynchronous, &refusals::MIGRATION_WITH_REPLICATION),
         ];
         rows.into_iter().find_map(|(applies, refusal)| applies.then_some(refusal))
     }

@@ -112,16 +112,6 @@ table! {
         why: "the state has one place for a topic",
         remedy: "add the new cluster to the zone's chain, and switch to it",
     }
-    MIGRATION_WITH_REPLICATION: NotYet {
-        what: "a migration with `replication: asynchronous`",
-        why: "the copier reads only the spans of its own chain",
-        remedy: "add the new cluster to the chain, and switch to it",
-    }
-    REPLICATION_IN_FLEET: NotYet {
-        what: "`replication: asynchronous` in a fleet",
-        why: "a former leader could still write copies to a cluster that has become active",
-        remedy: "run a single instance, or use `replication: none` with `positions: one_log`",
-    }
     MIGRATION_WITH_MIRRORMAKER: NotYet {
         what: "a migration with `replication: mirrormaker2`",
         why: "the offsets of a migrated topic are not translated to those of the replica",

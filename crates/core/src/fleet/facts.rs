@@ -60,6 +60,10 @@ pub enum Fact {
     GroupBlocked(Arc<str>),
     /// One log: this cluster has another topic of this name than the spans refer to, or a new or larger one.
     TopicReplaced(Arc<str>, Arc<str>),
+    /// Replication: a client has deleted this of a topic.
+    Deleted(Arc<str>, crate::log::Deletion),
+    /// Replication: the copy of a partition on a standby has stopped for this reason, or (`None`) needs the leader to store a new place.
+    CopyWaits(ClusterPartition, Option<Box<str>>),
     /// On a home chain: a change of the limits or circuit breakers of its virtual cluster.
     Traffic(Box<Update>),
     /// On any chain: the id of a usage query for all instances, its parameters, and the Unix time that they refer to.
@@ -235,10 +239,14 @@ impl Fact {
             }
             Self::NoCommit(key, client) => key_bytes(key) + client.len(),
             Self::InDoubt(_) => FACT_BYTES,
-            Self::TopicReplaced(cluster, topic) => FACT_BYTES + cluster.len() + topic.len(),
-            Self::Passed((_, name, _), _) | Self::Tail((_, name, _), ..) | Self::GroupBlocked(name) => {
-                FACT_BYTES + name.len()
+            Self::CopyWaits((_, topic, _), why) => {
+                FACT_BYTES + topic.len() + why.as_deref().map_or(0, str::len)
             }
+            Self::TopicReplaced(cluster, topic) => FACT_BYTES + cluster.len() + topic.len(),
+            Self::Passed((_, name, _), _)
+            | Self::Tail((_, name, _), ..)
+            | Self::GroupBlocked(name)
+            | Self::Deleted(name, _) => FACT_BYTES + name.len(),
             Self::Reported(_, key, _) => FACT_BYTES + key_bytes(key),
             Self::Traffic(update) => FACT_BYTES + serde_json::to_vec(update).map_or(0, |text| text.len()),
             Self::UsageAsked(_, text, _) | Self::UsageAnswered(.., text) => FACT_BYTES + text.len(),

@@ -44,6 +44,8 @@ pub struct Report {
     pub passed_barrier: u64,
     /// Its release serves migrated topics wherever they are allowed. Others need a route to the target, and neither one log nor `replication`.
     pub serves_all_migrations: bool,
+    /// The chains on which it has `replication: asynchronous`; `None`: its release cannot read a state with copies.
+    pub copies: Option<Vec<Arc<str>>>,
     /// The highest roll call that it has begun or read; `None`: its release answers none.
     pub roll_call: Option<u64>,
     /// The migration jobs that it asks for or runs. Only the control plane reads them.

@@ -22,3 +22,5 @@ pub const COPY_SHORT_HISTORY: i64 = 10_000;
 pub const COPY_REQUEST: Duration = Duration::from_secs(15);
 /// An automatic failback waits until no partition lags more than this. Ends are polled each second.
 pub const COPY_READY_LAG: Duration = Duration::from_secs(2);
+/// Topics with a deletion that the control plane has not taken yet, which it does each second: at most 30 MB.
+pub const COPY_DELETIONS: usize = 100_000;

@@ -30,6 +30,8 @@ pub struct ChainSwitch {
     pub in_doubt: BTreeSet<ClusterId>,
     /// Whether `to` has copies of all records, at other offsets.
     pub is_replicated: bool,
+    /// The topics that Pointsman copies, or is about to.
+    pub copied: BTreeSet<Arc<str>>,
     /// An older instance of a fleet may not note what its readers pass over.
     pub is_in_fleet: bool,
     /// The compacted topics. Their records keep their order.
@@ -138,12 +140,15 @@ impl ChainSwitch {
     }
 
     fn log(&self, log: &Log, topic: &str, partition: i32) -> Log {
-        if log.is_replicated()
-            && let Some(promoted) = self.promoted(log, topic, partition)
-        {
-            return promoted;
-        }
-        let log = &self.reopened(&log.without_places(|_| true));
+        let is_copied = log.is_replicated() || self.copied.contains(topic);
+        is_copied.then(|| self.promoted(log, topic, partition)).flatten().unwrap_or_else(|| {
+            let log = log.without_places(|of| !of.cluster.is_foreign());
+            self.uncopied(&log, topic, partition).with_places_of(&log)
+        })
+    }
+
+    fn uncopied(&self, log: &Log, topic: &str, partition: i32) -> Log {
+        let log = &self.reopened(log);
         let start = |cluster| {
             let holding = self.live.get(&cluster);
             holding.and_then(|holding| holding.starts.get(topic, partition)).unwrap_or(0)

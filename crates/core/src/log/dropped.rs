@@ -42,7 +42,9 @@ impl Log {
                 same.next_back() == Some(span) || gone.iter().rfind(|of| !of.is_empty()) == Some(span);
             is_needed.then_some(Span { since, ..*span })
         };
-        Self::of(gone.iter().filter_map(last).chain(rest.iter().copied()).collect()).unwrap_or(marked)
+        Self::of(gone.iter().filter_map(last).chain(rest.iter().copied()).collect())
+            .unwrap_or(marked)
+            .with_places_of(self)
     }
 
     /// The offset before which a cluster is known to have no record.

@@ -31,7 +31,7 @@ impl Logs {
 
     /// Whether standbys copy any of them.
     pub fn has_places(&self) -> bool {
-        self.iter().any(|(_, logs)| logs.iter().any(Log::is_replicated))
+        self.iter().any(|(_, logs)| logs.iter().any(|log| !log.all_places().is_empty()))
     }
 
     /// Replaces the logs of a topic, in the order of its partitions.

@@ -1,6 +1,6 @@
 //! What a migration does to the log of a partition.
 
-use super::{ClusterId, Log, OPEN, Span};
+use super::{ClusterId, Log, OPEN, Places, Span};
 
 impl Log {
     /// The log whose open span ends at `end`, and that continues on a cluster at offset `real`. `None`: `end` lies before that span.
@@ -14,7 +14,12 @@ impl Log {
         let first = open.number(end);
         spans.extend((end != open.real).then_some(Span { end, ..open }));
         spans.push(Span::open(first, cluster, real));
-        Self::of(spans).map(Self::without_mark)
+        let closed = self
+            .all_places()
+            .iter()
+            .filter(|of| of.is_whole)
+            .map(|of| Places { spans: of.within(0..first), ..*of });
+        Self::of(spans)?.without_mark().placed(closed.filter(|of| !of.spans.is_empty()).collect())
     }
 
     /// Drops an empty span that has come to stand before the open one of its cluster. The log would seem to [await its end](Self::awaits_end).
@@ -32,7 +37,7 @@ impl Log {
     #[must_use]
     pub(super) fn with_empty_span_kept(&self, end: i64) -> Self {
         let [.., before, open] = self.spans() else { return self.clone() };
-        if end != open.real || before.number(before.end) == open.first {
+        if end != open.real || self.is_replicated() || before.number(before.end) == open.first {
             return self.clone();
         }
         let last = [Span { end, ..*open }, Span::open(open.first.saturating_add(1), open.cluster, end)];
@@ -49,7 +54,23 @@ impl Log {
             false => Some(*span),
         });
         let log = Self::of(kept.collect()).unwrap_or_else(|| self.clone());
-        if self.awaits_end() { log } else { log.without_mark() }
+        let log = if self.awaits_end() { log } else { log.without_mark() };
+        log.with_places_of(&self.without_places(|of| is_former(of.cluster)))
+    }
+
+    /// The log in which a standby of a former chain and the cluster that has served that chain's spans have changed roles.
+    pub(super) fn served_from(
+        &self,
+        standby: ClusterId,
+        is_of_chain: impl Fn(ClusterId) -> bool,
+    ) -> Option<Self> {
+        let (before, mut spans): (Vec<Span>, Vec<Span>) =
+            self.spans().iter().partition(|span| is_of_chain(span.cluster));
+        spans.extend(self.places(standby)?.within(before.first()?.first..OPEN));
+        spans.sort_by_key(|span| span.first);
+        let left = Places { cluster: before.first()?.cluster, spans: before, is_whole: true, diverged: None };
+        let others = self.all_places().iter().filter(|of| of.cluster != standby).cloned();
+        Self::of(spans)?.placed(others.chain([left]).collect())
     }
 
     /// Whether a number lies on a cluster of another chain.

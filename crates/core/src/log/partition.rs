@@ -47,18 +47,38 @@ impl Log {
             spans.iter().all(|span| span.cluster == cluster)
                 && spans.windows(2).all(|two| two[0].end <= two[1].real)
         };
-        let active = self.open().cluster;
         let is_sound = |of: &Places| {
-            of.cluster != active
-                && are_ordered(of.spans())
-                && lie_on(of.spans(), of.cluster)
-                && lie_on(&self.spans, active)
+            self.end_on(of.cluster).is_none() && are_ordered(of.spans()) && lie_on(of.spans(), of.cluster)
         };
         let are_sound = all.iter().all(is_sound) && all.windows(2).all(|two| two[0].cluster < two[1].cluster);
         are_sound.then(|| Self { places: (!all.is_empty()).then(|| all.into()), ..self })
     }
 
-    /// What each standby has of it.
+    /// The log with the places of another one, as far as they still fit.
+    #[must_use]
+    pub(super) fn with_places_of(self, other: &Self) -> Self {
+        if other.places.is_none() {
+            return self;
+        }
+        let kept =
+            other.all_places().iter().filter(|of| self.end_on(of.cluster).is_none()).cloned().collect();
+        self.clone().placed(kept).unwrap_or(self)
+    }
+
+    /// The log with other numbers for its clusters.
+    #[must_use]
+    pub(super) fn renumbered(&self, id: impl Fn(ClusterId) -> ClusterId) -> Self {
+        let span = |span: &Span| Span { cluster: id(span.cluster), ..*span };
+        let places = self.all_places().iter().map(|of| Places {
+            cluster: id(of.cluster),
+            spans: of.spans.iter().map(span).collect(),
+            ..*of
+        });
+        let log = Self { places: None, ..self.mapped(span) };
+        log.clone().placed(places.filter(|of| of.cluster != ClusterId::RETIRED).collect()).unwrap_or(log)
+    }
+
+    /// What each standby has of it, also those of its former chains.
     pub fn all_places(&self) -> &[Places] {
         self.places.as_deref().unwrap_or_default()
     }
@@ -139,7 +159,7 @@ impl Log {
     /// The same spans, changed one by one. `change` must keep their numbers.
     #[must_use]
     pub(super) fn mapped(&self, change: impl FnMut(&Span) -> Span) -> Self {
-        Self { spans: self.spans.iter().map(change).collect(), places: None }
+        Self { spans: self.spans.iter().map(change).collect(), places: self.places.clone() }
     }
 }
 

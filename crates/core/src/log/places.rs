@@ -1,6 +1,6 @@
 //! The further places of a log's spans: where standbys have the same records (`docs/decisions/0037-replication.md`).
 //!
-//! A log with places is *replicated*. All its spans lie on the active cluster, and a switch exchanges them with the places of its target.
+//! A log with places is *replicated*. All spans of its chain lie on the active cluster, and a switch exchanges them with the places of its target.
 
 use super::{ClusterId, Entry, Log, OPEN, Span, Stamp};
 use crate::limits::COPY_FILLED_GAP;
@@ -33,6 +33,11 @@ impl Places {
     /// The place that the copy continues.
     pub fn open(&self) -> Option<&Span> {
         self.spans.last().filter(|span| span.end == OPEN)
+    }
+
+    /// The number of a record in that place minus its offset.
+    pub fn shift(&self) -> Option<i64> {
+        self.open().map(|open| open.first - open.real)
     }
 
     /// The number after its last record, if the standby's log ends at this offset.
@@ -78,12 +83,17 @@ impl Places {
 impl Log {
     /// Whether standbys copy it.
     pub fn is_replicated(&self) -> bool {
-        !self.all_places().is_empty()
+        self.all_places().iter().any(|of| !of.cluster.is_foreign())
     }
 
     /// What a standby has of it.
     pub fn places(&self, cluster: ClusterId) -> Option<&Places> {
         self.all_places().iter().find(|of| of.cluster == cluster)
+    }
+
+    /// Its spans without those of other chains.
+    pub fn own_spans(&self) -> impl Iterator<Item = &Span> {
+        self.spans().iter().filter(|span| !span.cluster.is_foreign())
     }
 
     /// Whether a standby may have records that are still to be delivered.
@@ -97,11 +107,15 @@ impl Log {
         let (active, standby) = (self.open().cluster, places.cluster);
         if active == standby
             || self.awaits_end()
-            || self.spans().iter().any(|span| ![active, standby].contains(&span.cluster))
+            || active.is_foreign()
+            || self.own_spans().any(|span| ![active, standby].contains(&span.cluster))
         {
             return None;
         }
-        let spans = self.spans().iter().filter(|span| span.cluster == active && !span.is_empty());
+        let spans = self
+            .spans()
+            .iter()
+            .filter(|span| span.cluster.is_foreign() || (span.cluster == active && !span.is_empty()));
         let others = self.all_places().iter().filter(|of| of.cluster != standby).cloned();
         Self::of(spans.copied().collect())?.placed(others.chain([places]).collect())
     }
@@ -127,7 +141,11 @@ impl Log {
             let real = span.offset(number).max(start);
             (real < span.end).then(|| Span { first: span.number(real), real, ..*span })
         };
-        self.spans().iter().find_map(rest).unwrap_or(*self.open())
+        self.spans()
+            .iter()
+            .filter(|span| span.cluster == self.open().cluster)
+            .find_map(rest)
+            .unwrap_or(*self.open())
     }
 
     /// The entry that a standby needs for a group's entry on the active cluster; `None`: it has that, or a newer one. `end`: of the copy.
@@ -138,10 +156,10 @@ impl Log {
         end: i64,
     ) -> Option<Entry> {
         let stamp = self.last_stamp(&[(self.open().cluster, source)])?;
+        let age = |of: Stamp| (of.moves.unwrap_or(0), of.generation, of.home);
         let known = found.and_then(|found| self.last_stamp(&[(standby, found)]));
-        let is_newer =
-            known.is_some_and(|known| (known.generation, known.home) > (stamp.generation, stamp.home));
-        let places = self.places(standby).filter(|of| of.open().is_some())?;
+        let is_newer = known.is_some_and(|known| age(known) > age(stamp));
+        let places = self.places(standby).filter(|of| !of.spans.is_empty())?;
         let offset = places.offset(stamp.at.number.min(places.diverged.unwrap_or(OPEN))).min(end);
         Some(Entry { offset, stamp: Some(Stamp { home: false, ..stamp }) })
             .filter(|entry| !is_newer && found != Some(*entry))
@@ -150,6 +168,6 @@ impl Log {
     /// The offset for a group's entry on a standby. Only closed places are known to have their records.
     pub(super) fn copied_offset(&self, cluster: ClusterId, number: i64) -> Option<i64> {
         let places = self.places(cluster)?;
-        Some(places.offset(number).min(places.open()?.real))
+        Some(places.offset(number).min(places.open().map_or(OPEN, |open| open.real)))
     }
 }

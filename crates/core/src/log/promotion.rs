@@ -1,7 +1,8 @@
 //! A switch of a replicated log: the places of the target become its spans, and the spans become places.
 
-use super::{ChainSwitch, Log, Logs, Places, Span, switch::ROOM};
+use super::{ChainSwitch, Holding, Log, Logs, Places, Span, switch::ROOM};
 use crate::cluster::LogOffsets;
+use crate::limits::COPY_SHORT_HISTORY;
 
 impl ChainSwitch {
     /// Replaces the polled ends on `to` by those that were read after its copy had ended.
@@ -18,14 +19,19 @@ impl ChainSwitch {
         let deleted = self.live.iter().filter(|(_, holding)| holding.deleted.contains(topic));
         let log = &deleted.fold(log.clone(), |log, (cluster, _)| log.with_emptied(*cluster));
         if self.is_in_place() {
-            return Some(log.clone());
+            return log.is_replicated().then(|| log.clone());
         }
         let mut all = log.all_places().to_vec();
-        all.push(Places { cluster: self.from, spans: log.spans().to_vec(), is_whole: true, diverged: None });
+        all.push(Places {
+            cluster: self.from,
+            spans: log.own_spans().copied().collect(),
+            is_whole: true,
+            diverged: None,
+        });
         let target =
             all.extract_if(.., |of| of.cluster == self.to).last().unwrap_or_else(|| Places::none(self.to));
         // Without places nobody would know of the late records.
-        if !target.is_whole && !log.has_diverged() {
+        if !target.is_whole && !log.has_diverged() && !self.is_young(log, topic, partition) {
             return None;
         }
         let holding = self.live.get(&self.to).filter(|holding| !holding.deleted.contains(topic));
@@ -46,11 +52,26 @@ impl ChainSwitch {
         }
         let start = holding.and_then(|of| of.starts.get(topic, partition)).unwrap_or(0);
         spans.retain(|span| span.end > start);
+        spans.extend(log.spans().iter().filter(|span| span.cluster.is_foreign()));
+        spans.sort_by_key(|span| span.first);
         spans.push(Span::open(first, self.to, real));
-        for places in all.iter_mut().filter(|of| !of.spans.is_empty()) {
+        for places in all.iter_mut().filter(|of| !of.spans.is_empty() && !of.cluster.is_foreign()) {
             places.diverged = Some(places.diverged.map_or(shared, |before| before.min(shared)));
         }
         Log::of(spans)?.placed(all)
+    }
+
+    /// Whether the switch has come before the copy of a short log could begin.
+    fn is_young(&self, log: &Log, topic: &str, partition: i32) -> bool {
+        let has_records =
+            |of: &Holding| of.ends.get(topic, partition) > of.starts.get(topic, partition).or(Some(0));
+        self.copied.contains(topic)
+            && log.own_spans().all(|span| span.cluster == self.from)
+            && self
+                .polled
+                .get(topic, partition)
+                .map_or(self.topics.is_some(), |end| end <= COPY_SHORT_HISTORY)
+            && !self.live.get(&self.to).is_some_and(has_records)
     }
 
     /// The first new number. The target has the log's records up to `shared`, and its own up to `end`.

@@ -25,12 +25,15 @@ pub struct Topics {
     ids: BTreeMap<ClusterId, BTreeMap<Arc<str>, String>>,
     /// Topics whose logs began again at 0: on which cluster, and when.
     restarted: BTreeMap<Arc<str>, (ClusterId, Generation)>,
+    /// Only with `replication: asynchronous`.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub deletions: super::DueDeletions,
 }
 
 impl Topics {
     /// Whether nothing is known.
     pub fn is_empty(&self) -> bool {
-        self.ids.is_empty() && self.restarted.is_empty()
+        self.ids.is_empty() && self.restarted.is_empty() && self.deletions.is_empty()
     }
 
     /// Whether a topic is compacted.
@@ -162,6 +165,16 @@ impl Topics {
     pub fn restart(&mut self, topic: &Arc<str>, cluster: ClusterId, generation: Generation) {
         self.ids.values_mut().for_each(|ids| drop(ids.remove(topic)));
         self.restarted.insert(topic.clone(), (cluster, generation));
+    }
+
+    /// Whether standbys may still have the former topic of this name.
+    pub fn has_restarted(&self, topic: &str) -> bool {
+        self.restarted.contains_key(topic)
+    }
+
+    /// No standby has the former topic any more, nor its commits.
+    pub fn end_restart(&mut self, topic: &str) {
+        self.restarted.remove(topic);
     }
 
     /// Whether a committed offset refers to the former topic of this name. Only the cluster that deleted the topic has deleted its offsets.

@@ -32,6 +32,20 @@ pub(super) fn check_steady(chain: &Chain, topics: &Topics) -> Result<(), Stop> {
             return Err(Stop::Failed(why).of(topic));
         }
     }
+    let is_behind = |log: &Log| {
+        log.all_places().iter().any(|of| {
+            logs.term(of.cluster).is_some()
+                && (of.diverged.is_some() || (!of.is_whole && of.open().is_some()))
+        })
+    };
+    if let Some(topic) =
+        topics.iter().find(|topic| logs.logs.of(topic).unwrap_or_default().iter().any(is_behind))
+    {
+        return Err(Stop::Failed(
+            "its copy on a standby has not caught up: see `pointsman replication`".into(),
+        )
+        .of(topic));
+    }
     if chain.settling || logs.clusters.joining.is_some() {
         return Err(Stop::Failed("a chain is switching, or taking a cluster in".into()));
     }
@@ -146,6 +160,35 @@ pub(super) async fn check_source(
     Ok(())
 }
 
+/// Waits until the standbys of the source have copied these topics to their ends. Nothing is copied there afterwards.
+pub(super) async fn await_copies(
+    run: &Run,
+    (of, from): (&VirtualCluster, ChainIndex),
+    topics: &Topics,
+    ends: &[Extent],
+) -> Result<(), Stop> {
+    const PAUSE: std::time::Duration = std::time::Duration::from_millis(10);
+    let Some(all) = of.chain(from).one_log.as_deref().filter(|of| of.logs.has_places()) else {
+        return Ok(());
+    };
+    for (id, mut standby) in standbys(run, of, from) {
+        for (topic, source) in topics.iter().zip(ends) {
+            let logs = all.logs.of(topic).unwrap_or_default();
+            let is_copied = |copy: &Extent| {
+                logs.iter().zip(&source.partitions).enumerate().all(|(index, (log, offsets))| {
+                    let end = copy.partitions.get(index).map_or(0, |copied| copied.end);
+                    log.places(id)
+                        .is_none_or(|of| !of.is_whole || of.end(end) == log.open().number(offsets.end))
+                })
+            };
+            while !is_copied(&standby.extent(topic).await?.unwrap_or_default()) {
+                tokio::time::sleep(PAUSE).await;
+            }
+        }
+    }
+    Ok(())
+}
+
 /// Returns whether all standbys of the target can take a topic over. What they lack is created, or with `validate_only` checked.
 pub(super) async fn prepare_target(
     run: &Run,
@@ -166,7 +209,9 @@ pub(super) async fn prepare_target(
         let Some(found) = standby.extent(topic).await? else {
             if returns && logs.holds(id, topic) {
                 return refuse(format!("it was deleted on {name}: run `pointsman migrate retire` first"));
-            } else if !run.order.create {
+            } else if !run.order.create
+                && of.chain(to).replication != pointsman_core::config::Replication::Asynchronous
+            {
                 return refuse(format!(
                     "the standby {name} does not have it: create it there, or add --create"
                 ));
@@ -176,7 +221,8 @@ pub(super) async fn prepare_target(
             continue;
         };
         let known = ends(logs, (id, topic), &found);
-        let is_ours = |index: i32| returns && known.iter().any(|of| of.0 == index);
+        let has_copy = |index| logs.logs.get(topic, index).is_some_and(|log| log.places(id).is_some());
+        let is_ours = |index: i32| returns && (has_copy(index) || known.iter().any(|of| of.0 == index));
         if (0..).zip(&found.partitions).any(|(index, offsets)| !offsets.is_empty() && !is_ours(index)) {
             return refuse(format!(
                 "the standby {name} has a topic of this name with records: delete it there"

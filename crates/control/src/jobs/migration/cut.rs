@@ -377,6 +377,7 @@ impl Cut<'_> {
             Box::pin(single_instance::check_held(&mut self.source, held, self.topics, &ends)).await?;
         }
         Box::pin(self.copy_rest(&ends)).await?;
+        Box::pin(chain_checks::await_copies(self.run, (&self.of, self.from), self.topics, &ends)).await?;
         for ((topic, from), to) in self.topics.iter().zip(&ends).zip(&self.targets) {
             chain_checks::take_logs(&mut placements, self.of.chain(self.from), topic);
             self.copier

@@ -8,6 +8,7 @@ use std::collections::BTreeMap;
 
 /// The last version of Produce and Fetch that names topics.
 const BY_NAME: i16 = 12;
+const DELETE: Layout = Layout(["Topics", "Name", "Partitions", "PartitionIndex"]);
 const FETCH: Layout = Layout(["Topics", "Topic", "Partitions", "Partition"]);
 const FETCHED: Layout = Layout(["Responses", "Topic", "Partitions", "PartitionIndex"]);
 const PRODUCE: Layout = Layout(["TopicData", "Name", "PartitionData", "Index"]);
@@ -17,6 +18,18 @@ const PRODUCED: Layout = Layout(["Responses", "Name", "PartitionResponses", "Ind
 pub(crate) type Results<T> = BTreeMap<Log, Result<T, CallError>>;
 
 impl Admin<'_> {
+    /// Deletes the records before an offset.
+    pub(crate) async fn delete_records(
+        &mut self,
+        log: &Log,
+        before: i64,
+        wait_ms: i32,
+    ) -> Result<(), CallError> {
+        let request =
+            DELETE.request([(log, Struct::new().with("Offset", before))]).with("TimeoutMs", wait_ms);
+        self.call(ApiKey::DELETE_RECORDS, ANY, request).await.map(drop)
+    }
+
     /// Reads from these offsets on, without waiting for records. Returns the entries of the response. Brokers return the first batch
     /// whatever its size.
     pub(crate) async fn fetch(

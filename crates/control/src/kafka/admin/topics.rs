@@ -109,6 +109,18 @@ impl Admin<'_> {
         self.call(ApiKey::CREATE_TOPICS, 2..=7, request.with("validateOnly", validate_only)).await.map(drop)
     }
 
+    /// Deletes a topic, if it exists.
+    pub(crate) async fn delete(&mut self, topic: &str, wait_ms: i32) -> Result<(), CallError> {
+        let request = Struct::new().with("TopicNames", vec![Value::from(topic)]).with("TimeoutMs", wait_ms);
+        match self.call(ApiKey::DELETE_TOPICS, 0..=5, request).await {
+            Ok(_)
+            | Err(CallError::Code {
+                code: pointsman_core::support::error::UNKNOWN_TOPIC_OR_PARTITION, ..
+            }) => Ok(()),
+            Err(error) => Err(error),
+        }
+    }
+
     /// Sets some settings of a topic, and keeps the others.
     pub(crate) async fn alter(
         &mut self,

@@ -5,28 +5,51 @@ use crate::replication::{Change, Copier, Hold, View};
 use pointsman_core::{
     cluster::LogOffsets,
     failover::moves::Step,
+    fleet::facts::Fact,
     limits::ENDS_WAIT,
-    log::{ClusterId, Log},
+    log::{ClusterId, Log, SeenDeletions, migration::Placements},
 };
-use std::sync::Arc;
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::Arc,
+};
 use tokio::{
     sync::{Mutex, oneshot, watch},
     time::timeout,
 };
+use tokio_util::task::TaskTracker;
 
 /// The copiers of a chain with `replication: asynchronous`.
 #[derive(Default)]
 pub(crate) struct Copiers {
     pub(crate) running: Vec<Copier>,
+    /// `None`: nothing is copied.
     pub(crate) views: Option<watch::Sender<View>>,
     pub(crate) delivering: Arc<Mutex<()>>,
     /// A copier waits for a switch in place, to deliver late records of compacted topics.
     pub(crate) hold: Option<oneshot::Sender<Hold>>,
+    /// Copiers that wait until their changes of a generation are stored.
+    pub(crate) storing: Vec<(u64, oneshot::Sender<()>)>,
+    /// The writes of copiers that a fence has ended.
+    pub(crate) ending: Vec<TaskTracker>,
+    /// What the clients of this instance have deleted, and those of the others.
+    pub(super) deleted: Arc<SeenDeletions>,
+    pub(super) reported: SeenDeletions,
+    /// The topics with a log that each cluster no longer has.
+    pub(super) lacking: BTreeMap<ClusterId, BTreeSet<Arc<str>>>,
 }
 
 impl Copiers {
     pub(crate) fn to(&self, standby: &str) -> Option<&Copier> {
         self.running.iter().find(|copier| *copier.clusters()[1].name == *standby)
+    }
+
+    /// Those of these topics that are to be copied.
+    pub(crate) fn wanted<'a>(&self, topics: impl Iterator<Item = &'a Arc<str>>) -> BTreeSet<Arc<str>> {
+        let Some(wants) = self.views.as_ref().map(|view| view.borrow().wants.clone()) else {
+            return BTreeSet::new();
+        };
+        topics.filter(|topic| wants(topic)).cloned().collect()
     }
 
     /// Their part in a move, before its logs are made. In place, late records are delivered. Otherwise all copies end, and the result is where the
@@ -72,6 +95,11 @@ impl ChainLogs {
                 .count()
                 > 0
             {
+                if self.topics.has_restarted(topic)
+                    && logs.iter().all(|log| log.all_places().len() + 1 >= self.chain.len())
+                {
+                    Arc::make_mut(&mut self.topics).end_restart(topic);
+                }
                 self.logs.set(topic.clone(), logs.into());
                 has_changed = true;
             }
@@ -79,6 +107,57 @@ impl ChainLogs {
         // The ids of these topics have to be stored with their places.
         self.compared.clear();
         has_changed
+    }
+
+    /// Makes the deletions of clients due on the standbys. Returns whether there were any. `generation`: the next one.
+    pub(in super::super) fn take_deletions(&mut self, generation: u64) -> bool {
+        let Some(home) = self.clusters.as_ref().filter(|_| !self.is_switching()).map(|of| of.home) else {
+            return false;
+        };
+        let standbys: Vec<ClusterId> =
+            self.chain.iter().filter_map(|name| self.id(name)).filter(|id| *id != home).collect();
+        let mut due = self.topics.deletions.clone();
+        due.retain(|cluster, topics| standbys.contains(cluster) && !topics.is_empty());
+        for (topic, deletion) in self.copiers.deleted.take().into_iter().chain(self.copiers.reported.take()) {
+            let (logs, has_restarted) =
+                (self.logs.of(&topic).unwrap_or_default(), self.topics.has_restarted(&topic));
+            for standby in standbys
+                .iter()
+                .filter(|id| has_restarted || logs.iter().any(|log| log.places(**id).is_some()))
+            {
+                let known =
+                    due.entry(*standby).or_default().entry(topic.clone()).or_insert((deletion, generation));
+                *known = (deletion.max(known.0), generation);
+            }
+        }
+        let has_changed = due != self.topics.deletions;
+        if has_changed {
+            Arc::make_mut(&mut self.topics).deletions = due;
+        }
+        has_changed
+    }
+
+    /// On a follower: passes them on to the leader.
+    pub(in super::super) fn share_deletions(&self) {
+        drop(self.copiers.reported.take());
+        for (topic, deletion) in self.copiers.deleted.take() {
+            self.journal().inspect(|journal| journal.note(Fact::Deleted(topic, deletion)));
+        }
+    }
+
+    /// A standby has followed these deletions, each with its generation.
+    pub(in super::super) fn end_deletions(&mut self, standby: ClusterId, done: &BTreeMap<Arc<str>, u64>) {
+        if let Some(due) = Arc::make_mut(&mut self.topics).deletions.get_mut(&standby) {
+            due.retain(|topic, (_, generation)| done.get(topic) != Some(generation));
+        }
+    }
+
+    /// The records of topics that have left the chain are read on its active cluster.
+    pub(in super::super) fn serve_former(&self, placements: &mut Arc<Placements>) {
+        if let Some((name, id)) = self.ids.iter().find(|(name, _)| self.is_home(name)) {
+            placements
+                .serve_from(name, |topic| self.copiers.lacking.get(id).is_none_or(|of| !of.contains(topic)));
+        }
     }
 
     /// Forgets what a standby had of a topic that was created again there. Returns false if a span lies there, which only a switch can change.
@@ -94,9 +173,15 @@ impl ChainLogs {
 
     /// Without a copier, a switch must not take the places for a current copy.
     pub(crate) fn drop_places(&mut self) {
+        if !self.topics.deletions.is_empty() {
+            Arc::make_mut(&mut self.topics).deletions.clear();
+        }
         for (topic, logs) in self.logs.clone().iter().filter(|(_, logs)| logs.iter().any(Log::is_replicated))
         {
-            self.logs.set(topic.clone(), logs.iter().map(|log| log.without_places(|_| true)).collect());
+            self.logs.set(
+                topic.clone(),
+                logs.iter().map(|log| log.without_places(|of| !of.cluster.is_foreign())).collect(),
+            );
         }
     }
 }

@@ -118,6 +118,10 @@ impl ChainLogs {
             {
                 self.tails.learn(topic, *index, ClusterId(*cluster), tail);
             }
+            Fact::Deleted(topic, deletion) => self.copiers.reported.note(topic, *deletion),
+            Fact::CopyWaits((standby, topic, index), why) => self.copiers.running.iter().for_each(|copier| {
+                copier.learn(ClusterId(*standby), &(topic.clone(), *index), why.as_deref())
+            }),
             Fact::GroupBlocked(cluster) => {
                 if let Some(id) = self.id(cluster) {
                     self.note_blocked(id, now);
@@ -164,6 +168,11 @@ impl ChainLogs {
                 shared.journal.note(Fact::TopicReplaced(cluster.name.clone(), topic.name.clone()));
             }
         }
+    }
+
+    /// `None`: there is no fleet.
+    pub(in super::super) fn journal(&self) -> Option<Arc<Journal>> {
+        self.shared.as_ref().map(|shared| shared.journal.clone())
     }
 
     /// Notes the tails for an instance that is new.

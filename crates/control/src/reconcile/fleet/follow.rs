@@ -105,6 +105,7 @@ impl Reconciler {
         let (fence, events, generation) =
             (self.around.fence.clone(), self.events.clone(), snapshot.generation);
         self.send_snapshot(snapshot);
+        let copies = self.end_fenced_copies();
         self.around.tasks.spawn(async move {
             let all = async {
                 for name in &names {
@@ -113,6 +114,7 @@ impl Reconciler {
             };
             // A connection that takes longer adopts the snapshot before it moves another byte.
             drop(timeout(FENCE_WAIT, all).await);
+            copies.await;
             events.send(Event::Passed(generation));
         });
     }

@@ -355,6 +355,13 @@ impl Reconciler {
             serves_without_etcd: fleet.config.on_state_loss == OnStateLoss::Serve,
             passed_barrier: self.migration.agreed(),
             serves_all_migrations: true,
+            copies: Some(
+                self.chains
+                    .iter()
+                    .filter(|chain| chain.wants_copies())
+                    .map(|chain| chain.id.name().into())
+                    .collect(),
+            ),
             roll_call: Some(fleet.relay.roll_call()),
             migrations: fleet.migrations.notice.clone(),
         };

@@ -137,6 +137,11 @@ impl Reconciler {
                     );
                     false
                 })
+            } else if chain.wants_copies() {
+                // Nothing is copied until all instances of a fleet agree.
+                Box::pin(std::future::ready(
+                    chain.one_log.as_ref().is_none_or(|logs| logs.copiers.views.is_none()),
+                ))
             } else {
                 let (catch_up, id) = (CatchUp::new([from, to], patience), id.clone());
                 Box::pin(async move { catch_up.reached(&id).await })

@@ -1,88 +1,186 @@
 //! Chains with `replication: asynchronous`: a copier runs for each standby, and its requests change the places of the logs.
 
 use super::super::{cluster::ClusterMonitor, events::Event, reconciler::Reconciler};
-use crate::replication::{Around, Copier, Request, Side, View};
+use crate::replication::{Around, Copier, Request, Share, Side, View};
+use crate::{clock::Clock, reconcile::chain::Chain};
 use pointsman_core::{
     cluster::{health::Standing, topology::is_internal},
     config::Replication,
+    fleet::{Permission, Report},
+    log::{ClusterId, Logs},
 };
 use std::sync::Arc;
 use tokio::sync::watch;
 
+impl Chain {
+    /// Whether it has `replication: asynchronous`.
+    pub(in super::super) fn wants_copies(&self) -> bool {
+        self.replication == Replication::Asynchronous
+    }
+}
+
 impl Reconciler {
     /// Shows the copiers of a chain its logs, and starts or ends them as its clusters require.
     pub(super) fn run_copiers(&mut self, at: usize) {
-        let Some(view) = self.view_for_copiers(at) else { return };
-        let chain = &mut self.chains[at];
-        let Some(logs) = &mut chain.one_log else { return };
-        let views = logs.copiers.views.get_or_insert_with(|| watch::Sender::new(view.clone())).clone();
-        views.send_replace(view);
-        let members = || self.clusters.iter().filter(|of| chain.clusters.contains(&of.config.name));
-        let is_leaving = logs.is_switching() && logs.in_place().is_none();
-        let Some(source) = members().find(|of| logs.is_on(&of.config.name) && !is_leaving) else { return };
-        let standbys = || members().filter(|of| of.config.name != source.config.name);
-        let serves = |copier: &Copier, to: &ClusterMonitor| {
-            copier
-                .clusters()
-                .into_iter()
-                .zip([source, to])
-                .all(|(known, of)| Arc::ptr_eq(&known.topology, &of.shared.topology))
-        };
-        logs.copiers.running.retain(|copier| standbys().any(|to| serves(copier, to)));
-        for standby in standbys() {
-            if logs.copiers.running.iter().any(|copier| serves(copier, standby)) {
-                continue;
+        if self.chains[at].wants_copies() {
+            self.note_deletions(at);
+        }
+        let view = self.view_for_copiers(at);
+        let Some(logs) = &mut self.chains[at].one_log else { return };
+        let (copiers, source) = (&mut logs.copiers, view.as_ref().map(|view| view.active));
+        let mut storing = std::mem::take(&mut copiers.storing);
+        match view {
+            Some(view) => {
+                drop(copiers.views.get_or_insert_with(|| watch::Sender::new(view.clone())).send_replace(view))
             }
-            let [source, target] = [source, standby].map(|of| Side {
-                id: logs.id(&of.config.name).unwrap_or_default(),
-                cluster: of.shared.clone(),
-                dialer: self.around.dialer.of(&of.config.name),
-                asker: of.poller.asker(),
-                look_up: Arc::new(of.refresher.lookups()),
-            });
-            let (id, events) = (chain.id.clone(), self.events.clone());
-            let around = Around {
-                view: views.subscribe(),
-                ask: Box::new(move |request| events.send(Event::Copier(id.clone(), request))),
-                groups: chain.handover.groups.clone(),
-                delivering: logs.copiers.delivering.clone(),
-                clock: self.around.clock,
-                tasks: self.around.tasks.child(),
-            };
-            logs.copiers.running.push(Copier::start(source, target, around));
+            None => (copiers.views, copiers.running) = (None, Vec::new()),
+        }
+        let Some(source) = source else { return };
+        storing.retain(|_| !self.follows());
+        storing
+            .extract_if(.., |(generation, _)| self.is_stored(*generation))
+            .for_each(|(_, reply)| _ = reply.send(()));
+        let pairs = self.pairs(at, source);
+        let Some(logs) = &mut self.chains[at].one_log else { return };
+        logs.copiers.storing = storing;
+        let Some(mut pairs) = pairs else { return };
+        logs.copiers.running.retain(|copier| pairs.iter().any(|pair| copier.serves(pair)));
+        pairs.retain(|pair| !logs.copiers.running.iter().any(|copier| copier.serves(pair)));
+        let mut started = pairs
+            .into_iter()
+            .filter_map(|[source, target]| Some(Copier::start(source, target, self.around_copier(at)?)))
+            .collect();
+        self.chains[at].one_log.iter_mut().for_each(|logs| logs.copiers.running.append(&mut started));
+    }
+
+    /// At a fence the leader copies alone. Returns the wait for the last writes of this instance, if it follows.
+    pub(in super::super) fn end_fenced_copies(&mut self) -> impl Future<Output = ()> + use<> {
+        let (follows, mut writes) = (self.follows(), Vec::new());
+        for Chain { machine, one_log, .. } in &mut self.chains {
+            let Some(logs) = one_log else { continue };
+            let is_fenced =
+                |copier: &mut Copier| follows && machine.active() != Some(&copier.clusters()[0].name);
+            logs.copiers.ending.extend(logs.copiers.running.extract_if(.., is_fenced).map(Copier::end));
+            logs.copiers.ending.retain(|writes| !writes.is_empty());
+            writes.extend_from_slice(&logs.copiers.ending);
+        }
+        async move {
+            for writes in writes {
+                writes.wait().await;
+            }
         }
     }
 
+    /// The active cluster with each standby; `None`: a switch decides what becomes of the copiers. `stored`: the published active one.
+    fn pairs(&self, at: usize, stored: ClusterId) -> Option<Vec<[Side; 2]>> {
+        let (chain, logs) = (&self.chains[at], self.chains[at].one_log.as_ref()?);
+        let side = |of: &ClusterMonitor| Side {
+            id: logs.id(&of.config.name).unwrap_or_default(),
+            cluster: of.shared.clone(),
+            dialer: self.around.dialer.of(&of.config.name),
+            asker: of.poller.asker(),
+            look_up: Arc::new(of.refresher.lookups()),
+        };
+        let members = || self.clusters.iter().filter(|of| chain.clusters.contains(&of.config.name));
+        let source =
+            members().find(|of| logs.is_on(&of.config.name)).map(side).filter(|of| of.id == stored)?;
+        let is_leaving = match chain.machine.active() {
+            Some(active) => *active != source.cluster.name,
+            None => self.follows(),
+        };
+        (!is_leaving).then(|| {
+            members().map(side).filter(|of| of.id != stored).map(|to| [source.clone(), to]).collect()
+        })
+    }
+
+    /// `None`: this instance has no permit.
+    fn around_copier(&self, at: usize) -> Option<Around> {
+        let (chain, logs) = (&self.chains[at], self.chains[at].one_log.as_ref()?);
+        let (id, events, permit) =
+            (chain.id.clone(), self.events.clone(), self.fleet.as_ref().map(|fleet| fleet.permit.clone()));
+        let permission = move || permit.as_ref().map_or(Permission::Serve(0), |of| of.at(Clock::boot_time()));
+        let first = Some(permission()).filter(|first| matches!(first, Permission::Serve(_)))?;
+        Some(Around {
+            view: logs.copiers.views.as_ref()?.subscribe(),
+            ask: Box::new(move |request| events.send(Event::Copier(id.clone(), request))),
+            has_permit: Box::new(move || permission() == first),
+            journal: logs.journal(),
+            groups: chain.handover.groups.clone(),
+            delivering: logs.copiers.delivering.clone(),
+            clock: self.around.clock,
+            tasks: self.around.tasks.child(),
+        })
+    }
+
+    fn note_deletions(&mut self, at: usize) {
+        let follows = self.follows();
+        let Some(logs) = self.chains[at].one_log.as_mut().filter(|logs| logs.copiers.views.is_some()) else {
+            return;
+        };
+        if follows {
+            logs.share_deletions();
+        } else if logs.take_deletions(self.generation + 1) {
+            self.decide();
+        }
+    }
+
+    fn is_stored(&self, generation: u64) -> bool {
+        self.fleet.as_ref().map_or(self.stored, |fleet| fleet.state.generation) >= generation
+    }
+
+    /// How the instances divide a chain's partitions; `None`: nothing is copied yet, and one of them does not agree.
+    fn share(&self, chain: &Chain, logs: &Logs) -> Option<Share> {
+        let Some(fleet) = &self.fleet else { return Some(Share::alone()) };
+        let copies = |report: &Report| report.copies.iter().flatten().any(|name| **name == *chain.id.name());
+        let agrees = |report: &Report| {
+            copies(report) || (report.copies.is_some() && !report.chains.contains_key(chain.id.name()))
+        };
+        let others = self.others().filter(|(_, report)| copies(report)).map(|(name, _)| &**name);
+        (self.others().all(|(_, report)| agrees(report)) || logs.has_places())
+            .then(|| Share::new(fleet.member.name(), others, !self.follows()))
+    }
+
     pub(in super::super) fn on_copier_request(&mut self, at: usize, request: Request) {
-        let Some(logs) = &mut self.chains[at].one_log else { return };
-        match request {
-            Request::Hold(reply) => logs.copiers.hold = Some(reply),
-            Request::Change(changes, reply) => {
-                if !logs.change_places(&changes) {
-                    return;
-                }
-                self.run_copiers(at);
-                self.publish_next();
-                let ticket = self.save();
-                self.around.tasks.spawn(async move {
-                    ticket.stored().await;
-                    let _ = reply.send(());
-                });
+        let decides = !self.follows() && self.chains[at].wants_copies();
+        let Some(logs) = self.chains[at].one_log.as_mut().filter(|_| decides) else { return };
+        let reply = match request {
+            Request::Hold(reply) => return logs.copiers.hold = Some(reply),
+            Request::Change(changes, reply) => logs.change_places(&changes).then_some(reply),
+            Request::Deleted(standby, done) => {
+                logs.end_deletions(standby, &done);
+                self.decide();
+                return;
             }
+        };
+        let waiting = reply.map(|reply| (self.decide(), reply));
+        if let Some(logs) = &mut self.chains[at].one_log {
+            logs.copiers.storing.extend(waiting);
         }
     }
 
     fn view_for_copiers(&self, at: usize) -> Option<View> {
         let chain = &self.chains[at];
-        let logs = chain.one_log.as_ref().filter(|_| chain.replication == Replication::Asynchronous)?;
+        let logs = chain.one_log.as_ref().filter(|_| chain.wants_copies())?;
+        // The leader of a fleet has decisions that may never be stored.
+        let place = self.chains[..at].iter().filter(|of| of.is_of(chain.id.virtual_cluster())).count();
+        let published = self
+            .snapshots
+            .borrow()
+            .virtual_cluster(chain.id.virtual_cluster())?
+            .chains
+            .get(place)?
+            .one_log
+            .clone()?;
         let up = self
             .clusters
             .iter()
             .filter(|of| of.has_topics && of.health.verdict().standing == Standing::Quorum);
         let served = self.served_by(chain);
         Some(View {
-            logs: logs.logs().clone(),
-            topics: logs.topics.clone(),
+            share: self.share(chain, &published.logs)?,
+            active: published.clusters.home,
+            logs: published.logs.clone(),
+            topics: published.topics.clone(),
             up: up.filter_map(|of| logs.id(&of.config.name)).collect(),
             wants: Arc::new(move |topic| !is_internal(topic) && served.has(topic)),
             rate: None,

@@ -9,7 +9,6 @@ use crate::{reconcile::chain_logs::ChainLogs, state::State};
 use pointsman_core::{
     Now,
     cluster::health::Standing,
-    config::Replication,
     failover::Unready,
     limits::{GROUPS_BLOCKED, LEAVE_OUT_AFTER, RETURN_WAIT},
 };
@@ -37,8 +36,8 @@ impl Chain {
         let members = clusters.iter().filter(|cluster| self.clusters.contains(&cluster.config.name));
         let unready = members.filter_map(|of| {
             let (logs, name) = (logs.as_mut()?, &of.config.name);
-            let is_behind = self.replication == Replication::Asynchronous
-                && !logs.copiers.to(name).is_some_and(Copier::is_ready);
+            let is_behind =
+                logs.copiers.views.is_some() && !logs.copiers.to(name).is_some_and(Copier::is_ready);
             let why = logs.unready(of).filter(|why| !is_behind || *why == Unready::TableEnds);
             Some((name.clone(), why.or(is_behind.then_some(Unready::Copy))?))
         });
@@ -104,9 +103,9 @@ impl Reconciler {
         self.watch_copies(at, now);
         if !self.follows() && self.chains[at].one_log.is_some() {
             self.decide_logs(at, self.have_others_rejoined(at), now);
-            self.run_copiers(at);
             self.chains[at].note_unready(&self.clusters);
         }
+        self.run_copiers(at);
     }
 
     /// `elsewhere`: the members on all other instances have joined again.

@@ -60,6 +60,7 @@ impl Reconciler {
         let plan = Plan::new(logs, &self.clusters, chain, to, generation);
         let Some(Plan { mut switch, clusters, returned, gone, mut topics }) = plan else { return };
         switch.is_in_fleet = self.fleet.is_some();
+        switch.copied = logs.copiers.wanted(switch.topics.iter().flatten().map(|(topic, _)| topic));
         let old = self.clusters.iter().find(|c| logs.id(&c.config.name) == Some(switch.from));
         let verdict = old.filter(|_| self.fleet.is_some()).map(|old| old.health.verdict());
         // A new process or leader does not know whether the cluster has settled.

@@ -6,6 +6,7 @@
 //!   0 0 0 0 1 0  1  0  the former number after a batch of late records
 //! ```
 //!
+//! The producer epoch is a checksum of the shift, so a batch for an outdated place is recognised.
 //! No cluster assigns such an id, and no translated id looks like one (`producers/producer_ids.rs`).
 
 use bytes::Bytes;
@@ -35,9 +36,16 @@ pub struct Cursor {
     pub offset: i64,
     /// The run of the last batch; `None`: the next one begins a run.
     pub run: Option<Run>,
+    /// The number of a record minus its offset.
+    pub shift: i64,
 }
 
 impl Run {
+    /// Whether a copy was written for a place with this shift.
+    pub fn has_shift(header: &BatchHeader, shift: i64) -> bool {
+        header.producer_epoch == epoch(shift)
+    }
+
     /// The run of a batch, and the offset that the batch was meant for; `None`: it is no copy.
     pub fn of(header: &BatchHeader) -> Option<(Self, i64)> {
         let (kind, start) = (header.producer_id & !VALUE, header.producer_id & VALUE);
@@ -62,14 +70,18 @@ impl Cursor {
             .filter(|_| self.continues(count, has_fillers))
             .unwrap_or(Run { start: self.offset, has_fillers });
         let sequence = i32::try_from(self.offset - run.start).unwrap_or(i32::MAX);
-        *self = Self { offset: self.offset + i64::from(count), run: Some(run) };
-        addressed(batch, run.start | if run.has_fillers { FILLED } else { PLAIN }, sequence)
+        *self = Self { offset: self.offset + i64::from(count), run: Some(run), ..*self };
+        addressed(
+            batch,
+            run.start | if run.has_fillers { FILLED } else { PLAIN },
+            (epoch(self.shift), sequence),
+        )
     }
 }
 
 /// A batch of late records, whose former numbers end at `end`.
 pub(super) fn late(batch: Vec<u8>, end: i64) -> Bytes {
-    addressed(batch, LATE | end, 0)
+    addressed(batch, LATE | end, (0, 0))
 }
 
 /// The `end` of a [`late`] batch.
@@ -77,8 +89,13 @@ pub(super) fn late_end(header: &BatchHeader) -> Option<i64> {
     (header.producer_id & !VALUE == LATE).then_some(header.producer_id & VALUE)
 }
 
-fn addressed(mut batch: Vec<u8>, producer: i64, sequence: i32) -> Bytes {
-    let patched = patch_base_offset(&mut batch, 0) && patch_producer(&mut batch, producer, 0, sequence);
+/// The divisor is the largest prime that leaves room for a higher epoch.
+fn epoch(shift: i64) -> i16 {
+    i16::try_from(shift.rem_euclid(32_749)).unwrap_or(0)
+}
+
+fn addressed(mut batch: Vec<u8>, producer: i64, (epoch, sequence): (i16, i32)) -> Bytes {
+    let patched = patch_base_offset(&mut batch, 0) && patch_producer(&mut batch, producer, epoch, sequence);
     debug_assert!(patched, "a batch has a header");
     batch.into()
 }

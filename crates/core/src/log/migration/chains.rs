@@ -4,7 +4,7 @@
 //! all others. It gives back what its switches have made of it. Neither step changes a number or an offset.
 
 use super::{Placement, Placements};
-use crate::log::{ClusterId, Log, Logs, Span};
+use crate::log::{ClusterId, Log, Logs};
 use std::sync::Arc;
 
 impl Placement {
@@ -33,7 +33,7 @@ impl Placements {
             let Some(logs) = self.logs.of(topic) else { continue };
             let ids: Vec<_> = placement.clusters_of(holder).map(|id| (id, own(self.name(id)))).collect();
             let seen = |id: ClusterId| ids.iter().find(|of| of.0 == id).map_or(id.foreign(), |of| of.1);
-            let log = |log: &Log| log.mapped(|span| Span { cluster: seen(span.cluster), ..*span });
+            let log = |log: &Log| log.renumbered(seen);
             lent.set(topic.clone(), logs.iter().map(log).collect());
         }
         lent
@@ -46,10 +46,28 @@ impl Placements {
             _ if id.is_foreign() => id.in_placements(),
             found => found.map_or(ClusterId::RETIRED, |of| of.1),
         };
-        let log = |log: &Log| log.mapped(|span| Span { cluster: stored(span.cluster), ..*span });
+        let log = |log: &Log| log.renumbered(stored);
         self.logs.set(topic.clone(), logs.iter().map(log).collect());
         if let Some(on) = self.topics.get(topic).map(|placement| placement.on) {
             self.add_standbys(topic, on, names.iter().map(|(_, name)| name));
+        }
+    }
+
+    /// Lets the `active` cluster of a former chain serve that chain's spans, of the topics whose copy it `has`.
+    pub fn serve_from(self: &mut Arc<Self>, active: &str, has: impl Fn(&str) -> bool) {
+        let Some((&active, _)) = self.clusters.iter().find(|(_, name)| ***name == *active) else { return };
+        let served = |(topic, placement): (&Arc<str>, &Placement)| {
+            let (holder, logs) = (placement.holder_of(active), self.logs.of(topic)?);
+            let changes =
+                holder != placement.on && logs.iter().any(|log| log.places(active).is_some()) && has(topic);
+            let log = |log: &Log| {
+                log.served_from(active, |on| placement.holder_of(on) == holder).unwrap_or_else(|| log.clone())
+            };
+            let after: Arc<[Log]> = changes.then(|| logs.iter().map(log).collect())?;
+            (*after != *logs).then(|| (topic.clone(), after))
+        };
+        for (topic, logs) in self.topics.iter().filter_map(served).collect::<Vec<_>>() {
+            Arc::make_mut(self).logs.set(topic, logs);
         }
     }
 
@@ -71,7 +89,11 @@ impl Placements {
     ) {
         let ids: Vec<ClusterId> = names.map(|name| self.id(name)).collect();
         let has_span = |id: &ClusterId| {
-            self.logs.of(topic).unwrap_or_default().iter().any(|log| log.end_on(*id).is_some())
+            self.logs
+                .of(topic)
+                .unwrap_or_default()
+                .iter()
+                .any(|log| log.end_on(*id).is_some() || log.places(*id).is_some())
         };
         let Some(Placement { standbys, holders, .. }) = self.topics.get_mut(topic) else { return };
         for id in ids.into_iter().filter(|id| !holders.contains_key(id)).filter(has_span) {

@@ -170,7 +170,9 @@ impl Placements {
             let log = self.logs.get(topic, index).cloned().unwrap_or_else(|| Log::new(closes));
             let log = if has_one_log { log.with_empty_span_kept(old.end) } else { log };
             // Records that appeared behind the target's last span become part of the log.
-            let real = log.end_on(opens).unwrap_or(new.start);
+            // Those of a copy are hidden ones.
+            let is_copied = log.all_places().iter().any(|of| to.chain.contains(&self.name(of.cluster)));
+            let real = if is_copied { new.end } else { log.end_on(opens).unwrap_or(new.start) };
             let moved = log.migrated(old.end, opens, real).filter(|_| real <= new.end);
             moved.ok_or_else(|| {
                 format!("partition {index} is shorter on a cluster than it was: records were lost there")

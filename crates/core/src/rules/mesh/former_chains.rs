@@ -12,7 +12,6 @@ use pointsman_wire::{
 };
 use std::sync::Arc;
 
-const DELETE_TOPICS: ApiKey = ApiKey(20);
 const DESCRIBE_TOPIC_PARTITIONS: ApiKey = ApiKey(75);
 const POLICY_VIOLATION: i16 = 44;
 const NOT_RETIRED: &str =
@@ -45,7 +44,7 @@ pub(super) fn serve(begin: Begin, asked: &Asked, request: Struct) -> Next {
         ApiKey::OFFSET_DELETE if names(asked, &request).any(has_former) => {
             Next::Answer(commits::refusal(request.array("Topics"), POLICY_VIOLATION))
         }
-        DELETE_TOPICS if names(asked, &request).any(has_former) => {
+        ApiKey::DELETE_TOPICS if names(asked, &request).any(has_former) => {
             let named =
                 request.array("TopicNames").iter().map(|name| Struct::new().with("Name", name.clone()));
             let topics = request.structs("Topics").cloned().chain(named);

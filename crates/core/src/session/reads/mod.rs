@@ -1,5 +1,6 @@
 //! What a client reads, beyond a single request.
 
+mod deletions;
 mod fetch_sessions;
 pub(crate) mod logs;
 mod share;

@@ -72,6 +72,7 @@ impl Session {
                     done.replace_error(&[error::UNKNOWN_MEMBER_ID], error::FENCED_MEMBER_EPOCH);
                 }
             }
+            ApiKey::DELETE_TOPICS | ApiKey::DELETE_RECORDS => self.note_deletions(done),
             ApiKey::LIST_OFFSETS => self.note_beginnings(done),
             ApiKey::OFFSET_FETCH => {
                 self.note_beginnings(done);

@@ -1,0 +1,119 @@
+//! Repeats on a standby what clients have deleted through Pointsman, as far as the active cluster shows it.
+
+use super::{
+    brokers::{ACKS_MS, Brokers},
+    link::{Fault, Link, Request},
+};
+use crate::kafka::Log;
+use pointsman_core::{Now, log::Deletion};
+use std::{collections::BTreeMap, sync::Arc, time::Duration};
+use tokio::time::sleep;
+
+const INTERVAL: Duration = Duration::from_millis(500);
+/// A topic that keeps its copy for so long after a deletion is a new one of that name.
+const NOTICED_WITHIN: Duration = Duration::from_secs(30);
+/// The pause after a deletion that a cluster has refused.
+const RETRY_REFUSED: Duration = Duration::from_secs(30);
+
+struct Deleter {
+    link: Arc<Link>,
+    source: Brokers,
+    target: Brokers,
+}
+
+pub(super) async fn run(link: Arc<Link>) {
+    // By topic and generation: when a deletion was first tried, and when it is tried next.
+    let mut times = BTreeMap::<(Arc<str>, u64), [Now; 2]>::new();
+    loop {
+        sleep(INTERVAL).await;
+        let (view, before, mut done) = (link.view(), std::mem::take(&mut times), BTreeMap::new());
+        let Some(due) =
+            view.topics.deletions.get(&link.target.id).filter(|_| view.share.leads && link.is_up())
+        else {
+            continue;
+        };
+        let mut deleter = Deleter {
+            source: Brokers::new(&link.source),
+            target: Brokers::new(&link.target),
+            link: link.clone(),
+        };
+        for (topic, &(deletion, generation)) in due {
+            let key = (topic.clone(), generation);
+            let [first, next] =
+                times.entry(key.clone()).or_insert(before.get(&key).copied().unwrap_or([link.now(); 2]));
+            if link.now() < *next {
+                continue;
+            }
+            match deleter.follow(topic, deletion, *first).await {
+                Ok(()) => done.extend([key]),
+                Err(Fault::Transient(why)) => tracing::debug!(%topic, "a deletion follows later: {why}"),
+                Err(Fault::Lasting(why)) => {
+                    tracing::warn!(%topic, "a deletion does not follow: {why}");
+                    *next = link.now() + RETRY_REFUSED;
+                }
+            }
+        }
+        if !done.is_empty() {
+            (link.around.ask)(Request::Deleted(link.target.id, done));
+        }
+    }
+}
+
+impl Deleter {
+    async fn follow(&mut self, topic: &Arc<str>, deletion: Deletion, since: Now) -> Result<(), Fault> {
+        let (link, view) = (self.link.clone(), self.link.view());
+        let logs = (0..)
+            .zip(view.logs.of(topic).unwrap_or_default())
+            .filter(|(_, log)| log.places(link.target.id).is_some());
+        let copies: Vec<Log> = logs.map(|(index, _)| (topic.clone(), index)).collect();
+        let exists = link.source.cluster.topology.load().topics.contains_key(topic);
+        if deletion == Deletion::Topic && (!exists || copies.is_empty()) {
+            return if copies.is_empty() && !(view.wants)(topic) {
+                Ok(())
+            } else {
+                self.delete_topic(topic).await
+            };
+        } else if deletion == Deletion::Topic && link.now() < since + NOTICED_WITHIN {
+            (link.source.look_up)(&[]);
+            return Err(link.source.transient("it still lists the topic"));
+        }
+        if link.topic_ids(topic).is_some() { self.delete_records(&copies).await } else { Ok(()) }
+    }
+
+    async fn delete_topic(&mut self, topic: &Arc<str>) -> Result<(), Fault> {
+        let (side, mut admin) = self.target.controller().await?;
+        let _writing = self.link.begin_write().await;
+        side.ask(admin.delete(topic, ACKS_MS)).await?;
+        (side.look_up)(&[]);
+        // A new topic of this name must not begin its copy in the old one.
+        if side.cluster.topology.load().topics.contains_key(topic) {
+            return Err(side.transient("it still lists the topic"));
+        }
+        tracing::info!(cluster = &*side.cluster.name, "topic {topic} was deleted like its source");
+        Ok(())
+    }
+
+    async fn delete_records(&mut self, copies: &[Log]) -> Result<(), Fault> {
+        let (link, mut sources, mut targets) =
+            (&self.link, self.source.offsets(copies).await, self.target.offsets(copies).await);
+        for key in copies {
+            let (source, target) = (
+                link.source.part(sources.remove(key).map(Ok))?,
+                link.target.part(targets.remove(key).map(Ok))?,
+            );
+            let log = link.log(key);
+            let Some(places) = log.places(link.target.id) else { continue };
+            if places.diverged.is_some() {
+                return Err(link.target.transient("it has late records"));
+            }
+            let first = log.first_left(link.source.id, source.start).unwrap_or(log.open().first);
+            let before = places.offset(first).min(target.end);
+            if before > target.start && source.start > 0 {
+                let (side, mut admin) = self.target.admin(link.target.leader(key)?).await?;
+                let _writing = link.begin_write().await;
+                side.ask(admin.delete_records(key, before, ACKS_MS)).await?;
+            }
+        }
+        Ok(())
+    }
+}
