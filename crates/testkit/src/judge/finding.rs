@@ -39,6 +39,8 @@ pub enum Kind {
     NeverWritten,
     /// Two different records were read at one offset.
     OffsetReused,
+    /// A reader started during an outage, and got a record that the standby had only after its end.
+    Withheld,
     /// A record that an outage has moved came after a newer one. On a table this is [`Self::OutOfOrder`], unless the newer one follows again.
     Late,
     /// A reader of a table ran when a cluster was lost, and never got the last value of a key from before that.
@@ -76,6 +78,7 @@ impl Kind {
             Self::PartialTransaction => (Class::Fault, "records missing from a transaction"),
             Self::NeverWritten => (Class::Fault, "records that nobody wrote"),
             Self::OffsetReused => (Class::Fault, "offsets with two records"),
+            Self::Withheld => (Class::Fault, "copied records that a reader had to wait for"),
             Self::Late => (Class::NeedsCopy, "late records out of order"),
             Self::PassedOver => (Class::NeedsCopy, "values that a running follower passed over"),
             Self::Waited => (Class::NeedsCopy, "readers that got no record during an outage"),

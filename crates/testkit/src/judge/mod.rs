@@ -33,6 +33,10 @@ pub struct Topic {
     pub is_table: bool,
     /// Whether clients see only the records of the active cluster. A reader then gets those from before its start when their cluster serves again.
     pub strands_records: bool,
+    /// Whether the standby has a copy. An outage then excuses only the records within its lag, and no wrong value of a table.
+    pub is_replicated: bool,
+    /// The lag of the copy that was last reported before an outage, by the start of that outage. Without an entry it counts as 0.
+    pub lags: BTreeMap<Duration, Duration>,
     /// Its producers. No two of them use the same key.
     pub writers: Vec<Writer>,
     /// Its consumers. A group counts as one.

@@ -10,6 +10,10 @@ use super::{Reader, Topic, Write, Writer};
 const UNPOLLED: Duration = Duration::from_millis(1_100);
 /// The time from a loss until producers have resent what was in flight. It covers a restart of Pointsman.
 const RESENT_WITHIN: Duration = Duration::from_secs(20);
+/// How much a reported lag can understate: ends are polled each second, the lag is measured each second, and it is rounded down.
+const UNREPORTED: Duration = Duration::from_secs(3);
+/// The time that a new reader has for joining its group and reading the copied history.
+const READ_WITHIN: Duration = Duration::from_secs(5);
 
 /// A record among those that one writer has sent to one partition.
 #[derive(Clone, Copy)]
@@ -28,6 +32,8 @@ pub(super) struct Outage<'a> {
     time: &'a Range<Duration>,
     /// The last time at which the lost cluster's acknowledgement can reach an application.
     pub(super) last_answer: Duration,
+    /// With replication the standby has what was acknowledged before this time.
+    copied_until: Option<Duration>,
     /// The readers that ran at the loss, as they were then.
     running: Vec<Progress<'a>>,
     /// The readers that started from the beginning during the outage, as they were at its end.
@@ -47,8 +53,10 @@ impl<'a> Outage<'a> {
     pub(super) fn new(time: &'a Range<Duration>, delay: Duration, topic: &'a Topic, ids: &Written) -> Self {
         let running = topic.readers.iter().filter(|reader| reader.started < time.start);
         let starting = topic.readers.iter().filter(|r| time.contains(&r.started) && !r.starts_at_end);
+        let lag = topic.lags.get(&time.start).copied().unwrap_or_default() + UNREPORTED;
         Self {
             time,
+            copied_until: topic.is_replicated.then(|| time.start.saturating_sub(lag)),
             last_answer: time.start + delay,
             running: running
                 .map(|reader| Progress::new(reader, time.start, ids).rewound(time.start, ids))
@@ -68,16 +76,17 @@ impl<'a> Outage<'a> {
             |starting: &Progress| !starting.is_before(place) && starting.had.get(&*write.id) != Some(&true);
         let is_unpolled = write.acknowledged().is_none_or(|at| at + UNPOLLED >= self.time.start);
         let may_move = is_unpolled
+            || self.copied_until.is_some()
             || self.running.iter().any(was_needed)
             || (is_tail && !self.starting.iter().any(has_skipped));
-        at >= self.time.start && self.may_hold(write) && may_move
+        at >= self.time.start && self.may_strand(write) && may_move
     }
 
     /// Whether a reader that started during the outage passed over this record itself, after older ones. A group does so at a rejoin, once
     /// it has a commit. That excuses no other reader.
     pub(super) fn explains_own_skip(&self, reader: &Reader, write: &Write, place: Place) -> bool {
         let own = self.starting.iter().find(|starting| std::ptr::eq(starting.reader, reader));
-        self.may_hold(write)
+        self.may_strand(write)
             && own.is_some_and(|own| !own.is_before(place) && own.had.get(&*write.id) == Some(&false))
     }
 
@@ -105,7 +114,24 @@ impl<'a> Outage<'a> {
         write.acknowledged().is_some_and(|at| at >= self.time.start && at - self.time.start < RESENT_WITHIN)
     }
 
+    /// Whether a reader that started during the outage had the time to get this record from the standby, but got it only at `at`.
+    pub(super) fn withheld(&self, reader: &Reader, write: &Write, at: Duration, delay: Duration) -> bool {
+        self.is_copied(write)
+            && reader.started >= self.time.start
+            && reader.started + READ_WITHIN + delay <= self.time.end
+            && at >= self.time.end
+    }
+
     /// Whether the lost cluster may have the only copy of a record.
+    pub(super) fn may_strand(&self, write: &Write) -> bool {
+        self.may_hold(write) && !self.is_copied(write)
+    }
+
+    fn is_copied(&self, write: &Write) -> bool {
+        write.acknowledged().zip(self.copied_until).is_some_and(|(at, until)| at < until)
+    }
+
+    /// Whether the lost cluster may have a record.
     fn may_hold(&self, write: &Write) -> bool {
         write.acknowledged().is_none_or(|at| at <= self.last_answer)
     }

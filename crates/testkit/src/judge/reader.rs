@@ -49,6 +49,9 @@ impl<'a> Replay<'a> {
         if write.is_aborted() {
             return self.verdict.add(Kind::AbortedRead, || describe(read));
         }
+        if self.was_withheld(read, write) {
+            self.verdict.add(Kind::Withheld, || describe(read));
+        }
         self.first.entry(place.stream).or_insert(index);
         self.last.insert(&write.key, index);
         let newest = *self
@@ -64,6 +67,14 @@ impl<'a> Replay<'a> {
             }
             _ => {}
         }
+    }
+
+    fn was_withheld(&self, read: &Read, write: &Write) -> bool {
+        let Evidence { outages, delay, .. } = self.evidence;
+        outages.iter().any(|outage| outage.withheld(self.reader, write, read.at, *delay))
+            && !outages.iter().any(|outage| outage.may_strand(write))
+            && !self.reader.starts_at_end
+            && !self.seen.contains_key(&*read.id)
     }
 
     /// Whether no reset has undone a delivery.
@@ -168,7 +179,8 @@ impl<'a> Replay<'a> {
                 outage.explains_miss(self.reader, write, place)
                     && had.is_none_or(|read| self.reader.commits.is_some() && read.at <= outage.last_answer)
             });
-            let kind = if is_lost { Kind::PassedOver } else { Kind::WrongValue };
+            let is_excused = is_lost && !self.evidence.topic.is_replicated;
+            let kind = if is_excused { Kind::PassedOver } else { Kind::WrongValue };
             let held = value.map_or("no value", |held| &held.id);
             let wanted = if write.is_tombstone { "the tombstone " } else { "" };
             let example =

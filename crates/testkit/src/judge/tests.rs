@@ -41,6 +41,14 @@ impl Day {
         self
     }
 
+    /// The standby has a copy, with this lag at each outage so far.
+    fn replicated(mut self, lag: Option<u64>) -> Self {
+        let topic = &mut self.topics[0];
+        topic.is_replicated = true;
+        topic.lags = topic.outages.iter().filter_map(|time| Some((time.start, s(lag?)))).collect();
+        self
+    }
+
     fn writer(mut self, edit: impl FnOnce(&mut Writer)) -> Self {
         edit(&mut self.topics[0].writers[0]);
         self
@@ -283,4 +291,29 @@ fn what_a_running_group_has_not_committed_moves_to_the_end() {
     let mut day = after_outage(&[4, 0, 1, 2, 3]).other(0, &PROMPT);
     day.topics[0].readers[1].commits = Some(vec![(s(2), 0, 1), (s(45), 0, 5)]);
     assert_eq!(day.found(), [OutOfOrder, Late, Late, Late]);
+}
+
+#[test]
+fn with_a_copy_only_records_within_the_lag_may_be_late() {
+    let found = |lost, lag| log("aaa", &[0, 2, 1]).outage(lost, 50).replicated(lag).found();
+    assert_eq!(found(13, None), [Late]);
+    assert_eq!(found(14, None), [OutOfOrder]);
+    assert_eq!(found(18, Some(5)), [Late]);
+    assert_eq!(found(19, Some(5)), [OutOfOrder]);
+}
+
+#[test]
+fn with_a_copy_a_running_reader_must_end_with_the_right_table() {
+    let day = || table("aa", &[0]).outage(11, 50);
+    assert_eq!(day().found(), [PassedOver]);
+    assert_eq!(day().replicated(None).found(), [WrongValue]);
+}
+
+#[test]
+fn with_a_copy_a_reader_that_starts_during_an_outage_must_not_wait_for_history() {
+    let day = || log("abc", &[0, 1, 2]).outage(21, 50).replicated(None);
+    assert_eq!(day().other(30, &[(0, 31), (1, 31), (2, 60)]).found(), []);
+    assert_eq!(day().other(30, &[(0, 31), (1, 60), (2, 60)]).found(), [Withheld]);
+    assert_eq!(day().other(30, &[(0, 60), (1, 60), (2, 60)]).found(), [Withheld, Withheld, Waited]);
+    assert_eq!(day().other(49, &[(0, 51), (1, 51), (2, 60)]).found(), [Waited], "it had no time");
 }
