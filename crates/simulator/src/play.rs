@@ -184,6 +184,9 @@ impl Play {
             self.stage.machine.run_for(backlog);
         }
         let active = self.stage.active(chain)?;
+        if self.stage.setup.is_replicated && self.stage.rng.chance(60) {
+            self.delay_copy(chain, active);
+        }
         if !self.stage.setup.strands_records() {
             self.burst();
         }
@@ -197,6 +200,17 @@ impl Play {
         }
         self.start_further_readers();
         Ok(())
+    }
+
+    /// Leaves records on the active cluster that its standby lacks, and copies in flight.
+    fn delay_copy(&mut self, chain: usize, active: &str) {
+        let Stage { machine, rng, setup, .. } = &mut self.stage;
+        let time = setup.latency * 30;
+        for standby in setup.chains[chain].iter().filter(|cluster| **cluster != active) {
+            machine.freeze(standby, time + rng.ms(0, 200));
+        }
+        self.applications.burst();
+        machine.run_for(time);
     }
 
     fn bring_back(&mut self, step: &Step) -> Result<(), String> {
