@@ -1,5 +1,11 @@
 //! How far the copies of `replication: asynchronous` are.
 
+mod standby;
+mod verification;
+
+pub use standby::{StandbyCopy, Standbys};
+pub use verification::{Finding, FindingKind, Verdict, Verification};
+
 use schemars::JsonSchema;
 use serde::Serialize;
 use std::sync::Arc;
