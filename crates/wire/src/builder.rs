@@ -106,3 +106,63 @@ fn put_varint(out: &mut Vec<u8>, mut number: u64) {
 fn put(header: &mut [u8], at: usize, field: &[u8]) {
     header[at..at + field.len()].copy_from_slice(field);
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::{
+        BatchHeader,
+        record::{int64, keyed, next_record},
+    };
+
+    #[test]
+    fn a_batch_of_one_record_equals_that_of_the_other_encoder() {
+        let mut builder = Builder::default();
+        builder.push(&Record { offset: 0, timestamp: 7, content: b"\x02k\x02v\0" });
+        assert_eq!(builder.finish(Codec::None).unwrap(), keyed(Some(b"k"), Some(b"v"), 7));
+    }
+
+    #[test]
+    fn records_come_back_at_every_width_of_their_varints_with_every_codec() {
+        let timestamps =
+            (0..63).flat_map(|bit| [(1_i64 << bit) - 1, 1 << bit, -(1 << bit)]).chain([i64::MAX, i64::MIN]);
+        let records: Vec<_> = (0_u8..)
+            .zip(timestamps)
+            .map(|(at, time)| (9 + i64::from(at).pow(4), time, vec![at; at.into()]))
+            .collect();
+        let mut builder = Builder::default();
+        for (offset, timestamp, content) in &records {
+            let before = builder.size();
+            builder.push(&Record { offset: *offset, timestamp: *timestamp, content });
+            assert!(builder.size() - before <= content.len() + RECORD_OVERHEAD);
+        }
+        for codec in Codec::ALL {
+            let batch = builder.finish(codec).unwrap();
+
+            let header = BatchHeader::parse(&batch).unwrap();
+            let plain = Codec::of(header.attributes)
+                .unwrap()
+                .decompress(&batch[HEADER_LEN..], builder.size())
+                .unwrap();
+            let mut rest = &*plain;
+            let read = (0..header.records_count).map(|_| next_record(&mut rest, &header, &batch).unwrap());
+            assert_eq!(
+                Vec::from_iter(read.map(|of| (of.offset, of.timestamp, of.content.to_vec()))),
+                records
+            );
+            assert_eq!(
+                (rest.len(), header.last_offset(), int64(&batch, MAX_TIMESTAMP_AT)),
+                (0, records.last().unwrap().0, i64::MAX)
+            );
+        }
+    }
+
+    #[test]
+    fn offsets_that_are_too_far_apart_are_refused() {
+        let mut builder = Builder::default();
+        for offset in [0, 1 << 31] {
+            builder.push(&Record { offset, timestamp: 0, content: b"\x01\x01\0" });
+        }
+        assert!(builder.finish(Codec::None).is_err());
+    }
+}

@@ -77,7 +77,7 @@ impl Codec {
                 encoder.finish()?;
             }
             Self::Zstd => {
-                out.extend_from_slice(&zstd::bulk::compress(records, zstd::DEFAULT_COMPRESSION_LEVEL)?)
+                out.extend_from_slice(&zstd::bulk::compress(records, zstd::DEFAULT_COMPRESSION_LEVEL)?);
             }
         }
         Ok(())
@@ -144,6 +144,31 @@ mod tests {
             let error = codec.decompress(&packed, plain.len() - 1).unwrap_err();
             assert!(error.to_string().contains("more than 99999 bytes"), "{codec:?}: {error}");
         }
+    }
+
+    /// Each frame has `abc` as a literal, as its format describes it.
+    #[test]
+    fn frames_of_other_encoders_are_read() {
+        let gzip = b"\x1f\x8b\x08\0\0\0\0\0\0\xff\x01\x03\0\xfc\xffabc\xc2\x41\x24\x35\x03\0\0\0";
+        for (codec, frames) in [
+            (Codec::Gzip, gzip.repeat(2)),
+            (Codec::Snappy, [&SNAPPY_JAVA[..], &b"\0\0\0\x05\x03\x08abc".repeat(2)].concat()),
+            (Codec::Lz4, b"\x04\x22\x4d\x18\x60\x40\x82\x03\0\0\x80abc\x03\0\0\x80abc\0\0\0\0".to_vec()),
+            (Codec::Zstd, b"\x28\xb5\x2f\xfd\x20\x03\x19\0\0abc".repeat(2)),
+        ] {
+            assert_eq!(&*codec.decompress(&frames, 6).unwrap(), b"abcabc", "{codec:?}");
+        }
+    }
+
+    #[test]
+    fn lz4_has_the_independent_blocks_that_kafka_demands() {
+        assert_eq!(compressed(Codec::Lz4, &vec![7; 100_000])[..7], *b"\x04\x22\x4d\x18\x60\x40\x82");
+    }
+
+    #[test]
+    fn three_bits_of_the_attributes_name_the_codec() {
+        assert_eq!(Codec::ALL.map(|codec| Codec::of(codec as i16 | !7).unwrap()), Codec::ALL);
+        assert_eq!(Codec::of(5).unwrap_err().to_string(), "unknown codec 5");
     }
 
     #[test]

@@ -79,4 +79,8 @@ pub use usage::{SpanUsage, TopicSpans};
 #[cfg(test)]
 mod laws;
 #[cfg(test)]
+mod places_tests;
+#[cfg(test)]
+mod promotion_tests;
+#[cfg(test)]
 mod tests;

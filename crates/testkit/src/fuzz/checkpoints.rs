@@ -29,7 +29,7 @@ fn check(data: &[u8]) {
 }
 
 /// Otherwise damage would never reach the records.
-fn with_checksums(mut data: Vec<u8>) -> Vec<u8> {
+pub(super) fn with_checksums(mut data: Vec<u8>) -> Vec<u8> {
     let mut at = 0;
     while let Some(header) = BatchHeader::parse(&data[at..]) {
         let size = usize::try_from(header.batch_length).unwrap_or(0) + LOG_OVERHEAD;

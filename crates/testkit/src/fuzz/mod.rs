@@ -1,13 +1,14 @@
 //! Hostile bytes, at the places where bytes from a network are looked at: frames, the cursor, the translation of requests and
 //! responses of every api, the walkers of large Fetch responses and Produce requests, a whole session, logins, the
 //! header of a load balancer, and the spans of a partition's log. Also the users file, listings of ACLs, certificates,
-//! and MirrorMaker's checkpoints.
+//! MirrorMaker's checkpoints, and the batches that the copier opens.
 //!
 //! A target is a plain function of bytes: it panics when something that must hold does not. libFuzzer can drive it (see `fuzz/`), and
 //! so does the driver here, on any compiler and by seed: it makes inputs that are valid, with odd values, and then damages them.
 
 mod acl_listing;
 mod checkpoints;
+mod copy;
 mod driver;
 mod input;
 mod jwt;
@@ -49,7 +50,7 @@ impl Target {
 }
 
 /// All targets.
-pub static TARGETS: [Target; 16] = [
+pub static TARGETS: [Target; 17] = [
     Target { name: "frame", run: wire::frame, make: wire::make_frame },
     Target { name: "cursor", run: wire::cursor, make: wire::make_body },
     Target { name: "request", run: messages::request, make: messages::make_request },
@@ -66,6 +67,7 @@ pub static TARGETS: [Target; 16] = [
     Target { name: "acl_listing", run: acl_listing::run, make: acl_listing::make },
     Target { name: "x509", run: x509::run, make: x509::make },
     Target { name: "checkpoints", run: checkpoints::run, make: checkpoints::make },
+    Target { name: "copy", run: copy::run, make: copy::make },
 ];
 
 /// The target of that name.

@@ -106,6 +106,9 @@ pub(super) fn make(rng: &mut Rng) -> Vec<u8> {
     if rng.chance(20) {
         return [b"\x00".as_slice(), b"0:0:0:200;1000000:1:7:50;1000100:2:0:0:3;2000000:0:200:"].concat();
     }
+    if rng.chance(15) {
+        return [b"\x00".as_slice(), b"0:1:0:3;2000000:1:3:|0/1/3/0:0:0:2;2:0:5:|2/0//"].concat();
+    }
     let len = 20 + rng.below(400);
     std::iter::once(1).chain((0..len).map(|_| make::byte(rng))).collect()
 }
