@@ -7,6 +7,7 @@ mod check_live;
 mod command_line;
 mod completions;
 mod console;
+mod copier_reload;
 mod credentials;
 mod demo;
 mod deploy;
@@ -31,6 +32,7 @@ mod probes;
 mod prometheus;
 mod real_kafka;
 mod released;
+mod replication;
 mod reset;
 mod rollout;
 mod secrets;
@@ -41,6 +43,7 @@ mod support;
 mod switch;
 mod tokens;
 mod traffic;
+mod verify;
 mod version;
 
 #[test]

@@ -245,6 +245,11 @@ impl Cluster {
         self.shared.change(|world| world.refuse_credentials = refuse);
     }
 
+    /// A topic refuses records with `acks=all`, as if it had too few replicas in sync. `None` ends that.
+    pub fn refuse_produces(&self, topic: Option<&str>) {
+        self.shared.change(|world| world.refused_topic = topic.map(Into::into));
+    }
+
     /// Does something to answers to come.
     pub fn inject(&self, injected: Injected) {
         self.shared.change(|world| world.injected.push(injected));

@@ -99,7 +99,7 @@ fn append(
         _ => TimestampType::Create,
     };
     let batch = Batch::produced(records, max, timestamps)?;
-    if acks == ALL && led.partition.isr.len() < min_isr {
+    if acks == ALL && (led.partition.isr.len() < min_isr || world.refused_topic.as_deref() == Some(topic)) {
         return Err(NOT_ENOUGH_REPLICAS);
     }
     if batch.header.is_transactional() {

@@ -70,6 +70,8 @@ pub(crate) struct World {
     pub(crate) next_producer_id: i64,
     /// SASL refuses everybody.
     pub(crate) refuse_credentials: bool,
+    /// The topic that takes no records.
+    pub(crate) refused_topic: Option<String>,
     pub(crate) injected: Vec<Injected>,
     /// The controllers cannot agree, whoever lives.
     pub(crate) quorum_lost: bool,
@@ -121,6 +123,7 @@ impl Shared {
             transactions: Transactions::default(),
             next_producer_id: 0,
             refuse_credentials: false,
+            refused_topic: None,
             injected: Vec::new(),
             quorum_lost: false,
             controller_epoch: 0,

@@ -1,0 +1,307 @@
+//! A blocking client with one connection: to Pointsman, or to the only broker of a cluster. It retries every error until a deadline.
+
+use crate::support::{ground::LIMIT, raw::Raw};
+use bytes::Bytes;
+use pointsman_core::log::copy::{Fetched, FetchedBatch};
+use pointsman_sandbox::client::batch::{Record, Stamp, StoredRecord, decode, encode};
+use pointsman_testkit::process::wait_for;
+use pointsman_wire::{
+    Struct, Value,
+    batch::TRANSACTIONAL,
+    builder::{Builder, restamp},
+    codec::Codec,
+};
+use std::{cell::RefCell, fmt::Debug, net::SocketAddr};
+
+/// An API's key and version.
+type Api = (i16, i16);
+/// A topic and an index.
+pub(super) type Partition<'a> = (&'a str, i32);
+
+const PRODUCE: Api = (0, 9);
+const FETCH: Api = (1, 11);
+const LIST_OFFSETS: Api = (2, 5);
+const OFFSET_COMMIT: Api = (8, 5);
+const OFFSET_FETCH: Api = (9, 5);
+const CREATE_TOPICS: Api = (19, 4);
+const DELETE_TOPICS: Api = (20, 3);
+const DELETE_RECORDS: Api = (21, 1);
+const INIT_PRODUCER_ID: Api = (22, 1);
+const ADD_PARTITIONS: Api = (24, 3);
+const ADD_OFFSETS: Api = (25, 3);
+const END_TXN: Api = (26, 3);
+const TXN_OFFSET_COMMIT: Api = (28, 2);
+const DESCRIBE_CONFIGS: Api = (32, 2);
+const CREATE_PARTITIONS: Api = (37, 1);
+pub(super) const ALTER_CONFIGS: Api = (44, 1);
+
+pub(super) struct Client(RefCell<Raw>);
+
+/// An open transaction, with a producer epoch of its own.
+pub(super) struct Transaction<'a> {
+    client: &'a Client,
+    producer: Stamp,
+}
+
+impl Client {
+    pub(super) fn new(address: SocketAddr) -> Self {
+        Self(Raw::new(address, None).into())
+    }
+
+    /// Writes one [`batch`], and returns its offset.
+    pub(super) fn write(&self, to: Partition<'_>, words: &str) -> i64 {
+        self.produce(to, batch(words, Stamp::NONE), None)
+    }
+
+    pub(super) fn produce(
+        &self,
+        (topic, index): Partition<'_>,
+        batch: Bytes,
+        transaction: Option<&str>,
+    ) -> i64 {
+        let topic = named(topic)
+            .with("PartitionData", vec![Struct::new().with("Index", index).with("Records", batch)]);
+        let request =
+            patient().with("Acks", -1).with("TransactionalId", transaction).with("TopicData", vec![topic]);
+        first(&self.call(PRODUCE, &request), ["Responses", "PartitionResponses"]).int("BaseOffset")
+    }
+
+    /// What a new `read_committed` consumer gets. It has to reach the high watermark.
+    pub(super) fn records(&self, of: Partition<'_>) -> Vec<StoredRecord> {
+        until(|| {
+            let (mut next, end, mut all) = (self.offset(of, -2)?, self.offset(of, -1)?, Vec::new());
+            while next < end {
+                let fetched = self.fetch(of, next)?;
+                let batches = fetched.batches().expect("batches");
+                for batch in batches.iter().filter(|batch| batch.is_committed) {
+                    all.extend(decode(&recoded(batch, Codec::None), next).expect("records").records);
+                }
+                next = batches
+                    .last()
+                    .map(FetchedBatch::end)
+                    .filter(|after| *after > next)
+                    .ok_or_else(|| format!("nothing at {next} of {end}"))?;
+            }
+            Ok(all)
+        })
+    }
+
+    /// Those records as words.
+    pub(super) fn read(&self, of: Partition<'_>) -> String {
+        Vec::from_iter(self.records(of).iter().map(|stored| word(&stored.record))).join(" ")
+    }
+
+    /// Those records as `offset:word`.
+    pub(super) fn numbered(&self, of: Partition<'_>) -> String {
+        Vec::from_iter(
+            self.records(of).iter().map(|stored| format!("{}:{}", stored.offset, word(&stored.record))),
+        )
+        .join(" ")
+    }
+
+    #[track_caller]
+    pub(super) fn until_read(&self, of: Partition<'_>, words: &str) {
+        until_eq(|| self.read(of), &words);
+    }
+
+    pub(super) fn fetch(&self, (topic, index): Partition<'_>, offset: i64) -> Result<Fetched, String> {
+        let partition = Struct::new()
+            .with("Partition", index)
+            .with("FetchOffset", offset)
+            .with("PartitionMaxBytes", 1 << 20);
+        let topic = Struct::new().with("Topic", topic).with("Partitions", vec![partition]);
+        let request =
+            Struct::new().with("ReplicaId", -1).with("IsolationLevel", 1).with("Topics", vec![topic]);
+        Ok(first(&self.try_call(FETCH, &request)?, ["Responses", "Partitions"]).into())
+    }
+
+    fn offset(&self, of: Partition<'_>, time: i64) -> Result<i64, String> {
+        let request = Struct::new().with("ReplicaId", -1).with("Topics", topics(of, "Timestamp", time));
+        Ok(first(&self.try_call(LIST_OFFSETS, &request)?, ["Topics", "Partitions"]).int("Offset"))
+    }
+
+    /// Commits without joining the group.
+    pub(super) fn commit(&self, group: &str, of: Partition<'_>, offset: i64) {
+        self.call(
+            OFFSET_COMMIT,
+            &Struct::new().with("GroupId", group).with("Topics", topics(of, "CommittedOffset", offset)),
+        );
+    }
+
+    pub(super) fn committed(&self, group: &str, (topic, index): Partition<'_>) -> i64 {
+        let topic = named(topic).with("PartitionIndexes", vec![Value::from(index)]);
+        let answer =
+            self.call(OFFSET_FETCH, &Struct::new().with("GroupId", group).with("Topics", vec![topic]));
+        first(&answer, ["Topics", "Partitions"]).int("CommittedOffset")
+    }
+
+    pub(super) fn create(&self, topic: &str, partitions: i32, settings: &[(&str, &str)]) {
+        let topic = named(topic)
+            .with("NumPartitions", partitions)
+            .with("ReplicationFactor", -1)
+            .with("Configs", configs(settings));
+        self.call(CREATE_TOPICS, &Struct::new().with("Topics", vec![topic]));
+    }
+
+    pub(super) fn grow(&self, topic: &str, partitions: i32) {
+        let topic = named(topic).with("Count", partitions).with("Assignments", Value::Null);
+        self.call(CREATE_PARTITIONS, &patient().with("Topics", vec![topic]));
+    }
+
+    pub(super) fn delete(&self, topic: &str) {
+        self.call(DELETE_TOPICS, &patient().with("TopicNames", vec![Value::from(topic)]));
+    }
+
+    pub(super) fn delete_before(&self, of: Partition<'_>, offset: i64) {
+        self.call(DELETE_RECORDS, &patient().with("Topics", topics(of, "Offset", offset)));
+    }
+
+    pub(super) fn set(&self, topic: &str, name: &str, value: &str) {
+        self.call(ALTER_CONFIGS, &resource(topic, "Configs", configs(&[(name, value)]).into()));
+    }
+
+    pub(super) fn setting(&self, topic: &str, name: &str) -> String {
+        let answer = self
+            .call(DESCRIBE_CONFIGS, &resource(topic, "ConfigurationKeys", vec![Value::from(name)].into()));
+        first(&answer, ["Results", "Configs"]).str("Value").into()
+    }
+
+    pub(super) fn producer(&self, transaction: Option<&str>) -> Stamp {
+        let answer = self.call(
+            INIT_PRODUCER_ID,
+            &Struct::new().with("TransactionalId", transaction).with("TransactionTimeoutMs", 600_000),
+        );
+        Stamp { id: answer.int("ProducerId"), epoch: answer.i16("ProducerEpoch"), sequence: 0 }
+    }
+
+    /// Begins a transaction with one batch.
+    pub(super) fn begin(&self, to: Partition<'_>, words: &str) -> Transaction<'_> {
+        let producer = self.producer(Some(Transaction::ID));
+        let request = Struct::new()
+            .with("V3AndBelowTransactionalId", Transaction::ID)
+            .with("V3AndBelowProducerId", producer.id)
+            .with("V3AndBelowProducerEpoch", producer.epoch)
+            .with("V3AndBelowTopics", vec![named(to.0).with("Partitions", vec![Value::from(to.1)])]);
+        self.call(ADD_PARTITIONS, &request);
+        let mut batch = batch(words, producer).to_vec();
+        restamp(&mut batch, 0, TRANSACTIONAL);
+        self.produce(to, batch.into(), Some(Transaction::ID));
+        Transaction { client: self, producer }
+    }
+
+    fn call(&self, api: Api, request: &Struct) -> Struct {
+        until(|| self.try_call(api, request))
+    }
+
+    fn try_call(&self, (key, version): Api, request: &Struct) -> Result<Struct, String> {
+        let answer = self.0.borrow_mut().call(key, version, request)?;
+        if has_error(&answer) { Err(format!("api {key}: {answer:?}")) } else { Ok(answer) }
+    }
+}
+
+impl Transaction<'_> {
+    const ID: &'static str = "application";
+
+    pub(super) fn with_offset(self, group: &str, of: Partition<'_>, offset: i64) -> Self {
+        let request = self.request().with("GroupId", group);
+        self.client.call(ADD_OFFSETS, &request);
+        self.client.call(TXN_OFFSET_COMMIT, &request.with("Topics", topics(of, "CommittedOffset", offset)));
+        self
+    }
+
+    pub(super) fn commit(self) {
+        self.client.call(END_TXN, &self.request().with("Committed", true));
+    }
+
+    pub(super) fn abort(self) {
+        self.client.call(END_TXN, &self.request().with("Committed", false));
+    }
+
+    fn request(&self) -> Struct {
+        Struct::new()
+            .with("TransactionalId", Self::ID)
+            .with("ProducerId", self.producer.id)
+            .with("ProducerEpoch", self.producer.epoch)
+    }
+}
+
+#[track_caller]
+pub(super) fn until<T>(check: impl FnMut() -> Result<T, String>) -> T {
+    wait_for(LIMIT, check).expect("a condition")
+}
+
+#[track_caller]
+pub(super) fn until_eq<T: PartialEq<U> + Debug, U: Debug>(look: impl Fn() -> T, expected: &U) {
+    until(|| match look() {
+        found if found == *expected => Ok(()),
+        found => Err(format!("found {found:?}, expected {expected:?}")),
+    });
+}
+
+/// A record for each word: `value`, `key=value`, or `key=` for a tombstone.
+pub(super) fn batch(words: &str, producer: Stamp) -> Bytes {
+    let bytes = |text: &str| (!text.is_empty()).then(|| Bytes::from(text.to_owned()));
+    let pairs = words.split(' ').map(|word| word.split_once('=').unwrap_or(("", word)));
+    encode(&Vec::from_iter(pairs.map(|(key, value)| Record::now(bytes(key), bytes(value)))), producer)
+}
+
+pub(super) fn recoded(batch: &FetchedBatch<'_>, codec: Codec) -> Bytes {
+    let mut builder = Builder::default();
+    let read = batch.each(|record| {
+        builder.push(record);
+        Ok(())
+    });
+    read.expect("a sound batch");
+    builder.finish(codec).expect("a batch").into()
+}
+
+/// A filler is `_`.
+fn word(record: &Record) -> String {
+    let [key, value] = [&record.key, &record.value]
+        .map(|bytes| String::from_utf8_lossy(bytes.as_deref().unwrap_or_default()));
+    match &*key {
+        "" => value.into(),
+        "__pointsman_filler" => "_".into(),
+        key => format!("{key}={value}"),
+    }
+}
+
+fn named(name: &str) -> Struct {
+    Struct::new().with("Name", name)
+}
+
+fn patient() -> Struct {
+    Struct::new().with("TimeoutMs", 60_000)
+}
+
+fn topics((topic, index): Partition<'_>, field: &'static str, value: i64) -> Vec<Struct> {
+    vec![
+        named(topic).with("Partitions", vec![Struct::new().with("PartitionIndex", index).with(field, value)]),
+    ]
+}
+
+fn configs(settings: &[(&str, &str)]) -> Vec<Struct> {
+    settings.iter().map(|(name, value)| named(name).with("Value", *value)).collect()
+}
+
+fn resource(topic: &str, field: &'static str, value: Value) -> Struct {
+    Struct::new().with(
+        "Resources",
+        vec![Struct::new().with("ResourceType", 2).with("ResourceName", topic).with(field, value)],
+    )
+}
+
+fn first(answer: &Struct, [outer, inner]: [&str; 2]) -> Struct {
+    answer
+        .structs(outer)
+        .flat_map(|of| of.structs(inner))
+        .next()
+        .unwrap_or_else(|| panic!("no {inner}: {answer:?}"))
+        .clone()
+}
+
+fn has_error(answer: &Struct) -> bool {
+    answer.fields().any(|(name, _)| {
+        (name.ends_with("ErrorCode") && answer.int(name) != 0) || answer.structs(name).any(has_error)
+    })
+}

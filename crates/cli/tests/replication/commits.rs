@@ -1,0 +1,89 @@
+//! Committed offsets follow their records.
+
+use super::{client::*, world::*};
+
+const GROUP: &str = "billing";
+
+#[track_caller]
+fn until_copied(world: &World, group: &str, offset: i64) {
+    until_eq(|| world.direct[SECONDARY].committed(group, ORDERS), &offset);
+}
+
+#[test]
+fn the_commit_of_an_emptied_log_never_lies_beyond_its_copy() {
+    let world = World::new(2);
+    world.direct[PRIMARY].write(ORDERS, &["a"; 100].join(" "));
+    world.direct[PRIMARY].commit(GROUP, ORDERS, 100);
+    world.direct[PRIMARY].delete_before(ORDERS, 100);
+
+    let world = world.start();
+
+    until_copied(&world, GROUP, 0);
+    world.write_copied(ORDERS, "b");
+    world.fail_over();
+    assert_eq!((world.client.committed(GROUP, ORDERS), &*world.client.numbered(ORDERS)), (100, "100:b"));
+}
+
+#[test]
+fn the_positions_of_idle_groups_are_mapped_exactly() {
+    let (world, groups) = (World::new(2), [("first", 2), ("middle", 3), ("last", 5)]);
+    world.direct[PRIMARY].write(ORDERS, "a b c d e f");
+    world.direct[PRIMARY].delete_before(ORDERS, 2);
+    for (group, offset) in groups {
+        world.direct[PRIMARY].commit(group, ORDERS, offset);
+    }
+
+    let world = world.start();
+
+    for (group, offset) in groups {
+        until_copied(&world, group, offset - 2);
+    }
+    world.fail_over();
+    assert_eq!(groups.map(|(group, _)| (group, world.client.committed(group, ORDERS))), groups);
+}
+
+#[test]
+fn a_group_that_is_ahead_of_the_copy_skips_no_new_record() {
+    let world = World::copied(2, "a");
+    world.stall(SECONDARY, ORDERS);
+    world.client.write(ORDERS, "b c");
+    world.client.commit(GROUP, ORDERS, 3);
+    until_copied(&world, GROUP, 1);
+
+    world.fail_over();
+
+    let next = world.client.write(ORDERS, "d");
+    let fetched = until(|| world.client.fetch(ORDERS, world.client.committed(GROUP, ORDERS)));
+    assert_eq!(fetched.batches().expect("batches").first().map(|batch| batch.header.base_offset), Some(next));
+}
+
+#[test]
+fn only_the_commits_of_committed_transactions_follow() {
+    let world = World::copied(2, "a b c d");
+
+    world.client.begin(ORDERS, "e").with_offset(GROUP, ORDERS, 2).commit();
+    world.client.begin(ORDERS, "x").with_offset(GROUP, ORDERS, 3).abort();
+
+    // A round copies the groups in the order of their names.
+    world.client.commit("witness", ORDERS, 1);
+    until_copied(&world, "witness", 1);
+    until_copied(&world, GROUP, 2);
+    world.fail_over();
+    assert_eq!(world.client.committed(GROUP, ORDERS), 2);
+}
+
+#[test]
+fn commits_show_their_age_during_an_outage_and_recover_alone() {
+    let world = World::copied(2, "a b c");
+    let is_old =
+        || progress(&world.instances[0], SECONDARY)["commits_age_seconds"].as_u64().map(|age| age >= 3);
+    until_eq(is_old, &Some(false));
+    world.kill(SECONDARY);
+    until_eq(is_old, &Some(true));
+    world.client.commit(GROUP, ORDERS, 2);
+
+    world.revive(SECONDARY);
+
+    until_copied(&world, GROUP, 2);
+    until_eq(is_old, &Some(false));
+}

@@ -1,0 +1,96 @@
+//! Several instances share the copy.
+
+use super::{client::*, world::*};
+use pointsman_testkit::{
+    etcd::{Etcd, etcd_or_skip},
+    fleet::{host, state},
+};
+
+const PARTITIONS: i32 = 12;
+
+/// So many instances, which have copied one record of each partition. The first one leads.
+fn fleet(etcd: &Etcd, instances: usize) -> World {
+    let mut world = World::new(2);
+    world.direct[PRIMARY].grow(ORDERS.0, PARTITIONS);
+    (0..instances).for_each(|_| join(&mut world, etcd));
+    write(&world.client, "a");
+    until_read(&world.direct[SECONDARY], "a");
+    world
+}
+
+fn join(world: &mut World, etcd: &Etcd) {
+    let host = host(world.instances.len().try_into().expect("few"));
+    world.add_instance(&state(std::slice::from_ref(etcd), host, "on_state_loss: fence"));
+}
+
+fn write(client: &Client, word: &str) {
+    (0..PARTITIONS).for_each(|index| _ = client.write((ORDERS.0, index), word));
+}
+
+#[track_caller]
+fn until_read(client: &Client, words: &str) {
+    for index in 0..PARTITIONS {
+        client.until_read((ORDERS.0, index), words);
+    }
+}
+
+#[test]
+#[ignore = "needs etcd"]
+fn partitions_are_handed_over_without_duplicates_when_instances_join_and_die() {
+    let Some(etcd) =
+        etcd_or_skip("partitions_are_handed_over_without_duplicates_when_instances_join_and_die")
+    else {
+        return;
+    };
+    let mut world = fleet(&etcd, 1);
+
+    for word in ["b", "c"] {
+        join(&mut world, &etcd);
+        write(&world.direct[PRIMARY], word);
+    }
+    for (instance, word, all) in [(1, "d", "a b c d"), (0, "e", "a b c d e")] {
+        world.instances[instance].process.kill();
+        write(&world.direct[PRIMARY], word);
+
+        until_read(&world.direct[SECONDARY], all);
+    }
+}
+
+#[test]
+#[ignore = "needs etcd"]
+fn a_planned_switch_of_a_fleet_leaves_no_gap() {
+    let Some(etcd) = etcd_or_skip("a_planned_switch_of_a_fleet_leaves_no_gap") else { return };
+    let world = fleet(&etcd, 3);
+    write(&world.client, "b");
+
+    world.switch(SECONDARY);
+
+    write(&world.client, "c");
+    until_read(&world.direct[PRIMARY], "a b c");
+    (0..PARTITIONS).for_each(|index| assert_eq!(world.client.numbered((ORDERS.0, index)), "0:a 1:b 2:c"));
+}
+
+#[test]
+#[ignore = "needs etcd"]
+fn every_instance_reports_the_whole_lag_and_those_records_come_late_once() {
+    let Some(etcd) = etcd_or_skip("every_instance_reports_the_whole_lag_and_those_records_come_late_once")
+    else {
+        return;
+    };
+    let world = fleet(&etcd, 3);
+    world.stall(SECONDARY, ORDERS);
+    write(&world.client, "late");
+    for instance in &world.instances {
+        until_eq(
+            || element(&progress(instance, SECONDARY)["topics"], "topic", ORDERS.0)["lag_records"].take(),
+            &PARTITIONS,
+        );
+    }
+    world.fail_over();
+    write(&world.client, "b");
+
+    world.revive(PRIMARY);
+
+    world.switch(PRIMARY);
+    until_read(&world.client, "a b late");
+}

@@ -1,0 +1,149 @@
+//! Planned switches, failovers, returns and restarts.
+
+use super::{client::*, world::*};
+use pointsman_sandbox::{ClusterSpec, client::batch::Stamp};
+use serde_json::json;
+
+#[test]
+fn history_keeps_its_offsets_after_a_failover_and_no_offset_is_given_twice() {
+    let world = World::copied(2, "a b");
+    world.stall(SECONDARY, ORDERS);
+    let uncopied = world.client.write(ORDERS, "c");
+
+    world.fail_over();
+
+    assert_eq!(world.client.numbered(ORDERS), "0:a 1:b");
+    let next = world.client.write(ORDERS, "d");
+    assert!(next > uncopied, "{next}");
+    assert_eq!(world.client.numbered(ORDERS), format!("0:a 1:b {next}:d"));
+}
+
+#[test]
+fn planned_switches_leave_no_gap_and_reverse_the_copy() {
+    let world = World::new(2).start();
+    world.client.write(ORDERS, "a");
+
+    for (to, word) in [(SECONDARY, "b"), (PRIMARY, "c"), (SECONDARY, "d")] {
+        world.switch(to);
+        world.client.write(ORDERS, word);
+    }
+
+    assert_eq!(world.client.numbered(ORDERS), "0:a 1:b 2:c 3:d");
+    world.direct[PRIMARY].until_read(ORDERS, "a b c d");
+}
+
+#[test]
+fn a_failover_works_in_every_state_of_a_copy() {
+    let (world, long, stamped) = (World::new(2), ("long", 0), ("stamped", 0));
+    world.direct[PRIMARY].create(stamped.0, 1, &[("message.timestamp.type", "LogAppendTime")]);
+    world.direct[PRIMARY].create(long.0, 1, &[]);
+    world.direct[PRIMARY].write(long, &["a"; 11_000].join(" "));
+    world.stall(SECONDARY, long);
+    let world = world.start();
+    world.write_copied(ORDERS, "a");
+    world.until_stopped(stamped, "message.timestamp.type");
+    world.until_reported(SECONDARY, long, &json!({ "state": "first_copy", "lag_records": 11_000 }));
+    until_eq(|| world.has(SECONDARY, long), &true);
+
+    world.fail_over();
+
+    for (partition, expected) in [(ORDERS, "a new"), (long, "new"), (stamped, "new")] {
+        world.client.write(partition, "new");
+        assert_eq!(world.direct[SECONDARY].read(partition), expected);
+    }
+}
+
+#[test]
+fn a_failover_leaves_no_transaction_open() {
+    let world = World::copied(2, "a");
+    world.client.begin(ORDERS, "open");
+    world.until_reported(SECONDARY, ORDERS, &json!({ "lag_records": 1 }));
+
+    world.fail_over();
+
+    world.client.write(ORDERS, "b");
+    assert_eq!([&world.client, &world.direct[SECONDARY]].map(|of| of.read(ORDERS)), ["a b"; 2]);
+}
+
+#[test]
+fn a_new_producer_with_the_id_of_a_copied_one_loses_no_record() {
+    let world = World::new(2).start();
+    let producer = world.direct[SECONDARY].producer(None);
+    world.direct[PRIMARY].produce(ORDERS, batch("a", producer), None);
+    world.direct[SECONDARY].until_read(ORDERS, "a");
+    world.fail_over();
+
+    world.direct[SECONDARY].produce(ORDERS, batch("b", producer), None);
+
+    world.client.until_read(ORDERS, "a b");
+}
+
+#[test]
+fn a_standby_that_demands_sequence_0_first_takes_the_copy_and_then_the_producer() {
+    let world = World::with(2, |spec| ClusterSpec { strict_first_sequence: true, ..spec });
+    let producer = world.direct[PRIMARY].producer(None);
+    let numbered = |word, sequence| batch(word, Stamp { sequence, ..producer });
+    world.direct[PRIMARY].produce(ORDERS, numbered("a", 0), None);
+    world.direct[PRIMARY].produce(ORDERS, numbered("b", 1), None);
+    world.direct[PRIMARY].delete_before(ORDERS, 1);
+    let world = world.start();
+
+    world.switch(SECONDARY);
+
+    world.client.produce(ORDERS, numbered("c", 2), None);
+    assert_eq!(world.client.numbered(ORDERS), "1:b 2:c");
+}
+
+#[test]
+fn a_rebuilt_standby_gets_all_records_again() {
+    let mut world = World::copied(2, "a b");
+
+    world.replace(SECONDARY);
+
+    world.client.write(ORDERS, "c");
+    world.direct[SECONDARY].until_read(ORDERS, "a b c");
+    world.fail_over();
+    assert_eq!(world.client.numbered(ORDERS), "0:a 1:b 2:c");
+}
+
+#[test]
+fn a_primary_that_comes_back_empty_is_filled_before_the_failback() {
+    let mut world = World::new(2);
+    world.main = world.main.replace("manual", "automatic");
+    let mut world = world.start();
+    world.write_copied(ORDERS, "a b");
+    world.fail_over();
+    let next = world.client.write(ORDERS, "c");
+
+    world.replace(PRIMARY);
+
+    world.until_active(PRIMARY);
+    assert_eq!([PRIMARY, SECONDARY].map(|cluster| world.direct[cluster].read(ORDERS)), ["a b c"; 2]);
+    assert_eq!(world.client.numbered(ORDERS), format!("0:a 1:b {next}:c"));
+}
+
+#[test]
+fn after_a_crash_the_copy_continues_at_its_end() {
+    let mut world = World::copied(2, "a");
+
+    for word in ["b", "c", "d"] {
+        world.client.write(ORDERS, word);
+        world.restart(|_| {});
+    }
+
+    world.switch(SECONDARY);
+    assert_eq!(
+        [&world.client, &world.direct[SECONDARY]].map(|of| of.numbered(ORDERS)),
+        ["0:a 1:b 2:c 3:d"; 2]
+    );
+}
+
+#[test]
+fn a_restart_without_the_primary_serves_the_history() {
+    let mut world = World::copied(2, "a b");
+
+    world.restart(|world| world.kill(PRIMARY));
+
+    world.until_active(SECONDARY);
+    assert_eq!(world.client.numbered(ORDERS), "0:a 1:b");
+}

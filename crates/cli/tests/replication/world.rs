@@ -1,0 +1,223 @@
+//! Clusters of the sandbox behind instances of the binary. At first only the primary has a topic. A test that fails prints the logs.
+
+use super::client::{Client, Partition, until, until_eq};
+use crate::support::{BINARY, Scratch};
+use pointsman_sandbox::{Cluster, ClusterSpec};
+use pointsman_testkit::{
+    fleet::{self, Instance, host},
+    kafka::free_ports,
+};
+use serde_json::Value;
+use std::{net::SocketAddr, path::Path};
+use tokio::runtime::{Builder, Runtime};
+
+pub(super) const PRIMARY: usize = 0;
+pub(super) const SECONDARY: usize = 1;
+pub(super) const TERTIARY: usize = 2;
+const NAMES: [&str; 3] = ["primary", "secondary", "tertiary"];
+
+pub(super) const ORDERS: Partition<'_> = ("orders", 0);
+pub(super) const TABLE: Partition<'_> = ("table", 0);
+pub(super) const COMPACTED: &[(&str, &str)] = &[("cleanup.policy", "compact")];
+
+pub(super) struct World {
+    /// Commands go to the last one.
+    pub(super) instances: Vec<Instance>,
+    pub(super) clusters: Vec<Cluster>,
+    /// Clients that bypass Pointsman, by cluster.
+    pub(super) direct: Vec<Client>,
+    /// A client of the last instance.
+    pub(super) client: Client,
+    /// Keys of the virtual cluster, for the next instance.
+    pub(super) main: String,
+    /// Further keys of each cluster.
+    pub(super) access: String,
+    /// For clients, and for the admin API.
+    ports: Vec<u16>,
+    runtime: Runtime,
+    scratch: Scratch,
+}
+
+impl World {
+    /// So many clusters of one broker, and no instance yet.
+    pub(super) fn new(clusters: usize) -> Self {
+        Self::with(clusters, |spec| spec)
+    }
+
+    pub(super) fn with(count: usize, edit: impl Fn(ClusterSpec) -> ClusterSpec) -> Self {
+        let runtime = Builder::new_multi_thread().worker_threads(1).enable_all().build().expect("a runtime");
+        let start = |name: &&str| {
+            runtime.block_on(Cluster::start(edit(ClusterSpec::new(name, 1)))).expect("a sandbox")
+        };
+        let (clusters, ports) =
+            (Vec::from_iter(NAMES[..count].iter().map(start)), free_ports(2).expect("ports"));
+        clusters[PRIMARY].create_topic(ORDERS.0, 1, clusters[PRIMARY].brokers(), &[]).expect("a topic");
+        Self {
+            instances: Vec::new(),
+            direct: clusters.iter().map(|of| Client::new(of.addresses()[0])).collect(),
+            client: Client::new((host(0), ports[0]).into()),
+            main: format!(
+                "chain: {:?}, replication: asynchronous, failover: {{ failback: manual, hold: 1s }}",
+                &NAMES[..count]
+            ),
+            access: String::new(),
+            clusters,
+            ports,
+            runtime,
+            scratch: Scratch::new(),
+        }
+    }
+
+    /// A running instance, whose clusters all have these orders.
+    pub(super) fn copied(clusters: usize, words: &str) -> Self {
+        let world = Self::new(clusters).start();
+        world.write_copied(ORDERS, words);
+        world
+    }
+
+    pub(super) fn start(mut self) -> Self {
+        self.add_instance("{ file: state.json }");
+        self
+    }
+
+    /// Probes outlast a stall of the sandbox; killed brokers fail them at once.
+    pub(super) fn add_instance(&mut self, state: &str) {
+        let host = host(self.instances.len().try_into().expect("few"));
+        let [listen, admin] = [0, 1].map(|at| SocketAddr::from((host, self.ports[at])));
+        let mut text = format!(
+            "admin: {{ listen: {admin} }}\nstate: {state}\nvirtual_clusters:\n  main: {{ listen: {listen}, {} }}\nclusters:\n",
+            self.main
+        );
+        for (name, cluster) in NAMES.iter().zip(&self.clusters) {
+            text += &format!(
+                "  {name}: {{ bootstrap_servers: [{}], health: {{ interval: 100ms, timeout: 20s }}, {} }}\n",
+                cluster.bootstrap(),
+                self.access
+            );
+        }
+        self.instances
+            .push(Instance::start(Path::new(BINARY), &self.scratch.0, admin, &text).expect("it starts"));
+        self.client = Client::new(listen);
+        self.until_active(PRIMARY);
+    }
+
+    /// Writes the first records of a partition, and waits until all clusters have them.
+    pub(super) fn write_copied(&self, to: Partition<'_>, words: &str) {
+        self.client.write(to, words);
+        self.direct.iter().for_each(|cluster| cluster.until_read(to, words));
+    }
+
+    /// The standby takes no copies of this topic until the next failover.
+    pub(super) fn stall(&self, standby: usize, (topic, _): Partition<'_>) {
+        self.clusters[standby].refuse_produces(Some(topic));
+    }
+
+    pub(super) fn switch(&self, to: usize) {
+        fleet::switch(Path::new(BINARY), &[self.instance().admin], NAMES[to]).expect("a switch");
+        self.until_active(to);
+    }
+
+    /// Kills the primary.
+    pub(super) fn fail_over(&self) {
+        self.kill(PRIMARY);
+        self.until_active(SECONDARY);
+        self.clusters.iter().for_each(|cluster| cluster.refuse_produces(None));
+    }
+
+    pub(super) fn kill(&self, cluster: usize) {
+        (0..self.clusters[cluster].brokers()).for_each(|broker| self.clusters[cluster].kill(broker));
+    }
+
+    pub(super) fn revive(&self, cluster: usize) {
+        for broker in 0..self.clusters[cluster].brokers() {
+            self.runtime.block_on(self.clusters[cluster].restart(broker)).expect("its port");
+        }
+    }
+
+    /// Starts an empty cluster at the address of this one.
+    pub(super) fn replace(&mut self, cluster: usize) {
+        self.kill(cluster);
+        let spec = ClusterSpec {
+            ports: vec![self.clusters[cluster].addresses()[0].port()],
+            ..ClusterSpec::new(NAMES[cluster], 1)
+        };
+        self.clusters[cluster] =
+            until(|| self.runtime.block_on(Cluster::start(spec.clone())).map_err(|error| error.to_string()));
+    }
+
+    /// Kills the only instance, and starts it again after `meanwhile`.
+    pub(super) fn restart(&mut self, meanwhile: impl FnOnce(&Self)) {
+        self.instances[0].process.kill();
+        meanwhile(self);
+        self.instances[0].restart().expect("it starts");
+    }
+
+    pub(super) fn has(&self, cluster: usize, (topic, index): Partition<'_>) -> bool {
+        !self.clusters[cluster].in_sync(topic, index).is_empty()
+    }
+
+    /// A renamed cluster has its prefix after its name.
+    #[track_caller]
+    pub(super) fn until_active(&self, cluster: usize) {
+        let active =
+            || self.status()["virtual_clusters"][0]["active"].as_str()?.split('@').next().map(str::to_owned);
+        until_eq(active, &Some(NAMES[cluster].to_owned()));
+    }
+
+    /// Waits until the copy of a topic has these fields, and returns all of them.
+    #[track_caller]
+    pub(super) fn until_reported(&self, standby: usize, (topic, _): Partition<'_>, fields: &Value) -> Value {
+        until(|| {
+            let progress = progress(self.instance(), standby);
+            let found = element(&progress["topics"], "topic", topic);
+            let matches =
+                fields.as_object().expect("fields").iter().all(|(name, value)| found[name] == *value);
+            matches.then_some(found).ok_or_else(|| format!("expected {fields} for {topic}: {progress}"))
+        })
+    }
+
+    #[track_caller]
+    pub(super) fn until_stopped(&self, partition: Partition<'_>, why: &str) {
+        let copy = self.until_reported(
+            SECONDARY,
+            partition,
+            &serde_json::json!({ "state": "stopped", "stopped_partitions": 1 }),
+        );
+        assert!(copy["reason"].as_str().is_some_and(|reason| reason.contains(why)), "{copy}");
+    }
+
+    #[track_caller]
+    pub(super) fn until_logged(&self, words: &str) {
+        until_eq(|| self.instance().log().contains(words), &true);
+    }
+
+    fn status(&self) -> Value {
+        self.instance().get("/v1/status").unwrap_or_default()
+    }
+
+    fn instance(&self) -> &Instance {
+        self.instances.last().expect("an instance")
+    }
+}
+
+impl Drop for World {
+    fn drop(&mut self) {
+        if std::thread::panicking() {
+            self.instances.iter().for_each(|instance| eprintln!("{}", instance.log()));
+        }
+    }
+}
+
+/// What an instance reports of the copy on a standby.
+pub(super) fn progress(instance: &Instance, standby: usize) -> Value {
+    element(
+        &instance.get("/v1/virtual-clusters/main/replication").unwrap_or_default()["standbys"],
+        "cluster",
+        NAMES[standby],
+    )
+}
+
+/// The element of an array with this value in a field, or null.
+pub(super) fn element(array: &Value, field: &str, value: &str) -> Value {
+    array.as_array().into_iter().flatten().find(|of| of[field] == value).cloned().unwrap_or_default()
+}
