@@ -127,6 +127,82 @@ tests:
       - eval_time: 15m
         alertname: StandbyLacksTopics
         exp_alerts: []
+  - name: "ReplicationStopped fires"
+    interval: 1m
+    input_series:
+      - { series: 'pointsman_replication_stopped_partitions{job="pointsman",instance="a",virtual_cluster="main",cluster="secondary"}', values: '90+0x20' }
+    alert_rule_test:
+      - eval_time: 15m
+        alertname: ReplicationStopped
+        exp_alerts:
+          - exp_labels: { severity: critical, job: pointsman, instance: a, virtual_cluster: main, cluster: secondary }
+            exp_annotations:
+              summary: "the copy of main to secondary has stopped for some partitions"
+              description: "A failover would leave their records behind. `pointsman replication` names the topics and the reasons."
+              runbook: "docs/reference/runbook.md#replicationstopped"
+  - name: "ReplicationStopped stays silent"
+    interval: 1m
+    input_series:
+      - { series: 'pointsman_replication_stopped_partitions{job="pointsman",instance="a",virtual_cluster="main",cluster="secondary"}', values: '0+0x20' }
+    alert_rule_test:
+      - eval_time: 15m
+        alertname: ReplicationStopped
+        exp_alerts: []
+  - name: "ReplicationBehind fires"
+    interval: 1m
+    input_series:
+      - { series: 'pointsman_replication_lag_seconds{job="pointsman",instance="a",virtual_cluster="main",cluster="secondary"}', values: '90+0x20' }
+    alert_rule_test:
+      - eval_time: 15m
+        alertname: ReplicationBehind
+        exp_alerts:
+          - exp_labels: { severity: warning, job: pointsman, instance: a, virtual_cluster: main, cluster: secondary }
+            exp_annotations:
+              summary: "the copy of main on secondary is more than a minute behind"
+              description: "A failover would delay or lose the records that it lacks. `pointsman replication` names the topics."
+              runbook: "docs/reference/runbook.md#replicationbehind"
+  - name: "ReplicationBehind stays silent"
+    interval: 1m
+    input_series:
+      - { series: 'pointsman_replication_lag_seconds{job="pointsman",instance="a",virtual_cluster="main",cluster="secondary"}', values: '0+0x20' }
+    alert_rule_test:
+      - eval_time: 15m
+        alertname: ReplicationBehind
+        exp_alerts: []
+  - name: "ReplicationCommitsBehind fires"
+    interval: 1m
+    input_series:
+      - { series: 'pointsman_replication_commits_age_seconds{job="pointsman",instance="a",virtual_cluster="main",cluster="secondary"}', values: '90+0x20' }
+    alert_rule_test:
+      - eval_time: 15m
+        alertname: ReplicationCommitsBehind
+        exp_alerts:
+          - exp_labels: { severity: warning, job: pointsman, instance: a, virtual_cluster: main, cluster: secondary }
+            exp_annotations:
+              summary: "committed offsets of main do not reach secondary"
+              description: "Groups may read records again after a failover. The log names groups that a cluster refuses."
+              runbook: "docs/reference/runbook.md#replicationcommitsbehind"
+  - name: "ReplicationCommitsBehind stays silent"
+    interval: 1m
+    input_series:
+      - { series: 'pointsman_replication_commits_age_seconds{job="pointsman",instance="a",virtual_cluster="main",cluster="secondary"}', values: '0+0x20' }
+    alert_rule_test:
+      - eval_time: 15m
+        alertname: ReplicationCommitsBehind
+        exp_alerts: []
+  - name: "ReplicationCommitsBehind fires if they were never copied"
+    interval: 1m
+    input_series:
+      - { series: 'pointsman_replication_ready{job="pointsman",instance="a",virtual_cluster="main",cluster="secondary"}', values: '1+0x20' }
+    alert_rule_test:
+      - eval_time: 15m
+        alertname: ReplicationCommitsBehind
+        exp_alerts:
+          - exp_labels: { severity: warning, job: pointsman, instance: a, virtual_cluster: main, cluster: secondary }
+            exp_annotations:
+              summary: "committed offsets of main do not reach secondary"
+              description: "Groups may read records again after a failover. The log names groups that a cluster refuses."
+              runbook: "docs/reference/runbook.md#replicationcommitsbehind"
   - name: "StrandedRecords fires"
     interval: 1m
     input_series:

@@ -42,6 +42,30 @@ groups:
           summary: "{{ $value }} topics differ on {{ $labels.cluster }}, a standby of {{ $labels.virtual_cluster }}"
           description: "Clients of these topics fail after a switch. `pointsman status` names them: create them on the standby, with as many partitions."
           runbook: "docs/reference/runbook.md#standbylackstopics"
+      - alert: ReplicationStopped
+        expr: pointsman_replication_stopped_partitions > 0
+        for: 1m
+        labels: { severity: critical }
+        annotations:
+          summary: "the copy of {{ $labels.virtual_cluster }} to {{ $labels.cluster }} has stopped for some partitions"
+          description: "A failover would leave their records behind. `pointsman replication` names the topics and the reasons."
+          runbook: "docs/reference/runbook.md#replicationstopped"
+      - alert: ReplicationBehind
+        expr: pointsman_replication_lag_seconds > 60
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "the copy of {{ $labels.virtual_cluster }} on {{ $labels.cluster }} is more than a minute behind"
+          description: "A failover would delay or lose the records that it lacks. `pointsman replication` names the topics."
+          runbook: "docs/reference/runbook.md#replicationbehind"
+      - alert: ReplicationCommitsBehind
+        expr: pointsman_replication_commits_age_seconds > 60 or (pointsman_replication_ready unless pointsman_replication_commits_age_seconds)
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "committed offsets of {{ $labels.virtual_cluster }} do not reach {{ $labels.cluster }}"
+          description: "Groups may read records again after a failover. The log names groups that a cluster refuses."
+          runbook: "docs/reference/runbook.md#replicationcommitsbehind"
       - alert: StrandedRecords
         expr: pointsman_stranded_records > 0
         for: 1m

@@ -7,6 +7,7 @@ mod admin;
 mod demo;
 mod migrate;
 mod proxy;
+mod replication;
 mod reset;
 mod tools;
 mod traffic;
@@ -18,6 +19,7 @@ use clap::{Arg, ArgAction, CommandFactory, FromArgMatches, Parser, error::ErrorK
 pub(crate) use demo::DemoArgs;
 pub(crate) use migrate::JobArgs;
 pub(crate) use proxy::{StateAction, StateArgs, StatusArgs, SwitchArgs};
+pub(crate) use replication::{ReplicationAction, ReplicationArgs};
 pub(crate) use reset::{OffsetsArgs, ResetArgs};
 use serde_json::Value;
 use std::{env, ffi::OsString};
@@ -37,6 +39,7 @@ pub(crate) enum Command {
     Check(proxy::CheckArgs),
     Status(StatusArgs),
     Switch(SwitchArgs),
+    Replication(ReplicationArgs),
     ResetOffsets(ResetArgs),
     Migrate(migrate::MigrateArgs),
     Evacuate(migrate::EvacuateArgs),

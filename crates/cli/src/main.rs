@@ -18,6 +18,7 @@ mod migrate;
 mod offsets;
 mod output;
 mod reload;
+mod replication;
 mod reset;
 mod run;
 mod screen;
@@ -64,6 +65,7 @@ fn execute(command: Command) -> Result<ExitCode, Error> {
                 Ok(error.exit_code().into())
             }
         },
+        Command::Replication(args) => replication::run(&args),
         Command::ResetOffsets(args) => reset::run(&args),
         Command::Migrate(args) => say(&migrate::run(&args.job, &args.order())?),
         Command::Evacuate(args) => say(&migrate::run(&args.job, &args.order())?),

@@ -3,6 +3,7 @@
 mod chains;
 mod fleet;
 mod paint;
+mod standbys;
 mod times;
 
 use crate::{args::StatusArgs, error::Error, http::Server};
@@ -14,6 +15,7 @@ pub(crate) use fleet::fleet_words;
 use paint::{Colour, Line, Table};
 use pointsman_core::limits::SPANS_WARNING_PERCENT;
 use serde_json::Value;
+pub(crate) use standbys::{copy_faults, standby_words};
 use std::{
     io::{self, IsTerminal, Write},
     time::{Duration, SystemTime},

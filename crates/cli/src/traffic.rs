@@ -117,7 +117,7 @@ fn advice(answer: &Value) -> String {
 }
 
 /// Columns of numbers are aligned to the right. `special` formats the cells that are not shown as they are.
-fn table(
+pub(crate) fn table(
     rows: &Value,
     columns: &[&str],
     empty: &str,

@@ -26,6 +26,8 @@ use tokio::task::block_in_place;
 
 /// For $__rate_interval: four scrapes, as Grafana has it.
 const RATE: &str = "2s";
+/// The dashboard that needs `replication: asynchronous`.
+const REPLICATION: &str = "Pointsman / Replication";
 
 struct Prometheus {
     port: u16,
@@ -78,6 +80,15 @@ impl Prometheus {
         if series { Ok(()) } else { Err(format!("{expression}: no data")) }
     }
 
+    fn until_panels_have_data(&self, is_wanted: impl Fn(&str) -> bool) {
+        let wanted = Vec::from_iter(panels().into_iter().filter(|(panel, _)| is_wanted(panel)));
+        assert!(!wanted.is_empty());
+        for (panel, expression) in wanted {
+            let expression = expression.replace("$__rate_interval", RATE).replace("$virtual_cluster", "main");
+            self.until(|| self.had_data(&expression).map_err(|e| format!("{panel}: {e}")));
+        }
+    }
+
     fn fires(&self, alert: &str) -> Result<(), String> {
         let alerts = self.get("alerts")?;
         let is_it = |a: &Value| a["labels"]["alertname"] == alert && a["state"] == "firing";
@@ -123,11 +134,22 @@ async fn every_panel_has_data_over_a_failover_and_the_alert_for_it_fires() {
     // then
     block_in_place(|| {
         prometheus.until(|| prometheus.fires("SwitchedAwayFromPreferredCluster"));
-        for (panel, expression) in panels() {
-            let expression = expression.replace("$__rate_interval", RATE).replace("$virtual_cluster", "main");
-            prometheus.until(|| prometheus.had_data(&expression).map_err(|e| format!("{panel}: {e}")));
-        }
+        prometheus.until_panels_have_data(|panel| !panel.contains(REPLICATION));
     });
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs Prometheus"]
+async fn every_panel_of_the_replication_has_data() {
+    let program = match tools::prometheus() {
+        Ok([program, _]) => program,
+        Err(why) => return skipped("every_panel_of_the_replication_has_data", &why),
+    };
+    let ground = Ground::new("    replication: asynchronous\n").await;
+
+    let prometheus = Prometheus::start(&program, ground.proxy.admin, "");
+
+    block_in_place(|| prometheus.until_panels_have_data(|panel| panel.contains(REPLICATION)));
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

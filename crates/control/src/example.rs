@@ -5,6 +5,7 @@ use pointsman_core::{
     config::{Positions, Replication, Scope},
     failover::{Ended, Reason},
     log::{ClusterId, Clusters, Logs},
+    observe::replication::{CopyProgress, CopyState, StandbyCopy, TopicCopy},
     observe::status::{
         AbsentGroups, AclStatus, BrokerStatus, CertificateStatus, ChainStatus, ClusterStatus,
         CompactedTopics, DrainStatus, DrainingStatus, FailbackStatus, FurtherChainStatus, OneLogStatus,
@@ -133,6 +134,21 @@ fn switch(stranded: Stranded) -> SwitchStatus {
     }
 }
 
+fn standby() -> StandbyCopy {
+    let topic = TopicCopy {
+        topic: "orders".into(),
+        state: CopyState::FirstCopy,
+        partitions: 3,
+        stopped_partitions: 0,
+        records: 100,
+        lag_records: 25,
+        lag_seconds: 8,
+        reason: Some("partition 1: timed out".into()),
+    };
+    let progress = CopyProgress { is_ready: false, commits_age_seconds: Some(1), topics: [topic].into() };
+    StandbyCopy { from: "secondary".into(), cluster: "primary".into(), ..StandbyCopy::of(&progress, 1) }
+}
+
 fn one_log_status(stranded: &Stranded) -> OneLogStatus {
     OneLogStatus {
         topics: 3,
@@ -165,6 +181,7 @@ fn one_log_status(stranded: &Stranded) -> OneLogStatus {
             cluster: "tertiary".into(),
             error: "timed out".into(),
         }],
+        standbys: vec![standby()],
         left_out: vec!["primary".into()],
         awaited: std::iter::once("prices".into()).collect(),
         unread: vec![Stranded { cluster: "tertiary".into(), records: 5, ..stranded.clone() }],

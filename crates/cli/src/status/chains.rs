@@ -3,7 +3,7 @@
 use super::{
     absent_words, add_active, difference_words, failback_words, list, number,
     paint::{Colour, Line, Table},
-    stranded_words, switch_words, text, unread_words,
+    standbys, stranded_words, switch_words, text, unread_words,
 };
 use serde_json::Value;
 
@@ -57,8 +57,10 @@ pub(super) fn render_events(chain: &Value, now_ms: u64, table: &mut Table) {
     for switch in list(&chain["switches"]).iter().take(3) {
         table.push(Line::new(switch_words(switch, now_ms), Colour::Plain));
     }
+    standbys::render(&chain["one_log"], table);
+    let only = if list(&chain["one_log"]["standbys"]).is_empty() { "" } else { "only " };
     for cluster in list(&chain["one_log"]["left_out"]) {
-        let words = format!("  consumers pass over what is on {} until it is back", text(cluster));
+        let words = format!("  consumers pass over what is {only}on {} until it is back", text(cluster));
         table.push(Line::new(words, Colour::Warn));
     }
     for lag in list(&chain["one_log"]["uncopied"]) {

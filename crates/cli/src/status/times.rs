@@ -48,8 +48,9 @@ fn conditions(virtual_cluster: &Value) -> Option<String> {
     let (active, preferred) = virtual_cluster["active"].as_str().zip(virtual_cluster["chain"][0].as_str())?;
     // A process of before does not say.
     let after = virtual_cluster.get("failback_after_s").filter(|_| active != preferred)?;
+    let copy = if virtual_cluster["one_log"]["standbys"][0].is_object() { " and has caught up" } else { "" };
     Some(match after.as_f64() {
-        Some(after) => format!("back to {preferred} when it has had quorum for {}", duration(after)),
+        Some(after) => format!("back to {preferred} when it has had quorum for {}{copy}", duration(after)),
         None => format!("back to {preferred} by command only"),
     })
 }

@@ -1,6 +1,6 @@
 //! What `switch --dry-run` says, from the preview of the admin API.
 
-use crate::status::{list, number, text};
+use crate::status::{copy_faults, list, number, standby_words, text};
 use serde_json::Value;
 
 /// Lines of a list; the API has more.
@@ -17,6 +17,9 @@ pub(super) fn words(name: &str, answer: &Value) -> (bool, String) {
             lines.push(format!("{total} topics differ:"));
             lines.push(differences(&preview["differences"], &preview["differences_total"]));
         }
+    }
+    if let Some(copy) = preview.get("copy") {
+        lines.extend(standby_words(copy).into_iter().chain(copy_faults(copy)));
     }
     let unread = list(&preview["unread"]);
     if unread.is_empty() {

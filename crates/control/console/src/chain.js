@@ -77,7 +77,8 @@ function outlook(chain) {
   if (chain.failback) return `Failback to ${chain.failback.to} in ${duration(Math.ceil(chain.failback.in_s) * 1000)}`;
   if (!chain.active || chain.active === chain.chain[0]) return null;
   if (chain.pinned || chain.failback_after_s === null) return "Failback by command only";
-  return `Failback when ${chain.chain[0]} has had quorum for ${duration(chain.failback_after_s * 1000)}`;
+  const copy = chain.one_log?.standbys.length ? " and has caught up" : "";
+  return `Failback when ${chain.chain[0]} has had quorum for ${duration(chain.failback_after_s * 1000)}${copy}`;
 }
 
 /** @param {NamedChain} of @param {import("./ui.js").Page} page */

@@ -2,6 +2,7 @@
 
 import { chainsOf, serving } from "./chain.js";
 import { count } from "./format.js";
+import { copyProblems } from "./replication.js";
 import { href } from "./ui.js";
 
 /** @typedef {[tone: "bad" | "warn", text: string, link?: string]} Problem */
@@ -32,6 +33,7 @@ function* find(status) {
     for (const of of chainsOf(owner)) {
       const { absent_groups: absent, topic_differences: differences } = of.chain;
       if (!serving(of).length) yield ["bad", `No cluster serves ${of.label}`, link];
+      for (const copy of of.chain.one_log?.standbys ?? []) yield* copyProblems(copy, link);
       if (absent.total) yield ["warn", `${of.label}: ${count(absent.total, "group")} not seen since the switch`, link];
       for (const { cluster, total } of differences)
         if (total) yield ["warn", `${cluster} differs in ${count(total, "topic")}`, link];

@@ -3,6 +3,7 @@
 import { post } from "./api.js";
 import { Confirmation } from "./dialog.js";
 import { count, number } from "./format.js";
+import { copyFacts } from "./replication.js";
 import { command, facts, html, loaded, name, notice, table, withControl } from "./ui.js";
 import { useEffect, useState } from "./vendor/hooks.js";
 
@@ -111,6 +112,7 @@ function consequences(preview, to) {
   const silent = (preview.instances_silent ?? []).map((instance) => `Instance ${instance} does not answer`);
   return [
     facts(figures, "stats"),
+    preview.copy && copyFacts(preview.copy),
     unread,
     differences,
     [...behind, ...silent, ...preview.notes].map((note) => notice("warn", note)),

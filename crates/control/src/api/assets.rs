@@ -40,6 +40,7 @@ const FILES: &[(&str, &str)] = embed![
     "pages/traffic.js",
     "pages/virtual-cluster.js",
     "problems.js",
+    "replication.js",
     "reset.js",
     "routes.js",
     "style.css",

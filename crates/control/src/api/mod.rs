@@ -17,6 +17,7 @@ mod offsets;
 mod openapi;
 mod operation;
 mod pclusters;
+mod replication;
 mod reset;
 mod routes;
 mod server;

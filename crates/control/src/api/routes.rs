@@ -3,7 +3,7 @@
 use super::{
     Api, ROUTES, access,
     answer::{Failure, in_time, reply, shutting_down},
-    assets, config, connections, events, lists, migrations, offsets, pclusters, reset,
+    assets, config, connections, events, lists, migrations, offsets, pclusters, replication, reset,
     server::serve_router,
     switch, traffic, watch,
 };
@@ -45,6 +45,7 @@ pub fn router(api: Api) -> Router {
             post(reset::reset_client).get(reset::progress_of_client),
         )
         .merge(migrations::routes())
+        .merge(replication::routes(api.clone()))
         .route("/v1/openapi.json", get(openapi))
         .fallback(not_found)
         .method_not_allowed_fallback(method_not_allowed)

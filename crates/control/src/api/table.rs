@@ -9,6 +9,7 @@ use super::{
     offsets::NoOffsets,
     operation::{Answer, Kind, OpenApi, Operation, Parameter, get, json, parameter, post, text},
     pclusters::Message,
+    replication::{NoReplication, VerifyBody},
     reset::{self, ClientResetProgress, NotReset},
     switch::{self, NotDone},
     traffic::{
@@ -26,7 +27,10 @@ use crate::{
     reload::in_force::InForce,
     traffic::query::Usage,
 };
-use pointsman_core::observe::status::Status;
+use pointsman_core::observe::{
+    replication::{Standbys, Verification},
+    status::Status,
+};
 
 /// All routes. The answers of the access check and of the time limit are added to each.
 pub(super) const ROUTES: &[Operation] = &[
@@ -327,6 +331,31 @@ pub(super) const ROUTES: &[Operation] = &[
         CLUSTER_FAILED,
         SHUTTING_DOWN,
     ]),
+    get("/v1/virtual-clusters/{name}/replication", "replication", "the lag of each standby, by topic")
+        .parameters(&[NAME])
+        .answers(&[
+            json::<Standbys>(200, "The copies, as measured in the last second"),
+            json::<NoReplication>(404, "There is no such virtual cluster"),
+            json::<NoReplication>(409, "It has no standby with `replication: asynchronous`"),
+            SHUTTING_DOWN,
+        ]),
+    post("/v1/virtual-clusters/{name}/replication/verify", "verify", "starts to compare the copies")
+        .details("The comparison ends when nobody has asked for its report for 60 s.")
+        .parameters(&[NAME])
+        .optional_body::<VerifyBody>()
+        .answers(&[
+            json::<Verification>(202, "The comparison has begun"),
+            json::<NoReplication>(400, "The body is invalid"),
+            json::<NoReplication>(404, "There is no such virtual cluster"),
+            json::<NoReplication>(409, "Nothing is copied now, or too many comparisons are running"),
+            SHUTTING_DOWN,
+        ]),
+    get("/v1/virtual-clusters/{name}/replication/verify/{id}", "verification", "the report of a comparison")
+        .parameters(&[NAME, parameter("id", "The id of the comparison").of(Kind::Integer)])
+        .answers(&[
+            json::<Verification>(200, "The report so far"),
+            json::<NoReplication>(404, "This process has no such comparison"),
+        ]),
     get("/v1/openapi.json", "openapi", "this API as an OpenAPI 3.1 document")
         .answers(&[json::<OpenApi>(200, "OpenAPI 3.1")]),
 ];

@@ -66,6 +66,7 @@ async fn given_for(name: &str, status: Status, applied: Applied, access: Access)
                 Request::Command(name, order, reply) => {
                     drop(reply.send(obey(name.virtual_cluster(), order.command)));
                 }
+                Request::Copies(_, reply) => drop(reply.send(None)),
                 Request::Snapshot(reply) => drop(reply),
                 Request::PollTopics(_, reply) => drop(reply),
                 Request::Migrate(.., reply) => drop(reply),
@@ -120,6 +121,7 @@ fn survey(name: &str, command: Command) -> Result<Survey, CommandError> {
         differences_in_use: usize::from(in_use),
         unread: vec![Unread { group: "billing".into(), records: 12 }],
         unread_total: 1,
+        copy: Some(Default::default()),
         connections: 1,
         open_transactions: 2,
         instances_behind: vec!["proxy-2".into()],
@@ -238,6 +240,12 @@ async fn the_description_has_exactly_the_routes_that_exist() {
                 running.json(method, &path.replace(['{', '}'], "")).await.1["code"],
                 "no_virtual_cluster"
             );
+            continue;
+        }
+        if path.contains("/replication") {
+            // These need clusters: see `cli/tests/verify.rs`.
+            let (_, body) = running.json(method, &path.replace(['{', '}'], "")).await;
+            assert_eq!(body["code"], if path.ends_with("{id}") { "no_job" } else { "no_virtual_cluster" });
             continue;
         }
         if path.ends_with("/reset") {

@@ -4,6 +4,7 @@ use super::query::{Accepted, Query, Source, passes};
 use pointsman_core::{
     groups::GroupPosition,
     limits::{LIST_NAMES, LIST_POSITIONS},
+    log::Log,
     rules::Side,
     snapshot::{Chain, VirtualCluster},
 };
@@ -135,9 +136,10 @@ impl Group {
         let term = chain.serving(Side::Consume).or(chain.last.as_ref());
         let serving = term.is_some_and(|term| term.cluster.name == *cluster);
         self.topics.insert(topic.clone());
+        let log = chain.one_log.as_ref().and_then(|one_log| one_log.logs.get(topic, *partition));
         if serving {
             self.lag = self.lag.into_iter().chain(lag).reduce(u64::saturating_add);
-        } else if chain.replication.keeps_offsets() {
+        } else if chain.replication.keeps_offsets() || log.is_some_and(Log::is_replicated) {
             // A replica has the same records.
             return;
         } else {

@@ -8,6 +8,7 @@ use crate::{
         preview::{Difference, Preview, Survey},
         topic_offsets::NoLogs,
     },
+    replication::standby::Copies,
     state::{Ticket, chain_id::ChainId},
 };
 use pointsman_core::{
@@ -34,6 +35,8 @@ pub enum Request {
     Status(oneshot::Sender<Status>),
     /// The logs of a chain with `positions: one_log`.
     Logs(ChainId, oneshot::Sender<Result<OneLog, NoLogs>>),
+    /// The standbys to which a virtual cluster copies its records. `None`: there is no such virtual cluster.
+    Copies(Arc<str>, oneshot::Sender<Option<Copies>>),
     /// Polls the topics of a cluster. The answer comes after that.
     PollTopics(Arc<str>, oneshot::Sender<()>),
     /// The snapshot that was published last.

@@ -3,7 +3,7 @@
 //! Finding them out reads all topics and all groups. So the reconcile loop only returns a closure, and the caller runs
 //! it.
 
-use pointsman_core::{cluster::topology::TopicDifference, groups::Unread};
+use pointsman_core::{cluster::topology::TopicDifference, groups::Unread, observe::replication::StandbyCopy};
 use std::{fmt, pin::Pin, sync::Arc};
 
 /// Longest list of topics or groups.
@@ -48,6 +48,9 @@ pub struct Preview {
     pub unread: Vec<Unread>,
     /// Number of groups with unread records.
     pub unread_total: usize,
+    /// With `replication: asynchronous`: the copy on the other cluster.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub copy: Option<StandbyCopy>,
     /// Number of client connections.
     pub connections: u64,
     /// Number of open transactions. The switch waits for them, for up to `failover.transaction_wait`.

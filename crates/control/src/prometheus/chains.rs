@@ -128,7 +128,7 @@ fn samples(
     });
 }
 
-fn each(input: &Input<'_>, mut each: impl FnMut(&[Label<'_>], &ChainStatus)) {
+pub(super) fn each(input: &Input<'_>, mut each: impl FnMut(&[Label<'_>], &ChainStatus)) {
     for virtual_cluster in &input.status.virtual_clusters {
         for (name, chain) in virtual_cluster.chains() {
             let labels = [("virtual_cluster", &*virtual_cluster.name), ("chain", name)];

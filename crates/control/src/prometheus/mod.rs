@@ -8,6 +8,7 @@ mod chains;
 mod fleet;
 mod lags;
 mod process;
+mod replication;
 mod samples;
 mod text;
 mod traffic;
@@ -296,6 +297,15 @@ pub const FAMILIES: &[Family] = &[
         "Records that groups read again after the last switch to a copy.",
         read_again,
     ),
+    replication::LAG_RECORDS,
+    replication::LAG_SECONDS,
+    replication::LATE_RECORDS,
+    replication::COMMITS_AGE_SECONDS,
+    replication::FIRST_COPY_RATIO,
+    replication::STOPPED_PARTITIONS,
+    replication::READY,
+    replication::TOPIC_LAG_RECORDS,
+    replication::TOPIC_LAG_SECONDS,
     family(
         "pointsman_stranded_records",
         "gauge",

@@ -51,6 +51,8 @@ fn a_full_status_is_shown() {
         "pointsman_consumer_drains_total{virtual_cluster=\"main\",ended=\"deadline\"} 1",
         "pointsman_consumer_drains_total{virtual_cluster=\"main\",ended=\"lost\"} 0",
         "pointsman_clusters_left_out{virtual_cluster=\"main\"} 1",
+        "pointsman_replication_lag_seconds{virtual_cluster=\"main\",cluster=\"primary\"} 8",
+        "pointsman_replication_first_copy_ratio{virtual_cluster=\"main\",cluster=\"primary\"} 0.75",
         "pointsman_spans_used_ratio{virtual_cluster=\"main\"} 0.85",
         "pointsman_cluster_pinned{virtual_cluster=\"main\"} 0",
         "pointsman_switches_total{virtual_cluster=\"main\",cause=\"command\"} 0",

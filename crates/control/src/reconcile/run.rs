@@ -89,6 +89,7 @@ impl Reconciler {
         self.begin_fleet_tick();
         for at in 0..self.chains.len() {
             self.chains[at].set_time(now);
+            self.end_replication(at, now);
             self.step_standings(at);
             self.check_drain(at, now);
             if self.chains[at].machine.deadline().is_some_and(|due| due <= now) {
@@ -259,6 +260,7 @@ impl Reconciler {
             Request::Logs(chain, reply) => {
                 let _ = reply.send(self.logs(&chain));
             }
+            Request::Copies(name, reply) => drop(reply.send(self.copied_standbys(&name))),
             Request::PollTopics(cluster, reply) => {
                 let Some(poll) = self.cluster(&cluster).map(|of| of.refresher.poll()) else { return };
                 self.around.tasks.spawn(async move {

@@ -12,7 +12,7 @@ use super::{
     tables,
     virtual_cluster::VirtualCluster,
 };
-use crate::{access::certificates, clock::Clock};
+use crate::{access::certificates, clock::Clock, replication::standby::Standby};
 use pointsman_core::{
     Now,
     cluster::{
@@ -61,6 +61,7 @@ struct ChainRest {
     differences: Differences,
     compacted: Compacted,
     served: Served,
+    standbys: Vec<Standby>,
 }
 
 impl Draft {
@@ -128,6 +129,7 @@ impl ChainRest {
             differences: chain.differences.clone(),
             compacted: Compacted::of(chain, reconciler),
             served: reconciler.served_by(chain),
+            standbys: chain.copied_standbys(),
         }
     }
 
@@ -138,6 +140,7 @@ impl ChainRest {
             let is_live = |left: &mut Stranded| one_log.left_out.iter().all(|out| **out != *left.cluster);
             one_log.unread = chain.stranded.extract_if(.., is_live).collect();
             one_log.unread.retain(|left| Some(&*left.cluster) != active);
+            one_log.standbys = self.standbys.iter().map(Standby::summary).collect();
         }
         chain.compacted_topics = self.compacted.find();
         chain.topic_differences = self.differences.of(&self.topologies, &self.served);
@@ -281,6 +284,7 @@ fn chain(chain: &Chain, reconciler: &Reconciler) -> ChainStatus {
                 .collect(),
             awaited: logs.awaited(),
             unread: Vec::new(),
+            standbys: Vec::new(),
             uncopied: logs.uncopied.borrow().clone(),
             checkpoints: logs.mirroring.checkpoints(),
             after_switch: logs.mirroring.after_switch(chain.machine.active()),

@@ -22,6 +22,9 @@ use std::sync::Arc;
 /// Warning before a planned switch, for consumers that reset to the end.
 const RESETS: &str = "consumers with auto.offset.reset=latest, the default of most clients, may skip records that are produced while \
                       they move; with earliest they skip none";
+/// Warning before a planned switch to a copy that has not caught up.
+const BEHIND: &str = "the copy has not caught up: producers wait for it, and the switch is cancelled if that takes longer than \
+                      failover.catch_up";
 
 impl Reconciler {
     /// Checks whether a switch is possible now. Returns a closure that finds out its consequences.
@@ -54,6 +57,10 @@ impl Reconciler {
         let resets =
             chain.passthrough.is_none() && chain.one_log.is_none() && !chain.replication.keeps_offsets();
         let one_log = super::publish::one_log(chain, &self.clusters);
+        let copier = chain.one_log.as_ref().zip(to).and_then(|(logs, to)| logs.copiers.to(&to.config.name));
+        let standby = copier.map(|copier| copier.standby(chain.id.own_name()));
+        let is_forced = matches!(command, Command::Switch { force: true, .. });
+        let is_behind = !is_forced && copier.is_some_and(|copier| !copier.is_ready());
         let look = move || {
             let mut differences =
                 compared.map(|clusters| differences(&clusters, &served, &groups)).unwrap_or_default();
@@ -75,11 +82,12 @@ impl Reconciler {
                 differences_in_use,
                 unread,
                 unread_total,
+                copy: standby.map(|standby| standby.summary()),
                 connections,
                 open_transactions,
                 instances_behind,
                 instances_silent: Vec::new(),
-                notes: resets.then_some(RESETS).into_iter().collect(),
+                notes: resets.then_some(RESETS).into_iter().chain(is_behind.then_some(BEHIND)).collect(),
             }
         };
         let (generation, from) = (chain.machine.since(), chain.machine.active().cloned());
@@ -106,7 +114,13 @@ impl Reconciler {
                 replicas,
             })
         };
-        routed().unwrap_or(Served::All)
+        let served = routed().unwrap_or(Served::All);
+        let copiers = chain.one_log.iter().flat_map(|logs| &logs.copiers.running);
+        let progress: Vec<_> = copiers.map(|copier| copier.progress().topics).collect();
+        if progress.is_empty() {
+            return served;
+        }
+        Served::Copied { served: served.into(), copy: chain.copy.clone(), progress }
     }
 }
 
@@ -114,7 +128,7 @@ impl Reconciler {
 fn differences([active, to]: &[Arc<Cluster>; 2], served: &Served, groups: &Groups) -> Vec<Difference> {
     let topology = active.topology.load();
     let mut found = compare_topics(&topology, &to.topology.load());
-    found.retain(|difference| served.has(difference.topic()));
+    found.retain(|difference| served.needs_operator(difference));
     if found.is_empty() {
         return Vec::new();
     }

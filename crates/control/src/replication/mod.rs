@@ -19,8 +19,10 @@ mod lane;
 mod late;
 mod link;
 mod share;
+pub(crate) mod standby;
 mod survey;
 mod topics;
+pub(crate) mod verify;
 
 pub(crate) use link::{Around, Change, Hold, Request, Side, View};
 pub(crate) use share::Share;

@@ -12,6 +12,7 @@ pub use compacted::{CompactedTopics, TopicNames};
 pub use fleet::{FleetStatus, InstanceStatus};
 pub use mirror::{AfterSwitch, CheckpointsStatus, ReadAgain, ResumedAt};
 
+use super::replication::StandbyCopy;
 use crate::{
     cluster::{api_versions::FeatureDifferences, topology::TopicDifference},
     config::{Positions, Replication, Scope},
@@ -311,7 +312,7 @@ pub struct ChainStatus {
 pub struct OneLogStatus {
     /// Topics whose logs lie on more than one cluster, or did.
     pub topics: usize,
-    /// Clusters that consumers are not sent to: running ones pass over what is there, and those that start there wait.
+    /// Clusters that consumers are not sent to: running ones pass over what is only there, and those that start there wait.
     pub left_out: Vec<Arc<str>>,
     /// Topics in which a reader on this instance has had to wait for one of these clusters.
     pub awaited: TopicNames,
@@ -319,6 +320,8 @@ pub struct OneLogStatus {
     pub unread: Vec<Stranded>,
     /// Live clusters to which the state cannot be copied.
     pub copy_faults: Vec<CopyFault>,
+    /// With `replication: asynchronous`: the copy on each standby.
+    pub standbys: Vec<StandbyCopy>,
     /// With `replication: mirrormaker2`: how far the copies are behind.
     pub uncopied: Vec<Uncopied>,
     /// With `replication: mirrormaker2`: the checkpoints on each cluster that has copies.

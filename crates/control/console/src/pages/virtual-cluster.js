@@ -2,6 +2,7 @@
 
 import { chainCard, chainsOf, history, slots, unread } from "../chain.js";
 import { count, number } from "../format.js";
+import { copyCard } from "../replication.js";
 import { difference } from "../switch.js";
 import { card, facts, heading, href, html, link, table } from "../ui.js";
 
@@ -18,6 +19,7 @@ export function VirtualCluster(page) {
   return html`
     ${heading(owner.name, `Virtual cluster on ${owner.listen}`)}
     ${chains.map((of) => chainCard(of, page))}
+    ${chains.flatMap((of) => of.chain.one_log?.standbys ?? []).map((copy) => copyCard(owner.name, copy))}
     ${routes && card("Routes", routes)}
     ${card("Unread records", unreadRecords(owner))}
     ${card("History", history(chains, 10), html`<a href=${href("switches")}>All switches</a>`)}

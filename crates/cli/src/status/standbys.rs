@@ -1,0 +1,75 @@
+//! The copy on a standby in words, for `status`, `replication` and the dry run of a switch.
+
+use super::{
+    duration_ms, list, number,
+    paint::{Colour, Line, Table},
+    text,
+};
+use serde_json::Value;
+
+pub(super) fn render(one_log: &Value, table: &mut Table) {
+    for standby in list(&one_log["standbys"]) {
+        let colour = match text(&standby["state"]) {
+            "stopped" => Colour::Bad,
+            _ if standby["ready"] == true => Colour::Plain,
+            _ => Colour::Warn,
+        };
+        for line in standby_words(standby).into_iter().chain(copy_faults(standby)) {
+            table.push(Line::new(format!("  {line}"), colour));
+        }
+    }
+}
+
+/// The lines about the whole copy.
+pub(crate) fn standby_words(standby: &Value) -> Vec<String> {
+    let (cluster, mut lines) = (text(&standby["cluster"]), Vec::new());
+    let state = match standby["state"].as_str() {
+        None => return vec![format!("copy on {cluster}: not measured yet")],
+        _ if standby["reachable"] == false => "waits for quorum".into(),
+        Some("stopped") => format!("{} partitions stopped", standby["stopped_partitions"]),
+        Some(state) => state.replace('_', " "),
+    };
+    let age = |key: &str| standby[key].as_u64().map(|seconds| duration_ms(seconds.saturating_mul(1000)));
+    let commits = age("commits_age_seconds").map_or("not copied yet".into(), |age| format!("{age} old"));
+    let (records, seconds) = (number(&standby["lag_records"]), age("lag_seconds").unwrap_or_default());
+    lines.push(format!("copy on {cluster}: {state}, lag {records} records ({seconds}), commits {commits}"));
+    if let Some(percent) = standby["first_copy_percent"].as_u64() {
+        lines.push(format!(
+            "  first copy at {percent} %: unfinished topics still need {}",
+            text(&standby["from"])
+        ));
+    }
+    if let late @ 1.. = number(&standby["late_records"]) {
+        lines.push(format!("  about {late} records are only on {cluster}, and follow when it is back"));
+    }
+    lines
+}
+
+/// Why the worst topics do not get further.
+pub(crate) fn copy_faults(standby: &Value) -> impl Iterator<Item = String> {
+    let words = |of: &Value| Some(format!("  topic {}, {}", text(&of["topic"]), of["reason"].as_str()?));
+    list(&standby["topics"]).iter().filter_map(words).take(3)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use serde_json::json;
+
+    #[test]
+    fn a_standby_says_what_a_failover_would_cost() {
+        let standby = json!({
+            "from": "a", "cluster": "b", "state": "first_copy", "lag_records": 70, "lag_seconds": 61,
+            "first_copy_percent": 30, "late_records": 4,
+        });
+        assert_eq!(
+            standby_words(&standby),
+            [
+                "copy on b: first copy, lag 70 records (1m 1s), commits not copied yet",
+                "  first copy at 30 %: unfinished topics still need a",
+                "  about 4 records are only on b, and follow when it is back",
+            ]
+        );
+        assert_eq!(standby_words(&json!({ "cluster": "b" })), ["copy on b: not measured yet"]);
+    }
+}

@@ -1,0 +1,52 @@
+// The copy on a standby: what a failover to it would cost now.
+
+import { count, duration, number, words } from "./format.js";
+import { badge, card, facts, html, link, table } from "./ui.js";
+
+/** @type {Record<Api.TopicCopy["state"], import("./ui.js").Tone>} */
+const TONES = { following: "good", rejoining: "info", first_copy: "warn", stopped: "bad" };
+/** Seconds of lag that need attention, as in the alert rules. */
+const BEHIND = 60;
+
+/** @param {number} n */
+const seconds = (n) => (n ? duration(n * 1000) : "0 s");
+
+/** @param {Api.TopicCopy} topic */
+function state({ state, records, lag_records: lag }) {
+  const percent = Math.floor((100 * Math.max(records - lag, 0)) / Math.max(records, 1));
+  return badge(TONES[state], state === "first_copy" ? `first copy, ${percent} %` : words(state));
+}
+
+/** @param {Api.StandbyCopy} copy */
+export function copyFacts(copy) {
+  if (!copy.state) return facts({ Copy: "not measured yet" });
+  return facts({
+    Copy: copy.reachable ? badge(TONES[copy.state], words(copy.state)) : badge("warn", "waits for quorum"),
+    Lag: `${count(copy.lag_records, "record")}, ${seconds(copy.lag_seconds)}`,
+    Commits: copy.commits_age_seconds === null ? "not copied yet" : `${seconds(copy.commits_age_seconds)} old`,
+    "First copy": copy.first_copy_percent !== null && `${copy.first_copy_percent} %`,
+    Stopped: copy.stopped_partitions > 0 && count(copy.stopped_partitions, "partition"),
+    Late: copy.late_records > 0 && `about ${count(copy.late_records, "record")} only on ${copy.cluster}`,
+  });
+}
+
+/** @param {string} owner @param {Api.StandbyCopy} copy */
+export function copyCard(owner, copy) {
+  const rows = table(copy.topics, [
+    ["Topic", (row) => link("topic", owner, row.topic)],
+    ["State", state],
+    ["Lag in records", (row) => number(row.lag_records), "figure"],
+    ["Lag in time", (row) => seconds(row.lag_seconds), "figure"],
+    ["Reason", (row) => row.reason ?? "–", "prose"],
+  ]);
+  const more = copy.topics_total > copy.topics.length && `The worst of ${count(copy.topics_total, "topic")}`;
+  return card(`Copy from ${copy.from} to ${copy.cluster}`, html`<div class="body">${copyFacts(copy)}</div>${rows}`, more);
+}
+
+/** @param {Api.StandbyCopy} copy @param {string} page @returns {Generator<import("./problems.js").Problem>} */
+export function* copyProblems(copy, page) {
+  const { cluster, stopped_partitions: stopped, first_copy_percent: percent, lag_seconds: lag } = copy;
+  if (stopped) yield ["bad", `The copy of ${count(stopped, "partition")} to ${cluster} has stopped`, page];
+  else if (lag > BEHIND && percent !== null) yield ["warn", `The first copy to ${cluster} is at ${percent} %`, page];
+  else if (lag > BEHIND) yield ["warn", `The copy on ${cluster} is ${seconds(lag)} behind`, page];
+}
