@@ -1,6 +1,7 @@
 //! `pointsman check`: a configuration file, and with `--live` the clusters that it names.
 
 mod chains;
+mod copier;
 mod replication;
 
 use pointsman_control::{
@@ -62,6 +63,7 @@ async fn ask_live(
     }
     for virtual_cluster in &config.virtual_clusters {
         good &= chains::lines(virtual_cluster, &reports, &mut out);
+        good &= copier::lines(config, virtual_cluster, &reports, &mut out).await;
         good &= replication::lines(config, virtual_cluster, &reports, &mut out).await;
         for (name, why) in unresolved(virtual_cluster, &resolve).await {
             let of = &virtual_cluster.name;
@@ -127,9 +129,14 @@ fn summary(config: &Config) -> String {
         let (chain, failover) = (v.chain.join(" → "), failover_words(v));
         let last = match v.mode.passthrough() {
             Some(rules) => format!("on a switch {}", rules.on_switch),
-            None => format!("replication {}, positions {}", v.replication.word(), v.positions.word()),
+            None => {
+                format!("replication {}, positions {}", v.replication_of(&v.chain).word(), v.positions.word())
+            }
         };
         let _ = writeln!(out, "    chain {chain}, {failover}, {last}");
+        if v.has_copier() {
+            let _ = writeln!(out, "    copy: {}", v.copy);
+        }
         let governed = v.traffic.differing_keys(&Default::default());
         if !governed.is_empty() {
             let _ = writeln!(out, "    traffic: {}", governed.join(", "));
@@ -164,7 +171,10 @@ fn zone_and_route_lines(v: &VirtualClusterConfig, out: &mut String) {
     for route in &v.routes {
         for (zone, chain) in route.chains() {
             let place = zone.map(|zone| format!(" in zone {zone}")).unwrap_or_default();
-            let _ = writeln!(out, "    {}{place}: {}", route.patterns(), chain.clusters.join(" → "));
+            let own =
+                v.has_copier().then(|| format!(", replication {}", v.replication_of(&chain.clusters).word()));
+            let own = own.unwrap_or_default();
+            let _ = writeln!(out, "    {}{place}: {}{own}", route.patterns(), chain.clusters.join(" → "));
         }
     }
 }

@@ -1,7 +1,7 @@
 //! `pointsman check --live` against clusters of the sandbox.
 
-use crate::support::{BINARY, Scratch};
-use pointsman_sandbox::{Cluster, ClusterSpec};
+use crate::support::{BINARY, Scratch, ground};
+use pointsman_sandbox::{Cluster, ClusterSpec, client::ClientConfig};
 use pointsman_testkit::kafka::free_ports;
 use std::{
     fs,
@@ -13,7 +13,7 @@ use std::{
 use tokio::task::block_in_place;
 
 /// The exit code, and what is printed.
-fn check_live(config: &str) -> (Option<i32>, String) {
+pub(crate) fn check_live(config: &str) -> (Option<i32>, String) {
     let scratch = Scratch::new();
     let file = scratch.0.join("pointsman.yaml");
     fs::write(&file, config).expect("a writable directory");
@@ -54,6 +54,47 @@ async fn settings_that_differ_are_listed_and_addresses_that_lead_nowhere_are_a_f
     assert_eq!(code, Some(1), "{printed}");
     let advertised = format!("advertises 127.0.0.1:{dead}, which cannot be reached: connection refused");
     assert!(printed.contains(&advertised), "{printed}");
+}
+
+fn check_copies(clusters: [&Cluster; 2], exclude: &str) -> (Option<i32>, String) {
+    let [a, b] = clusters.map(|cluster| cluster.addresses()[0].to_string());
+    let config = format!(
+        "clusters:\n  a: {{ bootstrap_servers: ['{a}'] }}\n  b: {{ bootstrap_servers: ['{b}'] }}\nvirtual_clusters:\n  \
+         main: {{ listen: 127.0.0.1:9092, chain: [a, b], replication: asynchronous, copy: {{ exclude: [{exclude}] }} }}\n"
+    );
+    block_in_place(|| check_live(&config))
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn what_the_copier_adds_is_no_fault_unless_it_is_excluded() {
+    let primary = cluster("primary", &[("max.message.bytes", "100000000")], 2).await;
+    let secondary = cluster("secondary", &[], 2).await;
+    primary.create_topic("table", 1, 2, &[("cleanup.policy", "compact")]).expect("a topic");
+
+    let (code, printed) = check_copies([&primary, &secondary], "");
+    assert_eq!(code, Some(0), "{printed}");
+    for words in ["create or grow 1 topic on b", "b has a lower max.message.bytes than a", "can stop a copy"]
+    {
+        assert!(printed.contains(words), "expected {words:?} in\n{printed}");
+    }
+    assert!(!printed.contains("has no copy") && !printed.contains("were checked"), "{printed}");
+
+    let (code, printed) = check_copies([&primary, &secondary], "table");
+    assert!(code == Some(1) && printed.contains("table: missing"), "{printed}");
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn records_on_a_standby_and_log_append_time_are_faults_of_a_copy() {
+    let (primary, secondary) = (ground::start("primary").await, ground::start("secondary").await);
+    primary.create_topic("stamped", 1, 2, &[("message.timestamp.type", "LogAppendTime")]).expect("a topic");
+    ground::produce(ClientConfig::new([secondary.addresses()[0].to_string()]), "own", 3).await;
+
+    let (code, printed) = check_copies([&primary, &secondary], "");
+
+    assert_eq!(code, Some(1), "{printed}");
+    for (words, topic) in [("b has records of its own", ": orders"), ("LogAppendTime", ": stamped")] {
+        assert!(printed.lines().any(|line| line.contains(words) && line.ends_with(topic)), "{printed}");
+    }
 }
 
 /// Answers everything with an alert, as a TLS server answers a bad handshake.

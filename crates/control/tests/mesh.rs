@@ -19,6 +19,7 @@ fn chain(clusters: &[&str]) -> ChainConfig {
 
 fn route(topics: &str, clusters: &[&str]) -> RouteConfig {
     RouteConfig {
+        replication: None,
         topics: vec![topics.parse().expect("a pattern")],
         groups: Vec::new(),
         transactions: Vec::new(),

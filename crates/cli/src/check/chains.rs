@@ -1,14 +1,14 @@
 //! Comparison of the clusters of a chain: what clients would miss after a switch.
 
 use super::count;
-use pointsman_control::live::{Report, Settings, schemas_apart};
+use pointsman_control::live::{Report, Settings, copied_topics, schemas_apart};
 use pointsman_core::{
     cluster::{
         CleanupPolicies,
         api_versions::{FeatureDifferences, compare_offers},
         topology::{TopicDifference, compare_topics},
     },
-    config::{Positions, Replication, VirtualClusterConfig},
+    config::{ChainConfig, Positions, VirtualClusterConfig},
     rules,
 };
 use std::{fmt::Write, sync::Arc};
@@ -24,22 +24,23 @@ type Reports = [(Arc<str>, Report)];
 pub(super) fn lines(v: &VirtualClusterConfig, reports: &Reports, out: &mut String) -> bool {
     let mut good = true;
     for chain in v.chains() {
-        good &= chain_lines(v, &chain.clusters, reports, out);
+        good &= chain_lines(v, &chain, reports, out);
     }
     feature_lines(v, reports, out);
     good
 }
 
-fn chain_lines(v: &VirtualClusterConfig, chain: &[Arc<str>], reports: &Reports, out: &mut String) -> bool {
+fn chain_lines(v: &VirtualClusterConfig, chain: &ChainConfig, reports: &Reports, out: &mut String) -> bool {
+    let (is_copied, chain) = (copied_topics(v, chain), &chain.clusters);
     let report =
         |name: &str| reports.iter().find(|(cluster, _)| **cluster == *name).map(|(_, report)| report);
     let Some((first, standbys)) = chain.split_first() else { return true };
     let Some(preferred) = report(first) else { return false };
     let mut good = preferred.topology.is_some() || preferred.forwarded_tls;
     for (name, standby) in standbys.iter().filter_map(|name| Some((name, report(name)?))) {
-        good &= standby_lines(v, (first, preferred), (name, standby), out);
+        good &= standby_lines(v, (first, preferred), (name, standby), &is_copied, out);
     }
-    if v.positions == Positions::OneLog && v.replication == Replication::None && !standbys.is_empty() {
+    if v.positions == Positions::OneLog && !v.replication.is_external() && !standbys.is_empty() {
         for (name, report) in chain.iter().filter_map(|name| Some((name, report(name)?))) {
             good &= policy_lines(v, name, report, out);
         }
@@ -62,11 +63,12 @@ fn policy_lines(v: &VirtualClusterConfig, name: &str, report: &Report, out: &mut
     is_good
 }
 
-/// Compares a standby with the first cluster of the chain.
+/// Compares a standby with the first cluster of the chain. `is_copied`: the topics that Pointsman creates and configures there.
 fn standby_lines(
     v: &VirtualClusterConfig,
     (first, preferred): (&str, &Report),
     (name, standby): (&str, &Report),
+    is_copied: &dyn Fn(&str) -> bool,
     out: &mut String,
 ) -> bool {
     let Some((expected, found)) = preferred.topology.as_ref().zip(standby.topology.as_ref()) else {
@@ -80,14 +82,25 @@ fn standby_lines(
         );
         return false;
     }
-    let topics = compare_topics(expected, found);
-    if topics.is_empty() {
+    let (added, topics): (Vec<_>, Vec<_>) = compare_topics(expected, found).into_iter().partition(|of| {
+        is_copied(of.topic())
+            && !matches!(of, TopicDifference::Partitions { expected, found, .. } if found > expected)
+    });
+    if !added.is_empty() {
+        listed(
+            v,
+            &format!("the copier will create or grow {} on {name}", count(added.len(), "topic")),
+            &[],
+            out,
+        );
+    } else if topics.is_empty() {
         let _ = writeln!(out, "  virtual cluster {}: {name} has every topic of {first}", v.name);
-    } else {
+    }
+    if !topics.is_empty() {
         let title = format!("{name} differs from {first} in {}", count(topics.len(), "topic"));
         listed(v, &title, &topics.iter().map(difference_words).collect::<Vec<_>>(), out);
     }
-    let settings = settings_apart(&preferred.settings, &standby.settings);
+    let settings = settings_apart(&preferred.settings, &standby.settings, is_copied);
     if !settings.is_empty() {
         let title = format!("{name} has {} with other settings than {first}", count(settings.len(), "topic"));
         listed(v, &title, &settings, out);
@@ -97,7 +110,8 @@ fn standby_lines(
             .iter()
             .any(|other| matches!(other, TopicDifference::Missing { topic: name } if name == *topic));
         settings.get("cleanup.policy").is_some_and(|policy| CleanupPolicies::compacts(policy))
-            && (v.replication == Replication::None || is_missing)
+            && !is_copied(topic)
+            && (!v.replication.is_external() || is_missing)
     });
     let tables: Vec<String> = tables.map(|(topic, _)| topic.to_string()).collect();
     if !tables.is_empty() {
@@ -130,13 +144,16 @@ fn listed(v: &VirtualClusterConfig, title: &str, lines: &[String], out: &mut Str
     }
 }
 
-/// A line for each topic of both clusters whose settings differ.
-fn settings_apart(preferred: &Settings, standby: &Settings) -> Vec<String> {
+/// A line for each topic of both clusters whose settings differ. Of a copied topic only those count that depend on its replicas.
+fn settings_apart(preferred: &Settings, standby: &Settings, is_copied: &dyn Fn(&str) -> bool) -> Vec<String> {
     let both = preferred.iter().filter_map(|(topic, expected)| Some((topic, expected, standby.get(topic)?)));
     both.filter_map(|(topic, expected, found)| {
         let known = expected.iter().filter_map(|(key, value)| Some((key, value, found.get(key)?)));
         let apart: Vec<String> = known
             .filter(|(_, expected, found)| expected != found)
+            .filter(|(key, ..)| {
+                !is_copied(topic) || ["replication.factor", "min.insync.replicas"].contains(key)
+            })
             .map(|(key, expected, found)| format!("{key} {found}, expected {expected}"))
             .collect();
         (!apart.is_empty()).then(|| format!("{topic}: {}", apart.join("; ")))

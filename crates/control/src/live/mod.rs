@@ -2,6 +2,7 @@
 //! brokers advertise.
 
 mod coordinated;
+mod copier;
 pub(crate) mod rights;
 mod schemas;
 mod settings;
@@ -16,6 +17,7 @@ use crate::{
     },
 };
 pub use coordinated::{Names, note_missing_rights};
+pub use copier::{CopyFindings, check_copier, copied_topics};
 use pointsman_core::{
     Now,
     access::auth::client::OnBehalf,

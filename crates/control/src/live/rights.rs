@@ -12,6 +12,15 @@ const VERSION: i16 = 10;
 const READ: (u32, &str) = (3, "Read");
 const WRITE: (u32, &str) = (4, "Write");
 const DESCRIBE: (u32, &str) = (8, "Describe");
+/// What the copier needs on a topic, and what does not reach a standby without it.
+const OF_COPIER: [((u32, &str), &str); 6] = [
+    (READ, "records"),
+    (WRITE, "records"),
+    ((10, "DescribeConfigs"), "records"),
+    ((11, "AlterConfigs"), "settings"),
+    ((7, "Alter"), "new partitions"),
+    ((6, "Delete"), "deletions"),
+];
 /// The broker has not reported the rights.
 const UNKNOWN: i32 = i32::MIN;
 /// Longest list of names in a message.
@@ -22,20 +31,39 @@ const NAMED: usize = 5;
 /// # Errors
 /// There was no valid response.
 pub(crate) async fn missing(admin: &mut Admin<'_>) -> Result<Vec<String>, CallError> {
+    Ok(ask(admin).await?.as_ref().map(missing_in).unwrap_or_default())
+}
+
+/// Metadata with rights; `None`: the broker does not report them.
+pub(super) async fn ask(admin: &mut Admin<'_>) -> Result<Option<Struct>, CallError> {
     if !admin.offers(ApiKey::METADATA, VERSION..=VERSION) {
-        return Ok(Vec::new());
+        return Ok(None);
     }
     let request = Struct::new()
         .with("Topics", Value::Null)
         .with("AllowAutoTopicCreation", false)
         .with("IncludeClusterAuthorizedOperations", true)
         .with("IncludeTopicAuthorizedOperations", true);
-    Ok(missing_in(&admin.send(ApiKey::METADATA, VERSION..=VERSION, request).await?))
+    admin.send(ApiKey::METADATA, VERSION..=VERSION, request).await.map(Some)
+}
+
+/// Messages about the rights that the copier lacks.
+pub(super) fn missing_for_copier(answer: &Struct, is_copied: impl Fn(&str) -> bool) -> Vec<String> {
+    let message = |(operation, what): ((u32, &str), &str)| {
+        let denied =
+            answer.structs("Topics").filter(|topic| lacks(topic.i32("TopicAuthorizedOperations"), operation));
+        let names: Vec<&str> = denied.map(|topic| topic.str("Name")).filter(|name| is_copied(name)).collect();
+        (!names.is_empty())
+            .then(|| format!("its user needs {} to copy the {what} of: {}", operation.1, listed(&names)))
+    };
+    OF_COPIER.into_iter().filter_map(message).collect()
+}
+
+fn lacks(operations: i32, (bit, _): (u32, &str)) -> bool {
+    operations != UNKNOWN && operations & (1 << bit) == 0
 }
 
 fn missing_in(answer: &Struct) -> Vec<String> {
-    let lacks =
-        |operations: i32, (bit, _): (u32, &str)| operations != UNKNOWN && operations & (1 << bit) == 0;
     let mut missing = Vec::new();
     if lacks(answer.i32("ClusterAuthorizedOperations"), DESCRIBE) {
         missing.push("its user may not Describe the cluster: the metadata quorum cannot be watched".into());
@@ -52,13 +80,16 @@ fn missing_in(answer: &Struct) -> Vec<String> {
 /// The message about a right that is missing on these names, if there are any.
 pub(crate) fn lacking(right: &str, noun: &str, names: &[&str]) -> Option<String> {
     let count = names.len();
-    let (plural, more) = (if count == 1 { "" } else { "s" }, if count > NAMED { ", …" } else { "" });
+    let (plural, named) = (if count == 1 { "" } else { "s" }, listed(names));
+    (count > 0)
+        .then(|| format!("its user may not {right} {count} {noun}{plural}, and so no client can: {named}"))
+}
+
+/// The first of these names.
+pub(super) fn listed(names: &[&str]) -> String {
     // Clients choose the names of groups: they may contain control characters.
     let named: Vec<String> = names.iter().take(NAMED).map(|name| name.escape_debug().to_string()).collect();
-    let named = named.join(", ");
-    (count > 0).then(|| {
-        format!("its user may not {right} {count} {noun}{plural}, and so no client can: {named}{more}")
-    })
+    named.join(", ") + if names.len() > NAMED { ", …" } else { "" }
 }
 
 #[cfg(test)]
@@ -72,6 +103,14 @@ mod tests {
         };
         let topics = Value::Array(topics.iter().map(topic).collect());
         Struct::new().with("ClusterAuthorizedOperations", cluster).with("Topics", topics)
+    }
+
+    #[test]
+    fn the_copier_needs_its_rights_on_copied_topics_only() {
+        let all = 0x0df8;
+        let topics = [("good", false, all), ("orders", false, all & !(1 << 11)), ("tmp", false, 0)];
+        let found = missing_for_copier(&answer(all, &topics), |topic| topic != "tmp");
+        assert_eq!(found, ["its user needs AlterConfigs to copy the settings of: orders"]);
     }
 
     #[test]

@@ -12,7 +12,9 @@ use crate::{
 use pointsman_core::{
     Now,
     cluster::health::{Standing, Verdict},
-    config::{Config, FailoverConfig, Positions, Replication, VirtualClusterConfig, duration_text},
+    config::{
+        Config, CopyConfig, FailoverConfig, Positions, Replication, VirtualClusterConfig, duration_text,
+    },
     failover::{Drained, Ended, Machine, Reason, Switch},
     groups::members::Members,
     limits::{INHERITED_MEMBERS, SWITCH_HISTORY},
@@ -34,6 +36,9 @@ pub(crate) struct Chain {
     pub(crate) clusters: Vec<Arc<str>>,
     pub(crate) rules: FailoverConfig,
     pub(crate) replication: Replication,
+    pub(crate) copy: Arc<CopyConfig>,
+    /// Without a copier: when its logs are next searched for places that are left.
+    pub(super) places_due: Now,
     pub(crate) positions: Positions,
     pub(crate) machine: Machine,
     pub(crate) handover: Handover,
@@ -73,7 +78,7 @@ impl Chain {
         id: ChainId,
         now: Now,
     ) -> Self {
-        let rules = config.failover.clone();
+        let (rules, replication) = (config.failover_of(&clusters), config.replication_of(&clusters));
         let machine = match state {
             Some(state) => Machine::restore(&state.failover, clusters.clone(), rules.clone(), now),
             None => Machine::new(clusters.clone(), rules.clone()),
@@ -82,11 +87,7 @@ impl Chain {
         by_cause.extend(state.iter().flat_map(|s| &s.switches_by_cause));
         let one_log = (config.positions == Positions::OneLog).then(|| {
             let saved = state.and_then(|state| state.one_log.as_deref());
-            let mut logs = ChainLogs::new(saved, machine.active(), &clusters, now);
-            if config.replication != Replication::Asynchronous {
-                logs.drop_places();
-            }
-            logs
+            ChainLogs::new(saved, machine.active(), &clusters, now)
         });
         let mut handover = Handover::new(state);
         if let Some(state) = state.filter(|_| one_log.is_some()) {
@@ -94,7 +95,7 @@ impl Chain {
         } else if let Some(state) = state {
             handover.members = Arc::new(Members::restore_listed(&state.stale_members, now));
         }
-        if let Some(state) = state.filter(|_| one_log.is_none() && !config.replication.keeps_offsets()) {
+        if let Some(state) = state.filter(|_| one_log.is_none() && !replication.keeps_offsets()) {
             note_restart(&handover.members, state);
             if let Some(age) = failback_age(state) {
                 handover.members.note_failback(age, now);
@@ -104,7 +105,9 @@ impl Chain {
             id,
             clusters,
             rules,
-            replication: config.replication,
+            replication,
+            copy: config.copy.clone().into(),
+            places_due: Now::ZERO,
             positions: config.positions,
             machine,
             handover,
@@ -153,13 +156,15 @@ impl Chain {
         clusters: Vec<Arc<str>>,
         now: Now,
     ) -> bool {
-        let changed = self.clusters != clusters || self.rules != config.failover;
+        let (rules, replication) = (config.failover_of(&clusters), config.replication_of(&clusters));
+        let changed = self.clusters != clusters || self.rules != rules;
         if let (Some(passthrough), Some(rules)) = (&mut self.passthrough, config.mode.passthrough()) {
             passthrough.rules = rules.clone().into();
         }
         self.clusters = clusters;
-        self.rules = config.failover.clone();
-        (self.replication, self.positions) = (config.replication, config.positions);
+        self.rules = rules;
+        (self.copy, self.places_due) = (config.copy.clone().into(), Now::ZERO);
+        (self.replication, self.positions) = (replication, config.positions);
         self.configure_logs(now);
         self.standings.retain(|name, _| self.clusters.contains(name));
         changed

@@ -71,7 +71,15 @@ impl Compacted {
             .collect()
     }
 
-    /// With a replication, a topic has no copy if one cluster has records of it and another has none.
+    /// Whether the first copy of each partition has ended on every standby.
+    fn is_copied(&self, topic: &str) -> bool {
+        let standbys = self.clusters.len().saturating_sub(1);
+        let is_whole = |log: &Log| log.all_places().iter().filter(|of| of.is_whole).count() >= standbys;
+        let logs = self.one_log.as_ref().and_then(|one_log| one_log.logs.of(topic));
+        logs.map_or(standbys == 0, |logs| logs.iter().all(is_whole))
+    }
+
+    /// With replication by another program, a topic has no copy if one cluster has records of it and another has none.
     fn lacks_copy(&self, topic: &str) -> bool {
         let has_records = |cluster: &Arc<Cluster>| {
             let partitions = cluster.topology.load().topics.get(topic)?.partitions.len();
@@ -80,7 +88,8 @@ impl Compacted {
         let found = || self.clusters.iter().map(has_records);
         match self.replication {
             Replication::None => self.clusters.len() > 1 && found().any(|has| has.is_some()),
-            _ => {
+            Replication::Asynchronous => found().any(|has| has == Some(true)) && !self.is_copied(topic),
+            Replication::IdenticalOffsets | Replication::MirrorMaker2 => {
                 !topic.ends_with(HEARTBEATS)
                     && found().any(|has| has == Some(true))
                     && found().any(|has| has != Some(true))

@@ -3,9 +3,13 @@
 //! A comparison reads every topic, and an open console asks for the status every few seconds. So the result is kept until a topology changes.
 
 use pointsman_core::{
-    cluster::topology::{Topology, compare_topics},
+    cluster::topology::{TopicDifference, Topology, compare_topics},
+    config::CopyConfig,
     log::migration::Placements,
-    observe::status::StandbyDifferences,
+    observe::{
+        replication::{CopyState, TopicCopy},
+        status::StandbyDifferences,
+    },
     routes::Routes,
     snapshot::ChainIndex,
 };
@@ -27,12 +31,36 @@ pub(super) enum Served {
         placements: Arc<Placements>,
         replicas: Vec<Arc<str>>,
     },
+    /// With running copiers. `progress`: what each of them reports, ordered by topic.
+    Copied {
+        served: Box<Served>,
+        copy: Arc<CopyConfig>,
+        progress: Vec<Arc<[TopicCopy]>>,
+    },
 }
 
 impl Served {
     pub(super) fn has(&self, topic: &str) -> bool {
-        let Self::Routed { routes, index, placements, replicas } = self else { return true };
-        routes.leads_to(topic, *index) || replicas.iter().any(|cluster| placements.holds(topic, cluster))
+        match self {
+            Self::All => true,
+            Self::Routed { routes, index, placements, replicas } => {
+                routes.leads_to(topic, *index)
+                    || replicas.iter().any(|cluster| placements.holds(topic, cluster))
+            }
+            Self::Copied { served, .. } => served.has(topic),
+        }
+    }
+
+    /// Whether clients would meet this difference after a planned switch. A copier adds topics and partitions, unless it has stopped.
+    pub(super) fn needs_operator(&self, difference: &TopicDifference) -> bool {
+        let topic = difference.topic();
+        let Self::Copied { copy, progress, .. } = self else { return self.has(topic) };
+        let has_stopped = |all: &Arc<[TopicCopy]>| {
+            all.binary_search_by(|of| of.topic.cmp(topic)).is_ok_and(|at| all[at].state == CopyState::Stopped)
+        };
+        let has_more =
+            matches!(difference, TopicDifference::Partitions { expected, found, .. } if found > expected);
+        self.has(topic) && (has_more || copy.excludes(topic) || progress.iter().any(has_stopped))
     }
 }
 
@@ -57,7 +85,7 @@ impl Differences {
             *last = Compared { topologies, found: compare(chain) };
         }
         let listed = |all: &StandbyDifferences| {
-            let topics = || all.topics.iter().filter(|difference| served.has(difference.topic()));
+            let topics = || all.topics.iter().filter(|difference| served.needs_operator(difference));
             let (topics, total) = (topics().take(LISTED).cloned().collect(), topics().count());
             StandbyDifferences { cluster: all.cluster.clone(), topics, total }
         };
@@ -102,6 +130,24 @@ mod tests {
             all_topics: true,
         };
         cluster.topology.merge(&seen, Now::ZERO);
+    }
+
+    #[test]
+    fn what_a_copier_adds_is_no_difference() {
+        let copy = CopyConfig { rate: None, exclude: vec!["tmp".parse().unwrap()] };
+        let stopped = TopicCopy { topic: "denied".into(), state: CopyState::Stopped, ..TopicCopy::default() };
+        let served = Served::Copied {
+            served: Served::All.into(),
+            copy: copy.into(),
+            progress: vec![[stopped].into()],
+        };
+
+        let missing = ["new", "tmp", "denied"].map(|topic| TopicDifference::Missing { topic: topic.into() });
+        let resized =
+            [1, 3].map(|found| TopicDifference::Partitions { topic: "new".into(), expected: 2, found });
+
+        assert_eq!(missing.map(|of| served.needs_operator(&of)), [false, true, true]);
+        assert_eq!(resized.map(|of| served.needs_operator(&of)), [false, true]);
     }
 
     #[test]

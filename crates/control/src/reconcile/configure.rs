@@ -15,6 +15,7 @@ impl Reconciler {
         refused.extend(self.reroutes(&new));
         refused.extend(self.dropped_logs(&new));
         refused.extend(self.toggled_logs(&new));
+        refused.extend(self.toggled_copiers(&new));
         refused.extend(self.stranded_migrations(&new));
         if !refused.is_empty() {
             return Applied::Refused(refused);
@@ -97,7 +98,7 @@ impl Reconciler {
                 }
             };
             if self.chains[at].configure(config, clusters.clone(), now) {
-                let rules = config.failover.clone();
+                let rules = self.chains[at].rules.clone();
                 // A follower of a fleet takes no steps.
                 self.chains[at].machine.set_rules(clusters.clone(), rules.clone());
                 self.step_with(at, |machine, moment| machine.configure(clusters, rules, moment));

@@ -101,6 +101,7 @@ pub(crate) fn config(primary: &Brokers, secondary: &Brokers) -> Config {
                 ..FailoverConfig::default()
             },
             replication: Replication::default(),
+            copy: Default::default(),
             positions: Positions::default(),
             max_connections: None,
             traffic: Default::default(),

@@ -21,6 +21,7 @@ mod produce;
 mod read;
 pub mod refusals;
 mod renaming;
+mod replication;
 mod routes;
 mod security;
 mod shown;
@@ -46,6 +47,7 @@ pub use place::{fault_at, place};
 pub use produce::ProduceConfig;
 pub use read::{duration_text, parse_duration};
 pub use renaming::{can_hold, split_cluster_name};
+pub use replication::CopyConfig;
 pub use routes::{ChainConfig, RouteConfig};
 pub use security::{
     AclRules, AdminConfig, Authorization, AwsMskIam, ClientAuth, ClientTls, ClusterAccess, ClusterSasl,
@@ -293,8 +295,10 @@ pub struct VirtualClusterConfig {
     pub unrouted: Vec<Arc<str>>,
     /// When and how the active cluster changes.
     pub failover: FailoverConfig,
-    /// What copies records between the clusters of the chain. Default none.
+    /// What copies records between the clusters of a chain, unless a route says otherwise: see [`Self::replication_of`]. Default none.
     pub replication: Replication,
+    /// Only used with `replication: asynchronous`.
+    pub copy: CopyConfig,
     /// Where a group begins on a cluster on which it has committed nothing. Default `switch_point`; `committed` with a
     /// replication of identical offsets.
     pub positions: Positions,
@@ -379,7 +383,7 @@ pub struct FailoverConfig {
     /// between two switches towards it. Default 30 s.
     pub hold: Duration,
     /// How long a planned switch holds traffic until the other cluster has everything; 0: it does not wait. Default 5 s with a
-    /// replication of identical offsets, otherwise always 0.
+    /// replication, otherwise always 0.
     pub catch_up: Duration,
     /// How long consumers may stay on a cluster that a planned move leaves, to read what is there; zero: they move with produces.
     /// At most [`CONSUMER_DRAIN_MAX`](crate::limits::CONSUMER_DRAIN_MAX). Default 2 s.

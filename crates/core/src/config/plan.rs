@@ -4,9 +4,10 @@
 //! virtual nodes and the state store stay as they are while the process runs; everything else can change under traffic.
 
 use crate::config::{
-    AdminConfig, Bootstrap, ClusterAccess, ClusterConfig, Config, Failback, FailoverConfig, HealthConfig,
-    LimitsConfig, LogConfig, MetricsConfig, Mode, Passthrough, Positions, ProduceConfig, Replication,
-    RouteConfig, Security, StateConfig, VirtualClusterConfig, duration_text, traffic::TrafficConfig,
+    AdminConfig, Bootstrap, ClusterAccess, ClusterConfig, Config, CopyConfig, Failback, FailoverConfig,
+    HealthConfig, LimitsConfig, LogConfig, MetricsConfig, Mode, Passthrough, Positions, ProduceConfig,
+    Replication, RouteConfig, Security, StateConfig, VirtualClusterConfig, duration_text,
+    traffic::TrafficConfig,
 };
 use std::{
     fmt,
@@ -83,8 +84,12 @@ pub enum Effect {
     Routes(Arc<str>, Vec<RouteConfig>),
     /// Other rules of failover.
     Failover(Arc<str>, FailoverConfig),
-    /// Another replication. Needs a restart: producers would go on under other ids in the middle of what they send.
+    /// Replication by another program begins or ends. Needs a restart: producers would go on under other ids in the middle of what they send.
     Replication(Arc<str>, Replication),
+    /// `replication: asynchronous` is turned on or off.
+    Copier(Arc<str>, Replication),
+    /// Another rate of the copier, or other excluded topics.
+    Copy(Arc<str>, CopyConfig),
     /// Another beginning of groups on a cluster that is new to them.
     Positions(Arc<str>, Positions),
     /// Another limit on client connections. Needs a restart.
@@ -296,11 +301,7 @@ fn plan_virtual_cluster(old: &VirtualClusterConfig, new: &VirtualClusterConfig, 
         let words = format!("virtual cluster {name}: failover {}", differences(&before, &after));
         plan.push(Effect::Failover(name.clone(), new.failover.clone()), words);
     }
-    if old.replication != new.replication {
-        let (before, after) = (old.replication.word(), new.replication.word());
-        let words = format!("virtual cluster {name}: replication {before} → {after}");
-        plan.push(Effect::Replication(name.clone(), new.replication), words);
-    }
+    plan_replication(old, new, plan);
     if old.positions != new.positions {
         let (before, after) = (old.positions.word(), new.positions.word());
         let words = format!("virtual cluster {name}: positions {before} → {after}");
@@ -321,6 +322,20 @@ fn plan_virtual_cluster(old: &VirtualClusterConfig, new: &VirtualClusterConfig, 
     if old.security != new.security {
         let words = format!("virtual cluster {name}: another {}", changed(&old.security, &new.security));
         plan.push(Effect::Security(name.clone(), new.security.clone()), words);
+    }
+}
+
+fn plan_replication(old: &VirtualClusterConfig, new: &VirtualClusterConfig, plan: &mut Plan) {
+    let (name, before, after) = (&new.name, old.replication, new.replication);
+    if before != after {
+        let effect =
+            if before.is_external() || after.is_external() { Effect::Replication } else { Effect::Copier };
+        let words = format!("virtual cluster {name}: replication {} → {}", before.word(), after.word());
+        plan.push(effect(name.clone(), after), words);
+    }
+    if old.copy != new.copy {
+        let words = format!("virtual cluster {name}: copy {} → {}", old.copy, new.copy);
+        plan.push(Effect::Copy(name.clone(), new.copy.clone()), words);
     }
 }
 
@@ -420,7 +435,10 @@ fn apply_one(effect: &Effect, config: &mut Config) {
         }
         Effect::Routes(name, routes) => on_virtual(config, name, |v| v.routes = routes.clone()),
         Effect::Failover(name, failover) => on_virtual(config, name, |v| v.failover = failover.clone()),
-        Effect::Replication(name, kind) => on_virtual(config, name, |v| v.replication = *kind),
+        Effect::Replication(name, kind) | Effect::Copier(name, kind) => {
+            on_virtual(config, name, |v| v.replication = *kind);
+        }
+        Effect::Copy(name, copy) => on_virtual(config, name, |v| v.copy = copy.clone()),
         Effect::Positions(name, positions) => on_virtual(config, name, |v| v.positions = *positions),
         Effect::MaxConnections(name, most) => on_virtual(config, name, |v| v.max_connections = *most),
         Effect::Security(name, security) => on_virtual(config, name, |v| v.security = security.clone()),

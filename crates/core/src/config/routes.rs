@@ -3,7 +3,7 @@
 mod zoned;
 
 use super::{
-    VirtualClusterConfig,
+    Replication, VirtualClusterConfig,
     clusters::is_name,
     error::{Problems, closest},
     passthrough::Mode,
@@ -29,6 +29,8 @@ pub struct RouteConfig {
     pub chain: ChainConfig,
     /// Names of zones, each with the chain that has its log of the topics. Empty: all clients use `chain`.
     pub zones: Vec<(Arc<str>, ChainConfig)>,
+    /// What copies the records of its chains. `None`: another route to them says that, or the virtual cluster.
+    pub replication: Option<Replication>,
 }
 
 /// Clusters in order of preference, and what the chain of them is called.
@@ -136,8 +138,10 @@ pub(super) fn route_chains(routes: &[RouteConfig]) -> impl Iterator<Item = &Chai
     routes.iter().flat_map(RouteConfig::chains).map(|(_, chain)| chain)
 }
 
-const ROUTE: Keys =
-    Keys { known: &["topics", "chain", "chains", "name", "groups", "transactions", "as"], later: &[] };
+const ROUTE: Keys = Keys {
+    known: &["topics", "chain", "chains", "name", "groups", "transactions", "as", "replication"],
+    later: &[],
+};
 const CHAIN: &str = "write chain: [primary, secondary]";
 const ROUTES: &str = "write routes: [{ topics: \"orders*\", chain: [primary, secondary] }, …]";
 const TOPICS: &str =
@@ -148,6 +152,7 @@ const TOPICS: &str =
 pub(super) fn read_chains(
     table: &Table<'_>,
     mode: &Mode,
+    replication: Replication,
     known: &[&str],
     zones: &[&str],
     problems: &mut Problems,
@@ -163,7 +168,15 @@ pub(super) fn read_chains(
     let mut chains: Vec<ChainConfig> = home.iter().cloned().collect();
     let mut routes: Vec<RouteConfig> = Vec::new();
     for element in field.list("a list of routes", ROUTES, problems) {
-        routes.extend(read_route(&element, known, zones, &mut chains, problems));
+        let Some(table) = element.table(&ROUTE, "a mapping with `topics` and `chain`", ROUTES, problems)
+        else {
+            continue;
+        };
+        let Some(mut route) = read_route(&table, known, zones, &mut chains, problems) else { continue };
+        route.replication = table
+            .get("replication")
+            .and_then(|field| read_route_replication(field, &route, &routes, replication, problems));
+        routes.push(route);
     }
     let rest = home.map(|chain| RouteConfig {
         topics: vec![TopicPattern::all()],
@@ -171,6 +184,7 @@ pub(super) fn read_chains(
         transactions: Vec::new(),
         chain,
         zones: Vec::new(),
+        replication: None,
     });
     routes.extend(rest);
     (chains.into_iter().next().map(|chain| chain.clusters).unwrap_or_default(), routes)
@@ -182,17 +196,16 @@ fn first(clusters: &[Arc<str>]) -> Arc<str> {
 
 /// A route. `chains`: those that are known; its own is added.
 fn read_route(
-    field: &Field<'_>,
+    table: &Table<'_>,
     known: &[&str],
     zones: &[&str],
     chains: &mut Vec<ChainConfig>,
     problems: &mut Problems,
 ) -> Option<RouteConfig> {
-    let table = field.table(&ROUTE, "a mapping with `topics` and `chain`", ROUTES, problems)?;
     let topics = table.require("topics", TOPICS, problems).map(|field| read_topics(field, problems));
-    let rename = read_as(&table, topics.as_deref().unwrap_or_default(), problems);
+    let rename = read_as(table, topics.as_deref().unwrap_or_default(), problems);
     if table.get("chains").is_some() {
-        let zones = zoned::read_zone_chains(&table, rename, known, zones, chains, problems);
+        let zones = zoned::read_zone_chains(table, rename, known, zones, chains, problems);
         let chain = zones.first()?.1.clone();
         return Some(RouteConfig {
             topics: topics?,
@@ -200,16 +213,50 @@ fn read_route(
             transactions: Vec::new(),
             chain,
             zones,
+            replication: None,
         });
     }
     let clusters = rename(&read_chain(table.require("chain", CHAIN, problems), known, problems));
     let name = table.get("name").and_then(|field| Some((field, read_name(field, problems)?)));
-    let [groups, transactions] = ["groups", "transactions"].map(|key| read_ids(&table, key, problems));
+    let [groups, transactions] = ["groups", "transactions"].map(|key| read_ids(table, key, problems));
     if clusters.is_empty() {
         return None;
     }
     let chain = share_chain(clusters, name, table.get("chain")?, chains, problems);
-    Some(RouteConfig { topics: topics?, groups, transactions, chain, zones: Vec::new() })
+    Some(RouteConfig { topics: topics?, groups, transactions, chain, zones: Vec::new(), replication: None })
+}
+
+/// The key of a route. `outer`: that of its virtual cluster.
+fn read_route_replication(
+    field: &Field<'_>,
+    route: &RouteConfig,
+    earlier: &[RouteConfig],
+    outer: Replication,
+    problems: &mut Problems,
+) -> Option<Replication> {
+    let own =
+        field.choice(&[Replication::None, Replication::Asynchronous].map(|of| (of.word(), of)), problems)?;
+    if outer.is_external() {
+        let problem =
+            format!("`replication: {}` of the virtual cluster applies to all its chains", outer.word());
+        problems.add(field.key, &field.path, problem, "remove one of the two keys");
+        return None;
+    }
+    for (_, chain) in route.chains() {
+        if let Some(other) = routed_replication(earlier, &chain.clusters).filter(|other| *other != own) {
+            let problem =
+                format!("an earlier route gives chain `{}` `replication: {}`", chain.name, other.word());
+            let remedy = "remove it: routes to one chain share it; `copy.exclude` leaves out single topics";
+            problems.add(field.node.mark, &field.path, problem, remedy);
+        }
+    }
+    Some(own)
+}
+
+/// What these routes say about the chain of these clusters.
+pub(super) fn routed_replication(routes: &[RouteConfig], clusters: &[Arc<str>]) -> Option<Replication> {
+    let leads_there = |route: &&RouteConfig| route.chains().any(|(_, chain)| chain.clusters == clusters);
+    routes.iter().filter(leads_there).find_map(|route| route.replication)
 }
 
 /// The known chain of these clusters, or a new one, which is added. `written`: where the clusters stand.
@@ -270,7 +317,7 @@ pub(super) fn read_ids(table: &Table<'_>, key: &str, problems: &mut Problems) ->
 }
 
 /// A pattern, or a list of them. `what`: how a message calls them.
-fn read_patterns(
+pub(super) fn read_patterns(
     field: &Field<'_>,
     expected: &str,
     remedy: &str,

@@ -7,6 +7,7 @@ mod env;
 mod faults;
 mod manual;
 mod probe;
+mod replication;
 mod routes;
 mod zones;
 
@@ -82,6 +83,7 @@ fn the_small_example_has_the_documented_defaults() {
                 transaction_wait: Duration::from_secs(10),
             },
             replication: Replication::None,
+            copy: CopyConfig::default(),
             positions: Positions::SwitchPoint,
             max_connections: None,
             traffic: Default::default(),

@@ -9,6 +9,7 @@ use super::{
     passthrough::{self, Mode, SniNames},
     read::{Field, Keys, Table},
     renaming::split_cluster_name,
+    replication::{read_copy, read_replication, with_routes},
     routes::{read_chains, route_chains},
     security::{Security, read_proxy_protocol, read_security},
     traffic::read_traffic,
@@ -54,6 +55,7 @@ const VIRTUAL: Keys = Keys {
         "overrides_file",
         "proxy_protocol",
         "routes",
+        "copy",
     ],
     later: &[],
 };
@@ -126,7 +128,8 @@ fn read_virtual_cluster(
     });
     let traffic = read_traffic(&table, mode.passthrough().is_some(), known, base_dir, problems);
     let zones: Vec<&str> = traffic.zones.0.iter().map(|zone| &*zone.name).collect();
-    let (chain, routes) = read_chains(&table, &mode, known, &zones, problems);
+    let replication = read_replication(&table, problems);
+    let (chain, routes) = read_chains(&table, &mode, replication, known, &zones, problems);
     let one_slot = mode.passthrough().is_some() && listen.as_ref().is_some_and(|l| l.names.is_none());
     let all = chain.iter().chain(route_chains(&routes).flat_map(|chain| &chain.clusters));
     let default = default_slots(&all.collect::<Vec<_>>(), clusters);
@@ -135,23 +138,16 @@ fn read_virtual_cluster(
         Mode::Kafka => read_advertise(&table, listen.as_ref(), slots, problems),
         Mode::Passthrough(_) => listen.as_ref().map_or("".into(), |l| l.bind.to_string().into()),
     };
-    let words = [
-        Replication::None,
-        Replication::Asynchronous,
-        Replication::IdenticalOffsets,
-        Replication::MirrorMaker2,
-    ]
-    .map(|r| (r.word(), r));
-    let replication = table.get("replication").and_then(|field| field.choice(&words, problems));
-    let replication = replication.unwrap_or_default();
-    let mut failover = read_failover(table.get("failover"), replication, &mut mode, problems);
+    let shared = with_routes(replication, &routes);
+    let copy = table.get("copy").and_then(|field| read_copy(field, shared, problems)).unwrap_or_default();
+    let mut failover = read_failover(table.get("failover"), shared, &mut mode, problems);
     if let Mode::Passthrough(rules) = &mut mode {
         rules.sni = listen.as_ref().and_then(|l| l.names.clone());
         if let (Some(field), Some(_)) = (table.get("chain"), &listen) {
             passthrough::check_chain(field, &chain, clusters, slots, problems);
         }
     }
-    let positions = read_positions(table.get("positions"), replication, problems);
+    let positions = read_positions(table.get("positions"), shared, problems);
     if positions == Positions::OneLog {
         // Consumers read the old cluster for as long as they need.
         failover.consumer_drain = Duration::ZERO;
@@ -173,6 +169,7 @@ fn read_virtual_cluster(
         unrouted: Vec::new(),
         failover,
         replication,
+        copy,
         positions,
         max_connections,
         security,
@@ -385,10 +382,13 @@ fn read_waits(
 ) {
     if let Some(field) = table.get("catch_up") {
         let catch_up = field.duration(Duration::ZERO..=LONGEST_CATCH_UP, problems);
-        if replication != Replication::None {
+        if replication == Replication::Asynchronous && catch_up == Some(Duration::ZERO) {
+            let problem = "with `replication: asynchronous` a planned switch always waits for the copy";
+            problems.add(field.node.mark, &field.path, problem, "remove it, or write e.g. catch_up: 5s");
+        } else if replication != Replication::None {
             failover.catch_up = catch_up.unwrap_or(failover.catch_up);
         } else if catch_up.is_some_and(|wait| !wait.is_zero()) {
-            let problem = "this key needs `replication: identical_offsets` or `mirrormaker2`";
+            let problem = "this key needs `replication: asynchronous`, `identical_offsets` or `mirrormaker2`";
             problems.add(field.key, &field.path, problem, "remove it, or say what copies the records");
         }
     }

@@ -15,9 +15,16 @@ impl Config {
     /// One line each: what, what comes of it, and what to write instead.
     pub fn warnings(&self) -> Vec<String> {
         let of = |v| {
-            [one_address(v), short_names(v), trusts_everybody(v), one_log(v), fails_back_to_copy(v)]
-                .into_iter()
-                .flatten()
+            [
+                one_address(v),
+                short_names(v),
+                trusts_everybody(v),
+                one_log(v),
+                fails_back_to_copy(v),
+                no_standby(v),
+            ]
+            .into_iter()
+            .flatten()
         };
         // With one log the clusters have copies of the state.
         let needs_state = self.virtual_clusters.iter().any(|v| v.positions != Positions::OneLog);
@@ -85,10 +92,28 @@ fn trusts_everybody(v: &VirtualClusterConfig) -> Option<String> {
 }
 
 fn one_log(v: &VirtualClusterConfig) -> Option<String> {
+    if v.has_copier() {
+        return Some(format!(
+            "virtual_clusters.{}.positions: one_log, which replication implies, is not tested with Flink, does not cover \
+             share groups, and can be turned off only with all clients stopped; see the limits in docs/guide/replication.md",
+            v.name
+        ));
+    }
     (v.positions == Positions::OneLog).then(|| {
         format!(
             "virtual_clusters.{}.positions: one_log is not tested with Flink, does not cover share groups, \
              and after a switch it can be turned off only with all clients stopped; see the limits in docs/guide/one-log.md",
+            v.name
+        )
+    })
+}
+
+fn no_standby(v: &VirtualClusterConfig) -> Option<String> {
+    let copies =
+        |clusters: &[_]| clusters.len() > 1 && v.replication_of(clusters) == Replication::Asynchronous;
+    (v.has_copier() && !v.chains().iter().any(|chain| copies(&chain.clusters))).then(|| {
+        format!(
+            "virtual_clusters.{}: no chain with replication: asynchronous has a standby, so nothing is copied; add a cluster to `chain`",
             v.name
         )
     })

@@ -81,7 +81,8 @@ impl fmt::Display for RouteConfig {
             let place = zone.map(|zone| format!(" in zone {zone}")).unwrap_or_default();
             format!("[{}]{place}", chain.clusters.join(", "))
         });
-        write!(f, "{} on {}", self.patterns(), chains.collect::<Vec<_>>().join(" and "))
+        write!(f, "{} on {}", self.patterns(), chains.collect::<Vec<_>>().join(" and "))?;
+        self.replication.map_or(Ok(()), |of| write!(f, " with replication {}", of.word()))
     }
 }
 

@@ -60,12 +60,26 @@ fn parts(of: &VirtualClusterConfig) -> Parts {
         ("chains", chains),
         ("mode", json!(of.mode.passthrough().is_some())),
         ("positions", json!(of.positions.word())),
-        ("replication", json!(of.replication.word())),
+        ("replication", replication(of)),
         ("routes", of.routes.iter().map(route).collect()),
         ("scope", json!(of.mode.passthrough().map(|rules| rules.scope))),
         ("zones", zones.collect()),
     ];
     parts.iter().map(|(name, value)| (Arc::<str>::from(*name), digest(value))).collect()
+}
+
+/// Without `copy.exclude` and keys on routes it is the word alone, as every release has it.
+fn replication(of: &VirtualClusterConfig) -> Value {
+    let chains = of.chains();
+    let others: Vec<_> = chains
+        .iter()
+        .filter(|chain| of.replication_of(&chain.clusters) != of.replication)
+        .map(|chain| &chain.name)
+        .collect();
+    if others.is_empty() && of.copy.exclude.is_empty() {
+        return json!(of.replication.word());
+    }
+    json!([of.replication.word(), others, texts(&of.copy.exclude)])
 }
 
 fn route(of: &RouteConfig) -> Value {
@@ -116,6 +130,16 @@ virtual_clusters:
         assert_eq!(parts(&routed, &routed.replace("orders*", "bills*")), ["routes"]);
         let zoned = with("zones: { eu: { networks: [10.1.0.0/16] } }");
         assert_eq!(parts(&zoned, &zoned.replace("10.1.", "10.2.")), ["zones"]);
+    }
+
+    #[test]
+    fn what_is_copied_counts_as_replication_but_its_rate_does_not() {
+        let file = FILE.replace("chain: [a, b]", ROUTES) + "    replication: asynchronous\n";
+        assert_eq!(parts(&file, &format!("{file}    copy: {{ exclude: tmp }}\n")), ["replication"]);
+        assert_eq!(parts(&file, &file.replace("[a, b]", "[a, b], replication: none")), ["replication"]);
+        assert!(parts(&file, &format!("{file}    copy: {{ rate: 1MB/s }}\n")).is_empty());
+        let plain = Config::parse(FILE, "pointsman.yaml", Path::new("")).expect("valid");
+        assert_eq!(super::replication(&plain.virtual_clusters[0]), "none");
     }
 
     #[test]

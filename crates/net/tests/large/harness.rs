@@ -120,6 +120,7 @@ impl World {
             chain: vec!["primary".into(), "secondary".into()],
             failover: FailoverConfig::default(),
             replication: Replication::default(),
+            copy: Default::default(),
             positions: Positions::default(),
             max_connections: None,
             traffic: Default::default(),

@@ -210,6 +210,7 @@ fn listen(slots: u16, rules: Passthrough) -> (VirtualClusterConfig, VirtualListe
         chain: vec!["primary".into(), "secondary".into()],
         failover: FailoverConfig::default(),
         replication: Replication::default(),
+        copy: Default::default(),
         positions: Positions::default(),
         max_connections: None,
         traffic: Default::default(),

@@ -170,6 +170,7 @@ fn listen(first: u16, last: u16) -> Option<VirtualListener> {
         chain: vec!["primary".into()],
         failover: FailoverConfig::default(),
         replication: Replication::default(),
+        copy: Default::default(),
         positions: Positions::default(),
         max_connections: None,
         traffic: Default::default(),

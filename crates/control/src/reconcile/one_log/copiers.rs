@@ -175,15 +175,15 @@ impl Reconciler {
             .clusters
             .iter()
             .filter(|of| of.has_topics && of.health.verdict().standing == Standing::Quorum);
-        let served = self.served_by(chain);
+        let (served, copy) = (self.served_by(chain), chain.copy.clone());
         Some(View {
             share: self.share(chain, &published.logs)?,
             active: published.clusters.home,
             logs: published.logs.clone(),
             topics: published.topics.clone(),
             up: up.filter_map(|of| logs.id(&of.config.name)).collect(),
-            wants: Arc::new(move |topic| !is_internal(topic) && served.has(topic)),
-            rate: None,
+            wants: Arc::new(move |topic| !is_internal(topic) && served.has(topic) && !copy.excludes(topic)),
+            rate: chain.copy.rate,
         })
     }
 }

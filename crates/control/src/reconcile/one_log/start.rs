@@ -82,7 +82,7 @@ pub(in super::super) async fn restore(
                      read; keep replication: none, or see \"Leaving one log\" in docs/guide/one-log.md"
                 ));
             }
-            if of.replication != Replication::Asynchronous
+            if of.replication_of(&chain.clusters) != Replication::Asynchronous
                 && own.is_some_and(|own| has_late_records(own, &chain.clusters))
             {
                 return Err(format!(

@@ -78,6 +78,7 @@ impl Seeded {
                 transaction_wait: Duration::from_secs(self.below(2) as u64),
             },
             replication: self.pick(&[Replication::None, Replication::IdenticalOffsets]),
+            copy: CopyConfig { rate: self.pick(&[None, std::num::NonZero::new(1_000)]), exclude: Vec::new() },
             positions: self.pick(&[Positions::SwitchPoint, Positions::Committed]),
             max_connections: self.pick(&[None, Some(7)]),
             traffic: TrafficConfig { advice: self.pick(&[false, true]), ..TrafficConfig::default() },
@@ -89,6 +90,7 @@ impl Seeded {
         let name: Arc<str> = self.pick(&["p", "q", "r"]).into();
         let chain = ChainConfig { name: name.clone(), clusters: vec![name] };
         RouteConfig {
+            replication: None,
             topics: vec![topics.parse().expect("a pattern")],
             groups: Vec::new(),
             transactions: Vec::new(),

@@ -113,13 +113,13 @@ fn what_does_not_go_with_a_replication_is_said_with_what_does() {
     let faulty = |more: &str| {
         of_virtual_clusters(&format!("  main: {{ listen: 127.0.0.1:9092, chain: [p], {more} }}"))
     };
-    let expected = "4:60: virtual_clusters.main.replication: expected none, identical_offsets or mirrormaker2, found `mirror`; \
-                    write none, identical_offsets or mirrormaker2";
+    let expected = "4:60: virtual_clusters.main.replication: expected none, asynchronous, identical_offsets or mirrormaker2, found `mirror`; \
+                    write none, asynchronous, identical_offsets or mirrormaker2";
     assert_eq!(faulty("replication: mirror"), [expected]);
     let expected = "virtual_clusters.main.positions: `earliest` cannot be combined with `replication: identical_offsets`; \
                     remove `positions`: a committed offset is right on every cluster of the chain";
     assert!(faulty("replication: identical_offsets, positions: earliest")[0].ends_with(expected));
-    let expected = "virtual_clusters.main.failover.catch_up: this key needs `replication: identical_offsets` or `mirrormaker2`; remove \
+    let expected = "virtual_clusters.main.failover.catch_up: this key needs `replication: asynchronous`, `identical_offsets` or `mirrormaker2`; remove \
                     it, or say what copies the records";
     assert!(faulty("failover: { catch_up: 1s }")[0].ends_with(expected));
     let expected = "expected a duration from 0s to 20s, found `1m`; the nearest allowed is 20s";

@@ -14,6 +14,7 @@ pub use breakers::{BreakerMode, BreakerRule, Flow, Triggers};
 pub use limits::{Limit, Quantity, shadowed};
 pub use policies::{Policy, Setting};
 pub use selector::{NamePattern, Selector};
+pub(super) use units::byte_rate;
 pub use units::bytes_text;
 
 use super::{

@@ -10,7 +10,7 @@ use crate::config::{
 const MAX_RATE: u64 = 1_000_000_000_000;
 
 /// Bytes per second.
-pub(super) fn byte_rate(field: &Field<'_>, problems: &mut Problems) -> Option<u64> {
+pub(in crate::config) fn byte_rate(field: &Field<'_>, problems: &mut Problems) -> Option<u64> {
     let words = ("bytes per second, above 0", "write e.g. 500kB/s, 5MB/s or 8MiB/s");
     read(field, parse_byte_rate, MAX_RATE, words, problems)
 }

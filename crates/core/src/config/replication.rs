@@ -1,0 +1,107 @@
+//! `replication` of a virtual cluster and of its routes, and `copy`.
+
+use super::{
+    FailoverConfig, Replication, RouteConfig, VirtualClusterConfig,
+    error::Problems,
+    read::{Field, Keys, Table},
+    routes::{read_patterns, routed_replication},
+    traffic::{byte_rate, bytes_text},
+    yaml::Value,
+};
+use crate::routes::TopicPattern;
+use std::{fmt, num::NonZero, sync::Arc, time::Duration};
+
+/// What `replication: asynchronous` copies, and how fast.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct CopyConfig {
+    /// Bytes per second for each standby. Default: no limit.
+    pub rate: Option<NonZero<u64>>,
+    /// Topics that get no copy, by the names that clients see.
+    pub exclude: Vec<TopicPattern>,
+}
+
+impl CopyConfig {
+    /// Whether `exclude` names this topic.
+    pub fn excludes(&self, topic: &str) -> bool {
+        self.exclude.iter().any(|pattern| pattern.matches(topic))
+    }
+}
+
+/// `rate 5.0 MB/s, exclude [tmp-*]`.
+impl fmt::Display for CopyConfig {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let rate = self.rate.map_or("unlimited".into(), |rate| format!("{}/s", bytes_text(rate.get())));
+        let exclude: Vec<String> = self.exclude.iter().map(ToString::to_string).collect();
+        write!(f, "rate {rate}, exclude [{}]", exclude.join(", "))
+    }
+}
+
+impl Replication {
+    /// Whether another program copies the records. That applies to all chains, and only a restart changes it.
+    pub fn is_external(self) -> bool {
+        matches!(self, Self::IdenticalOffsets | Self::MirrorMaker2)
+    }
+}
+
+impl VirtualClusterConfig {
+    /// The replication of the chain of these clusters: that of a route to it, or else that of the virtual cluster.
+    pub fn replication_of(&self, clusters: &[Arc<str>]) -> Replication {
+        routed_replication(&self.routes, clusters).unwrap_or(self.replication)
+    }
+
+    /// The failover rules of that chain. Without a replication it has no copy to wait for.
+    pub fn failover_of(&self, clusters: &[Arc<str>]) -> FailoverConfig {
+        let mut rules = self.failover.clone();
+        if self.has_copier() && self.replication_of(clusters) == Replication::None {
+            rules.catch_up = Duration::ZERO;
+        }
+        rules
+    }
+
+    /// Whether it, or one of its routes, has `replication: asynchronous`.
+    pub fn has_copier(&self) -> bool {
+        with_routes(self.replication, &self.routes) == Replication::Asynchronous
+    }
+}
+
+/// The replication that decides on the keys which all chains share.
+pub(super) fn with_routes(own: Replication, routes: &[RouteConfig]) -> Replication {
+    routes.iter().filter_map(|route| route.replication).find(|of| *of != Replication::None).unwrap_or(own)
+}
+
+pub(super) fn read_replication(table: &Table<'_>, problems: &mut Problems) -> Replication {
+    let all = [
+        Replication::None,
+        Replication::Asynchronous,
+        Replication::IdenticalOffsets,
+        Replication::MirrorMaker2,
+    ];
+    let words = all.map(|of| (of.word(), of));
+    table.get("replication").and_then(|field| field.choice(&words, problems)).unwrap_or_default()
+}
+
+pub(super) fn read_copy(
+    field: &Field<'_>,
+    replication: Replication,
+    problems: &mut Problems,
+) -> Option<CopyConfig> {
+    if replication != Replication::Asynchronous {
+        let remedy = "remove it, or write that on the virtual cluster or on a route";
+        problems.add(field.key, &field.path, "this key needs `replication: asynchronous`", remedy);
+    }
+    let table = field.table(&COPY, "a mapping", "write e.g. copy: { rate: 50MB/s }", problems)?;
+    Some(CopyConfig {
+        rate: table.get("rate").and_then(|field| byte_rate(field, problems)).and_then(NonZero::new),
+        exclude: table.get("exclude").map(|field| read_exclude(field, problems)).unwrap_or_default(),
+    })
+}
+
+fn read_exclude(field: &Field<'_>, problems: &mut Problems) -> Vec<TopicPattern> {
+    if matches!(&field.node.value, Value::List(items) if items.is_empty()) {
+        return Vec::new();
+    }
+    let remedy = "write e.g. exclude: [metrics, \"tmp-*\"]";
+    read_patterns(field, "a topic, a pattern, or a list of them", remedy, "names of topics", problems)
+}
+
+const COPY: Keys = Keys { known: &["rate", "exclude"], later: &[] };
