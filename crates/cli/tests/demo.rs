@@ -22,6 +22,7 @@ fn the_demo_keeps_its_promises_behind_passthrough_too() {
         serde_json::from_slice(&output.stdout).expect("one JSON object, and nothing else");
     assert_eq!((&json["lost"], &json["minority_loss_switched"]), (&0.into(), &false.into()), "{json}");
     assert_eq!(json["acked_by_old_cluster"], 0, "{json}");
+    assert!(json.get("history").is_none(), "{json}");
     assert!(json["failover_ms"].is_u64() && json["failback_ms"].is_u64(), "{json}");
 }
 
@@ -35,7 +36,9 @@ fn the_demo_plays_by_itself_and_keeps_its_promises() {
         serde_json::from_slice(&output.stdout).expect("one JSON object, and nothing else");
     assert_eq!((&json["lost"], &json["minority_loss_switched"]), (&0.into(), &false.into()), "{json}");
     assert!(json["failover_ms"].is_u64() && json["failback_ms"].is_u64(), "{json}");
+    assert!(json["history"]["missing"] == 0 && json["history"]["read"].as_u64() > Some(0), "{json}");
     for words in [
+        "a new reader, while the primary was down",
         "any Kafka client can join",
         "the web console is at http://127.0.0.1:",
         "primary brokers 1 and 2 killed",

@@ -6,8 +6,8 @@
 /// and a consumer group. It needs nothing installed: the brokers are embedded, use the real protocol, and keep records in memory.
 ///
 /// In a terminal `m` kills the primary's quorum, `a` starts all brokers again, `s` plays the script, and `?` lists all keys. Without a
-/// terminal the script plays by itself: two brokers fail, then a third (failover), then all return (failback). At the end the demo compares
-/// the acknowledged records with the logs of both clusters.
+/// terminal the script plays by itself: two brokers fail, then a third (failover), a new group reads the history from the secondary's copy,
+/// then all return (failback). At the end the demo compares the acknowledged records with the logs of both clusters.
 ///
 /// Exit codes: 0 success, 1 something went wrong, and the output says what, 2 wrong usage.
 #[derive(Debug, Clone, Copy, Default, clap::Args)]

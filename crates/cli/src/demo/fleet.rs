@@ -30,7 +30,10 @@ impl Fleet {
     /// Starts the other instances, so that one of them leads. Takes the configuration of a single instance, and returns that of the demo's own.
     pub(super) fn start(&self, single: &str, admin: u16) -> Result<String, String> {
         let text = |host: Ipv4Addr| {
-            let state = format!("state: {}", state(&self.etcd, host, &format!("advertise: {host}")));
+            let state = format!(
+                "state: {}",
+                state(&self.etcd, host, &format!("advertise: {host}, on_state_loss: fence"))
+            );
             single.replace("listen: 127.0.0.1", &format!("listen: {host}")).replace("state: none", &state)
         };
         let binary = std::env::current_exe().map_err(|e| format!("this program's file: {e}"))?;

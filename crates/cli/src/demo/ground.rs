@@ -6,6 +6,7 @@ use super::{
     secure::{self, Secure},
     view::BrokerState,
 };
+use pointsman_core::log::copy::Run;
 use pointsman_sandbox::local::{
     kafka::{Cluster, ClusterSpec, Kafka},
     log::{ClusterLog, LogRecord},
@@ -254,7 +255,9 @@ impl Ground {
             let read = admin.read_partition(topic, index).await;
             let read =
                 read.map_err(|e| format!("log of {topic}-{partition} on cluster {}: {e}", cluster + 1))?;
-            records.extend(read.into_iter().map(|r| LogRecord {
+            // Only what clients wrote says which cluster served them.
+            let written = read.into_iter().filter(|r| !Run::is_of_copier(r.producer.id));
+            records.extend(written.map(|r| LogRecord {
                 partition,
                 offset: u64::try_from(r.offset).unwrap_or_default(),
                 value: r.record.value.map(|v| String::from_utf8_lossy(&v).into_owned()).unwrap_or_default(),

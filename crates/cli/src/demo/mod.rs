@@ -12,6 +12,7 @@ mod live;
 mod mesh;
 mod migrate;
 mod players;
+mod reader;
 mod registry;
 mod report;
 mod scene;

@@ -1,5 +1,6 @@
 //! What the demo found.
 
+use super::reader::History;
 use pointsman_sandbox::local::history::{Report, WindowReport};
 use serde::Serialize;
 use std::time::Duration;
@@ -28,6 +29,9 @@ pub(super) struct Outcome {
     pub(super) consumed: usize,
     /// Acknowledgements by the primary after the first by the secondary.
     pub(super) acked_by_old_cluster: usize,
+    /// What a new reader got while the primary was down. Not behind passthrough.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(super) history: Option<History>,
     /// With TLS behind passthrough only.
     #[serde(flatten, skip_serializing_if = "Option::is_none")]
     pub(super) second: Option<Second>,
@@ -93,6 +97,7 @@ impl Outcome {
             acked_by_old_cluster: sum(|c| {
                 c.windows.iter().step_by(2).map(|w| w.order_violations_fleet).sum()
             }),
+            history: None,
             second: refusals.map(|refusals| Second::of(report, refusals)),
             first_error: report.clients.iter().find_map(|c| c.first_error.clone()),
         }
@@ -111,6 +116,10 @@ impl Outcome {
                 "the primary acknowledged records after the secondary had begun to",
             ),
             (self.consumed == 0, "the consumer group got nothing"),
+            (
+                self.history.is_some_and(|of| of.missing > 0),
+                "a new reader missed history while the primary was down",
+            ),
         ];
         let first = promises.into_iter().find(|(broken, _)| *broken).map(|(_, promise)| promise);
         first.or_else(|| self.second.as_ref().and_then(Second::broken_promise))
@@ -130,10 +139,11 @@ impl Outcome {
                 ms(second.return_ms)
             )
         });
+        let history = self.history.map(|of| of.summary() + "\n").unwrap_or_default();
         format!(
             "failover until every partition was acknowledged again: {}\n\
              failback: {}\n\
-             {second}\
+             {second}{history}\
              {} records acknowledged, {} lost, {} duplicated, {} consumed, {} application errors",
             ms(self.failover_ms),
             ms(self.failback_ms),
@@ -168,6 +178,7 @@ mod tests {
             app_errors: 0,
             consumed: 9,
             acked_by_old_cluster: 0,
+            history: None,
             second: None,
             first_error: None,
         }
@@ -183,6 +194,8 @@ mod tests {
         assert!(Outcome { app_errors: 1, ..good() }.broken_promise().is_some());
         assert!(Outcome { acked_by_old_cluster: 1, ..good() }.broken_promise().is_some());
         assert!(Outcome { consumed: 0, ..good() }.broken_promise().is_some());
+        let history = Some(History { missing: 1, ..History::default() });
+        assert!(Outcome { history, ..good() }.broken_promise().is_some());
         let well = Second { recovery_mode_ms: Some(300), refused_ms: Some(3), return_ms: Some(200) };
         let with = |second| Outcome { second: Some(second), ..good() };
         assert_eq!(with(well.clone()).broken_promise(), None);

@@ -1,6 +1,7 @@
 //! The story that the demo plays by itself: a minority loss, a failover, a failback, and the verdict.
 
 use super::{
+    reader::History,
     report::Outcome,
     scene::now_ns,
     stage::{PARTITIONS, Stage, TOPIC},
@@ -9,6 +10,7 @@ use super::{
 use pointsman_sandbox::local::history::{Input, Side, Window, check};
 use std::{
     collections::HashSet,
+    ops::Range,
     time::{Duration, Instant},
 };
 use tokio::time::sleep;
@@ -37,6 +39,7 @@ pub(super) struct Story {
     failback_at: u64,
     ended_at: u64,
     second: Option<SecondAct>,
+    history: Option<History>,
 }
 
 /// What only clusters behind passthrough with TLS can show.
@@ -61,6 +64,8 @@ pub(super) async fn play(stage: &Stage) -> Result<Story, String> {
     scene.caption("Two producers and a consumer group are at work, on the primary.");
     let began = now_ns();
     wait(STEADY, || scene.traffic_since(began)).await?;
+    wait(STEADY, || stage.copying()).await?;
+    let steady_at = now_ns();
     scene.event(EventKind::Note, "steady traffic on every partition, served by the primary");
     sleep(SETTLE).await;
 
@@ -83,7 +88,9 @@ pub(super) async fn play(stage: &Stage) -> Result<Story, String> {
         Err(error) => Err(error),
     };
     note(stage, moved, "The secondary serves. The clients waited, and were told nothing else.");
+    let unsettled = steady_at..now_ns();
     sleep(SETTLE).await;
+    let history = read_history(stage, unsettled).await;
 
     scene.caption("The three brokers are started again.");
     let restarted_at = now_ns();
@@ -98,7 +105,17 @@ pub(super) async fn play(stage: &Stage) -> Result<Story, String> {
     sleep(SETTLE).await;
     let ended_at = now_ns();
     let second = if stage.ground.encrypted.is_some() { Some(second_act(stage).await) } else { None };
-    Ok(Story { failed_at, restarted_at, failback_at, ended_at, second })
+    Ok(Story { failed_at, restarted_at, failback_at, ended_at, second, history })
+}
+
+/// The copy may lack records of the `unsettled` time, in which partitions lost their leaders.
+async fn read_history(stage: &Stage, unsettled: Range<u64>) -> Option<History> {
+    let client = stage.reader.clone()?;
+    stage.scene.caption("The primary is still down. A new consumer group reads from the first record.");
+    let acks: Vec<_> = stage.scene.histories().into_iter().flat_map(|client| client.acks).collect();
+    let history = History::read(client, &acks, |ack| unsettled.contains(&ack.at)).await;
+    stage.scene.event(EventKind::Note, &history.summary());
+    Some(history)
 }
 
 /// Recovery mode, then no cluster at all, then the primary again.
@@ -191,5 +208,5 @@ pub(super) async fn judge(stage: &Stage, story: &Story) -> Result<Outcome, Strin
     let consumed: HashSet<&str> =
         clients.iter().flat_map(|c| &c.consumed).map(|r| r.value.as_str()).collect();
     let refusals = story.second.as_ref().map(|second| second.refusals.as_deref());
-    Ok(Outcome::of(&check(&input), consumed.len(), refusals))
+    Ok(Outcome { history: story.history, ..Outcome::of(&check(&input), consumed.len(), refusals) })
 }

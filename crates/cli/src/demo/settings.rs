@@ -77,7 +77,11 @@ fn text(ground: &Ground, (first, last): (u16, u16), admin: u16, passthrough: boo
         format!("  {name}:\n    bootstrap_servers: [{servers}]\n{more}")
     };
     let clusters: String = CLUSTERS.iter().enumerate().map(cluster).collect();
-    let mode = if passthrough { "    mode: passthrough\n" } else { "    usage: true\n    advice: true\n" };
+    let mode = if passthrough {
+        "    mode: passthrough\n"
+    } else {
+        "    replication: asynchronous\n    usage: true\n    advice: true\n"
+    };
     let clients = if ground.secure.is_some() { Secure::of_clients() } else { "" };
     format!(
         "admin: {{ listen: 127.0.0.1:{admin} }}\nstate: none\nclusters:\n{clusters}virtual_clusters:\n  main:\n{mode}    \

@@ -40,6 +40,8 @@ pub(super) struct Stage {
     /// Where Pointsman's admin API is.
     pub(super) admin: SocketAddr,
     pub(super) fleet: Option<Fleet>,
+    /// How a reader of the history connects. `None`: passthrough has no replication.
+    pub(super) reader: Option<ClientConfig>,
     players: Players,
     _settings: Option<Settings>,
     moves: JoinHandle<()>,
@@ -92,7 +94,24 @@ impl Stage {
             say(&console);
         }
         scene.event(EventKind::Note, &console);
-        Ok(Self { ground, scene, running, first_port, admin, fleet, players, _settings, moves })
+        let reader = (!options.passthrough).then(|| config.client_id("history-reader"));
+        Ok(Self { ground, scene, running, first_port, admin, fleet, reader, players, _settings, moves })
+    }
+
+    /// Whether the copy of every partition has begun, if there is a replication.
+    pub(super) fn copying(&self) -> Result<(), String> {
+        let snapshot = self.running.snapshots().borrow().clone();
+        let Some(one_log) = snapshot.virtual_clusters.first().and_then(|of| of.home().one_log.as_ref())
+        else {
+            return Ok(());
+        };
+        let copied =
+            one_log.logs.of(TOPIC).unwrap_or_default().iter().filter(|log| log.is_replicated()).count();
+        if copied < PARTITIONS as usize {
+            Err(format!("{copied} of {PARTITIONS} partitions are copied"))
+        } else {
+            Ok(())
+        }
     }
 
     /// Ends brokers without notice.

@@ -46,6 +46,11 @@ impl Run {
         header.producer_epoch == epoch(shift)
     }
 
+    /// Whether this producer id is one of the copier's, also for late records.
+    pub fn is_of_copier(producer: i64) -> bool {
+        matches!(producer & !VALUE, PLAIN | FILLED | LATE)
+    }
+
     /// The run of a batch, and the offset that the batch was meant for; `None`: it is no copy.
     pub fn of(header: &BatchHeader) -> Option<(Self, i64)> {
         let (kind, start) = (header.producer_id & !VALUE, header.producer_id & VALUE);
