@@ -12,5 +12,5 @@ config:
     primary:   { bootstrap_servers: [kafka-a0:9092, kafka-a1:9092, kafka-a2:9092] }
     secondary: { bootstrap_servers: [kafka-b0:9092, kafka-b1:9092, kafka-b2:9092] }
   virtual_clusters:
-    main: { listen: 0.0.0.0:9092-9094, advertise: kafka-pointsman.default.svc, chain: [primary, secondary], positions: one_log }
+    main: { listen: 0.0.0.0:9092-9094, advertise: kafka-pointsman.default.svc, chain: [primary, secondary], replication: asynchronous }
 image: { repository: registry.example.com/pointsman }
