@@ -2,6 +2,7 @@
 
 mod copy;
 mod day;
+mod replication;
 mod tiered;
 
 use crate::support;

@@ -9,6 +9,11 @@ const credentials = require('./credentials.js')
 
 // franz-go compresses with it by default.
 CompressionCodecs[CompressionTypes.Snappy] = require('kafkajs-snappy')
+// The drill `replication` reads all codecs.
+CompressionCodecs[CompressionTypes.LZ4] = () => ({
+  decompress: async (buffer) => Buffer.from(require('lz4js').decompress(buffer)),
+})
+CompressionCodecs[CompressionTypes.ZSTD] = () => ({ decompress: require('@mongodb-js/zstd').decompress })
 
 const spec = JSON.parse(process.argv[2])
 let stopped = false

@@ -95,6 +95,12 @@ impl Worker {
         Err(format!("{code}, the task of {name} is {state}: {}", causes.join("\n")))
     }
 
+    /// Shuts it down in order, so that its tasks commit their offsets.
+    pub(crate) fn stop(mut self) -> Result<(), String> {
+        self.process.terminate();
+        self.process.wait_exit(LIMIT).map(drop)
+    }
+
     fn ask(&self, method: &str, path: &str, body: &str) -> Result<(u16, String), String> {
         let ask = || {
             let mut stream = TcpStream::connect(("127.0.0.1", self.port))?;

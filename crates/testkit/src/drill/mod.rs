@@ -8,6 +8,7 @@
 mod bench;
 pub mod calm;
 mod clients;
+mod copies;
 pub mod day;
 mod envoy;
 pub mod evacuate;
@@ -23,6 +24,7 @@ mod options;
 pub mod pingpong;
 mod proxy;
 mod readers;
+pub mod replication;
 pub mod reset;
 mod run;
 mod security;

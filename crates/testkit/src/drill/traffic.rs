@@ -9,7 +9,7 @@ mod events;
 mod limits;
 mod racks;
 mod stage;
-pub(super) mod table;
+pub(crate) mod table;
 
 use super::options::{clients, number, seconds};
 use crate::{build, clients::ClientKind};

@@ -9,6 +9,7 @@ use super::jvm::Jvm;
 use super::options::Options;
 use super::records::{self, Content};
 use crate::clients::{ClientKind, Driver, DriverSpec, Event, Mode, install};
+use crate::drill::copies::Copies;
 use crate::judge::{self, Day, Kind};
 
 /// How long a busy machine may take to pass a response to its application.
@@ -20,6 +21,9 @@ pub(super) struct Applications<'a> {
     pub(super) jvm: Jvm,
     /// Each with the name of a topic that it concerns.
     outages: Vec<(String, Range<Duration>)>,
+    is_replicated: bool,
+    /// The last report before each outage, with the start of that outage.
+    pub(super) reports: Vec<(Duration, Copies)>,
     /// A topic that is created again gets another entry.
     topics: Vec<(String, Content)>,
     clients: Vec<Client>,
@@ -39,9 +43,22 @@ struct Client {
 }
 
 impl<'a> Applications<'a> {
-    pub(super) fn new(options: &'a Options, journal: &'a Journal) -> Result<Self, String> {
+    pub(super) fn new(
+        options: &'a Options,
+        journal: &'a Journal,
+        is_replicated: bool,
+    ) -> Result<Self, String> {
         let jvm = Jvm::start(&journal.dir)?;
-        Ok(Self { options, journal, jvm, outages: Vec::new(), topics: Vec::new(), clients: Vec::new() })
+        Ok(Self {
+            options,
+            journal,
+            jvm,
+            is_replicated,
+            reports: Vec::new(),
+            outages: Vec::new(),
+            topics: Vec::new(),
+            clients: Vec::new(),
+        })
     }
 
     pub(super) fn add_topic(&mut self, name: &str, content: Content) {
@@ -147,6 +164,14 @@ impl<'a> Applications<'a> {
         let empty = |(name, content): &(String, Content)| judge::Topic {
             is_table: *content == Content::Table,
             outages: self.outages.iter().filter(|(of, _)| of == name).map(|(_, time)| time.clone()).collect(),
+            is_replicated: self.is_replicated,
+            lags: self
+                .reports
+                .iter()
+                .filter_map(|(lost, copies)| {
+                    Some((*lost, Duration::from_secs(copies.topic(name).ok()?.lag_seconds)))
+                })
+                .collect(),
             ..judge::Topic::default()
         };
         let mut topics: Vec<judge::Topic> = self.topics.iter().map(empty).collect();

@@ -17,6 +17,7 @@ cargo xtask drill day [options]
                           secure   plain with TLS, logins and ACLs
                           mesh     plain with a second chain, and migrations
                           fleet    plain with three instances on etcd, behind a load balancer
+                          copy     plain with replication: asynchronous; nobody creates topics on a standby
                           control  one cluster without Pointsman
   --set 'KEY: VALUE'    adds or replaces a key of the virtual cluster; may be repeated
   --seeds N,M           a day for each, default 1. The seed chooses the order of the events

@@ -27,6 +27,8 @@ const PARTITIONS: u32 = 2;
 const KEYS_PER_PARTITION: u32 = 4;
 /// How long readers pause before a cluster is killed, so that it has unread records.
 const BACKLOG: Duration = Duration::from_millis(1500);
+/// With replication an outage lasts this long after new readers have started. The judge expects them to have the history by then.
+const HISTORY: Duration = Duration::from_secs(7);
 /// How long a fault of a fleet lasts: longer than a lease.
 const FLEET_FAULT: Duration = Duration::from_secs(3);
 
@@ -59,8 +61,10 @@ enum Role {
 impl<'a> Play<'a> {
     pub(super) fn new(options: &'a Options, setup: &'a Setup, journal: &'a Journal) -> Result<Self, String> {
         options.libraries.iter().try_for_each(|library| install(*library).map(drop))?;
-        let (applications, stage) =
-            (Applications::new(options, journal)?, Stage::spawn(options, setup, journal)?);
+        let (applications, stage) = (
+            Applications::new(options, journal, setup.is_replicated)?,
+            Stage::spawn(options, setup, journal)?,
+        );
         Ok(Self {
             options,
             setup,
@@ -93,8 +97,8 @@ impl<'a> Play<'a> {
         for (chain, op, topics) in
             [(0, "create", &*logs), (0, "create-table", PRICES), (last, "create", SEASONAL)]
         {
-            (0..self.stage.chains[chain].len())
-                .try_for_each(|at| self.change_directly((chain, at), op, topics))?;
+            let clusters = if self.setup.is_replicated { 1 } else { self.stage.chains[chain].len() };
+            (0..clusters).try_for_each(|at| self.change_directly((chain, at), op, topics))?;
         }
         self.stage.start_pointsman()
     }
@@ -139,12 +143,13 @@ impl<'a> Play<'a> {
     fn finish(&mut self) -> Result<(), String> {
         self.step += 1;
         self.bring_back()?;
+        let following = self.stage.wait_following().map(drop);
         self.journal.note(&format!("{} last readers", self.step));
         self.start(Java, ORDERS, &[Role::Assign])?;
         self.start(Java, PAYMENTS, &[Role::Assign])?;
         self.start(Java, PRICES, &[Role::Assign])?;
         self.applications.close(|_| true)?;
-        self.stage.wait_serving()
+        self.stage.wait_serving().and(following)
     }
 
     fn apply(&mut self, event: Event) -> Result<(), String> {
@@ -216,16 +221,25 @@ impl<'a> Play<'a> {
 
     fn lose(&mut self, chain: usize) -> Result<(), String> {
         let active = self.stage.active(chain)?;
+        self.stage.wait_following()?;
         self.applications.pause_readers()?;
         sleep(BACKLOG);
-        self.lost = Some((chain, active, self.journal.clock.now()));
+        let (report, now) = (self.stage.wait_following()?, self.journal.clock.now());
+        self.applications.reports.extend(report.map(|report| (now, report)));
+        self.lost = Some((chain, active, now));
         self.stage.chains[chain][active].kill(&Vec::from_iter(0..self.options.brokers));
         self.applications.resume_readers()?;
         let name = self.stage.chains[chain][active].name();
         self.journal.note(&format!("{name} is down"));
         self.stage.wait_failover(name)?;
         self.start(Java, PRICES, &[Role::Assign])?;
-        self.start(Java, ORDERS, &[Role::Assign, Role::Group])
+        self.start(Java, ORDERS, &[Role::Assign, Role::Group])?;
+        if self.setup.is_replicated {
+            self.start(Java, PAYMENTS, &[Role::Assign])?;
+            self.applications.wait_started()?;
+            sleep(HISTORY);
+        }
+        Ok(())
     }
 
     /// Starts the lost cluster, if there is one.
@@ -254,11 +268,14 @@ impl<'a> Play<'a> {
         self.start(Java, SEASONAL, &[Role::Producer, Role::Group])
     }
 
-    /// An application changes the topic at its usual address, and the operator repeats that on the standby.
+    /// An application changes the topic at its usual address. Without replication the operator repeats that on the standby.
     fn change_seasonal(&mut self, op: &str) -> Result<(), String> {
         let chain = self.stage.chains.len() - 1;
         let (active, spec) = (self.stage.active(chain)?, self.spec(Java, Mode::Administer, SEASONAL));
         self.applications.jvm.administer(op, spec)?;
+        if self.setup.is_replicated {
+            return Ok(());
+        }
         let mut standbys = (0..self.stage.chains[chain].len()).filter(|at| *at != active);
         standbys.try_for_each(|at| self.change_directly((chain, at), op, SEASONAL))
     }

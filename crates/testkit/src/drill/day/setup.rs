@@ -11,6 +11,7 @@ pub(super) struct Setup {
     pub(super) is_secure: bool,
     pub(super) is_mesh: bool,
     pub(super) is_fleet: bool,
+    pub(super) is_replicated: bool,
 }
 
 impl Setup {
@@ -36,7 +37,12 @@ impl FromStr for Setup {
                 "secure" => setup.is_secure = true,
                 "mesh" => setup.is_mesh = true,
                 "fleet" => setup.is_fleet = true,
-                _ => return Err("expected control, or any of plain, secure, mesh and fleet joined with +"),
+                "copy" => setup.is_replicated = true,
+                _ => {
+                    return Err(
+                        "expected control, or any of plain, secure, mesh, fleet and copy joined with +",
+                    );
+                }
             }
         }
         Ok(setup)

@@ -11,6 +11,7 @@ use super::journal::{Journal, poll};
 use super::options::Options;
 use super::setup::Setup;
 use crate::clients::ClientKind;
+use crate::drill::copies::Copies;
 use crate::etcd::Etcd;
 use crate::fleet::{self, Balancer, Instance};
 use crate::kafka::{Cluster, ClusterSpec, Kafka, free_ports};
@@ -190,6 +191,15 @@ impl<'a> Stage<'a> {
         })
     }
 
+    /// Waits until every copy follows, as an operator does before a test of failover. Returns the report, if there is replication.
+    pub(super) fn wait_following(&self) -> Result<Option<Copies>, String> {
+        let following = || {
+            let copies = Copies::read(&self.instances[self.chosen])?;
+            copies.check(|_| true).map(|()| copies)
+        };
+        self.setup.is_replicated.then(|| poll(self.options.patience, following)).transpose()
+    }
+
     /// Ends the instances, and returns a line for each whose log fails the day.
     pub(super) fn stop(&mut self) -> Vec<String> {
         let mut lines = Vec::new();
@@ -261,7 +271,10 @@ impl<'a> Stage<'a> {
             ("listen", format!("{host}:{}-{}", self.ports[0], self.ports[0] + SLOTS - 1)),
             ("advertise", "127.0.0.1".to_owned()),
             ("chain", format!("{:?}", chains[0])),
-            ("positions", "one_log".to_owned()),
+            match self.setup.is_replicated {
+                true => ("replication", "asynchronous".to_owned()),
+                false => ("positions", "one_log".to_owned()),
+            },
             ("failover", "{ failback: manual, hold: 1s }".to_owned()),
         ]);
         keys.extend(

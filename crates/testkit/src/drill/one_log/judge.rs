@@ -16,7 +16,7 @@ pub(super) fn values(records: &[(u32, String)]) -> Vec<&str> {
 }
 
 /// The errors that an application got.
-pub(super) fn errors(events: &[Event]) -> Vec<String> {
+pub(in crate::drill) fn errors(events: &[Event]) -> Vec<String> {
     let error = |event: &Event| match event {
         Event::Err { msg, .. } => Some(msg.chars().take(400).collect()),
         _ => None,
@@ -30,7 +30,7 @@ pub(super) fn progress(events: &[Event]) -> Result<usize, String> {
     errors(events).into_iter().next().map_or(Ok(count), Err)
 }
 
-pub(super) fn missing(expected: &[String], found: &[&str]) -> Vec<String> {
+pub(in crate::drill) fn missing(expected: &[String], found: &[&str]) -> Vec<String> {
     let found: HashSet<&str> = found.iter().copied().collect();
     expected
         .iter()
@@ -45,7 +45,7 @@ pub(super) fn repeated(found: &[&str]) -> Vec<String> {
 }
 
 /// What keeps `found` from having each expected value exactly once.
-pub(super) fn inexact(expected: &[String], found: &[&str]) -> Vec<String> {
+pub(in crate::drill) fn inexact(expected: &[String], found: &[&str]) -> Vec<String> {
     [missing(expected, found), repeated(found)].concat()
 }
 
@@ -61,18 +61,18 @@ pub(super) fn out_of_order(records: &[(u32, String)]) -> Vec<String> {
 }
 
 /// What keeps the values `<name>-<number>` from counting from 0 without a gap or a repetition.
-pub(super) fn miscounted_source(name: &str, found: &[&str]) -> Vec<String> {
+pub(in crate::drill) fn miscounted_source(name: &str, found: &[&str]) -> Vec<String> {
     let last = found.iter().filter_map(|value| number(value)).max().unwrap_or(0);
     inexact(&(0..=last).map(|number| format!("{name}-{number}")).collect::<Vec<_>>(), found)
 }
 
 /// The input of each line `<input> <key> <count>`.
-pub(super) fn inputs(output: &[String]) -> Vec<&str> {
+pub(in crate::drill) fn inputs(output: &[String]) -> Vec<&str> {
     output.iter().filter_map(|line| line.split(' ').next()).collect()
 }
 
 /// Keys whose counts in the lines `<input> <key> <count>` are not 1, 2, 3 and so on, in any order.
-pub(super) fn miscounted_keys(output: &[String]) -> Vec<String> {
+pub(in crate::drill) fn miscounted_keys(output: &[String]) -> Vec<String> {
     let mut keys: BTreeMap<&str, Vec<u64>> = BTreeMap::new();
     for line in output {
         let mut words = line.split(' ').skip(1);

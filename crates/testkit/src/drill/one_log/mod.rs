@@ -4,13 +4,13 @@
 //! moves.
 
 mod connect;
-mod judge;
+pub(super) mod judge;
 mod moves;
 mod options;
 mod readers;
 mod stage;
 mod standby;
-mod streams;
+pub(super) mod streams;
 
 pub use options::{Options, USAGE};
 

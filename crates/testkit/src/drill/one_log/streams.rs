@@ -25,7 +25,7 @@ struct Tally {
     driver: Driver,
 }
 
-pub(super) fn install() -> Result<Program, String> {
+pub(in crate::drill) fn install() -> Result<Program, String> {
     java::program("kafka-streams", VERSION, "Tally", &[TALLY, LINES])
 }
 

@@ -1,10 +1,10 @@
-//! The table of the drills `traffic` and `one-log`: a row for each promise, with the figures of all clients that it was measured with.
+//! The table of several drills: a row for each promise, with the figures of all clients that it was measured with.
 
-pub(in crate::drill) const HEAD: &str = "| line | goal | measured | reached |\n| --- | --- | --- | --- |";
+pub(crate) const HEAD: &str = "| line | goal | measured | reached |\n| --- | --- | --- | --- |";
 
 /// What was measured of one promise with one client.
 #[derive(Debug)]
-pub(in crate::drill) struct Figure {
+pub(crate) struct Figure {
     line: String,
     goal: String,
     /// Empty: the figure is of no single client.
@@ -23,12 +23,7 @@ enum Outcome {
 }
 
 impl Figure {
-    pub(in crate::drill) fn new(
-        (line, goal): (&str, &str),
-        client: &str,
-        measured: &str,
-        is_reached: bool,
-    ) -> Self {
+    pub(crate) fn new((line, goal): (&str, &str), client: &str, measured: &str, is_reached: bool) -> Self {
         Self {
             line: line.into(),
             goal: goal.into(),
@@ -39,22 +34,22 @@ impl Figure {
     }
 
     /// A figure that is only reported.
-    pub(in crate::drill) fn without_goal(line: &str, client: &str, measured: &str) -> Self {
+    pub(crate) fn without_goal(line: &str, client: &str, measured: &str) -> Self {
         Self { outcome: Outcome::WithoutGoal, ..Self::new((line, "none"), client, measured, true) }
     }
 
     /// The number of these faults, and the first of them.
-    pub(in crate::drill) fn none_of(line: &str, client: &str, faults: &[String]) -> Self {
+    pub(crate) fn none_of(line: &str, client: &str, faults: &[String]) -> Self {
         let first = faults.first().map(|first| format!(" ({first})")).unwrap_or_default();
         Self::new((line, "0"), client, &format!("{}{first}", faults.len()), faults.is_empty())
     }
 
-    pub(in crate::drill) fn failure(part: &str, client: &str, why: &str) -> Self {
+    pub(crate) fn failure(part: &str, client: &str, why: &str) -> Self {
         Self::new((&format!("{part}: runs to its end"), "yes"), client, why, false)
     }
 
     /// A part whose tools cannot be installed.
-    pub(in crate::drill) fn skipped(part: &str, why: &str) -> Self {
+    pub(crate) fn skipped(part: &str, why: &str) -> Self {
         Self { outcome: Outcome::Skipped, ..Self::failure(part, "", why) }
     }
 
@@ -63,7 +58,7 @@ impl Figure {
     }
 }
 
-pub(in crate::drill) fn rows(figures: &[Figure]) -> String {
+pub(crate) fn rows(figures: &[Figure]) -> String {
     let mut rows: Vec<Vec<&Figure>> = Vec::new();
     for figure in figures {
         match rows.iter().position(|row| row[0].line == figure.line) {
@@ -98,14 +93,14 @@ pub(super) fn foot(figures: &[Figure]) -> String {
     )
 }
 
-pub(in crate::drill) fn counts(figures: &[Figure]) -> String {
+pub(crate) fn counts(figures: &[Figure]) -> String {
     let [reached, missed, skipped] = [Outcome::Reached, Outcome::Missed, Outcome::Skipped]
         .map(|outcome| figures.iter().filter(|figure| figure.outcome == outcome).count());
     let skipped = if skipped > 0 { format!(" Parts skipped: {skipped}.") } else { String::new() };
     format!("Goals: {reached} reached, {missed} missed.{skipped}")
 }
 
-pub(in crate::drill) fn verdict(figures: &[Figure]) -> Result<(), String> {
+pub(crate) fn verdict(figures: &[Figure]) -> Result<(), String> {
     let missed = figures.iter().filter(|figure| figure.outcome == Outcome::Missed);
     let faults = missed.map(|figure| format!("{}: {}, expected {}", figure.line, figure.text(), figure.goal));
     faults.reduce(|all, next| all + "\n" + &next).map_or(Ok(()), Err)

@@ -1,0 +1,267 @@
+import com.fasterxml.jackson.databind.JsonNode;
+import java.io.BufferedReader;
+import java.io.InputStreamReader;
+import java.nio.charset.StandardCharsets;
+import java.time.Duration;
+import java.util.ArrayList;
+import java.util.Collections;
+import java.util.HashMap;
+import java.util.List;
+import java.util.Map;
+import java.util.Optional;
+import java.util.Properties;
+import java.util.Random;
+import java.util.concurrent.Future;
+import java.util.concurrent.FutureTask;
+import java.util.concurrent.atomic.AtomicReference;
+import java.util.concurrent.locks.LockSupport;
+import org.apache.kafka.clients.admin.AdminClient;
+import org.apache.kafka.clients.admin.NewPartitionReassignment;
+import org.apache.kafka.clients.consumer.KafkaConsumer;
+import org.apache.kafka.clients.producer.KafkaProducer;
+import org.apache.kafka.clients.producer.ProducerRecord;
+import org.apache.kafka.clients.producer.RecordMetadata;
+import org.apache.kafka.common.ElectionType;
+import org.apache.kafka.common.TopicPartition;
+import org.apache.kafka.common.header.Headers;
+import org.apache.kafka.common.serialization.ByteArrayDeserializer;
+import org.apache.kafka.common.serialization.ByteArraySerializer;
+
+/** The Java clients of the drill and the benchmark of replication. Each input line starts a job on a thread; `jobs.rs` explains the fields. */
+public final class Jobs {
+    private static final int ROUND_RECORDS = 12;
+    private static final int ABORT_EVERY = 3;
+    private static final int TOMBSTONE_EVERY = 5;
+    private static final int VALUE_BYTES = 1000;
+    private static final Duration POLL = Duration.ofMillis(100);
+
+    private final JsonNode job;
+    private final String topic;
+    private volatile boolean stopped;
+
+    private Jobs(JsonNode job) {
+        this.job = job;
+        topic = job.get("topic").asText();
+    }
+
+    public static void main(String[] args) throws Exception {
+        Map<Long, Jobs> jobs = new HashMap<>();
+        BufferedReader in = new BufferedReader(new InputStreamReader(System.in, StandardCharsets.UTF_8));
+        for (String line; (line = in.readLine()) != null; ) {
+            JsonNode job = Lines.JSON.readTree(line);
+            Jobs own = jobs.computeIfAbsent(job.get("id").asLong(), id -> new Jobs(job));
+            if (job.get("op").asText().equals("stop")) {
+                own.stopped = true;
+            } else {
+                new Thread(own::run).start();
+            }
+        }
+        System.exit(0);
+    }
+
+    private void run() {
+        var answer = Lines.JSON.createObjectNode().put("id", number("id"));
+        try {
+            Object result = switch (job.get("op").asText()) {
+                case "write" -> write();
+                case "read" -> read();
+                case "elect" -> elect();
+                case "load" -> load();
+                case "delay" -> delay();
+                case "silence" -> silence();
+                default -> throw new IllegalArgumentException("unknown op " + job.get("op"));
+            };
+            answer.set("result", Lines.JSON.valueToTree(result));
+        } catch (Throwable e) {
+            e.printStackTrace();
+            answer.put("error", e.toString());
+        }
+        Lines.print(answer);
+    }
+
+    private long number(String field) {
+        return job.path(field).asLong();
+    }
+
+    private Properties settings(String servers, Map<String, ?> further) {
+        Properties settings = new Properties();
+        settings.put("bootstrap.servers", job.get(servers).asText());
+        further.forEach((key, value) -> settings.put(key, value.toString()));
+        return settings;
+    }
+
+    private KafkaProducer<byte[], byte[]> producer(Map<String, ?> further) {
+        return new KafkaProducer<>(settings("bootstrap", further), new ByteArraySerializer(), new ByteArraySerializer());
+    }
+
+    private KafkaConsumer<byte[], byte[]> consumer(String servers, Map<String, ?> further) {
+        var consumer = new KafkaConsumer<>(settings(servers, further), new ByteArrayDeserializer(), new ByteArrayDeserializer());
+        consumer.assign(consumer.partitionsFor(topic).stream().map(p -> new TopicPartition(topic, p.partition())).toList());
+        return consumer;
+    }
+
+    private static byte[] bytes(String text) {
+        return text.getBytes(StandardCharsets.UTF_8);
+    }
+
+    private static String text(byte[] bytes) {
+        return bytes == null ? null : new String(bytes, StandardCharsets.UTF_8);
+    }
+
+    private static JsonNode describe(int partition, long offset, long timestamp, byte[] key, byte[] value, Headers headers) {
+        var id = headers.lastHeader("id");
+        return Lines.JSON.createObjectNode().put("partition", partition).put("offset", offset).put("timestamp", timestamp)
+                .put("key", text(key)).put("value", text(value)).put("header", id == null ? null : text(id.value()));
+    }
+
+    /** Returns the records that were acknowledged and not aborted. */
+    private List<JsonNode> write() throws Exception {
+        boolean transacts = job.get("transacts").asBoolean();
+        Map<String, Object> further = new HashMap<>(Map.of("compression.type", job.get("codec").asText(), "linger.ms", 1000));
+        if (transacts) {
+            further.put("transactional.id", "writer-" + number("id"));
+        }
+        List<JsonNode> written = new ArrayList<>();
+        try (var producer = producer(further)) {
+            if (transacts) {
+                producer.initTransactions();
+            }
+            for (long round = 0; round < number("rounds") && !stopped; round++) {
+                written.addAll(transacts ? transaction(producer, round) : round(producer, round, "kept"));
+                Thread.sleep(number("pause_ms"));
+            }
+        }
+        return written;
+    }
+
+    private List<JsonNode> transaction(KafkaProducer<byte[], byte[]> producer, long round) throws Exception {
+        producer.beginTransaction();
+        if ((round + 1) % ABORT_EVERY == 0) {
+            round(producer, round, "aborted");
+            producer.abortTransaction();
+            return List.of();
+        }
+        List<JsonNode> written = round(producer, round, "kept");
+        producer.commitTransaction();
+        return written;
+    }
+
+    private List<JsonNode> round(KafkaProducer<byte[], byte[]> producer, long round, String fate) throws Exception {
+        List<ProducerRecord<byte[], byte[]>> records = new ArrayList<>();
+        for (int i = 0; i < ROUND_RECORDS; i++) {
+            records.add(numbered(round * ROUND_RECORDS + i, fate));
+        }
+        List<Future<RecordMetadata>> answers = records.stream().map(r -> producer.send(r)).toList();
+        producer.flush();
+        List<JsonNode> written = new ArrayList<>();
+        for (int i = 0; i < ROUND_RECORDS; i++) {
+            var r = records.get(i);
+            RecordMetadata at = answers.get(i).get();
+            written.add(describe(at.partition(), at.offset(), r.timestamp(), r.key(), r.value(), r.headers()));
+        }
+        return written;
+    }
+
+    /** The next round overwrites every second key, so that compaction leaves holes inside batches. */
+    private ProducerRecord<byte[], byte[]> numbered(long n, String fate) {
+        byte[] id = bytes(fate + "-" + number("id") + "-" + n);
+        byte[] key = n % 2 == 0 ? id : bytes(number("id") + "-" + n % ROUND_RECORDS);
+        byte[] value = job.get("deletes").asBoolean() && n % TOMBSTONE_EVERY == 0 ? null : id;
+        Long timestamp = System.currentTimeMillis() - number("age_ms");
+        var record = new ProducerRecord<byte[], byte[]>(topic, null, timestamp, key, value);
+        record.headers().add("id", id);
+        return record;
+    }
+
+    /** Reads until its position is the end offset, as Streams and Connect do. */
+    private List<JsonNode> read() {
+        List<JsonNode> records = new ArrayList<>();
+        var further = Map.of("isolation.level", job.get("isolation").asText(), "auto.offset.reset", "none", "fetch.max.wait.ms", "50");
+        try (var consumer = consumer("bootstrap", further)) {
+            consumer.seekToBeginning(consumer.assignment());
+            var ends = consumer.endOffsets(consumer.assignment());
+            while (ends.entrySet().stream().anyMatch(end -> consumer.position(end.getKey()) < end.getValue())) {
+                for (var r : consumer.poll(POLL)) {
+                    records.add(describe(r.partition(), r.offset(), r.timestamp(), r.key(), r.value(), r.headers()));
+                }
+            }
+        }
+        return records;
+    }
+
+    /** Makes the next replica of each partition its leader. Returns how many leaders have changed. */
+    private long elect() throws Exception {
+        try (AdminClient admin = AdminClient.create(settings("bootstrap", Map.of()))) {
+            Map<TopicPartition, Optional<NewPartitionReassignment>> orders = new HashMap<>();
+            for (var p : admin.describeTopics(List.of(topic)).allTopicNames().get().get(topic).partitions()) {
+                List<Integer> replicas = new ArrayList<>(p.replicas().stream().map(node -> node.id()).toList());
+                Collections.rotate(replicas, -1);
+                orders.put(new TopicPartition(topic, p.partition()), Optional.of(new NewPartitionReassignment(replicas)));
+            }
+            admin.alterPartitionReassignments(orders).all().get();
+            var errors = admin.electLeaders(ElectionType.PREFERRED, orders.keySet()).partitions().get();
+            return errors.values().stream().filter(Optional::isEmpty).count();
+        }
+    }
+
+    /** Half of each value is random. The key is the time of sending. Returns the seconds until the last acknowledgement. */
+    private double load() throws Exception {
+        long rate = number("rate");
+        Random random = new Random(number("id"));
+        byte[] noise = new byte[VALUE_BYTES / 2];
+        AtomicReference<Exception> failure = new AtomicReference<>();
+        var further = Map.of("compression.type", "lz4", "batch.size", number("batch_bytes"), "linger.ms", rate == 0 ? 100 : 0);
+        try (var producer = producer(further)) {
+            int partitions = producer.partitionsFor(topic).size();
+            long start = System.nanoTime();
+            for (int n = 0; n < number("records"); n++) {
+                LockSupport.parkNanos(rate == 0 ? 0 : start + n * 1_000_000_000L / rate - System.nanoTime());
+                random.nextBytes(noise);
+                byte[] value = java.util.Arrays.copyOf(noise, VALUE_BYTES);
+                var record = new ProducerRecord<>(topic, n % partitions, bytes(Long.toString(System.nanoTime())), value);
+                producer.send(record, (at, e) -> failure.compareAndSet(null, e));
+            }
+            producer.flush();
+            if (failure.get() != null) {
+                throw failure.get();
+            }
+            return (System.nanoTime() - start) / 1e9;
+        }
+    }
+
+    /** Runs a load, and measures the microseconds until a consumer of the target has each record. */
+    private Map<String, Object> delay() throws Exception {
+        List<Long> micros = new ArrayList<>();
+        try (var consumer = consumer("target", Map.of())) {
+            consumer.endOffsets(consumer.assignment()).forEach((partition, end) -> consumer.seek(partition, end.longValue()));
+            consumer.poll(POLL);
+            FutureTask<Double> load = new FutureTask<>(this::load);
+            new Thread(load).start();
+            while (micros.size() < number("records")) {
+                for (var r : consumer.poll(POLL)) {
+                    micros.add((System.nanoTime() - Long.parseLong(text(r.key()))) / 1000);
+                }
+                if (load.isDone()) {
+                    // Throws if the producer has failed.
+                    load.get();
+                }
+            }
+            return Map.of("seconds", load.get(), "micros", micros);
+        }
+    }
+
+    /** Returns the longest time between two acknowledgements in seconds. Short back-offs keep the client's share small. */
+    private double silence() throws Exception {
+        var further = Map.of("linger.ms", 0, "retry.backoff.ms", 5, "retry.backoff.max.ms", 5, "reconnect.backoff.ms", 5);
+        try (var producer = producer(further)) {
+            long longest = 0;
+            for (long last = 0; !stopped; Thread.sleep(5)) {
+                producer.send(new ProducerRecord<>(topic, bytes("tick"))).get();
+                long now = System.nanoTime();
+                longest = last == 0 ? 0 : Math.max(longest, now - last);
+                last = now;
+            }
+            return longest / 1e9;
+        }
+    }
+}
