@@ -21,10 +21,13 @@ fn every_help_is_printed_and_exits_with_0() {
         (drill, &["logins"]),
         (drill, &["guesses"]),
         (drill, &["one-log"]),
+        (drill, &["replication"]),
         (drill, &["upgrade"]),
         (env!("CARGO_BIN_EXE_matrix"), &[]),
         #[cfg(feature = "bench")]
         (env!("CARGO_BIN_EXE_bench"), &[]),
+        #[cfg(feature = "bench")]
+        (env!("CARGO_BIN_EXE_bench"), &["--replication"]),
         #[cfg(feature = "fuzz")]
         (env!("CARGO_BIN_EXE_fuzz"), &[]),
     ];

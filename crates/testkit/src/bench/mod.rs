@@ -18,6 +18,8 @@ mod one_log;
 mod options;
 mod proc;
 mod profile;
+#[cfg(feature = "drills")]
+mod replication;
 mod scale;
 mod side;
 mod sink;
@@ -53,6 +55,8 @@ const FLOOR_CONNECTIONS: usize = 4000;
 pub fn main(args: &[String]) -> Result<(), String> {
     match args.split_first() {
         Some((first, rest)) if first == "floor" => floor::main(rest),
+        #[cfg(feature = "drills")]
+        Some((first, rest)) if first == "--replication" => replication::main(rest),
         _ if help::answered(args, options::USAGE) => Ok(()),
         _ => Options::parse(args).and_then(|options| run(&options)),
     }

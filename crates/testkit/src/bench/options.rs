@@ -17,6 +17,7 @@ cargo xtask bench [options]
   --mesh                what a mesh costs beside a single cluster, and Metadata of 20 clusters: ten rounds of 1 s (about 3 minutes)
   --migrated            what a migrated topic costs the other topics of its mesh: ten rounds of 1 s (about 1 minute)
   --one-log             what positions: one_log costs, in the first term and after a switch: 15 rounds of 1 s (about 3 minutes)
+  --replication         as the first option: the copy beside MirrorMaker 2, on real Kafka. --replication --help lists its options
   --traffic             what usage, limits, breakers, policies, advice and zones cost in CPU time and memory: 18 rounds of 1 s
   --scale               cost and memory against clusters, partitions, connections, chains and routes, as a table and as curves,
                         and 10,000 clients that reconnect at once: three rounds of 0.5 s; with --quick one, of the ends of each curve

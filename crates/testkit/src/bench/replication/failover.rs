@@ -1,0 +1,76 @@
+//! The part `failover`: a producer's longest pause when the active cluster is killed.
+//!
+//! Each configuration gets new clusters, because Pointsman keeps copies of its state on them.
+
+use serde_json::json;
+
+use super::measure::ratio;
+use super::options::Options;
+use crate::drill::replication::Report;
+use crate::drill::replication::stage::{REPLICATED, Stage};
+use crate::kafka::Release;
+
+const TOPIC: &str = "ticks";
+const ONE_LOG: &str = "positions: one_log, failover: { failback: manual, hold: 1s }";
+/// The records before and after each failover.
+const RECORDS: u64 = 200;
+
+pub(super) fn run(options: &Options, report: &mut Report) {
+    let (stage, mut without) = (|| Stage::start(&options.deployment, Release::Current, |_| ()), Vec::new());
+    report.add(stage(), |stage, _| {
+        without = pauses(stage, options.rounds, false)?;
+        Ok(())
+    });
+    report.add(stage(), |stage, figures| {
+        let with = pauses(stage, options.rounds, true)?;
+        figures.push(ratio(
+            "failover: a producer's pause, ms",
+            Some(1.2),
+            &with,
+            ("without replication", &without),
+        ));
+        Ok(())
+    });
+}
+
+/// The clusters take turns.
+fn pauses(stage: &mut Stage, rounds: u16, is_replicated: bool) -> Result<Vec<f64>, String> {
+    (0..2).try_for_each(|cluster| stage.create_topic(cluster, TOPIC, 1, &[]))?;
+    stage.start_pointsman(if is_replicated { REPLICATED } else { ONE_LOG })?;
+    let (brokers, mut pauses) = (stage.brokers(), Vec::new());
+    for round in 0..usize::from(rounds) {
+        let (active, standby) = (round % 2, 1 - round % 2);
+        if round > 0 {
+            stage.clusters[standby].restart(&brokers)?;
+            stage.clusters[standby].wait_ready()?;
+            stage.clusters[standby].wait_in_sync(TOPIC, stage.patience)?;
+        }
+        warm_up(stage, standby, round)?;
+        stage.wait_quorum()?;
+        if is_replicated {
+            stage.wait_copied(&[TOPIC])?;
+        }
+        pauses.push(pause(stage, active)?);
+    }
+    Ok(pauses)
+}
+
+/// A broker's first write is slow. Without this only the standby of the copy would have had one.
+fn warm_up(stage: &Stage, standby: usize, round: usize) -> Result<(), String> {
+    let (topic, bootstrap) = (format!("warm-up-{round}"), stage.clusters[standby].bootstrap());
+    stage.create_topic(standby, &topic, stage.brokers().len(), &[])?;
+    stage.jobs.run::<f64>("load", &bootstrap, &topic, json!({ "records": RECORDS }))?;
+    stage.kafka.admin()?.delete_topic(&bootstrap, &topic)
+}
+
+fn pause(stage: &mut Stage, active: usize) -> Result<f64, String> {
+    let (producer, brokers) =
+        (stage.jobs.begin("silence", &stage.bootstrap(), TOPIC, json!({}))?, stage.brokers());
+    let wait_records = |stage: &Stage, on| stage.wait_end(on, TOPIC, stage.end(on, TOPIC)? + RECORDS);
+    wait_records(stage, active)?;
+    stage.clusters[active].kill(&brokers);
+    stage.wait_active(1 - active)?;
+    wait_records(stage, 1 - active)?;
+    stage.jobs.stop(&producer)?;
+    Ok(stage.jobs.finish::<f64>(&producer)? * 1e3)
+}

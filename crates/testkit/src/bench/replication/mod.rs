@@ -1,0 +1,42 @@
+//! `bench --replication`: what the copy costs on real Kafka, beside MirrorMaker 2.
+//!
+//! Except for a failover, producers write directly to the primary. So the figures of Pointsman are those of its copier.
+
+mod beside;
+mod distance;
+mod failover;
+mod idle;
+mod measure;
+mod mirrormaker;
+mod options;
+
+use super::proc;
+use crate::drill::replication::{Report, stage::Stage};
+use crate::kafka::Release;
+use crate::{help, process};
+use options::{Options, Part, USAGE};
+
+/// Prints a table. An error names the goals that were missed.
+pub(super) fn main(args: &[String]) -> Result<(), String> {
+    if help::answered(args, USAGE) {
+        return Ok(());
+    }
+    let (options, mut report) = (Options::parse(args)?, Report::default());
+    process::allow_files();
+    if options.has(Part::Cost) || options.has(Part::Delay) {
+        let stage = Stage::start(&options.deployment, Release::Current, beside::configure);
+        report.add(stage, |stage, figures| beside::play(stage, &options, figures));
+    }
+    if options.has(Part::Distance) {
+        distance::run(&options, &mut report)?;
+    }
+    if options.has(Part::Idle) {
+        let stage = Stage::start(&options.deployment, Release::Current, idle::configure);
+        report.add(stage, |stage, figures| idle::play(stage, &options, figures));
+    }
+    if options.has(Part::Failover) {
+        failover::run(&options, &mut report);
+    }
+    println!("{}; load average {:.1}\n{options}\n", proc::machine(), process::load_average());
+    report.finish()
+}

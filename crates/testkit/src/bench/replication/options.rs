@@ -1,0 +1,88 @@
+//! The options after `bench --replication`.
+
+use std::fmt;
+use std::num::NonZeroU16;
+
+use crate::drill::replication::options::{Deployment, choose};
+
+pub(super) const USAGE: &str = "\
+cargo xtask bench --replication [options]
+  --parts A,B           default all
+                          cost      CPU time per GB, memory and the target's CPU time, beside MirrorMaker 2
+                          delay     from a producer to a consumer of the copy at 2,000 records/s, beside MirrorMaker 2
+                          distance  2,000 batches/s on one partition, over a round trip of 50 ms
+                          idle      CPU time for idle partitions; the brokers need up to 2 GiB each
+                          failover  a producer's pause, beside one log without replication
+  --rounds N            of cost, delay and failover, default 3
+  --megabytes N         of records in a round of cost, default 250
+  --seconds N           of a measurement of delay, distance and idle, default 10
+  --partitions N        of idle, default 20000
+  --brokers 1|3         in each cluster, default 1
+  --fleet               three instances on etcd; their costs are added up
+  --patience SECONDS    how long a step may take, default 120
+  --binary PATH         the Pointsman to measure, default: build it";
+
+const PARTS: [(&str, Part); 5] = [
+    ("cost", Part::Cost),
+    ("delay", Part::Delay),
+    ("distance", Part::Distance),
+    ("idle", Part::Idle),
+    ("failover", Part::Failover),
+];
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Part {
+    Cost,
+    Delay,
+    Distance,
+    Idle,
+    Failover,
+}
+
+pub(super) struct Options {
+    parts: Vec<Part>,
+    pub(super) rounds: u16,
+    pub(super) megabytes: u16,
+    pub(super) seconds: u16,
+    pub(super) partitions: u16,
+    pub(super) deployment: Deployment,
+}
+
+impl Options {
+    pub(super) fn parse(args: &[String]) -> Result<Self, String> {
+        let mut parts = PARTS.map(|(_, part)| part).to_vec();
+        let (mut rounds, mut megabytes, mut seconds, mut partitions) = (3, 250, 10, 20_000);
+        let deployment = Deployment::parse(args, |name, value| {
+            match name {
+                "--parts" => parts = choose(name, value?, &PARTS)?,
+                "--rounds" => rounds = number(name, value?)?,
+                "--megabytes" => megabytes = number(name, value?)?,
+                "--seconds" => seconds = number(name, value?)?,
+                "--partitions" => partitions = number(name, value?)?,
+                _ => return Err(format!("unknown option {name}\n{USAGE}")),
+            }
+            Ok(())
+        })?;
+        Ok(Self { parts, rounds, megabytes, seconds, partitions, deployment })
+    }
+
+    pub(super) fn has(&self, part: Part) -> bool {
+        self.parts.contains(&part)
+    }
+}
+
+impl fmt::Display for Options {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let Self { rounds, megabytes, seconds, deployment, .. } = self;
+        let instances = if deployment.is_fleet { "A fleet" } else { "One instance" };
+        write!(
+            f,
+            "{instances}; brokers per cluster: {}; medians of {rounds} rounds of {megabytes} MB or {seconds} s",
+            deployment.brokers
+        )
+    }
+}
+
+fn number(name: &str, value: &str) -> Result<u16, String> {
+    value.parse().map(NonZeroU16::get).map_err(|_| format!("{name}: expected 1 to 65535, got {value:?}"))
+}
