@@ -17,6 +17,7 @@ const PROCESS: &str = "operator";
 const POLL: Duration = Duration::from_millis(400);
 const SWITCH: &str = "/v1/virtual-clusters/main/switch";
 const MIGRATIONS: &str = "/v1/virtual-clusters/main/migrations";
+const REPLICATION: &str = "/v1/virtual-clusters/main/replication";
 const CREATE_PARTITIONS: i16 = 37;
 const INVALID_PARTITIONS: i16 = 37;
 
@@ -79,6 +80,27 @@ impl Stage {
                     .ok_or("a cluster is missing".into())
             })
         })
+    }
+
+    /// Waits until every standby has all records, and compares them.
+    pub(crate) fn verify_copies(&mut self) -> Result<(), String> {
+        let result = self.poll(|stage| {
+            let mut answer = stage.send(0, &format!("{REPLICATION}/verify"), Some(json!({})));
+            let path = format!("{REPLICATION}/verify/{}", stage.answer(&mut answer)?["id"]);
+            let job = stage.poll(|stage| {
+                Some(stage.get(0, &path)?).filter(|job| job["state"] != "running").ok_or("it runs".into())
+            })?;
+            let is_final =
+                job["state"] == "different" || (job["state"] == "equal" && job["lag_records"] == 0);
+            if is_final {
+                Ok(job)
+            } else {
+                Err(format!("the copies are incomplete: {} {job}", job["findings"][0]["reason"]))
+            }
+        })?;
+        (result["state"] == "equal")
+            .then_some(())
+            .ok_or_else(|| format!("the copies differ: {}", result["findings"]))
     }
 
     pub(crate) fn begin_switch(&mut self, to: &str) -> Command {

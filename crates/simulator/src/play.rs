@@ -271,6 +271,9 @@ impl Play {
         self.wait(|play| play.findings(|kind| kind == Kind::Dead).is_empty());
         self.catch_up();
         self.stage.machine.run_for(if self.stage.setup.is_long { AFTERMATH } else { SHORT_AFTERMATH });
+        if self.stage.setup.is_replicated {
+            self.stage.verify_copies()?;
+        }
         self.stage.check_instances()
     }
 

@@ -10,10 +10,14 @@ fn simulate(args: &[&str]) -> String {
     text
 }
 
-/// Decision 36 lists why some later seeds fail.
 #[test]
 fn the_first_seeds_have_no_violation() {
     assert!(simulate(&["--seeds", "0..200"]).starts_with("0 of "));
+}
+
+#[test]
+fn the_first_seeds_with_replication_have_no_violation() {
+    assert!(simulate(&["--seeds", "1000000..1000100"]).starts_with("0 of "));
 }
 
 #[test]

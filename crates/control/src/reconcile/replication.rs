@@ -28,7 +28,10 @@ impl Reconciler {
         let has_ended = chain.replication != Replication::Asynchronous;
         let Some(logs) = chain.one_log.as_mut().filter(|_| has_ended && is_due) else { return };
         (logs.copiers, chain.places_due) = (Default::default(), now + INTERVAL);
-        if follows || logs.is_switching() || !logs.logs().has_places() {
+        if follows
+            || logs.is_switching()
+            || !logs.logs().iter().any(|(_, logs)| logs.iter().any(Log::is_replicated))
+        {
             return;
         }
         if has_late_records(logs, &chain.clusters) {

@@ -153,7 +153,7 @@ impl Reconciler {
                 self.with_chain(&id, |this, at| this.on_drain_checked(at, switch, progress));
             }
             Event::Copier(id, request) => {
-                self.with_chain(&id, |this, at| this.on_copier_request(at, request))
+                self.with_chain(&id, |this, at| this.on_copier_request(at, request));
             }
             Event::LogsMade(id, made) => self.with_chain(&id, |this, at| this.on_logs_made(at, *made)),
             Event::LogsStored(id, generation) => {

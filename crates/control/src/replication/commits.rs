@@ -70,7 +70,7 @@ impl Follower {
             let cluster = &*self.link.target.cluster.name;
             match fault {
                 Fault::Transient(why) => {
-                    tracing::debug!(cluster, %group, "the commits are copied later: {why}")
+                    tracing::debug!(cluster, %group, "the commits are copied later: {why}");
                 }
                 Fault::Lasting(why) => tracing::warn!(cluster, %group, "the commits cannot be copied: {why}"),
             }

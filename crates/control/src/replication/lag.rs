@@ -1,10 +1,11 @@
 //! How far a standby is behind: for operators, for a failback, and for a planned switch.
 
 use super::link::{Fault, Link, Owner, Partition};
+use super::topics::{SETTINGS_ROUND, Topics};
 use crate::kafka::Log;
 use pointsman_core::{
     Now,
-    limits::{COPY_READY_LAG, FENCE_WAIT},
+    limits::{COPY_READY_LAG, COPY_SHORT_HISTORY, ENDS_WAIT, FENCE_WAIT},
     log::OPEN,
     observe::replication::{CopyProgress, CopyState, TopicCopy},
 };
@@ -39,10 +40,14 @@ struct Standing {
 struct Marks(VecDeque<(i64, Now)>);
 
 pub(super) async fn run(link: Arc<Link>) {
-    let mut marks = BTreeMap::new();
+    let (mut marks, begun) = (BTreeMap::new(), link.now());
     loop {
         sleep(INTERVAL).await;
-        link.progress.send_replace(measure(&link, &mut marks));
+        let mut progress = measure(&link, &mut marks);
+        // The age of a lag is known only from the start of this copier on.
+        progress.is_ready &= link.now() > begun + COPY_READY_LAG + INTERVAL
+            || progress.topics.iter().all(|of| of.lag_records <= COPY_SHORT_HISTORY.unsigned_abs());
+        link.progress.send_replace(progress);
     }
 }
 
@@ -63,11 +68,28 @@ pub(super) async fn caught_up(link: Arc<Link>, patience: Duration) -> Result<(),
             }
         }
     };
-    timeout(patience, copied).await.map_err(|_| why)?;
+    let (copied, _) = tokio::join!(timeout(patience, copied), timeout(ENDS_WAIT, copy_settings(&link)));
+    copied.map_err(|_| why)?;
     // The old cluster is asked for commits too, so this only matters if that is lost next.
     let mut commits = link.commits_copied.subscribe();
     drop(timeout(FENCE_WAIT, commits.wait_for(|at| *at >= Some(begun))).await);
     Ok(())
+}
+
+/// The reversed copier would undo a change that has not followed yet.
+async fn copy_settings(link: &Link) {
+    let (view, mut topics) = (link.view(), Topics::new(&link.source, &link.target));
+    let has_copy =
+        |log: &pointsman_core::log::Log| log.places(link.target.id).is_some_and(|of| of.open().is_some());
+    let all: Vec<_> = view
+        .logs
+        .iter()
+        .filter(|(_, logs)| logs.iter().any(has_copy))
+        .map(|(topic, _)| topic.clone())
+        .collect();
+    for some in all.chunks(SETTINGS_ROUND) {
+        drop(topics.configure(some).await);
+    }
 }
 
 /// The first partition that is not in sync. The leader takes all such partitions over, because the others have stopped at the fence.
@@ -79,7 +101,7 @@ fn first_behind(link: &Link) -> Option<String> {
         let standing = Standing::of(link, &log, &partition);
         let is_checked = partition.owner == Owner::Lane
             || (partition.owner == Owner::Peer && standing.copied == standing.end);
-        if standing.is_left_out()
+        if (standing.is_left_out() && link.target.leader(&log).is_ok())
             || (standing.state == CopyState::Following && standing.missing == 0 && is_checked)
         {
             continue;
@@ -103,6 +125,9 @@ fn measure(link: &Link, marks: &mut BTreeMap<Log, Marks>) -> CopyProgress {
         let (standing, mut own) =
             (Standing::of(link, &log, &partition), before.remove(&log).unwrap_or_default());
         let lag = own.lag(&standing, now);
+        if lag != partition.lag {
+            link.edit(&log, |of| of.lag = lag);
+        }
         is_ready &=
             standing.is_left_out() || (standing.state == CopyState::Following && lag < COPY_READY_LAG);
         let mut topic = topics

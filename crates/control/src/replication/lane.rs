@@ -128,7 +128,7 @@ impl Lane {
             match self.link.source.part(answers.remove(&log)).map(Fetched::from) {
                 Ok(fetched) if !fetched.records.is_empty() => found.push((log, fetched)),
                 Ok(fetched) if fetched.stable <= offset => {
-                    self.link.advance(&log, self.partitions[&log].cursor)
+                    self.link.advance(&log, self.partitions[&log].cursor);
                 }
                 Ok(_) => {}
                 Err(fault) => self.remove(&log, Err(fault)),

@@ -77,7 +77,9 @@ impl Deliverer {
     ) -> Result<Delivery, Fault> {
         let mut records = LateRecords::new(place, is_table);
         while let Some(offset) = records.wanted() {
-            let fetched = self.standby.read(log, offset, usize::MAX, true).await?;
+            let holder =
+                if place.cluster == self.link.source.id { &mut self.active } else { &mut self.standby };
+            let fetched = holder.read(log, offset, usize::MAX, true).await?;
             fetched.batches()?.iter().try_for_each(|batch| records.add(batch))?;
             if records.wanted() == Some(offset) {
                 return Err(self.link.target.transient("a transaction is still open"));
@@ -85,7 +87,8 @@ impl Deliverer {
         }
         let offsets = self.active.offsets(std::slice::from_ref(log)).await.remove(log);
         let start = self.link.source.part(offsets.map(Ok))?.start;
-        let mut delivery = Delivery { log: log.clone(), records, compared: place.first, start, batch_bytes };
+        let mut delivery =
+            Delivery { log: log.clone(), records, compared: place.number(place.end), start, batch_bytes };
         self.compare(&mut delivery).await.map(|()| delivery)
     }
 
@@ -140,7 +143,7 @@ impl Deliverer {
     }
 
     async fn write_held(&mut self, delivery: &mut Delivery, hold: &Hold) -> Result<(), Fault> {
-        self.compare(delivery).await?;
+        tokio::time::timeout_at(hold.until, self.compare(delivery)).await.map_err(|_| not_held())??;
         self.write(delivery, Some(hold)).await
     }
 

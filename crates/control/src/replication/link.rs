@@ -95,8 +95,19 @@ pub(crate) enum Request {
     Deleted(ClusterId, BTreeMap<Arc<str>, u64>),
 }
 
-/// Produces are held until this is dropped, or is closed because time is up.
-pub(crate) type Hold = oneshot::Sender<()>;
+/// Produces are held until this is dropped. A write in flight is waited for, or a client's newer value could precede it.
+#[derive(Debug)]
+pub(crate) struct Hold {
+    pub(crate) release: oneshot::Sender<()>,
+    /// No work may begin after this time.
+    pub(crate) until: tokio::time::Instant,
+}
+
+impl Hold {
+    pub(super) fn is_closed(&self) -> bool {
+        self.release.is_closed() || tokio::time::Instant::now() >= self.until
+    }
+}
 
 /// New places of a partition on a standby.
 #[derive(Debug)]
@@ -144,6 +155,9 @@ pub(super) struct Partition {
     /// The last fault, until the copy gets further.
     pub(super) fault: Option<Fault>,
     failures: u32,
+    /// For how long the copy has lacked a record, and when it last began anew because of that.
+    pub(super) lag: Duration,
+    pub(super) rebuilt_at: Now,
     /// Until when the leader works on it in the place of another instance.
     pub(super) taken_until: Now,
 }

@@ -4,7 +4,7 @@ use super::{
     brokers::Brokers,
     lane::{Copying, Lanes},
     link::{Change, Fault, Link, Owner, Partition, Request},
-    topics::Topics,
+    topics::{SETTINGS_ROUND, Settings, Topics},
 };
 use crate::kafka::Log;
 use pointsman_core::{
@@ -27,11 +27,13 @@ use tokio::{sync::oneshot, time::timeout};
 /// Longest time between two searches for new topics.
 const INTERVAL: Duration = Duration::from_millis(250);
 /// Time between two comparisons of a topic's settings.
-const SETTINGS_INTERVAL: Duration = Duration::from_secs(30);
+const SETTINGS_INTERVAL: Duration = Duration::from_secs(10);
+/// A shorter lag never costs a table its copy, however soon its tombstones expire.
+const REBUILT_AFTER: Duration = Duration::from_secs(60);
+/// Least time between two requests for settings that are compared again.
+const SETTINGS_PAUSE: Duration = Duration::from_secs(2);
 /// Partitions in one round. Their places are stored together.
 const ROUND: usize = 2_000;
-/// Topics whose settings are compared again in one round.
-const SETTINGS_ROUND: usize = 10;
 
 struct Survey {
     link: Arc<Link>,
@@ -39,10 +41,11 @@ struct Survey {
     target: Brokers,
     topics: Topics,
     lanes: Lanes,
-    /// For each topic whose settings are on the standby: when they were compared, and the largest batch.
-    configured: BTreeMap<Arc<str>, (Now, usize)>,
+    /// For each topic whose settings are on the standby: when they were compared, and what they say.
+    configured: BTreeMap<Arc<str>, (Now, Settings)>,
     /// The last batches on the standby, as far as they were read together for this round.
     last_batches: BTreeMap<Log, BatchHeader>,
+    settings_at: Now,
     /// When the present round began.
     begun: Now,
 }
@@ -84,6 +87,7 @@ pub(super) async fn run(link: Arc<Link>) {
         lanes: Lanes::default(),
         configured: BTreeMap::new(),
         begun: Now::ZERO,
+        settings_at: Now::ZERO,
         last_batches: BTreeMap::new(),
         link: link.clone(),
     };
@@ -209,11 +213,26 @@ impl Survey {
             link.topic_ids(&key.0).ok_or_else(|| Fault::Transient("the topic was created again".into()))?;
         let before = found.log.places(link.target.id);
         let next = match before {
-            Some(places @ Places { diverged: Some(at), .. }) => rejoin(found, places, *at),
+            Some(places @ Places { diverged: Some(at), .. }) => {
+                rejoin(found, places, *at, link.view().topics.is_table(&key.0))
+            }
             None if !(link.view().wants)(&key.0) => {
                 return Err(Fault::Transient("the topic is excluded".into()));
             }
             _ if !(link.view().wants)(&key.0) => Next::Store(None),
+            Some(places) if self.may_lack_tombstones(found, places).await? => {
+                tracing::warn!(
+                    topic = &*key.0,
+                    partition = key.1,
+                    "the copy begins anew: it was behind for longer than delete.retention.ms"
+                );
+                link.edit(key, |of| of.rebuilt_at = link.now());
+                Next::Store(Some(Places::none(link.target.id).continued(
+                    0,
+                    found.log.rest_from(0, found.source.start).first,
+                    &found.target,
+                )))
+            }
             Some(places) if places.open().is_some() => self.resume(found, places).await?,
             // The topic has returned from another chain.
             Some(places) if !places.spans().is_empty() => {
@@ -236,12 +255,15 @@ impl Survey {
                 }));
             }
             Next::Deliver(place) => {
-                let batch_bytes = self.configure(&key.0, Now::ZERO).await?;
+                let batch_bytes = self.configure(&key.0, Now::ZERO).await?.batch_bytes;
                 link.edit(key, |of| of.owner = Owner::Late(place, batch_bytes));
                 link.late.notify_one();
             }
             Next::Copy(cursor, rest, longest_gap) => {
-                let packing = Packing { batch_bytes: self.configure(&key.0, Now::ZERO).await?, longest_gap };
+                let packing = Packing {
+                    batch_bytes: self.configure(&key.0, Now::ZERO).await?.batch_bytes,
+                    longest_gap,
+                };
                 let history_end = if before.is_some_and(|of| of.is_whole) { OPEN } else { found.source.end };
                 self.lanes.add(
                     &link,
@@ -251,6 +273,18 @@ impl Survey {
             }
         }
         Ok(None)
+    }
+
+    /// Whether the source may have removed tombstones that the copy has not got. Their keys would return at a switch.
+    async fn may_lack_tombstones(
+        &mut self,
+        Found { key, known, .. }: &Found<'_>,
+        places: &Places,
+    ) -> Result<bool, Fault> {
+        let lag = known.lag.min(self.link.now().saturating_sub(known.rebuilt_at));
+        Ok(places.is_whole
+            && lag >= REBUILT_AFTER
+            && self.configure(&key.0, Now::ZERO).await?.tombstones.is_some_and(|kept| lag >= kept))
     }
 
     /// The first place. The standby must have no records that somebody may want.
@@ -274,7 +308,7 @@ impl Survey {
             && !matches!(self.origin((key, None), target.start).await?, Origin::Misplaced(_))
         {
             return Err(Fault::Lasting(format!(
-                "{} has records of its own: delete the topic there, or exclude it",
+                "{} has records of its own, which the active cluster may have lost: save them and delete the topic there, or exclude it",
                 self.link.target.cluster.name
             )));
         }
@@ -380,14 +414,15 @@ impl Survey {
         })
     }
 
-    /// Copies the settings of a topic, unless that was done at `since` or later. Returns its largest batch.
-    async fn configure(&mut self, topic: &Arc<str>, since: Now) -> Result<usize, Fault> {
-        if let Some((_, bytes)) = self.configured.get(topic).filter(|(at, _)| *at >= since) {
-            return Ok(*bytes);
+    /// Copies the settings of a topic, unless that was done at `since` or later.
+    async fn configure(&mut self, topic: &Arc<str>, since: Now) -> Result<Settings, Fault> {
+        if let Some((_, settings)) = self.configured.get(topic).filter(|(at, _)| *at >= since) {
+            return Ok(*settings);
         }
-        let bytes = self.topics.configure(topic).await?;
-        self.configured.insert(topic.clone(), (self.link.now(), bytes));
-        Ok(bytes)
+        let found = self.topics.configure(std::slice::from_ref(topic)).await?.remove(topic);
+        let settings = self.link.source.part(found.map(Ok))??;
+        self.configured.insert(topic.clone(), (self.link.now(), settings));
+        Ok(settings)
     }
 
     /// Creates the topics and partitions with late records that a failover has kept from reaching the active cluster.
@@ -411,18 +446,24 @@ impl Survey {
     }
 
     async fn compare_settings(&mut self) {
+        if self.begun < self.settings_at {
+            return;
+        }
+        self.settings_at = self.begun + SETTINGS_PAUSE;
         let mut old: Vec<_> =
             self.configured.iter_mut().filter(|(_, (at, _))| *at + SETTINGS_INTERVAL <= self.begun).collect();
         old.sort_by_key(|(_, (at, _))| *at);
         old.truncate(SETTINGS_ROUND);
-        for (topic, (at, bytes)) in old {
+        let topics: Vec<Arc<str>> = old.iter().map(|(topic, _)| Arc::clone(topic)).collect();
+        let Ok(mut found) = self.topics.configure(&topics).await else { return };
+        for (topic, (at, known)) in old {
             *at = self.begun;
-            match self.topics.configure(topic).await {
-                Ok(largest) => *bytes = largest,
-                Err(Fault::Transient(_)) => return,
-                Err(Fault::Lasting(why)) => {
-                    tracing::warn!(cluster = &*self.link.target.cluster.name, %topic, "the settings do not follow: {why}")
+            match found.remove(topic) {
+                Some(Ok(settings)) => *known = settings,
+                Some(Err(Fault::Lasting(why))) => {
+                    tracing::warn!(cluster = &*self.link.target.cluster.name, %topic, "the settings do not follow: {why}");
                 }
+                _ => {}
             }
         }
     }
@@ -441,9 +482,26 @@ impl Survey {
 }
 
 /// A standby that may have records from the number `diverged` on. They are delivered, and then hidden.
-fn rejoin(found: &Found<'_>, places: &Places, diverged: i64) -> Next {
+fn rejoin(found: &Found<'_>, places: &Places, diverged: i64, is_table: bool) -> Next {
     let end = places.end(found.target.end);
-    let from = diverged.max(found.known.delivered).max(places.end(found.target.start));
+    let due = diverged.max(found.known.delivered);
+    // The active cluster took over before it had delivered its own late records. In a table they lie behind the running readers.
+    let passed = found.log.rest_from(due, found.source.start);
+    if is_table
+        && passed.end != OPEN
+        && places.open().is_some_and(|open| passed.number(passed.end) < open.first)
+        && places.within(passed.first..passed.number(passed.end)).is_empty()
+    {
+        return Next::Deliver(passed);
+    }
+    let from = due.max(places.end(found.target.start));
+    if !places.within(due..from).is_empty() {
+        tracing::warn!(
+            topic = &*found.key.0,
+            partition = found.key.1,
+            "late records have expired before they could be delivered"
+        );
+    }
     places
         .within(from..end)
         .first()

@@ -4,8 +4,9 @@ use super::{
     brokers::{ACKS_MS, Brokers},
     link::{Fault, Side},
 };
+use crate::kafka::CallError;
 use crate::kafka::admin::topics::{NewTopic, Setting};
-use std::{slice::from_ref, sync::Arc};
+use std::{collections::BTreeMap, slice::from_ref, sync::Arc, time::Duration};
 
 /// Settings that decide which records a topic keeps. They follow also where they are defaults of the brokers.
 const ESSENTIAL: [&str; 8] = [
@@ -28,6 +29,18 @@ const LOCAL: [&str; 7] = [
     "timestamp.before.",
     "timestamp.difference.",
 ];
+
+/// Topics whose settings are read with one request.
+pub(super) const SETTINGS_ROUND: usize = 100;
+
+/// What the copier needs to know of a topic.
+#[derive(Clone, Copy)]
+pub(super) struct Settings {
+    /// Its largest batch.
+    pub(super) batch_bytes: usize,
+    /// How long it keeps tombstones; `None`: it is not compacted.
+    pub(super) tombstones: Option<Duration>,
+}
 
 pub(super) struct Topics {
     source: Brokers,
@@ -68,11 +81,35 @@ impl Topics {
         Ok(())
     }
 
-    /// Copies the settings that differ. Returns the largest batch that the topic takes.
-    pub(super) async fn configure(&mut self, topic: &Arc<str>) -> Result<usize, Fault> {
-        let (source, target) =
-            (settings(&mut self.source, topic).await?, settings(&mut self.target, topic).await?);
-        let mut changes = differences(&source, &target);
+    /// Copies the settings that differ, of up to [`SETTINGS_ROUND`] topics.
+    pub(super) async fn configure(
+        &mut self,
+        topics: &[Arc<str>],
+    ) -> Result<BTreeMap<Arc<str>, Result<Settings, Fault>>, Fault> {
+        let mut found = BTreeMap::new();
+        if topics.is_empty() {
+            return Ok(found);
+        }
+        let (sources, mut targets) =
+            tokio::try_join!(all_settings(&mut self.source, topics), all_settings(&mut self.target, topics))?;
+        for (topic, source) in sources {
+            let outcome =
+                match (self.source.side.part(Some(source)), self.target.side.part(targets.remove(&topic))) {
+                    (Ok(source), Ok(target)) => self.adjust(&topic, &source, &target).await,
+                    (Err(fault), _) | (_, Err(fault)) => Err(fault),
+                };
+            found.insert(topic, outcome);
+        }
+        Ok(found)
+    }
+
+    async fn adjust(
+        &mut self,
+        topic: &Arc<str>,
+        source: &[Setting],
+        target: &[Setting],
+    ) -> Result<Settings, Fault> {
+        let mut changes = differences(source, target);
         if let Some(at) = changes.iter().position(|(name, _)| name == "min.insync.replicas")
             && changes[at].1.parse::<usize>().ok() > Some(replicas(&mut self.target, topic).await?)
         {
@@ -86,13 +123,30 @@ impl Topics {
         if value("message.timestamp.type") == Some("LogAppendTime") {
             return Err(Fault::Lasting("a copy would get new timestamps: set message.timestamp.type to CreateTime, or exclude the topic".into()));
         }
-        Ok(value("max.message.bytes").and_then(|bytes| bytes.parse().ok()).unwrap_or(usize::MAX))
+        let is_table = value("cleanup.policy").is_some_and(|policy| policy.contains("compact"));
+        Ok(Settings {
+            batch_bytes: value("max.message.bytes")
+                .and_then(|bytes| bytes.parse().ok())
+                .unwrap_or(usize::MAX),
+            tombstones: value("delete.retention.ms")
+                .filter(|_| is_table)
+                .and_then(|ms| ms.parse().ok())
+                .map(Duration::from_millis),
+        })
     }
 }
 
 async fn settings(brokers: &mut Brokers, topic: &Arc<str>) -> Result<Vec<Setting>, Fault> {
+    let found = all_settings(brokers, from_ref(topic)).await?.remove(topic);
+    brokers.side.part(found)
+}
+
+async fn all_settings(
+    brokers: &mut Brokers,
+    topics: &[Arc<str>],
+) -> Result<BTreeMap<Arc<str>, Result<Vec<Setting>, CallError>>, Fault> {
     let (side, mut admin) = brokers.controller().await?;
-    side.part(side.ask(admin.settings(from_ref(topic), None)).await?.pop().map(|(_, settings)| settings))
+    Ok(side.ask(admin.settings(topics, None)).await?.into_iter().collect())
 }
 
 async fn replicas(brokers: &mut Brokers, topic: &Arc<str>) -> Result<usize, Fault> {

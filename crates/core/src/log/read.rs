@@ -19,6 +19,7 @@ pub struct Reading {
 pub struct Section {
     span: Span,
     at: Position,
+    has_copies: bool,
     /// The offset to fetch from.
     pub offset: i64,
 }
@@ -42,7 +43,15 @@ impl Log {
                     break;
                 }
                 if from < span.end {
-                    return Reading { section: Some(Section { span: *span, at, offset: from }), passed };
+                    return Reading {
+                        section: Some(Section {
+                            span: *span,
+                            at,
+                            has_copies: !self.all_places().is_empty(),
+                            offset: from,
+                        }),
+                        passed,
+                    };
                 }
             } else if span.end == OPEN {
                 break;
@@ -83,6 +92,11 @@ impl Section {
     /// [`Section::end`].
     pub fn has(&self, base_offset: i64) -> bool {
         base_offset < self.span.end
+    }
+
+    /// The offset from which on records are hidden, also amid a batch.
+    pub(crate) fn hidden_from(&self) -> i64 {
+        if self.has_copies { self.span.end } else { OPEN }
     }
 
     /// The offsets of its span from this one on.

@@ -82,8 +82,13 @@ impl Log {
     fn stamp(&self, cluster: ClusterId, entry: &Entry) -> Option<Stamp> {
         let first = &self.spans()[0];
         let first = self.is_replicated() || (first.cluster == cluster && first.first == first.real);
+        let number = || match self.places(cluster) {
+            Some(places) => places.end(entry.offset),
+            None if self.is_replicated() => self.read_at_least(cluster, entry.offset),
+            None => entry.offset,
+        };
         let implied =
-            || Stamp { generation: 0, home: true, at: Position::main(entry.offset), began: 0, moves: None };
+            || Stamp { generation: 0, home: true, at: Position::main(number()), began: 0, moves: None };
         entry.stamp.or_else(|| first.then(implied))
     }
 

@@ -6,7 +6,7 @@ use pointsman_core::{
     cluster::LogOffsets,
     failover::moves::Step,
     fleet::facts::Fact,
-    limits::ENDS_WAIT,
+    limits::{COPY_REQUEST, ENDS_WAIT},
     log::{ClusterId, Log, SeenDeletions, migration::Placements},
 };
 use std::{
@@ -15,7 +15,7 @@ use std::{
 };
 use tokio::{
     sync::{Mutex, oneshot, watch},
-    time::timeout,
+    time::{Instant, timeout},
 };
 use tokio_util::task::TaskTracker;
 
@@ -64,9 +64,9 @@ impl Copiers {
         let closed = ended.into_iter().find(|copier| *copier.clusters()[1].name == *to).map(Copier::close);
         async move {
             if let Some(reply) = hold {
-                let (hold, released) = oneshot::channel();
-                drop(reply.send(hold));
-                let _ = timeout(ENDS_WAIT, released).await;
+                let (release, released) = oneshot::channel();
+                drop(reply.send(Hold { release, until: Instant::now() + ENDS_WAIT }));
+                let _ = timeout(ENDS_WAIT + COPY_REQUEST, released).await;
             }
             match closed {
                 Some(closed) => closed.await,

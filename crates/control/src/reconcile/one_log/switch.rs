@@ -80,7 +80,10 @@ impl Reconciler {
         let Some(logs) = &mut self.chains[at].one_log else { return };
         logs.moving = Some(moving);
         let copied = logs.copiers.settle(to, moving.kind() == Kind::InPlace);
-        self.around.tasks.spawn(async move { let copied = copied.await;
+        self.around.tasks.spawn(async move {
+            let mut copied = std::pin::pin!(copied);
+            // Late records in flight belong before the final ends.
+            let closed = if switch.to == switch.from { None } else { Some(copied.as_mut().await) };
             if let Some((ends, polled, is_exact)) = ends {
                 // The poller may have to end another poll first.
                 let limit = 2 * ENDS_WAIT;
@@ -100,7 +103,13 @@ impl Reconciler {
             if let Some(ends) = new_ends {
                 switch.take_table_ends(&timeout(2 * ENDS_WAIT, ends).await.unwrap_or_default());
             }
-            switch.take_copied_ends(&before, &copied); report_passed_over(&switch, &before, &mut topics);
+            // By now records with acks=1 are visible, so late ones can be compared with them.
+            let copied = match closed {
+                Some(ends) => ends,
+                None => copied.await,
+            };
+            switch.take_copied_ends(&before, &copied);
+            report_passed_over(&switch, &before, &mut topics);
             let logs = tokio::task::spawn_blocking(move || before.switched(&switch)).await;
             let logs = logs.unwrap_or_else(|error| {
                 // Clients would wait for ever.

@@ -25,15 +25,20 @@ pub fn is_filler(record: &Record<'_>) -> bool {
 /// The batches of a partition as clients get them; `None`: they have no filler. Fillers become holes, as after compaction. One at the end
 /// of a batch becomes a transaction marker, which takes every library past it.
 pub fn without_fillers(records: &[u8]) -> Option<Vec<u8>> {
+    shown_before(records, i64::MAX)
+}
+
+/// As [`without_fillers`], and without the records from offset `end` on. A failover can end a span amid a batch.
+pub(crate) fn shown_before(records: &[u8], end: i64) -> Option<Vec<u8>> {
     let (mut walker, mut shown, mut taken) = (Batches::new(records.len()), Vec::new(), 0);
     while let Ok(Some(event @ (BatchEvent::Header { .. } | BatchEvent::Body { .. }))) =
         walker.next(&records[walker.position()..])
     {
         // A damaged batch stays as it is, so that the client reports it.
         if let BatchEvent::Header { at, size, complete: true, header: Some(header), .. } = event
-            && Run::of(&header).is_some_and(|(run, _)| run.has_fillers)
+            && (header.last_offset() >= end || Run::of(&header).is_some_and(|(run, _)| run.has_fillers))
             && let Ok(Some(rebuilt)) =
-                rebuilt(&FetchedBatch { header, bytes: &records[at..at + size], is_committed: true })
+                rebuilt(&FetchedBatch { header, bytes: &records[at..at + size], is_committed: true }, end)
         {
             shown.extend_from_slice(&records[taken..at]);
             shown.extend_from_slice(&rebuilt);
@@ -46,11 +51,11 @@ pub fn without_fillers(records: &[u8]) -> Option<Vec<u8>> {
     })
 }
 
-fn rebuilt(batch: &FetchedBatch<'_>) -> Result<Option<Vec<u8>>, BadBatch> {
+fn rebuilt(batch: &FetchedBatch<'_>, limit: i64) -> Result<Option<Vec<u8>>, BadBatch> {
     let (mut kept, mut end) = (Builder::default(), batch.header.base_offset);
     if batch.header.records_count > 0 {
         batch.each(|record| {
-            if !is_filler(record) {
+            if !is_filler(record) && record.offset < limit {
                 kept.push(record);
                 end = record.offset.saturating_add(1);
             }
@@ -65,15 +70,23 @@ fn rebuilt(batch: &FetchedBatch<'_>) -> Result<Option<Vec<u8>>, BadBatch> {
     } else {
         Vec::new()
     };
-    if end < batch.end() {
-        shown.append(&mut marker(batch)?);
+    if batch.header.is_transactional() && !shown.is_empty() {
+        // Clients find an aborted batch by its producer.
+        let (base, header) = (pointsman_wire::record::int64(&shown, 0), &batch.header);
+        restamp(&mut shown, base, batch.codec()? as i16 | TRANSACTIONAL);
+        let patched =
+            patch_producer(&mut shown, header.producer_id, header.producer_epoch, header.base_sequence);
+        debug_assert!(patched, "a batch has a header");
+    }
+    if end < batch.end().min(limit) {
+        shown.append(&mut marker(batch, batch.end().min(limit) - 1)?);
     }
     Ok(Some(shown))
 }
 
-/// A marker at the last offset of a batch.
-fn marker(batch: &FetchedBatch<'_>) -> Result<Vec<u8>, BadBatch> {
-    let (mut builder, offset) = (Builder::default(), batch.header.last_offset());
+/// A marker at an offset of a batch.
+fn marker(batch: &FetchedBatch<'_>, offset: i64) -> Result<Vec<u8>, BadBatch> {
+    let mut builder = Builder::default();
     builder.push(&Record { offset, timestamp: batch.timestamp(), content: COMMIT_MARKER });
     let mut marker = builder.finish(Codec::None).map_err(|why| batch.bad(&why))?;
     restamp(&mut marker, offset, TRANSACTIONAL | CONTROL);

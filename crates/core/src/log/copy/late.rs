@@ -3,6 +3,7 @@
 //! The active cluster's log is the only memory of this. It is read from the failover on, and shows what is still due.
 
 use super::{
+    Run,
     fetched::{BadBatch, FetchedBatch},
     fillers::is_filler,
     pack::Merger,
@@ -11,6 +12,7 @@ use super::{
 use crate::{limits::COPY_LATE_BYTES, log::Span};
 use bytes::Bytes;
 use pointsman_wire::codec::Codec;
+use pointsman_wire::record::Record;
 use std::collections::BTreeMap;
 
 /// The first late records of one place, as many as are held in memory at a time.
@@ -33,6 +35,12 @@ struct Late {
     timestamp: i64,
     content: Box<[u8]>,
     codec: Codec,
+}
+
+impl Late {
+    fn is(&self, record: &Record<'_>) -> bool {
+        self.timestamp == record.timestamp && *self.content == *record.content
+    }
 }
 
 impl LateRecords {
@@ -92,21 +100,45 @@ impl LateRecords {
     /// Takes a batch that the active cluster has behind the place's first number.
     pub fn compare(&mut self, batch: &FetchedBatch<'_>) -> Result<(), BadBatch> {
         let former = run::late_end(&batch.header);
-        if let Some(end) = former.filter(|end| *end <= self.place.number(self.place.end)) {
-            self.delivered = self.delivered.max(end);
-        }
-        let Some(keys) = self.keys.as_mut().filter(|keys| batch.is_committed && !keys.is_empty()) else {
+        let own = former.filter(|end| *end <= self.place.number(self.place.end));
+        self.delivered = self.delivered.max(own.unwrap_or(0));
+        // Another standby has delivered these records, and their producer id does not say from which number on.
+        let may_be_late = own.is_none() && Run::is_of_copier(batch.header.producer_id);
+        if !batch.is_committed || self.keys.as_ref().map_or(!may_be_late, BTreeMap::is_empty) {
             return Ok(());
-        };
+        }
         batch.each(|record| {
-            // A record that was late itself is as old as its former number.
-            let is_newer =
-                |key: &&[u8]| keys.get(*key).is_some_and(|number| former.is_none_or(|end| end > *number));
-            if let Some(key) = record.key().filter(is_newer) {
-                keys.remove(key);
+            if may_be_late && self.keys.is_none() {
+                self.note_delivery(record);
             }
+            self.note_value(record, former, may_be_late);
             Ok(())
         })
+    }
+
+    /// Late records are delivered in order, so only the first one that is due can be this one.
+    fn note_delivery(&mut self, record: &Record<'_>) {
+        let next = self.records.get(self.records.partition_point(|late| late.number < self.delivered));
+        if let Some(late) = next.filter(|late| late.is(record)) {
+            self.delivered = late.number + 1;
+        }
+    }
+
+    /// A record that was late itself is as old as its `former` number.
+    fn note_value(&mut self, record: &Record<'_>, former: Option<i64>, may_be_late: bool) {
+        let Some((keys, key)) = self.keys.as_mut().zip(record.key()) else { return };
+        let Some(&number) = keys.get(key) else { return };
+        let former = former.or_else(|| {
+            self.records
+                .iter()
+                .rev()
+                .take_while(|_| may_be_late)
+                .find(|late| late.is(record))
+                .map(|late| late.number + 1)
+        });
+        if former.is_none_or(|end| end > number) {
+            keys.remove(key);
+        }
     }
 
     /// Whether a batch has one of the keys that are due. If its transaction is open, nobody knows yet which value is right.

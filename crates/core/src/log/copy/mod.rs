@@ -9,6 +9,7 @@ mod run;
 mod tests;
 
 pub use fetched::{BadBatch, Fetched, FetchedBatch};
+pub(crate) use fillers::shown_before;
 pub use fillers::{is_filler, without_fillers};
 pub use late::LateRecords;
 pub use pack::{Batch, Packed, Packing};

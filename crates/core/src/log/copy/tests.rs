@@ -123,7 +123,7 @@ impl Partition {
 }
 
 fn cursor(offset: i64) -> Cursor {
-    Cursor { offset, run: None }
+    Cursor { offset, run: None, shift: 0 }
 }
 
 fn seeded() -> ProptestConfig {
