@@ -19,7 +19,9 @@ pub(super) fn exchange(virtual_clusters: &mut [VirtualCluster], chains: &mut [Ch
         for placements in std::iter::once(&mut of.placements).chain(&mut of.next_placements) {
             set_mode(placements, &own);
             own.iter().flat_map(|chain| &chain.one_log).for_each(|logs| logs.give_back(placements));
-            own.iter().flat_map(|chain| &chain.one_log).for_each(|logs| logs.serve_former(placements));
+            for chain in &own {
+                chain.one_log.iter().for_each(|logs| logs.serve_former(placements, chain.wants_copies()));
+            }
         }
         for (index, chain) in chains.iter_mut().filter(|chain| chain.is_of(&of.config.name)).enumerate() {
             if let Some(logs) = &mut chain.one_log {

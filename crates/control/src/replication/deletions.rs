@@ -68,7 +68,14 @@ impl Deleter {
         let copies: Vec<Log> = logs.map(|(index, _)| (topic.clone(), index)).collect();
         let exists = link.source.cluster.topology.load().topics.contains_key(topic);
         if deletion == Deletion::Topic && (!exists || copies.is_empty()) {
-            return if copies.is_empty() && !(view.wants)(topic) {
+            let is_read = exists
+                && view
+                    .logs
+                    .of(topic)
+                    .unwrap_or_default()
+                    .iter()
+                    .any(|log| log.end_on(link.target.id).is_some());
+            return if is_read || (copies.is_empty() && !(view.wants)(topic)) {
                 Ok(())
             } else {
                 self.delete_topic(topic).await

@@ -68,7 +68,23 @@ pub(super) async fn caught_up(link: Arc<Link>, patience: Duration) -> Result<(),
             }
         }
     };
-    let (copied, _) = tokio::join!(timeout(patience, copied), timeout(ENDS_WAIT, copy_settings(&link)));
+    let mut views = link.around.view.clone();
+    let deleted = async {
+        drop(
+            views
+                .wait_for(|view| {
+                    !view.topics.deletions.get(&link.target.id).is_some_and(|due| {
+                        due.values().any(|of| of.0 == pointsman_core::log::Deletion::Topic)
+                    })
+                })
+                .await,
+        );
+    };
+    let (copied, ..) = tokio::join!(
+        timeout(patience, copied),
+        timeout(patience / 2, deleted),
+        timeout(ENDS_WAIT, copy_settings(&link))
+    );
     copied.map_err(|_| why)?;
     // The old cluster is asked for commits too, so this only matters if that is lost next.
     let mut commits = link.commits_copied.subscribe();
@@ -121,7 +137,8 @@ fn first_behind(link: &Link) -> Option<String> {
 fn measure(link: &Link, marks: &mut BTreeMap<Log, Marks>) -> CopyProgress {
     let (now, mut before, mut topics) = (link.now(), std::mem::take(marks), Vec::<TopicCopy>::new());
     let mut is_ready = link.is_up();
-    for (log, partition) in link.partitions().clone() {
+    let partitions = link.partitions().clone();
+    for (log, partition) in partitions {
         let (standing, mut own) =
             (Standing::of(link, &log, &partition), before.remove(&log).unwrap_or_default());
         let lag = own.lag(&standing, now);

@@ -41,6 +41,8 @@ pub(super) struct Copying {
     pub(super) ids: [Uuid; 2],
     /// The source offset at which its first copy may have ended.
     pub(super) history_end: i64,
+    /// The lag at which its copy has to begin anew.
+    pub(super) longest_lag: Option<Duration>,
     pub(super) active_at: Now,
 }
 
@@ -175,7 +177,9 @@ impl Lane {
             let is_settled = link.target.cluster.ends.polled() > Some(of.active_at);
             let stays = is_same
                 && (view.wants)(topic)
-                && link.partitions().get(log).is_some_and(|known| link.owns(&view, log, known))
+                && link.partitions().get(log).is_some_and(|known| {
+                    link.owns(&view, log, known) && !known.has_lagged(of.longest_lag, link.now())
+                })
                 && [link.source.leader(log), link.target.leader(log)] == self.nodes.map(Ok)
                 && link
                     .target

@@ -155,7 +155,7 @@ pub(super) struct Partition {
     /// The last fault, until the copy gets further.
     pub(super) fault: Option<Fault>,
     failures: u32,
-    /// For how long the copy has lacked a record, and when it last began anew because of that.
+    /// For how long the copy has lacked a record, and when it was last seen as a first copy.
     pub(super) lag: Duration,
     pub(super) rebuilt_at: Now,
     /// Until when the leader works on it in the place of another instance.
@@ -181,6 +181,12 @@ pub(super) enum Fault {
     Transient(String),
     /// It needs an operator, and the text says what to do.
     Lasting(String),
+}
+
+impl Partition {
+    pub(super) fn has_lagged(&self, longest: Option<Duration>, now: Now) -> bool {
+        longest.is_some_and(|longest| self.lag.min(now.saturating_sub(self.rebuilt_at)) >= longest)
+    }
 }
 
 impl From<BadBatch> for Fault {

@@ -91,6 +91,16 @@ impl Copier {
         self.0.around.tasks.stop.cancel();
     }
 
+    /// The topics with a partition that needs an operator.
+    pub(crate) fn stopped_topics(&self) -> Vec<Arc<str>> {
+        self.0
+            .partitions()
+            .iter()
+            .filter(|(_, of)| matches!(of.fault, Some(link::Fault::Lasting(_))))
+            .map(|((topic, _), _)| topic.clone())
+            .collect()
+    }
+
     /// Whether a planned switch would have to wait only briefly.
     pub(crate) fn is_ready(&self) -> bool {
         self.0.progress.borrow().is_ready

@@ -212,6 +212,9 @@ impl Survey {
         let ids =
             link.topic_ids(&key.0).ok_or_else(|| Fault::Transient("the topic was created again".into()))?;
         let before = found.log.places(link.target.id);
+        if before.is_some_and(|of| !of.is_whole) {
+            link.edit(key, |of| of.rebuilt_at = link.now());
+        }
         let next = match before {
             Some(places @ Places { diverged: Some(at), .. }) => {
                 rejoin(found, places, *at, link.view().topics.is_table(&key.0))
@@ -220,13 +223,15 @@ impl Survey {
                 return Err(Fault::Transient("the topic is excluded".into()));
             }
             _ if !(link.view().wants)(&key.0) => Next::Store(None),
-            Some(places) if self.may_lack_tombstones(found, places).await? => {
+            Some(_) if self.configure(&key.0, Now::ZERO).await?.sets_timestamps => Next::Store(None),
+            Some(places)
+                if places.is_whole && found.known.has_lagged(self.longest_lag(&key.0), link.now()) =>
+            {
                 tracing::warn!(
                     topic = &*key.0,
                     partition = key.1,
                     "the copy begins anew: it was behind for longer than delete.retention.ms"
                 );
-                link.edit(key, |of| of.rebuilt_at = link.now());
                 Next::Store(Some(Places::none(link.target.id).continued(
                     0,
                     found.log.rest_from(0, found.source.start).first,
@@ -268,23 +273,24 @@ impl Survey {
                 self.lanes.add(
                     &link,
                     key,
-                    Copying { rest, cursor, packing, ids, history_end, active_at: link.now() },
+                    Copying {
+                        rest,
+                        cursor,
+                        packing,
+                        ids,
+                        history_end,
+                        longest_lag: self.longest_lag(&key.0).filter(|_| history_end == OPEN),
+                        active_at: link.now(),
+                    },
                 )?;
             }
         }
         Ok(None)
     }
 
-    /// Whether the source may have removed tombstones that the copy has not got. Their keys would return at a switch.
-    async fn may_lack_tombstones(
-        &mut self,
-        Found { key, known, .. }: &Found<'_>,
-        places: &Places,
-    ) -> Result<bool, Fault> {
-        let lag = known.lag.min(self.link.now().saturating_sub(known.rebuilt_at));
-        Ok(places.is_whole
-            && lag >= REBUILT_AFTER
-            && self.configure(&key.0, Now::ZERO).await?.tombstones.is_some_and(|kept| lag >= kept))
+    /// After this lag the source may have removed tombstones that the copy has not got. Their keys would return at a switch.
+    fn longest_lag(&self, topic: &str) -> Option<Duration> {
+        Some(self.configured.get(topic)?.1.tombstones?.max(REBUILT_AFTER))
     }
 
     /// The first place. The standby must have no records that somebody may want.
@@ -303,6 +309,15 @@ impl Survey {
                     .into(),
             ));
         }
+        let (view, ends) = (self.link.view(), &self.link.target.cluster.ends);
+        let has_records =
+            |index| ends.end(&key.0, index).map(|end| end > ends.start(&key.0, index).unwrap_or(0));
+        let is_former = view.topics.has_restarted(&key.0)
+            && view.logs.of(&key.0).is_none()
+            && (0..).map_while(has_records).any(|has| has);
+        if is_former && target.is_empty() {
+            return Err(self.link.target.transient("it has the former topic of this name"));
+        }
         // A lane may have written there before it learnt that the topic was created again.
         if !target.is_empty()
             && !matches!(self.origin((key, None), target.start).await?, Origin::Misplaced(_))
@@ -312,7 +327,9 @@ impl Survey {
                 self.link.target.cluster.name
             )));
         }
-        self.configure(&key.0, self.begun).await?;
+        if self.configure(&key.0, self.begun).await?.sets_timestamps {
+            return Err(Fault::Lasting("a copy would get new timestamps: set message.timestamp.type to CreateTime, or exclude the topic".into()));
+        }
         Ok(Next::Store(Some(places)))
     }
 
@@ -410,6 +427,8 @@ impl Survey {
                 Origin::Copy(run)
             }
             Some((_, meant)) => Origin::Misplaced(meant),
+            // A coordinator has ended a transaction from the time when this cluster was active.
+            None if header.is_control() && shift.is_some() => Origin::Misplaced(header.base_offset),
             None => Origin::Foreign,
         })
     }

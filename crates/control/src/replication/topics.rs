@@ -38,6 +38,8 @@ pub(super) const SETTINGS_ROUND: usize = 100;
 pub(super) struct Settings {
     /// Its largest batch.
     pub(super) batch_bytes: usize,
+    /// Whether it has `LogAppendTime`.
+    pub(super) sets_timestamps: bool,
     /// How long it keeps tombstones; `None`: it is not compacted.
     pub(super) tombstones: Option<Duration>,
 }
@@ -120,11 +122,9 @@ impl Topics {
             side.ask(admin.alter(topic, changes)).await?;
         }
         let value = |name| source.iter().find(|of| of.name == name)?.value.as_deref();
-        if value("message.timestamp.type") == Some("LogAppendTime") {
-            return Err(Fault::Lasting("a copy would get new timestamps: set message.timestamp.type to CreateTime, or exclude the topic".into()));
-        }
         let is_table = value("cleanup.policy").is_some_and(|policy| policy.contains("compact"));
         Ok(Settings {
+            sets_timestamps: value("message.timestamp.type") == Some("LogAppendTime"),
             batch_bytes: value("max.message.bytes")
                 .and_then(|bytes| bytes.parse().ok())
                 .unwrap_or(usize::MAX),

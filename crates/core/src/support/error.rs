@@ -4,6 +4,7 @@
 pub const LEADER_NOT_AVAILABLE: i16 = 5;
 /// Another broker leads the partition.
 pub const NOT_LEADER_OR_FOLLOWER: i16 = 6;
+pub(crate) const REQUEST_TIMED_OUT: i16 = 7;
 /// The producer has a higher epoch now.
 pub const INVALID_PRODUCER_EPOCH: i16 = 47;
 /// The cluster does not have the partition.

@@ -33,8 +33,8 @@ pub(crate) struct Copiers {
     /// The writes of copiers that a fence has ended.
     pub(crate) ending: Vec<TaskTracker>,
     /// What the clients of this instance have deleted, and those of the others.
-    pub(super) deleted: Arc<SeenDeletions>,
-    pub(super) reported: SeenDeletions,
+    pub(crate) deleted: Arc<SeenDeletions>,
+    pub(crate) reported: SeenDeletions,
     /// The topics with a log that each cluster no longer has.
     pub(super) lacking: BTreeMap<ClusterId, BTreeSet<Arc<str>>>,
 }
@@ -49,7 +49,8 @@ impl Copiers {
         let Some(wants) = self.views.as_ref().map(|view| view.borrow().wants.clone()) else {
             return BTreeSet::new();
         };
-        topics.filter(|topic| wants(topic)).cloned().collect()
+        let stopped: BTreeSet<Arc<str>> = self.running.iter().flat_map(Copier::stopped_topics).collect();
+        topics.filter(|topic| wants(topic) && !stopped.contains(*topic)).cloned().collect()
     }
 
     /// Their part in a move, before its logs are made. In place, late records are delivered. Otherwise all copies end, and the result is where the
@@ -117,6 +118,9 @@ impl ChainLogs {
         let standbys: Vec<ClusterId> =
             self.chain.iter().filter_map(|name| self.id(name)).filter(|id| *id != home).collect();
         let mut due = self.topics.deletions.clone();
+        for topic in due.get(&home).into_iter().flat_map(BTreeMap::keys) {
+            tracing::warn!(%topic, "a deletion had not reached the cluster that is active now; repeat it");
+        }
         due.retain(|cluster, topics| standbys.contains(cluster) && !topics.is_empty());
         for (topic, deletion) in self.copiers.deleted.take().into_iter().chain(self.copiers.reported.take()) {
             let (logs, has_restarted) =
@@ -152,11 +156,15 @@ impl ChainLogs {
         }
     }
 
-    /// The records of topics that have left the chain are read on its active cluster.
-    pub(in super::super) fn serve_former(&self, placements: &mut Arc<Placements>) {
-        if let Some((name, id)) = self.ids.iter().find(|(name, _)| self.is_home(name)) {
-            placements
-                .serve_from(name, |topic| self.copiers.lacking.get(id).is_none_or(|of| !of.contains(topic)));
+    /// The records of topics that have left the chain are read on its active cluster, unless its copy has ended.
+    pub(in super::super) fn serve_former(&self, placements: &mut Arc<Placements>, wants_copies: bool) {
+        for (name, id) in &self.ids {
+            let has = |topic: &str| {
+                wants_copies && self.copiers.lacking.get(id).is_none_or(|of| !of.contains(topic))
+            };
+            if self.chain.contains(name) {
+                placements.check_copies(name, self.is_home(name), has);
+            }
         }
     }
 

@@ -114,10 +114,10 @@ impl Reconciler {
 
     fn note_deletions(&mut self, at: usize) {
         let follows = self.follows();
-        let Some(logs) = self.chains[at].one_log.as_mut().filter(|logs| logs.copiers.views.is_some()) else {
-            return;
-        };
-        if follows {
+        let Some(logs) = self.chains[at].one_log.as_mut() else { return };
+        if logs.copiers.views.is_none() {
+            drop((logs.copiers.deleted.take(), logs.copiers.reported.take()));
+        } else if follows {
             logs.share_deletions();
         } else if logs.take_deletions(self.generation + 1) {
             self.decide();

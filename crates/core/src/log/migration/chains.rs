@@ -53,20 +53,22 @@ impl Placements {
         }
     }
 
-    /// Lets the `active` cluster of a former chain serve that chain's spans, of the topics whose copy it `has`.
-    pub fn serve_from(self: &mut Arc<Self>, active: &str, has: impl Fn(&str) -> bool) {
-        let Some((&active, _)) = self.clusters.iter().find(|(_, name)| ***name == *active) else { return };
-        let served = |(topic, placement): (&Arc<str>, &Placement)| {
-            let (holder, logs) = (placement.holder_of(active), self.logs.of(topic)?);
-            let changes =
-                holder != placement.on && logs.iter().any(|log| log.places(active).is_some()) && has(topic);
+    /// A cluster of a former chain loses the places of the topics that it no longer `has`. If it is active, it serves the others.
+    pub fn check_copies(self: &mut Arc<Self>, cluster: &str, is_active: bool, has: impl Fn(&str) -> bool) {
+        let Some((&id, _)) = self.clusters.iter().find(|(_, name)| ***name == *cluster) else { return };
+        let checked = |(topic, placement): (&Arc<str>, &Placement)| {
+            let (holder, logs) = (placement.holder_of(id), self.logs.of(topic)?);
+            let changes = holder != placement.on
+                && (is_active || !has(topic))
+                && logs.iter().any(|log| log.places(id).is_some());
             let log = |log: &Log| {
-                log.served_from(active, |on| placement.holder_of(on) == holder).unwrap_or_else(|| log.clone())
+                let served =
+                    log.served_from(id, |on| placement.holder_of(on) == holder).filter(|_| has(topic));
+                served.unwrap_or_else(|| log.without_places(|of| of.cluster == id))
             };
-            let after: Arc<[Log]> = changes.then(|| logs.iter().map(log).collect())?;
-            (*after != *logs).then(|| (topic.clone(), after))
+            changes.then(|| (topic.clone(), logs.iter().map(log).collect()))
         };
-        for (topic, logs) in self.topics.iter().filter_map(served).collect::<Vec<_>>() {
+        for (topic, logs) in self.topics.iter().filter_map(checked).collect::<Vec<_>>() {
             Arc::make_mut(self).logs.set(topic, logs);
         }
     }

@@ -22,7 +22,9 @@ impl Session {
         let Ok((_, answer)) = value::decode_response(done.rule.key.0, done.version, &frame.slice(4..)) else {
             return;
         };
-        let is_accepted = |of: &Struct| of.i16("ErrorCode") == 0;
+        // After a timeout the deletion goes on.
+        let is_accepted =
+            |of: &Struct| matches!(of.i16("ErrorCode"), 0 | crate::support::error::REQUEST_TIMED_OUT);
         for topic in answer.structs("Responses").filter(|topic| is_accepted(topic)) {
             logs.deletions.note(topic.str("Name"), Deletion::Topic);
         }
