@@ -19,6 +19,7 @@ type Api = (i16, i16);
 pub(super) type Partition<'a> = (&'a str, i32);
 
 const PRODUCE: Api = (0, 9);
+const FIND_COORDINATOR: Api = (10, 2);
 const FETCH: Api = (1, 11);
 const LIST_OFFSETS: Api = (2, 5);
 const OFFSET_COMMIT: Api = (8, 5);
@@ -190,6 +191,11 @@ impl Client {
     }
 
     fn call(&self, api: Api, request: &Struct) -> Struct {
+        // A cluster has no coordinator before somebody has asked for one.
+        let keys = [request.str("GroupId"), request.str("TransactionalId")];
+        for (kind, key) in (0..).zip(keys).filter(|(_, key)| !key.is_empty()) {
+            until(|| self.try_call(FIND_COORDINATOR, &Struct::new().with("Key", key).with("KeyType", kind)));
+        }
         until(|| self.try_call(api, request))
     }
 

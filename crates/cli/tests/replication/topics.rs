@@ -116,6 +116,7 @@ fn delete_records_follows_only_through_pointsman_and_at_the_offsets_of_the_copy(
     world.direct[SECONDARY].until_read(ORDERS, "b c d");
 
     world.client.delete_before(ORDERS, 2);
+    world.direct[SECONDARY].until_read(ORDERS, "c d");
     world.direct[PRIMARY].delete_before(ORDERS, 4);
 
     copy_another_topic(&world);

@@ -89,13 +89,17 @@ impl<'a> Comparer<'a> {
             expired: self.tombstone_retention(&key.0).await?.map(|ms| now.saturating_sub(ms)),
             pending_keys: PENDING_KEYS,
         };
+        let spans = Vec::from_iter(log.own_spans().copied());
         let mut sides = [
-            Reader::new(&mut self.source, key, log.spans(), source.clone()),
+            Reader::new(&mut self.source, key, &spans, source.clone()),
             Reader::new(&mut self.target, key, places.spans(), target.clone()),
         ];
         let [first, first_copied] = sides.each_ref().map(Reader::start);
-        let [lag, trimmed] = [rules.copied.max(first)..rules.end, first..first_copied.min(rules.end)]
-            .map(|numbers| log.records(numbers, |_| source.start).unsigned_abs());
+        let [lag, trimmed] =
+            [rules.copied.max(first)..rules.end, first..first_copied.min(rules.end)].map(|numbers| {
+                log.records(numbers, |on| if on.is_foreign() { i64::MAX } else { source.start })
+                    .unsigned_abs()
+            });
         Ok(match compare(&mut sides, &rules).await? {
             Outcome::Equal(counts) => Outcome::Equal(Counts { lag, trimmed, ..counts }),
             different => different,

@@ -1,6 +1,6 @@
 //! What a client reads, beyond a single request.
 
-mod deletions;
+mod copies;
 mod fetch_sessions;
 pub(crate) mod logs;
 mod share;

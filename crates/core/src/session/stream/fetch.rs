@@ -48,7 +48,9 @@ impl Session {
             matches!(e.rule.key, ApiKey::FETCH | ApiKey::SHARE_FETCH) && matches!(e.state, State::Whole)
         };
         let fetch = exchange.and_then(|id| self.exchange_of(id)).filter(whole);
-        let amended = fetch.is_some_and(|e| e.amendment.is_some());
+        let amended = fetch.is_some_and(|e| {
+            e.amendment.is_some() || (e.rule.key == ApiKey::SHARE_FETCH && self.has_copies())
+        });
         if fetch.is_none() || amended {
             let is_part =
                 |p: &Purpose| matches!(p, Purpose::Exchange { poll: Some(_), .. } | Purpose::Spare { .. });

@@ -137,8 +137,9 @@ fn a_damaged_or_old_batch_is_refused_with_its_offset() {
         {
             let mut source = Partition::of(keys);
             source.batches[1][at] = 1;
+            let fetched = Fetched { records: source.batches.concat().into(), ..Fetched::default() };
 
-            let error = PACKING.pack(&source.all(), 0..OPEN).unwrap_err();
+            let error = PACKING.pack(&fetched, 0..OPEN).unwrap_err();
 
             assert_eq!(error.to_string(), format!("the batch at offset 1 cannot be copied: {why}"));
         }
