@@ -61,7 +61,7 @@ pub enum Fact {
     /// One log: this cluster has another topic of this name than the spans refer to, or a new or larger one.
     TopicReplaced(Arc<str>, Arc<str>),
     /// Replication: a client has deleted this of a topic.
-    Deleted(Arc<str>, crate::log::Deletion),
+    Deleted(Arc<str>, Deletion),
     /// Replication: the copy of a partition on a standby has stopped for this reason, or (`None`) needs the leader to store a new place.
     CopyWaits(ClusterPartition, Option<Box<str>>),
     /// On a home chain: a change of the limits or circuit breakers of its virtual cluster.
@@ -70,6 +70,16 @@ pub enum Fact {
     UsageAsked(Arc<str>, Box<str>, u64),
     /// The id of that query, an instance, the index and number of the parts of its answer, and one part.
     UsageAnswered(Arc<str>, Arc<str>, (usize, usize), Box<str>),
+}
+
+/// What was deleted of a topic.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum Deletion {
+    /// Its first records.
+    Records,
+    /// All of it.
+    Topic,
 }
 
 /// Group, topic and partition.

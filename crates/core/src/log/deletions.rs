@@ -1,22 +1,11 @@
 //! What clients have deleted through Pointsman. Only that follows to the standbys, so a cluster that has lost its data empties no copy.
 
 use super::{ClusterId, Generation};
-use crate::limits::COPY_DELETIONS;
-use serde::{Deserialize, Serialize};
+use crate::{fleet::facts::Deletion, limits::COPY_DELETIONS};
 use std::{
     collections::BTreeMap,
     sync::{Arc, Mutex, PoisonError},
 };
-
-/// What was deleted of a topic.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-#[serde(rename_all = "snake_case")]
-pub enum Deletion {
-    /// Its first records.
-    Records,
-    /// All of it.
-    Topic,
-}
 
 /// The deletions that sessions have seen, until the control plane takes them.
 #[derive(Debug, Default)]

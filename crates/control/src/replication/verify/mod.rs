@@ -11,8 +11,6 @@ mod compare;
 mod jobs;
 mod partitions;
 mod reader;
-#[cfg(test)]
-mod tests;
 
 pub(crate) use jobs::Verifications;
 
@@ -131,3 +129,6 @@ fn note(
     report.findings.sort_by_key(|of| of.kind == FindingKind::NotCompared);
     report.findings.truncate(LISTED);
 }
+
+#[cfg(test)]
+mod tests;

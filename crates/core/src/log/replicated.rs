@@ -1,0 +1,95 @@
+//! A log with [`Places`]: how they are added and dropped, and where records and commits are copied to.
+
+use super::{ClusterId, Entry, Log, OPEN, Places, Span, Stamp};
+
+impl Log {
+    /// Whether standbys copy it.
+    pub fn is_replicated(&self) -> bool {
+        self.all_places().iter().any(|of| !of.cluster.is_foreign())
+    }
+
+    /// What a standby has of it.
+    pub fn places(&self, cluster: ClusterId) -> Option<&Places> {
+        self.all_places().iter().find(|of| of.cluster == cluster)
+    }
+
+    /// Its spans without those of other chains.
+    pub fn own_spans(&self) -> impl Iterator<Item = &Span> {
+        self.spans().iter().filter(|span| !span.cluster.is_foreign())
+    }
+
+    /// Whether a standby may have records that are still to be delivered.
+    pub fn has_diverged(&self) -> bool {
+        self.all_places().iter().any(|of| of.diverged.is_some())
+    }
+
+    /// The log with these places of a standby. Its former spans there are dropped, so they must have no records.
+    /// `None`: a third cluster has a span.
+    pub fn with_places(&self, places: Places) -> Option<Self> {
+        let (active, standby) = (self.open().cluster, places.cluster);
+        if active == standby
+            || self.awaits_end()
+            || active.is_foreign()
+            || self.own_spans().any(|span| ![active, standby].contains(&span.cluster))
+        {
+            return None;
+        }
+        let spans = self
+            .spans()
+            .iter()
+            .filter(|span| span.cluster.is_foreign() || (span.cluster == active && !span.is_empty()));
+        let others = self.all_places().iter().filter(|of| of.cluster != standby).cloned();
+        Self::of(spans.copied().collect())?.placed(others.chain([places]).collect())
+    }
+
+    /// The log without the places of some standbys.
+    #[must_use]
+    pub fn without_places(&self, drops: impl Fn(&Places) -> bool) -> Self {
+        let kept = self.all_places().iter().filter(|of| !drops(of)).cloned().collect();
+        self.clone().placed(kept).unwrap_or_else(|| self.clone())
+    }
+
+    /// The log after a standby has deleted its topic.
+    #[must_use]
+    pub fn with_emptied(&self, cluster: ClusterId) -> Self {
+        self.places(cluster)
+            .and_then(|_| self.with_places(Places::none(cluster)))
+            .unwrap_or_else(|| self.clone())
+    }
+
+    /// The rest of the span with the first record at this number or later. `start`: where the active cluster's log begins.
+    pub fn rest_from(&self, number: i64, start: i64) -> Span {
+        let rest = |span: &Span| {
+            let real = span.offset(number).max(start);
+            (real < span.end).then(|| Span { first: span.number(real), real, ..*span })
+        };
+        self.spans()
+            .iter()
+            .filter(|span| span.cluster == self.open().cluster)
+            .find_map(rest)
+            .unwrap_or(*self.open())
+    }
+
+    /// The entry that a standby needs for a group's entry on the active cluster; `None`: it has that, or a newer one. `end`: of the copy.
+    pub fn copied_entry(
+        &self,
+        source: Entry,
+        (standby, found): (ClusterId, Option<Entry>),
+        end: i64,
+    ) -> Option<Entry> {
+        let stamp = self.last_stamp(&[(self.open().cluster, source)])?;
+        let age = |of: Stamp| (of.moves.unwrap_or(0), of.generation, of.home);
+        let known = found.and_then(|found| self.last_stamp(&[(standby, found)]));
+        let is_newer = known.is_some_and(|known| age(known) > age(stamp));
+        let places = self.places(standby).filter(|of| !of.spans.is_empty())?;
+        let offset = places.offset(stamp.at.number.min(places.diverged.unwrap_or(OPEN))).min(end);
+        Some(Entry { offset, stamp: Some(Stamp { home: false, ..stamp }) })
+            .filter(|entry| !is_newer && found != Some(*entry))
+    }
+
+    /// The offset for a group's entry on a standby. Only closed places are known to have their records.
+    pub(super) fn copied_offset(&self, cluster: ClusterId, number: i64) -> Option<i64> {
+        let places = self.places(cluster)?;
+        Some(places.offset(number).min(places.open().map_or(OPEN, |open| open.real)))
+    }
+}
