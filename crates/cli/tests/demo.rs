@@ -11,9 +11,13 @@ use std::{
 const BINARY: &str = env!("CARGO_BIN_EXE_pointsman");
 const LIMIT: Duration = Duration::from_secs(180);
 
+/// A demo writes at a fixed rate, which takes half a core without optimisation.
+static ALONE: std::sync::Mutex<()> = std::sync::Mutex::new(());
+
 /// The demo in passthrough mode: the brokers advertise Pointsman's ports.
 #[test]
 fn the_demo_keeps_its_promises_behind_passthrough_too() {
+    let _alone = ALONE.lock();
     let arguments = ["demo", "--passthrough", "--headless", "--json"];
     let output = Command::new(BINARY).args(arguments).output().expect("it starts");
     let printed = String::from_utf8_lossy(&output.stderr);
@@ -29,6 +33,7 @@ fn the_demo_keeps_its_promises_behind_passthrough_too() {
 /// Two of five brokers dead, the third one, all back; output in the form that scripts read.
 #[test]
 fn the_demo_plays_by_itself_and_keeps_its_promises() {
+    let _alone = ALONE.lock();
     let output = Command::new(BINARY).args(["demo", "--headless", "--json"]).output().expect("it starts");
     let printed = String::from_utf8_lossy(&output.stderr);
     assert!(output.status.success(), "{printed}");
@@ -51,6 +56,7 @@ fn the_demo_plays_by_itself_and_keeps_its_promises() {
 /// One set of credentials for clients, another one for each cluster, and a failover in between.
 #[test]
 fn the_demo_keeps_its_promises_with_tls_and_logins_too() {
+    let _alone = ALONE.lock();
     let output =
         Command::new(BINARY).args(["demo", "--secure", "--headless", "--json"]).output().expect("it starts");
     let printed = String::from_utf8_lossy(&output.stderr);
