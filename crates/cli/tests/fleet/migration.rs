@@ -236,20 +236,46 @@ async fn a_stopped_instance_is_waited_out_and_writes_to_the_new_cluster_when_it_
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs etcd"]
-async fn a_fleet_refuses_copies_and_instances_that_serve_without_etcd() {
-    let Some(mut world) = World::new("a_fleet_refuses_copies_and_instances_that_serve_without_etcd").await
+async fn a_table_is_copied_there_and_back_once_all_instances_can_serve_it() {
+    let Some(mut world) =
+        World::new("a_table_is_copied_there_and_back_once_all_instances_can_serve_it").await
     else {
         return;
     };
-    world.primary.create_topic("changelog", 1, 3, &[("cleanup.policy", "compact")]).expect("a topic");
-    world.add_mesh(2, FENCE);
-
-    world.until_prints(1, "migrate changelog --to secondary --create", "it is compacted, and `--copy`");
+    for cluster in [&world.primary, &world.secondary] {
+        Admin::new(ClientConfig::new(cluster.bootstrap().split(',')))
+            .delete_topic(TOPIC)
+            .await
+            .expect("deleted");
+        cluster.create_topic(TOPIC, PARTITIONS, 3, &[("cleanup.policy", "compact")]).expect("a topic");
+    }
+    world.add_mesh(3, FENCE);
+    let lease = world.register("older", r#"{ "version": "0.1.0" }"#);
     world.until_prints(
         1,
-        "migrate changelog --to secondary --create --copy",
-        "`--copy` or a copied topic in a fleet",
+        "migrate orders --to secondary --copy --dry-run",
+        "instance older runs a release that cannot serve copied",
     );
+    world.etcd[0].call("/v3/lease/revoke", &json!({ "ID": lease })).expect("revoked");
+    let traffic = Traffic::start(&world, 1, 2);
+    grows(&world.primary).await;
+
+    for (name, cluster) in [("secondary", &world.secondary), ("primary", &world.primary)] {
+        world.until_prints(1, &format!("migrate orders --to {name} --copy"), "already");
+        grows(cluster).await;
+    }
+
+    traffic.check(&world).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs etcd"]
+async fn a_fleet_refuses_instances_that_serve_without_etcd() {
+    let Some(mut world) = World::new("a_fleet_refuses_instances_that_serve_without_etcd").await else {
+        return;
+    };
+    world.add_mesh(2, FENCE);
+
     world.add_mesh(1, "");
     world.until(0, |s| s["fleet"]["instances"][2]["version"].as_str().is_some_and(|text| !text.is_empty()));
     world.until_prints(1, "migrate orders --to secondary", "`on_state_loss: fence`");

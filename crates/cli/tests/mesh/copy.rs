@@ -14,11 +14,12 @@ use crate::mesh::{
 };
 use bytes::Bytes;
 use pointsman_control::state::{FileStore, StateStore as _};
+use pointsman_core::log::migration::{Copied, Placements};
 use pointsman_sandbox::{
     Action, Injected,
     client::{
         ClientConfig,
-        batch::{self, Record, Stamp, StoredRecord},
+        batch::{self, Record, Stamp},
     },
 };
 use pointsman_wire::Struct;
@@ -65,7 +66,7 @@ fn write(ground: &Ground, words: &str) -> i64 {
 }
 
 /// Reads from an offset to the end.
-fn records_from(ground: &Ground, mut offset: i64) -> Vec<StoredRecord> {
+fn records_from(ground: &Ground, mut offset: i64) -> Vec<(i64, Record)> {
     let (end, mut records) = (offset_at(ground, -1), Vec::new());
     until(|| {
         let partition = Struct::new().with("FetchOffset", offset).with("PartitionMaxBytes", 1 << 20);
@@ -75,16 +76,16 @@ fn records_from(ground: &Ground, mut offset: i64) -> Vec<StoredRecord> {
         let fetched = fetched.bytes("Records").cloned().unwrap_or_default();
         let decoded = batch::decode(&fetched, offset).expect("valid batches");
         offset = decoded.next_offset.unwrap_or(offset);
-        records.extend(decoded.records);
+        records.extend(decoded.records.into_iter().map(|of| (of.offset, of.record)));
         if offset >= end { Ok(()) } else { Err(format!("at {offset} of {end}")) }
     });
     records
 }
 
 /// The records that give the keys their final values.
-fn table(records: Vec<StoredRecord>) -> Vec<Record> {
+fn table(records: Vec<(i64, Record)>) -> Vec<Record> {
     let latest: BTreeMap<Option<Bytes>, Record> =
-        records.into_iter().map(|stored| (stored.record.key.clone(), stored.record)).collect();
+        records.into_iter().map(|(_, record)| (record.key.clone(), record)).collect();
     latest.into_values().filter(|record| record.value.is_some()).collect()
 }
 
@@ -94,7 +95,7 @@ fn write_and_compact(ground: &Ground) {
         write(ground, words);
     }
     ground.primary.compact(TOPIC);
-    let offsets: Vec<i64> = records_from(ground, 0).iter().map(|record| record.offset).collect();
+    let offsets: Vec<i64> = records_from(ground, 0).iter().map(|(offset, _)| *offset).collect();
     assert_eq!(offsets, [1, 4, 7, 8, 9]);
 }
 
@@ -111,50 +112,82 @@ fn stalled_copy(ground: &Ground) -> JoinHandle<(i32, String)> {
     command
 }
 
-/// Kills Pointsman, and starts it again. `until_ms`: another deadline for the copy of the migrated topic.
-fn restart(ground: &mut Ground, until_ms: Option<u64>) {
+/// Kills Pointsman, and starts it again with edited placements.
+fn restart(ground: &mut Ground, edit: impl FnOnce(&mut Placements)) {
     let directory = ground.proxy.scratch.0.clone();
     ground.proxy.process.kill();
-    if let Some(until_ms) = until_ms {
-        let store = FileStore::shared(directory.join("state.json"));
-        let mut state = store.load().expect("a valid state").expect("a state");
-        let placements = Arc::make_mut(&mut state.virtual_clusters.get_mut("main").expect("main").migrated);
-        placements.topics.get_mut(TOPIC).and_then(|of| of.copied.as_mut()).expect("a copy").until_ms =
-            until_ms;
-        store.store(&state).expect("it is stored");
-    }
+    let store = FileStore::shared(directory.join("state.json"));
+    let mut state = store.load().expect("a valid state").expect("a state");
+    edit(Arc::make_mut(&mut state.virtual_clusters.get_mut("main").expect("main").migrated));
+    store.store(&state).expect("it is stored");
+    drop(store);
     ground.proxy.process = spawn(&directory.join("pointsman.yaml"), &directory);
     shows(ground, "/v1/virtual-clusters/main/migrations", "jobs");
 }
 
+/// A topic without gaps whose state has a renumbered copy, which serves after so many milliseconds.
+async fn renumbered(after_ms: u128) -> Ground {
+    let mut ground = ground().await;
+    write(&ground, "a1 b1 a2");
+    expect(&ground, THERE, 0, "orders moved from old to new");
+    let until_ms = SystemTime::UNIX_EPOCH.elapsed().expect("a time").as_millis() + after_ms;
+    let copied = Copied { until_ms: until_ms.try_into().expect("a time"), serves: false, ends: vec![3] };
+    restart(&mut ground, |all| {
+        all.logs = std::mem::take(&mut all.originals);
+        let of = all.topics.get_mut(TOPIC).expect("a placement");
+        (of.copied, of.has_fillers, of.returns_until_ms) = (Some(copied), false, None);
+    });
+    write(&ground, "b2");
+    ground
+}
+
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn the_copy_replaces_the_old_records_when_they_are_retired_and_no_position_skips_one() {
-    let ground = ground().await;
+async fn a_copy_keeps_all_offsets_and_serves_at_once() {
+    let mut ground = ground().await;
     write_and_compact(&ground);
     commit(&ground, "idle", 4);
+    let mut expected = records_from(&ground, 0);
+
     expect(&ground, THERE, 0, "orders moved from old to new");
-    write(&ground, "b2");
-    let before = records_from(&ground, 0);
-    assert_eq!(before[..5].iter().map(|record| record.offset).collect::<Vec<_>>(), [1, 4, 7, 8, 9]);
-    let deletion = about(Struct::new().with("Offset", 5)).with("TimeoutMs", 60_000);
-    assert_eq!((before.len(), call(&ground, 21, 1, &deletion).int("ErrorCode")), (6, 44));
-    expect(&ground, "migrate status", 0, "readers get the copy after `pointsman migrate retire`");
 
+    assert_eq!((records_from(&ground, 0), committed(&ground, "idle")), (expected.clone(), 4));
+    shows(&ground, "/v1/groups?group=idle", r#""lag":6,"unread_elsewhere":0"#);
+    shows(&ground, "migrate status", "readers get the copy: run `pointsman migrate retire`");
     expect(&ground, "migrate retire orders", 0, "may be deleted");
-
     direct(&ground.primary).delete_topic(TOPIC).await.expect("deleted");
+    restart(&mut ground, |_| {});
+    write(&ground, "f1");
+    ground.secondary.compact(TOPIC);
+    expected.push((10, record("f1")));
     for position in 0..=10 {
-        let found: Vec<Record> = records_from(&ground, position).into_iter().map(|of| of.record).collect();
-        assert!(
-            before.iter().all(|of| of.offset < position || found.contains(&of.record)),
-            "{position}: {found:?}"
+        expected.retain(|(offset, _)| *offset >= position);
+        assert_eq!(records_from(&ground, position), expected);
+    }
+    assert_eq!((offset_at(&ground, -2), committed(&ground, "idle")), (0, 4));
+    let state = std::fs::read_to_string(ground.proxy.scratch.0.join("state.json")).expect("a state");
+    assert_eq!(serde_json::from_str::<serde_json::Value>(&state).expect("JSON")["format"], 7);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn long_gaps_take_no_room_in_a_copy_nor_in_a_copy_of_that() {
+    let ground = ground().await;
+    for (word, count) in [("a1", 3_000), ("b1", 3_000), ("c1", 3), ("d1", 1)] {
+        write(&ground, &vec![word; count].join(" "));
+    }
+    ground.primary.compact(TOPIC);
+    let (old, new, before) = (&ground.primary, &ground.secondary, records_from(&ground, 0));
+
+    for (words, from, to) in [(THERE, old, new), ("migrate back orders --copy --create", new, old)] {
+        expect(&ground, words, 0, "orders moved");
+        expect(&ground, "migrate retire orders", 0, "may be deleted");
+        direct(from).delete_topic(TOPIC).await.expect("deleted");
+
+        assert_eq!(records_from(&ground, 0), before);
+        assert_eq!(
+            ([-2, -1].map(|time| offset_at(&ground, time)), written(to, TOPIC).await),
+            ([0, 6_004], 6)
         );
     }
-    let after = records_from(&ground, 0);
-    assert_eq!(after.last(), before.last());
-    assert_eq!(table(after), ["a3", "b2", "d2", "e1"].map(record));
-    assert_eq!((offset_at(&ground, -2), committed(&ground, "idle")), (0, 4));
-    assert_eq!(write(&ground, "f1"), before[5].offset + 1);
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -187,11 +220,11 @@ async fn a_copy_continues_after_a_lost_acknowledgement_and_kill_9_and_ends_with_
     let mut ground = ground().await;
     write(&ground, "a1 b1 c1");
     write(&ground, "a2 d1");
+    write(&ground, "c1");
     ground.secondary.inject(Injected { api: 0, broker: None, times: 1, action: Action::Close });
     let command = stalled_copy(&ground);
-    assert!(written(&ground.secondary, TOPIC).await >= 6, "the first batch is there twice");
 
-    restart(&mut ground, None);
+    restart(&mut ground, |_| {});
     assert_eq!(block_in_place(|| command.join()).expect("it ends").0, 1);
     write(&ground, "b d2");
     write(&ground, "e1");
@@ -199,11 +232,11 @@ async fn a_copy_continues_after_a_lost_acknowledgement_and_kill_9_and_ends_with_
     let before = records_from(&ground, 0);
     expect(&ground, THERE, 0, "orders moved from old to new");
 
-    assert_eq!(records_from(&ground, 0).len(), before.len());
+    assert_eq!(written(&ground.secondary, TOPIC).await, 9, "no batch is there twice");
     expect(&ground, "migrate retire orders", 0, "may be deleted");
     assert_eq!(table(records_from(&ground, 0)), ["a2", "c1", "d2", "e1"].map(record));
     for of in before {
-        assert!(records_from(&ground, of.offset).iter().any(|found| found.record == of.record), "{of:?}");
+        assert!(records_from(&ground, 0).contains(&of), "{of:?}");
     }
 }
 
@@ -225,22 +258,31 @@ async fn a_cancelled_copy_does_not_continue_behind_other_records_and_begins_anew
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn the_copy_serves_at_its_deadline_without_a_command() {
-    let mut ground = ground().await;
-    write_and_compact(&ground);
-    expect(&ground, THERE, 0, "orders moved from old to new");
-    let soon = SystemTime::UNIX_EPOCH.elapsed().expect("a time").as_millis() + 2_000;
-
-    restart(&mut ground, Some(soon.try_into().expect("a time")));
+async fn a_renumbered_copy_serves_at_its_deadline_and_migrates_on_when_it_is_retired() {
+    let ground = renumbered(2_000).await;
+    let before = records_from(&ground, 0);
 
     shows(&ground, "migrate status", "readers get the copy: run `pointsman migrate retire`");
+
     direct(&ground.primary).delete_topic(TOPIC).await.expect("deleted");
-    assert_eq!(table(records_from(&ground, 0)), ["a3", "b1", "d2", "e1"].map(record));
+    assert_eq!(records_from(&ground, 0), before);
     expect(&ground, "migrate back orders --copy --create", 1, "cannot be copied before old is retired");
     expect(&ground, "migrate retire orders", 0, "may be deleted");
     expect(&ground, "migrate back orders --copy --create", 0, "orders moved from new to old");
+    assert_eq!(records_from(&ground, 0), before);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_renumbered_copy_that_does_not_serve_yet_can_return() {
+    let ground = renumbered(3_600_000).await;
+    let deletion = about(Struct::new().with("Offset", 1)).with("TimeoutMs", 60_000);
+    assert_eq!(call(&ground, 21, 1, &deletion).int("ErrorCode"), 44);
+    let before = records_from(&ground, 0);
+
+    expect(&ground, "migrate back orders --copy", 0, "orders moved from new to old");
+
     expect(&ground, "migrate retire orders", 0, "may be deleted");
-    assert_eq!(table(records_from(&ground, 0)), ["a3", "b1", "d2", "e1"].map(record));
+    assert_eq!((records_from(&ground, 0), written(&ground.primary, TOPIC).await), (before, 4));
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

@@ -4,7 +4,9 @@ use super::{
     Cluster, ClusterSpec, Ground, LIMIT, PARTITIONS, Proxy, Raw, TOPIC, back, call, commit, expect, expire,
     grows, member, produce_until, read, reads_exactly, run, shows, spawn, there, until,
 };
-use pointsman_sandbox::client::{ClientConfig, Consumer, ConsumerConfig, Mirror, MirrorConfig};
+use pointsman_sandbox::client::{
+    ClientConfig, Consumer, ConsumerConfig, Mirror, MirrorConfig, Producer, ProducerConfig, batch::Record,
+};
 use pointsman_testkit::kafka::free_ports;
 use pointsman_wire::{Struct, Value};
 use std::collections::BTreeSet;
@@ -277,9 +279,27 @@ async fn a_span_is_dropped_only_when_the_standby_has_lost_its_records_too() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_table_is_copied_from_the_active_standby_to_a_chain_without_one() {
+    let (ground, [of_old, _of_new]) =
+        routed("{ topics: 'new-*', chain: [new] }, { topics: 'x-*', chain: [new-standby] }", IDENTICAL).await;
+    expect(&ground, "switch --to old-standby", 0, "");
+    until_active(&ground, ["old-standby", "new"]);
+    let record = Record::now(Some("key".into()), Some("value".into()));
+    let producer = Producer::start(ProducerConfig::new(ground.client("app"), "changelog"));
+    producer.queue(0, record).await.expect("queued").await.expect("acknowledged");
+
+    expect(&ground, "migrate changelog --to new --copy", 0, "changelog moved");
+
+    expect(&ground, "migrate retire changelog", 0, "may be deleted");
+    for cluster in [&of_old, &ground.secondary] {
+        assert_eq!(crate::mesh::written(cluster, "changelog").await, 1);
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_copy_and_chains_with_a_common_cluster_are_refused() {
     let (ground, _standbys) = chains(IDENTICAL).await;
-    expect(&ground, "migrate changelog --to new --copy", 1, "`--copy` on a chain that has a standby");
+    expect(&ground, "migrate changelog --to new --copy", 1, "`--copy` to a chain that has a standby");
     there(&ground);
     let file = ground.proxy.scratch.0.join("pointsman.yaml");
     let text = std::fs::read_to_string(&file).expect("a file");

@@ -1,4 +1,4 @@
-//! `pointsman migrate --copy` of what Kafka's own cleaner has left. The sandbox neither cleans nor converts compressed batches.
+//! `pointsman migrate --copy` of what Kafka's own cleaner has left. The sandbox does not clean compressed batches.
 
 use crate::real_kafka::{
     LIMIT, ONE_AT_A_TIME,
@@ -63,15 +63,6 @@ pub(super) fn write(to: SocketAddr, topic: &str, batch: Vec<u8>) {
     .expect("it is written");
 }
 
-fn compress_with_gzip(cluster: &Cluster) {
-    let setting = Struct::new().with("Name", "compression.type").with("Value", "gzip");
-    let topic =
-        Struct::new().with("ResourceType", 2).with("ResourceName", TOPIC).with("Configs", vec![setting]);
-    let answer =
-        Raw::new(cluster.address(0), None).call(44, 1, &Struct::new().with("Resources", vec![topic]));
-    assert!(answer.expect("an answer").structs("Responses").all(|topic| topic.int("ErrorCode") == 0));
-}
-
 /// Repeats a command until it prints this.
 pub(super) fn prints(proxy: &Proxy, words: &str, message: &str) {
     let printed = wait_for(LIMIT, || {
@@ -131,11 +122,11 @@ fn a_compacted_topic_is_copied_with_gaps_in_plain_and_in_compressed_batches() {
     .expect("the cleaner runs");
     let proxy = start_proxy(&old, &new);
 
-    prints(&proxy, "migrate table --to new --create --copy", "the batch at offset 3 is compressed with lz4");
-    compress_with_gzip(&new);
-    prints(&proxy, "migrate table --to new --copy", "table moved from old to new");
+    prints(&proxy, "migrate table --to new --create --copy", "table moved from old to new");
 
-    assert_eq!(read(&proxy.bootstrap()).expect("the old records"), original);
+    assert_eq!(read(&proxy.bootstrap()).expect("the copy"), original);
+    write(proxy.bootstrap().parse().expect("an address"), TOPIC, plain("g1", 0));
+    prints(&proxy, "migrate back table --copy", "table moved from new to old");
     prints(&proxy, "migrate retire table", "may be deleted");
-    assert_eq!(read(&proxy.bootstrap()).expect("the copy"), "2:b1 3:a2 4:d1 5:c2 6:e1 7:f1");
+    assert_eq!(read(&proxy.bootstrap()).expect("all records"), format!("{original} 8:g1"));
 }

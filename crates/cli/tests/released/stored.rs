@@ -207,6 +207,26 @@ async fn a_state_file_gives_the_same_offsets_positions_and_records() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_stored_copy_is_retired_with_the_same_offsets() {
+    let case =
+        cases(&["state.json"]).into_iter().find(|case| case.ends_with("migration-copy")).expect("a case");
+    let stage = Stage::new(&case).await;
+    let proxy = stage.start(&[]);
+
+    let words = format!("migrate retire changelog --admin 127.0.0.1:{}", proxy.admin);
+    proxy.until(|| {
+        let output = printed(&proxy.scratch, &words, &[]);
+        if output.contains("may be deleted") { Ok(()) } else { Err(output) }
+    });
+
+    block_in_place(|| {
+        let mut raw = Raw::new(proxy.bootstrap().parse().expect("an address"), None);
+        assert_same_commits(&mut raw, &stage);
+        assert_same_records(&mut raw, &stage);
+    });
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn the_copies_on_the_clusters_replace_a_lost_state_file() {
     for case in cases(&["state.json", "clusters.json"]) {
         if read(&case.join("pointsman.yaml")).contains("one_log") {

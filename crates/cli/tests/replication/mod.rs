@@ -5,6 +5,7 @@ mod combinations;
 mod commits;
 mod fleet;
 mod late;
+mod migrated_tables;
 mod records;
 mod switches;
 mod topics;

@@ -8,13 +8,14 @@ use pointsman_testkit::{
     kafka::free_ports,
 };
 use serde_json::Value;
-use std::{net::SocketAddr, path::Path};
+use std::{net::SocketAddr, path::Path, process::Command};
 use tokio::runtime::{Builder, Runtime};
 
 pub(super) const PRIMARY: usize = 0;
 pub(super) const SECONDARY: usize = 1;
 pub(super) const TERTIARY: usize = 2;
-const NAMES: [&str; 3] = ["primary", "secondary", "tertiary"];
+pub(super) const QUATERNARY: usize = 3;
+const NAMES: [&str; 4] = ["primary", "secondary", "tertiary", "quaternary"];
 
 pub(super) const ORDERS: Partition<'_> = ("orders", 0);
 pub(super) const TABLE: Partition<'_> = ("table", 0);
@@ -115,6 +116,28 @@ impl World {
     pub(super) fn switch(&self, to: usize) {
         fleet::switch(Path::new(BINARY), &[self.instance().admin], NAMES[to]).expect("a switch");
         self.until_active(to);
+    }
+
+    /// A command for the last instance.
+    pub(super) fn program(&self, words: &str) -> Command {
+        let mut program = Command::new(BINARY);
+        program.args(words.split(' ')).arg("--admin").arg(self.instance().admin.to_string());
+        program
+    }
+
+    /// Runs such a command, and returns what it has printed.
+    pub(super) fn command(&self, words: &str) -> Result<String, String> {
+        let output = self.program(words).output().expect("the binary");
+        let text = String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned();
+        if output.status.success() { Ok(text) } else { Err(format!("{words}: {text}")) }
+    }
+
+    #[track_caller]
+    pub(super) fn until_route_is_on(&self, cluster: usize) {
+        until_eq(
+            || self.status()["virtual_clusters"][0]["further_chains"][0]["active"].clone(),
+            &NAMES[cluster],
+        );
     }
 
     /// Kills the primary.

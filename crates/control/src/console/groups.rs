@@ -128,6 +128,9 @@ pub(crate) fn highest_lags(of: &VirtualCluster, count: usize) -> Vec<(u64, Strin
 impl Group {
     fn add(&mut self, chain: &Chain, position: &GroupPosition, detailed: bool) {
         let GroupPosition { topic, partition, cluster, offset } = position;
+        if chain.logs().is_some_and(|logs| logs.migrated.has_original(topic)) {
+            return;
+        }
         let Some(ends) = chain.clusters.iter().find(|c| c.name == *cluster).map(|c| &c.ends) else { return };
         let end = ends.end(topic, *partition);
         // Nobody can read what retention has deleted. A commit may be newer than the last poll.

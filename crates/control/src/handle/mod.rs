@@ -66,6 +66,8 @@ pub enum Request {
 pub enum MigrationStep {
     /// Checks that the configuration allows migrations, and that the state can be stored.
     Check,
+    /// Fails unless all instances can serve a copied topic. It changes nothing.
+    CheckCopy,
     /// Waits until all connections have passed a barrier.
     Await(Barrier),
     /// Stores new placements without publishing them.

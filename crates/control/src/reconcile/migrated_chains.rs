@@ -38,7 +38,7 @@ pub(super) fn conflict(of: &VirtualClusterConfig, placements: &Placements) -> Op
             };
             if chain.len() > 1 && placement.copied.is_some() {
                 return Some(
-                    refusals::COPY_WITH_STANDBY
+                    refusals::RENUMBERED_COPY
                         .after(format_args!("the migrated topic {topic} on {name} was copied")),
                 );
             }

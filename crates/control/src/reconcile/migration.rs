@@ -113,7 +113,7 @@ pub(super) fn conflict(config: &Config, name: &str, placements: &Placements) -> 
     let copied = placements.topics.keys().find(|topic| placements.copied(topic).is_some());
     if let Some(topic) = copied.filter(|_| config.fleet().is_some()) {
         return Some(
-            refusals::COPY_IN_FLEET
+            refusals::RENUMBERED_COPY
                 .after(format_args!("virtual cluster {name} has the copied topic {topic}")),
         );
     }

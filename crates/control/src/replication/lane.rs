@@ -25,7 +25,7 @@ const IDLE_AFTER: Duration = Duration::from_secs(30);
 /// More bytes are packed on a thread of their own, so that no probe waits.
 const PACKED_INLINE: usize = 128 << 10;
 /// OUT_OF_ORDER_SEQUENCE_NUMBER, INVALID_PRODUCER_EPOCH and UNKNOWN_PRODUCER_ID: the broker does not continue the run.
-const RUN_ENDED: [i16; 3] = [45, 47, 59];
+pub(crate) const RUN_ENDED: [i16; 3] = [45, 47, 59];
 
 /// The lanes of a copier, by the node ids of their brokers.
 #[derive(Default)]
@@ -231,19 +231,9 @@ impl Lane {
     async fn write(&mut self, waiting: &mut BTreeMap<Log, Packed>) -> Result<(), Fault> {
         let (mut requests, mut cursors) = (vec![Vec::new(); COPY_WINDOW], vec![Vec::new(); COPY_WINDOW]);
         for (log, Packed { batches, .. }) in waiting {
-            let mut cursor = self.partitions[log].cursor;
-            for at in 0..COPY_WINDOW.min(batches.len()) {
-                // No sequence orders the first batch of a run, so it goes alone.
-                let begins_run = !cursor.continues(batches[0].count, batches[0].has_fillers);
-                if at == 0 || !begins_run {
-                    let batch = batches.remove(0);
-                    requests[at]
-                        .push((log.clone(), cursor.append(batch.bytes, batch.count, batch.has_fillers)));
-                    cursors[at].push(cursor);
-                }
-                if begins_run {
-                    break;
-                }
+            for (at, (batch, after)) in self.partitions[log].cursor.window(batches).into_iter().enumerate() {
+                requests[at].push((log.clone(), batch));
+                cursors[at].push(after);
             }
         }
         requests.retain(|batches| !batches.is_empty());

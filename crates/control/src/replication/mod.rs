@@ -24,6 +24,7 @@ mod survey;
 mod topics;
 pub(crate) mod verify;
 
+pub(crate) use lane::RUN_ENDED;
 pub(crate) use link::{Around, Change, Hold, Request, Side, View};
 pub(crate) use share::Share;
 

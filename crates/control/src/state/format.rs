@@ -1,11 +1,11 @@
 //! The content of the state file. It keeps a virtual cluster and its home chain in one object.
 //!
 //! Format 2 also has further chains, format 3 migrated topics, format 4 stale members, format 5 chains without a route, format 6
-//! flat logs of migrated topics with one log, and format 7 replicated logs. A state without these is written in format 1, which every
-//! release reads.
+//! flat logs of migrated topics with one log, and format 7 replicated logs and copied topics. A state without these is written in format 1,
+//! which every release reads.
 //!
 //! An instance of a fleet ends when it reads a newer format. So whatever leads to format 5 or 6 first checks `Report::serves_all_migrations`
-//! of all instances: a further chain, a migration, and a start that turns one log on.
+//! of all instances: a further chain, a migration, and a start that turns one log on. For format 7 it checks `Report::copies`.
 
 use super::{ChainState, ClusterState, State, VirtualClusterState};
 use crate::state::chain_id::ChainId;
@@ -78,7 +78,10 @@ impl State {
             .values()
             .flat_map(|chain| &chain.one_log)
             .any(|saved| saved.logs.has_places() || !saved.topics.deletions.is_empty())
-            || self.virtual_clusters.values().any(|of| of.migrated.logs.has_places())
+            || self
+                .virtual_clusters
+                .values()
+                .any(|of| of.migrated.logs.has_places() || of.migrated.has_fillers())
         {
             return NEWEST;
         }

@@ -127,15 +127,15 @@ table! {
         why: "instances do not share their producers, so none can give them ids of the new cluster",
         remedy: "migrate on a single instance",
     }
-    COPY_IN_FLEET: NotYet {
-        what: "`--copy` or a copied topic in a fleet",
-        why: "each instance would begin to serve the copy by its own clock",
-        remedy: "migrate and retire the topic on a single instance",
+    RENUMBERED_COPY: Impossible {
+        what: "a fleet or a standby for a renumbered copy that is not retired",
+        why: "its offsets change at a deadline, on one cluster and by the clock of one instance",
+        remedy: "run `pointsman migrate retire` first",
     }
     COPY_WITH_STANDBY: NotYet {
-        what: "`--copy` on a chain that has a standby, or has switched with one log",
-        why: "the copy reads one cluster and fills one",
-        remedy: "keep one cluster in each chain until `pointsman migrate retire`",
+        what: "`--copy` to a chain that has a standby with `replication: identical_offsets`",
+        why: "produces would have to wait until that replication has the end of the copy",
+        remedy: "add the standby to the chain after the migration",
     }
     RESET_OF_UNKNOWN_CONSUMER: NotYet {
         what: "a reset by client id in a fleet, or of a topic with a log in each zone",

@@ -30,7 +30,3 @@ pub const MIGRATION_JOBS: usize = 20;
 pub const MIGRATION_RATE: u64 = 10 << 20;
 /// Bytes that one round of a copy fetches from each broker. The copy has them in memory twice.
 pub const MIGRATION_FETCH: u64 = 2 << 20;
-/// Bytes that one round fetches of each partition, unless its next batch is larger. A crash repeats one round at most.
-pub const MIGRATION_PARTITION_FETCH: u64 = 256 << 10;
-/// Time for a broker to answer one request of a copy. It leaves time for another attempt within [`MIGRATION_STEP`].
-pub const MIGRATION_REQUEST: Duration = Duration::from_secs(15);

@@ -49,8 +49,10 @@ impl Log {
     #[must_use]
     pub fn retired(&self, is_former: impl Fn(ClusterId) -> bool) -> Self {
         let last = self.spans().iter().rfind(|span| is_former(span.cluster) && !span.is_empty());
+        let keeps_start = self.spans().get(1).is_some_and(|second| !is_former(second.cluster));
         let kept = self.spans().iter().filter_map(|span| match is_former(span.cluster) {
-            true => (Some(span) == last).then_some(Span { cluster: ClusterId::RETIRED, ..*span }),
+            true => (Some(span) == last || (span.is_gap() && keeps_start))
+                .then_some(Span { cluster: ClusterId::RETIRED, ..*span }),
             false => Some(*span),
         });
         let log = Self::of(kept.collect()).unwrap_or_else(|| self.clone());

@@ -77,7 +77,8 @@ impl Log {
         (standby, found): (ClusterId, Option<Entry>),
         end: i64,
     ) -> Option<Entry> {
-        let stamp = self.last_stamp(&[(self.open().cluster, source)])?;
+        // After a migration the open span lies on another chain.
+        let stamp = self.last_stamp(&[(self.own_spans().last()?.cluster, source)])?;
         let age = |of: Stamp| (of.moves.unwrap_or(0), of.generation, of.home);
         let known = found.and_then(|found| self.last_stamp(&[(standby, found)]));
         let is_newer = known.is_some_and(|known| age(known) > age(stamp));

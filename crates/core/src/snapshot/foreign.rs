@@ -47,6 +47,11 @@ impl Holder {
         self.placements.has_one_log
     }
 
+    /// Whether a topic has left the chain with a copy, so that nobody reads its records here.
+    pub fn has_original(&self, topic: &str) -> bool {
+        self.get(topic).is_some_and(|of| of.on != self.id) && self.placements.originals.of(topic).is_some()
+    }
+
     /// The topics that [`Holder::get`] knows.
     pub fn topics(&self) -> impl Iterator<Item = (&Arc<str>, &Placement)> {
         self.placements.topics_of(self.id)

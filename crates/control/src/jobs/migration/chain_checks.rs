@@ -9,7 +9,7 @@ use super::{
 use pointsman_core::{
     Now,
     log::{
-        ClusterId, Log, OPEN, Span,
+        ClusterId, Log, OPEN,
         migration::{Extent, Placements},
     },
     snapshot::{Chain, ChainIndex, OneLog, Term, VirtualCluster},
@@ -70,20 +70,6 @@ fn has_log(chain: &Chain, topic: &str) -> bool {
     chain.one_log.as_ref().is_some_and(|logs| logs.logs.get(topic, 0).is_some())
 }
 
-/// Whether a switch of a chain has ended a span of a topic.
-pub(super) fn has_switched(chain: &Chain, topic: &str) -> bool {
-    let Some(logs) = &chain.one_log else { return false };
-    // A switch leaves a gap before the next span of its chain, and a migration leads to another chain.
-    let is_switch = |two: &[Span]| {
-        two.iter().all(|span| !span.cluster.is_foreign()) && two[0].number(two[0].end) < two[1].first
-    };
-    let is_standby = |span: &Span| !span.cluster.is_foreign() && span.cluster != logs.clusters.home;
-    let mut all = logs.logs.of(topic).unwrap_or_default().iter().map(Log::spans);
-    all.any(|spans| {
-        logs.migrated.get(topic).is_none() || spans.iter().any(is_standby) || spans.windows(2).any(is_switch)
-    })
-}
-
 /// Gives the placements the logs that switches have made of a topic before its first migration.
 pub(super) fn take_logs(placements: &mut Placements, source: &Chain, topic: &Arc<str>) {
     let Some(all) = source.one_log.as_ref().filter(|_| !placements.topics.contains_key(topic)) else {
@@ -102,7 +88,7 @@ fn clusters(run: &Run, of: &VirtualCluster, chain: ChainIndex) -> Vec<(ClusterId
     terms.map(connect).collect()
 }
 
-fn standbys(run: &Run, of: &VirtualCluster, chain: ChainIndex) -> Vec<(ClusterId, Requests)> {
+pub(super) fn standbys(run: &Run, of: &VirtualCluster, chain: ChainIndex) -> Vec<(ClusterId, Requests)> {
     let active = of.chain(chain).one_log.as_ref().map(|logs| logs.clusters.home);
     clusters(run, of, chain).into_iter().filter(|(id, _)| Some(*id) != active).collect()
 }
@@ -250,7 +236,7 @@ pub(super) async fn prepare_target(
     Ok(is_ready)
 }
 
-/// Refuses a former chain whose clusters still have records of a topic. Returns the groups that these clusters know, with their types.
+/// Refuses a former chain whose clusters have records of a topic that was not copied. Returns the groups that these clusters know, with their types.
 pub(super) async fn check_empty(
     run: &Run,
     of: &VirtualCluster,
@@ -260,6 +246,7 @@ pub(super) async fn check_empty(
     let mut groups = Vec::new();
     let Some(logs) = of.chain(chain).one_log.as_deref() else { return Ok(groups) };
     let all = || (0..).map_while(|index| logs.logs.get(topic, index));
+    let is_copied = super::placements(of).has_copy(topic);
     if has_removed_holder(logs, topic) {
         return refuse(
             "a cluster with its records is no longer in its chain: add it again, or give them up with --force",
@@ -272,7 +259,7 @@ pub(super) async fn check_empty(
         }
         let found = cluster.extent(topic).await?.filter(|_| !logs.is_replaced(id, topic)).unwrap_or_default();
         let left: i64 = found.partitions.iter().map(|offsets| offsets.end - offsets.start).sum();
-        if left > 0 {
+        if left > 0 && !is_copied {
             return refuse(format!(
                 "{} still has {left} records: wait for their retention, or delete them",
                 cluster.name

@@ -19,6 +19,7 @@ use super::{
     transactions::{self, Held},
 };
 use crate::{
+    clock::Clock,
     handle::MigrationStep,
     kafka::{Admin, CallError, OwnClient},
 };
@@ -105,7 +106,7 @@ async fn attempt(
         standbys::check_apart(of.chain(from), of.chain(to))?;
         chain_checks::check_steady(of.chain(from), topics)?;
         chain_checks::check_steady(of.chain(to), topics)?;
-        let copier = Copier::new(&source, &target, &run.all.dialer);
+        let copier = Copier::new(run, &of, [(from, &source), (to, &target)]);
         let mut cut =
             Box::new(Cut { run, of, topics, from, to, source, target, targets: Vec::new(), copier });
         // Nothing is created unless all topics can move.
@@ -202,6 +203,10 @@ impl Cut<'_> {
     async fn check_logs(&mut self, topic: &str, validate_only: bool) -> Result<bool, Stop> {
         Box::pin(chain_checks::check_source(self.run, &self.of, self.from, topic)).await?;
         let returns = placements(&self.of).holds(topic, &self.target.name);
+        if returns && self.copier.has(topic) {
+            // A part of a copy on a standby would join the log at the next switch.
+            Box::pin(chain_checks::check_source(self.run, &self.of, self.to, topic)).await?;
+        }
         let target = (&*self.of, self.to);
         Box::pin(chain_checks::prepare_target(
             self.run,
@@ -216,19 +221,13 @@ impl Cut<'_> {
     async fn check(&mut self, topic: &Arc<str>, validate_only: bool) -> Result<(), Stop> {
         let (from, settings) = preflight::source(&mut self.source, topic).await?;
         if self.run.is_in_fleet() {
-            Box::pin(single_instance::check_topic(&mut self.source, topic, &from, &settings)).await?;
+            Box::pin(single_instance::check_producers(&mut self.source, topic, &from)).await?;
         }
         let (name, mut trial) = (self.target.name.clone(), Placements::clone(&placements(&self.of)));
-        let copies = preflight::needs_copy(&settings, trial.copied(topic).is_some(), self.run.order.copy)?;
+        let copies = preflight::needs_copy(&settings, trial.has_copy(topic), self.run.order.copy)?;
         if copies {
-            standbys::check_copy([self.from, self.to].map(|chain| self.of.chain(chain)))?;
-            if [self.from, self.to]
-                .into_iter()
-                .any(|chain| chain_checks::has_switched(self.of.chain(chain), topic))
-            {
-                return refuse(refusals::COPY_WITH_STANDBY.after("its chain has switched"));
-            }
-            trial.copy_starts(topic, &from, &name).map_err(Stop::Refused)?;
+            standbys::check_copy(self.of.chain(self.to))?;
+            trial.return_deadline(topic, &name, Clock::unix_ms()).map_err(Stop::Refused)?;
         }
         match self.target.extent(topic).await? {
             Some(to) if to.id == from.id => {
@@ -242,7 +241,7 @@ impl Cut<'_> {
                     to.partitions.resize(count, 0..0);
                 }
                 let tried = match copies {
-                    true => trial.migrate_copied(topic, &from, &to, &[], 0),
+                    true => trial.migrate(topic, &from, &to.emptied()),
                     false => trial.migrate(topic, &from, &to),
                 };
                 tried.map_err(Stop::Refused)?;
@@ -279,8 +278,7 @@ impl Cut<'_> {
         let settings = self.target.settings(topic).await?;
         preflight::compare(from.1, &settings, copies)?;
         if copies {
-            let placed = placements(&self.of);
-            self.copier.plan(&mut self.target, (topic, &*placed), from, (to, &settings)).await?;
+            Box::pin(self.copier.plan(&mut self.target, topic, from, (to, &settings))).await?;
         }
         Ok(())
     }
@@ -311,7 +309,7 @@ impl Cut<'_> {
         if self.copier.is_empty() {
             return Ok(());
         }
-        if self.topics.iter().any(|topic| placements(&self.of).copied(topic).is_some()) {
+        if self.topics.iter().any(|topic| placements(&self.of).has_copy(topic)) {
             let fetched = await_fetches(self.run, self.to).await;
             self.run.step(MigrationStep::Release).await?;
             fetched?;
@@ -436,11 +434,17 @@ impl Cut<'_> {
         // A group that stands still must show a lag on the target too.
         let since = target.active.as_ref().map_or(0, |term| term.since);
         self.of.chain(self.from).groups.visit(
-            |_| !new.is_empty(),
+            |_| !new.is_empty() || !self.copier.is_empty(),
             |group, _, positions| {
-                for at in positions.iter().filter(|at| new.contains(&at.topic)) {
-                    let unread = self.copier.end(&at.topic, at.partition);
-                    target.groups.saw(group, &at.topic, at.partition, name, since, unread);
+                let mut unread = BTreeMap::new();
+                for at in &positions {
+                    if let Some(offset) = self.copier.unread(at).or(new.contains(&at.topic).then_some(0)) {
+                        let known = unread.entry((&at.topic, at.partition)).or_insert(0);
+                        *known = offset.max(*known);
+                    }
+                }
+                for ((topic, partition), offset) in unread {
+                    target.groups.saw(group, topic, partition, name, since, offset);
                 }
             },
         );

@@ -33,7 +33,6 @@ use crate::{
 };
 use job::{Action, State, Stop, refuse};
 use pointsman_core::{
-    config::refusals,
     limits,
     log::migration::Placements,
     snapshot::{ChainIndex, Snapshot, VirtualCluster},
@@ -45,7 +44,7 @@ use std::{
     collections::VecDeque,
     future::Future,
     pin::Pin,
-    sync::{Arc, Mutex, MutexGuard, PoisonError},
+    sync::{Arc, Mutex, MutexGuard, PoisonError, atomic::AtomicBool},
     time::Duration,
 };
 use tokio::{
@@ -82,6 +81,8 @@ pub(crate) struct Run {
     name: Arc<str>,
     order: Order,
     cancel: CancellationToken,
+    /// The target has refused the producer of the last copied batches, so the next attempt needs another one.
+    needs_producer: AtomicBool,
 }
 
 /// The migrations of a process without clusters.
@@ -134,7 +135,7 @@ impl Migrations {
             (job.virtual_cluster.clone(), job.order.clone(), CancellationToken::new());
         jobs.push_front((job, cancel.clone()));
         jobs.truncate(limits::MIGRATION_JOBS);
-        Some(Run { all: self.clone(), handle, name, order, cancel })
+        Some(Run { all: self.clone(), handle, name, order, cancel, needs_producer: false.into() })
     }
 
     /// Ends the running job before it changes another topic. `None`: there is none.
@@ -189,8 +190,8 @@ impl Run {
     }
 
     async fn act(&self) -> Result<(), Stop> {
-        if self.order.copy && self.is_in_fleet() {
-            return refuse(refusals::COPY_IN_FLEET.to_string());
+        if self.order.copy {
+            self.step(MigrationStep::CheckCopy).await?;
         }
         let of = self.virtual_cluster()?;
         match self.order.action {

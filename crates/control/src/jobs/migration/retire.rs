@@ -70,19 +70,25 @@ impl Retiring<'_> {
         for cluster in self.placement.former() {
             let mut requests = connect(cluster)?;
             let with_log =
-                of.migrated().filter(|_| self.placements.has_one_log && self.placement.copied.is_none());
-            let known = match with_log.and_then(|all| all.chain_of(cluster)) {
-                Some(chain) => Box::pin(chain_checks::check_empty(self.run, of, chain, self.topic)).await?,
-                None => self.check_active(of, cluster, &mut requests).await?,
-            };
+                of.migrated().filter(|_| self.placements.has_one_log).and_then(|all| all.chain_of(cluster));
+            let mut known = Vec::new();
+            if let Some(chain) = with_log {
+                known = Box::pin(chain_checks::check_empty(self.run, of, chain, self.topic)).await?;
+            }
+            if with_log.is_none() || self.placements.has_copy(self.topic) {
+                known.extend(self.check_active(of, cluster, &mut requests).await?);
+            }
             let known =
                 known.into_iter().filter(|(group, kind)| kind != "share" && group != checkpoint::GROUP);
             groups.extend(known.map(|(group, _)| group));
         }
         let mut present = connect(self.placement.on)?;
-        if self.placement.copied.is_some() {
+        if self.placements.has_copy(self.topic) {
             let found = present.extent(self.topic).await?;
-            if found.is_none_or(|found| self.placement.is_replaced(self.placement.on, found.id)) {
+            // Just after a switch the id is still that on the cluster before.
+            let is_known =
+                self.placements.id_read_on(self.placement, self.placement.on) == present.cluster.name;
+            if found.is_none_or(|found| is_known && self.placement.is_replaced(self.placement.on, found.id)) {
                 return refuse(format!("its copy on {} was deleted", present.cluster.name));
             }
         }
@@ -125,9 +131,10 @@ impl Retiring<'_> {
 
     /// Fails if the records of a former cluster are still needed.
     async fn check_rest(&self, requests: &mut Requests, extent: &Extent) -> Result<(), Stop> {
-        let copied = self.placement.copied.as_ref();
+        let copied = self.placements.cluster_of(extent).filter(|_| self.placements.has_copy(self.topic));
         let rest = |(index, offsets): (i32, &std::ops::Range<i64>)| {
-            (offsets.end - copied.map_or(0, |copied| copied.end(index)).max(offsets.start)).max(0)
+            let end = copied.map_or(0, |cluster| self.placements.former_end(self.topic, index, cluster));
+            (offsets.end - end.max(offsets.start)).max(0)
         };
         let (left, name): (i64, _) =
             ((0..).zip(&extent.partitions).map(rest).sum(), requests.cluster.name.clone());

@@ -1,25 +1,11 @@
-//! The topics that a fleet cannot migrate: it renews no transactional producer, and its instances would begin to serve a copy one after the other.
+//! The topics that a fleet cannot migrate: it renews no transactional producer.
 
 use super::{
     job::{Stop, Topics, refuse},
-    preflight::value,
-    requests::{Requests, Settings},
+    requests::Requests,
     transactions::Held,
 };
 use pointsman_core::{config::refusals, log::migration::Extent};
-
-/// Checks a topic before produces are held.
-pub(super) async fn check_topic(
-    source: &mut Requests,
-    topic: &str,
-    extent: &Extent,
-    settings: &Settings,
-) -> Result<(), Stop> {
-    if value(settings, "cleanup.policy").contains("compact") {
-        return refuse(refusals::COPY_IN_FLEET.after("it is compacted"));
-    }
-    check_producers(source, topic, extent).await
-}
 
 /// Checks again while produces are held: a producer may have begun meanwhile. `ends`: one for each topic.
 pub(super) async fn check_held(
@@ -39,7 +25,7 @@ pub(super) async fn check_held(
 }
 
 /// Leaders know the producers of all instances.
-async fn check_producers(source: &mut Requests, topic: &str, extent: &Extent) -> Result<(), Stop> {
+pub(super) async fn check_producers(source: &mut Requests, topic: &str, extent: &Extent) -> Result<(), Stop> {
     match source.transactional_producer(topic, extent.partitions.len(), false).await? {
         Some(id) => {
             let fact = format!("the producer with id {id} writes to it in transactions");

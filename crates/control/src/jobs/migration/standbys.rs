@@ -36,11 +36,12 @@ pub(super) fn check_apart(source: &Chain, target: &Chain) -> Result<(), Stop> {
     })
 }
 
-/// Refuses a copy. After a failover its checkpoints and its end could lie behind the end of the log.
-pub(super) fn check_copy(chains: [&Chain; 2]) -> Result<(), Stop> {
-    chains.into_iter().find(|chain| chain.clusters.len() > 1).map_or(Ok(()), |chain| {
-        refuse(COPY_WITH_STANDBY.after(format_args!("{} has a standby", list(chain))))
-    })
+/// Refuses a copy to a chain with identical offsets. After a failover the open span could begin behind the end of the log.
+pub(super) fn check_copy(target: &Chain) -> Result<(), Stop> {
+    if target.clusters.len() > 1 && target.one_log.is_none() {
+        return refuse(COPY_WITH_STANDBY.after(format_args!("the target is {}", list(target))));
+    }
+    Ok(())
 }
 
 /// Fails until the standbys of the target end where it does. After a failover new records would otherwise get offsets before their span.

@@ -67,7 +67,7 @@ pub(super) fn topics(migrated: &Migrated) -> Vec<MigratedTopic> {
             cluster: all.name(placement.on),
             moves: placement.moves,
             former: former.collect(),
-            copy_serves_in_s: placement.copied.as_ref().map(serves_in_s),
+            copy_serves_in_s: placement.copied.as_ref().map(serves_in_s).or(all.has_copy(topic).then_some(0)),
         }
     };
     all.topics.iter().map(topic).collect()

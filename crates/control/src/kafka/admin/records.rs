@@ -3,7 +3,7 @@
 use super::{ANY, Admin, Layout, check};
 use crate::kafka::{CallError, Log};
 use bytes::Bytes;
-use pointsman_wire::{ApiKey, Struct, Value};
+use pointsman_wire::{ApiKey, Struct};
 use std::collections::BTreeMap;
 
 /// The last version of Produce and Fetch that names topics.
@@ -70,12 +70,6 @@ impl Admin<'_> {
         wait_ms: i32,
     ) -> Result<Results<i64>, CallError> {
         Ok(produced(&self.send(ApiKey::PRODUCE, 0..=BY_NAME, produce(batches, wait_ms)).await?))
-    }
-
-    /// The id of a new idempotent producer.
-    pub(crate) async fn new_producer(&mut self) -> Result<i64, CallError> {
-        let request = Struct::new().with("TransactionalId", Value::Null);
-        Ok(self.call(ApiKey::INIT_PRODUCER_ID, ANY, request).await?.int("ProducerId"))
     }
 }
 

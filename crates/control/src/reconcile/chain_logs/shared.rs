@@ -120,7 +120,7 @@ impl ChainLogs {
             }
             Fact::Deleted(topic, deletion) => self.copiers.reported.note(topic, *deletion),
             Fact::CopyWaits((standby, topic, index), why) => self.copiers.running.iter().for_each(|copier| {
-                copier.learn(ClusterId(*standby), &(topic.clone(), *index), why.as_deref())
+                copier.learn(ClusterId(*standby), &(topic.clone(), *index), why.as_deref());
             }),
             Fact::GroupBlocked(cluster) => {
                 if let Some(id) = self.id(cluster) {

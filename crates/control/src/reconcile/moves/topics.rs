@@ -35,6 +35,7 @@ impl Reconciler {
         self.give_up_step();
         let begun = match step {
             MigrationStep::Check => self.check_support(at).map(|()| (Step::Store, self.decide(), [].into())),
+            MigrationStep::CheckCopy => return drop(reply.send(self.check_copy())),
             MigrationStep::Await(barrier) => {
                 let step = if matches!(barrier, Barrier::Fetches(_)) { Step::Prepare } else { Step::Hold };
                 Ok((step, self.raise(at, barrier), [].into()))
@@ -70,6 +71,16 @@ impl Reconciler {
         let of = &self.virtual_clusters[at].config;
         let why = self.config.migration_refusal(of).map(ToString::to_string);
         why.or_else(|| self.unfit_instance(of)).map_or(Ok(()), |why| Err(StepError::Refused(why)))
+    }
+
+    /// Fails while an instance could not read a state with a copied topic. One that has not reported yet passes no barrier.
+    fn check_copy(&self) -> Result<(), StepError> {
+        let older = self.others().find(|(_, report)| report.copies.is_none() && !report.version.is_empty());
+        older.map_or(Ok(()), |(name, _)| {
+            Err(StepError::Refused(format!(
+                "instance {name} runs a release that cannot serve copied topics: upgrade all instances first"
+            )))
+        })
     }
 
     /// Why another instance might go on writing to the old cluster, or would have to refuse its clients.
@@ -120,6 +131,9 @@ impl Reconciler {
         let is_current = *before == of.placements || before.is_empty() && of.placements.is_empty();
         if !is_current || !migrated_logs::are_steady(&of.config.name, [before, after], &self.chains) {
             return Err(StepError::Stale);
+        }
+        if after.has_fillers() {
+            self.check_copy()?;
         }
         let why = conflict(&self.config, &of.config.name, after).or_else(|| self.unfit_instance(&of.config));
         why.map_or(Ok(involved), |why| Err(StepError::Refused(why)))

@@ -31,7 +31,9 @@ impl Reconciler {
         let mut storing = std::mem::take(&mut copiers.storing);
         match view {
             Some(view) => {
-                drop(copiers.views.get_or_insert_with(|| watch::Sender::new(view.clone())).send_replace(view))
+                drop(
+                    copiers.views.get_or_insert_with(|| watch::Sender::new(view.clone())).send_replace(view),
+                );
             }
             None => (copiers.views, copiers.running) = (None, Vec::new()),
         }

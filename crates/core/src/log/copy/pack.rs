@@ -5,9 +5,10 @@
 use super::{
     fetched::{BadBatch, Fetched, FetchedBatch},
     fillers::{FILLER, is_filler},
-    run::Run,
+    run::{Cursor, Run},
 };
 use crate::limits::{COPY_FILLERS, COPY_PARTITION_BYTES, COPY_WINDOW};
+use bytes::Bytes;
 use pointsman_wire::{
     builder::{Builder, RECORD_OVERHEAD, restamp},
     codec::Codec,
@@ -83,6 +84,25 @@ impl Packing {
             packer.fill(last.end(), last.timestamp())?;
         }
         Ok(Packed { jump: packer.jump, batches: packer.merger.finish()? })
+    }
+}
+
+impl Cursor {
+    /// Takes as many of these batches as can be in flight, and addresses them. Each comes with the end of the copy behind it.
+    pub fn window(mut self, batches: &mut Vec<Batch>) -> Vec<(Bytes, Self)> {
+        let mut window = Vec::new();
+        for at in 0..COPY_WINDOW.min(batches.len()) {
+            // No sequence orders the first batch of a run, so it goes alone.
+            let begins_run = !self.continues(batches[0].count, batches[0].has_fillers);
+            if at == 0 || !begins_run {
+                let batch = batches.remove(0);
+                window.push((self.append(batch.bytes, batch.count, batch.has_fillers), self));
+            }
+            if begins_run {
+                break;
+            }
+        }
+        window
     }
 }
 

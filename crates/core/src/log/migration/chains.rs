@@ -30,7 +30,8 @@ impl Placements {
     pub fn lend(&self, holder: ClusterId, mut own: impl FnMut(Arc<str>) -> ClusterId) -> Logs {
         let mut lent = Logs::default();
         for (topic, placement) in self.topics_of(holder) {
-            let Some(logs) = self.logs.of(topic) else { continue };
+            let logs = if holder == placement.on { self.logs.of(topic) } else { self.former_logs(topic) };
+            let Some(logs) = logs else { continue };
             let ids: Vec<_> = placement.clusters_of(holder).map(|id| (id, own(self.name(id)))).collect();
             let seen = |id: ClusterId| ids.iter().find(|of| of.0 == id).map_or(id.foreign(), |of| of.1);
             let log = |log: &Log| log.renumbered(seen);
@@ -57,7 +58,7 @@ impl Placements {
     pub fn check_copies(self: &mut Arc<Self>, cluster: &str, is_active: bool, has: impl Fn(&str) -> bool) {
         let Some((&id, _)) = self.clusters.iter().find(|(_, name)| ***name == *cluster) else { return };
         let checked = |(topic, placement): (&Arc<str>, &Placement)| {
-            let (holder, logs) = (placement.holder_of(id), self.logs.of(topic)?);
+            let (holder, logs) = (placement.holder_of(id), self.former_logs(topic)?);
             let changes = holder != placement.on
                 && (is_active || !has(topic))
                 && logs.iter().any(|log| log.places(id).is_some());
@@ -69,7 +70,9 @@ impl Placements {
             changes.then(|| (topic.clone(), logs.iter().map(log).collect()))
         };
         for (topic, logs) in self.topics.iter().filter_map(checked).collect::<Vec<_>>() {
-            Arc::make_mut(self).logs.set(topic, logs);
+            let Self { logs: present, originals, .. } = Arc::make_mut(self);
+            let former = if originals.of(&topic).is_some() { originals } else { present };
+            former.set(topic, logs);
         }
     }
 

@@ -25,7 +25,7 @@ impl Placements {
 
     /// Drops the spans of a cluster that end before what it has, and returns their number.
     ///
-    /// Nothing is dropped of a copied topic, whose copy replaces its spans, or if the cluster has another topic of this name. A log that is
+    /// Nothing is dropped before a renumbered copy, which replaces those spans, or if the cluster has another topic of this name. A log that is
     /// empty but ends before a span does is a replica that lacks records, so that span stays too.
     pub fn drop_emptied(&mut self, topic: &Arc<str>, cluster: ClusterId, found: &Extent) -> usize {
         let is_same = self.topics.get(topic).is_some_and(|of| {
@@ -117,14 +117,6 @@ mod tests {
         assert_eq!(placements.drop_emptied(&topic(), NEW, &extent("new", 10..10)), 0, "it is open");
         assert!(placements.emptied(|_, _, _| None).is_empty());
         assert_eq!(placements, moved(1));
-    }
-
-    #[test]
-    fn the_spans_of_a_copied_topic_stay() {
-        let mut placements = Placements::default();
-        placements.migrate_copied(&topic(), &extent("old", 0..10), &extent("new", 0..10), &[], 0).unwrap();
-        assert!(placements.emptied(|_, _, _| Some(10)).is_empty());
-        assert_eq!(placements.drop_emptied(&topic(), OLD, &extent("old", 10..10)), 0);
     }
 
     #[test]

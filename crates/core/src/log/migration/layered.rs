@@ -47,7 +47,8 @@ impl Placements {
     /// A topic with a span on a standby. Only one log can read it.
     pub fn needs_one_log(&self) -> Option<&Arc<str>> {
         let is_spread = |(topic, placement): &(&Arc<str>, &Placement)| {
-            let mut spans = self.logs.of(topic).unwrap_or_default().iter().flat_map(Log::spans);
+            let logs = [&self.logs, &self.originals].into_iter().filter_map(|all| all.of(topic));
+            let mut spans = logs.flatten().flat_map(Log::spans);
             spans.any(|span| placement.standbys.contains_key(&span.cluster))
         };
         self.topics.iter().find(is_spread).map(|(topic, _)| topic)

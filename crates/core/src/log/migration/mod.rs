@@ -8,10 +8,11 @@ mod commit;
 mod copied;
 mod dropped;
 mod layered;
+mod renumbered;
 mod standbys;
 
 pub use commit::{ChainCommits, Offsets};
-pub use copied::{Copied, CopyStart};
+pub use renumbered::Copied;
 pub use standbys::chain_named;
 
 use crate::{
@@ -33,6 +34,10 @@ pub struct Placements {
     /// A partition without a log has all its records on the topic's present cluster.
     #[serde(deserialize_with = "with_marks_read")]
     pub logs: Logs,
+    /// For copied topics that are not retired: the logs as they would be without the copy. Commits on the former chain, stray records and a
+    /// return refer to them.
+    #[serde(default, skip_serializing_if = "Logs::is_empty", deserialize_with = "with_marks_read")]
+    pub originals: Logs,
     /// Whether the chains have one log. Otherwise spans name only holders, and have the same records on all clusters of their chains.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub has_one_log: bool,
@@ -60,9 +65,15 @@ pub struct Placement {
     /// With one log: the other clusters of the holders' chains, each with its holder.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub standbys: BTreeMap<ClusterId, ClusterId>,
-    /// Set: its records were copied at the last migration.
+    /// Set: its last migration has left a renumbered copy.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub copied: Option<Copied>,
+    /// It was copied at some time, so its closed spans may have fillers.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub has_fillers: bool,
+    /// With an [original](Placements::originals): the Unix time from which on that could miss a tombstone if the topic returned.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub returns_until_ms: Option<u64>,
     /// Its last migration has read the commits of all groups, so that its chains remember them. Only with one log.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub has_known_commits: bool,
@@ -146,6 +157,8 @@ impl Placements {
             id_read_on: BTreeMap::new(),
             standbys: BTreeMap::new(),
             copied: None,
+            has_fillers: false,
+            returns_until_ms: None,
             has_known_commits: false,
         };
         let mut placement = self.topics.get(topic).cloned().unwrap_or(first);
@@ -196,7 +209,8 @@ impl Placements {
     pub fn retire(&mut self, topic: &Arc<str>) {
         self.serve_copy(topic);
         let Some(placement) = self.topics.get_mut(topic) else { return };
-        placement.copied = None;
+        (placement.copied, placement.returns_until_ms) = (None, None);
+        self.originals.remove(topic);
         placement.holders.retain(|cluster, _| *cluster == placement.on);
         placement.id_read_on.retain(|cluster, _| *cluster == placement.on);
         placement.standbys.retain(|_, holder| *holder == placement.on);
@@ -214,7 +228,7 @@ impl Placements {
     pub fn restart(&mut self, topic: &str, id: Uuid) {
         if let Some(placement) = self.topics.get_mut(topic) {
             placement.holders = [(placement.on, id.simple().to_string())].into();
-            placement.origin = placement.on;
+            (placement.origin, placement.has_fillers) = (placement.on, false);
             self.logs.remove(topic);
         }
     }
@@ -227,11 +241,8 @@ impl Placements {
         cluster: ClusterId,
         offsets: &Range<i64>,
     ) -> (i64, i64) {
-        let end = self.logs.get(topic, partition).and_then(|log| log.end_on(cluster));
-        let copied = self.copied(topic);
-        let end = copied.map_or(end.unwrap_or(0), |copied| copied.end(partition));
-        let end = end.max(offsets.start).min(offsets.end);
-        let is_read = copied.is_none_or(|copied| !copied.serves);
+        let end = self.former_end(topic, partition, cluster).max(offsets.start).min(offsets.end);
+        let is_read = !self.has_copy(topic) || self.has_hidden_copy(topic);
         (if is_read { (end - offsets.start).max(0) } else { 0 }, offsets.end - end)
     }
 }

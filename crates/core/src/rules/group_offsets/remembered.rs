@@ -19,7 +19,7 @@ pub(super) enum Remembered {
 
 pub(super) fn position(migrated: &Migrated, pair: (&str, &str, i32), is_table: bool) -> Remembered {
     let (group, topic, index) = pair;
-    let Some((placement, log)) = migrated.get(topic).zip(migrated.placements.logs.get(topic, index)) else {
+    let Some((placement, log)) = migrated.get(topic).zip(migrated.placements.former_log(topic, index)) else {
         return Remembered::NoCommit;
     };
     let chains = || placement.holders.keys().filter_map(|holder| Some(migrated.holder(*holder)?.0));

@@ -44,7 +44,8 @@ fn unretired<'a>(migrated: &'a Migrated, resource: &Struct) -> Option<&'a Placem
 
 /// Each cluster compacts alone, so a tombstone on the present one would not remove a value on a former one.
 fn begins_compaction(migrated: &Migrated, resource: &Struct) -> bool {
-    unretired(migrated, resource).is_some_and(|placement| placement.copied.is_none())
+    unretired(migrated, resource).is_some()
+        && !migrated.placements.has_copy(resource.str("ResourceName"))
         && resource.structs("Configs").any(|setting| {
             setting.str("Name") == "cleanup.policy"
                 && setting.str("Value").contains("compact")

@@ -4,7 +4,8 @@ use crate::{
     jobs::migration::{job::Stop, requests::Requests},
     kafka::admin::groups::Commit,
 };
-use serde::{Deserialize, Serialize};
+use pointsman_core::log::Places;
+use serde::{Deserialize, Deserializer, Serialize, Serializer, de::Error as _};
 use std::collections::BTreeMap;
 
 /// The group that commits checkpoints.
@@ -19,16 +20,13 @@ pub(super) struct Checkpoint {
     pub(super) ids: [String; 2],
     /// The Unix time at which the copy must be complete.
     pub(super) until_ms: u64,
-    /// The idempotent producer that writes the copy.
-    pub(super) producer: i64,
-    /// Each attempt has a higher one, so that a late batch of an earlier attempt cannot overwrite newer values.
-    pub(super) epoch: i16,
-    /// The first offset of the source that is not copied.
-    pub(super) next: i64,
-    /// The end of the target.
+    /// The number at which the copy began.
+    pub(super) start: i64,
+    /// Where the target has the records. A place is committed before its first batch is written.
+    #[serde(serialize_with = "write_places", deserialize_with = "read_places")]
+    pub(super) places: Places,
+    /// The end of the target. All batches before it have the offsets that they were meant for, or are in no place.
     pub(super) end: i64,
-    /// Records that attempts have written behind their last checkpoints. They are copied again.
-    pub(super) repeated: i64,
 }
 
 /// The checkpoints for a migration, by partition.
@@ -57,4 +55,12 @@ impl Checkpoint {
     pub(super) fn commit(&self) -> Commit {
         Commit { offset: self.end, metadata: serde_json::to_string(self).unwrap_or_default() }
     }
+}
+
+fn write_places<S: Serializer>(places: &Places, out: S) -> Result<S::Ok, S::Error> {
+    out.serialize_str(&places.text())
+}
+
+fn read_places<'de, D: Deserializer<'de>>(text: D) -> Result<Places, D::Error> {
+    Places::parse(&String::deserialize(text)?).ok_or_else(|| D::Error::custom("invalid places"))
 }

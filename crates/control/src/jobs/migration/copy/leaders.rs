@@ -3,17 +3,19 @@
 use crate::{
     jobs::migration::job::Stop,
     kafka::{Admin, CallError, Connection, Log, admin::records::Results},
+    replication::RUN_ENDED,
 };
+use bytes::Bytes;
 use pointsman_core::{
     cluster::{Cluster, NodeId},
-    limits::MIGRATION_REQUEST,
+    limits::{COPY_PARTITION_BYTES, COPY_REQUEST, COPY_WINDOW, MIGRATION_FETCH},
+    log::copy::Fetched,
 };
 use pointsman_socket::Dialer;
-use pointsman_wire::Struct;
 use std::{collections::BTreeMap, sync::Arc};
 use tokio::{task::JoinSet, time::timeout};
 
-/// How long a leader may wait for its followers: less than [`MIGRATION_REQUEST`].
+/// How long a leader may wait for its followers: less than [`COPY_REQUEST`].
 const REPLICATION_MS: i32 = 10_000;
 
 /// The answer for each requested partition.
@@ -22,42 +24,45 @@ type Answers<T> = Result<BTreeMap<Log, T>, Stop>;
 /// Connections to the brokers of one cluster.
 pub(super) struct Leaders {
     pub(super) cluster: Arc<Cluster>,
+    /// A broker has refused to continue a run.
+    pub(super) has_ended_run: bool,
     dialer: Dialer,
     connections: BTreeMap<NodeId, Connection>,
 }
 
 impl Leaders {
     pub(super) fn new(cluster: &Arc<Cluster>, dialer: &Dialer) -> Self {
-        Self { cluster: cluster.clone(), dialer: dialer.of(&cluster.name), connections: BTreeMap::new() }
+        Self {
+            cluster: cluster.clone(),
+            has_ended_run: false,
+            dialer: dialer.of(&cluster.name),
+            connections: BTreeMap::new(),
+        }
     }
 
-    /// Reads committed records from these offsets on, without waiting for any. `max_bytes`: of each partition, and of each broker.
-    pub(super) async fn fetch(&mut self, offsets: Vec<(Log, i64)>, max_bytes: [u64; 2]) -> Answers<Struct> {
-        let max_bytes = max_bytes.map(|bytes| i32::try_from(bytes).unwrap_or(i32::MAX));
+    /// Reads committed records from these offsets on, without waiting for any. `max_bytes`: of each broker.
+    pub(super) async fn fetch(&mut self, offsets: Vec<(Log, i64)>, max_bytes: u64) -> Answers<Fetched> {
+        let limits = [COPY_PARTITION_BYTES as u64, MIGRATION_FETCH];
+        let max_bytes = limits.map(|limit| i32::try_from(limit.min(max_bytes)).unwrap_or(i32::MAX));
         let fetch = move |mut broker, offsets: Vec<_>| async move {
             Ok((Admin::Broker(&mut broker).fetch(&offsets, max_bytes, true).await?, broker))
         };
-        self.split(offsets, fetch).await
+        Ok(self.split(offsets, fetch).await?.into_iter().map(|(log, of)| (log, of.into())).collect())
     }
 
-    /// Appends a batch to each of these partitions, and returns its offset. The partitions of a topic must be adjacent.
-    pub(super) async fn produce(&mut self, batches: Vec<(Log, bytes::Bytes)>) -> Answers<i64> {
-        let produce = |mut broker, batches: Vec<_>| async move {
-            Ok((Admin::Broker(&mut broker).produce(&batches, REPLICATION_MS).await?, broker))
+    /// Appends a window of batches to each of these partitions, and returns their offsets. The partitions of a topic must be adjacent.
+    pub(super) async fn produce(&mut self, windows: Vec<(Log, Vec<Bytes>)>) -> Answers<Vec<i64>> {
+        let produce = |mut broker: Connection, windows: Vec<(Log, Vec<Bytes>)>| async move {
+            let mut requests = vec![Vec::new(); COPY_WINDOW];
+            for (log, window) in &windows {
+                requests.iter_mut().zip(window).for_each(|(to, batch)| to.push((log.clone(), batch.clone())));
+            }
+            requests.retain(|batches| !batches.is_empty());
+            let mut answers = broker.produce_all(&requests, REPLICATION_MS).await?;
+            let mut offsets = |log: &Log| answers.iter_mut().filter_map(|of| of.remove(log)).collect();
+            Ok((windows.iter().map(|(log, _)| (log.clone(), offsets(log))).collect(), broker))
         };
-        self.split(batches, produce).await
-    }
-
-    /// The id of a new idempotent producer, from the leader of any partition.
-    pub(super) async fn new_producer(&mut self, log: &Log) -> Result<i64, Stop> {
-        let ask = |mut broker, logs: Vec<(Log, ())>| async move {
-            let id = match Admin::Broker(&mut broker).new_producer().await {
-                refused @ Err(CallError::Code { .. }) => refused,
-                answered => Ok(answered?),
-            };
-            Ok((logs.into_iter().map(|(log, ())| log).zip([id]).collect(), broker))
-        };
-        Ok(self.split(vec![(log.clone(), ())], ask).await?[log])
+        self.split(windows, produce).await
     }
 
     /// Gives each leader its parts with `ask`. Fails unless all are answered without an error.
@@ -80,9 +85,9 @@ impl Leaders {
             let address = address.ok_or_else(|| self.failed("a leader has no address"))?;
             let (kept, dialer) = (self.connections.remove(&node), self.dialer.clone());
             let exchange = Box::pin(async move {
-                ask(Connection::reopen(kept, &dialer, &address, MIGRATION_REQUEST).await?, parts).await
+                ask(Connection::reopen(kept, &dialer, &address, COPY_REQUEST).await?, parts).await
             });
-            exchanges.spawn(async move { (node, timeout(MIGRATION_REQUEST, exchange).await) });
+            exchanges.spawn(async move { (node, timeout(COPY_REQUEST, exchange).await) });
         }
         while let Some(ended) = exchanges.join_next().await {
             match ended.map_err(|why| self.failed(&why.to_string()))? {
@@ -94,6 +99,9 @@ impl Leaders {
                 (node, Err(_)) => return Err(self.failed(&format!("broker {node} does not answer"))),
             }
         }
+        self.has_ended_run = results
+            .values()
+            .any(|of| matches!(of, Err(CallError::Code { code, .. }) if RUN_ENDED.contains(code)));
         let answer = |log: Log| {
             let result = results.remove(&log).ok_or_else(|| self.failed("an answer lacks a partition"))?;
             result.map_err(|error| self.stop(&log, &error)).map(|answer| (log, answer))

@@ -3,37 +3,51 @@
 //! ```text
 //!  plan ─▶ resume ─▶ rounds, throttled, until little is left ─▶ (produces are held) ─▶ rounds to the end
 //!
-//!  a round:  fetch ─▶ repack ─▶ produce ─▶ commit checkpoints
+//!  a round:  fetch ─▶ pack ─▶ produce ─▶ commit checkpoints
 //! ```
 //!
-//! A [`Copier`] serves one attempt, and may be dropped at any moment. The next one continues at the checkpoints.
+//! A [`Copier`] serves one attempt, and may be dropped at any moment. The next one continues at the checkpoints. Its batches and
+//! places are those of a [replication](pointsman_core::log::copy).
 
-mod batches;
 pub(super) mod checkpoint;
 mod leaders;
 mod partition;
+mod source;
 
 use super::{
     Run,
     job::{Stop, refuse},
+    placements,
     preflight::value,
     requests::{Requests, Settings},
+    standbys,
 };
 use crate::{
     clock::Clock,
+    handle::MigrationStep,
     kafka::{Log, admin::groups::Commits},
 };
-use batches::Format;
 use checkpoint::{Checkpoint, GROUP};
 use leaders::Leaders;
 use partition::{Partition, Topic};
 use pointsman_core::{
+    groups::GroupPosition,
     limits,
-    log::migration::{Extent, Placements},
+    log::{
+        ClusterId, Places,
+        copy::Fetched,
+        migration::{Extent, Placements},
+    },
+    snapshot::{Chain, ChainIndex, VirtualCluster},
 };
-use pointsman_socket::Dialer;
-use std::{num::NonZeroU64, sync::Arc, time::Duration};
-use tokio::time::Instant;
+use source::Source;
+use std::{
+    collections::BTreeMap,
+    num::NonZeroU64,
+    sync::{Arc, atomic::Ordering::Relaxed},
+    time::Duration,
+};
+use tokio::{task::spawn_blocking, time::Instant};
 
 /// If a round has reached the ends in this time, what was produced meanwhile is copied while produces are held.
 const SHORT_ROUND: Duration = Duration::from_millis(100);
@@ -44,7 +58,10 @@ const REPORT_INTERVAL: Duration = Duration::from_secs(10);
 pub(super) type Side<'a> = (&'a Extent, &'a Settings);
 
 pub(super) struct Copier {
-    source: Leaders,
+    /// As it was when the attempt began.
+    of: Arc<VirtualCluster>,
+    chains: [ChainIndex; 2],
+    source: Source,
     target: Leaders,
     /// In the order of their topics and indexes.
     partitions: Vec<Partition>,
@@ -52,9 +69,14 @@ pub(super) struct Copier {
 }
 
 impl Copier {
-    pub(super) fn new(source: &Requests, target: &Requests, dialer: &Dialer) -> Self {
-        let [source, target] = [source, target].map(|requests| Leaders::new(&requests.cluster, dialer));
-        Self { source, target, partitions: Vec::new(), rounds: 0 }
+    pub(super) fn new(
+        run: &Run,
+        of: &Arc<VirtualCluster>,
+        [(from, source), (to, target)]: [(ChainIndex, &Requests); 2],
+    ) -> Self {
+        let (source, target) =
+            (Source::new(run, (of, from), source), Leaders::new(&target.cluster, &run.all.dialer));
+        Self { of: of.clone(), chains: [from, to], source, target, partitions: Vec::new(), rounds: 0 }
     }
 
     pub(super) fn is_empty(&self) -> bool {
@@ -65,20 +87,22 @@ impl Copier {
     pub(super) async fn plan(
         &mut self,
         target: &mut Requests,
-        (name, placements): (&Arc<str>, &Placements),
+        name: &Arc<str>,
         (from, ours): Side<'_>,
         (to, theirs): Side<'_>,
     ) -> Result<(), Stop> {
-        let starts = placements.copy_starts(name, from, &to.cluster).map_err(Stop::Refused)?;
+        let (placements, extents) = (placements(&self.of), self.source.extents(name, from).await?);
+        let returns =
+            placements.return_deadline(name, &to.cluster, Clock::unix_ms()).map_err(Stop::Refused)?;
         let moves = placements.topics.get(name).map_or(0, |placement| placement.moves);
-        let ids = [from, to].map(|extent| extent.id.simple().to_string());
+        let ids = [self.source.identity(from), to.id.simple().to_string()];
         let mut found = checkpoint::load(target, name, moves).await?;
-        found.retain(|_, checkpoint| checkpoint.ids == ids);
-        let returns = placements.copied(name).map(|copied| copied.until_ms);
-        let topic = Arc::new(topic(&to.cluster, theirs, returns.is_some()));
+        found.retain(|_, at| {
+            at.ids[1] == ids[1] && extents.values().any(|on| self.source.identity(on) == at.ids[0])
+        });
+        let topic = Arc::new(topic(&target.cluster.name, [ours, theirs], returns.is_some()));
         let begun = found.values().map(|checkpoint| checkpoint.until_ms).min();
-        let retention = value(ours, "delete.retention.ms").parse::<u64>().unwrap_or(0);
-        let until_ms = returns.or(begun).unwrap_or_else(|| Clock::unix_ms().saturating_add(retention / 2));
+        let until_ms = returns.or(begun).unwrap_or_else(|| Clock::unix_ms().saturating_add(topic.allowed_ms));
         if Clock::unix_ms() >= until_ms {
             return refuse(too_slow(&topic));
         }
@@ -86,27 +110,33 @@ impl Copier {
             return Err(Stop::Failed(format!("records on {} are not replicated yet", to.cluster)));
         }
         self.partitions.retain(|partition| partition.log.0 != *name);
-        for (index, (start, (old, new))) in
-            (0..).zip(starts.iter().zip(from.partitions.iter().zip(&to.partitions)))
-        {
-            let (ids, next, end) = (ids.clone(), start.source, start.target);
-            let first = Checkpoint { moves, ids, until_ms, producer: -1, epoch: -1, next, end, repeated: 0 };
+        for (index, offsets) in (0..).zip(&to.partitions) {
+            let log = (name.clone(), index);
+            let original = self.source.original(&log, &extents);
+            let (start, end) =
+                placements.return_start(name, index, to).unwrap_or_else(|| (original.earliest(), 0));
+            if !found.contains_key(&index) && offsets.end > end.max(offsets.start) {
+                return refuse(format!("partition {index}: the target has other records: {}", topic.restart));
+            }
+            let (ids, places) =
+                (ids.clone(), Places::none(ClusterId::default()).continued(0, start, offsets));
+            let first = Checkpoint { moves, ids, until_ms, start, places, end };
             let at = Checkpoint { until_ms, ..found.remove(&index).unwrap_or(first) };
-            self.partitions.push(Partition::after((name.clone(), index), topic.clone(), at, old, new)?);
+            self.partitions.push(Partition::after(log, topic.clone(), at, original, offsets)?);
         }
         Ok(())
     }
 
     /// Copies at the rate of the order, until so little is left that produces can be held for it.
     pub(super) async fn catch_up(&mut self, run: &Run, target: &mut Requests) -> Result<(), Stop> {
-        self.resume(target).await?;
+        self.resume(run, target).await?;
         let rate = run.order.rate.map_or(limits::MIGRATION_RATE, NonZeroU64::get);
         let (mut report_at, mut previous) = (Instant::now(), Duration::MAX);
         loop {
             let begun = Instant::now();
             let written = self.round(run, target, rate).await?;
             let time = Duration::from_micros(written.saturating_mul(1_000_000) / rate).max(begun.elapsed());
-            let left: i64 = self.partitions.iter().map(|of| (of.stable - of.at.next).max(0)).sum();
+            let left: i64 = self.partitions.iter().map(Partition::left).sum();
             run.edit(|job| job.offsets_left = left.unsigned_abs());
             // Once rounds do not get shorter, the rest does not get smaller.
             if left == 0 && (time < SHORT_ROUND || time >= previous) {
@@ -129,9 +159,9 @@ impl Copier {
         ends: &[(&Arc<str>, &Extent)],
     ) -> Result<(), Stop> {
         while ends.iter().any(|(topic, extent)| self.is_behind(topic, extent)) {
-            let before: i64 = self.partitions.iter().map(|of| of.at.next).sum();
+            let before = self.positions();
             self.round(run, target, u64::MAX).await?;
-            if self.partitions.iter().map(|of| of.at.next).sum::<i64>() == before {
+            if self.positions() == before {
                 return Err(Stop::Failed("the copy does not reach the end: a transaction is open".into()));
             }
         }
@@ -145,7 +175,14 @@ impl Copier {
 
     /// The end of the copy of a partition; 0 if there is none.
     pub(super) fn end(&self, topic: &str, index: i32) -> i64 {
-        self.of(topic).find(|partition| partition.log.1 == index).map_or(0, |partition| partition.at.end)
+        self.get(topic, index).map_or(0, |partition| partition.at.end)
+    }
+
+    /// The offset of the copy for a position on the source; `None`: its topic is not copied, or the target had that record before.
+    pub(super) fn unread(&self, at: &GroupPosition) -> Option<i64> {
+        let of = self.get(&at.topic, at.partition)?;
+        let number = of.original.log.read_at_least(self.source.cluster(&at.cluster)?, at.offset);
+        (number >= of.at.start).then(|| of.at.places.offset(number))
     }
 
     /// Migrates a topic behind its finished copy, or without one. `to` has the ends of the copy.
@@ -156,9 +193,9 @@ impl Copier {
         from: &Extent,
         to: &Extent,
     ) -> Result<(), String> {
-        let repeated: Vec<i64> = self.of(topic).map(|partition| partition.at.repeated).collect();
-        match self.of(topic).next() {
-            Some(first) => placements.migrate_copied(topic, from, to, &repeated, first.at.until_ms),
+        let copies: Vec<_> = self.of(topic).map(|of| (of.at.start, &of.at.places)).collect();
+        match self.of(topic).next().map(|first| Clock::unix_ms().saturating_add(first.topic.allowed_ms)) {
+            Some(returns_until_ms) => placements.migrate_copied(topic, [from, to], &copies, returns_until_ms),
             None => placements.migrate(topic, from, to),
         }
     }
@@ -182,104 +219,137 @@ impl Copier {
         self.partitions.iter().filter(move |partition| *partition.log.0 == *topic)
     }
 
-    fn is_behind(&self, topic: &str, source: &Extent) -> bool {
-        self.of(topic).zip(&source.partitions).any(|(partition, offsets)| partition.at.next < offsets.end)
+    fn get(&self, topic: &str, index: i32) -> Option<&Partition> {
+        let found = self.partitions.binary_search_by(|of| (&*of.log.0, of.log.1).cmp(&(topic, index)));
+        self.partitions.get(found.ok()?)
     }
 
-    /// Commits the producer and its new epoch before anything is written with them.
-    async fn resume(&mut self, target: &mut Requests) -> Result<(), Stop> {
-        let mut new = None;
+    fn positions(&self) -> Vec<i64> {
+        self.partitions.iter().map(Partition::next).collect()
+    }
+
+    fn is_behind(&self, topic: &str, source: &Extent) -> bool {
+        self.of(topic)
+            .zip(&source.partitions)
+            .any(|(of, offsets)| of.next() < of.original.log.open().number(offsets.end))
+    }
+
+    /// Checks what earlier attempts have written behind their checkpoints.
+    async fn resume(&mut self, run: &Run, target: &mut Requests) -> Result<(), Stop> {
         for partition in &mut self.partitions {
             while !partition.unchecked.is_empty() {
                 let offsets = vec![(partition.log.clone(), partition.unchecked.start)];
-                let answers = self.target.fetch(offsets, [limits::MIGRATION_FETCH; 2]).await?;
+                let answers = self.target.fetch(offsets, u64::MAX).await?;
                 partition.check(&answers[&partition.log])?;
             }
-            if partition.at.producer < 0 {
-                partition.at.producer = match new {
-                    Some(producer) => producer,
-                    None => *new.insert(self.target.new_producer(&partition.log).await?),
-                };
-            }
+            partition.resume(run.needs_producer.load(Relaxed))?;
         }
         self.commit(target).await
     }
 
     /// Returns how many bytes it has written.
     async fn round(&mut self, run: &Run, target: &mut Requests, max_bytes: u64) -> Result<u64, Stop> {
-        let mut offsets: Vec<(Log, i64)> =
-            self.partitions.iter().map(|of| (of.log.clone(), of.at.next)).collect();
+        let mut wanted: Vec<_> = self.partitions.iter().map(|of| (of.log.clone(), of.rest())).collect();
         // A broker exceeds the limits only for the first partition that has records.
-        offsets.rotate_left(self.rounds % self.partitions.len().max(1));
+        wanted.rotate_left(self.rounds % self.partitions.len().max(1));
         self.rounds += 1;
-        let max_bytes =
-            [limits::MIGRATION_PARTITION_FETCH, limits::MIGRATION_FETCH].map(|limit| limit.min(max_bytes));
-        let answers = self.source.fetch(offsets, max_bytes).await?;
-        let (now_ms, mut is_further) = (Clock::unix_ms(), false);
-        for partition in &mut self.partitions {
-            if now_ms >= partition.at.until_ms {
-                return Err(Stop::Refused(too_slow(&partition.topic)).of(&partition.log.0));
-            }
-            is_further |= partition.take(&answers[&partition.log])?;
+        let (before, fetched) = (self.positions(), self.source.fetch(&wanted, max_bytes).await?);
+        self.check_fetch(run)?;
+        self.pack(fetched).await?;
+        let written = self.write(run).await?;
+        self.partitions.iter_mut().for_each(Partition::pass_gap);
+        if self.positions() == before && self.partitions.iter().any(|of| of.left() > 0) {
+            return Err(Stop::Failed("the source returns no records".into()));
         }
-        if !is_further && self.partitions.iter().any(|of| of.at.next < of.stable) {
-            return Err(Stop::Failed(format!("cluster {} returns no records", self.source.cluster.name)));
-        }
-        let written = self.write().await?;
         self.commit(target).await?;
         run.edit(|job| job.copied_bytes += written);
         Ok(written)
     }
 
-    /// Writes the fetched batches. A request takes one of each partition.
-    async fn write(&mut self) -> Result<u64, Stop> {
+    /// Fails if the last fetch could lack tombstones, or if a switch could have given its offsets other numbers.
+    fn check_fetch(&self, run: &Run) -> Result<(), Stop> {
+        let (now, now_ms) = (run.virtual_cluster()?, Clock::unix_ms());
+        if let Some(late) = self.partitions.iter().find(|of| now_ms >= of.at.until_ms) {
+            return Err(Stop::Refused(too_slow(&late.topic)).of(&late.log.0));
+        }
+        let generation = |chain: &Chain| chain.one_log.as_ref().map(|logs| logs.generation());
+        for (before, now) in self.chains.map(|at| (self.of.chain(at), now.chains.get(at.0))) {
+            standbys::check_no_switch(before, now)?;
+            if generation(before) != now.and_then(generation) {
+                return Err(Stop::Failed("a chain has given the topics new spans meanwhile".into()));
+            }
+        }
+        Ok(())
+    }
+
+    /// Packs on another thread, so that no probe waits for a codec.
+    async fn pack(&mut self, fetched: BTreeMap<Log, Fetched>) -> Result<(), Stop> {
+        let mut all = std::mem::take(&mut self.partitions);
+        let pack = move || all.iter_mut().try_for_each(|of| of.take(&fetched[&of.log])).map(|()| all);
+        self.partitions = spawn_blocking(pack).await.map_err(|why| Stop::Failed(why.to_string()))??;
+        Ok(())
+    }
+
+    /// Writes the fetched batches, a window of each partition at a time.
+    async fn write(&mut self, run: &Run) -> Result<u64, Stop> {
         let mut written = 0;
         loop {
-            let (mut batches, mut offsets) = (Vec::new(), Vec::new());
+            let (mut windows, mut expected) = (Vec::new(), Vec::new());
             for partition in &mut self.partitions {
-                let Some((batch, offset)) = partition.next_batch() else { continue };
-                written += u64::try_from(batch.len()).unwrap_or(0);
-                batches.push((partition.log.clone(), batch));
-                offsets.push((partition.log.clone(), offset));
+                let (batches, offsets) = partition.window();
+                if !batches.is_empty() {
+                    written += batches.iter().map(|batch| batch.len() as u64).sum::<u64>();
+                    windows.push((partition.log.clone(), batches));
+                    expected.push((partition.log.clone(), offsets));
+                }
             }
-            if batches.is_empty() {
+            if windows.is_empty() {
                 return Ok(written);
+            } else if run.is_in_fleet() {
+                self.check_alone(run, &expected).await?;
             }
-            let answers = self.target.produce(batches).await?;
-            if let Some((log, _)) = offsets.iter().find(|(log, offset)| answers[log] != *offset) {
-                return Err(Stop::Failed(format!("partition {} has got other records on the target", log.1))
-                    .of(&log.0));
+            let answers = self.target.produce(windows).await;
+            run.needs_producer.store(self.target.has_ended_run, Relaxed);
+            let answers = answers?;
+            if let Some((log, _)) = expected.iter().find(|(log, offsets)| answers[log] != *offsets) {
+                return Err(overtaken(log));
             }
         }
     }
 
+    /// Fails if another leader may have continued the copy. An instance that was stalled does not know of that one at once.
+    async fn check_alone(&mut self, run: &Run, expected: &[(Log, Vec<i64>)]) -> Result<(), Stop> {
+        run.step(MigrationStep::CheckCopy).await?;
+        let ends: Vec<_> = expected.iter().map(|(log, offsets)| (log.clone(), offsets[0])).collect();
+        let found = self.target.fetch(ends.clone(), 1).await?;
+        ends.iter().find(|(log, end)| found[log].end > *end).map_or(Ok(()), |(log, _)| Err(overtaken(log)))
+    }
+
     async fn commit(&mut self, target: &mut Requests) -> Result<(), Stop> {
         for same in self.partitions.chunk_by_mut(is_same_topic) {
-            let commits: Commits =
-                same.iter().filter(|of| of.has_changed).map(|of| (of.log.clone(), of.at.commit())).collect();
+            let commits: Commits = same.iter_mut().filter_map(Partition::commit).collect();
             if !commits.is_empty() {
                 target.commit(GROUP, &commits).await?;
             }
-            same.iter_mut().for_each(|partition| partition.has_changed = false);
         }
         Ok(())
     }
+}
+
+fn overtaken((topic, index): &Log) -> Stop {
+    Stop::Failed(format!("partition {index} has got other records on the target")).of(topic)
 }
 
 fn is_same_topic(one: &Partition, other: &Partition) -> bool {
     one.log.0 == other.log.0
 }
 
-/// `returns`: the target is the former cluster, which readers still need.
-fn topic(target: &str, settings: &Settings, returns: bool) -> Topic {
+/// `returns`: the target is the former cluster, whose commits still count.
+fn topic(target: &str, [ours, theirs]: [&Settings; 2], returns: bool) -> Topic {
     let retire = if returns { "run `pointsman migrate retire`, " } else { "" };
-    let max_bytes = value(settings, "max.message.bytes").parse::<usize>().unwrap_or(0);
     Topic {
-        // A batch can grow when the target compresses it.
-        format: Format {
-            batch_bytes: max_bytes / 2,
-            compression: value(settings, "compression.type").into(),
-        },
+        batch_bytes: value(theirs, "max.message.bytes").parse().unwrap_or(usize::MAX),
+        allowed_ms: value(ours, "delete.retention.ms").parse::<u64>().unwrap_or(0) / 2,
         restart: format!("{retire}delete the topic on {target}, and migrate it again"),
     }
 }

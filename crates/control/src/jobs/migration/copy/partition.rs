@@ -1,21 +1,24 @@
-//! The copy of one partition: where it begins, and whether it can continue.
+//! The copy of one partition: where it continues, and which batches come next.
 
-use super::{
-    batches::{self, Aborted, Batch, Format},
-    checkpoint::Checkpoint,
-};
+use super::{checkpoint::Checkpoint, source::Original};
 use crate::{
     jobs::migration::job::{Stop, refuse},
-    kafka::Log,
+    kafka::{Log, admin::groups::Commit},
 };
 use bytes::Bytes;
-use pointsman_wire::{Struct, batch::patch_producer};
-use std::{collections::VecDeque, ops::Range, sync::Arc};
+use pointsman_core::log::{
+    OPEN, Span,
+    copy::{Cursor, Fetched, Packed, Packing, Run},
+};
+use std::{ops::Range, sync::Arc};
 
 /// What the partitions of a topic share.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub(super) struct Topic {
-    pub(super) format: Format,
+    /// `max.message.bytes` on the target.
+    pub(super) batch_bytes: usize,
+    /// How long a copy may take without missing a tombstone.
+    pub(super) allowed_ms: u64,
     /// How to begin again if the copy cannot continue.
     pub(super) restart: String,
 }
@@ -24,121 +27,199 @@ pub(super) struct Topic {
 pub(super) struct Partition {
     pub(super) log: Log,
     pub(super) topic: Arc<Topic>,
+    pub(super) original: Original,
     /// Ahead of the committed one during a round.
     pub(super) at: Checkpoint,
-    /// The offsets behind the checkpoint that the target had when this attempt began, as far as they are not checked yet.
+    /// The offsets from the checkpoint on that the target had when this attempt began, as far as they are not checked yet.
     pub(super) unchecked: Range<i64>,
-    /// The last stable offset of the source, as last seen.
-    pub(super) stable: i64,
-    /// Whether `at` has to be committed.
-    pub(super) has_changed: bool,
-    /// Fetched, and not written yet.
-    pending: VecDeque<Batch>,
-    sequence: i32,
+    /// The first number that has to be copied again, because a batch has got a wrong offset.
+    misplaced: i64,
+    /// The number of the source's last stable offset, as last seen.
+    stable: i64,
+    committed: Option<Checkpoint>,
+    run: Option<Run>,
+    /// Fetched, and not written yet. Its jump is a number.
+    pending: Packed,
 }
 
 impl Partition {
-    /// The next attempt after a checkpoint. `source` and `target` are the offsets that the clusters have.
+    /// The next attempt after a checkpoint. `target`: the offsets that the target has.
     pub(super) fn after(
         log: Log,
         topic: Arc<Topic>,
         mut at: Checkpoint,
-        source: &Range<i64>,
+        original: Original,
         target: &Range<i64>,
     ) -> Result<Self, Stop> {
-        if target.end == 0 {
-            at.next = at.next.max(source.start);
+        let stable = original.end();
+        if target.end < at.end || stable < at.places.end(at.end) {
+            return refuse(format!("partition {}: a cluster has lost records: {}", log.1, topic.restart));
         }
-        let faults = [
-            (target.end < at.end || source.end < at.next, "a cluster has lost records"),
-            // They may be tombstones of values that the target has.
-            (source.start > at.next, "the source has deleted records that were not copied yet"),
-            (at.producer < 0 && target.end > at.end, "the target has other records"),
-            (at.epoch == i16::MAX, "the copy was resumed too often"),
-        ];
-        if let Some((_, why)) = faults.into_iter().find(|(is_fault, _)| *is_fault) {
-            return refuse(format!("partition {}: {why}: {}", log.1, topic.restart));
-        }
-        let unchecked = at.end.max(target.start)..target.end;
-        at.repeated += target.end - at.end;
-        (at.end, at.epoch) = (target.end, at.epoch + 1);
-        let pending = VecDeque::new();
-        Ok(Self { log, topic, at, unchecked, stable: source.end, has_changed: true, pending, sequence: 0 })
+        // The last batch says which run continues. Its sequence makes the broker refuse late batches of an earlier attempt.
+        let last = at.places.open().map_or(at.end, |open| open.real.max(at.end - 1));
+        let (unchecked, pending) = (last.max(target.start)..target.end, Packed::default());
+        at.end = target.end;
+        Ok(Self {
+            log,
+            topic,
+            original,
+            at,
+            unchecked,
+            misplaced: OPEN,
+            stable,
+            committed: None,
+            run: None,
+            pending,
+        })
     }
 
     /// Takes a fetch of the unchecked offsets. Only earlier attempts may have written them.
-    pub(super) fn check(&mut self, fetched: &Struct) -> Result<(), Stop> {
-        let found = batches::complete(records(fetched)).map_err(|why| self.refusal(&why))?;
-        if found.iter().any(|(header, _)| header.producer_id != self.at.producer) {
-            return Err(self.refusal(&format!("the target has other records: {}", self.topic.restart)));
+    pub(super) fn check(&mut self, fetched: &Fetched) -> Result<(), Stop> {
+        let batches = fetched.batches().map_err(|why| self.refusal(&why.to_string()))?;
+        for header in batches.iter().map(|batch| &batch.header) {
+            let (run, meant) = Run::of(header).ok_or_else(|| self.foreign_records())?;
+            self.run = Some(run);
+            if meant != header.base_offset || !Run::has_shift(header, self.cursor().shift) {
+                // Compaction may prefer that batch, so all records from its first one on are copied again.
+                let number = self.at.places.end(meant.min(header.base_offset));
+                self.misplaced = self.misplaced.min(number.max(self.at.start));
+            }
         }
-        let Some((last, _)) = found.last() else {
+        let Some(last) = batches.last() else {
             return Err(Stop::Failed("the end of the copy cannot be read".into()).of(&self.log.0));
         };
-        self.unchecked.start = last.last_offset().saturating_add(1);
+        self.unchecked.start = last.end();
         Ok(())
     }
 
-    /// Takes a fetch of the source. Returns whether it has got further.
-    pub(super) fn take(&mut self, fetched: &Struct) -> Result<bool, Stop> {
-        let aborted = |of: &Struct| Aborted { producer: of.int("ProducerId"), first: of.int("FirstOffset") };
-        let aborted = fetched.structs("AbortedTransactions").map(aborted).collect();
-        let repacked = batches::repack(records(fetched), self.at.next, aborted, &self.topic.format);
-        let repacked = repacked.map_err(|why| self.refusal(&why))?;
-        let is_further = repacked.next > self.at.next;
-        self.has_changed |= is_further;
-        (self.at.next, self.pending) = (repacked.next, repacked.batches);
-        self.stable = fetched.int("LastStableOffset");
-        Ok(is_further)
+    /// Goes to the first record that the target lacks. All offsets must have been checked.
+    pub(super) fn resume(&mut self, begins_run: bool) -> Result<(), Stop> {
+        self.run = self.run.filter(|_| !begins_run);
+        let valid = self.next().min(self.misplaced);
+        // They may be tombstones of values that the target has.
+        if self.at.end > 0
+            && self.original.rest(valid).first > self.original.log.first_records(valid, |_| 0).first
+        {
+            let why = "the source has deleted records that were not copied yet";
+            return Err(self.refusal(&format!("{why}: {}", self.topic.restart)));
+        }
+        self.continue_at(valid);
+        Ok(())
     }
 
-    /// The next batch to write, and the offset that the target has to give it.
-    pub(super) fn next_batch(&mut self) -> Option<(Bytes, i64)> {
-        let (Batch { mut bytes, count }, offset) = (self.pending.pop_front()?, self.at.end);
-        let patched = patch_producer(&mut bytes, self.at.producer, self.at.epoch, self.sequence);
-        debug_assert!(patched, "a batch has a header");
-        self.sequence = self.sequence.wrapping_add(count) & i32::MAX;
-        self.at.end += i64::from(count);
-        Some((bytes.into(), offset))
+    /// The first number that is not copied.
+    pub(super) fn next(&self) -> i64 {
+        self.at.places.end(self.at.end)
     }
 
-    pub(super) fn refusal(&self, why: &str) -> Stop {
+    /// What is left of the span that is being copied.
+    pub(super) fn rest(&self) -> Span {
+        self.original.rest(self.next())
+    }
+
+    /// The offsets by which it is behind.
+    pub(super) fn left(&self) -> i64 {
+        self.original.count(self.next().min(self.stable)..self.stable)
+    }
+
+    /// Packs a fetch of [`Partition::rest`].
+    pub(super) fn take(&mut self, fetched: &Fetched) -> Result<(), Stop> {
+        let rest = self.rest();
+        let packing =
+            Packing { batch_bytes: self.topic.batch_bytes, longest_gap: self.at.places.longest_gap() };
+        self.pending =
+            packing.pack(fetched, rest.real..rest.end).map_err(|why| self.refusal(&why.to_string()))?;
+        self.pending.jump = self.pending.jump.map(|offset| rest.number(offset));
+        if rest.end == OPEN {
+            self.stable = rest.number(fetched.stable);
+        }
+        Ok(())
+    }
+
+    /// The next batches to write together, and the offsets that the target has to give them.
+    pub(super) fn window(&mut self) -> (Vec<Bytes>, Vec<i64>) {
+        let window = self.cursor().window(&mut self.pending.batches).into_iter();
+        let advance = |(batch, after): (Bytes, Cursor)| {
+            self.run = after.run;
+            (batch, std::mem::replace(&mut self.at.end, after.offset))
+        };
+        window.map(advance).unzip()
+    }
+
+    /// Passes the gap behind the written batches, if there is one.
+    pub(super) fn pass_gap(&mut self) {
+        let next = self.pending.jump.take().unwrap_or_else(|| self.next());
+        self.continue_at(next);
+    }
+
+    /// The checkpoint, if it has changed since the last call.
+    pub(super) fn commit(&mut self) -> Option<(Log, Commit)> {
+        let before = self.committed.replace(self.at.clone());
+        (before != self.committed).then(|| (self.log.clone(), self.at.commit()))
+    }
+
+    fn foreign_records(&self) -> Stop {
+        self.refusal(&format!("the target has other records: {}", self.topic.restart))
+    }
+
+    /// Begins a place, unless the record with this number comes next anyway.
+    fn continue_at(&mut self, number: i64) {
+        let first = self.original.rest(number).first;
+        if [number, first] != [self.next(); 2] {
+            (self.at.places, self.run) = (self.at.places.continued(number, first, &(0..self.at.end)), None);
+        }
+    }
+
+    fn cursor(&self) -> Cursor {
+        Cursor { offset: self.at.end, run: self.run, shift: self.next() - self.at.end }
+    }
+
+    fn refusal(&self, why: &str) -> Stop {
         Stop::Refused(format!("partition {}: {why}", self.log.1)).of(&self.log.0)
     }
-}
-
-fn records(fetched: &Struct) -> &[u8] {
-    fetched.bytes("Records").map(|records| &records[..]).unwrap_or_default()
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+    use pointsman_core::log::{self, ClusterId, Places};
+    use pointsman_wire::{batch::patch_base_offset, builder::Builder, codec::Codec, record::Record};
 
-    /// The first 10 offsets of the source are the first 4 of the target.
-    fn resumed(producer: i64, source: &Range<i64>, target: &Range<i64>) -> Result<Partition, Stop> {
-        let format = Format { batch_bytes: 1, compression: String::new() };
-        let topic = Arc::new(Topic { format, restart: String::new() });
-        let ids = Default::default();
-        let at = Checkpoint { moves: 0, ids, until_ms: 0, producer, epoch: 2, next: 10, end: 4, repeated: 1 };
-        Partition::after(("table".into(), 0), topic, at, source, target)
+    /// The checkpoint has numbers 6 to 9 at offsets 0 to 3. `meant`: for each later offset, the one to which its batch was addressed.
+    fn resumed(source: Range<i64>, target_end: i64, meant: &[Option<i64>]) -> Result<String, Stop> {
+        let (ids, places) = (Default::default(), Places::parse("6:0:0:").unwrap());
+        let at = Checkpoint { moves: 0, ids, until_ms: 0, start: 6, places, end: 4 };
+        let original =
+            Original { log: log::Log::new(ClusterId(0)), offsets: [(ClusterId(0), source)].into() };
+        let mut partition =
+            Partition::after(("table".into(), 0), Arc::default(), at, original, &(0..target_end))?;
+        for (offset, meant) in (4..).zip(meant) {
+            let mut builder = Builder::default();
+            builder.push(&Record { offset, timestamp: 0, content: b"\x01\x01\0" });
+            let mut batch = builder.finish(Codec::None).unwrap();
+            if let Some(offset) = *meant {
+                batch = Cursor { offset, run: None, shift: 6 }.append(batch, 1, false).to_vec();
+            }
+            assert!(patch_base_offset(&mut batch, offset));
+            partition.check(&Fetched { records: batch.into(), ..Fetched::default() })?;
+        }
+        partition.resume(false).map(|()| partition.at.places.text())
     }
 
     #[test]
-    fn an_attempt_has_a_new_epoch_and_counts_what_lies_behind_the_checkpoint() {
-        let Partition { at, unchecked, .. } = resumed(7, &(0..20), &(0..7)).unwrap();
-        assert_eq!((at.epoch, at.next, at.end, at.repeated, unchecked), (3, 10, 7, 4, 4..7));
+    fn batches_behind_the_checkpoint_count_unless_one_is_misplaced() {
+        assert_eq!(resumed(0..20, 6, &[Some(4), Some(5)]).unwrap(), "6:0:0:");
+        assert_eq!(resumed(0..20, 7, &[Some(4), Some(2), Some(5)]).unwrap(), "6:0:0:2;8:0:7:");
     }
 
     #[test]
     fn a_copy_does_not_continue_over_records_that_are_lost_or_not_its_own() {
-        for (producer, source, target, expected) in [
-            (7, 0..9, 0..4, "has lost records"),
-            (7, 0..20, 0..3, "has lost records"),
-            (7, 11..20, 0..4, "were not copied yet"),
-            (-1, 0..20, 0..5, "has other records"),
+        for (found, expected) in [
+            (resumed(0..9, 4, &[]), "has lost records"),
+            (resumed(0..20, 3, &[]), "has lost records"),
+            (resumed(11..20, 4, &[]), "were not copied yet"),
+            (resumed(0..20, 5, &[None]), "has other records"),
         ] {
-            let found = resumed(producer, &source, &target);
             assert!(matches!(&found, Err(Stop::Refused(why)) if why.contains(expected)), "{found:?}");
         }
     }
