@@ -64,8 +64,9 @@ pub(super) async fn play(stage: &Stage) -> Result<Story, String> {
     scene.caption("Two producers and a consumer group are at work, on the primary.");
     let began = now_ns();
     wait(STEADY, || scene.traffic_since(began)).await?;
-    wait(STEADY, || stage.copying()).await?;
     let steady_at = now_ns();
+    let acks: Vec<_> = scene.histories().into_iter().flat_map(|client| client.acks).collect();
+    wait(STEADY, || stage.has_copied(&acks)).await?;
     scene.event(EventKind::Note, "steady traffic on every partition, served by the primary");
     sleep(SETTLE).await;
 

@@ -15,6 +15,7 @@ use super::{
 use crate::run::Running;
 use pointsman_core::{limits::LOGIN_WAIT, snapshot::Snapshot};
 use pointsman_sandbox::client::ClientConfig;
+use pointsman_sandbox::local::history::Ack;
 use std::{
     net::{SocketAddr, TcpListener},
     sync::Arc,
@@ -98,19 +99,18 @@ impl Stage {
         Ok(Self { ground, scene, running, first_port, admin, fleet, reader, players, _settings, moves })
     }
 
-    /// Whether the copy of every partition has begun, if there is a replication.
-    pub(super) fn copying(&self) -> Result<(), String> {
+    /// Whether the secondary has these records, if there is a replication.
+    pub(super) fn has_copied(&self, acks: &[Ack]) -> Result<(), String> {
         let snapshot = self.running.snapshots().borrow().clone();
         let Some(one_log) = snapshot.virtual_clusters.first().and_then(|of| of.home().one_log.as_ref())
         else {
             return Ok(());
         };
-        let copied =
-            one_log.logs.of(TOPIC).unwrap_or_default().iter().filter(|log| log.is_replicated()).count();
-        if copied < PARTITIONS as usize {
-            Err(format!("{copied} of {PARTITIONS} partitions are copied"))
-        } else {
-            Ok(())
+        let (_, secondary) = one_log.terms.last().ok_or("there is no secondary")?;
+        let end = |ack: &Ack| secondary.cluster.ends.end(TOPIC, ack.partition.cast_signed()).unwrap_or(0);
+        match acks.iter().filter(|ack| end(ack) <= ack.offset.cast_signed()).count() {
+            0 => Ok(()),
+            left => Err(format!("{left} records are not copied")),
         }
     }
 
