@@ -71,6 +71,13 @@ async fn consumers_follow_when_nobody_is_left_who_has_not_committed() {
 
     switch(&control, "secondary").await;
 
+    let staying =
+        control.until("a group that has yet to fetch", |s| draining(s) == Some(("primary", false))).await;
+    let (reader, topic) = (
+        staying.virtual_clusters[0].home().draining().expect("staying").readers.enter(false),
+        "orders".into(),
+    );
+    reader.asks((0..6).map(|partition| (&topic, partition, 100)));
     // No records are unread. The group only has to commit, so its members are asked to rejoin.
     let snapshot = control.until("a group that is asked", |s| draining(s) == Some(("primary", true))).await;
     let main = &snapshot.virtual_clusters[0];
