@@ -85,6 +85,7 @@ fn every_instance_reports_the_whole_lag_and_those_records_come_late_once() {
             || element(&progress(instance, SECONDARY)["topics"], "topic", ORDERS.0)["lag_records"].take(),
             &PARTITIONS,
         );
+        until_eq(|| progress(instance, SECONDARY)["commits_age_seconds"].is_u64(), &true);
     }
     world.fail_over();
     write(&world.client, "b");

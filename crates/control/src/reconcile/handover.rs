@@ -93,7 +93,8 @@ impl Handover {
             | Fact::GroupBlocked(_)
             | Fact::TopicReplaced(..)
             | Fact::Deleted(..)
-            | Fact::CopyWaits(..) => {}
+            | Fact::CopyWaits(..)
+            | Fact::CommitsCopied(..) => {}
             Fact::InDoubt(producer) => self.commits.asked(*producer),
             Fact::Joined((_, group, _), ..) | Fact::Joining((_, group, _), _) => {
                 self.groups.mark_seen(group, None);

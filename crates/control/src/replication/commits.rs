@@ -13,6 +13,7 @@ use crate::kafka::{
 };
 use pointsman_core::{
     Now,
+    fleet::facts::Fact,
     log::{Entry, Stamp},
 };
 use std::{
@@ -25,6 +26,8 @@ use tokio::time::timeout;
 const INTERVAL: Duration = Duration::from_secs(1);
 /// Time between two lists of all groups. That also renews entries which have expired on the standby.
 const LIST_INTERVAL: Duration = Duration::from_secs(30);
+/// Time between two reports to the other instances, which only show the age.
+const SHARE_INTERVAL: Duration = Duration::from_secs(5);
 /// Idle groups in one round, so that running ones do not wait for all of them.
 const IDLE_ROUND: usize = 200;
 
@@ -50,11 +53,17 @@ pub(super) async fn run(link: Arc<Link>) {
         .map(|side| Coordinators { brokers: Brokers::new(side), nodes: BTreeMap::new() });
     let mut follower =
         Follower { link: link.clone(), source, target, listed: Vec::new(), list_at: Now::ZERO, copies: 0 };
+    let mut share_at = Now::ZERO;
     loop {
         let _ = timeout(INTERVAL, link.commits_due.notified()).await;
         let begun = link.now();
         if link.view().share.leads && link.is_up() && follower.round().await {
             link.commits_copied.send_replace(Some(begun));
+            if let Some(journal) = link.around.journal.as_ref().filter(|_| begun >= share_at) {
+                journal
+                    .note(Fact::CommitsCopied(link.target.id.0, link.now().saturating_sub(begun).as_secs()));
+                share_at = begun + SHARE_INTERVAL;
+            }
         }
     }
 }

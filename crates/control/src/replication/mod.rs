@@ -92,6 +92,13 @@ impl Copier {
         self.0.around.tasks.stop.cancel();
     }
 
+    /// The leader has copied the commits of so many seconds ago to a standby.
+    pub(crate) fn learn_commits(&self, standby: ClusterId, age: u64) {
+        if standby == self.0.target.id {
+            self.0.commits_copied.send_replace(Some(self.0.now().saturating_sub(Duration::from_secs(age))));
+        }
+    }
+
     /// The topics with a partition that needs an operator.
     pub(crate) fn stopped_topics(&self) -> Vec<Arc<str>> {
         self.0

@@ -64,6 +64,8 @@ pub enum Fact {
     Deleted(Arc<str>, Deletion),
     /// Replication: the copy of a partition on a standby has stopped for this reason, or (`None`) needs the leader to store a new place.
     CopyWaits(ClusterPartition, Option<Box<str>>),
+    /// Replication: this standby has the commits from so many seconds ago.
+    CommitsCopied(u16, u64),
     /// On a home chain: a change of the limits or circuit breakers of its virtual cluster.
     Traffic(Box<Update>),
     /// On any chain: the id of a usage query for all instances, its parameters, and the Unix time that they refer to.
@@ -248,7 +250,7 @@ impl Fact {
                 FACT_BYTES + group.len() + id.len() + successor.as_ref().map_or(0, |(_, id)| id.len())
             }
             Self::NoCommit(key, client) => key_bytes(key) + client.len(),
-            Self::InDoubt(_) => FACT_BYTES,
+            Self::InDoubt(_) | Self::CommitsCopied(..) => FACT_BYTES,
             Self::CopyWaits((_, topic, _), why) => {
                 FACT_BYTES + topic.len() + why.as_deref().map_or(0, str::len)
             }

@@ -122,6 +122,12 @@ impl ChainLogs {
             Fact::CopyWaits((standby, topic, index), why) => self.copiers.running.iter().for_each(|copier| {
                 copier.learn(ClusterId(*standby), &(topic.clone(), *index), why.as_deref());
             }),
+            Fact::CommitsCopied(standby, age) => {
+                self.copiers
+                    .running
+                    .iter()
+                    .for_each(|copier| copier.learn_commits(ClusterId(*standby), *age));
+            }
             Fact::GroupBlocked(cluster) => {
                 if let Some(id) = self.id(cluster) {
                     self.note_blocked(id, now);
