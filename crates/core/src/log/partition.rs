@@ -165,7 +165,9 @@ impl Log {
 
 fn are_ordered(spans: &[Span]) -> bool {
     // `Span::number` saturates at `OPEN`, so a span that begins there could overlap the one before it.
-    spans.iter().all(|span| (0..OPEN).contains(&span.first) && (0..=span.end).contains(&span.real))
+    spans
+        .iter()
+        .all(|span| (0..OPEN).contains(&span.first) && (0..=span.end.min(OPEN - 1)).contains(&span.real))
         && spans.windows(2).all(|two| {
             two[0].end < OPEN && two[0].first < two[1].first && two[0].number(two[0].end) <= two[1].first
         })
