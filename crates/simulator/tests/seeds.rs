@@ -30,3 +30,11 @@ fn a_seed_gives_the_same_history_again() {
 fn the_help_names_the_command() {
     assert!(simulate(&["--help"]).contains("cargo xtask simulate"));
 }
+
+/// A commit in flight at a reset, and drains while a member reconnects or looks for its offsets.
+#[test]
+fn seeds_with_rare_coincidences_have_no_violation() {
+    for seed in ["83301", "43497", "66242", "70362", "76467", "85812"] {
+        assert!(simulate(&["--seed", seed]).contains(" passes: "), "{seed}");
+    }
+}
