@@ -211,7 +211,7 @@ impl Session {
 
     /// Removes the connections whose answers must not reach the client: those to inactive clusters, and those that carry Produce requests
     /// to a draining cluster.
-    fn ended_links(&mut self) -> Vec<(Peer, Link)> {
+    fn ended_links(&mut self) -> Vec<(Peer, Box<Link>)> {
         let serves = |peer: &Peer| match self.views.of(*peer).map(|cx| cx.side) {
             Some(Side::Produce) => true,
             Some(Side::Consume) => !self.carries_produce(peer) && !self.carries_orphan(peer),
@@ -306,8 +306,8 @@ impl Session {
     /// Asks another broker where that is harmless, else answers with an error.
     fn retry_or_refuse(&mut self, id: ExchangeId, cause: Cause, now: Now, out: &mut Output) {
         // An answer to the first attempt must not be taken for one to the second.
-        let is_due = |link: &Link| link.exchanges().any(|due| due == id);
-        let replays = cause == Cause::Switch && self.replays_offsets(id) && !self.links.values().any(is_due);
+        let is_due = || self.links.values().any(|link| link.exchanges().any(|due| due == id));
+        let replays = cause == Cause::Switch && self.replays_offsets(id) && !is_due();
         let Some(exchange) = self.exchange(id) else { return };
         if cause == Cause::Switch {
             exchange.tried.clear();

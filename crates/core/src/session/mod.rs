@@ -100,7 +100,8 @@ pub struct Session {
     pipeline: Pipeline,
     /// A large Produce request that is passing through. While there is one, no further request is read.
     incoming: Option<Incoming>,
-    links: BTreeMap<Peer, Link>,
+    /// In boxes, because a node of the map has room for eleven.
+    links: BTreeMap<Peer, Box<Link>>,
     // The state of the stages. Its fields are private to the module of each.
     access: Access,
     /// `None`: clients of all zones see the same.

@@ -5,7 +5,7 @@ use crate::{
     Now, limits,
     session::{
         Output, Peer, Session,
-        links::{Link, Purpose, correlation_id},
+        links::{Purpose, correlation_id},
         pipeline::exchange::State,
         stream::{Intake, Stream},
     },
@@ -54,7 +54,8 @@ impl Session {
     }
 
     pub(crate) fn end_stream_of_branch(&mut self, peer: Peer, now: Now, out: &mut Output) {
-        let pending = self.links.get_mut(&peer_of(ChainIndex(peer.chain as usize))).and_then(Link::skip);
+        let pending =
+            self.links.get_mut(&peer_of(ChainIndex(peer.chain as usize))).and_then(|link| link.skip());
         if let Some(Purpose::Exchange { id, .. }) = pending
             && let Some(exchange) = self.exchange(id)
         {

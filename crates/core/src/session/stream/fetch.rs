@@ -13,7 +13,7 @@ use crate::{
     },
     session::{
         Output, Peer, Session,
-        links::{Link, Purpose, correlation_id},
+        links::{Purpose, correlation_id},
         pipeline::exchange::{Exchange, State},
         traffic::{followers::Redirects, tally::Tally},
     },
@@ -135,7 +135,7 @@ impl Session {
         if self.mesh.is_some() {
             return self.end_stream_of_branch(peer, now, out);
         }
-        let pending = self.links.get_mut(&peer).and_then(Link::skip);
+        let pending = self.links.get_mut(&peer).and_then(|link| link.skip());
         if let Some(Purpose::Exchange { id, .. }) = pending
             && let Some(exchange) = self.exchange(id)
         {
