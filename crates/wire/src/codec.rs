@@ -4,7 +4,7 @@ use flate2::{Compression, bufread::MultiGzDecoder, write::GzEncoder};
 use lz4_flex::frame::{BlockSize, FrameDecoder, FrameEncoder, FrameInfo};
 use std::{
     borrow::Cow,
-    io::{self, Read, Write},
+    io::{self, BufRead, Read, Write},
 };
 
 /// The start of snappy-java's stream format: its name, its version, and the oldest version that reads it. librdkafka writes a bare block.
@@ -45,7 +45,7 @@ impl Codec {
             Self::None => return Ok(Cow::Borrowed(records)),
             Self::Gzip => read(&mut MultiGzDecoder::new(records), limit)?,
             Self::Snappy => read_snappy(records, limit)?,
-            Self::Lz4 => read(&mut FrameDecoder::new(records), limit)?,
+            Self::Lz4 => read_lz4(records, limit)?,
             Self::Zstd => read(&mut zstd::Decoder::with_buffer(records)?, limit)?,
         }))
     }
@@ -70,8 +70,7 @@ impl Codec {
                     out.extend_from_slice(&block);
                 }
             }
-            Self::Lz4 => {
-                let mut encoder =
+            Self::Lz4 => { let mut encoder =
                     FrameEncoder::with_frame_info(FrameInfo::new().block_size(BlockSize::Max64KB), out);
                 encoder.write_all(records)?;
                 encoder.finish()?;
@@ -88,6 +87,18 @@ fn read(decoder: &mut dyn Read, limit: usize) -> io::Result<Vec<u8>> {
     let mut plain = Vec::new();
     decoder.take((limit as u64).saturating_add(1)).read_to_end(&mut plain)?;
     check_size(plain.len(), limit).map(|()| plain)
+}
+
+/// Takes whole blocks. A growing buffer would be cleared and moved several times for each small batch.
+fn read_lz4(records: &[u8], limit: usize) -> io::Result<Vec<u8>> {
+    let (mut decoder, mut plain) = (FrameDecoder::new(records), Vec::new());
+    while let block @ [_, ..] = decoder.fill_buf()? {
+        let size = block.len();
+        check_size(plain.len() + size, limit)?;
+        plain.extend_from_slice(block);
+        decoder.consume(size);
+    }
+    Ok(plain)
 }
 
 fn read_snappy(records: &[u8], limit: usize) -> io::Result<Vec<u8>> {

@@ -35,5 +35,6 @@ pub use other_protocol::OtherProtocol;
 pub use schema::{Api, Entity, Field, Message, Type, Versions};
 pub use value::{
     Struct, Value, decode, decode_request, decode_response, encode, encode_request, encode_response,
+    encode_sized_request,
 };
 pub use write::Writer;

@@ -10,7 +10,9 @@ mod pieces;
 use bytes::Bytes;
 
 pub use decode::{DecodedRequest, decode, decode_request, decode_response};
-pub use encode::{encode, encode_request, encode_response, request_frame, response_frame};
+pub use encode::{
+    encode, encode_request, encode_response, encode_sized_request, request_frame, response_frame,
+};
 pub use pieces::{Elements, Pieces};
 
 /// The value of a field.

@@ -1,6 +1,6 @@
 //! A connection to one broker, with one call at a time.
 //!
-//! It has no deadlines: each caller sets its own. It allocates memory only for data that has arrived, never because of
+//! It has no deadlines: each caller sets its own. It allocates memory in proportion to data that has arrived, never because of
 //! a length in a response.
 
 use super::error::CallError;
@@ -14,7 +14,7 @@ use pointsman_core::{
 };
 use pointsman_socket::{Dialer, Opened, Transport};
 use pointsman_wire::{
-    ApiKey, Struct, decode_response, encode_request,
+    ApiKey, Struct, decode_response, encode_sized_request,
     frame::{SIZE_LEN, frame_size},
     tables,
 };
@@ -33,6 +33,8 @@ pub(crate) struct Connection {
     /// When the login has to be renewed.
     until: Option<Instant>,
     received: BytesMut,
+    /// The largest response so far. So much is allocated at once.
+    largest: usize,
     correlation: i32,
     /// The API versions of the broker.
     api_versions: ApiVersions,
@@ -48,6 +50,7 @@ impl From<Opened> for Connection {
             until: opened.renews_after().map(|time| Instant::now() + time),
             stream: opened.transport,
             received: BytesMut::new(),
+            largest: 0,
             correlation: 0,
             api_versions: ApiVersions::default(),
             metadata_offset: None,
@@ -90,6 +93,13 @@ impl Connection {
         }
         let Self { stream, until, .. } = dialer.renew(kept.stream).await.ok()?.into();
         Some(Self { stream, until, ..kept })
+    }
+
+    /// If a request is in flight, the close resets the connection. The kernel would otherwise go on sending it for minutes.
+    pub(crate) fn abandon(&self) {
+        if self.in_flight > 0 {
+            let _ = self.stream.socket().set_zero_linger();
+        }
     }
 
     /// Waits until the broker closes the connection.
@@ -143,16 +153,17 @@ impl Connection {
     }
 
     /// Sends all requests before it reads a response. Those must be small, or the broker would stop reading.
+    /// Each request comes with about its size.
     pub(super) async fn call_all(
         &mut self,
         key: ApiKey,
         versions: RangeInclusive<i16>,
-        requests: &[Struct],
+        requests: &[(Struct, usize)],
     ) -> Result<Vec<Struct>, CallError> {
         let (version, before, mut answers) =
             (self.common_version(key, versions)?, self.correlation, Vec::new());
-        for request in requests {
-            let frame = self.encode(key, version, request)?;
+        for (request, size) in requests {
+            let frame = self.encode(key, version, request, *size)?;
             self.send(&frame).await?;
         }
         self.correlation = before;
@@ -169,9 +180,15 @@ impl Connection {
             .ok_or_else(|| CallError::Protocol(format!("api {key} has no version in common")))
     }
 
-    fn encode(&mut self, key: ApiKey, version: i16, request: &Struct) -> Result<Vec<u8>, CallError> {
+    fn encode(
+        &mut self,
+        key: ApiKey,
+        version: i16,
+        request: &Struct,
+        size: usize,
+    ) -> Result<Vec<u8>, CallError> {
         (self.correlation, self.in_flight) = (self.correlation.wrapping_add(1), self.in_flight + 1);
-        encode_request(key.0, version, self.correlation, Some(CLIENT), request)
+        encode_sized_request((key.0, version), self.correlation, Some(CLIENT), request, size)
             .map_err(|e| CallError::Protocol(e.to_string()))
     }
 
@@ -188,7 +205,7 @@ impl Connection {
     }
 
     async fn exchange(&mut self, key: ApiKey, version: i16, request: &Struct) -> Result<Bytes, CallError> {
-        let frame = self.encode(key, version, request)?;
+        let frame = self.encode(key, version, request, 0)?;
         // ApiVersions has no names, and its response may have another version than its request.
         if self.renamer.is_some() && key != ApiKey::API_VERSIONS {
             return Ok(self.relay(&frame).await?.freeze().slice(SIZE_LEN..));
@@ -227,7 +244,8 @@ impl Connection {
             frame_size(prefix, MAX_CONTROL_RESPONSE).map_err(|e| CallError::Protocol(e.to_string()))?;
         self.received.clear();
         while self.received.len() < size {
-            let wanted = (size - self.received.len()).min(READ_CHUNK);
+            let wanted =
+                (size - self.received.len()).min(self.largest.max(self.received.len()).max(READ_CHUNK));
             self.received.reserve(wanted);
             let mut part = (&mut self.stream).take(u64::try_from(wanted).unwrap_or(0));
             if part.read_buf(&mut self.received).await? == 0 {
@@ -235,6 +253,7 @@ impl Connection {
             }
         }
         self.in_flight = self.in_flight.saturating_sub(1);
+        self.largest = self.largest.max(size);
         Ok(self.received.split().freeze())
     }
 

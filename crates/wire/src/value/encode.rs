@@ -30,7 +30,19 @@ pub fn encode_request(
     client_id: Option<&str>,
     value: &Struct,
 ) -> Result<Vec<u8>, EncodeError> {
+    encode_sized_request((key, version), correlation_id, client_id, value, 0)
+}
+
+/// As [`encode_request`], with room for a body of about `size` bytes. Large records are then copied only once.
+pub fn encode_sized_request(
+    (key, version): (i16, i16),
+    correlation_id: i32,
+    client_id: Option<&str>,
+    value: &Struct,
+    size: usize,
+) -> Result<Vec<u8>, EncodeError> {
     let mut out = request_header(key, version, correlation_id, client_id)?;
+    out.reserve(size);
     let message = tables::request(key, version).ok_or(EncodeError::UnsupportedVersion { key, version })?;
     encode(message, version, value, &mut out)?;
     with_size(out)

@@ -80,7 +80,10 @@ impl crate::kafka::Connection {
         requests: &[Vec<(Log, Bytes)>],
         wait_ms: i32,
     ) -> Result<Vec<Results<i64>>, CallError> {
-        let requests: Vec<Struct> = requests.iter().map(|batches| produce(batches, wait_ms)).collect();
+        let size = |((topic, _), batch): &(Log, Bytes)| topic.len() + batch.len() + 32;
+        let requests = Vec::from_iter(
+            requests.iter().map(|batches| (produce(batches, wait_ms), batches.iter().map(size).sum())),
+        );
         Ok(self.call_all(ApiKey::PRODUCE, 0..=BY_NAME, &requests).await?.iter().map(produced).collect())
     }
 }
