@@ -66,6 +66,7 @@ public final class Jobs {
                 case "write" -> write();
                 case "read" -> read();
                 case "elect" -> elect();
+                case "producers" -> producers();
                 case "load" -> load();
                 case "delay" -> delay();
                 case "silence" -> silence();
@@ -187,6 +188,14 @@ public final class Jobs {
             }
         }
         return records;
+    }
+
+    /** Returns how many producers the leader of partition 0 remembers. */
+    private int producers() throws Exception {
+        try (AdminClient admin = AdminClient.create(settings("bootstrap", Map.of()))) {
+            var first = new TopicPartition(topic, 0);
+            return admin.describeProducers(List.of(first)).partitionResult(first).get().activeProducers().size();
+        }
     }
 
     /** Makes the next replica of each partition its leader. Returns how many leaders have changed. */

@@ -42,6 +42,12 @@ pub(super) fn play(stage: &mut Stage, kills: usize, figures: &mut Vec<Figure>) -
         }
         kill(stage, &mut rng)?;
     }
+    stage.poll(|| {
+        match stage.jobs.run("producers", &stage.clusters[1].bootstrap(), TOPIC, json!({}))? {
+            0_usize => Ok(()),
+            count => Err(format!("the standby remembers {count} producers, expected their state to expire")),
+        }
+    })?;
     writers.iter().try_for_each(|writer| stage.jobs.stop(writer))?;
     let records = stage.jobs.written(&writers)?.len();
     let measured = format!("{kills} kills, {changes} leader changes or broker restarts, {records} records");
