@@ -89,7 +89,7 @@ impl Applications {
         topics.push(judge::Topic {
             is_table,
             strands_records: self.setup.strands_records(),
-            is_replicated: self.setup.is_replicated,
+            is_replicated: self.setup.is_replicated || self.setup.turns_replication_on,
             ..judge::Topic::default()
         });
         Topic { name: name.to_owned(), partitions, is_table, index: topics.len() - 1 }

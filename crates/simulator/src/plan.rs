@@ -38,6 +38,8 @@ pub(crate) enum Event {
     Create,
     /// The newest topic gets another partition.
     Grow,
+    /// All instances restart with `replication: asynchronous`.
+    Replicate,
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -69,6 +71,23 @@ pub(crate) enum Fault {
 }
 
 pub(crate) fn draw(setup: &Setup, rng: &mut Rng) -> Vec<Step> {
+    let mut steps = draw_steps(setup, rng);
+    if setup.turns_replication_on {
+        for event in [Event::Switch { chain: 0 }, Event::Replicate] {
+            steps.push(Step { event, fault: None, pause: rng.ms(0, 2_000) });
+        }
+        // A scattered log migrates only after another switch.
+        steps.extend(
+            draw_steps(setup, rng)
+                .into_iter()
+                .chain(draw_steps(setup, rng))
+                .filter(|step| step.event != Event::Migrate),
+        );
+    }
+    steps
+}
+
+fn draw_steps(setup: &Setup, rng: &mut Rng) -> Vec<Step> {
     let (mut steps, mut is_lost) = (Vec::new(), false);
     let count = if setup.is_long { 3 + rng.below(6) } else { SHORT_DAYS[rng.below(SHORT_DAYS.len())] };
     while steps.len() < count || is_lost {

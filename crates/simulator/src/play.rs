@@ -107,6 +107,13 @@ impl Play {
             Event::Switch { chain } => self.switch(chain, step),
             Event::Lose { chain, hangs } => self.lose(chain, hangs, step),
             Event::Return => self.bring_back(step),
+            Event::Replicate => {
+                self.stage.setup.is_replicated = true;
+                (0..self.stage.setup.instances).try_for_each(|instance| {
+                    self.stage.strike(Fault::Restart { instance, down: Duration::ZERO })
+                })?;
+                self.stage.await_complete()
+            }
             Event::Migrate => {
                 self.migrations += 1;
                 self.burst();
@@ -222,6 +229,7 @@ impl Play {
                 [chain == 0 || has_migrated, chain == 0].into_iter().chain(iter::repeat(chain == last));
             for (topic, is_on_chain) in self.applications.day().topics.iter_mut().zip(is_on_chain) {
                 topic.outages.extend(is_on_chain.then_some(since..sys::now()));
+                topic.lags.extend(self.stage.setup.turns_replication_on.then_some((since, Duration::MAX)));
             }
         }
         self.stage.bring_back()?;

@@ -11,6 +11,8 @@ pub(crate) const STATE_FILE: &str = "state.json";
 const SPEED_UP: u32 = 4;
 /// Seeds from this one on have a replication.
 const REPLICATED: u64 = 1_000_000;
+/// These seeds begin with one log, and turn the replication on during the day.
+const TURNED_ON: std::ops::Range<u64> = 900_000..REPLICATED;
 /// The clusters of each chain. The second chain has the topics `b-*`.
 static CHAINS: [[&str; 2]; 2] = [["a1", "a2"], ["b1", "b2"]];
 
@@ -26,6 +28,7 @@ pub(crate) struct Setup {
     pub(crate) is_one_log: bool,
     /// With `replication: asynchronous`.
     pub(crate) is_replicated: bool,
+    pub(crate) turns_replication_on: bool,
     /// What `as` adds to names.
     pub(crate) prefix: &'static str,
     pub(crate) fails_back: bool,
@@ -38,7 +41,7 @@ pub(crate) struct Setup {
 
 impl Setup {
     pub(crate) fn draw(seed: u64, rng: &mut Rng) -> Self {
-        let is_replicated = seed >= REPLICATED;
+        let (is_replicated, turns_replication_on) = (seed >= TURNED_ON.start, TURNED_ON.contains(&seed));
         let (is_long, is_one_log) = (seed % 100 == 99, rng.chance(75) || is_replicated);
         let (mesh_percent, costly_percent) = if is_long { (60, 25) } else { (40, 3) };
         let is_mesh = rng.chance(mesh_percent);
@@ -46,7 +49,8 @@ impl Setup {
         let chains = CHAINS.iter().take(1 + usize::from(is_mesh));
         Self {
             is_long,
-            is_replicated,
+            is_replicated: is_replicated && !turns_replication_on,
+            turns_replication_on,
             instances: if rng.chance(if is_replicated { costly_percent.max(10) } else { costly_percent }) {
                 3
             } else {

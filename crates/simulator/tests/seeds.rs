@@ -18,6 +18,7 @@ fn the_first_seeds_have_no_violation() {
 #[test]
 fn the_first_seeds_with_replication_have_no_violation() {
     assert!(simulate(&["--seeds", "1000000..1000100"]).starts_with("0 of "));
+    assert!(simulate(&["--seeds", "900000..900015"]).starts_with("0 of "));
 }
 
 #[test]

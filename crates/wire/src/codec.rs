@@ -70,7 +70,8 @@ impl Codec {
                     out.extend_from_slice(&block);
                 }
             }
-            Self::Lz4 => { let mut encoder =
+            Self::Lz4 => {
+                let mut encoder =
                     FrameEncoder::with_frame_info(FrameInfo::new().block_size(BlockSize::Max64KB), out);
                 encoder.write_all(records)?;
                 encoder.finish()?;

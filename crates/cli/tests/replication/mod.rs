@@ -3,10 +3,12 @@
 mod client;
 mod combinations;
 mod commits;
+mod damage;
 mod fleet;
 mod late;
 mod migrated_tables;
 mod records;
+mod scattered;
 mod switches;
 mod topics;
 mod world;

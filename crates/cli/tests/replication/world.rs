@@ -81,8 +81,13 @@ impl World {
         self
     }
 
-    /// Probes outlast a stall of the sandbox; killed brokers fail them at once.
     pub(super) fn add_instance(&mut self, state: &str) {
+        self.spawn(state);
+        self.until_active(PRIMARY);
+    }
+
+    /// Probes outlast a stall of the sandbox; killed brokers fail them at once.
+    fn spawn(&mut self, state: &str) {
         let host = host(self.instances.len().try_into().expect("few"));
         let [listen, admin] = [0, 1].map(|at| SocketAddr::from((host, self.ports[at])));
         let mut text = format!(
@@ -99,7 +104,6 @@ impl World {
         self.instances
             .push(Instance::start(Path::new(BINARY), &self.scratch.0, admin, &text).expect("it starts"));
         self.client = Client::new(listen);
-        self.until_active(PRIMARY);
     }
 
     /// Writes the first records of a partition, and waits until all clusters have them.
@@ -173,6 +177,13 @@ impl World {
         self.instances[0].process.kill();
         meanwhile(self);
         self.instances[0].restart().expect("it starts");
+    }
+
+    /// Replaces the only instance by one with other keys of the virtual cluster.
+    pub(super) fn reconfigure(&mut self, old: &str, new: &str) {
+        self.instances.drain(..).for_each(|mut instance| instance.process.kill());
+        self.main = self.main.replace(old, new);
+        self.spawn("{ file: state.json }");
     }
 
     pub(super) fn has(&self, cluster: usize, (topic, index): Partition<'_>) -> bool {

@@ -34,8 +34,9 @@ impl Reconciler {
         {
             return;
         }
-        if has_late_records(logs, &chain.clusters) {
-            tracing::error!(virtual_cluster = chain.id.name(), "replication is off, but {LATE}");
+        if let Some(why) = need_of_places(logs, &chain.clusters) {
+            tracing::error!(virtual_cluster = chain.id.name(), "replication is off, but {why}");
+            logs.distrust_places();
             return;
         }
         logs.drop_places();
@@ -60,13 +61,18 @@ fn refusal(chain: &Chain, new: &Config) -> Option<&'static str> {
     if before != after && (chain.machine.planned().is_some() || logs.is_some_and(ChainLogs::is_switching)) {
         return Some("a switch is in progress; reload again when it has ended");
     }
-    (before && !after && has_late_records(logs?, &clusters)).then_some(LATE)
+    logs.filter(|_| before && !after).and_then(|logs| need_of_places(logs, &clusters))
 }
 
-fn has_late_records(logs: &ChainLogs, clusters: &[Arc<str>]) -> bool {
-    let mut places = logs.logs().iter().flat_map(|(_, logs)| logs.iter()).flat_map(Log::all_places);
-    places.any(|of| of.diverged.is_some() && clusters.iter().any(|name| logs.id(name) == Some(of.cluster)))
+/// Why the places cannot be dropped.
+fn need_of_places(logs: &ChainLogs, clusters: &[Arc<str>]) -> Option<&'static str> {
+    logs.logs().iter().flat_map(|(_, logs)| logs.iter()).find_map(|log| {
+        let mut places = clusters.iter().filter_map(|name| log.places(logs.id(name)?));
+        places.find_map(|of| of.diverged.map(|_| LATE).or_else(|| log.end_on(of.cluster).map(|_| SCATTERED)))
+    })
 }
 
+const SCATTERED: &str = "a standby has older records of a log before its copy, and consumers would get that copy too; \
+    keep replication: asynchronous until after a planned switch";
 const LATE: &str = "a standby may have records that are still to be delivered; keep replication: asynchronous until it has rejoined, or \
                     remove it from the chain and lose them";

@@ -9,7 +9,6 @@ use pointsman_core::{
     limits::{COPY_PARTITION_BYTES, COPY_REQUEST},
     log::copy::Fetched,
 };
-use pointsman_wire::batch::BatchHeader;
 use std::{collections::BTreeMap, ops::Range};
 use tokio::time::timeout;
 
@@ -63,6 +62,12 @@ impl Side {
     }
 }
 
+impl Drop for Brokers {
+    fn drop(&mut self) {
+        self.close();
+    }
+}
+
 impl Brokers {
     pub(super) fn new(side: &Side) -> Self {
         Self { side: side.clone(), connections: BTreeMap::new() }
@@ -77,6 +82,7 @@ impl Brokers {
             .address(node)
             .cloned()
             .ok_or_else(|| side.transient("a broker has no address"))?;
+        connections.get(&node).inspect(|kept| kept.abandon());
         let connection = side
             .ask(Connection::reopen(connections.remove(&node), &side.dialer, &address, COPY_REQUEST))
             .await?;
@@ -116,23 +122,31 @@ impl Brokers {
         found
     }
 
-    /// The headers of the batches with these offsets, with one request for each leader. Large batches and errors are left out.
-    pub(super) async fn headers(&mut self, wanted: Vec<(Log, i64)>) -> BTreeMap<Log, BatchHeader> {
+    /// The batches with these offsets, with one request for each leader. Large batches and errors are left out.
+    pub(super) async fn batches_at(
+        &mut self,
+        wanted: &[(Log, i64)],
+        only_committed: bool,
+    ) -> BTreeMap<Log, Fetched> {
         const BYTES: [i32; 2] = [32 << 10, 8 << 20];
         let mut found = BTreeMap::new();
         for node in self.side.nodes() {
             let led: Vec<_> =
                 wanted.iter().filter(|(log, _)| self.side.leader(log) == Ok(node)).cloned().collect();
-            if led.len() < 2 {
+            if led.is_empty() {
                 continue;
             }
             let Ok((side, mut admin)) = self.admin(node).await else { continue };
-            let answers = side.ask(admin.fetch(&led, BYTES, false)).await.unwrap_or_default();
-            found.extend(answers.into_iter().filter_map(|(log, of)| {
-                Some((log, Fetched::from(of.ok()?).batches().ok()?.first()?.header))
-            }));
+            let answers = side.ask(admin.fetch(&led, BYTES, only_committed)).await.unwrap_or_default();
+            found.extend(answers.into_iter().filter_map(|(log, of)| Some((log, Fetched::from(of.ok()?)))));
         }
+        found.retain(|_, fetched| fetched.batches().is_ok_and(|batches| !batches.is_empty()));
         found
+    }
+
+    /// Closes all connections. A request in flight must not reach its broker later, when clients may be writing there.
+    pub(super) fn close(&mut self) {
+        std::mem::take(&mut self.connections).values().for_each(Connection::abandon);
     }
 
     /// Reads one partition without waiting. It returns at least one batch, if there is any.

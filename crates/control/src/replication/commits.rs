@@ -14,7 +14,7 @@ use crate::kafka::{
 use pointsman_core::{
     Now,
     fleet::facts::Fact,
-    log::{Entry, Stamp},
+    log::{ClusterId, Entry, Stamp},
 };
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -49,8 +49,7 @@ struct Follower {
 }
 
 pub(super) async fn run(link: Arc<Link>) {
-    let [source, target] = [&link.source, &link.target]
-        .map(|side| Coordinators { brokers: Brokers::new(side), nodes: BTreeMap::new() });
+    let [source, target] = [&link.source, &link.target].map(Coordinators::new);
     let mut follower =
         Follower { link: link.clone(), source, target, listed: Vec::new(), list_at: Now::ZERO, copies: 0 };
     let mut share_at = Now::ZERO;
@@ -147,7 +146,37 @@ impl Follower {
     }
 }
 
+/// The entries of all groups on all clusters of the chain, by partition and group.
+pub(super) type Entries = BTreeMap<crate::kafka::Log, BTreeMap<String, Vec<(ClusterId, Entry)>>>;
+
+/// Reads them for the logs that are scattered.
+pub(super) async fn of_scattered_logs(link: &Link) -> Result<Entries, Fault> {
+    let mut found = Entries::new();
+    for side in &*link.view().sides {
+        let mut coordinators = Coordinators::new(side);
+        for node in side.nodes() {
+            for (group, _) in coordinators.groups(node).await?.into_iter().filter(|(_, kind)| kind != "share")
+            {
+                let commits = coordinators.committed(&group).await?;
+                for (log, commit) in commits.into_iter().filter(|(log, _)| link.log(log).is_scattered()) {
+                    found
+                        .entry(log)
+                        .or_default()
+                        .entry(group.clone())
+                        .or_default()
+                        .extend(entry(commit).map(|(entry, _)| (side.id, entry)));
+                }
+            }
+        }
+    }
+    Ok(found)
+}
+
 impl Coordinators {
+    fn new(side: &Side) -> Self {
+        Self { brokers: Brokers::new(side), nodes: BTreeMap::new() }
+    }
+
     async fn of(&mut self, group: &str) -> Result<(&Side, Admin<'_>), Fault> {
         if !self.nodes.contains_key(group) {
             let (side, mut admin) = self.brokers.controller().await?;

@@ -103,6 +103,14 @@ impl Deleter {
     async fn delete_records(&mut self, copies: &[Log]) -> Result<(), Fault> {
         let (link, mut sources, mut targets) =
             (&self.link, self.source.offsets(copies).await, self.target.offsets(copies).await);
+        if copies.iter().any(|key| link.log(key).is_scattered()) {
+            for side in link.view().sides.iter().filter(|side| side.id != link.source.id) {
+                let found = Brokers::new(side).offsets(copies).await;
+                side.cluster.ends.take_starts(
+                    found.iter().map(|((topic, index), offsets)| (topic, *index, offsets.start)),
+                );
+            }
+        }
         for key in copies {
             let (source, target) = (
                 link.source.part(sources.remove(key).map(Ok))?,
@@ -113,9 +121,11 @@ impl Deleter {
             if places.diverged.is_some() {
                 return Err(link.target.transient("it has late records"));
             }
-            let first = log.first_left(link.source.id, source.start).unwrap_or(log.open().first);
-            let before = places.offset(first).min(target.end);
-            if before > target.start && source.start > 0 {
+            let first = log.rest_from(0, link.starts(key, source.start)).first;
+            let read =
+                log.own_spans().find(|span| span.cluster == link.target.id && span.number(span.end) > first);
+            let before = places.offset(first).min(read.map_or(target.end, |span| span.offset(first)));
+            if before > target.start && (source.start > 0 || log.is_scattered()) {
                 let (side, mut admin) = self.target.admin(link.target.leader(key)?).await?;
                 let _writing = link.begin_write().await;
                 side.ask(admin.delete_records(key, before, ACKS_MS)).await?;

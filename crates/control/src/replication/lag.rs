@@ -6,7 +6,7 @@ use crate::kafka::Log;
 use pointsman_core::{
     Now,
     limits::{COPY_READY_LAG, COPY_SHORT_HISTORY, ENDS_WAIT, FENCE_WAIT},
-    log::OPEN,
+    log::{self, OPEN},
     observe::replication::{CopyProgress, CopyState, TopicCopy},
 };
 use std::{
@@ -73,9 +73,11 @@ pub(super) async fn caught_up(link: Arc<Link>, patience: Duration) -> Result<(),
         drop(
             views
                 .wait_for(|view| {
-                    !view.topics.deletions.get(&link.target.id).is_some_and(|due| {
-                        due.values().any(|of| of.0 == pointsman_core::log::Deletion::Topic)
-                    })
+                    !view
+                        .topics
+                        .deletions
+                        .get(&link.target.id)
+                        .is_some_and(|due| due.values().any(|of| of.0 == log::Deletion::Topic))
                 })
                 .await,
         );
@@ -95,8 +97,7 @@ pub(super) async fn caught_up(link: Arc<Link>, patience: Duration) -> Result<(),
 /// The reversed copier would undo a change that has not followed yet.
 async fn copy_settings(link: &Link) {
     let (view, mut topics) = (link.view(), Topics::new(&link.source, &link.target));
-    let has_copy =
-        |log: &pointsman_core::log::Log| log.places(link.target.id).is_some_and(|of| of.open().is_some());
+    let has_copy = |log: &log::Log| log.places(link.target.id).is_some_and(|of| of.open().is_some());
     let all: Vec<_> = view
         .logs
         .iter()
@@ -114,7 +115,13 @@ fn first_behind(link: &Link) -> Option<String> {
     let topics = topology.topics.values().filter(|of| (view.wants)(&of.name));
     for log in topics.flat_map(|of| (0..).take(of.partitions.len()).map(|index| (of.name.clone(), index))) {
         let partition = link.partitions().get(&log).cloned().unwrap_or_default();
-        let standing = Standing::of(link, &log, &partition);
+        let source = &link.source.cluster.ends;
+        let standing = Standing::of(
+            link,
+            (&log, &link.log(&log)),
+            &partition,
+            [source.start(&log.0, log.1), source.end(&log.0, log.1)],
+        );
         let is_checked = partition.owner == Owner::Lane
             || (partition.owner == Owner::Peer && standing.copied == standing.end);
         if (standing.is_left_out() && link.target.leader(&log).is_ok())
@@ -135,32 +142,26 @@ fn first_behind(link: &Link) -> Option<String> {
 }
 
 fn measure(link: &Link, marks: &mut BTreeMap<Log, Marks>) -> CopyProgress {
-    let (now, mut before, mut topics) = (link.now(), std::mem::take(marks), Vec::<TopicCopy>::new());
-    let mut is_ready = link.is_up();
-    let partitions = link.partitions().clone();
-    for (log, partition) in partitions {
-        let (standing, mut own) =
-            (Standing::of(link, &log, &partition), before.remove(&log).unwrap_or_default());
-        let lag = own.lag(&standing, now);
-        if lag != partition.lag {
-            link.edit(&log, |of| of.lag = lag);
+    let (now, mut before, mut topics, mut is_ready) =
+        (link.now(), std::mem::take(marks), Vec::new(), link.is_up());
+    let (source, logs, plain) = (&link.source.cluster.ends, link.view().logs, log::Log::new(link.source.id));
+    let (starts, ends, mut partitions) = (source.starts(), source.all(), link.partitions());
+    let mut all = partitions.iter_mut().peekable();
+    while let Some(&((name, _), _)) = all.peek() {
+        let (start, end, logs) =
+            (starts.in_topic(name), ends.in_topic(name), logs.of(name).unwrap_or_default());
+        let mut topic = TopicCopy { topic: name.clone(), ..TopicCopy::default() };
+        while let Some((key @ &(_, index), partition)) = all.next_if(|(key, _)| key.0 == *name) {
+            let log = usize::try_from(index).ok().and_then(|at| logs.get(at)).unwrap_or(&plain);
+            let standing = Standing::of(link, (key, log), partition, [start(index), end(index)]);
+            let mut own = before.remove(key).unwrap_or_default();
+            partition.lag = own.lag(&standing, now);
+            is_ready &= standing.is_left_out()
+                || (standing.state == CopyState::Following && partition.lag < COPY_READY_LAG);
+            standing.add_to(&mut topic, index, partition);
+            marks.extend((!own.0.is_empty()).then(|| (key.clone(), own)));
         }
-        is_ready &=
-            standing.is_left_out() || (standing.state == CopyState::Following && lag < COPY_READY_LAG);
-        let mut topic = topics
-            .pop_if(|last| last.topic == log.0)
-            .unwrap_or_else(|| TopicCopy { topic: log.0.clone(), ..TopicCopy::default() });
-        if standing.state > topic.state || topic.reason.is_none() {
-            topic.reason = reason(&partition).map(|why| format!("partition {}: {why}", log.1));
-        }
-        (topic.state, topic.lag_seconds) =
-            (topic.state.max(standing.state), topic.lag_seconds.max(lag.as_secs()));
-        topic.partitions += 1;
-        topic.stopped_partitions += u32::from(standing.state == CopyState::Stopped);
-        topic.records += standing.records.unsigned_abs();
-        topic.lag_records += standing.missing.unsigned_abs();
         topics.push(topic);
-        marks.extend((!own.0.is_empty()).then_some((log, own)));
     }
     let commits_age_seconds = link.commits_copied.borrow().map(|at| now.saturating_sub(at).as_secs());
     CopyProgress { is_ready, commits_age_seconds, topics: topics.into() }
@@ -171,16 +172,20 @@ fn reason(partition: &Partition) -> Option<&String> {
 }
 
 impl Standing {
-    fn of(link: &Link, key @ (topic, index): &Log, partition: &Partition) -> Self {
-        let (log, source) = (link.log(key), &link.source.cluster.ends);
+    /// `start` and `end`: of the log on the active cluster.
+    fn of(
+        link: &Link,
+        (key, log): (&Log, &log::Log),
+        partition: &Partition,
+        [start, end]: [Option<i64>; 2],
+    ) -> Self {
         let places = log.places(link.target.id);
         let offset = link.end_of_copy(key, Some(partition));
         let copied = places.and_then(|of| {
             Some(of.end(offset.or(of.open().map(|open| open.real))?).min(of.diverged.unwrap_or(OPEN)))
         });
-        let start = source.start(topic, *index).unwrap_or(0);
-        let (first, end) =
-            (log.rest_from(0, start).first, log.open().number(source.end(topic, *index).unwrap_or(0)));
+        let start = link.starts(key, start.unwrap_or(0));
+        let (first, end) = (log.rest_from(0, start).first, log.open().number(end.unwrap_or(0)));
         let (copied, is_whole) = (copied.unwrap_or(0).max(first), places.is_some_and(|of| of.is_whole));
         let state = match () {
             () if matches!(partition.fault, Some(Fault::Lasting(_))) => CopyState::Stopped,
@@ -188,9 +193,20 @@ impl Standing {
             () if is_whole => CopyState::Following,
             () => CopyState::FirstCopy,
         };
-        let [records, missing] = [first, copied]
-            .map(|from| log.records(from..end, |on| if on == link.source.id { start } else { OPEN }));
+        let [records, missing] = [first, copied].map(|from| log.records(from..end, start));
         Self { state, is_whole, copied, end, records, missing }
+    }
+
+    fn add_to(&self, topic: &mut TopicCopy, index: i32, partition: &Partition) {
+        if self.state > topic.state || topic.reason.is_none() {
+            topic.reason = reason(partition).map(|why| format!("partition {index}: {why}"));
+        }
+        (topic.state, topic.lag_seconds) =
+            (topic.state.max(self.state), topic.lag_seconds.max(partition.lag.as_secs()));
+        topic.partitions += 1;
+        topic.stopped_partitions += u32::from(self.state == CopyState::Stopped);
+        topic.records += self.records.unsigned_abs();
+        topic.lag_records += self.missing.unsigned_abs();
     }
 
     /// Whether no switch waits for it: it has no copy, and will get none without an operator.

@@ -9,7 +9,7 @@ use pointsman_core::{
     Now,
     limits::{COPY_FETCH_BYTES, COPY_PARTITION_BYTES, COPY_WINDOW, OFFSETS_INTERVAL},
     log::{
-        Places, Span,
+        ClusterId, Places, Span,
         copy::{Cursor, Fetched, Packed, Packing},
     },
 };
@@ -22,14 +22,18 @@ const WAIT_MS: u16 = 250;
 /// A lane with more partitions leaves the idle ones out of its fetches, until a poll of their ends shows records.
 const ALWAYS_FETCHED: usize = 100;
 const IDLE_AFTER: Duration = Duration::from_secs(30);
+/// Time between two checks of the idle partitions, unless a topology changes.
+const IDLE_CHECK: Duration = Duration::from_secs(10);
 /// More bytes are packed on a thread of their own, so that no probe waits.
 const PACKED_INLINE: usize = 128 << 10;
 /// OUT_OF_ORDER_SEQUENCE_NUMBER, INVALID_PRODUCER_EPOCH and UNKNOWN_PRODUCER_ID: the broker does not continue the run.
 pub(crate) const RUN_ENDED: [i16; 3] = [45, 47, 59];
 
-/// The lanes of a copier, by the node ids of their brokers.
+/// The lanes of a copier, by the cluster that they read and the node ids of their brokers.
 #[derive(Default)]
-pub(super) struct Lanes(BTreeMap<[i32; 2], mpsc::UnboundedSender<(Log, Copying)>>);
+pub(super) struct Lanes(BTreeMap<(ClusterId, [i32; 2]), Entrance>);
+
+type Entrance = mpsc::UnboundedSender<(Log, Copying)>;
 
 /// A partition in a lane.
 pub(super) struct Copying {
@@ -43,7 +47,15 @@ pub(super) struct Copying {
     pub(super) history_end: i64,
     /// The lag at which its copy has to begin anew.
     pub(super) longest_lag: Option<Duration>,
+    /// The records before this offset may be so old that compaction has removed tombstones among them.
+    pub(super) old_end: i64,
     pub(super) active_at: Now,
+}
+
+impl Copying {
+    fn is_overtaken(&self, fetched: &Fetched) -> bool {
+        self.rest.real < self.old_end && fetched.has_hole(&(self.rest.real..self.old_end))
+    }
 }
 
 struct Lane {
@@ -52,23 +64,32 @@ struct Lane {
     source: Brokers,
     target: Brokers,
     partitions: BTreeMap<Log, Copying>,
+    /// Those that it leaves out of its fetches.
+    idle: BTreeMap<Log, Copying>,
+    /// The reads of the ends that they were compared with, and when they are checked next.
+    idle_compared: i64,
+    idle_due: Now,
     /// The revisions of both topologies at the last check, and when the next one is due in any case.
     checked: ([u64; 2], Now),
 }
 
 impl Lanes {
     pub(super) fn add(&mut self, link: &Arc<Link>, log: &Log, copying: Copying) -> Result<(), Fault> {
-        let nodes = [link.source.leader(log)?, link.target.leader(log)?];
+        let holder = link.side(copying.rest.cluster)?;
+        let nodes = [holder.leader(log)?, link.target.leader(log)?];
         link.edit(log, |of| (of.owner, of.cursor) = (Owner::Lane, Some(copying.cursor)));
-        let lane = self.0.entry(nodes).or_insert_with(|| {
+        let lane = self.0.entry((holder.id, nodes)).or_insert_with(|| {
             let (sender, added) = mpsc::unbounded_channel();
-            let (source, target) = (Brokers::new(&link.source), Brokers::new(&link.target));
+            let (source, target) = (Brokers::new(&holder), Brokers::new(&link.target));
             let lane = Lane {
                 link: link.clone(),
                 nodes,
                 source,
                 target,
                 partitions: BTreeMap::new(),
+                idle: BTreeMap::new(),
+                idle_compared: 0,
+                idle_due: Now::ZERO,
                 checked: Default::default(),
             };
             link.around.tasks.spawn(Box::pin(lane.run(added)));
@@ -81,13 +102,14 @@ impl Lanes {
 impl Lane {
     async fn run(mut self, mut added: mpsc::UnboundedReceiver<(Log, Copying)>) {
         loop {
-            if self.partitions.is_empty() {
-                (self.source, self.target) =
-                    (Brokers::new(&self.link.source), Brokers::new(&self.link.target));
+            if self.partitions.is_empty() && self.idle.is_empty() {
+                self.source.close();
+                self.target.close();
                 let Some((log, copying)) = added.recv().await else { return };
                 self.partitions.insert(log, copying);
             }
             self.partitions.extend(std::iter::from_fn(|| added.try_recv().ok()));
+            self.sort_out_idle();
             if let Err(fault) = self.copy().await {
                 std::mem::take(&mut self.partitions)
                     .keys()
@@ -127,7 +149,11 @@ impl Lane {
         let (mut answers, mut found) =
             (side.ask(admin.await_records(&wanted, bytes, true, WAIT_MS.into())).await?, Vec::new());
         for (log, offset) in wanted {
-            match self.link.source.part(answers.remove(&log)).map(Fetched::from) {
+            match self.source.side.part(answers.remove(&log)).map(Fetched::from) {
+                Ok(fetched) if self.partitions[&log].is_overtaken(&fetched) => {
+                    self.link.edit(&log, |of| of.is_overtaken = true);
+                    self.remove(&log, Ok(()));
+                }
                 Ok(fetched) if !fetched.records.is_empty() => found.push((log, fetched)),
                 Ok(fetched) if fetched.stable <= offset => {
                     self.link.advance(&log, self.partitions[&log].cursor);
@@ -139,15 +165,28 @@ impl Lane {
         Ok(found)
     }
 
+    /// After each poll of the ends: wakes the partitions with new records, and leaves out those that have had none for long.
+    fn sort_out_idle(&mut self) {
+        let (idle, compared) = (&mut self.idle, &mut self.idle_compared);
+        let (ends, now) = (&self.source.side.cluster.ends, self.link.now());
+        if idle.len() + self.partitions.len() <= ALWAYS_FETCHED {
+            self.partitions.append(idle);
+        } else if std::mem::replace(compared, ends.reads()) != *compared {
+            let ends = ends.all();
+            let is_copied =
+                |(topic, index): &Log, of: &Copying| ends.get(topic, *index) == Some(of.rest.real);
+            self.partitions.extend(idle.extract_if(.., |log, of| !is_copied(log, of)));
+            idle.extend(
+                self.partitions
+                    .extract_if(.., |log, of| now >= of.active_at + IDLE_AFTER && is_copied(log, of)),
+            );
+            self.checked.1 = now;
+        }
+    }
+
     /// Brokers fill a response in the order of the request, so the partitions come first that have waited longest.
     fn wanted(&self) -> Vec<(Log, i64)> {
-        let (now, ends) = (self.link.now(), &self.link.source.cluster.ends);
-        let is_wanted = |((topic, index), of): &(&Log, &Copying)| {
-            self.partitions.len() <= ALWAYS_FETCHED
-                || now < of.active_at + IDLE_AFTER
-                || ends.end(topic, *index) != Some(of.rest.real)
-        };
-        let mut wanted: Vec<_> = self.partitions.iter().filter(is_wanted).collect();
+        let mut wanted = Vec::from_iter(&self.partitions);
         wanted.sort_by_key(|(_, of)| of.active_at);
         wanted.into_iter().map(|(log, of)| (log.clone(), of.rest.real)).collect()
     }
@@ -163,16 +202,18 @@ impl Lane {
 
     /// Gives back the partitions that have other leaders, topics or places now, or that somebody else has written to.
     fn check(&mut self) {
-        let link = &self.link;
-        let revisions = [&link.source, &link.target].map(|of| of.cluster.topology.load().revision);
-        if revisions == self.checked.0 && link.now() < self.checked.1 {
+        let (link, holder) = (&self.link, &self.source.side);
+        let revisions = [holder, &link.target].map(|of| of.cluster.topology.load().revision);
+        if revisions == self.checked.0 && link.now() < self.checked.1 && holder.id == link.source.id {
             return;
         }
+        let checks_idle = revisions != self.checked.0 || link.now() >= self.idle_due;
         self.checked = (revisions, link.now() + OFFSETS_INTERVAL);
         let view = link.view();
-        self.partitions.retain(|log @ (topic, index), of| {
+        let stays = |log @ (topic, index): &Log, of: &mut Copying| {
+            let spans = link.log(log);
             let is_same = link.topic_ids(topic) == Some(of.ids)
-                && link.log(log).places(link.target.id).and_then(Places::shift) == Some(of.cursor.shift);
+                && spans.places(link.target.id).and_then(Places::shift) == Some(of.cursor.shift);
             // A poll may be older than the last write.
             let is_settled = link.target.cluster.ends.polled() > Some(of.active_at);
             let stays = is_same
@@ -180,7 +221,12 @@ impl Lane {
                 && link.partitions().get(log).is_some_and(|known| {
                     link.owns(&view, log, known) && !known.has_lagged(of.longest_lag, link.now())
                 })
-                && [link.source.leader(log), link.target.leader(log)] == self.nodes.map(Ok)
+                && (holder.id == link.source.id
+                    || spans.own_spans().any(|span| (span.cluster, span.end) == (holder.id, of.rest.end)))
+                && spans
+                    .end_on(link.target.id)
+                    .is_none_or(|end| link.target.cluster.ends.start(topic, *index) < Some(end))
+                && [holder.leader(log), link.target.leader(log)] == self.nodes.map(Ok)
                 && link
                     .target
                     .cluster
@@ -192,7 +238,12 @@ impl Lane {
                 link.give_back(log, Ok(()));
             }
             stays
-        });
+        };
+        self.partitions.retain(stays);
+        if checks_idle {
+            self.idle.retain(stays);
+            self.idle_due = link.now() + IDLE_CHECK;
+        }
     }
 
     async fn pack(

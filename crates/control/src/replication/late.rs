@@ -51,7 +51,9 @@ pub(super) async fn run(link: Arc<Link>) {
         let mut tables = Vec::new();
         for (log, owner) in all {
             let Owner::Late(place, batch_bytes) = owner else { continue };
-            let is_table = link.view().topics.is_table(&log.0);
+            // Only a table delivers the records of a span.
+            let is_span = link.log(&log).places(link.target.id).is_some_and(|of| of.spans().is_empty());
+            let is_table = is_span || link.view().topics.is_table(&log.0);
             match deliverer.prepare(&log, place, (is_table, batch_bytes)).await {
                 Ok(delivery) if is_table && delivery.records.count() > 0 => tables.push(delivery),
                 Ok(delivery) => link.give_back(&log, deliverer.write(&delivery, None).await),
@@ -88,7 +90,7 @@ impl Deliverer {
         let offsets = self.active.offsets(std::slice::from_ref(log)).await.remove(log);
         let start = self.link.source.part(offsets.map(Ok))?.start;
         let mut delivery =
-            Delivery { log: log.clone(), records, compared: place.number(place.end), start, batch_bytes };
+            Delivery { log: log.clone(), compared: records.end(), records, start, batch_bytes };
         self.compare(&mut delivery).await.map(|()| delivery)
     }
 
@@ -97,7 +99,11 @@ impl Deliverer {
         let (log, mut ends) = (self.link.log(&delivery.log), None);
         let mut next = delivery.compared;
         while delivery.records.count() > 0 {
-            let rest = log.rest_from(next, delivery.start);
+            let rest = log.rest_from(next, self.link.starts(&delivery.log, delivery.start));
+            if rest.cluster != self.link.source.id {
+                next = self.compare_on_standby(delivery, rest).await?;
+                continue;
+            }
             let [stable, end] = ends.unwrap_or([OPEN; 2]);
             if rest.real >= end {
                 break;
@@ -120,6 +126,22 @@ impl Deliverer {
             delivery.compared = if is_decided { next } else { delivery.compared };
         }
         Ok(())
+    }
+
+    /// Compares with a later span of a scattered log, and returns the number behind it.
+    async fn compare_on_standby(&self, delivery: &mut Delivery, span: Span) -> Result<i64, Fault> {
+        let (mut holder, mut offset) = (Brokers::new(&self.link.side(span.cluster)?), span.real);
+        while offset < span.end {
+            let fetched = holder.read(&delivery.log, offset, usize::MAX, true).await?;
+            let batches = fetched.batches()?;
+            offset = batches.last().ok_or_else(|| holder.side.transient("its records cannot be read"))?.end();
+            batches
+                .iter()
+                .filter(|batch| batch.header.base_offset < span.end)
+                .try_for_each(|batch| delivery.records.compare(batch))?;
+        }
+        delivery.compared = span.number(span.end);
+        Ok(delivery.compared)
     }
 
     async fn write_tables(&mut self, mut tables: Vec<Delivery>) {
@@ -158,7 +180,9 @@ impl Deliverer {
             let _writing = link.begin_write().await;
             if hold.is_some_and(Hold::is_closed) {
                 return Err(not_held());
-            } else if link.topic_ids(&log.0).is_none() || !link.log(log).has_diverged() {
+            } else if link.topic_ids(&log.0).is_none()
+                || !(link.log(log).has_diverged() || link.log(log).is_scattered())
+            {
                 return Err(Fault::Transient("the topic was created again".into()));
             }
             side.part(side.ask(admin.produce(&[(log.clone(), batch)], ACKS_MS)).await?.remove(log))?;

@@ -73,7 +73,9 @@ pub(crate) struct Around {
 #[derive(Clone)]
 pub(crate) struct View {
     pub(crate) share: super::Share,
-    pub(crate) active: ClusterId,
+    pub(crate) clusters: log::Clusters,
+    /// All clusters of the chain.
+    pub(crate) sides: Arc<[Side]>,
     pub(crate) logs: Logs,
     pub(crate) topics: Arc<Topics>,
     /// The clusters that have quorum and have listed their topics.
@@ -115,8 +117,10 @@ pub(crate) struct Change {
     pub(crate) log: Log,
     /// The active cluster and the standby.
     pub(crate) clusters: [ClusterId; 2],
-    /// The change is void if it has others by now.
-    pub(crate) before: Option<Places>,
+    /// The change is void if the log has other spans or places by now.
+    pub(crate) before: log::Log,
+    /// The offsets of the standby that its spans keep.
+    pub(crate) kept: std::ops::Range<i64>,
     pub(crate) after: Option<Places>,
 }
 
@@ -158,6 +162,8 @@ pub(super) struct Partition {
     /// For how long the copy has lacked a record, and when it was last seen as a first copy.
     pub(super) lag: Duration,
     pub(super) rebuilt_at: Now,
+    /// The source has compacted old records that the copy lacks.
+    pub(super) is_overtaken: bool,
     /// Until when the leader works on it in the place of another instance.
     pub(super) taken_until: Now,
 }
@@ -185,7 +191,9 @@ pub(super) enum Fault {
 
 impl Partition {
     pub(super) fn has_lagged(&self, longest: Option<Duration>, now: Now) -> bool {
-        longest.is_some_and(|longest| self.lag.min(now.saturating_sub(self.rebuilt_at)) >= longest)
+        longest.is_some_and(|longest| {
+            self.is_overtaken || self.lag.min(now.saturating_sub(self.rebuilt_at)) >= longest
+        })
     }
 }
 
@@ -260,6 +268,20 @@ impl Link {
             .get(topic, *index)
             .cloned()
             .unwrap_or_else(|| log::Log::new(self.source.id))
+    }
+
+    /// A cluster of the chain.
+    pub(super) fn side(&self, id: ClusterId) -> Result<Side, Fault> {
+        let found = self.around.view.borrow().sides.iter().find(|of| of.id == id).cloned();
+        found.ok_or_else(|| Fault::Transient("a cluster has left the chain".into()))
+    }
+
+    /// Where a partition begins on each cluster: at `start` on the active one, and elsewhere as last polled. One that has left the chain has nothing.
+    pub(super) fn starts(&self, (topic, index): &Log, start: i64) -> impl Fn(ClusterId) -> i64 + Copy {
+        move |id| match id == self.source.id {
+            true => start,
+            false => self.side(id).map_or(log::OPEN, |of| of.cluster.ends.start(topic, *index).unwrap_or(0)),
+        }
     }
 
     /// The ids of a topic on both clusters; `None`: one lacks it, or has another topic than the log refers to.

@@ -38,6 +38,14 @@ use tokio_util::task::TaskTracker;
 /// The tasks that keep one standby up to date. They end when this is dropped.
 pub(crate) struct Copier(Arc<Link>);
 
+/// Where the logs of a standby end after its copy.
+#[derive(Default)]
+pub(crate) struct CopiedEnds {
+    pub(crate) known: LogOffsets,
+    /// See [`ChainSwitch::settled`](pointsman_core::log::ChainSwitch::settled).
+    pub(crate) settled: Option<LogOffsets>,
+}
+
 impl Copier {
     pub(crate) fn start(source: Side, target: Side, around: Around) -> Self {
         let link = Arc::new(Link::new(source, target, around));
@@ -78,18 +86,21 @@ impl Copier {
     pub(crate) fn end(self) -> TaskTracker {
         let (link, writes) = (self.0.clone(), self.0.writes.clone());
         writes.close();
-        link.around.tasks.spawn(async move { self.await_writes().await });
+        link.around.tasks.spawn(async move { _ = self.await_writes().await });
         writes
     }
 
-    async fn await_writes(&self) {
-        if timeout(ENDS_WAIT, self.0.writes.wait()).await.is_err() {
+    /// Returns whether all were answered.
+    async fn await_writes(&self) -> bool {
+        let is_answered = timeout(ENDS_WAIT, self.0.writes.wait()).await.is_ok();
+        if !is_answered {
             tracing::warn!(
                 cluster = &*self.0.target.cluster.name,
                 "copies are still in flight, and the switch goes on; consumers may get their records twice"
             );
         }
         self.0.around.tasks.stop.cancel();
+        is_answered
     }
 
     /// The leader has copied the commits of so many seconds ago to a standby.
@@ -122,19 +133,20 @@ impl Copier {
         lag::caught_up(self.0.clone(), patience)
     }
 
-    /// Ends the copy when its writes are answered. Returns where the standby's logs end, as far as that is known.
-    pub(crate) fn close(self) -> impl Future<Output = LogOffsets> + Send + use<> {
+    /// Ends the copy when its writes are answered.
+    pub(crate) fn close(self) -> impl Future<Output = CopiedEnds> + Send + use<> {
         self.0.writes.close();
         async move {
             let Self(link) = &self;
-            self.await_writes().await;
+            let is_answered = self.await_writes().await;
             let mut ends = timeout(ENDS_WAIT, link.target.asker.present_ends()).await.unwrap_or_default();
+            let settled = Some(if is_answered { ends.clone() } else { LogOffsets::default() });
             for ((topic, index), partition) in link.partitions().iter() {
                 if let (None, Some(cursor)) = (ends.get(topic, *index), partition.cursor) {
                     ends.set(topic, *index, cursor.offset);
                 }
             }
-            ends
+            CopiedEnds { known: ends, settled }
         }
     }
 }

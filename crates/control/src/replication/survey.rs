@@ -1,7 +1,11 @@
 //! Finds out where the copy of a partition continues: from its stored places, and from the last batch that the standby has.
 
+mod begin;
+mod resume;
+
 use super::{
     brokers::Brokers,
+    commits,
     lane::{Copying, Lanes},
     link::{Change, Fault, Link, Owner, Partition, Request},
     topics::{SETTINGS_ROUND, Settings, Topics},
@@ -9,13 +13,11 @@ use super::{
 use crate::kafka::Log;
 use pointsman_core::{
     Now,
-    limits::COPY_SHORT_HISTORY,
     log::{
         self, Deletion, OPEN, Places, Span,
-        copy::{Cursor, Packing, Run},
+        copy::{Cursor, Fetched, Packing},
     },
 };
-use pointsman_wire::batch::BatchHeader;
 use std::{
     collections::{BTreeMap, BTreeSet},
     ops::Range,
@@ -44,14 +46,20 @@ struct Survey {
     /// For each topic whose settings are on the standby: when they were compared, and what they say.
     configured: BTreeMap<Arc<str>, (Now, Settings)>,
     /// The last batches on the standby, as far as they were read together for this round.
-    last_batches: BTreeMap<Log, BatchHeader>,
+    last_batches: BTreeMap<Log, Fetched>,
+    /// Their counterparts on the active cluster.
+    originals: BTreeMap<Log, Fetched>,
+    /// The commits of scattered logs, once this round has needed them.
+    entries: Option<Result<commits::Entries, Fault>>,
     settings_at: Now,
     /// When the present round began.
     begun: Now,
 }
 
 /// A partition with its offsets on both clusters.
+#[derive(Clone)]
 struct Found<'a> {
+    link: &'a Link,
     key: &'a Log,
     log: log::Log,
     known: Partition,
@@ -63,19 +71,12 @@ struct Found<'a> {
 enum Next {
     /// These places have to be stored first.
     Store(Option<Places>),
+    /// The log no longer needs the spans of the standby, and the copy begins.
+    Release,
     /// The records of this place are late.
     Deliver(Span),
     /// With the rest of the span that comes next, and the longest gap to fill.
     Copy(Cursor, Span, i64),
-}
-
-/// What a batch on the standby is.
-#[derive(Clone, Copy)]
-enum Origin {
-    Copy(Run),
-    /// A copy that was meant for this offset, and has another one.
-    Misplaced(i64),
-    Foreign,
 }
 
 pub(super) async fn run(link: Arc<Link>) {
@@ -89,6 +90,8 @@ pub(super) async fn run(link: Arc<Link>) {
         begun: Now::ZERO,
         settings_at: Now::ZERO,
         last_batches: BTreeMap::new(),
+        originals: BTreeMap::new(),
+        entries: None,
         link: link.clone(),
     };
     loop {
@@ -146,17 +149,13 @@ impl Survey {
         let due = self.create_due().await;
         // In this order a copy cannot seem longer than its source.
         let (mut targets, mut sources) = (self.target.offsets(&due).await, self.source.offsets(&due).await);
-        let ends = targets
-            .iter()
-            .filter(|(_, offsets)| !offsets.is_empty())
-            .map(|(key, offsets)| (key.clone(), offsets.end - 1));
-        self.last_batches = self.target.headers(ends.collect()).await;
+        self.read_last_batches(&targets).await;
         let mut changes = Vec::new();
         for key in &due {
             let outcome = match (sources.remove(key), targets.remove(key)) {
                 (Some(source), Some(target)) => {
                     let known = link.partitions().get(key).cloned().unwrap_or_default();
-                    self.take(&Found { key, log: link.log(key), known, source, target }).await
+                    self.take(&Found { link: &link, key, log: link.log(key), known, source, target }).await
                 }
                 (None, _) => Err(link.source.transient("no leader reports the partition's offsets")),
                 (_, None) => Err(link.target.transient("no leader reports the partition's offsets")),
@@ -166,6 +165,7 @@ impl Survey {
                 Err(fault) => link.give_back(key, Err(fault)),
             }
         }
+        (self.last_batches, self.originals, self.entries) = Default::default();
         self.store(changes).await;
         self.compare_settings().await;
         self.restore_topics().await;
@@ -212,9 +212,10 @@ impl Survey {
         let ids =
             link.topic_ids(&key.0).ok_or_else(|| Fault::Transient("the topic was created again".into()))?;
         let before = found.log.places(link.target.id);
-        if before.is_some_and(|of| !of.is_whole) {
-            link.edit(key, |of| of.rebuilt_at = link.now());
-        }
+        let is_whole = before.is_some_and(|of| of.is_whole);
+        link.edit(key, |of| {
+            (of.rebuilt_at, of.is_overtaken) = (if is_whole { of.rebuilt_at } else { link.now() }, false);
+        });
         let next = match before {
             Some(places @ Places { diverged: Some(at), .. }) => {
                 rejoin(found, places, *at, link.view().topics.is_table(&key.0))
@@ -222,8 +223,16 @@ impl Survey {
             None if !(link.view().wants)(&key.0) => {
                 return Err(Fault::Transient("the topic is excluded".into()));
             }
-            _ if !(link.view().wants)(&key.0) => Next::Store(None),
-            Some(_) if self.configure(&key.0, Now::ZERO).await?.sets_timestamps => Next::Store(None),
+            Some(places)
+                if places.open().is_some()
+                    && found.log.trimmed(link.target.id, &found.target) != found.log =>
+            {
+                Next::Store(Some(places.clone()))
+            }
+            Some(_) if !(link.view().wants)(&key.0) => found.stop("the topic is excluded", None)?,
+            Some(_) if self.configure(&key.0, Now::ZERO).await?.sets_timestamps => {
+                found.stop(begin::SETS_TIMESTAMPS, None)?
+            }
             Some(places)
                 if places.is_whole && found.known.has_lagged(self.longest_lag(&key.0), link.now()) =>
             {
@@ -232,11 +241,7 @@ impl Survey {
                     partition = key.1,
                     "the copy begins anew: it was behind for longer than delete.retention.ms"
                 );
-                Next::Store(Some(Places::none(link.target.id).continued(
-                    0,
-                    found.log.rest_from(0, found.source.start).first,
-                    &found.target,
-                )))
+                anew(found)
             }
             Some(places) if places.open().is_some() => self.resume(found, places).await?,
             // The topic has returned from another chain.
@@ -246,18 +251,16 @@ impl Survey {
             _ => self.begin(found).await?,
         };
         match next {
-            Next::Store(_) | Next::Deliver(_) if !link.view().share.leads => {
+            Next::Store(_) | Next::Release | Next::Deliver(_) if !link.view().share.leads => {
                 link.tell_fleet(key, None);
                 return Err(Fault::Transient("the leader has to store a new place".into()));
             }
-            Next::Store(after) => {
-                link.edit(key, |of| (of.cursor, of.gap, of.taken_until) = (None, None, Now::ZERO));
-                return Ok(Some(Change {
-                    log: key.clone(),
-                    clusters: [link.source.id, link.target.id],
-                    before: before.cloned(),
-                    after,
-                }));
+            Next::Store(after) => return Ok(Some(found.change(found.target.clone(), after))),
+            Next::Release => {
+                let released = Found { log: found.log.trimmed(link.target.id, &(0..0)), ..found.clone() };
+                return Ok(Some(
+                    found.change(0..0, Some(released.first_places(&Places::none(link.target.id)))),
+                ));
             }
             Next::Deliver(place) => {
                 let batch_bytes = self.configure(&key.0, Now::ZERO).await?.batch_bytes;
@@ -269,7 +272,13 @@ impl Survey {
                     batch_bytes: self.configure(&key.0, Now::ZERO).await?.batch_bytes,
                     longest_gap,
                 };
-                let history_end = if before.is_some_and(|of| of.is_whole) { OPEN } else { found.source.end };
+                let history_end =
+                    if is_whole || rest.cluster != link.source.id { OPEN } else { found.source.end };
+                // The history in a first copy is old too.
+                let is_old = is_whole
+                    && found.known.rebuilt_at == Now::ZERO
+                    && rest.real < found.source.end
+                    && self.is_old(found).await?;
                 self.lanes.add(
                     &link,
                     key,
@@ -279,7 +288,8 @@ impl Survey {
                         packing,
                         ids,
                         history_end,
-                        longest_lag: self.longest_lag(&key.0).filter(|_| history_end == OPEN),
+                        longest_lag: self.longest_lag(&key.0).filter(|_| is_whole),
+                        old_end: if is_old { found.source.end } else { 0 },
                         active_at: link.now(),
                     },
                 )?;
@@ -291,146 +301,6 @@ impl Survey {
     /// After this lag the source may have removed tombstones that the copy has not got. Their keys would return at a switch.
     fn longest_lag(&self, topic: &str) -> Option<Duration> {
         Some(self.configured.get(topic)?.1.tombstones?.max(REBUILT_AFTER))
-    }
-
-    /// The first place. The standby must have no records that somebody may want.
-    async fn begin(&mut self, Found { key, log, source, target, .. }: &Found<'_>) -> Result<Next, Fault> {
-        let first = log
-            .spans()
-            .iter()
-            .find(|span| span.cluster == self.link.source.id && span.end > source.start.max(span.real))
-            .unwrap_or(log.open());
-        let mut places = Places::none(self.link.target.id).continued(0, first.number(source.start), target);
-        places.is_whole = source.end - source.start <= COPY_SHORT_HISTORY;
-        let has_span = log.end_on(places.cluster).is_some();
-        if log.with_places(places.clone()).is_none() || (has_span && !target.is_empty()) {
-            return Err(Fault::Lasting(
-                "its records lie on several clusters: the copy begins when only the active one has any left"
-                    .into(),
-            ));
-        }
-        let (view, ends) = (self.link.view(), &self.link.target.cluster.ends);
-        let has_records =
-            |index| ends.end(&key.0, index).map(|end| end > ends.start(&key.0, index).unwrap_or(0));
-        let is_former = view.topics.has_restarted(&key.0)
-            && view.logs.of(&key.0).is_none()
-            && (0..).map_while(has_records).any(|has| has);
-        if is_former && target.is_empty() {
-            return Err(self.link.target.transient("it has the former topic of this name"));
-        }
-        // A lane may have written there before it learnt that the topic was created again.
-        if !target.is_empty()
-            && !matches!(self.origin((key, None), target.start).await?, Origin::Misplaced(_))
-        {
-            return Err(Fault::Lasting(format!(
-                "{} has records of its own, which the active cluster may have lost: save them and delete the topic there, or exclude it",
-                self.link.target.cluster.name
-            )));
-        }
-        if self.configure(&key.0, self.begun).await?.sets_timestamps {
-            return Err(Fault::Lasting("a copy would get new timestamps: set message.timestamp.type to CreateTime, or exclude the topic".into()));
-        }
-        Ok(Next::Store(Some(places)))
-    }
-
-    /// Checks the end of the open place.
-    async fn resume(&mut self, found: &Found<'_>, places: &Places) -> Result<Next, Fault> {
-        let (Found { key, log, known, source, target }, start) =
-            (found, places.open().map_or(0, |open| open.real));
-        let (written, end) = (start.max(target.start)..target.end, places.end(target.end));
-        let shift = places.shift().unwrap_or(0);
-        let cursor = match known.cursor.filter(|known| (known.offset, known.shift) == (target.end, shift)) {
-            Some(known) => known,
-            None if written.is_empty() => Cursor { offset: target.end, run: None, shift },
-            None => match self.origin((key, Some(shift)), target.end - 1).await? {
-                Origin::Copy(run) => Cursor { offset: target.end, run: Some(run), shift },
-                last => {
-                    return Ok(match self.first_wrong((key, Some(shift)), written, last).await? {
-                        // Compaction may prefer the hidden batch, so its records are copied again.
-                        (offset, Origin::Misplaced(meant)) => {
-                            continued(found, places, places.end(offset.min(meant)))
-                        }
-                        _ => self.give_up(key, "somebody else writes there"),
-                    });
-                }
-            },
-        };
-        let next = known.gap.filter(|[from, _]| *from == end).map_or(end, |[_, to]| to);
-        let rest = log.rest_from(next, source.start);
-        if rest.first > log.rest_from(next, 0).first {
-            tracing::warn!(
-                cluster = &*self.link.target.cluster.name,
-                topic = &*key.0,
-                partition = key.1,
-                "records were deleted before they were copied"
-            );
-        }
-        Ok(if rest.real > source.end {
-            self.give_up(key, "the active cluster has lost records")
-        } else if rest.first != end || target.end < start {
-            Next::Store(Some(places.continued(end, rest.first, target)))
-        } else if !places.is_whole && source.end - rest.real <= COPY_SHORT_HISTORY {
-            let mut whole = places.clone();
-            whole.is_whole = true;
-            Next::Store(Some(whole))
-        } else {
-            Next::Copy(cursor, rest, places.longest_gap())
-        })
-    }
-
-    /// The standby keeps its records, but they no longer count as a copy.
-    fn give_up(&self, (topic, partition): &Log, why: &str) -> Next {
-        tracing::error!(cluster = &*self.link.target.cluster.name, %topic, partition, "the copy no longer matches its source: {why}");
-        Next::Store(Some(Places::none(self.link.target.id)))
-    }
-
-    /// The first of these offsets that has no copy at its right place. `found`: what the last one has.
-    async fn first_wrong(
-        &mut self,
-        key: (&Log, Option<i64>),
-        offsets: Range<i64>,
-        mut found: Origin,
-    ) -> Result<(i64, Origin), Fault> {
-        let (mut low, mut high) = (offsets.start, offsets.end - 1);
-        while low < high && !matches!(found, Origin::Foreign) {
-            let middle = low.midpoint(high);
-            match self.origin(key, middle).await? {
-                Origin::Copy(_) => low = middle + 1,
-                wrong => (high, found) = (middle, wrong),
-            }
-        }
-        Ok((high, found))
-    }
-
-    /// `shift`: that of the place to which the offset belongs.
-    async fn origin(&mut self, (key, shift): (&Log, Option<i64>), offset: i64) -> Result<Origin, Fault> {
-        let header = match self
-            .last_batches
-            .remove(key)
-            .filter(|last| (last.base_offset..=last.last_offset()).contains(&offset))
-        {
-            Some(last) => last,
-            None => {
-                let fetched = self.target.read(key, offset, 1, false).await?;
-                fetched
-                    .batches()?
-                    .first()
-                    .ok_or_else(|| self.link.target.transient("its records cannot be read"))?
-                    .header
-            }
-        };
-        Ok(match Run::of(&header) {
-            Some((run, meant))
-                if meant == header.base_offset
-                    && shift.is_none_or(|shift| Run::has_shift(&header, shift)) =>
-            {
-                Origin::Copy(run)
-            }
-            Some((_, meant)) => Origin::Misplaced(meant),
-            // A coordinator has ended a transaction from the time when this cluster was active.
-            None if header.is_control() && shift.is_some() => Origin::Misplaced(header.base_offset),
-            None => Origin::Foreign,
-        })
     }
 
     /// Copies the settings of a topic, unless that was done at `since` or later.
@@ -500,13 +370,45 @@ impl Survey {
     }
 }
 
+impl Found<'_> {
+    /// The rest of the span with the first record at this number or later.
+    fn rest(&self, number: i64) -> Span {
+        let (standby, polled) = (self.link.target.id, self.link.starts(self.key, self.source.start));
+        self.log
+            .trimmed(standby, &self.target)
+            .rest_from(number, |on| if on == standby { self.target.start } else { polled(on) })
+    }
+
+    /// Ends the copy with these places. Behind a span they stay as they are, or the copy would count as further records.
+    fn stop(&self, why: &str, after: Option<Places>) -> Result<Next, Fault> {
+        match self.log.places(self.link.target.id).filter(|of| self.log.end_on(of.cluster).is_some()) {
+            None => Ok(Next::Store(after)),
+            Some(places) if places.is_whole => Ok(Next::Store(Some(places.partial()))),
+            Some(_) => Err(Fault::Lasting(why.into())),
+        }
+    }
+
+    fn change(&self, kept: Range<i64>, after: Option<Places>) -> Change {
+        let Self { link, key, log, .. } = self;
+        link.edit(key, |of| (of.cursor, of.gap, of.delivered, of.taken_until) = (None, None, 0, Now::ZERO));
+        Change {
+            log: (*key).clone(),
+            clusters: [link.source.id, link.target.id],
+            before: log.clone(),
+            kept,
+            after,
+        }
+    }
+}
+
 /// A standby that may have records from the number `diverged` on. They are delivered, and then hidden.
 fn rejoin(found: &Found<'_>, places: &Places, diverged: i64, is_table: bool) -> Next {
     let end = places.end(found.target.end);
     let due = diverged.max(found.known.delivered);
     // The active cluster took over before it had delivered its own late records. In a table they lie behind the running readers.
-    let passed = found.log.rest_from(due, found.source.start);
+    let passed = found.rest(due);
     if is_table
+        && passed.cluster == found.link.source.id
         && passed.end != OPEN
         && places.open().is_some_and(|open| passed.number(passed.end) < open.first)
         && places.within(passed.first..passed.number(passed.end)).is_empty()
@@ -521,13 +423,26 @@ fn rejoin(found: &Found<'_>, places: &Places, diverged: i64, is_table: bool) -> 
             "late records have expired before they could be delivered"
         );
     }
-    places
-        .within(from..end)
-        .first()
-        .map_or_else(|| continued(found, places, diverged.min(end)), |late| Next::Deliver(*late))
+    match places.within(from..end).first() {
+        Some(late) => Next::Deliver(*late),
+        // It has been active with only the last spans of a scattered log.
+        None if !places.is_whole
+            && places.spans().first().is_some_and(|span| span.first > found.rest(0).first) =>
+        {
+            anew(found)
+        }
+        None => continued(found, places, diverged.min(end)),
+    }
 }
 
 /// A new place at the standby's end. The copy is right before the number `valid`.
-fn continued(Found { log, source, target, .. }: &Found<'_>, places: &Places, valid: i64) -> Next {
-    Next::Store(Some(places.continued(valid, log.rest_from(valid, source.start).first, target)))
+fn continued(found: &Found<'_>, places: &Places, valid: i64) -> Next {
+    Next::Store(Some(places.continued(valid, found.rest(valid).first, &found.target)))
+}
+
+/// Hides the copy so far, and begins a first copy.
+fn anew(found: &Found<'_>) -> Next {
+    let none = Places::none(found.link.target.id);
+    let has_span = found.log.trimmed(none.cluster, &found.target).end_on(none.cluster).is_some();
+    if has_span { Next::Store(Some(none)) } else { continued(found, &none, 0) }
 }

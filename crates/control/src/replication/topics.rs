@@ -40,6 +40,8 @@ pub(super) struct Settings {
     pub(super) batch_bytes: usize,
     /// Whether it has `LogAppendTime`.
     pub(super) sets_timestamps: bool,
+    /// Whether a replica that lacks records can become its leader.
+    pub(super) may_lose_records: bool,
     /// How long it keeps tombstones; `None`: it is not compacted.
     pub(super) tombstones: Option<Duration>,
 }
@@ -124,6 +126,7 @@ impl Topics {
         let value = |name| source.iter().find(|of| of.name == name)?.value.as_deref();
         let is_table = value("cleanup.policy").is_some_and(|policy| policy.contains("compact"));
         Ok(Settings {
+            may_lose_records: value("unclean.leader.election.enable") == Some("true"),
             sets_timestamps: value("message.timestamp.type") == Some("LogAppendTime"),
             batch_bytes: value("max.message.bytes")
                 .and_then(|bytes| bytes.parse().ok())

@@ -15,8 +15,7 @@ pub struct LogOffsets {
 impl LogOffsets {
     /// The offset of a partition, if it is known.
     pub fn get(&self, topic: &str, partition: i32) -> Option<i64> {
-        let offset = *self.topics.get(topic)?.get(usize::try_from(partition).ok()?)?;
-        (offset >= 0).then_some(offset)
+        self.in_topic(topic)(partition)
     }
 
     /// Sets the offset of a partition. The caller vouches for the index: lower ones take room too.
@@ -31,6 +30,12 @@ impl LogOffsets {
             known.resize(index + 1, UNKNOWN);
         }
         known[index] = offset;
+    }
+
+    /// [`get`](Self::get) for many partitions of one topic.
+    pub fn in_topic(&self, topic: &str) -> impl Fn(i32) -> Option<i64> + use<'_> {
+        let offsets = self.topics.get(topic);
+        move |partition| offsets?.get(usize::try_from(partition).ok()?).copied().filter(|offset| *offset >= 0)
     }
 
     /// Partition and offset of all that are known of a topic.

@@ -40,6 +40,8 @@ pub struct ChainSwitch {
     pub maybe_tables: BTreeSet<Arc<str>>,
     /// Where the logs of `to` end, if that was [read for this switch](Self::take_table_ends).
     pub table_ends: Option<LogOffsets>,
+    /// The ends on `to` that were read while no copy was in flight; `None`: there was no copier.
+    pub settled: Option<LogOffsets>,
     /// For [`Log::in_doubt`].
     pub seconds: u32,
 }

@@ -72,7 +72,11 @@ impl Log {
         spans.sort_by_key(|span| span.first);
         let left = Places { cluster: before.first()?.cluster, spans: before, is_whole: true, diverged: None };
         let others = self.all_places().iter().filter(|of| of.cluster != standby).cloned();
-        Self::of(spans)?.placed(others.chain([left]).collect())
+        Self::of(spans)?.placed(
+            others
+                .chain(Some(left).filter(|left| left.spans.iter().all(|span| span.cluster == left.cluster)))
+                .collect(),
+        )
     }
 
     /// Whether a number lies on a cluster of another chain.

@@ -48,6 +48,7 @@ mod promotion;
 mod read;
 mod replicated;
 mod saved;
+mod scattered;
 mod span;
 mod standing;
 mod switch;

@@ -48,7 +48,7 @@ impl Log {
                 && spans.windows(2).all(|two| two[0].end <= two[1].real)
         };
         let is_sound = |of: &Places| {
-            self.end_on(of.cluster).is_none() && are_ordered(of.spans()) && lie_on(of.spans(), of.cluster)
+            of.cluster != self.open().cluster && are_ordered(of.spans()) && lie_on(of.spans(), of.cluster)
         };
         let are_sound = all.iter().all(is_sound) && all.windows(2).all(|two| two[0].cluster < two[1].cluster);
         are_sound.then(|| Self { places: (!all.is_empty()).then(|| all.into()), ..self })
@@ -61,7 +61,7 @@ impl Log {
             return self;
         }
         let kept =
-            other.all_places().iter().filter(|of| self.end_on(of.cluster).is_none()).cloned().collect();
+            other.all_places().iter().filter(|of| of.cluster != self.open().cluster).cloned().collect();
         self.clone().placed(kept).unwrap_or(self)
     }
 

@@ -1,6 +1,6 @@
 //! The further places of a log's spans: where standbys have the same records (`docs/decisions/0037-replication.md`).
 //!
-//! A log with places is *replicated*. All spans of its chain lie on the active cluster, and a switch exchanges them with the places of its target.
+//! A log with places is *replicated*. A switch exchanges its spans with the places of its target.
 
 use super::{ClusterId, OPEN, Span};
 use crate::limits::COPY_FILLED_GAP;
@@ -23,6 +23,12 @@ impl Places {
     /// A standby that has nothing yet.
     pub fn none(cluster: ClusterId) -> Self {
         Self { cluster, spans: Vec::new(), is_whole: false, diverged: None }
+    }
+
+    /// The same places, which no switch may take for the whole log.
+    #[must_use]
+    pub fn partial(&self) -> Self {
+        Self { is_whole: false, ..self.clone() }
     }
 
     /// Its places, each with its own shift.

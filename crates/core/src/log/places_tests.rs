@@ -41,7 +41,7 @@ fn a_new_place_drops_what_is_invalid_lost_or_deleted() {
 #[test]
 fn the_copy_continues_behind_jumps_and_deleted_records() {
     let rests = [(103, 0), (110, 0), (103, 7), (103, 12)]
-        .map(|(number, start)| log(REJOINED).rest_from(number, start));
+        .map(|(number, start)| log(REJOINED).rest_from(number, |_| start));
     assert_eq!(rests.map(|rest| (rest.first, rest.real)), [(103, 3), (500, 10), (107, 7), (502, 12)]);
 }
 

@@ -1,6 +1,9 @@
 //! A switch of a replicated log: the places of the target become its spans, and the spans become places.
 
-use super::{ChainSwitch, Holding, Log, Logs, Places, Span, switch::ROOM};
+use super::{
+    ChainSwitch, Holding, Log, Logs, OPEN, Places, Span,
+    switch::{ROOM, SCREENED},
+};
 use crate::cluster::LogOffsets;
 use crate::limits::COPY_SHORT_HISTORY;
 
@@ -21,27 +24,40 @@ impl ChainSwitch {
         if self.is_in_place() {
             return log.is_replicated().then(|| log.clone());
         }
-        let mut all = log.all_places().to_vec();
+        let start =
+            |cluster| self.live.get(&cluster).and_then(|of| of.starts.get(topic, partition)).unwrap_or(0);
+        let log = &self
+            .live
+            .keys()
+            .filter(|_| log.is_replicated())
+            .fold(log.clone(), |log, id| log.trimmed(*id, &(start(*id)..OPEN)));
+        let (mut all, is_scattered) = (log.all_places().to_vec(), log.is_replicated() && log.is_scattered());
         all.push(Places {
             cluster: self.from,
-            spans: log.own_spans().copied().collect(),
-            is_whole: true,
+            spans: log.active_spans().copied().collect(),
+            is_whole: !is_scattered,
             diverged: None,
         });
         let target =
             all.extract_if(.., |of| of.cluster == self.to).last().unwrap_or_else(|| Places::none(self.to));
         // Without places nobody would know of the late records.
-        if !target.is_whole && !log.has_diverged() && !self.is_young(log, topic, partition) {
+        if !target.is_whole && !is_scattered && !log.has_diverged() && !self.is_young(log, topic, partition) {
             return None;
         }
         let holding = self.live.get(&self.to).filter(|holding| !holding.deleted.contains(topic));
         let known = holding.and_then(|of| of.ends.get(topic, partition));
-        let real = known.unwrap_or(0).max(target.open().map_or(0, |open| open.real));
+        let least = target.open().map(|open| open.real).or(log.end_on(self.to).filter(|end| *end < OPEN));
+        let real = known.max(least).unwrap_or(0);
         let end = target.end(real);
-        let shared = target.diverged.map_or(end, |diverged| diverged.min(end));
-        let mut first = self.first_after(log, (shared, end), topic, partition);
-        let mut spans = target.within(0..shared);
-        for late in target.within(shared..end) {
+        let copied = target.diverged.map_or(end, |diverged| diverged.min(end));
+        let (mut spans, shared) = self.history(
+            &log.trimmed(self.to, &(0..real)),
+            (&target, copied, is_scattered && !target.is_whole),
+            topic,
+            partition,
+        );
+        let mut first = self.first_after(log, (shared, end.max(shared)), topic, partition);
+        for late in target.within(copied..end) {
             // Readers have gone on, so these records need new numbers. In a table they must stay before those that `from` will deliver.
             if self.tables.contains(topic) {
                 spans.push(late);
@@ -50,15 +66,53 @@ impl ChainSwitch {
                 first = first.saturating_add(late.end - late.real);
             }
         }
-        let start = holding.and_then(|of| of.starts.get(topic, partition)).unwrap_or(0);
-        spans.retain(|span| span.end > start);
+        let settled = self.settled.as_ref().map_or(known, |ends| ends.get(topic, partition));
+        if settled.is_none() && target.open().is_some() && first > shared {
+            first = (first / ROOM + 1).saturating_mul(ROOM).saturating_add(SCREENED);
+        }
+        if is_scattered {
+            // The standby's own spans may have kept it from deleting their copies.
+            let earliest = log.rest_from(0, start).first;
+            spans
+                .iter_mut()
+                .for_each(|span| (span.real, span.first) = (span.offset(earliest), span.first.max(earliest)));
+        }
+        spans.retain(|span| span.end > span.real.max(start(span.cluster)));
+        let has_all = spans.iter().all(|span| span.cluster == self.to);
         spans.extend(log.spans().iter().filter(|span| span.cluster.is_foreign()));
         spans.sort_by_key(|span| span.first);
         spans.push(Span::open(first, self.to, real));
         for places in all.iter_mut().filter(|of| !of.spans.is_empty() && !of.cluster.is_foreign()) {
             places.diverged = Some(places.diverged.map_or(shared, |before| before.min(shared)));
+            // What it lacks could not be delivered late.
+            places.is_whole &= has_all || places.cluster == self.from;
         }
         Log::of(spans)?.placed(all)
+    }
+
+    /// The closed spans after the switch, and the number at which they end. What the target lacks of them stays where it is.
+    /// With `stays` its copy is of no use.
+    fn history(
+        &self,
+        log: &Log,
+        (target, copied, stays): (&Places, i64, bool),
+        topic: &str,
+        partition: i32,
+    ) -> (Vec<Span>, i64) {
+        let before = |number| {
+            log.own_spans()
+                .map(move |span| Span { end: span.offset(number), ..*span })
+                .filter(|span| !span.is_empty())
+        };
+        if stays {
+            // A span of unknown length is trimmed when its cluster is back.
+            let (open, end) =
+                (log.open(), self.exact.get(topic, partition).or(self.polled.get(topic, partition)));
+            let end = end.map_or_else(|| log.in_doubt(open.real, self.seconds), |end| open.number(end));
+            return (before(end).collect(), end);
+        }
+        let lacking = target.spans.first().filter(|_| !target.is_whole && target.diverged.is_some());
+        (before(lacking.map_or(0, |span| span.first)).chain(target.within(0..copied)).collect(), copied)
     }
 
     /// Whether the switch has come before the copy of a short log could begin.

@@ -77,7 +77,7 @@ impl History {
 
     fn place(&mut self, places: &Places, valid: i64) {
         let places =
-            places.continued(valid, self.log.rest_from(valid, 0).first, &(0..self.end(places.cluster)));
+            places.continued(valid, self.log.rest_from(valid, |_| 0).first, &(0..self.end(places.cluster)));
         self.log = self.log.with_places(places).expect("sound places");
         self.check();
     }
@@ -89,7 +89,7 @@ impl History {
                 return;
             };
             let end = places.end(self.end(standby));
-            let rest = self.log.rest_from(end, 0);
+            let rest = self.log.rest_from(end, |_| 0);
             match self.read(&[rest]).first() {
                 _ if rest.first != end => self.place(&places, end),
                 Some((_, record)) => self.append(standby, [*record]),
@@ -216,6 +216,58 @@ proptest! {
             prop_assert_eq!(&history.read(places.spans()), &all);
         }
     }
+}
+
+/// Numbers 0 and 1 are on cluster 0, two more on cluster 1, and the open span on cluster 0 again. Cluster 1 has begun its first copy.
+fn scattered(copied: usize) -> History {
+    let mut history = History::new(2, false);
+    history.log = Log::new(ClusterId(0));
+    for to in [1, 0] {
+        history.write(2);
+        history.promote(ClusterId(to), None);
+    }
+    history.write(2);
+    history.place(&Places::none(ClusterId(1)), 0);
+    history.copy(ClusterId(1), copied);
+    history
+}
+
+#[test]
+fn a_scattered_log_keeps_every_number_over_a_failover_at_any_point_of_its_copy_and_back() {
+    for copied in 0..=8 {
+        let mut history = scattered(copied);
+        let (before, places) =
+            (history.read(history.log.spans()), history.log.places(ClusterId(1)).unwrap().clone());
+        let is_whole = history.read(places.spans()) == before;
+        assert_eq!(is_whole, copied == 8);
+        history.log = history.log.with_places(Places { is_whole, ..places }).unwrap();
+
+        for to in [1, 0] {
+            history.promote(ClusterId(to), Some(0));
+            assert_eq!(history.read(history.log.spans()), before, "{copied}: {}", history.log);
+        }
+    }
+}
+
+#[test]
+fn a_scattered_log_keeps_its_open_span_at_a_failover_without_a_known_end() {
+    let (mut history, to) = (scattered(3), ClusterId(1));
+    let before = history.read(history.log.spans());
+    let live = [(to, Holding { ends: offsets(history.end(to)), ..Holding::default() })].into();
+
+    history.log =
+        ChainSwitch { to, live, ..ChainSwitch::default() }.promoted(&history.log, TOPIC, 0).unwrap();
+    assert_eq!(history.read(history.log.spans()), before);
+    history.promote(ClusterId(0), Some(0));
+    history.write(1);
+
+    assert_eq!(history.read(history.log.spans()).split_last().map(|(_, old)| old), Some(&*before));
+}
+
+#[test]
+fn a_scattered_log_keeps_its_places_when_former_clusters_are_retired() {
+    let log = scattered(3).log;
+    assert_eq!(log.retired(ClusterId::is_foreign), log);
 }
 
 #[test]

@@ -88,6 +88,13 @@ impl Section {
         self.span.end == OPEN
     }
 
+    /// Whether its answers have to be searched for fillers and for batches of other spans.
+    pub fn is_screened(&self) -> bool {
+        use super::switch::{ROOM, SCREENED};
+        !self.is_open()
+            || (self.has_copies && self.span.first % ROOM == SCREENED && self.offset - self.span.real < ROOM)
+    }
+
     /// Whether a batch with this base offset belongs to the section. Others are cut off the answer. If none is left, the reader goes on at
     /// [`Section::end`].
     pub fn has(&self, base_offset: i64) -> bool {

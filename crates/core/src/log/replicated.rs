@@ -23,21 +23,13 @@ impl Log {
         self.all_places().iter().any(|of| of.diverged.is_some())
     }
 
-    /// The log with these places of a standby. Its former spans there are dropped, so they must have no records.
-    /// `None`: a third cluster has a span.
+    /// The log with these places of a standby. `None`: it cannot have any now.
     pub fn with_places(&self, places: Places) -> Option<Self> {
-        let (active, standby) = (self.open().cluster, places.cluster);
-        if active == standby
-            || self.awaits_end()
-            || active.is_foreign()
-            || self.own_spans().any(|span| ![active, standby].contains(&span.cluster))
-        {
+        let standby = places.cluster;
+        if self.awaits_end() || self.open().cluster.is_foreign() {
             return None;
         }
-        let spans = self
-            .spans()
-            .iter()
-            .filter(|span| span.cluster.is_foreign() || (span.cluster == active && !span.is_empty()));
+        let spans = self.spans().iter().filter(|span| span.cluster.is_foreign() || !span.is_empty());
         let others = self.all_places().iter().filter(|of| of.cluster != standby).cloned();
         Self::of(spans.copied().collect())?.placed(others.chain([places]).collect())
     }
@@ -52,22 +44,17 @@ impl Log {
     /// The log after a standby has deleted its topic.
     #[must_use]
     pub fn with_emptied(&self, cluster: ClusterId) -> Self {
-        self.places(cluster)
-            .and_then(|_| self.with_places(Places::none(cluster)))
-            .unwrap_or_else(|| self.clone())
+        let log = if self.is_replicated() { self.trimmed(cluster, &(0..0)) } else { self.clone() };
+        log.places(cluster).and_then(|_| log.with_places(Places::none(cluster))).unwrap_or(log)
     }
 
-    /// The rest of the span with the first record at this number or later. `start`: where the active cluster's log begins.
-    pub fn rest_from(&self, number: i64, start: i64) -> Span {
+    /// The rest of the span with the first record at this number or later. `start`: where a cluster's log begins.
+    pub fn rest_from(&self, number: i64, start: impl Fn(ClusterId) -> i64) -> Span {
         let rest = |span: &Span| {
-            let real = span.offset(number).max(start);
+            let real = span.offset(number).max(start(span.cluster));
             (real < span.end).then(|| Span { first: span.number(real), real, ..*span })
         };
-        self.spans()
-            .iter()
-            .filter(|span| span.cluster == self.open().cluster)
-            .find_map(rest)
-            .unwrap_or(*self.open())
+        self.own_spans().find_map(rest).unwrap_or(*self.open())
     }
 
     /// The entry that a standby needs for a group's entry on the active cluster; `None`: it has that, or a newer one. `end`: of the copy.

@@ -72,10 +72,14 @@ impl Log {
         Standing { read: self.readable(clusters).map(read).collect(), began }
     }
 
-    /// The live clusters, and the foreign ones with a span.
+    /// The live clusters, and those with a span that readers wait for.
     fn readable(&self, clusters: &Clusters) -> impl Iterator<Item = ClusterId> {
-        let foreign = self.spans().iter().map(|span| span.cluster).filter(|cluster| cluster.is_foreign());
-        clusters.live().chain(foreign.collect::<BTreeSet<_>>())
+        let is_awaited = |cluster: &ClusterId| {
+            cluster.is_foreign() || (self.is_replicated() && !clusters.is_live(*cluster))
+        };
+        clusters
+            .live()
+            .chain(self.spans().iter().map(|span| span.cluster).filter(is_awaited).collect::<BTreeSet<_>>())
     }
 
     /// Before the first switch, offsets of the first cluster are positions.
@@ -83,7 +87,7 @@ impl Log {
         let first = &self.spans()[0];
         let first = self.is_replicated() || (first.cluster == cluster && first.first == first.real);
         let number = || match self.places(cluster) {
-            Some(places) => places.end(entry.offset),
+            Some(places) => places.end(entry.offset).max(self.read_at_least(cluster, entry.offset)),
             None if self.is_replicated() => self.read_at_least(cluster, entry.offset),
             None => entry.offset,
         };

@@ -7,6 +7,8 @@ use smallvec::SmallVec;
 pub(super) const ROOM: i64 = 1_000_000;
 /// Added to the gap behind a span of unknown length if every reader that crosses it leaves a note. Older states lack these notes.
 pub(super) const WATCHED: i64 = ROOM / 2;
+/// Added to the first number of a span that may begin with copies, because they were in flight. Its readers must not get their fillers.
+pub(super) const SCREENED: i64 = ROOM / 4;
 
 /// A switch of one partition.
 #[derive(Debug, Clone, PartialEq, Eq)]

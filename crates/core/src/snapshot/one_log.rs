@@ -106,7 +106,9 @@ impl OneLog {
             let depth = log.depth(*record, |cluster| self.start(cluster, topic, partition));
             let (is_table, is_passed) =
                 (self.topics.is_table(topic), self.passed.has(topic, partition, *record));
-            (!outage.lets_pass(Blocked { depth, since, was_here, is_table, is_passed })).then_some(outage)
+            (log.is_replicated()
+                || !outage.lets_pass(Blocked { depth, since, was_here, is_table, is_passed }))
+            .then_some(outage)
         };
         reading.passed.iter().find_map(holds).or_else(|| {
             let skipped = reading.skipped(at.number);

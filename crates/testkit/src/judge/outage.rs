@@ -34,6 +34,8 @@ pub(super) struct Outage<'a> {
     pub(super) last_answer: Duration,
     /// With replication the standby has what was acknowledged before this time.
     copied_until: Option<Duration>,
+    /// Whether the standby had a copy at all. A lag of [`Duration::MAX`] says that this is not known.
+    pub(super) has_copy: bool,
     /// The readers that ran at the loss, as they were then.
     running: Vec<Progress<'a>>,
     /// The readers that started from the beginning during the outage, as they were at its end.
@@ -53,10 +55,11 @@ impl<'a> Outage<'a> {
     pub(super) fn new(time: &'a Range<Duration>, delay: Duration, topic: &'a Topic, ids: &Written) -> Self {
         let running = topic.readers.iter().filter(|reader| reader.started < time.start);
         let starting = topic.readers.iter().filter(|r| time.contains(&r.started) && !r.starts_at_end);
-        let lag = topic.lags.get(&time.start).copied().unwrap_or_default() + UNREPORTED;
+        let lag = topic.lags.get(&time.start).copied().unwrap_or_default().saturating_add(UNREPORTED);
         Self {
             time,
             copied_until: topic.is_replicated.then(|| time.start.saturating_sub(lag)),
+            has_copy: topic.is_replicated && lag < Duration::MAX,
             last_answer: time.start + delay,
             running: running
                 .map(|reader| Progress::new(reader, time.start, ids).rewound(time.start, ids))

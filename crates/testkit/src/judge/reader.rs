@@ -175,11 +175,11 @@ impl<'a> Replay<'a> {
             let place = Place { stream: (number, write.partition), index };
             // A group may have had the value, and then gone back to a commit before it.
             let had = self.seen.get(&*write.id).filter(|read| self.counts(read));
-            let is_lost = self.evidence.outages.iter().any(|outage| {
-                outage.explains_miss(self.reader, write, place)
+            let is_excused = self.evidence.outages.iter().any(|outage| {
+                !outage.has_copy
+                    && outage.explains_miss(self.reader, write, place)
                     && had.is_none_or(|read| self.reader.commits.is_some() && read.at <= outage.last_answer)
             });
-            let is_excused = is_lost && !self.evidence.topic.is_replicated;
             let kind = if is_excused { Kind::PassedOver } else { Kind::WrongValue };
             let held = value.map_or("no value", |held| &held.id);
             let wanted = if write.is_tombstone { "the tombstone " } else { "" };

@@ -61,7 +61,8 @@ impl LateRecords {
         let (ends, cluster) = (standby.ends.all(), &*standby.name);
         for (topic, logs) in logs.iter() {
             let differs = |(index, log): (i32, &Log)| {
-                log.end_on(id).zip(ends.get(topic, index)).is_some_and(|(known, end)| known != end)
+                !log.is_replicated()
+                    && log.end_on(id).zip(ends.get(topic, index)).is_some_and(|(known, end)| known != end)
             };
             if !(0..).zip(logs.iter()).any(differs) {
                 continue;

@@ -1,9 +1,8 @@
 //! The places of a chain's logs on its standbys, and the copiers that fill them.
 
 use super::ChainLogs;
-use crate::replication::{Change, Copier, Hold, View};
+use crate::replication::{Change, CopiedEnds, Copier, Hold, View};
 use pointsman_core::{
-    cluster::LogOffsets,
     failover::moves::Step,
     fleet::facts::Fact,
     limits::{COPY_REQUEST, ENDS_WAIT},
@@ -59,7 +58,7 @@ impl Copiers {
         &mut self,
         to: &str,
         is_in_place: bool,
-    ) -> impl Future<Output = LogOffsets> + Send + use<> {
+    ) -> impl Future<Output = CopiedEnds> + Send + use<> {
         let hold = self.hold.take().filter(|_| is_in_place);
         let ended = if is_in_place { Vec::new() } else { std::mem::take(&mut self.running) };
         let closed = ended.into_iter().find(|copier| *copier.clusters()[1].name == *to).map(Copier::close);
@@ -71,7 +70,7 @@ impl Copiers {
             }
             match closed {
                 Some(closed) => closed.await,
-                None => LogOffsets::default(),
+                None => CopiedEnds::default(),
             }
         }
     }
@@ -85,13 +84,15 @@ impl ChainLogs {
         let Some(home) = self.clusters.as_ref().filter(|_| !is_measured).map(|of| of.home) else {
             return false;
         };
-        let mut has_changed = false;
+        // Readers may be passing over a cluster that is left out, and a replicated log never offers records again.
+        let is_awaited = |log: &Log| !log.is_replicated() && log.is_scattered();
+        let (is_whole, mut has_changed) = (self.left_out().next().is_none(), false);
         for of_topic in changes.chunk_by(|a, b| a.log.0 == b.log.0) {
             let topic = &of_topic[0].log.0;
             let mut logs = self.logs.of(topic).unwrap_or_default().to_vec();
             if of_topic
                 .iter()
-                .filter(|change| change.clusters[0] == home)
+                .filter(|change| change.clusters[0] == home && (is_whole || !is_awaited(&change.before)))
                 .filter_map(|change| apply(&mut logs, change))
                 .count()
                 > 0
@@ -179,6 +180,17 @@ impl ChainLogs {
         true
     }
 
+    /// Like [`drop_places`](Self::drop_places) for scattered logs, whose places have to stay.
+    pub(crate) fn distrust_places(&mut self) {
+        let partial = |log: &Log| {
+            let places = log.all_places().iter().filter(|of| log.is_scattered() && !of.cluster.is_foreign());
+            places.fold(log.clone(), |log, of| log.with_places(of.partial()).unwrap_or(log))
+        };
+        for (topic, logs) in self.logs.clone().iter().filter(|(_, logs)| logs.iter().any(Log::is_scattered)) {
+            self.logs.set(topic.clone(), logs.iter().map(partial).collect());
+        }
+    }
+
     /// Without a copier, a switch must not take the places for a current copy.
     pub(crate) fn drop_places(&mut self) {
         if !self.topics.deletions.is_empty() {
@@ -196,13 +208,15 @@ impl ChainLogs {
 
 fn apply(
     logs: &mut Vec<Log>,
-    Change { log: (_, index), clusters: [active, standby], before, after }: &Change,
+    Change { log: (_, index), clusters: [active, standby], before, kept, after }: &Change,
 ) -> Option<()> {
     let index = usize::try_from(*index).ok()?;
     logs.resize(logs.len().max(index + 1), Log::new(*active));
-    let log = logs.get_mut(index).filter(|log| log.places(*standby) == before.as_ref())?;
+    let log = logs
+        .get_mut(index)
+        .filter(|log| (log.spans(), log.places(*standby)) == (before.spans(), before.places(*standby)))?;
     *log = match after {
-        Some(places) => log.with_places(places.clone())?,
+        Some(places) => log.trimmed(*standby, kept).with_places(places.clone())?,
         None => log.without_places(|of| of.cluster == *standby),
     };
     Some(())

@@ -27,7 +27,7 @@ impl Reconciler {
         }
         let view = self.view_for_copiers(at);
         let Some(logs) = &mut self.chains[at].one_log else { return };
-        let (copiers, source) = (&mut logs.copiers, view.as_ref().map(|view| view.active));
+        let (copiers, source) = (&mut logs.copiers, view.as_ref().map(|view| view.clusters.home));
         let mut storing = std::mem::take(&mut copiers.storing);
         match view {
             Some(view) => {
@@ -76,23 +76,28 @@ impl Reconciler {
     /// The active cluster with each standby; `None`: a switch decides what becomes of the copiers. `stored`: the published active one.
     fn pairs(&self, at: usize, stored: ClusterId) -> Option<Vec<[Side; 2]>> {
         let (chain, logs) = (&self.chains[at], self.chains[at].one_log.as_ref()?);
-        let side = |of: &ClusterMonitor| Side {
-            id: logs.id(&of.config.name).unwrap_or_default(),
-            cluster: of.shared.clone(),
-            dialer: self.around.dialer.of(&of.config.name),
-            asker: of.poller.asker(),
-            look_up: Arc::new(of.refresher.lookups()),
-        };
-        let members = || self.clusters.iter().filter(|of| chain.clusters.contains(&of.config.name));
-        let source =
-            members().find(|of| logs.is_on(&of.config.name)).map(side).filter(|of| of.id == stored)?;
+        let source = self.sides(at).find(|of| logs.is_on(&of.cluster.name) && of.id == stored)?;
         let is_leaving = match chain.machine.active() {
             Some(active) => *active != source.cluster.name,
             None => self.follows(),
         };
-        (!is_leaving).then(|| {
-            members().map(side).filter(|of| of.id != stored).map(|to| [source.clone(), to]).collect()
-        })
+        (!is_leaving)
+            .then(|| self.sides(at).filter(|of| of.id != stored).map(|to| [source.clone(), to]).collect())
+    }
+
+    fn sides(&self, at: usize) -> impl Iterator<Item = Side> {
+        let chain = &self.chains[at];
+        self.clusters.iter().filter(|of| chain.clusters.contains(&of.config.name)).filter_map(
+            |of: &ClusterMonitor| {
+                Some(Side {
+                    id: chain.one_log.as_ref()?.id(&of.config.name)?,
+                    cluster: of.shared.clone(),
+                    dialer: self.around.dialer.of(&of.config.name),
+                    asker: of.poller.asker(),
+                    look_up: Arc::new(of.refresher.lookups()),
+                })
+            },
+        )
     }
 
     /// `None`: this instance has no permit.
@@ -177,14 +182,21 @@ impl Reconciler {
             .clusters
             .iter()
             .filter(|of| of.has_topics && of.health.verdict().standing == Standing::Quorum);
-        let (served, copy) = (self.served_by(chain), chain.copy.clone());
+        let (served, copy, all) = (self.served_by(chain), chain.copy.clone(), published.logs.clone());
+        // Without places, the copy behind a standby's spans would count as further records.
+        let goes_on = move |topic: &str| {
+            all.of(topic).unwrap_or_default().iter().any(|log| log.is_replicated() && log.is_scattered())
+        };
         Some(View {
             share: self.share(chain, &published.logs)?,
-            active: published.clusters.home,
+            clusters: published.clusters.clone(),
+            sides: self.sides(at).collect(),
             logs: published.logs.clone(),
             topics: published.topics.clone(),
             up: up.filter_map(|of| logs.id(&of.config.name)).collect(),
-            wants: Arc::new(move |topic| !is_internal(topic) && served.has(topic) && !copy.excludes(topic)),
+            wants: Arc::new(move |topic| {
+                !is_internal(topic) && served.has(topic) && (!copy.excludes(topic) || goes_on(topic))
+            }),
             rate: chain.copy.rate,
         })
     }

@@ -79,6 +79,8 @@ impl Reconciler {
         gone.iter().for_each(|topic| before.remove(topic));
         let Some(logs) = &mut self.chains[at].one_log else { return };
         logs.moving = Some(moving);
+        // Another instance confirms the fence after this time, also with copies in flight.
+        let has_overdue_copies = switch.is_in_fleet && now >= logs.fenced.0 + ENDS_WAIT;
         let copied = logs.copiers.settle(to, moving.kind() == Kind::InPlace);
         self.around.tasks.spawn(async move {
             let mut copied = std::pin::pin!(copied);
@@ -108,7 +110,8 @@ impl Reconciler {
                 Some(ends) => ends,
                 None => copied.await,
             };
-            switch.take_copied_ends(&before, &copied);
+            switch.take_copied_ends(&before, &copied.known);
+switch.settled = if has_overdue_copies { Some(Default::default()) } else { copied.settled };
             report_passed_over(&switch, &before, &mut topics);
             let logs = tokio::task::spawn_blocking(move || before.switched(&switch)).await;
             let logs = logs.unwrap_or_else(|error| {

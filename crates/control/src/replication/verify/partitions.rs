@@ -89,7 +89,7 @@ impl<'a> Comparer<'a> {
             expired: self.tombstone_retention(&key.0).await?.map(|ms| now.saturating_sub(ms)),
             pending_keys: PENDING_KEYS,
         };
-        let spans = Vec::from_iter(log.own_spans().copied());
+        let spans = Vec::from_iter(log.active_spans().copied());
         let mut sides = [
             Reader::new(&mut self.source, key, &spans, source.clone()),
             Reader::new(&mut self.target, key, places.spans(), target.clone()),

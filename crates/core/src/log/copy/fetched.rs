@@ -98,6 +98,30 @@ impl Fetched {
             });
         }
     }
+
+    /// Whether compaction has removed one of these offsets. The fetch has begun at the first of them.
+    pub fn has_hole(&self, offsets: &std::ops::Range<i64>) -> bool {
+        let mut next = offsets.start;
+        self.batches().unwrap_or_default().iter().any(|batch| {
+            let (from, header) = (std::mem::replace(&mut next, batch.end()), &batch.header);
+            from < offsets.end
+                && (header.base_offset > from || header.records_count <= header.last_offset_delta)
+        })
+    }
+
+    /// The timestamp and the content of the committed record at this offset of its first batch.
+    pub fn record(&self, offset: i64) -> Result<Option<(i64, Vec<u8>)>, BadBatch> {
+        let mut found = None;
+        if let Some(batch) = self.batches()?.first().filter(|batch| batch.is_committed) {
+            batch.each(|record| {
+                if record.offset == offset {
+                    found = Some((record.timestamp, record.content.to_vec()));
+                }
+                Ok(())
+            })?;
+        }
+        Ok(found)
+    }
 }
 
 impl FetchedBatch<'_> {
@@ -133,7 +157,8 @@ impl FetchedBatch<'_> {
         Codec::of(self.header.attributes).map_err(|why| self.bad(&why))
     }
 
-    pub(super) fn timestamp(&self) -> i64 {
+    /// That of its newest record.
+    pub fn timestamp(&self) -> i64 {
         int64(self.bytes, MAX_TIMESTAMP_AT)
     }
 

@@ -9,7 +9,8 @@ use super::{
 };
 use crate::limits::{COPY_FILLERS, COPY_PARTITION_BYTES, COPY_WINDOW};
 use bytes::Bytes;
-use pointsman_wire::{ batch::patch_partition_leader_epoch,
+use pointsman_wire::{
+    batch::patch_partition_leader_epoch,
     builder::{Builder, RECORD_OVERHEAD, restamp},
     codec::Codec,
     record::{LOG_APPEND_TIME, Record},
@@ -125,7 +126,9 @@ impl Packer {
             self.merger.close()?;
             let mut bytes = batch.bytes.to_vec();
             // The checksum does not cover the epoch.
-if header.attributes != codec as i16 || !patch_partition_leader_epoch(&mut bytes, -1) { restamp(&mut bytes, header.base_offset, codec as i16); }
+            if header.attributes != codec as i16 || !patch_partition_leader_epoch(&mut bytes, -1) {
+                restamp(&mut bytes, header.base_offset, codec as i16);
+            }
             let has_fillers = Run::of(header).is_some_and(|(run, _)| run.has_fillers);
             self.merger.done.push(Batch { bytes, count: header.records_count, has_fillers });
             self.merger.next = batch.end();

@@ -41,7 +41,10 @@ impl LastCommit<'_> {
         // Members can have read far without a commit.
         let passes_all = self.runs_elsewhere && !one_log.topics.is_table(topic);
         let passes = |record: &(ClusterId, i64)| {
-            !is_exact && one_log.lets_group_pass(group, record.0) && (passes_all || !self.starts_at(*record))
+            !is_exact
+                && !self.log.is_replicated()
+                && one_log.lets_group_pass(group, record.0)
+                && (passes_all || !self.starts_at(*record))
         };
         if self.skips_unseen(number) || !reading.passed.iter().all(passes) {
             return Some((number, None));

@@ -42,7 +42,7 @@ impl Asked {
         match self {
             Self::Home => true,
             Self::Time(time) => !is_anywhere(*time),
-            Self::Section(section) => section.is_open(),
+            Self::Section(section) => !section.is_screened(),
             _ => false,
         }
     }

@@ -82,10 +82,11 @@ pub(crate) fn cut(version: i16, body: &mut Vec<u8>, scan: &Scan) -> Result<Cut, 
     let edits = editor.edit(message, version, body, |event, bytes, edits| {
         place.follow(event, bytes, scan);
         aborted.take(event.field.id, bytes);
-        let Some((number, section)) = place.partition.zip(closed(&place, scan)) else { return };
+        let Some((number, section)) = place.partition.zip(screened(&place, scan)) else { return };
         match event.kind {
             Kind::Scalar
                 if event.field.id == fetch::RESPONSES_PARTITIONS_ERROR_CODE
+                    && !section.is_open()
                     && *bytes == OFFSET_OUT_OF_RANGE.to_be_bytes() =>
             {
                 edits.replace(event.at, event.len, &[0, 0]);
@@ -121,8 +122,8 @@ pub(crate) fn cut(version: i16, body: &mut Vec<u8>, scan: &Scan) -> Result<Cut, 
     Ok(found)
 }
 
-fn closed(place: &Place, scan: &Scan) -> Option<Section> {
-    place.section(scan).filter(|section| !section.is_open())
+fn screened(place: &Place, scan: &Scan) -> Option<Section> {
+    place.section(scan).filter(Section::is_screened)
 }
 
 fn walk(section: &Section, records: &[u8], aborted: &mut Aborted) -> Walked {

@@ -12,6 +12,8 @@ use crate::kafka::ClusterSpec;
 
 const PARTITIONS_PER_TOPIC: u16 = 200;
 const MOST_PER_CENT: f64 = 5.0;
+/// The copier keeps fetching a partition for so long after its last record.
+const IDLE_AFTER: Duration = Duration::from_secs(30);
 
 /// Replaces the drill's settings, with which brokers would walk all their logs several times a second.
 pub(super) fn configure(spec: &mut ClusterSpec) {
@@ -25,6 +27,7 @@ pub(super) fn play(stage: &mut Stage, options: &Options, figures: &mut Vec<Figur
     stage.start_pointsman(REPLICATED)?;
     topics.iter().try_for_each(|(topic, partitions)| stage.wait_end(1, topic, (*partitions).into()))?;
     stage.wait_copied(&topics.iter().map(|(topic, _)| topic.as_str()).collect::<Vec<_>>())?;
+    std::thread::sleep(IDLE_AFTER);
     let (meter, start) = (Meter::start(&pointsman_pids(stage))?, Instant::now());
     std::thread::sleep(Duration::from_secs(options.seconds.into()));
     let (cpu, memory) = meter.read()?;

@@ -11,7 +11,7 @@ cargo xtask bench --replication [options]
                           cost      CPU time per GB, memory and the target's CPU time, beside MirrorMaker 2
                           delay     from a producer to a consumer of the copy at 2,000 records/s, beside MirrorMaker 2
                           distance  2,000 batches/s on one partition, over a round trip of 50 ms
-                          idle      CPU time for idle partitions; the brokers need up to 2 GiB each
+                          idle      CPU time for idle partitions; the brokers need up to 2 GiB each, and an open file for each partition
                           failover  a producer's pause, beside one log without replication
   --rounds N            of cost, delay and failover, default 3
   --megabytes N         of records in a round of cost, default 250
