@@ -103,8 +103,12 @@ impl Stage {
             .ok_or_else(|| format!("the copies differ: {}", result["findings"]))
     }
 
-    pub(crate) fn begin_switch(&mut self, to: &str) -> Command {
-        self.begin(SWITCH, json!({ "to": self.setup.shown(to) }))
+    pub(crate) fn begin_switch(&mut self, chain: usize, to: &str) -> Command {
+        let mut body = json!({ "to": self.setup.shown(to) });
+        if self.setup.shares_clusters() {
+            body["chain"] = self.setup.shown(self.setup.chains[chain][0]).into();
+        }
+        self.begin(SWITCH, body)
     }
 
     pub(crate) fn begin_migration(&mut self, topic: &str, chain: usize) -> Command {
@@ -165,8 +169,9 @@ impl Stage {
         let mut clusters = self.setup.chains[chain].to_vec();
         for instance in 0..self.setup.instances {
             let status = self.get(instance, "/v1/status")?;
-            clusters
-                .retain(|cluster| chains(&status).any(|chain| chain["active"] == self.setup.shown(cluster)));
+            let preferred = self.setup.shown(self.setup.chains[chain][0]);
+            let own = chains(&status).find(|of| of["chain"][0] == preferred);
+            clusters.retain(|cluster| own.is_some_and(|own| own["active"] == self.setup.shown(cluster)));
         }
         clusters.pop().ok_or_else(|| "no cluster is active on all instances".into())
     }

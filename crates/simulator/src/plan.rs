@@ -90,6 +90,8 @@ pub(crate) fn draw(setup: &Setup, rng: &mut Rng) -> Vec<Step> {
 fn draw_steps(setup: &Setup, rng: &mut Rng) -> Vec<Step> {
     let (mut steps, mut is_lost) = (Vec::new(), false);
     let count = if setup.is_long { 3 + rng.below(6) } else { SHORT_DAYS[rng.below(SHORT_DAYS.len())] };
+    // A shared cluster matters where migrations and switches follow each other.
+    let count = count + 2 * usize::from(setup.shares_clusters());
     while steps.len() < count || is_lost {
         let event = match is_lost {
             true if rng.chance(if setup.is_long { 35 } else { 15 }) => Event::Quiet,
@@ -121,6 +123,7 @@ fn draw_event(setup: &Setup, rng: &mut Rng) -> Event {
             0..4 if setup.has_standbys() => Event::Switch { chain },
             4..7 => Event::Lose { chain, hangs: rng.chance(30) },
             7..10 if setup.can_migrate() => Event::Migrate,
+            10..13 if setup.shares_clusters() && rng.chance(70) => Event::Migrate,
             10 => Event::Create,
             11 => Event::Grow,
             12 | 13 => Event::Quiet,

@@ -31,8 +31,8 @@ pub(crate) struct Play {
     /// Those of `orders` and `prices` that have applications.
     followed: Vec<Topic>,
     migrations: usize,
-    /// The chain that has lost a cluster, and when.
-    lost: Option<(usize, Duration)>,
+    /// The cluster that is lost, and since when.
+    lost: Option<(&'static str, Duration)>,
     /// Until when clients may be waiting to reconnect.
     reconnected_at: Duration,
 }
@@ -171,7 +171,7 @@ impl Play {
             self.burst();
         }
         let standby = self.stage.setup.chains[chain].iter().find(|cluster| **cluster != active);
-        let command = self.stage.begin_switch(standby.ok_or("there is no standby")?);
+        let command = self.stage.begin_switch(chain, standby.ok_or("there is no standby")?);
         self.strike(step)?;
         self.stage.complete(command)?;
         if self.stage.setup.strands_records() {
@@ -199,7 +199,7 @@ impl Play {
         }
         log::note(&format!("{active} is lost"));
         self.stage.lose(active, hangs);
-        self.lost = Some((chain, sys::now()));
+        self.lost = Some((active, sys::now()));
         self.applications.resume_writers();
         self.strike(step)?;
         if self.stage.setup.has_standbys() {
@@ -222,11 +222,11 @@ impl Play {
 
     fn bring_back(&mut self, step: &Step) -> Result<(), String> {
         // Without a standby an outage excuses nothing.
-        if let Some((chain, since)) = self.lost.take().filter(|_| self.stage.setup.has_standbys()) {
+        if let Some((lost, since)) = self.lost.take().filter(|_| self.stage.setup.has_standbys()) {
             let (last, has_migrated) = (self.stage.setup.chains.len() - 1, self.migrations > 0);
+            let has = |chain: usize| self.stage.setup.chains[chain].contains(&lost);
             // The day has `orders`, `prices`, and then the seasonal topics.
-            let is_on_chain =
-                [chain == 0 || has_migrated, chain == 0].into_iter().chain(iter::repeat(chain == last));
+            let is_on_chain = [has(0) || has_migrated, has(0)].into_iter().chain(iter::repeat(has(last)));
             for (topic, is_on_chain) in self.applications.day().topics.iter_mut().zip(is_on_chain) {
                 topic.outages.extend(is_on_chain.then_some(since..sys::now()));
                 topic.lags.extend(self.stage.setup.turns_replication_on.then_some((since, Duration::MAX)));

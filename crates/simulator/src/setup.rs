@@ -13,8 +13,11 @@ const SPEED_UP: u32 = 4;
 const REPLICATED: u64 = 1_000_000;
 /// These seeds begin with one log, and turn the replication on during the day.
 const TURNED_ON: std::ops::Range<u64> = 900_000..REPLICATED;
+/// Seeds from this one on have chains that share clusters, and the odd ones a replication.
+const SHARED: u64 = 2_000_000;
 /// The clusters of each chain. The second chain has the topics `b-*`.
 static CHAINS: [[&str; 2]; 2] = [["a1", "a2"], ["b1", "b2"]];
+static SHARING: [[[&str; 2]; 2]; 2] = [[["a1", "dr"], ["b1", "dr"]], [["a1", "b1"], ["b1", "a1"]]];
 
 #[derive(Clone, Debug)]
 pub(crate) struct Setup {
@@ -41,17 +44,24 @@ pub(crate) struct Setup {
 
 impl Setup {
     pub(crate) fn draw(seed: u64, rng: &mut Rng) -> Self {
-        let (is_replicated, turns_replication_on) = (seed >= TURNED_ON.start, TURNED_ON.contains(&seed));
-        let (is_long, is_one_log) = (seed % 100 == 99, rng.chance(75) || is_replicated);
+        let (shares, turns_replication_on) = (seed >= SHARED, TURNED_ON.contains(&seed));
+        let is_replicated = if shares { seed % 2 == 1 } else { seed >= TURNED_ON.start };
+        let (is_long, is_one_log) = (seed % 100 == 99, rng.chance(75) || is_replicated || shares);
         let (mesh_percent, costly_percent) = if is_long { (60, 25) } else { (40, 3) };
-        let is_mesh = rng.chance(mesh_percent);
-        let has_standbys = !is_mesh || is_replicated || rng.chance(if is_one_log { 90 } else { 50 });
-        let chains = CHAINS.iter().take(1 + usize::from(is_mesh));
+        let is_mesh = rng.chance(mesh_percent) || shares;
+        let has_standbys =
+            !is_mesh || is_replicated || shares || rng.chance(if is_one_log { 90 } else { 50 });
+        let names = if shares { &SHARING[rng.below(SHARING.len())] } else { &CHAINS };
+        let chains = names.iter().take(1 + usize::from(is_mesh));
         Self {
             is_long,
             is_replicated: is_replicated && !turns_replication_on,
             turns_replication_on,
-            instances: if rng.chance(if is_replicated { costly_percent.max(10) } else { costly_percent }) {
+            instances: if rng.chance(if is_replicated || shares {
+                costly_percent.max(10)
+            } else {
+                costly_percent
+            }) {
                 3
             } else {
                 1
@@ -92,7 +102,12 @@ impl Setup {
     }
 
     pub(crate) fn clusters(&self) -> impl Iterator<Item = &'static str> {
-        self.chains.iter().flat_map(|chain| chain.iter().copied())
+        let further = self.chains[1..].iter().flat_map(|chain| chain.iter());
+        self.chains[0].iter().chain(further.filter(|name| !self.chains[0].contains(name))).copied()
+    }
+
+    pub(crate) fn shares_clusters(&self) -> bool {
+        self.clusters().count() < self.chains.iter().map(|chain| chain.len()).sum()
     }
 
     pub(crate) fn ports(&self, cluster: &str) -> Vec<u16> {

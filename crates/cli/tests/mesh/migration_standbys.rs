@@ -297,9 +297,34 @@ async fn a_table_is_copied_from_the_active_standby_to_a_chain_without_one() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_copy_and_chains_with_a_common_cluster_are_refused() {
+async fn a_table_moves_when_the_standby_of_the_target_has_its_copy_and_then_fails_over() {
+    let (ground, [_of_old, of_new]) = chains(IDENTICAL).await;
+    let producer = Producer::start(ProducerConfig::new(ground.client("app"), "changelog"));
+    let write = async |value: &'static str| {
+        let record = Record::now(Some(value.into()), Some(value.into()));
+        producer.queue(0, record).await.expect("queued").await.expect("acknowledged").offset
+    };
+    write("before").await;
+    let admin = ground.proxy.admin;
+    let migration = std::thread::spawn(move || run(admin, "migrate changelog --to new --copy"));
+    shows(&ground, "migrate status", "ends at 0 on the standby new-standby, expected 1");
+
+    let [from, to] = [&ground.secondary, &of_new].map(|cluster| ClientConfig::new([cluster.bootstrap()]));
+    let config = MirrorConfig { from, to, topic: "changelog".into(), groups: Vec::new(), pipeline: 16 };
+    let _mirror = Box::pin(Mirror::start(config)).await.expect("a mirror");
+
+    let (code, text) = block_in_place(|| migration.join()).expect("it ends");
+    assert_eq!(code, 0, "{text}");
+    ground.secondary.kill(0);
+    until_active(&ground, ["old", "new-standby"]);
+    assert_eq!(write("after").await, 1);
+    let mut reader = Consumer::start(ConsumerConfig::new(ground.client("all"), "all", "changelog"));
+    crate::mesh::read(&mut reader, ["before", "after"].map(String::from).into()).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn chains_with_a_common_cluster_are_refused() {
     let (ground, _standbys) = chains(IDENTICAL).await;
-    expect(&ground, "migrate changelog --to new --copy", 1, "`--copy` to a chain that has a standby");
     there(&ground);
     let file = ground.proxy.scratch.0.join("pointsman.yaml");
     let text = std::fs::read_to_string(&file).expect("a file");

@@ -76,6 +76,16 @@ impl Stage {
         Consumer::start(ConsumerConfig { heartbeat_interval: Duration::from_millis(100), ..config })
     }
 
+    /// Runs a command, and returns what it has printed.
+    fn command(&self, words: &str) -> Result<String, String> {
+        let admin = format!("127.0.0.1:{}", self.proxy.admin);
+        let output =
+            block_in_place(|| Command::new(BINARY).args(words.split(' ')).args(["--admin", &admin]).output())
+                .expect("the binary");
+        let text = String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned();
+        if output.status.success() { Ok(text) } else { Err(text) }
+    }
+
     /// Reloads the first configuration with one change, and returns the answer.
     fn reload(&self, from: &str, to: &str) -> String {
         let file = self.proxy.scratch.0.join("pointsman.yaml");
@@ -198,4 +208,47 @@ async fn as_renames_topics_and_groups_on_the_chain_of_each_zone() {
         let lag = direct(cluster).lag(&format!("web.{zone}.billing"), "web.clicks").await.expect("offsets");
         assert_eq!(Vec::from_iter(lag.values().map(|of| (of.committed, of.end))), [(Some(5), 5); 2]);
     }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_client_id_is_reset_in_the_log_of_the_zone_that_names_it() {
+    let stage = Stage::start().await;
+    produce(stage.client(EU, "writer"), TOPIC, "old").await;
+    let reset = |id: &str| {
+        stage.command(&format!("reset-offsets --client-id {id} --topic clicks --to latest --json"))
+    };
+
+    stage.proxy.until(|| reset("eu.far"));
+
+    produce(stage.client(EU, "writer"), TOPIC, "new").await;
+    let (mut reader, deadline) = (stage.member(US, "eu.far", "eu.billing"), Instant::now() + LIMIT);
+    let first = loop {
+        if let Event::Records { records, .. } = timeout_at(deadline, reader.next()).await.expect("in time") {
+            break records[0].offset;
+        }
+    };
+    assert_eq!(first, 5, "the other zone's log ends at 0");
+    assert!(reset("near").is_err_and(|why| why.contains("a client id of no zone")));
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn the_log_of_a_zone_moves_by_a_switch_to_a_cluster_that_a_reload_has_added() {
+    let stage = Stage::start_with(&format!("{MAIN}    positions: one_log\n"), TOPIC).await;
+    let mut values = produce(stage.client(US, "writer"), TOPIC, "before").await;
+    let (new, file) = (cluster("us2", &[TOPIC]).await, stage.proxy.scratch.0.join("pointsman.yaml"));
+    let listed = format!("  us2: {{ bootstrap_servers: [{}] }}\n  us1:", new.bootstrap().replace(',', ", "));
+    let text = fs::read_to_string(&file).expect("the configuration").replace("  us1:", &listed);
+    fs::write(&file, text.replace("[us1]", "[us1, us2]")).expect("a writable file");
+    stage.command("reload").expect("a reload");
+    assert!(
+        stage
+            .command("migrate clicks --to us2")
+            .is_err_and(|why| why.contains("add the new cluster to its chain"))
+    );
+
+    stage.proxy.until(|| stage.command("switch --to us2"));
+
+    values.extend(produce(stage.client(US, "writer"), TOPIC, "after").await);
+    assert_eq!(written(&new, TOPIC).await, 10);
+    super::read(&mut stage.member(US, "near", "us.billing"), values).await;
 }

@@ -129,11 +129,28 @@ impl Client {
         );
     }
 
-    pub(super) fn committed(&self, group: &str, (topic, index): Partition<'_>) -> i64 {
+    /// The same with metadata.
+    pub(super) fn commit_with(&self, group: &str, of: Partition<'_>, offset: i64, metadata: &str) {
+        let mut topics = topics(of, "CommittedOffset", offset);
+        for partition in topics[0].structs_mut("Partitions") {
+            partition.set("CommittedMetadata", metadata);
+        }
+        self.call(OFFSET_COMMIT, &Struct::new().with("GroupId", group).with("Topics", topics));
+    }
+
+    pub(super) fn committed(&self, group: &str, of: Partition<'_>) -> i64 {
+        self.commit_of(group, of).int("CommittedOffset")
+    }
+
+    pub(super) fn metadata(&self, group: &str, of: Partition<'_>) -> String {
+        self.commit_of(group, of).str("Metadata").to_owned()
+    }
+
+    fn commit_of(&self, group: &str, (topic, index): Partition<'_>) -> Struct {
         let topic = named(topic).with("PartitionIndexes", vec![Value::from(index)]);
         let answer =
             self.call(OFFSET_FETCH, &Struct::new().with("GroupId", group).with("Topics", vec![topic]));
-        first(&answer, ["Topics", "Partitions"]).int("CommittedOffset")
+        first(&answer, ["Topics", "Partitions"])
     }
 
     pub(super) fn create(&self, topic: &str, partitions: i32, settings: &[(&str, &str)]) {

@@ -122,3 +122,39 @@ fn a_copy_continues_after_a_failover_of_its_source() {
         keeps_offsets(&world, &[THERE]);
     }
 }
+
+#[test]
+fn a_table_is_retired_only_when_the_standby_of_the_target_has_it() {
+    let world = table(REPLICATED);
+    world.stall(QUATERNARY, TABLE);
+    succeeds(&world, THERE);
+
+    let mut retire = world.program("migrate retire table");
+    let retire = thread::spawn(move || retire.output().expect("the binary"));
+
+    until_eq(
+        || world.command("migrate status").is_ok_and(|text| text.contains("quaternary has no complete copy")),
+        &true,
+    );
+    world.clusters[QUATERNARY].refuse_produces(None);
+    assert!(retire.join().expect("it ends").status.success());
+    assert!(world.direct[QUATERNARY].read(TABLE).contains("c=1"));
+}
+
+#[test]
+fn records_that_were_deleted_on_the_target_do_not_come_back_with_the_table() {
+    for keys in [ONE_LOG, REPLICATED] {
+        let world = table(keys);
+        for cluster in &world.direct[..2] {
+            cluster.set(TABLE.0, "cleanup.policy", "compact,delete");
+        }
+        succeeds(&world, THERE);
+        world.client.delete_before(TABLE, 3);
+
+        for words in [BACK, "switch --to secondary"] {
+            succeeds(&world, words);
+
+            assert_eq!(world.client.numbered(TABLE), "3:c=1", "{keys}: {words}");
+        }
+    }
+}

@@ -128,7 +128,9 @@ pub(crate) fn highest_lags(of: &VirtualCluster, count: usize) -> Vec<(u64, Strin
 impl Group {
     fn add(&mut self, chain: &Chain, position: &GroupPosition, detailed: bool) {
         let GroupPosition { topic, partition, cluster, offset } = position;
-        if chain.logs().is_some_and(|logs| logs.migrated.has_original(topic)) {
+        if chain.logs().is_some_and(|logs| {
+            logs.migrated.has_original(topic) || logs.migrated.has_handed_over(topic, cluster)
+        }) {
             return;
         }
         let Some(ends) = chain.clusters.iter().find(|c| c.name == *cluster).map(|c| &c.ends) else { return };

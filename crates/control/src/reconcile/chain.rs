@@ -12,9 +12,7 @@ use crate::{
 use pointsman_core::{
     Now,
     cluster::health::{Standing, Verdict},
-    config::{
-        Config, CopyConfig, FailoverConfig, Positions, Replication, VirtualClusterConfig, duration_text,
-    },
+    config::{CopyConfig, FailoverConfig, Positions, Replication, VirtualClusterConfig, duration_text},
     failover::{Drained, Ended, Machine, Reason, Switch},
     groups::members::Members,
     limits::{INHERITED_MEMBERS, SWITCH_HISTORY},
@@ -32,6 +30,8 @@ const MEMBERS_INTERVAL: Duration = Duration::from_secs(1);
 
 pub(crate) struct Chain {
     pub(crate) id: ChainId,
+    /// What the configuration calls it. Unlike its id, that also names a home chain.
+    pub(crate) name: Arc<str>,
     /// In order of preference.
     pub(crate) clusters: Vec<Arc<str>>,
     pub(crate) rules: FailoverConfig,
@@ -102,6 +102,7 @@ impl Chain {
             }
         }
         Self {
+            name: id.own_name().map_or_else(|| config.home().name, Into::into),
             id,
             clusters,
             rules,
@@ -143,10 +144,9 @@ impl Chain {
         self.id.virtual_cluster() == virtual_cluster
     }
 
-    /// What the configuration calls it. Unlike its id, that also names a home chain.
-    pub(super) fn configured_name(&self, config: &Config) -> Arc<str> {
-        let home = || Some(config.virtual_clusters.iter().find(|v| self.is_of(&v.name))?.home().name);
-        self.id.own_name().map(Into::into).or_else(home).unwrap_or_default()
+    /// Whether another chain has one of its clusters.
+    pub(super) fn shares_cluster(&self, other: &Self) -> bool {
+        self.id != other.id && self.clusters.iter().any(|cluster| other.clusters.contains(cluster))
     }
 
     /// Adopts a new configuration. Returns whether the machine has to adopt it too.
@@ -161,6 +161,7 @@ impl Chain {
         if let (Some(passthrough), Some(rules)) = (&mut self.passthrough, config.mode.passthrough()) {
             passthrough.rules = rules.clone().into();
         }
+        self.name = self.id.own_name().map_or_else(|| config.home().name, Into::into);
         self.clusters = clusters;
         self.rules = rules;
         (self.copy, self.places_due) = (config.copy.clone().into(), Now::ZERO);

@@ -208,9 +208,11 @@ impl ChainLogs {
         &self.logs
     }
 
-    /// Whether the ends that a migration has read still hold, and no records wait to be offered again.
-    pub(crate) fn allows_cut(&self) -> bool {
-        !self.has_switched && !self.is_switching() && self.chain.iter().all(|cluster| self.is_live(cluster))
+    /// Whether the ends that a migration has read still hold, and no records wait to be offered again. `has_replicas`: standbys are never live.
+    pub(crate) fn allows_cut(&self, has_replicas: bool) -> bool {
+        !self.has_switched
+            && !self.is_switching()
+            && self.chain.iter().all(|cluster| has_replicas || self.is_live(cluster))
     }
 
     /// Waits until the live clusters have the newest state, or have failed to take it. The caller limits the wait.
@@ -453,6 +455,7 @@ impl ChainLogs {
             outages: self.outages.clone(),
             tails: self.tails.clone(),
             mirror: self.mirroring.shared.clone(),
+            readable: self.mirroring.readable.clone(),
             deletions: self.copiers.deleted.clone(),
             terms: members.iter().filter_map(term).collect(),
             migrated: Arc::default(),

@@ -94,6 +94,6 @@ impl Reconciler {
     fn names_of(&self, of: &VirtualCluster) -> Vec<(usize, Arc<str>)> {
         let chains = self.chains.iter().enumerate().filter(|(_, chain)| chain.is_of(&of.config.name));
         let chains = chains.filter(|(_, chain)| !chain.clusters.is_empty());
-        chains.map(|(at, chain)| (at, chain.configured_name(&self.config))).collect()
+        chains.map(|(at, chain)| (at, chain.name.clone())).collect()
     }
 }

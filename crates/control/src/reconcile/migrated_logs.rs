@@ -1,6 +1,6 @@
 //! The logs of migrated topics between their placements and the chains with `positions: one_log`: see `docs/decisions/0032-one-flat-log.md`.
 
-use super::{chain::Chain, chain_logs::ChainLogs, migrated_chains::places, virtual_cluster::VirtualCluster};
+use super::{chain::Chain, migrated_chains::places, virtual_cluster::VirtualCluster};
 use pointsman_core::{Now, log::migration::Placements};
 use std::{collections::BTreeSet, sync::Arc};
 
@@ -16,16 +16,22 @@ pub(super) fn exchange(virtual_clusters: &mut [VirtualCluster], chains: &mut [Ch
         let own: Vec<&Chain> = chains.iter().filter(|chain| chain.is_of(&of.config.name)).collect();
         let (mut places, holders) = (places(&of.placements, &own), of.placements.holders());
         places.retain(|id, _| holders.contains(id));
+        let holder = |index: usize| places.iter().find(|(_, at)| **at == index).map(|(id, _)| *id);
         for placements in std::iter::once(&mut of.placements).chain(&mut of.next_placements) {
             set_mode(placements, &own);
             own.iter().flat_map(|chain| &chain.one_log).for_each(|logs| logs.give_back(placements));
-            for chain in &own {
-                chain.one_log.iter().for_each(|logs| logs.serve_former(placements, chain.wants_copies()));
+            for (index, chain) in own.iter().enumerate() {
+                let Some(logs) = &chain.one_log else { continue };
+                match own.iter().any(|other| chain.shares_cluster(other)) {
+                    true => logs.serve_own_former(placements, holder(index), chain.wants_copies()),
+                    false => logs.serve_former(placements, chain.wants_copies()),
+                }
             }
         }
         for (index, chain) in chains.iter_mut().filter(|chain| chain.is_of(&of.config.name)).enumerate() {
             if let Some(logs) = &mut chain.one_log {
-                logs.borrow(&of.placements, places.iter().find(|(_, at)| **at == index).map(|(id, _)| *id));
+                logs.borrow(&of.placements, holder(index));
+                logs.end_departed_copies();
             }
         }
     }
@@ -60,7 +66,7 @@ pub(super) fn are_steady(name: &str, [before, after]: [&Placements; 2], chains: 
     };
     let involved = || involved.iter().map(|at| &chains[*at]);
     edited.chain(involved()).all(is_steady)
-        && involved().flat_map(|chain| &chain.one_log).all(ChainLogs::allows_cut)
+        && involved().all(|chain| chain.one_log.iter().all(|logs| logs.allows_cut(chain.is_replicated())))
 }
 
 /// The chains with one log that topics leave or enter between two placements, by their index among all `chains`.

@@ -90,7 +90,7 @@ pub(super) fn check_start(config: &Config, state: Option<&State>) -> Result<(), 
     if config.fleet().is_some_and(|fleet| fleet.on_state_loss == OnStateLoss::Serve)
         && stored.clone().any(|(_, of)| of.barrier.is_some())
     {
-        return Err(refusals::SERVING_WITHOUT_ETCD.after("the fleet is migrating topics"));
+        return Err(refusals::SERVING_WITHOUT_STATE.after("the fleet is migrating topics"));
     }
     let before = |id: &ChainId, chain: &ChainConfig| {
         let saved = state?.chain(id, &chain.name, &chain.clusters)?;

@@ -15,7 +15,7 @@ use crate::{
 use pointsman_core::{
     config::{ClusterConfig, Config, Positions, VirtualClusterConfig},
     limits::{COPY_CHECK_WAIT, COPY_START_WAIT, ETCD_LEASE},
-    log::migration::Placements,
+    log::migration::{Placements, named_chain},
     snapshot::Snapshot,
 };
 use pointsman_socket::Dialer;
@@ -209,7 +209,7 @@ impl Source {
             let mut holders = of.migrated.topics.values().flat_map(|placement| placement.holders.keys());
             holders.all(|holder| {
                 let name = of.migrated.name(*holder);
-                self.names.contains(&name) || of.unrouted.contains(&name)
+                self.names.contains(&name) || of.unrouted.contains(&name) || named_chain(&name).is_some()
             })
         });
         if knows_holders && copy.clusters.contains_key(cluster) {

@@ -78,6 +78,8 @@ fn chain(chain: &Chain, clusters: &[ClusterMonitor]) -> snapshot::Chain {
     let versions = monitors.iter().find(is_active).and_then(ClusterMonitor::api_versions);
     let lists_producers = versions.is_none_or(|of| of.newest(ApiKey::DESCRIBE_PRODUCERS).is_some());
     snapshot::Chain {
+        name: chain.name.clone(),
+        copy: chain.copy.clone(),
         produce: monitors.iter().find(is_active).and_then(|of| of.config.produce),
         last: machine.last().and_then(term),
         switching: machine.switching() || (machine.active().is_some() && serving.is_none()),

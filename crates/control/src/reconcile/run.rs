@@ -226,7 +226,7 @@ impl Reconciler {
                     with_topic = with.as_deref(),
                     transaction_cluster = &**transaction_cluster,
                     "a transaction was refused: {}",
-                    refusals::TRANSACTION_OVER_CHAINS
+                    refusals::COORDINATOR_OVER_CHAINS
                 );
             }
             Signal::ZoneRefused { virtual_cluster, client: (address, client_id), why } => {

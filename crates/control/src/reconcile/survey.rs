@@ -15,6 +15,7 @@ use pointsman_core::{
     },
     failover::Command,
     groups::Groups,
+    log::migration::holder_name,
     snapshot::ChainIndex,
 };
 use std::sync::Arc;
@@ -105,8 +106,8 @@ impl Reconciler {
             let of = self.virtual_clusters.iter().find(|of| chain.is_of(&of.config.name))?;
             let mut chains = self.chains.iter().filter(|other| other.is_of(&of.config.name));
             let index = ChainIndex(chains.position(|other| other.id == chain.id)?);
-            let replicas =
-                if chain.replication.keeps_offsets() { chain.clusters.clone() } else { Vec::new() };
+            let holders = chain.clusters.iter().cloned().chain([holder_name(&chain.name)]);
+            let replicas = holders.filter(|_| chain.replication.keeps_offsets()).collect();
             Some(Served::Routed {
                 routes: of.routes.clone()?,
                 index,

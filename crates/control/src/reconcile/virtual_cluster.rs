@@ -13,7 +13,7 @@ use pointsman_core::{
     config::{Address, ChainConfig, VirtualClusterConfig},
     fleet::deal,
     groups::cross_chain::MeshState,
-    log::migration::Placements,
+    log::migration::{Placements, is_of_chain},
     routes::{ChainIndex, Routes},
     snapshot::{
         Barrier,
@@ -157,7 +157,7 @@ impl VirtualCluster {
         let present: BTreeSet<_> =
             self.placements.topics.values().map(|of| self.placements.name(of.on)).collect();
         for chain in chains.iter().filter(|chain| chain.is_of(&self.config.name)) {
-            if chain.clusters.iter().any(|cluster| present.contains(cluster)) {
+            if present.iter().any(|holder| is_of_chain(holder, &chain.name, &chain.clusters)) {
                 chain.handover.order_guard.watch(now);
             }
         }

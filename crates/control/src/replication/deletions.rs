@@ -121,7 +121,10 @@ impl Deleter {
             if places.diverged.is_some() {
                 return Err(link.target.transient("it has late records"));
             }
-            let first = log.rest_from(0, link.starts(key, source.start)).first;
+            let first = log
+                .rest_from(0, link.starts(key, source.start))
+                .first
+                .min(log.first_left(link.source.id, source.start).unwrap_or(i64::MAX));
             let read =
                 log.own_spans().find(|span| span.cluster == link.target.id && span.number(span.end) > first);
             let before = places.offset(first).min(read.map_or(target.end, |span| span.offset(first)));

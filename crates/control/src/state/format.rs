@@ -1,8 +1,8 @@
 //! The content of the state file. It keeps a virtual cluster and its home chain in one object.
 //!
 //! Format 2 also has further chains, format 3 migrated topics, format 4 stale members, format 5 chains without a route, format 6
-//! flat logs of migrated topics with one log, and format 7 replicated logs and copied topics. A state without these is written in format 1,
-//! which every release reads.
+//! flat logs of migrated topics with one log, and format 7 replicated logs, copied topics and shared clusters. A state without these is
+//! written in format 1, which every release reads.
 //!
 //! An instance of a fleet ends when it reads a newer format. So whatever leads to format 5 or 6 first checks `Report::serves_all_migrations`
 //! of all instances: a further chain, a migration, and a start that turns one log on. For format 7 it checks `Report::copies`.
@@ -12,7 +12,10 @@ use crate::state::chain_id::ChainId;
 use pointsman_core::{
     failover::{Reason, Saved, SwitchPoint},
     groups::{SavedGroups, members::inherited::SavedMembers},
-    log::{SavedLogs, migration::Placements},
+    log::{
+        SavedLogs,
+        migration::{Placement, Placements},
+    },
     observe::status::SwitchStatus,
     snapshot::{Barrier, topic_ids::RealIds},
 };
@@ -78,10 +81,11 @@ impl State {
             .values()
             .flat_map(|chain| &chain.one_log)
             .any(|saved| saved.logs.has_places() || !saved.topics.deletions.is_empty())
-            || self
-                .virtual_clusters
-                .values()
-                .any(|of| of.migrated.logs.has_places() || of.migrated.has_fillers())
+            || self.virtual_clusters.values().any(|of| {
+                of.migrated.logs.has_places()
+                    || of.migrated.has_fillers()
+                    || of.migrated.topics.values().any(Placement::shares_clusters)
+            })
         {
             return NEWEST;
         }

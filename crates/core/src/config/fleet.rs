@@ -85,7 +85,7 @@ pub(super) fn read_fleet(
         table.get("on_state_loss").and_then(|f| f.choice(&losses, problems)).unwrap_or_default();
     for of in virtual_clusters {
         if of.positions == Positions::OneLog && on_state_loss == OnStateLoss::Serve {
-            refuse(field, of, &refusals::SERVING_WITHOUT_ETCD, problems);
+            refuse(field, of, &refusals::SERVING_WITHOUT_STATE, problems);
         }
     }
     Some(FleetConfig {

@@ -1,7 +1,7 @@
 //! What a configuration means for migrations: which virtual clusters can migrate, and the chains that migrations add to them.
 
 use super::{
-    Config, FleetConfig, OnStateLoss, Positions, Replication, StateConfig, VirtualClusterConfig,
+    Config, FleetConfig, OnStateLoss, Positions, StateConfig, VirtualClusterConfig,
     renaming::{conflict, renamed, split_cluster_name},
 };
 use crate::config::refusals::{self, Refusal};
@@ -19,9 +19,11 @@ impl Config {
         let fleet = self.fleet();
         let rows = [
             (of.mode.passthrough().is_some(), &refusals::PASSTHROUGH),
-            (self.state == StateConfig::None, &refusals::MIGRATION_WITHOUT_STATE),
-            (fleet.is_some_and(|of| of.on_state_loss == OnStateLoss::Serve), &refusals::SERVING_WITHOUT_ETCD),
-            (of.replication == Replication::MirrorMaker2, &refusals::MIGRATION_WITH_MIRRORMAKER),
+            (self.state == StateConfig::None, &refusals::SERVING_WITHOUT_STATE),
+            (
+                fleet.is_some_and(|of| of.on_state_loss == OnStateLoss::Serve),
+                &refusals::SERVING_WITHOUT_STATE,
+            ),
         ];
         rows.into_iter().find_map(|(applies, refusal)| applies.then_some(refusal))
     }

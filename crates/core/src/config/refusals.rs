@@ -72,55 +72,40 @@ table! {
         why: "the client's proof is valid for one connection or one host, so no broker takes it from Pointsman",
         remedy: "use `mode: passthrough`, or let clients log in to Pointsman with `users_file`, and keep them apart with `credentials`",
     }
-    SERVING_WITHOUT_ETCD: Impossible {
-        what: "one log or a migration in a fleet with `on_state_loss: serve`",
-        why: "an instance that serves without etcd could give one offset to two records",
-        remedy: "give all instances `on_state_loss: fence`",
+    SERVING_WITHOUT_STATE: Impossible {
+        what: "a migration with `state: none`, or one log or a migration with `on_state_loss: serve`",
+        why: "an instance that serves without the state does not know where a log continues, and could give one offset to two records",
+        remedy: "keep the state in a file or in etcd, and in a fleet give all instances `on_state_loss: fence`",
     }
-    TRANSACTION_OVER_CHAINS: Impossible {
-        what: "a transaction over several chains",
-        why: "a coordinator ends transactions only on its own cluster",
-        remedy: "route or migrate its topics to one chain",
+    COORDINATOR_OVER_CHAINS: Impossible {
+        what: "a transaction over several chains, or a migration under a share group or a Streams group (KIP-1071)",
+        why: "its coordinator keeps its state, and knows no partition of another cluster",
+        remedy: "route or migrate a transaction's topics to one chain; stop and delete such a group first",
     }
     TRANSACTION_WITH_IDENTICAL_OFFSETS: Impossible {
         what: "a transaction with `replication: identical_offsets`",
         why: "each cluster assigns its own producer ids, so two producers could share one in the copied log",
         remedy: "use `replication: none`",
     }
-    MIGRATION_WITHOUT_STATE: Impossible {
-        what: "a migration with `state: none`",
-        why: "a restart would forget where the topic is",
-        remedy: "keep the state in a file or in etcd",
-    }
     MIGRATION_WITH_OTHER_OFFSETS: Impossible {
         what: "a migration on a chain whose offsets change at a switch",
         why: "the offsets that continue the topic would mean other records on the standby",
         remedy: "set `positions: one_log`, or `replication: identical_offsets` if the standby has them",
-    }
-    MIGRATION_OF_BROKER_STATE: Impossible {
-        what: "a migration under a share group or a Streams group (KIP-1071)",
-        why: "its brokers keep the group's state, and know no topic of another cluster",
-        remedy: "stop and delete the group first",
     }
     COPY_WITH_APPEND_TIME: Impossible {
         what: "`--copy` with `LogAppendTime`",
         why: "a copy would get new timestamps",
         remedy: "set message.timestamp.type to CreateTime until the topic has moved",
     }
-    MIGRATION_OF_ZONE_LOGS: NotYet {
-        what: "a migration of a topic with a log in each zone",
-        why: "the state has one place for a topic",
-        remedy: "add the new cluster to the zone's chain, and switch to it",
+    ZONE_LOGS_AS_ONE: Impossible {
+        what: "a migration of a topic with a log in each zone, or its reset by a client id of no zone",
+        why: "the command would treat the logs as one, but an offset stands for another record in each",
+        remedy: "to move a zone's log, add the new cluster to its chain and switch, with `positions: one_log`; for a reset, use a client id in the zone's `client_ids`",
     }
-    MIGRATION_WITH_MIRRORMAKER: NotYet {
-        what: "a migration with `replication: mirrormaker2`",
-        why: "the offsets of a migrated topic are not translated to those of the replica",
-        remedy: "use `replication: none` with `positions: one_log`",
-    }
-    MIGRATION_WITH_SHARED_CLUSTER: NotYet {
-        what: "a migration between chains that share a cluster",
-        why: "the state knows a chain by one of its clusters, and a cluster holds one log of a topic",
-        remedy: "give each chain clusters of its own",
+    MIGRATION_WITH_SHARED_CLUSTER: Impossible {
+        what: "a migration between chains that share a cluster, with an outside replication or with `--copy` onto that cluster",
+        why: "a cluster has one log of a partition, which cannot mirror two others, and in which compaction would remove the original for its copy",
+        remedy: "use `replication: asynchronous`, or give each chain clusters of its own; for `--copy`, first switch the target to a cluster of its own",
     }
     MIGRATION_IN_FLEET_OF_TRANSACTIONS: NotYet {
         what: "a migration of transactional producers in a fleet",
@@ -132,14 +117,9 @@ table! {
         why: "its offsets change at a deadline, on one cluster and by the clock of one instance",
         remedy: "run `pointsman migrate retire` first",
     }
-    COPY_WITH_STANDBY: NotYet {
-        what: "`--copy` to a chain that has a standby with `replication: identical_offsets`",
-        why: "produces would have to wait until that replication has the end of the copy",
-        remedy: "add the standby to the chain after the migration",
-    }
     RESET_OF_UNKNOWN_CONSUMER: NotYet {
-        what: "a reset by client id in a fleet, or of a topic with a log in each zone",
-        why: "the consumer could ask an instance or read a log that the reset does not cover, and skip records",
+        what: "a reset by client id in a fleet",
+        why: "the consumer could ask an instance that the reset does not cover, and skip records",
         remedy: "stop the consumer, and set its position in the application",
     }
 }

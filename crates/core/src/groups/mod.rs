@@ -9,6 +9,7 @@ pub mod members;
 mod offsets;
 pub(crate) mod reported;
 pub mod reset;
+pub mod signature;
 mod switch_points;
 
 pub use offsets::{Backlog, FirstUnread, FormerCommit, GroupPosition, Groups, Place, SavedGroups, Unread};

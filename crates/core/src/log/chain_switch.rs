@@ -159,7 +159,11 @@ impl ChainSwitch {
         let switch = self.switch(log, topic, partition);
         if self.is_replicated {
             let is_new = self.live.get(&self.to).is_some_and(|holding| holding.deleted.contains(topic));
-            return Log::replica(self.to, switch.first, if is_new { 0 } else { start(self.to) });
+            return log.before_replica(Log::replica(
+                self.to,
+                switch.first,
+                if is_new { 0 } else { start(self.to) },
+            ));
         }
         let first = switch.first.max(log.behind(switch.end).saturating_add(TABLE_ROOM));
         let lacks_end = self.lacks_table_end(log, topic, partition);

@@ -64,6 +64,27 @@ impl Log {
         Some(kept.into_iter().fold(Self::of(spans)?.without_mark(), Self::with_places_of))
     }
 
+    /// The log without the closed spans and places before a number. `None`: it has none.
+    pub(super) fn starting_at(&self, number: i64) -> Option<Self> {
+        let rest = |span: &Span| {
+            let real = if span.end == OPEN { span.real } else { span.offset(number) };
+            Span { first: span.number(real), real, ..*span }
+        };
+        let left = |all: &[Span]| {
+            let gone = all.iter().take_while(|span| span.first < number && span.number(span.end) <= number);
+            // The last place says that the standby's records are copies.
+            all[gone.count().min(all.len().saturating_sub(1))..].iter().map(rest).collect::<Vec<_>>()
+        };
+        let first = Some(self.spans()[0].first).filter(|first| *first < number)?;
+        let mut spans = left(self.spans());
+        if spans.len() == 1 {
+            // The end of the log must not go back.
+            spans.splice(..0, Span::void(first, self.latest(0), 0));
+        }
+        let places = self.all_places().iter().map(|of| Places { spans: left(&of.spans), ..*of });
+        Self::of(spans)?.without_mark().placed(places.collect())
+    }
+
     /// The log in which a renumbered copy before the open span replaces all other spans. Behind each of its records it has no more offsets than the log
     /// had numbers before the open span. So no record gets a lower number, and no reader skips one.
     #[must_use]

@@ -70,9 +70,16 @@ impl Log {
     }
 
     /// The number of the first record that a cluster has left, whose log begins at `start`; `None`: none of this log.
-    pub fn first_left(&self, cluster: ClusterId, start: i64) -> Option<i64> {
+    pub fn first_on(&self, cluster: ClusterId, start: i64) -> Option<i64> {
         let left =
             self.spans().iter().find(|span| span.cluster == cluster && start.max(span.real) < span.end);
         left.map(|span| span.number(start))
+    }
+
+    /// The same, unless records of another chain directly precede that one. They may be left too, and a shared standby has both in one log.
+    pub fn first_left(&self, cluster: ClusterId, start: i64) -> Option<i64> {
+        let (deleted, first) = (self.read_at_least(cluster, start), self.first_on(cluster, start)?);
+        let mut foreign = self.spans().iter().filter(|span| span.cluster.is_foreign() && span.has_records());
+        Some(foreign.find(|span| (deleted..first).contains(&span.first)).map_or(first, |span| span.first))
     }
 }

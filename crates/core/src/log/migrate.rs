@@ -79,6 +79,44 @@ impl Log {
         )
     }
 
+    /// The log in which a `replica` replaces the spans of this chain. Those of other chains stay before it.
+    #[must_use]
+    pub(super) fn before_replica(&self, replica: Self) -> Self {
+        let foreign = self
+            .spans()
+            .iter()
+            .filter(|span| span.cluster.is_foreign() && span.cluster != ClusterId::RETIRED);
+        Self::of(foreign.chain(replica.spans()).copied().collect()).unwrap_or(replica)
+    }
+
+    /// The number behind the records of the spans that begin before this one; 0: they have none.
+    pub fn end_before(&self, number: i64) -> i64 {
+        self.spans()
+            .iter()
+            .rfind(|span| span.first < number && span.has_records())
+            .map_or(0, |span| span.number(span.end))
+    }
+
+    /// Whether a position is one of a cluster that a replica has replaced.
+    pub fn is_before_replica(&self, number: i64) -> bool {
+        let has = |span: &Span| (span.first..=span.number(span.end)).contains(&number);
+        self.own_spans().next().is_some_and(|own| (1..own.first).contains(&number))
+            && !self.spans().iter().any(has)
+    }
+
+    /// Whether the span with this number can have a siding. No entry can keep what is read on a foreign cluster. And where a migration has left no
+    /// number free between two spans of this chain, the siding would lead on into the second one.
+    pub fn allows_siding(&self, number: i64) -> bool {
+        let at = self.place(number).span;
+        let (span, next) = (&self.spans()[at], self.spans().get(at + 1));
+        !span.cluster.is_foreign()
+            && next.is_none_or(|next| {
+                next.cluster.is_foreign()
+                    || next.cluster == span.cluster
+                    || span.number(span.end) < next.first
+            })
+    }
+
     /// Whether a number lies on a cluster of another chain.
     pub fn is_foreign_at(&self, number: i64) -> bool {
         self.spans()[self.place(number).span].cluster.is_foreign()

@@ -129,8 +129,7 @@ impl Log {
         };
         let mut left = self.spans().iter().filter_map(|span| Some((span, unread(span)?)));
         let Some((span, offset)) = left.next() else { return Position::main(latest) };
-        // No entry can keep what is read on a foreign cluster, so it has no sidings.
-        let siding = !span.cluster.is_foreign()
+        let siding = self.allows_siding(span.first)
             && self
                 .spans()
                 .iter()

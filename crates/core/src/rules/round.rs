@@ -8,10 +8,13 @@
 //! Nothing here sends a request: see `session/round.rs`.
 
 use super::Context;
-use crate::{Now, log::ClusterId, observe::signal::Signal, snapshot::ChainIndex, support::work::Work};
+use crate::{
+    Now, groups::signature::Signature, log::ClusterId, observe::signal::Signal, snapshot::ChainIndex,
+    support::work::Work,
+};
 use bytes::Bytes;
 use pointsman_wire::{ApiKey, value::Struct};
-use std::{fmt, time::Duration};
+use std::{fmt, sync::Arc, time::Duration};
 
 /// A request of Pointsman's own.
 #[derive(Debug, Clone)]
@@ -37,12 +40,14 @@ pub(crate) enum Target {
 }
 
 /// What a branch has to know of a call beside its frame.
-#[derive(Debug, Clone, Copy, Default)]
+#[derive(Debug, Clone, Default)]
 pub(crate) struct Hints {
     /// The generation in which consumers moved to the cluster that an OffsetCommit's offsets belong to.
     pub(crate) offsets_since: Option<u64>,
     /// With one log: the cluster that is to describe a group; `None`: the active one.
     pub(crate) on_cluster: Option<ClusterId>,
+    /// For an OffsetCommit to a chain that has the cluster of its member.
+    pub(crate) signature: Option<Arc<Signature>>,
 }
 
 /// By call; `None`: it was not answered.

@@ -54,6 +54,7 @@ impl Session {
         let scan = self.pipeline.spares.take();
         let id = self.pipeline.push(Exchange {
             rule,
+            signature: None,
             version,
             side,
             since: None,
@@ -86,6 +87,7 @@ impl Session {
         let state = State::Ready(reply.into());
         self.pipeline.push(Exchange {
             rule,
+            signature: None,
             version: 0,
             side: Side::Produce,
             since: None,

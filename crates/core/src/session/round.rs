@@ -42,7 +42,8 @@ impl Session {
         out: &mut Output,
     ) {
         let Some(exchange) = self.exchange_of(id) else { return };
-        let (key, producer) = (exchange.rule.key, exchange.scan.producer);
+        let (key, producer, is_signed) =
+            (exchange.rule.key, exchange.scan.producer, exchange.signature.is_some());
         let Some(one_log) = cx.chain.logs() else {
             return self.refuse(id, Cause::Broker, now, out);
         };
@@ -50,7 +51,7 @@ impl Session {
             Ok((_, version, _, client, body)) => {
                 let takes_sidings = key == ApiKey::OFFSET_FETCH
                     && self.client.quirks.fetches_past_log_end(client.as_deref().unwrap_or_default());
-                let request = Request { key, version, body, producer, takes_sidings };
+                let request = Request { key, version, body, producer, takes_sidings, is_signed };
                 let next = group_offsets::begin(request, one_log.clone(), cx, now);
                 self.follow(id, next, Asker { client, reply: None }, Some(cx), now, out);
             }
@@ -111,12 +112,15 @@ impl Session {
     ) -> bool {
         let Some(newest) = self.virtual_cluster.api_versions.newest(call.key) else { return false };
         let (key, version) = (call.key, newest.min(call.version));
-        let body = key.request(version).map(|message| Pieces::new(message, version).whole(&call.body));
+        let signed = self.signed_call(id, call, cx);
+        let body = key
+            .request(version)
+            .map(|message| Pieces::new(message, version).whole(signed.as_ref().unwrap_or(&call.body)));
         let Ok(Ok(body)) = body else { return false };
         let purpose = |group: &str| Purpose::Call { id, number, api: (key, version), group: group.into() };
         let frame = |correlation| value::request_frame(key.0, version, correlation, client, &body);
         match &call.to {
-            Target::Branch(chain, hints) => self.ask_branch(*chain, *hints, purpose(""), frame, out),
+            Target::Branch(chain, hints) => self.ask_branch(*chain, hints.clone(), purpose(""), frame, out),
             Target::Leader(cluster, topic) => {
                 let to = cx.and_then(|cx| cx.on_cluster(*cluster)?.leader(topic, 0));
                 to.is_some_and(|to| self.ask(to, purpose(""), frame, out))

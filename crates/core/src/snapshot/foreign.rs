@@ -52,6 +52,11 @@ impl Holder {
         self.get(topic).is_some_and(|of| of.on != self.id) && self.placements.originals.of(topic).is_some()
     }
 
+    /// Whether the chain has handed a shared cluster over to another chain of a topic.
+    pub fn has_handed_over(&self, topic: &str, cluster: &str) -> bool {
+        self.placements.alias(topic, self.id, cluster).is_some()
+    }
+
     /// The topics that [`Holder::get`] knows.
     pub fn topics(&self) -> impl Iterator<Item = (&Arc<str>, &Placement)> {
         self.placements.topics_of(self.id)
@@ -79,8 +84,9 @@ impl Holder {
 
 impl Term {
     /// The term in which other chains read a cluster. It is above every generation, and the same in all snapshots, so connections outlast them.
-    pub(super) fn foreign(cluster: &Arc<Cluster>) -> Self {
+    /// Each alias has its own, because answers are matched with spans by their term.
+    pub(super) fn foreign(cluster: &Arc<Cluster>, id: ClusterId) -> Self {
         let (hash, _) = Uuid::new_v5(&Uuid::NAMESPACE_OID, cluster.name.as_bytes()).as_u64_pair();
-        Self { cluster: cluster.clone(), since: 1 << 63 | hash >> 2, ..Self::default() }
+        Self { cluster: cluster.clone(), since: 1 << 63 | (hash >> 2 ^ u64::from(id.0)), ..Self::default() }
     }
 }

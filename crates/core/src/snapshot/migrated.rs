@@ -6,9 +6,10 @@ use super::{
 };
 use crate::{
     cluster::Cluster,
+    config::{ChainConfig, Replication},
     log::{
         ClusterId, Clusters,
-        migration::{Offsets, Placement, Placements, chain_named},
+        migration::{Offsets, Placement, Placements, chain_named, is_of_chain},
     },
 };
 use std::{
@@ -60,9 +61,13 @@ impl Migrated {
             held.iter().map(|(id, at)| (*id, of[at.0].as_foreign(placements, *id))).collect();
         let mut holders = BTreeMap::new();
         for (id, at) in held {
-            let foreign =
-                shared.iter().filter(|(holder, _)| *holder != id).flat_map(|(_, all)| all.clone()).collect();
             let chain = &mut of[at.0];
+            // With MirrorMaker a chain reaches its own standbys only in this way.
+            let others =
+                shared.iter().filter(|(holder, _)| *holder != id || chain.offsets() == Offsets::Mirrored);
+            let mut foreign: Vec<Foreign> = others.flat_map(|(_, all)| all.clone()).collect();
+            foreign.sort_by_key(|of| (of.id, !of.is_reachable));
+            foreign.dedup_by_key(|of| of.id);
             chain.hold(Holder { placements: placements.clone(), id, offsets: chain.offsets(), foreign });
             holders.insert(id, chain.clone());
         }
@@ -85,7 +90,8 @@ impl Migrated {
     /// The chain that a cluster stands for in placements.
     pub fn chain_named(name: &str, of: &[Chain]) -> Option<ChainIndex> {
         let names = |chain: &Chain| chain.clusters.iter().map(|cluster| cluster.name.clone()).collect();
-        let chains: Vec<Vec<Arc<str>>> = of.iter().map(names).collect();
+        let chains: Vec<_> =
+            of.iter().map(|chain| ChainConfig { name: chain.name.clone(), clusters: names(chain) }).collect();
         let keeps_positions = of.iter().all(|chain| chain.replication.keeps_offsets())
             || of.iter().any(|chain| chain.one_log.is_some());
         chain_named(name, &chains, keeps_positions).map(ChainIndex)
@@ -123,8 +129,19 @@ impl Migrated {
 const ACTIVE: ClusterId = ClusterId(0);
 
 impl Chain {
+    /// Whether a holder names it, or one of its clusters.
+    pub fn has(&self, holder: &str) -> bool {
+        is_of_chain(holder, &self.name, self.clusters.iter().map(|cluster| &cluster.name))
+    }
+
+    /// Whether Pointsman copies a topic to its standbys.
+    pub fn copies(&self, topic: &str) -> bool {
+        self.replication == Replication::Asynchronous && !self.copy.excludes(topic)
+    }
+
     fn offsets(&self) -> Offsets {
         match (self.clusters.len(), &self.one_log) {
+            _ if self.replication == Replication::MirrorMaker2 => Offsets::Mirrored,
             (..=1, _) => Offsets::Single,
             (_, Some(_)) => Offsets::Independent,
             (_, None) => Offsets::Identical,
@@ -141,15 +158,15 @@ impl Chain {
     fn as_foreign(&self, placements: &Placements, holder: ClusterId) -> Vec<Foreign> {
         let foreign = |id: ClusterId, cluster, is_live: bool| Foreign {
             id: id.foreign(),
-            term: Term::foreign(cluster),
+            term: Term::foreign(cluster, id),
             is_reachable: is_live && self.is_live(),
             offsets: self.offsets(),
         };
         let newest = self.newest_term();
         let Some(logs) = &self.one_log else { return vec![foreign(holder, &newest.cluster, true)] };
         let own = placements.clusters.iter().filter_map(|(id, name)| Some((*id, logs.named(name)?)));
-        own.filter_map(|(id, own)| Some(foreign(id, &logs.term(own)?.cluster, logs.clusters.is_live(own))))
-            .collect()
+        let is_read = |own| logs.clusters.is_live(own) || logs.readable.contains(&own);
+        own.filter_map(|(id, own)| Some(foreign(id, &logs.term(own)?.cluster, is_read(own)))).collect()
     }
 
     /// A chain with one log has borrowed the logs already, because its switches change them.

@@ -26,7 +26,7 @@ use crate::{
         api_versions::ApiVersions,
         topology::{Slots, Topology},
     },
-    config::{Address, Positions, ProduceConfig, Replication},
+    config::{Address, CopyConfig, Positions, ProduceConfig, Replication},
     failover::{Readers, SwitchPoint},
     groups::{Groups, cross_chain::MeshState, members::Members},
     producers::{commits::Commits, openings::Openings, order_guard::OrderGuard, producer_ids::ProducerIds},
@@ -280,6 +280,8 @@ struct Elsewhere {
 /// Clusters in order of preference. One of them is active.
 #[derive(Debug, Clone, Default)]
 pub struct Chain {
+    /// What the configuration calls it.
+    pub name: Arc<str>,
     /// In order of preference.
     pub clusters: Vec<Arc<Cluster>>,
     /// The term on the cluster that serves, or none: fenced during a switch, or no cluster has quorum.
@@ -297,6 +299,8 @@ pub struct Chain {
     pub consumers: Consumers,
     /// Whether the clusters of the chain hold the same logs.
     pub replication: Replication,
+    /// What [`Replication::Asynchronous`] copies.
+    pub copy: Arc<CopyConfig>,
     /// Where a group begins on a cluster on which it has committed nothing.
     pub positions: Positions,
     /// With [`Positions::OneLog`]: one log per partition, whichever clusters hold it.

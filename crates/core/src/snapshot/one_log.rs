@@ -29,6 +29,8 @@ pub struct OneLog {
     pub tails: Arc<Tails>,
     /// Only used with `replication: mirrormaker2`. Shared between snapshots.
     pub mirror: Arc<Mirror>,
+    /// With that replication: the standbys that are up, if a topic has left the chain. They are not live, but may have its old records.
+    pub readable: Vec<ClusterId>,
     /// Only used with `replication: asynchronous`. Shared between snapshots.
     pub deletions: Arc<crate::log::SeenDeletions>,
     /// A term for each cluster of the chain, live or not. That of the active cluster is [`Chain::active`](super::Chain::active). The others

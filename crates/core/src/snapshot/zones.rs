@@ -77,6 +77,12 @@ impl VirtualCluster {
         self.seen_from(views, (None, views.zones.of_group(group))).unrestricted()
     }
 
+    /// The same for the zone that names a client id; `None`: none does.
+    pub fn for_client_id(&self, client_id: &str) -> Option<Self> {
+        let views = self.branches.zones.as_ref()?;
+        Some(self.seen_from(views, (None, Some(views.zones.of_client_id(client_id)?))).unrestricted())
+    }
+
     fn seen_from(&self, views: &ZoneViews, (near, logs): Place) -> Self {
         let mut copy = Self { realm: self.realm.clone(), acls: self.acls.clone(), ..self.unrestricted() };
         if let Some(slots) = near.and_then(|zone| views.slots[zone].clone()) {

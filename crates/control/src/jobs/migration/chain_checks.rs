@@ -8,6 +8,7 @@ use super::{
 };
 use pointsman_core::{
     Now,
+    config::Replication,
     log::{
         ClusterId, Log, OPEN,
         migration::{Extent, Placements},
@@ -19,7 +20,8 @@ use std::sync::Arc;
 /// Fails while records of a chain may still get new numbers. No other chain could give them any.
 pub(super) fn check_steady(chain: &Chain, topics: &Topics) -> Result<(), Stop> {
     let Some(logs) = &chain.one_log else { return Ok(()) };
-    for (id, term) in &logs.terms {
+    let is_read = |id: ClusterId| chain.replication != Replication::MirrorMaker2 || id == logs.clusters.home;
+    for (id, term) in logs.terms.iter().filter(|(id, _)| is_read(*id)) {
         let name = &term.cluster.name;
         if !logs.clusters.is_live(*id) {
             return Err(Stop::Failed(format!(
@@ -43,6 +45,16 @@ pub(super) fn check_steady(chain: &Chain, topics: &Topics) -> Result<(), Stop> {
     {
         return Err(Stop::Failed(
             "its copy on a standby has not caught up: see `pointsman replication`".into(),
+        )
+        .of(topic));
+    }
+    let is_scattered =
+        |log: &Log| log.is_replicated() && log.is_scattered() && !log.open().cluster.is_foreign();
+    if let Some(topic) =
+        topics.iter().find(|topic| logs.logs.of(topic).unwrap_or_default().iter().any(is_scattered))
+    {
+        return Err(Stop::Refused(
+            "the active cluster lacks some of its older records: switch its chain once".into(),
         )
         .of(topic));
     }
@@ -175,12 +187,28 @@ pub(super) async fn await_copies(
     Ok(())
 }
 
+/// With MirrorMaker: refuses the return to a chain that has switched since. Its active cluster has the old records at other offsets.
+pub(super) fn check_return(target: &Chain, topic: &str) -> Result<(), Stop> {
+    let Some(logs) = target.one_log.as_ref().filter(|_| target.replication == Replication::MirrorMaker2)
+    else {
+        return Ok(());
+    };
+    let mut spans = logs.logs.of(topic).unwrap_or_default().iter().flat_map(Log::own_spans);
+    if spans.any(|span| span.cluster != logs.clusters.home) {
+        return refuse(
+            "the target has switched to a replica since the topic left it: switch back, or run `pointsman migrate retire` first",
+        );
+    }
+    Ok(())
+}
+
 /// Returns whether all standbys of the target can take a topic over. What they lack is created, or with `validate_only` checked.
+/// `has_records`: a standby has the topic for another chain, or from MirrorMaker.
 pub(super) async fn prepare_target(
     run: &Run,
     (of, to): (&VirtualCluster, ChainIndex),
     (source, returns): (&mut Requests, bool),
-    topic: &str,
+    (topic, has_records): (&str, impl Fn(&str) -> bool),
     validate_only: bool,
 ) -> Result<bool, Stop> {
     let Some(logs) = of.chain(to).one_log.as_deref().filter(|logs| logs.terms.len() > 1) else {
@@ -195,9 +223,7 @@ pub(super) async fn prepare_target(
         let Some(found) = standby.extent(topic).await? else {
             if returns && logs.holds(id, topic) {
                 return refuse(format!("it was deleted on {name}: run `pointsman migrate retire` first"));
-            } else if !run.order.create
-                && of.chain(to).replication != pointsman_core::config::Replication::Asynchronous
-            {
+            } else if !run.order.create && of.chain(to).replication != Replication::Asynchronous {
                 return refuse(format!(
                     "the standby {name} does not have it: create it there, or add --create"
                 ));
@@ -208,7 +234,9 @@ pub(super) async fn prepare_target(
         };
         let known = ends(logs, (id, topic), &found);
         let has_copy = |index| logs.logs.get(topic, index).is_some_and(|log| log.places(id).is_some());
-        let is_ours = |index: i32| returns && (has_copy(index) || known.iter().any(|of| of.0 == index));
+        let is_ours = |index: i32| {
+            has_records(&name) || returns && (has_copy(index) || known.iter().any(|of| of.0 == index))
+        };
         if (0..).zip(&found.partitions).any(|(index, offsets)| !offsets.is_empty() && !is_ours(index)) {
             return refuse(format!(
                 "the standby {name} has a topic of this name with records: delete it there"
@@ -224,7 +252,7 @@ pub(super) async fn prepare_target(
             other => other,
         })?;
         let partitions = found.partitions.len();
-        if returns && partitions < count {
+        if (returns || has_records(&name)) && partitions < count {
             standby.grow(topic, count, validate_only).await?;
             is_ready = false;
         } else if partitions != count {
@@ -246,7 +274,8 @@ pub(super) async fn check_empty(
     let mut groups = Vec::new();
     let Some(logs) = of.chain(chain).one_log.as_deref() else { return Ok(groups) };
     let all = || (0..).map_while(|index| logs.logs.get(topic, index));
-    let is_copied = super::placements(of).has_copy(topic);
+    let placements = super::placements(of);
+    let is_copied = placements.has_copy(topic);
     if has_removed_holder(logs, topic) {
         return refuse(
             "a cluster with its records is no longer in its chain: add it again, or give them up with --force",
@@ -258,7 +287,13 @@ pub(super) async fn check_empty(
             continue;
         }
         let found = cluster.extent(topic).await?.filter(|_| !logs.is_replaced(id, topic)).unwrap_or_default();
-        let left: i64 = found.partitions.iter().map(|offsets| offsets.end - offsets.start).sum();
+        let alias = placements.alias(topic, logs.migrated.id, &cluster.name);
+        let left = (0..).zip(&found.partitions).map(|(index, offsets)| {
+            alias.map_or(offsets.end - offsets.start, |alias| {
+                placements.remains(topic, index, alias, offsets).0
+            })
+        });
+        let left: i64 = left.sum();
         if left > 0 && !is_copied {
             return refuse(format!(
                 "{} still has {left} records: wait for their retention, or delete them",

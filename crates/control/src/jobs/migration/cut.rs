@@ -13,8 +13,9 @@ use super::{
     copy::{Copier, Side},
     direct,
     job::{Stop, Topics, refuse},
-    placements, preflight,
+    placements, preflight, replicas,
     requests::Requests,
+    shared::Chains,
     single_instance, span_limit, standbys,
     transactions::{self, Held},
 };
@@ -101,9 +102,9 @@ async fn attempt(
     };
     let mut warnings = BTreeMap::new();
     if from != to {
-        preflight::check_names(topics, &new)?;
+        preflight::check_names(topics, &target.cluster.name)?;
         Box::pin(span_limit::check(run, &of)).await?;
-        standbys::check_apart(of.chain(from), of.chain(to))?;
+        Chains { of: &of, from, to }.check_replication(topics)?;
         chain_checks::check_steady(of.chain(from), topics)?;
         chain_checks::check_steady(of.chain(to), topics)?;
         let copier = Copier::new(run, &of, [(from, &source), (to, &target)]);
@@ -173,7 +174,7 @@ pub(super) fn source_of(of: &VirtualCluster, topics: &Topics) -> Result<ChainInd
     for topic in topics {
         let why = match of.chain_of(topic) {
             _ if topic.starts_with("__") => "it is internal to its cluster",
-            None if of.is_zoned(topic) => &refusals::MIGRATION_OF_ZONE_LOGS.to_string(),
+            None if of.is_zoned(topic) => &refusals::ZONE_LOGS_AS_ONE.to_string(),
             None => "it does not exist",
             Some(chain) if *from.get_or_insert(chain) != chain => {
                 "it is on another chain than the others: migrate it separately"
@@ -186,6 +187,10 @@ pub(super) fn source_of(of: &VirtualCluster, topics: &Topics) -> Result<ChainInd
 }
 
 impl Cut<'_> {
+    fn chains(&self) -> Chains<'_> {
+        Chains { of: &self.of, from: self.from, to: self.to }
+    }
+
     /// Returns whether the target has all topics and partitions. Those that it lacks are created, or with `validate_only` checked.
     async fn preflight(&mut self, validate_only: bool) -> Result<bool, Stop> {
         transactions::check_companions(&self.of, self.topics, self.from, self.run.all.clock.now())?;
@@ -207,12 +212,17 @@ impl Cut<'_> {
             // A part of a copy on a standby would join the log at the next switch.
             Box::pin(chain_checks::check_source(self.run, &self.of, self.to, topic)).await?;
         }
-        let target = (&*self.of, self.to);
+        if returns {
+            chain_checks::check_return(self.of.chain(self.to), topic)?;
+        }
+        let (target, chains) = ((&*self.of, self.to), Chains { of: &self.of, from: self.from, to: self.to });
+        let is_mirrored =
+            self.of.chain(self.to).replication.is_external() && (returns || self.copier.has(topic));
         Box::pin(chain_checks::prepare_target(
             self.run,
             target,
             (&mut self.source, returns),
-            topic,
+            (topic, |standby: &str| is_mirrored || chains.share(topic, standby)),
             validate_only,
         ))
         .await
@@ -224,13 +234,16 @@ impl Cut<'_> {
             Box::pin(single_instance::check_producers(&mut self.source, topic, &from)).await?;
         }
         let (name, mut trial) = (self.target.name.clone(), Placements::clone(&placements(&self.of)));
-        let copies = preflight::needs_copy(&settings, trial.has_copy(topic), self.run.order.copy)?;
+        let found = self.target.extent(topic).await?;
+        // As at a switch, all records stay in the topic's chain.
+        let stays = found.as_ref().is_some_and(|to| to.covers(&from)) && !trial.has_copy(topic);
+        let copies = !stays && preflight::needs_copy(&settings, trial.has_copy(topic), self.run.order.copy)?;
         if copies {
-            standbys::check_copy(self.of.chain(self.to))?;
+            self.chains().check_own(topic, &self.target.cluster.name)?;
             trial.return_deadline(topic, &name, Clock::unix_ms()).map_err(Stop::Refused)?;
         }
-        match self.target.extent(topic).await? {
-            Some(to) if to.id == from.id => {
+        match found {
+            Some(to) if to.id == from.id && self.target.cluster.name != self.source.cluster.name => {
                 refuse(format!("{name} is the same Kafka cluster as {}", from.cluster))
             }
             Some(mut to) => {
@@ -249,7 +262,9 @@ impl Cut<'_> {
                 if grows {
                     return Box::pin(self.target.grow(topic, count, validate_only)).await;
                 }
-                standbys::check_caught_up(self.of.chain(self.to), topic, &to)?;
+                if !copies {
+                    standbys::check_caught_up(self.of.chain(self.to), topic, &to)?;
+                }
                 self.targets.push(to);
                 Ok(())
             }
@@ -314,7 +329,28 @@ impl Cut<'_> {
             self.run.step(MigrationStep::Release).await?;
             fetched?;
         }
-        self.copier.catch_up(self.run, &mut self.target).await
+        self.copier.catch_up(self.run, &mut self.target).await?;
+        self.await_replicas().await
+    }
+
+    async fn await_replicas(&mut self) -> Result<(), Stop> {
+        for topic in self.topics {
+            let ends = self.copier.ends(topic);
+            if !ends.is_empty() {
+                Box::pin(replicas::await_identical(self.run, (&self.of, self.to), topic, &ends)).await?;
+            }
+        }
+        Ok(())
+    }
+
+    /// Reads the target again where it is a shared cluster, which has got records since the preflight.
+    async fn read_shared_targets(&mut self) -> Result<(), Stop> {
+        for (index, topic) in self.topics.iter().enumerate() {
+            if self.chains().share(topic, &self.target.cluster.name) {
+                self.targets[index] = self.target.extent(topic).await?.unwrap_or_default();
+            }
+        }
+        Ok(())
     }
 
     /// Completes the copies, and checks that both clusters end with them.
@@ -325,14 +361,14 @@ impl Cut<'_> {
             if !self.copier.has(topic) {
                 continue;
             }
-            for (index, offsets) in (0..).zip(&mut to.partitions) {
-                offsets.end = self.copier.end(topic, index);
+            for (end, offsets) in self.copier.ends(topic).into_iter().zip(&mut to.partitions) {
+                offsets.end = end;
             }
             if !self.source.ends_with(topic, from).await? || !self.target.ends_with(topic, to).await? {
                 return Err(Stop::Failed("somebody writes to it directly".into()).of(topic));
             }
         }
-        Ok(())
+        self.await_replicas().await
     }
 
     async fn hold_and_store(&mut self) -> Result<(), Stop> {
@@ -376,19 +412,19 @@ impl Cut<'_> {
         }
         Box::pin(self.copy_rest(&ends)).await?;
         Box::pin(chain_checks::await_copies(self.run, (&self.of, self.from), self.topics, &ends)).await?;
+        Box::pin(self.read_shared_targets()).await?;
         for ((topic, from), to) in self.topics.iter().zip(&ends).zip(&self.targets) {
             chain_checks::take_logs(&mut placements, self.of.chain(self.from), topic);
             self.copier
                 .migrate(&mut placements, topic, from, to)
                 .map_err(|why| Stop::Refused(why).of(topic))?;
-            for (cluster, extent) in [(&self.source.cluster, from), (&self.target.cluster, to)] {
-                placements.read_id(topic, &extent.cluster, &cluster.name, extent.id);
+            for (on, extent) in [(&self.source, from), (&self.target, to)] {
+                placements.read_id(topic, &extent.cluster, &on.cluster.name, extent.id);
                 // Readers skip what lies before a polled start, and the last poll may have seen a former topic of this name.
-                let each = || (0..).zip(&extent.partitions);
-                cluster.ends.take_starts(each().map(|(index, offsets)| (topic, index, offsets.start)));
-                cluster.ends.take_ends(each().map(|(index, offsets)| (topic, index, offsets.end)));
+                on.note_offsets(topic, extent);
             }
         }
+        Box::pin(self.chains().continue_copies(self.run, &mut placements, self.topics)).await?;
         Ok(placements)
     }
 
@@ -438,7 +474,8 @@ impl Cut<'_> {
             |group, _, positions| {
                 let mut unread = BTreeMap::new();
                 for at in &positions {
-                    if let Some(offset) = self.copier.unread(at).or(new.contains(&at.topic).then_some(0)) {
+                    let read = if at.cluster == *name { at.offset } else { 0 };
+                    if let Some(offset) = self.copier.unread(at).or(new.contains(&at.topic).then_some(read)) {
                         let known = unread.entry((&at.topic, at.partition)).or_insert(0);
                         *known = offset.max(*known);
                     }

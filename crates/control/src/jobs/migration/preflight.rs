@@ -37,7 +37,7 @@ pub(super) async fn source(requests: &mut Requests, topic: &str) -> Result<(Exte
         };
         if reads {
             return refuse(
-                refusals::MIGRATION_OF_BROKER_STATE.after(format_args!("the {kind} group {group} reads it")),
+                refusals::COORDINATOR_OVER_CHAINS.after(format_args!("the {kind} group {group} reads it")),
             );
         }
     }

@@ -143,6 +143,13 @@ impl Requests {
         Ok(Some(Extent { cluster: self.name.clone(), chain: self.chain.clone(), id, epoch, partitions }))
     }
 
+    /// Replaces what was polled of a topic.
+    pub(super) fn note_offsets(&self, topic: &Arc<str>, extent: &Extent) {
+        let each = || (0..).zip(&extent.partitions);
+        self.cluster.ends.take_starts(each().map(|(index, offsets)| (topic, index, offsets.start)));
+        self.cluster.ends.take_ends(each().map(|(index, offsets)| (topic, index, offsets.end)));
+    }
+
     /// Whether the leaders have no record behind an extent, replicated or not.
     pub(super) async fn ends_with(&mut self, topic: &str, extent: &Extent) -> Result<bool, Stop> {
         let ends = self.offsets(topic, extent.partitions.len(), Reader::Debugger, END).await?;

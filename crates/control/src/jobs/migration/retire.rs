@@ -4,7 +4,7 @@ use super::{
     Run, chain_checks,
     copy::checkpoint,
     job::{Stop, refuse},
-    placements,
+    placements, replicas,
     requests::Requests,
     standbys,
 };
@@ -14,7 +14,7 @@ use pointsman_core::{
         ClusterId,
         migration::{Extent, Offsets, Placement, Placements},
     },
-    snapshot::{Migrated, VirtualCluster},
+    snapshot::{Migrated, OneLog, VirtualCluster},
 };
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -46,9 +46,16 @@ pub(super) async fn attempt(run: &Run) -> Result<(), Stop> {
         run.store(before, after).await?;
         run.step(MigrationStep::Release).await?;
     }
-    let outcome =
-        if order.dry_run { "can be retired" } else { "is retired: it may be deleted on its former clusters" };
-    order.topics.iter().for_each(|topic| run.report(topic, outcome));
+    for topic in &order.topics {
+        let outcome = match placements(&of).topics.get(topic) {
+            _ if order.dry_run => "can be retired",
+            Some(of) if of.shares_clusters() => {
+                "is retired: keep it on all clusters of its current chain, and delete it only on others"
+            }
+            _ => "is retired: it may be deleted on its former clusters",
+        };
+        run.report(topic, outcome);
+    }
     Ok(())
 }
 
@@ -75,7 +82,13 @@ impl Retiring<'_> {
             if let Some(chain) = with_log {
                 known = Box::pin(chain_checks::check_empty(self.run, of, chain, self.topic)).await?;
             }
-            if with_log.is_none() || self.placements.has_copy(self.topic) {
+            // What a shared cluster or a replica has beyond the original are no stray records.
+            let is_replica = |logs: &OneLog| {
+                logs.migrated.offsets == Offsets::Mirrored && !logs.holds(logs.clusters.home, self.topic)
+            };
+            let has_more = self.placements.alias(self.topic, cluster, &requests.cluster.name).is_some()
+                || with_log.and_then(|chain| of.chain(chain).one_log.as_deref()).is_some_and(is_replica);
+            if with_log.is_none() || (self.placements.has_copy(self.topic) && !has_more) {
                 known.extend(self.check_active(of, cluster, &mut requests).await?);
             }
             let known =
@@ -91,6 +104,7 @@ impl Retiring<'_> {
             if found.is_none_or(|found| is_known && self.placement.is_replaced(self.placement.on, found.id)) {
                 return refuse(format!("its copy on {} was deleted", present.cluster.name));
             }
+            Box::pin(replicas::check_first_copy(self.run, of, self.topic)).await?;
         }
         let mut clients = Box::new(self.as_clients(of)?);
         for group in groups.iter().filter(|_| !self.run.order.dry_run) {
@@ -164,7 +178,10 @@ impl Retiring<'_> {
             }
         }
         let (mut placements, mut alone) = (self.placements.clone(), of.unrestricted());
-        placements.topics.values_mut().for_each(|of| of.holders.retain(|holder, _| *holder == of.on));
+        for of in placements.topics.values_mut() {
+            of.holders.retain(|holder, _| *holder == of.on);
+            of.stays.clear();
+        }
         let migrated = Migrated::new(&Arc::new(placements), None, &mut alone.chains);
         alone.branches = alone.branches.with_migrated(migrated);
         let connect = |of| Requests::translated(of, chain, &self.run.all.dialer, self.run.all.clock);

@@ -2,46 +2,27 @@
 
 use super::job::{Stop, refuse};
 use pointsman_core::{
-    config::refusals::{COPY_WITH_STANDBY, MIGRATION_WITH_OTHER_OFFSETS, MIGRATION_WITH_SHARED_CLUSTER},
+    config::refusals::MIGRATION_WITH_OTHER_OFFSETS,
     log::{
         ClusterId,
-        migration::{Extent, Placements},
+        migration::{Extent, Placements, holder_name},
     },
     snapshot::{Chain, ChainIndex, Migrated, VirtualCluster},
 };
 use std::sync::Arc;
 
-/// The cluster that stands for a chain in placements.
+/// The holder of a chain: a cluster that no other chain has, or else its name.
 pub(super) fn name_of(of: &VirtualCluster, index: ChainIndex) -> Result<Arc<str>, Stop> {
     let chain = of.chain(index);
     let known = of.migrated().and_then(|all| Some(all.placements.name(all.cluster_of(index)?)));
-    let mut names = known.into_iter().chain(chain.clusters.iter().map(|cluster| cluster.name.clone()));
+    let mut names = known
+        .into_iter()
+        .chain(chain.clusters.iter().map(|cluster| cluster.name.clone()))
+        .chain([holder_name(&chain.name)]);
     match names.find(|name| Migrated::chain_named(name, &of.chains) == Some(index)) {
         Some(name) => Ok(name),
-        None if chain.replication.keeps_offsets() || chain.one_log.is_some() => refuse(
-            MIGRATION_WITH_SHARED_CLUSTER
-                .after(format_args!("each cluster of {} is in another chain too", list(chain))),
-        ),
         None => refuse(MIGRATION_WITH_OTHER_OFFSETS.after(format_args!("{} has a standby", list(chain)))),
     }
-}
-
-/// Refuses two chains with a common cluster, which cannot hold the logs of both.
-pub(super) fn check_apart(source: &Chain, target: &Chain) -> Result<(), Stop> {
-    let common = source.clusters.iter().find(|a| target.clusters.iter().any(|b| a.name == b.name));
-    common.map_or(Ok(()), |cluster| {
-        refuse(
-            MIGRATION_WITH_SHARED_CLUSTER.after(format_args!("cluster {} is in both chains", cluster.name)),
-        )
-    })
-}
-
-/// Refuses a copy to a chain with identical offsets. After a failover the open span could begin behind the end of the log.
-pub(super) fn check_copy(target: &Chain) -> Result<(), Stop> {
-    if target.clusters.len() > 1 && target.one_log.is_none() {
-        return refuse(COPY_WITH_STANDBY.after(format_args!("the target is {}", list(target))));
-    }
-    Ok(())
 }
 
 /// Fails until the standbys of the target end where it does. After a failover new records would otherwise get offsets before their span.

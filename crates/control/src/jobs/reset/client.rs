@@ -14,10 +14,12 @@ use pointsman_core::{
     snapshot::VirtualCluster,
 };
 
-/// Refuses a reset if its target is undefined, or may not reach the consumer.
+/// Refuses a reset if its target is undefined, or may not reach the consumer. `serving`: as the consumer sees it.
 pub(super) fn check(serving: &VirtualCluster, topics: &[Selection], to: &Target) -> Result<(), ResetError> {
-    let is_zoned = topics.iter().any(|selected| serving.is_zoned(&selected.topic));
-    if is_zoned || serving.home().order_guard.is_shared() {
+    if topics.iter().any(|of| serving.is_zoned(&of.topic) && serving.chain_of(&of.topic).is_none()) {
+        return Err(Code::NotByClientId.because(refusals::ZONE_LOGS_AS_ONE.to_string()));
+    }
+    if serving.home().order_guard.is_shared() {
         return Err(Code::NotByClientId.because(refusals::RESET_OF_UNKNOWN_CONSUMER.problem()));
     }
     if matches!(to, Target::Shift(_)) {

@@ -175,16 +175,17 @@ impl Resets {
     /// Starts the reset of a consumer without a group, which is known by its client id.
     pub(crate) async fn run_for_client(&self, order: Order, is_dry_run: bool) -> Result<Report, ResetError> {
         let serving = &self.settled(&order.virtual_cluster)?;
-        client::check(serving, &order.topics, &order.to)?;
+        let seen = &serving.for_client_id(&order.group).unwrap_or_else(|| serving.unrestricted());
+        client::check(seen, &order.topics, &order.to)?;
         let attempt = || async {
-            steps::plan_without_group(&mut self.requests(serving, ""), &order.topics, &order.to).await
+            steps::plan_without_group(&mut self.requests(seen, ""), &order.topics, &order.to).await
         };
         let plan = Arc::new(retry(attempt).await?);
         if is_dry_run {
             return Ok(Report { id: order.id, outcome: Outcome::DryRun, plan });
         }
         self.check_no_switch(serving)?;
-        client::start(serving, &order.group, &plan, self.clock.now())?;
+        client::start(seen, &order.group, &plan, self.clock.now())?;
         Ok(Report { id: order.id, outcome: Outcome::Started, plan })
     }
 

@@ -1,7 +1,10 @@
 //! The logs of migrated topics among those of a chain. The placements own and store them, and the chain's switches change them.
 
 use super::ChainLogs;
-use pointsman_core::log::{ClusterId, Log, Logs, migration::Placements};
+use pointsman_core::log::{
+    ClusterId, Log, Logs,
+    migration::{Placement, Placements},
+};
 use std::sync::Arc;
 
 /// What a chain has borrowed.
@@ -60,6 +63,34 @@ impl ChainLogs {
     pub(in super::super) fn is_migrated(&self, topic: &str) -> bool {
         let Borrowed { placements, holder, .. } = &self.borrowed;
         placements.topics.get(topic).is_some_and(|placement| placement.holders.contains_key(holder))
+    }
+
+    /// The topics that have left this chain, and are not retired.
+    pub(in super::super) fn departed(&self) -> impl Iterator<Item = (&Arc<str>, &Placement)> {
+        let Borrowed { placements, holder, .. } = &self.borrowed;
+        placements.topics_of(*holder).filter(move |(_, of)| of.on != *holder)
+    }
+
+    /// Ends the copiers that have not seen a topic leave for a chain with a common cluster. They would copy that chain's records too.
+    pub(in super::super) fn end_departed_copies(&mut self) {
+        let Some(view) = &self.copiers.views else { return };
+        if self.departed().any(|(topic, of)| of.shares_clusters() && !view.borrow().logs.has_left(topic)) {
+            self.copiers.running.clear();
+        }
+    }
+
+    /// [`ChainLogs::serve_former`] for a chain that shares clusters. It leaves the places of other chains alone.
+    pub(in super::super) fn serve_own_former(
+        &self,
+        placements: &mut Arc<Placements>,
+        holder: Option<ClusterId>,
+        wants_copies: bool,
+    ) {
+        for name in &self.chain {
+            let lacking = self.id(name).and_then(|id| self.copiers.lacking.get(&id));
+            let has = |topic: &str| wants_copies && lacking.is_none_or(|of| !of.contains(topic));
+            placements.check_copies_of(|of| Some(of) == holder, (name, self.is_home(name)), has);
+        }
     }
 
     /// Whether other chains have records or commits of a topic.

@@ -39,6 +39,8 @@ pub(crate) struct Mirroring {
     pub(in super::super) measured: watch::Sender<Measured>,
     /// The cluster that a switch of another instance has left, until its report begins.
     pub(in super::super) left: Option<ClusterId>,
+    /// See [`OneLog::readable`](pointsman_core::snapshot::OneLog::readable).
+    pub(in super::super) readable: Vec<ClusterId>,
     readers: BTreeMap<Arc<str>, Reading>,
     report: Option<(watch::Receiver<Option<AfterSwitch>>, DropGuard)>,
 }

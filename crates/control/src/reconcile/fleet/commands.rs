@@ -95,7 +95,7 @@ impl Reconciler {
         let Some(chain) = self.chains.iter().find(|own| *own.id.name() == *chain) else {
             return Err(unknown);
         };
-        let id = ChainId::further(chain.id.virtual_cluster(), &chain.configured_name(&self.config));
+        let id = ChainId::further(chain.id.virtual_cluster(), &chain.name);
         match self.command(&id, Order { reason, caller, ..command.into() }) {
             Ok(Decision { generation, from, to, .. }) => Ok(Outcome { generation, from, to }),
             Err(CommandError::Refused(refusal)) => Err(refusal),

@@ -43,7 +43,7 @@ impl Reconciler {
         let Some(fleet) = &mut self.fleet else { return };
         let (now, nothing) = (self.around.clock.now(), ChainState::default());
         for (chain, notes) in self.chains.iter_mut().zip(&fleet.chains) {
-            let name = chain.configured_name(&self.config);
+            let name = chain.name.clone();
             let stored = fleet.state.chain(&chain.id, &name, &chain.clusters).unwrap_or(&nothing);
             let saved = &stored.failover;
             if let Some(passthrough) = &mut chain.passthrough {

@@ -88,12 +88,16 @@ impl Reconciler {
         let view = self.fleet.as_ref()?.member.view();
         let is_basic =
             !of.routes.is_empty() && of.replication == Replication::None && of.positions != Positions::OneLog;
+        let own = || self.chains.iter().filter(|chain| chain.is_of(&of.name));
+        let needs_format_7 = of.replication == Replication::MirrorMaker2
+            || own().any(|one| own().any(|other| one.shares_cluster(other)));
         self.others().find_map(|(name, report)| {
             if report.serves_without_etcd {
-                return Some(refusals::SERVING_WITHOUT_ETCD.after(format_args!("instance {name} could miss a migration")));
+                return Some(refusals::SERVING_WITHOUT_STATE.after(format_args!("instance {name} could miss a migration")));
             }
+            let serves = report.serves_all_migrations && (!needs_format_7 || report.copies.is_some());
             // An instance that has not reported yet passes no barrier.
-            if !is_basic && !report.serves_all_migrations && !report.version.is_empty() {
+            if !is_basic && !serves && !report.version.is_empty() {
                 return Some(format!(
                     "instance {name} runs a release that cannot serve migrated topics with this configuration: upgrade all instances first"
                 ));

@@ -105,6 +105,7 @@ impl Reconciler {
             self.decide_logs(at, self.have_others_rejoined(at), now);
             self.chains[at].note_unready(&self.clusters);
         }
+        self.chains[at].one_log.iter_mut().for_each(ChainLogs::end_departed_copies);
         self.run_copiers(at);
     }
 

@@ -2,7 +2,7 @@
 //!
 //! Each instance of a fleet reads the checkpoints and measures the lag itself: its sessions need the former, and it may be the next leader.
 
-use super::super::{chain::Chain, cluster::ClusterMonitor, reconciler::Reconciler};
+use super::super::{chain::Chain, chain_logs::ChainLogs, cluster::ClusterMonitor, reconciler::Reconciler};
 use crate::{
     clock::Clock,
     state::chain_id::ChainId,
@@ -32,6 +32,11 @@ impl Chain {
     }
 }
 
+/// Whether the active cluster is a replica. Migrated topics have logs before any switch.
+fn has_switched(logs: &ChainLogs) -> bool {
+    !logs.logs().is_empty() && logs.clusters().is_some_and(|all| all.newest() > 0)
+}
+
 fn leaders(clusters: [&ClusterMonitor; 2], dialer: &Dialer) -> [Leaders; 2] {
     clusters.map(|cluster| Leaders::new(cluster.shared.topology.load(), dialer.of(&cluster.config.name)))
 }
@@ -46,6 +51,24 @@ impl Reconciler {
         self.read_checkpoints(at);
         self.end_loading(at, now);
         self.measure_lag(at, now);
+        self.offer_standbys(at);
+    }
+
+    /// Lets other chains read the standbys that are up. The records of a topic that has left stay on the cluster that was active then.
+    fn offer_standbys(&mut self, at: usize) {
+        let Chain { one_log: Some(logs), clusters, .. } = &mut self.chains[at] else { return };
+        let up = self
+            .clusters
+            .iter()
+            .filter(|of| of.health.verdict().standing != Standing::Lost)
+            .map(|of| &of.config.name);
+        let is_needed = logs.departed().next().is_some();
+        let standbys = up.filter(|name| is_needed && clusters.contains(name) && !logs.is_live(name));
+        let readable: Vec<_> = standbys.filter_map(|name| logs.id(name)).collect();
+        if readable != logs.mirroring.readable {
+            logs.mirroring.readable = readable;
+            self.publish_next();
+        }
     }
 
     /// After a start, lets groups continue once the checkpoints and the end offsets of the active cluster are known.
@@ -55,7 +78,7 @@ impl Reconciler {
         let is_loaded = active.is_some_and(|active| {
             logs.mirroring.has_read(&active.config.name) && active.shared.ends.polled().is_some()
         });
-        if is_loaded || logs.logs().is_empty() || now >= logs.started + CHECKPOINTS_WAIT {
+        if is_loaded || !has_switched(logs) || now >= logs.started + CHECKPOINTS_WAIT {
             logs.mirroring.shared.set_loading(false);
         }
     }
@@ -114,13 +137,24 @@ impl Reconciler {
             let mut left = switches.iter().filter_map(|switch| switch.from.as_deref());
             left.find_map(|from| others().find(|name| ***name == *from)).or_else(|| others().next())
         });
-        let former = former.filter(|_| !logs.logs().is_empty()).cloned();
+        let former = former.filter(|_| has_switched(logs)).cloned();
         let mut wanted = Vec::new();
         for on in self.clusters.iter().filter(|c| c.has_topics && clusters.contains(&c.config.name)) {
             let source = if on.config.name == *active { former.clone() } else { Some(active.clone()) };
             wanted.extend(source.map(|source| (on, source)));
         }
         logs.mirroring.read(&wanted, &self.around.dialer, &self.around.tasks);
+    }
+
+    /// Stores the commits of all chains with a switch to a replica. Nothing else says how far a group without a synced commit has read the former
+    /// chains of a migrated topic.
+    pub(super) fn keep_former_commits(&mut self, at: usize, now: Now) {
+        let id = self.chains[at].id.clone();
+        let others = self
+            .chains
+            .iter_mut()
+            .filter(|of| of.is_replicated() && of.is_of(id.virtual_cluster()) && of.id != id);
+        others.for_each(|chain| chain.refresh_state(now));
     }
 
     /// Begins the report of what a switch to this cluster costs.

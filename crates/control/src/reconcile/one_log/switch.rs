@@ -55,6 +55,7 @@ impl Reconciler {
         let Some(to) = &self.chains[at].machine.active().map(ToString::to_string) else { return };
         self.exchange_logs();
         self.report_switch(at, to);
+        self.keep_former_commits(at, now);
         let chain = &self.chains[at];
         let Some(logs) = &chain.one_log else { return };
         let plan = Plan::new(logs, &self.clusters, chain, to, generation);
@@ -111,7 +112,7 @@ impl Reconciler {
                 None => copied.await,
             };
             switch.take_copied_ends(&before, &copied.known);
-switch.settled = if has_overdue_copies { Some(Default::default()) } else { copied.settled };
+            switch.settled = if has_overdue_copies { Some(Default::default()) } else { copied.settled };
             report_passed_over(&switch, &before, &mut topics);
             let logs = tokio::task::spawn_blocking(move || before.switched(&switch)).await;
             let logs = logs.unwrap_or_else(|error| {

@@ -34,7 +34,10 @@ impl Placements {
             let Some(logs) = logs else { continue };
             let ids: Vec<_> = placement.clusters_of(holder).map(|id| (id, own(self.name(id)))).collect();
             let seen = |id: ClusterId| ids.iter().find(|of| of.0 == id).map_or(id.foreign(), |of| of.1);
-            let log = |log: &Log| log.renumbered(seen);
+            let log = |log: &Log| match placement.shares_clusters() && holder != placement.on {
+                true => self.as_before_sharing(placement, holder, log).renumbered(seen),
+                false => log.renumbered(seen),
+            };
             lent.set(topic.clone(), logs.iter().map(log).collect());
         }
         lent
@@ -56,8 +59,19 @@ impl Placements {
 
     /// A cluster of a former chain loses the places of the topics that it no longer `has`. If it is active, it serves the others.
     pub fn check_copies(self: &mut Arc<Self>, cluster: &str, is_active: bool, has: impl Fn(&str) -> bool) {
-        let Some((&id, _)) = self.clusters.iter().find(|(_, name)| ***name == *cluster) else { return };
+        self.check_copies_of(|_| true, (cluster, is_active), has);
+    }
+
+    /// The same for a cluster that is in several chains. `is_meant` chooses the holder of one.
+    pub fn check_copies_of(
+        self: &mut Arc<Self>,
+        is_meant: impl Fn(ClusterId) -> bool,
+        (cluster, is_active): (&str, bool),
+        has: impl Fn(&str) -> bool,
+    ) {
+        let ids: Vec<ClusterId> = self.numbers_of(cluster).collect();
         let checked = |(topic, placement): (&Arc<str>, &Placement)| {
+            let id = *ids.iter().find(|id| is_meant(placement.holder_of(**id)))?;
             let (holder, logs) = (placement.holder_of(id), self.former_logs(topic)?);
             let changes = holder != placement.on
                 && (is_active || !has(topic))
@@ -93,13 +107,8 @@ impl Placements {
         names: impl Iterator<Item = &'a Arc<str>>,
     ) {
         let ids: Vec<ClusterId> = names.map(|name| self.id(name)).collect();
-        let has_span = |id: &ClusterId| {
-            self.logs
-                .of(topic)
-                .unwrap_or_default()
-                .iter()
-                .any(|log| log.end_on(*id).is_some() || log.places(*id).is_some())
-        };
+        let has_span =
+            |id: &ClusterId| self.logs.of(topic).unwrap_or_default().iter().any(|log| log.uses(*id));
         let Some(Placement { standbys, holders, .. }) = self.topics.get_mut(topic) else { return };
         for id in ids.into_iter().filter(|id| !holders.contains_key(id)).filter(has_span) {
             standbys.entry(id).or_insert(holder);

@@ -24,6 +24,8 @@ pub enum Offsets {
     Identical,
     /// Each has its own, and spans of its own.
     Independent,
+    /// Only the active one is read. The others have its records and commits at other offsets, from MirrorMaker 2.
+    Mirrored,
 }
 
 /// The commits of a partition on one of its chains.
@@ -72,6 +74,13 @@ impl ChainCommits<'_> {
         let long = Stamp::take(metadata);
         let short = if long.is_some_and(|stamp| stamp.moves.is_some()) { None } else { take_short(metadata) };
         let is_original = self.holder == self.placement.origin && offset >= 0;
+        if let Some(log) = self.log.filter(|_| self.offsets == Offsets::Mirrored) {
+            let short = short.and_then(|(moves, number)| self.exact(cluster, number, moves).stamp);
+            let stamp = short.or(long).filter(|stamp| stamp.moves.is_some());
+            return self
+                .synced(log, cluster, Entry { offset, stamp })
+                .filter(|_| is_original || stamp.is_some());
+        }
         let stamp = match (long, short) {
             (Some(stamp), Some(short)) => Some(unlayered(stamp, short)),
             (Some(stamp), None) if stamp.moves.is_some() => Some(stamp),
@@ -85,6 +94,24 @@ impl ChainCommits<'_> {
             }
         };
         Some(Entry { offset, stamp })
+    }
+
+    /// MirrorMaker translates the offset of a commit, and copies its stamp unchanged. So a stamp from before the switch to this cluster counts
+    /// only while its group has records of other chains left. `None`: the cluster is a replica that nobody reads.
+    fn synced(&self, log: &Log, cluster: ClusterId, entry: Entry) -> Option<Entry> {
+        let Some(first) = log.own_spans().find(|span| span.cluster == cluster) else {
+            return entry.stamp.filter(|_| log.own_spans().next().is_none()).map(|_| entry);
+        };
+        let stamped = entry.stamp.map_or(0, |stamp| stamp.at.number);
+        let is_own = entry.stamp.is_some() && stamped >= first.first;
+        let number = if is_own || stamped < log.end_before(first.first) {
+            stamped
+        } else {
+            first.number(entry.offset)
+        };
+        let exact = self.exact(cluster, number, entry.moves());
+        let generation = entry.stamp.map_or(0, |stamp| stamp.generation);
+        Some(Entry { stamp: exact.stamp.map(|stamp| Stamp { generation, ..stamp }), ..exact })
     }
 
     /// With identical offsets, Pointsman supplies commits that are not replicated yet. They come with an older stamp or with none.

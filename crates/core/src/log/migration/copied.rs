@@ -36,7 +36,7 @@ impl Placements {
     /// The cluster on which an extent was read, if a topic is or was there.
     pub fn cluster_of(&self, extent: &Extent) -> Option<ClusterId> {
         let active = extent.chain.first().unwrap_or(&extent.cluster);
-        self.clusters.iter().find(|(_, name)| *name == active).map(|(id, _)| *id)
+        self.find(active)
     }
 
     /// The Unix time at which a copy back to the chain of `target` must be complete. `None`: the topic has no former chain, and is copied in full.
@@ -51,11 +51,16 @@ impl Placements {
         let hidden = of.copied.as_ref().filter(|copied| !copied.serves).map(|copied| copied.until_ms);
         let mut spans = self.former_logs(topic).unwrap_or_default().iter().flat_map(Log::spans);
         let has_all = spans.all(|span| span.end == OPEN || of.holder_of(span.cluster) != of.on);
+        // On a shared cluster, compaction removes the original's records for their copies.
+        let is_shared = |log: &Log| of.standbys.keys().any(|id| self.aliased(*id).is_some() && log.uses(*id));
+        let has_all = has_all && !self.former_logs(topic).unwrap_or_default().iter().any(is_shared);
+        let there =
+            if of.shares_clusters() { "on the clusters that only its former chains have" } else { "there" };
         let deadline =
             of.returns_until_ms.or(hidden).filter(|until| has_all && *former == *target && unix_ms < *until);
         deadline.map(Some).ok_or_else(|| {
             format!(
-                "it cannot be copied before {former} is retired: run `pointsman migrate retire`, and delete the topic there"
+                "it cannot be copied before {former} is retired: run `pointsman migrate retire`, and delete the topic {there}"
             )
         })
     }
@@ -64,6 +69,13 @@ impl Placements {
     pub fn return_start(&self, topic: &str, partition: i32, to: &Extent) -> Option<(i64, i64)> {
         let end = self.cluster_of(to).map_or(0, |cluster| self.former_end(topic, partition, cluster));
         Some((self.kept(topic, partition)?.open().first, end))
+    }
+
+    /// Hides the records of a copy that its source has deleted since. `starts`: by partition, the number at which the source begins.
+    pub fn hide_deleted(&mut self, topic: &Arc<str>, starts: impl Iterator<Item = i64>) {
+        let logs = self.logs.of(topic).unwrap_or_default().iter().zip(starts);
+        let logs = logs.map(|(log, start)| log.starting_at(start).unwrap_or_else(|| log.clone())).collect();
+        self.logs.set(topic.clone(), logs);
     }
 
     /// The log whose closed spans serve again if a partition returns.
@@ -84,7 +96,7 @@ impl Placements {
         returns_until_ms: u64,
     ) -> Result<(), String> {
         let (mut next, mut logs, mut originals) = (self.clone(), Vec::new(), Vec::new());
-        next.migrate(topic, from, &to.emptied())?;
+        next.continue_on(topic, [from, &to.emptied()], true)?;
         let mut copies = copies.iter();
         for (index, offsets) in (0..).zip(&to.partitions) {
             let invalid = || format!("partition {index} has invalid offsets on {}", to.cluster);

@@ -9,11 +9,12 @@ mod copied;
 mod dropped;
 mod layered;
 mod renumbered;
+mod shared;
 mod standbys;
 
 pub use commit::{ChainCommits, Offsets};
 pub use renumbered::Copied;
-pub use standbys::chain_named;
+pub use standbys::{chain_named, holder_name, is_of_chain, named_chain};
 
 use crate::{
     limits::EPOCH_MARGIN,
@@ -27,7 +28,8 @@ use uuid::Uuid;
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Placements {
-    /// The name of each cluster that a topic is or was on. A holder stands for its chain: see [`chain_named`].
+    /// The name of each cluster that a topic is or was on. A holder stands for its chain: see [`chain_named`]. A further
+    /// number for the same name is an [alias](Self::alias).
     pub clusters: BTreeMap<ClusterId, Arc<str>>,
     /// By topic.
     pub topics: BTreeMap<Arc<str>, Placement>,
@@ -65,6 +67,9 @@ pub struct Placement {
     /// With one log: the other clusters of the holders' chains, each with its holder.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub standbys: BTreeMap<ClusterId, ClusterId>,
+    /// If its chains share a cluster: the holders whose chains may have written the commits from each number of migrations on.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub stays: BTreeMap<u32, Vec<ClusterId>>,
     /// Set: its last migration has left a renumbered copy.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub copied: Option<Copied>,
@@ -95,6 +100,25 @@ pub struct Extent {
 }
 
 impl Placement {
+    /// A topic with this id before its first migration.
+    fn unmoved(on: ClusterId, id: Uuid) -> Self {
+        Self {
+            on,
+            before: on,
+            origin: on,
+            moves: 0,
+            epoch_shift: 0,
+            holders: [(on, id.simple().to_string())].into(),
+            id_read_on: BTreeMap::new(),
+            standbys: BTreeMap::new(),
+            stays: BTreeMap::new(),
+            copied: None,
+            has_fillers: false,
+            returns_until_ms: None,
+            has_known_commits: false,
+        }
+    }
+
     /// The clusters that may still have records and committed offsets.
     pub fn former(&self) -> impl Iterator<Item = ClusterId> {
         self.holders.keys().copied().filter(|cluster| *cluster != self.on)
@@ -128,8 +152,11 @@ impl Placements {
     }
 
     fn id(&mut self, name: &Arc<str>) -> ClusterId {
-        let known = self.clusters.iter().find(|(_, known)| *known == name).map(|(id, _)| *id);
-        let id = known.unwrap_or_else(|| ClusterId(self.clusters.keys().last().map_or(0, |id| id.0 + 1)));
+        self.find(name).unwrap_or_else(|| self.add(name))
+    }
+
+    fn add(&mut self, name: &Arc<str>) -> ClusterId {
+        let id = ClusterId(self.clusters.keys().last().map_or(0, |id| id.0 + 1));
         self.clusters.insert(id, name.clone());
         id
     }
@@ -139,6 +166,16 @@ impl Placements {
     /// # Errors
     /// An offset could get a second meaning. The text says why, and the topic is unchanged.
     pub fn migrate(&mut self, topic: &Arc<str>, from: &Extent, to: &Extent) -> Result<(), String> {
+        self.continue_on(topic, [from, to], false)
+    }
+
+    /// `is_copy`: the target has a copy of all records.
+    fn continue_on(
+        &mut self,
+        topic: &Arc<str>,
+        [from, to]: [&Extent; 2],
+        is_copy: bool,
+    ) -> Result<(), String> {
         let (source, target, name) = (self.id(&from.cluster), self.id(&to.cluster), &to.cluster);
         let (expected, found) = (from.partitions.len(), to.partitions.len());
         if found != expected {
@@ -146,22 +183,8 @@ impl Placements {
                 "it has {found} partitions on {name}, expected {expected}: make the numbers equal"
             ));
         }
-        let holders = [(source, from.id.simple().to_string())].into();
-        let first = Placement {
-            on: source,
-            before: source,
-            origin: source,
-            moves: 0,
-            epoch_shift: 0,
-            holders,
-            id_read_on: BTreeMap::new(),
-            standbys: BTreeMap::new(),
-            copied: None,
-            has_fillers: false,
-            returns_until_ms: None,
-            has_known_commits: false,
-        };
-        let mut placement = self.topics.get(topic).cloned().unwrap_or(first);
+        let mut placement =
+            self.topics.get(topic).cloned().unwrap_or_else(|| Placement::unmoved(source, from.id));
         // Just after a switch the id is still that on the cluster before. A chain with one log compares those of all its clusters itself.
         let is_replaced = |holder, found: &Extent| {
             let is_known =
@@ -173,12 +196,15 @@ impl Placements {
                 "it was deleted and created again on a cluster: run `pointsman migrate retire` first".into(),
             );
         }
-        if !placement.holders.contains_key(&target) && to.partitions.iter().any(|offsets| !offsets.is_empty())
-        {
+        let is_shared =
+            |active: &Arc<str>| from.chain.contains(active) || self.owner(topic, active).is_some();
+        let is_new = !placement.holders.contains_key(&target) && !to.chain.first().is_some_and(is_shared);
+        if is_new && to.partitions.iter().any(|offsets| !offsets.is_empty()) {
             return Err(format!("{name} has a topic of this name with records: delete it there"));
         }
         let [closes, opens] = [from, to].map(|of| self.id(of.chain.first().unwrap_or(&of.cluster)));
         let has_one_log = !to.chain.is_empty();
+        let sharing = self.share((topic, &mut placement), [from, to], is_copy)?;
         let moved = |(index, (old, new)): (i32, (&Range<i64>, &Range<i64>))| {
             let log = self.logs.get(topic, index).cloned().unwrap_or_else(|| Log::new(closes));
             let log = if has_one_log { log.with_empty_span_kept(old.end) } else { log };
@@ -186,8 +212,7 @@ impl Placements {
             // Those of a copy are hidden ones.
             let is_copied = log.all_places().iter().any(|of| to.chain.contains(&self.name(of.cluster)));
             let real = if is_copied { new.end } else { log.end_on(opens).unwrap_or(new.start) };
-            let moved = log.migrated(old.end, opens, real).filter(|_| real <= new.end);
-            moved.ok_or_else(|| {
+            sharing.migrated(&log, old.end, (opens, new), real).ok_or_else(|| {
                 format!("partition {index} is shorter on a cluster than it was: records were lost there")
             })
         };
@@ -200,7 +225,6 @@ impl Placements {
         self.logs.set(topic.clone(), logs);
         self.topics.insert(topic.clone(), placement);
         self.has_one_log = has_one_log;
-        self.set_chain(topic, source, &from.chain);
         self.set_chain(topic, target, &to.chain);
         Ok(())
     }
@@ -214,6 +238,7 @@ impl Placements {
         placement.holders.retain(|cluster, _| *cluster == placement.on);
         placement.id_read_on.retain(|cluster, _| *cluster == placement.on);
         placement.standbys.retain(|_, holder| *holder == placement.on);
+        placement.stays.clear();
         if placement.origin != placement.on {
             placement.origin = ClusterId::RETIRED;
         }
@@ -243,7 +268,8 @@ impl Placements {
     ) -> (i64, i64) {
         let end = self.former_end(topic, partition, cluster).max(offsets.start).min(offsets.end);
         let is_read = !self.has_copy(topic) || self.has_hidden_copy(topic);
-        (if is_read { (end - offsets.start).max(0) } else { 0 }, offsets.end - end)
+        let stray = if self.aliased(cluster).is_some() { 0 } else { offsets.end - end };
+        (if is_read { (end - offsets.start).max(0) } else { 0 }, stray)
     }
 }
 

@@ -2,16 +2,34 @@
 //! placements name a chain by one of its clusters, whichever of them is active.
 
 use super::{Placement, Placements};
-use crate::log::ClusterId;
+use crate::{config::ChainConfig, log::ClusterId};
 use std::{collections::BTreeSet, sync::Arc};
 use uuid::Uuid;
 
-/// The index of the chain that a cluster stands for. `None`: several have it, or the one that has it has a standby with other offsets.
+/// No cluster has a name that begins so.
+const CHAIN: &str = "chain ";
+
+/// The holder of a chain that shares all its clusters with others.
+pub fn holder_name(chain: &str) -> Arc<str> {
+    format!("{CHAIN}{chain}").into()
+}
+
+/// The inverse of [`holder_name`]; `None`: the holder is a cluster.
+pub fn named_chain(holder: &str) -> Option<&str> {
+    holder.strip_prefix(CHAIN)
+}
+
+/// Whether a holder names this chain, or one of its clusters.
+pub fn is_of_chain<'a>(holder: &str, chain: &str, clusters: impl IntoIterator<Item = &'a Arc<str>>) -> bool {
+    clusters.into_iter().any(|cluster| **cluster == *holder || named_chain(holder) == Some(chain))
+}
+
+/// The index of the chain that a holder stands for. `None`: several have it, or the one that has it has a standby with other offsets.
 /// `keeps_positions`: chains have identical offsets, or one log.
-pub fn chain_named(name: &str, chains: &[Vec<Arc<str>>], keeps_positions: bool) -> Option<usize> {
+pub fn chain_named(name: &str, chains: &[ChainConfig], keeps_positions: bool) -> Option<usize> {
     let fits = |at: &usize| {
         let chain = &chains[*at];
-        (keeps_positions || chain.len() == 1) && chain.iter().any(|cluster| **cluster == *name)
+        (keeps_positions || chain.clusters.len() == 1) && is_of_chain(name, &chain.name, &chain.clusters)
     };
     let mut found = (0..chains.len()).filter(fits);
     found.next().filter(|_| found.next().is_none())
@@ -30,7 +48,7 @@ impl Placements {
 
     /// Notes the id of a topic on the active cluster of the chain that `holder` stands for. Each cluster gives it another one.
     pub fn read_id(&mut self, topic: &str, holder: &str, active: &Arc<str>, id: Uuid) {
-        let known = self.clusters.iter().find(|(_, name)| ***name == *holder).map(|(known, _)| *known);
+        let known = self.find(holder);
         let Some((known, placement)) = known.zip(self.topics.get_mut(topic)) else { return };
         placement.holders.insert(known, id.simple().to_string());
         if **active == *holder {
@@ -66,8 +84,9 @@ mod tests {
 
     #[test]
     fn a_cluster_stands_for_a_chain_with_a_standby_only_with_identical_offsets() {
-        let chains: Vec<Vec<Arc<str>>> =
-            ["a b", "c d", "c"].iter().map(|chain| chain.split(' ').map(Arc::from).collect()).collect();
+        let chains = ["a b", "c d", "c"]
+            .map(|all| ChainConfig { name: all.into(), clusters: all.split(' ').map(Arc::from).collect() });
+        assert_eq!(chain_named(&holder_name("c"), &chains, true), Some(2));
         let found = |identical| ["a", "b", "c", "e"].map(|name| chain_named(name, &chains, identical));
         assert_eq!(found(true), [Some(0), Some(0), None, None]);
         assert_eq!(found(false), [None, None, Some(2), None]);

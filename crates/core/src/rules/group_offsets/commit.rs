@@ -50,6 +50,8 @@ struct Committer {
     joined: Option<Generation>,
     /// The producer of a transactional commit. Its transaction is on the active cluster.
     producer: Option<Identity>,
+    /// See [`Request::is_signed`].
+    is_signed: bool,
 }
 
 /// A partition of the request.
@@ -80,9 +82,9 @@ pub(super) struct Plan {
 
 impl Commit {
     pub(super) fn begin(request: Request, one_log: Arc<OneLog>, cx: &Context<'_>, now: Now) -> Next {
-        let Request { version, body: request, producer, .. } = request;
+        let Request { version, body: request, producer, is_signed, .. } = request;
         let key = if producer.is_some() { ApiKey::TXN_OFFSET_COMMIT } else { ApiKey::OFFSET_COMMIT };
-        let by = Committer::of(&request, producer, &one_log, cx);
+        let by = Committer { is_signed, ..Committer::of(&request, producer, &one_log, cx) };
         let mut parts = Vec::new();
         for (topic, asked) in request.structs("Topics").enumerate() {
             let name = name_of(asked, cx);
@@ -113,7 +115,7 @@ impl Commit {
     pub(super) fn after(pending: Pending, one_log: &Arc<OneLog>, cx: &Context<'_>) -> Self {
         let Pending { group, member, offsets, .. } = pending;
         let home = (one_log.clusters.home, cx.active.cluster.name.clone());
-        let by = Committer { group, member, home, joined: None, producer: None };
+        let by = Committer { group, member, home, joined: None, producer: None, is_signed: false };
         let part = |offset: Offset| Part {
             topic: 0,
             name: offset.topic,
@@ -282,7 +284,7 @@ impl Committer {
             None => (None, None),
         };
         let member = is_member.then(|| id.into());
-        Self { group: group.into(), member, home: home.unwrap_or(active), joined, producer }
+        Self { group: group.into(), member, home: home.unwrap_or(active), joined, producer, is_signed: false }
     }
 
     fn part(
@@ -327,8 +329,7 @@ impl Committer {
             return part;
         };
         // aiokafka commits once more without a member when it has lost its membership. Its old position must not replace the synced offset.
-        let is_former =
-            cx.chain.replication == Replication::MirrorMaker2 && (1..log.open().first).contains(&offset);
+        let is_former = cx.chain.replication == Replication::MirrorMaker2 && log.is_before_replica(offset);
         if is_former && self.member.is_none() && self.producer.is_none() {
             return Part { is_ignored: true, ..part };
         }
@@ -339,10 +340,11 @@ impl Committer {
         let before = reported.and_then(|reported| reported.at);
         let at = before.map_or(at, |before| log.on_siding(at, before));
         // The copier brings later commits to the standbys. A failover must not undo one that goes back.
-        let goes_back = log.is_replicated() && before.is_none_or(|before| at.number < before.number);
+        let goes_back = before.is_none_or(|before| at.number < before.number);
+        let reaches_all = log.is_replicated() && (goes_back || self.is_signed);
         let entering = |of: Reported| Reported { member: Member { entered: None, ..of.member }, ..of };
         let planned = reported
-            .map(|reported| if goes_back { entering(reported) } else { reported })
+            .map(|reported| if reaches_all { entering(reported) } else { reported })
             .and_then(|reported| Some((log.commit(at, &reported.member, &one_log.clusters).ok()?, reported)));
         let Some((commit, reported)) =
             planned.filter(|(_, reported)| !self.is_in_doubt(at, reported, log, &part, one_log, cx))

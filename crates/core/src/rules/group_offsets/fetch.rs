@@ -431,7 +431,7 @@ impl Fetch {
             // A group of before the first switch has committed on one cluster only, and that may be down.
             let (cluster, since) = (&cx.active.cluster.name, cx.active.since);
             let place = cx.chain.groups.place(group, topic, index, cluster, since);
-            let began = || replicated::checkpoint(&self.one_log, (group, topic, index), log, cx).unwrap_or(0);
+            let began = || replicated::position(&self.one_log, (group, topic, index), log, cx);
             matches!(place, Place::Elsewhere | Place::Here(_)).then(|| log.standing_since(clusters, began()))
         })?;
         let tails = &self.one_log.tails;
@@ -470,8 +470,9 @@ fn entries_of(found: &[(ClusterId, &Struct)], cx: &Context<'_>) -> (Vec<(Cluster
         .filter_map(|(cluster, p)| entries::read(p).map(|(e, text)| (*cluster, e, text)))
         .collect();
     if cx.chain.replication == Replication::MirrorMaker2 {
-        // The replication translates the offset of a commit, and copies its stamp unchanged.
-        read.iter_mut().for_each(|(_, entry, _)| entry.stamp = None);
+        // The replication translates the offset of a commit, and copies its stamp unchanged. Those of migrated topics are corrected by now.
+        read.iter_mut()
+            .for_each(|(_, entry, _)| entry.stamp = entry.stamp.filter(|stamp| stamp.moves.is_some()));
     }
     read.sort_by_key(|(_, entry, _)| entry.stamp.map(|stamp| (stamp.generation, stamp.home)));
     let metadata = read.last().map(|(.., text)| text.clone()).unwrap_or_default();

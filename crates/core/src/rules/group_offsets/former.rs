@@ -53,6 +53,8 @@ type Place = (Arc<str>, i32);
 struct Entries {
     all: Vec<(ClusterId, Entry)>,
     metadata: String,
+    /// A shared cluster has an entry of the topic's present chain, which is another one.
+    is_replaced: bool,
 }
 
 /// A cluster that may have the newest commit has not answered.
@@ -90,7 +92,7 @@ fn note_on(
         holders.filter(|holder| counts(**holder)).filter_map(|holder| migrated.holder(*holder))
     {
         let Some(log) = logs.logs.get(topic, index) else { continue };
-        for cluster in logs.clusters.live() {
+        for cluster in logs.clusters.live().chain(logs.readable.iter().copied()) {
             if let Some(unread) = log.unread_on(cluster, Position::from_client(offset).number) {
                 logs.note(&chain.groups, group, (topic, index), cluster, unread);
             }
@@ -220,6 +222,9 @@ impl Lookup {
         let ((topic, index), home) = ((&*place.0, place.1), self.logs.clusters.home);
         let commits = self.logs.commits(topic, index).ok_or(Unknown)?;
         let (is_current, mut last) = (self.is_current(place, &found), commits.last(&found.all));
+        if !is_current && self.has_unsynced_commit(group, place, &commits) {
+            return Ok(Entries::default());
+        }
         let mut is_inherited = false;
         for holder in commits.placement.holders.keys().filter(|holder| **holder != commits.holder) {
             if let Some((chain, _)) = self.migrated.holder(*holder).filter(|_| !group.is_all) {
@@ -231,7 +236,7 @@ impl Lookup {
                 let entry = commits.exact(home, number, moves);
                 // Nobody has passed over a cluster of this chain from there, so it speaks of all of them.
                 let stamp = entry.stamp.map(|stamp| Stamp { generation: Generation::MAX, ..stamp });
-                found = Entries { all: vec![(home, Entry { stamp, ..entry })], metadata };
+                found = Entries { all: vec![(home, Entry { stamp, ..entry })], metadata, is_replaced: false };
                 (last, is_inherited) = (Some((moves, number)), true);
             }
         }
@@ -240,6 +245,18 @@ impl Lookup {
             is_inherited || holder != commits.holder
         });
         Ok(found)
+    }
+
+    /// Whether a group has read records of this chain before it switched to a replica. Its checkpoint is newer than any other chain's commit.
+    fn has_unsynced_commit(&self, group: &Group, (topic, index): &Place, commits: &ChainCommits<'_>) -> bool {
+        let is_replica = commits.offsets == Offsets::Mirrored
+            && commits.log.is_some_and(|log| log.own_spans().eq([log.open()]));
+        let commit = || {
+            let ((chain, _), active) =
+                (self.migrated.holder(commits.holder)?, self.logs.term(self.logs.clusters.home)?);
+            chain.groups.former_commit(&group.id, topic, *index, &active.cluster.name)
+        };
+        is_replica && commit().is_some_and(|commit| commit.offset > 0)
     }
 
     /// The group's commit on another chain: its moves and its number, and what the client wrote.
@@ -259,14 +276,18 @@ impl Lookup {
         };
         let answers: BTreeMap<ClusterId, Struct> =
             commits.placement.clusters_of(holder).filter_map(stored).collect();
-        let Entries { all, metadata } = Entries::read(logs, place, answers.iter().map(|(id, of)| (*id, of)))?;
+        let Entries { all, metadata, is_replaced } =
+            Entries::read(logs, place, answers.iter().map(|(id, of)| (*id, of)))?;
+        if is_replaced {
+            return Err(Unknown);
+        }
         let configured =
             commits.placement.clusters_of(holder).filter_map(|cluster| self.migrated.place(topic, cluster));
         let seen = (!all.is_empty(), configured.count() == answers.len());
         if commits.log.is_some_and(|log| !suffice(log, logs, &answers, seen)) {
             let is_left_out = !chain.is_live()
                 || (!logs.is_whole() && logs.clusters.live().all(|id| answers.contains_key(&id)));
-            if commits.offsets != Offsets::Independent || !is_left_out {
+            if !matches!(commits.offsets, Offsets::Independent | Offsets::Mirrored) || !is_left_out {
                 return Err(Unknown);
             }
             return match remembered::position(
@@ -339,6 +360,7 @@ impl Entries {
         stored: impl Iterator<Item = (ClusterId, &'a Struct)>,
     ) -> Result<Self, Unknown> {
         let (commits, mut found) = (logs.commits(topic, *index).ok_or(Unknown)?, Vec::new());
+        let mut is_replaced = false;
         for (cluster, partition) in stored {
             if partition.i16("ErrorCode") != 0 {
                 return Err(Unknown);
@@ -346,14 +368,25 @@ impl Entries {
             let mut metadata = partition.str("Metadata").to_owned();
             let entry = commits.read(cluster, partition.int("CommittedOffset"), &mut metadata);
             let entry = entry.filter(|entry| !logs.topics.is_stale(topic, cluster, entry));
-            found.extend(entry.map(|entry| ((cluster, entry), metadata)));
+            match entry {
+                Some(entry) if commits.placement.was_on(commits.holder, entry.moves()) => {
+                    found.push(((cluster, entry), metadata))
+                }
+                Some(entry) => {
+                    let is_shared = logs
+                        .term(cluster)
+                        .is_some_and(|on| logs.migrated.has_handed_over(topic, &on.cluster.name));
+                    is_replaced |= is_shared && entry.moves() >= commits.placement.moves;
+                }
+                None => {}
+            }
         }
         found.sort_by_key(|((_, entry), _)| {
             (entry.moves(), entry.stamp.map(|stamp| (stamp.generation, stamp.home)))
         });
         let (mut all, mut texts): (Vec<_>, Vec<_>) = found.into_iter().unzip();
         ChainCommits::rank(&mut all);
-        Ok(Self { all, metadata: texts.pop().unwrap_or_default() })
+        Ok(Self { all, metadata: texts.pop().unwrap_or_default(), is_replaced })
     }
 
     /// What a cluster would answer.

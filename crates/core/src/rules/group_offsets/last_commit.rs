@@ -100,7 +100,7 @@ impl LastCommit<'_> {
                 .and_then(|term| self.groups.committed_on(self.pair, &term.cluster.name));
             commit.is_some_and(|(offset, _)| offset > span.real)
         };
-        !self.log.is_foreign_at(number)
+        self.log.allows_siding(number)
             && self.log.spans().iter().filter(is_lost).any(|span| span.first > number && is_read(span))
     }
 

@@ -95,6 +95,8 @@ pub(crate) struct Request {
     pub(crate) producer: Option<Identity>,
     /// Without sidings a member reads again what its group has committed later in the log.
     pub(crate) takes_sidings: bool,
+    /// The commit has a [signature](crate::groups::signature). No copier can write on that cluster.
+    pub(crate) is_signed: bool,
 }
 
 /// Says what is asked first.

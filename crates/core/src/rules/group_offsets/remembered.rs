@@ -30,9 +30,13 @@ pub(super) fn position(migrated: &Migrated, pair: (&str, &str, i32), is_table: b
         return Remembered::NoCommit;
     }
     let read = |span: &Span| {
-        let chain = migrated.holder(placement.holder_of(span.cluster));
         let name = migrated.placements.name(span.cluster);
-        chain.and_then(|(chain, _)| chain.groups.committed_on(pair, &name)).map_or(0, |(offset, _)| offset)
+        let knows = |holder: &&_| {
+            **holder == placement.holder_of(span.cluster)
+                || migrated.placements.alias(topic, **holder, &name).is_some()
+        };
+        let chains = placement.holders.keys().filter(knows).filter_map(|holder| migrated.holder(*holder));
+        chains.filter_map(|(chain, _)| Some(chain.groups.committed_on(pair, &name)?.0)).max().unwrap_or(0)
     };
     let spans = || log.spans().iter().filter(|span| span.has_records() && span.end != OPEN);
     // No group goes back in a compacted topic.

@@ -3,6 +3,7 @@
 //! MirrorMaker never deletes a checkpoint, and goes on writing them after a switch. So one counts only as far as Pointsman's own knowledge
 //! agrees. In doubt the group reads the whole copy.
 
+use super::remembered::{self, Remembered};
 use crate::{
     config::Replication,
     log::{Log, Position, mirror::Resumption},
@@ -21,8 +22,20 @@ pub(super) fn must_wait(one_log: &OneLog, cx: &Context<'_>) -> bool {
         && one_log.mirror.is_loading()
 }
 
+/// The number at which a group without a commit continues. A checkpoint says nothing of the former chains of a migrated topic.
+pub(super) fn position(one_log: &OneLog, pair: Pair<'_>, log: &Log, cx: &Context<'_>) -> i64 {
+    let migrated =
+        cx.virtual_cluster.migrated().filter(|_| cx.chain.replication == Replication::MirrorMaker2);
+    let former_end = log.end_before(log.open().first);
+    let read = match migrated.map(|all| remembered::position(all, pair, false)) {
+        Some(Remembered::AtLeast(number)) => number.min(former_end),
+        _ => 0,
+    };
+    checkpoint(one_log, pair, log, cx).filter(|_| read == former_end).unwrap_or(read)
+}
+
 /// The number at which a group continues by its checkpoint.
-pub(super) fn checkpoint(one_log: &OneLog, pair: Pair<'_>, log: &Log, cx: &Context<'_>) -> Option<i64> {
+fn checkpoint(one_log: &OneLog, pair: Pair<'_>, log: &Log, cx: &Context<'_>) -> Option<i64> {
     if cx.chain.replication != Replication::MirrorMaker2 {
         return None;
     }

@@ -29,7 +29,13 @@ pub(super) fn begin(key: ApiKey, request: &Struct, one_log: &OneLog) -> Next {
         let is_live = one_log.clusters.is_live(*cluster);
         let is_deleted = is_live && !term.cluster.topology.load().topics.contains_key(topic);
         if !is_deleted && !one_log.is_replaced(*cluster, topic) {
-            let to = Target::Leader(*cluster, topic.into());
+            // A standby of a chain with MirrorMaker is never live.
+            let foreign = one_log
+                .migrated
+                .foreign
+                .iter()
+                .find(|of| !is_live && of.term.cluster.name == term.cluster.name);
+            let to = Target::Leader(foreign.map_or(*cluster, |of| of.id), topic.into());
             calls.push(Call {
                 to,
                 key,

@@ -84,7 +84,7 @@ impl Asked {
         let offsets_since = (key == ApiKey::OFFSET_COMMIT).then(|| self.consumers_since(chain));
         let wait = table::has_deadline(self.key.0).then_some(MESH_CALL);
         Call {
-            to: Target::Branch(chain, Hints { offsets_since, on_cluster: None }),
+            to: Target::Branch(chain, Hints { offsets_since, ..Hints::default() }),
             key,
             version,
             body,

@@ -19,11 +19,13 @@ use crate::{
     groups::{
         cross_chain::member::{self, Committer},
         reset::UnfencedCommit,
+        signature::Signature,
     },
     observe::signal::Signal,
     rules::{
         Side,
         commits::{self, ONE_GROUP, failed, is_all, refusal, retry, without_member},
+        round::Target,
     },
     snapshot::ChainIndex,
     support::error,
@@ -32,7 +34,10 @@ use pointsman_wire::{
     ApiKey,
     value::{Struct, Value},
 };
-use std::{collections::BTreeMap, mem::take};
+use std::{collections::BTreeMap, sync::Arc};
+
+/// Somebody has joined a group of that name on the cluster itself. To join again would change nothing.
+const INCONSISTENT_GROUP_PROTOCOL: i16 = 23;
 
 /// Topics of a request by chain, and those without a route.
 struct Shares {
@@ -107,14 +112,21 @@ fn is_about_member(code: i16) -> bool {
 
 /// What a chain says of the topics that it was given, with errors that do not touch the membership.
 fn softened(answer: Option<Struct>, topics: &[Value], as_member: bool) -> Struct {
-    const INCONSISTENT_GROUP_PROTOCOL: i16 = 23;
+    softened_to(
+        answer,
+        topics,
+        if as_member { error::UNKNOWN_MEMBER_ID } else { INCONSISTENT_GROUP_PROTOCOL },
+    )
+}
+
+/// The same with this error in the place of UNKNOWN_MEMBER_ID.
+fn softened_to(answer: Option<Struct>, topics: &[Value], unknown_member: i16) -> Struct {
     let mut answer = answer.unwrap_or_else(|| retry(topics));
     for partition in answer.structs_mut("Topics").flat_map(|topic| topic.structs_mut("Partitions")) {
         let code = match partition.i16("ErrorCode") {
             // Clients would look for another coordinator of their group.
             error::COORDINATOR_NOT_AVAILABLE | error::NOT_COORDINATOR => error::COORDINATOR_LOAD_IN_PROGRESS,
-            // Somebody has joined a group of that name on the cluster itself. To join again would change nothing.
-            error::UNKNOWN_MEMBER_ID if !as_member => INCONSISTENT_GROUP_PROTOCOL,
+            error::UNKNOWN_MEMBER_ID => unknown_member,
             code => code,
         };
         partition.set("ErrorCode", code);
@@ -229,9 +241,13 @@ impl Elsewhere {
         if refused.is_some() || self.others.is_empty() {
             return self.answer(refused, done, Vec::new());
         }
-        let body = without_member(take(&mut self.request));
+        let body = without_member(self.request.clone());
         let call = |(chain, topics): (&usize, &Vec<Value>)| {
-            self.asked.call(ChainIndex(*chain), body.clone().with("Topics", topics.clone()))
+            let mut call = self.asked.call(ChainIndex(*chain), body.clone().with("Topics", topics.clone()));
+            if let Target::Branch(chain, hints) = &mut call.to {
+                hints.signature = self.signature(*chain);
+            }
+            call
         };
         let calls = self.others.iter().map(call).collect();
         let then = move |written: Answers| match self.member.take() {
@@ -241,11 +257,40 @@ impl Elsewhere {
         Next::Ask(calls, Then::new(then))
     }
 
+    /// `None`: the commit has no member, or that has joined on no cluster of this chain.
+    fn signature(&self, chain: ChainIndex) -> Option<Arc<Signature>> {
+        let (of, group) = (&self.asked.virtual_cluster, self.request.str("GroupId"));
+        let home = of.chain(self.asked.home_of(group));
+        let serving =
+            home.serving(Side::Consume).filter(|_| self.member.is_some() && self.shares_cluster(chain))?;
+        let joined = home.members.joined_on(&serving.cluster.name, group, self.request.str("MemberId"));
+        let cluster = joined.map_or_else(|| serving.cluster.name.clone(), |(cluster, _)| cluster);
+        of.chain(chain).has(&cluster).then(|| Arc::new(Signature::new(&cluster, &self.request)))
+    }
+
+    fn shares_cluster(&self, chain: ChainIndex) -> bool {
+        let of = &self.asked.virtual_cluster;
+        let home = of.chain(self.asked.home_of(self.request.str("GroupId")));
+        home.clusters.iter().any(|cluster| of.chain(chain).has(&cluster.name))
+    }
+
+    /// The error for a commit that a chain has refused because the group has members there.
+    fn occupied(&self, chain: ChainIndex) -> i16 {
+        match (self.shares_cluster(chain), self.request.str("MemberId")) {
+            (false, _) => INCONSISTENT_GROUP_PROTOCOL,
+            (true, "") => error::UNKNOWN_MEMBER_ID,
+            // They are stale, and time out.
+            (true, _) => error::COORDINATOR_LOAD_IN_PROGRESS,
+        }
+    }
+
     fn answer(&self, refused: Option<i16>, mut done: Vec<Struct>, written: Answers) -> Next {
         let others = self.others.values();
         match refused {
             Some(code) => done.extend(others.map(|topics| refusal(topics, code))),
-            None => done.extend(others.zip(written).map(|(topics, answer)| softened(answer, topics, false))),
+            None => done.extend(self.others.iter().zip(written).map(|((chain, topics), answer)| {
+                softened_to(answer, topics, self.occupied(ChainIndex(*chain)))
+            })),
         }
         Next::Answer(join(done, "Topics"))
     }

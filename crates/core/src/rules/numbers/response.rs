@@ -214,7 +214,7 @@ impl Numbers {
             // The topic has left the chain while the request was in flight.
             (ApiKey::LIST_OFFSETS, Some(Asked::Time(LATEST))) if has_left => log.open().first,
             (ApiKey::LIST_OFFSETS, Some(Asked::Time(time))) if has_left && !is_anywhere(*time) => {
-                log.first_left(cluster, offset).unwrap_or(log.open().first)
+                log.first_on(cluster, offset).unwrap_or(log.open().first)
             }
             (ApiKey::OFFSET_FOR_LEADER_EPOCH, _) if has_left => i64::MAX,
             (ApiKey::OFFSET_FOR_LEADER_EPOCH, _) => log.open().number(offset),
@@ -235,7 +235,7 @@ impl Numbers {
             }
             (ApiKey::LIST_OFFSETS, Some(Asked::Time(_))) => log.open().number(offset),
             (ApiKey::DELETE_RECORDS, Some(Asked::Before(before))) => {
-                log.first_left(cluster, offset).or(*before).unwrap_or(i64::MAX)
+                log.first_on(cluster, offset).or(*before).unwrap_or(i64::MAX)
             }
             _ => return None,
         })

@@ -14,6 +14,7 @@ mod rejoin;
 mod reset;
 mod same_member;
 mod seek;
+mod signed;
 mod stale_positions;
 mod succession;
 pub(super) mod unread_error;

@@ -184,7 +184,7 @@ impl Session {
     /// Takes a request that the client's session has looked at.
     fn serve(
         &mut self,
-        Request { frame, hints: Hints { offsets_since, on_cluster }, .. }: Request,
+        Request { frame, hints: Hints { offsets_since, on_cluster, signature }, .. }: Request,
         now: Now,
         out: &mut Output,
     ) {
@@ -193,8 +193,10 @@ impl Session {
             (header.key, header.version, header.correlation_id, header.len);
         let side = side::of_request(key, &frame);
         if let Some((id, _)) = self.admit(key, version, side, correlation, now, out) {
-            if let Some(exchange) = on_cluster.and_then(|_| self.exchange(id)) {
-                exchange.scan.on_cluster = on_cluster;
+            if (on_cluster.is_some() || signature.is_some())
+                && let Some(exchange) = self.exchange(id)
+            {
+                (exchange.scan.on_cluster, exchange.signature) = (on_cluster, signature);
             }
             if offsets_since.is_some_and(|since| since != self.consumers_since()) {
                 // It has waited for a switch, and its offsets mean nothing on the cluster that follows.

@@ -141,7 +141,7 @@ impl Session {
                 .get(topic)
                 .filter(|of| of.moves != moves)
                 .map(|of| migrated.placements.name(of.before));
-            from.is_some_and(|from| before.home().clusters.iter().any(|cluster| cluster.name == from))
+            from.is_some_and(|from| before.home().has(&from))
         };
         match scan.fetch.in_session() {
             true => migrated.placements.topics.keys().any(has_left),

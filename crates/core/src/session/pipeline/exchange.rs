@@ -3,6 +3,7 @@
 use crate::{
     Now,
     cluster::Peer,
+    groups::signature::Signature,
     limits,
     rules::{
         Context, Route, Rule, Side,
@@ -48,6 +49,8 @@ pub(crate) struct Exchange {
     pub(crate) received: Now,
     /// Boxed, because it is kept for the next request, and the rest of an exchange is small.
     pub(crate) scan: Box<Scan>,
+    /// The member of an OffsetCommit that a mesh has passed on without it.
+    pub(crate) signature: Option<std::sync::Arc<Signature>>,
     /// The request as the client sent it, where it may be sent again.
     pub(crate) original: Option<Bytes>,
     /// Brokers that could not be reached with it.

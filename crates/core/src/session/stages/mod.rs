@@ -52,6 +52,7 @@ const TRANSACTIONS: Collected = Collected::of(&[
     Key::END_TXN,
 ]);
 const CONSUMER_HEARTBEAT: Collected = Collected::of(&[Key::CONSUMER_GROUP_HEARTBEAT]);
+const COMMIT: Collected = Collected::of(&[Key::OFFSET_COMMIT]);
 const WITH_GENERATION: Collected = Collected::of(&[Key::SYNC_GROUP, Key::HEARTBEAT, Key::OFFSET_COMMIT]);
 const MEMBERS: Collected = WITH_GENERATION.and(&[
     Key::JOIN_GROUP,
@@ -126,6 +127,7 @@ impl Session {
         request.run_whole(MEMBERS, |r| self.check_member(r))?;
         request.run_whole(WITH_GENERATION, |r| self.restore_generation(r))?;
         request.run_whole(MEMBERS, |r| self.guard_reset(r))?;
+        request.run_whole(COMMIT, |r| self.sign_commit(r, cx))?;
         request.run_whole(CONSUMERS, |r| self.apply_drain(r, cx))?;
         request.run_whole(NAMES_OFFSETS, |r| self.translate_offsets(r, cx))?;
         request.run_whole(FETCH, |r| self.read_near(r, cx))?;

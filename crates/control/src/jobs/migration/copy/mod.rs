@@ -173,9 +173,9 @@ impl Copier {
         self.of(topic).next().is_some()
     }
 
-    /// The end of the copy of a partition; 0 if there is none.
-    pub(super) fn end(&self, topic: &str, index: i32) -> i64 {
-        self.get(topic, index).map_or(0, |partition| partition.at.end)
+    /// The ends of the copy of a topic; none if it is not copied.
+    pub(super) fn ends(&self, topic: &str) -> Vec<i64> {
+        self.of(topic).map(|partition| partition.at.end).collect()
     }
 
     /// The offset of the copy for a position on the source; `None`: its topic is not copied, or the target had that record before.
@@ -194,10 +194,13 @@ impl Copier {
         to: &Extent,
     ) -> Result<(), String> {
         let copies: Vec<_> = self.of(topic).map(|of| (of.at.start, &of.at.places)).collect();
-        match self.of(topic).next().map(|first| Clock::unix_ms().saturating_add(first.topic.allowed_ms)) {
-            Some(returns_until_ms) => placements.migrate_copied(topic, [from, to], &copies, returns_until_ms),
-            None => placements.migrate(topic, from, to),
-        }
+        let Some(first) = self.of(topic).next() else { return placements.migrate(topic, from, to) };
+        let returns_until_ms = Clock::unix_ms().saturating_add(first.topic.allowed_ms);
+        placements.migrate_copied(topic, [from, to], &copies, returns_until_ms)?;
+        let starts =
+            self.of(topic).zip(&from.partitions).map(|(of, now)| of.original.earliest_from(now.start));
+        placements.hide_deleted(topic, starts);
+        Ok(())
     }
 
     /// Deletes the checkpoints after the migration. They count for nothing by then, but tools would show a growing lag.

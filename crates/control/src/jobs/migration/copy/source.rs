@@ -91,6 +91,12 @@ impl Original {
         self.log.earliest(|cluster| self.start(cluster))
     }
 
+    /// The same, if the active cluster's log begins at this offset by now.
+    pub(super) fn earliest_from(&self, start: i64) -> i64 {
+        self.log
+            .earliest(|cluster| if cluster == self.log.open().cluster { start } else { self.start(cluster) })
+    }
+
     /// The rest of the span with the first record at this number or later.
     pub(super) fn rest(&self, number: i64) -> Span {
         self.log.first_records(number, |cluster| self.start(cluster))
