@@ -370,7 +370,7 @@ impl Entries {
             let entry = entry.filter(|entry| !logs.topics.is_stale(topic, cluster, entry));
             match entry {
                 Some(entry) if commits.placement.was_on(commits.holder, entry.moves()) => {
-                    found.push(((cluster, entry), metadata))
+                    found.push(((cluster, entry), metadata));
                 }
                 Some(entry) => {
                     let is_shared = logs

@@ -91,10 +91,13 @@ impl Original {
         self.log.earliest(|cluster| self.start(cluster))
     }
 
-    /// The same, if the active cluster's log begins at this offset by now.
+    /// The same, if the active cluster's log begins at this offset by now. Before a renumbered copy serves, the former chain has the first records.
     pub(super) fn earliest_from(&self, start: i64) -> i64 {
-        self.log
-            .earliest(|cluster| if cluster == self.log.open().cluster { start } else { self.start(cluster) })
+        self.log.earliest(|cluster| match cluster {
+            ClusterId::RETIRED => i64::MAX,
+            _ if cluster == self.log.open().cluster => start,
+            _ => self.offsets.get(&cluster).map_or(0, |offsets| offsets.start),
+        })
     }
 
     /// The rest of the span with the first record at this number or later.
