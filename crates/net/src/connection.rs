@@ -211,10 +211,13 @@ impl Connection {
     fn round(&mut self, cx: &mut Context<'_>) -> bool {
         self.check_shutdown();
         self.adopt_snapshot();
+        let mut moved = false;
         if self.session.poll_news(cx.waker()) {
             self.tick();
+            // A late answer is encoded by a job, which must wake this task too.
+            moved = self.session.poll_work(cx.waker());
         }
-        let mut moved = self.serve_client(cx);
+        moved |= self.serve_client(cx);
         let mut next = 0;
         while let Some(peer) = self.upstreams.peer(next) {
             moved |= self.serve_upstream(peer, cx);

@@ -12,7 +12,10 @@ use crate::{
     support::work::{Executor, Late, UNFINISHED, Work},
 };
 use pointsman_wire::value::{Pieces, Struct};
-use std::sync::{Arc, Weak};
+use std::{
+    sync::{Arc, Weak},
+    task::Waker,
+};
 
 /// Where a job leaves its result. It wakes the connection also if the job is dropped or panics.
 struct Outcome(Weak<Late<Option<Then>>>);
@@ -57,6 +60,14 @@ impl Session {
         exchange.state = State::Working(Box::new(Working { result, asker }));
         self.pipeline.weigh(id);
         executor.submit(Work::new(move |is_overdue| outcome.give(|| Some(work.run(is_overdue)))));
+    }
+
+    /// Whether a job has ended. Otherwise the task is woken when one does.
+    pub fn poll_work(&self, waker: &Waker) -> bool {
+        let has_ended =
+            |state: &State| matches!(state, State::Working(working) if working.result.poll(waker));
+        self.pipeline.iter().any(|exchange| has_ended(&exchange.state))
+            || self.mesh.iter().flat_map(|mesh| mesh.sessions()).any(|branch| branch.poll_work(waker))
     }
 
     /// Continues the requests whose jobs have ended.
