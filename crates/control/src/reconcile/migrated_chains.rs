@@ -50,6 +50,13 @@ pub(super) fn conflict(of: &VirtualClusterConfig, placements: &Placements) -> Op
                     "{name} and {other} hold different records of migrated topics: keep them in different chains until `pointsman migrate retire` has succeeded"
                 ));
             }
+            if of.replication == Replication::MirrorMaker2
+                && placement.has_fillers
+                && *holder == placement.on
+                && chain.clusters.len() > 1
+            {
+                return Some(refusals::COPY_WITH_MIRRORMAKER.after(format_args!("topic {topic} was copied")));
+            }
             held.push((*holder, chain));
         }
         if let Some(why) =

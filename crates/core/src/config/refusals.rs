@@ -97,6 +97,11 @@ table! {
         why: "a copy would get new timestamps",
         remedy: "set message.timestamp.type to CreateTime until the topic has moved",
     }
+    COPY_WITH_MIRRORMAKER: Impossible {
+        what: "`--copy` to a chain with a standby and `replication: mirrormaker2`",
+        why: "a broker accepts no holes, so a copy has fillers, and MirrorMaker turns them into records like any other",
+        remedy: "use `replication: asynchronous`",
+    }
     ZONE_LOGS_AS_ONE: Impossible {
         what: "a migration of a topic with a log in each zone, or its reset by a client id of no zone",
         why: "the command would treat the logs as one, but an offset stands for another record in each",

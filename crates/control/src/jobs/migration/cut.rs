@@ -25,7 +25,7 @@ use crate::{
     kafka::{Admin, CallError, OwnClient},
 };
 use pointsman_core::{
-    config::refusals,
+    config::{Replication, refusals},
     limits,
     log::migration::{Extent, Placements},
     snapshot::{Barrier, ChainIndex, VirtualCluster},
@@ -238,7 +238,10 @@ impl Cut<'_> {
         // As at a switch, all records stay in the topic's chain.
         let stays = found.as_ref().is_some_and(|to| to.covers(&from)) && !trial.has_copy(topic);
         let copies = !stays && preflight::needs_copy(&settings, trial.has_copy(topic), self.run.order.copy)?;
-        if copies {
+        let target = self.of.chain(self.to);
+        if copies && target.replication == Replication::MirrorMaker2 && target.clusters.len() > 1 {
+            return refuse(refusals::COPY_WITH_MIRRORMAKER.to_string());
+        } else if copies {
             self.chains().check_own(topic, &self.target.cluster.name)?;
             trial.return_deadline(topic, &name, Clock::unix_ms()).map_err(Stop::Refused)?;
         }

@@ -55,7 +55,11 @@ pub(super) async fn check_first_copy(run: &Run, of: &VirtualCluster, topic: &str
         let pairs = logs.unwrap_or_default().iter().zip(all.originals.of(topic).unwrap_or_default());
         for (index, (log, original)) in pairs.enumerate() {
             let end = found.partitions.get(index).map_or(0, |offsets| offsets.end);
-            if !has_copy(log, (id, end), original.open().first) {
+            if log.is_scattered() {
+                return Err(Stop::Refused(
+                    "the active cluster lacks some of its older records: switch its chain once".into(),
+                ));
+            } else if !has_copy(log, (id, end), original.open().first) {
                 return Err(Stop::Failed(format!(
                     "the standby {} has no complete copy of partition {index} yet: see `pointsman replication`",
                     standby.name
@@ -66,9 +70,8 @@ pub(super) async fn check_first_copy(run: &Run, of: &VirtualCluster, topic: &str
     Ok(())
 }
 
-/// Whether a standby with this end has the records before the number `cut`. A log with spans on several clusters gets no copy.
+/// Whether a standby with this end has the records before the number `cut`.
 fn has_copy(log: &Log, (standby, end): (ClusterId, i64), cut: i64) -> bool {
     let needed = log.end_before(cut).min(cut);
-    log.own_spans().any(|span| span.cluster != log.open().cluster)
-        || log.places(standby).is_some_and(|of| of.is_whole && of.diverged.is_none() && of.end(end) >= needed)
+    log.places(standby).is_some_and(|of| of.is_whole && of.diverged.is_none() && of.end(end) >= needed)
 }

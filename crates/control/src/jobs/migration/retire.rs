@@ -104,7 +104,12 @@ impl Retiring<'_> {
             if found.is_none_or(|found| is_known && self.placement.is_replaced(self.placement.on, found.id)) {
                 return refuse(format!("its copy on {} was deleted", present.cluster.name));
             }
-            Box::pin(replicas::check_first_copy(self.run, of, self.topic)).await?;
+            // A standby gets no copy of such a topic.
+            if super::preflight::value(&present.settings(self.topic).await?, "message.timestamp.type")
+                != "LogAppendTime"
+            {
+                Box::pin(replicas::check_first_copy(self.run, of, self.topic)).await?;
+            }
         }
         let mut clients = Box::new(self.as_clients(of)?);
         for group in groups.iter().filter(|_| !self.run.order.dry_run) {

@@ -57,6 +57,12 @@ impl Chains<'_> {
         for (_, mut standby) in chain_checks::standbys(run, self.of, self.to) {
             for topic in topics {
                 if self.share(topic, &standby.name) {
+                    if self.of.chain(self.to).copies(topic) && after.copies_out_of_order(topic, &standby.name)
+                    {
+                        return refuse(
+                            "the shared standby lacks the target's older records: run `pointsman migrate retire` first",
+                        );
+                    }
                     let found = standby.extent(topic).await?.unwrap_or_default();
                     // A failover opens its span at the polled end.
                     standby.note_offsets(topic, &found);

@@ -100,7 +100,12 @@ impl ChainCommits<'_> {
     /// only while its group has records of other chains left. `None`: the cluster is a replica that nobody reads.
     fn synced(&self, log: &Log, cluster: ClusterId, entry: Entry) -> Option<Entry> {
         let Some(first) = log.own_spans().find(|span| span.cluster == cluster) else {
-            return entry.stamp.filter(|_| log.own_spans().next().is_none()).map(|_| entry);
+            // The migration of an empty partition leaves no span here.
+            return log
+                .own_spans()
+                .next()
+                .is_none()
+                .then(|| if entry.stamp.is_some() { entry } else { self.exact(cluster, 0, 0) });
         };
         let stamped = entry.stamp.map_or(0, |stamp| stamp.at.number);
         let is_own = entry.stamp.is_some() && stamped >= first.first;

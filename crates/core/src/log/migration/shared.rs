@@ -120,6 +120,18 @@ impl Placements {
         free.unwrap_or_else(|| self.add(name))
     }
 
+    /// Whether a shared standby would get older records of the present chain behind newer ones of another chain.
+    pub fn copies_out_of_order(&self, topic: &str, standby: &str) -> bool {
+        let Some((id, of)) = self.find(standby).zip(self.topics.get(topic)) else { return false };
+        let is_older =
+            |span: &Span| span.end != OPEN && span.has_records() && of.holder_of(span.cluster) == of.on;
+        self.logs.of(topic).unwrap_or_default().iter().any(|log| {
+            log.places(id).is_none()
+                && self.numbers_of(standby).skip(1).any(|alias| log.uses(alias))
+                && log.spans().iter().any(is_older)
+        })
+    }
+
     /// Lets the copy on a shared standby continue behind the records that it has now. `None`: the present chain copies nothing there.
     pub fn continue_copy(&mut self, topic: &Arc<str>, standby: &str, found: Option<&Extent>) {
         let Some((id, logs)) = self.find(standby).zip(self.logs.of(topic)) else { return };

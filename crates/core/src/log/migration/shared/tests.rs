@@ -53,6 +53,20 @@ fn each_chain_keeps_its_own_copies_on_a_shared_standby() {
 }
 
 #[test]
+fn a_return_must_not_copy_older_records_behind_those_of_the_other_chain() {
+    for (places, expected) in [("", true), ("|1/1//0:1:0:", false)] {
+        let mut all = with_log(&format!("0:0:0:{places}"));
+        migrate(&mut all, ("old old dr", 5), ("new new dr", 0), ("dr", 5));
+        let log = all.logs.get(TOPIC, 0).unwrap().copied_behind(ClusterId(1), &(0..5)).unwrap();
+        all.logs.set(TOPIC.into(), [log].into());
+
+        all.migrate(&TOPIC.into(), &extent("new new dr", 3), &extent("old old dr", 5)).unwrap();
+
+        assert_eq!(all.copies_out_of_order(TOPIC, "dr"), expected);
+    }
+}
+
+#[test]
 fn a_target_with_all_clusters_of_the_source_takes_its_copies_over() {
     let mut all = with_log("0:0:0:|1/1//0:1:2:");
 
