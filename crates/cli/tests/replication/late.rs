@@ -57,6 +57,18 @@ fn a_table_keeps_its_newest_values_when_the_hidden_tail_is_compacted() {
 }
 
 #[test]
+fn a_late_record_never_replaces_a_newer_value_of_a_topic_that_has_just_become_a_table() {
+    let world = World::copied(2, "k=0");
+    diverged(&world, ORDERS, "k=1 late=1", "k=2");
+
+    world.direct[SECONDARY].set(ORDERS.0, "cleanup.policy", "compact");
+    world.revive(PRIMARY);
+    world.switch(PRIMARY);
+
+    assert_eq!(world.client.read(ORDERS), "k=0 k=2 late=1");
+}
+
+#[test]
 fn a_late_record_that_two_clusters_have_comes_once() {
     let world = two_tails(&[]);
     world.revive(PRIMARY);

@@ -82,6 +82,7 @@ fn the_shared_standby_serves_the_records_of_both_chains_alone() {
     let world = chains(ONE_SHARED, MODES[1]);
     keeps_offsets(&world, ORDERS, &["migrate orders --to new --create"]);
     world.direct[SECONDARY].until_read(ORDERS, "a=1 b=1 after-1=1");
+    until_eq(|| world.direct[SECONDARY].committed("idle", ORDERS) >= 0, &true);
 
     [PRIMARY, TERTIARY].into_iter().for_each(|cluster| world.kill(cluster));
 

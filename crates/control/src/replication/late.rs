@@ -50,10 +50,7 @@ pub(super) async fn run(link: Arc<Link>) {
             link.partitions().iter().map(|(log, of)| (log.clone(), of.owner)).collect();
         let mut tables = Vec::new();
         for (log, owner) in all {
-            let Owner::Late(place, batch_bytes) = owner else { continue };
-            // Only a table delivers the records of a span.
-            let is_span = link.log(&log).places(link.target.id).is_some_and(|of| of.spans().is_empty());
-            let is_table = is_span || link.view().topics.is_table(&log.0);
+            let Owner::Late(place, is_table, batch_bytes) = owner else { continue };
             match deliverer.prepare(&log, place, (is_table, batch_bytes)).await {
                 Ok(delivery) if is_table && delivery.records.count() > 0 => tables.push(delivery),
                 Ok(delivery) => link.give_back(&log, deliverer.write(&delivery, None).await),

@@ -176,8 +176,8 @@ pub(super) enum Owner {
     Lane,
     /// Another instance of the fleet.
     Peer,
-    /// With the place whose records are late, and the largest batch that the topic takes.
-    Late(Span, usize),
+    /// With the place whose records are late, whether the topic is compacted, and the largest batch that it takes.
+    Late(Span, bool, usize),
 }
 
 /// Why the copy of a partition does not go on.

@@ -263,8 +263,10 @@ impl Survey {
                 ));
             }
             Next::Deliver(place) => {
-                let batch_bytes = self.configure(&key.0, Now::ZERO).await?.batch_bytes;
-                link.edit(key, |of| of.owner = Owner::Late(place, batch_bytes));
+                // The polls of the cleanup policies may not have reached a new topic yet.
+                let Settings { batch_bytes, tombstones, .. } = self.configure(&key.0, self.begun).await?;
+                let is_table = tombstones.is_some() || link.view().topics.is_table(&key.0);
+                link.edit(key, |of| of.owner = Owner::Late(place, is_table, batch_bytes));
                 link.late.notify_one();
             }
             Next::Copy(cursor, rest, longest_gap) => {
