@@ -354,7 +354,10 @@ mod tests {
     #[test]
     fn the_options_that_the_documentation_names_exist() {
         for command in crate::docs::commands().unwrap() {
-            if let Some(args) = command.line.strip_prefix("cargo xtask bench") {
+            // `--replication` has a parser of its own, with the same test.
+            if let Some(args) = command.line.strip_prefix("cargo xtask bench")
+                && !args.starts_with(" --replication")
+            {
                 parse(args).unwrap_or_else(|e| panic!("{}: {e}", command.place));
             }
         }

@@ -86,3 +86,21 @@ impl fmt::Display for Options {
 fn number(name: &str, value: &str) -> Result<u16, String> {
     value.parse().map(NonZeroU16::get).map_err(|_| format!("{name}: expected 1 to 65535, got {value:?}"))
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_options_that_the_documentation_names_exist() {
+        let mut found = 0;
+        for command in crate::docs::commands().unwrap() {
+            if let Some(args) = command.line.strip_prefix("cargo xtask bench --replication") {
+                let args: Vec<_> = args.split_whitespace().map(str::to_owned).collect();
+                Options::parse(&args).unwrap_or_else(|e| panic!("{}: {e}", command.place));
+                found += 1;
+            }
+        }
+        assert!(found > 0);
+    }
+}
