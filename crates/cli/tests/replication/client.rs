@@ -22,6 +22,7 @@ const PRODUCE: Api = (0, 9);
 const FIND_COORDINATOR: Api = (10, 2);
 const FETCH: Api = (1, 11);
 const LIST_OFFSETS: Api = (2, 5);
+const METADATA: Api = (3, 12);
 const OFFSET_COMMIT: Api = (8, 5);
 const OFFSET_FETCH: Api = (9, 5);
 const CREATE_TOPICS: Api = (19, 4);
@@ -119,6 +120,11 @@ impl Client {
     fn offset(&self, of: Partition<'_>, time: i64) -> Result<i64, String> {
         let request = Struct::new().with("ReplicaId", -1).with("Topics", topics(of, "Timestamp", time));
         Ok(first(&self.try_call(LIST_OFFSETS, &request)?, ["Topics", "Partitions"]).int("Offset"))
+    }
+
+    pub(super) fn topic_id(&self, topic: &str) -> [u8; 16] {
+        let answer = self.call(METADATA, &Struct::new().with("Topics", vec![named(topic)]));
+        answer.structs("Topics").next().expect("the topic").uuid("TopicId")
     }
 
     /// Commits without joining the group.

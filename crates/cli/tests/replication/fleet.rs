@@ -95,3 +95,21 @@ fn every_instance_reports_the_whole_lag_and_those_records_come_late_once() {
     world.switch(PRIMARY);
     until_read(&world.client, "a b late");
 }
+
+#[test]
+#[ignore = "needs etcd"]
+fn a_follower_keeps_a_topic_id_when_an_emptied_cluster_takes_over_again() {
+    let Some(etcd) = etcd_or_skip("a_follower_keeps_a_topic_id_when_an_emptied_cluster_takes_over_again")
+    else {
+        return;
+    };
+    let mut world = fleet(&etcd, 2);
+    let id = world.client.topic_id(ORDERS.0);
+    world.fail_over();
+    world.replace(PRIMARY);
+    until_read(&world.direct[PRIMARY], "a");
+
+    world.switch(PRIMARY);
+
+    assert_eq!(world.client.topic_id(ORDERS.0), id);
+}

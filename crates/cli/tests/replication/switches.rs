@@ -123,6 +123,21 @@ fn a_primary_that_comes_back_empty_is_filled_before_the_failback() {
 }
 
 #[test]
+fn a_topic_keeps_its_id_when_an_emptied_cluster_takes_over_again() {
+    let mut world = World::copied(2, "a b");
+    let id = world.client.topic_id(ORDERS.0);
+    world.fail_over();
+    world.replace(PRIMARY);
+    world.direct[PRIMARY].until_read(ORDERS, "a b");
+
+    world.switch(PRIMARY);
+
+    assert_eq!(world.client.topic_id(ORDERS.0), id);
+    world.restart(|_| {});
+    assert_eq!(world.client.topic_id(ORDERS.0), id);
+}
+
+#[test]
 fn after_a_crash_the_copy_continues_at_its_end() {
     let mut world = World::copied(2, "a");
 

@@ -86,6 +86,7 @@ impl Reconciler {
         virtual_clusters.iter().for_each(|v| v.watch_order(&chains, now));
         let generation = state.map_or(0, |s| s.generation) + 1;
         let first = publish::snapshot(generation, &clusters, &virtual_clusters, &chains, &ours);
+        first.note_copies();
         super::marks::observe(&first, &around.metrics, now);
         let (snapshots, receiver) = watch::channel(Arc::new(first));
         let writer = Writer::start(store, &around.tasks);
@@ -177,6 +178,7 @@ impl Reconciler {
 
     /// Hands a snapshot to the data plane.
     pub(super) fn send_snapshot(&self, snapshot: Snapshot) {
+        snapshot.note_copies();
         super::marks::observe(&snapshot, &self.around.metrics, self.around.clock.now());
         self.snapshots.send_replace(Arc::new(snapshot));
         self.await_barriers();

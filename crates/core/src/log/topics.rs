@@ -142,6 +142,11 @@ impl Topics {
         deleted.map(|(topic, _)| topic.clone()).collect()
     }
 
+    /// The id of the topic that the spans and places on a cluster refer to; nil: unknown.
+    pub(crate) fn id(&self, cluster: ClusterId, topic: &str) -> Uuid {
+        self.ids.get(&cluster).and_then(|ids| Uuid::try_parse(ids.get(topic)?).ok()).unwrap_or_default()
+    }
+
     /// Whether a cluster has another topic of this name than the spans refer to.
     pub fn is_replaced(&self, cluster: ClusterId, topic: &str, topology: &Topology) -> bool {
         let known = self.ids.get(&cluster).and_then(|ids| ids.get(topic));

@@ -2,7 +2,7 @@
 //!
 //! A virtual id is the UUID v5 of (virtual cluster, topic name, incarnation). The incarnation is raised only when the
 //! real id of the topic changes on the *same* cluster, i.e. the topic was deleted and made again. Incarnations survive a restart, and so
-//! do the newest real ids, so that a topic which is made again in between is noticed too.
+//! do the newest real ids, so that a topic which is made again in between is noticed too. A standby's copy raises nothing.
 
 mod saved;
 
@@ -14,7 +14,7 @@ use crate::{
     support::table::{Kind, Table, Usage},
 };
 use std::{
-    collections::HashMap,
+    collections::{BTreeSet, HashMap},
     sync::{
         Arc, PoisonError, RwLock, RwLockWriteGuard,
         atomic::{AtomicU64, Ordering},
@@ -40,6 +40,8 @@ pub struct TopicIds {
 struct Inner {
     by_name: Table<Arc<str>, Entry>,
     by_id: HashMap<Uuid, Arc<str>, IdHasher>,
+    /// The clusters and names of the topics that are copies.
+    copies: BTreeSet<(Arc<str>, Arc<str>)>,
     /// When to look which topics are still there.
     look_at: Now,
 }
@@ -47,7 +49,7 @@ struct Inner {
 impl Default for Inner {
     fn default() -> Self {
         let by_name = Table::new(Usage::of(Kind::TopicIds));
-        Self { by_name, by_id: HashMap::default(), look_at: Now::ZERO }
+        Self { by_name, by_id: HashMap::default(), copies: BTreeSet::new(), look_at: Now::ZERO }
     }
 }
 
@@ -158,6 +160,16 @@ impl TopicIds {
         }
     }
 
+    /// Replaces the list of copies, each with its cluster, name and real id. These ids stay known when their cluster takes over.
+    pub(super) fn set_copies(&self, copies: &[(Arc<str>, Arc<str>, Uuid)]) {
+        let mut names = copies.iter().map(|(cluster, topic, _)| (cluster.clone(), topic.clone())).collect();
+        // The former list is freed without the lock.
+        std::mem::swap(&mut self.write().copies, &mut names);
+        for (cluster, topic, real) in copies {
+            self.to_virtual(cluster, topic, *real);
+        }
+    }
+
     /// The name of the topic with this virtual id, if clients were ever shown it and it is the newest incarnation.
     pub fn name(&self, virtual_id: Uuid) -> Option<Arc<str>> {
         self.inner.read().unwrap_or_else(PoisonError::into_inner).by_id.get(&virtual_id).cloned()
@@ -203,7 +215,7 @@ impl TopicIds {
         if inner.by_name.peek(&name).is_none() {
             inner.insert(&name, Entry::new(derive(self.namespace, topic, 0), 0));
         }
-        let Inner { by_name, by_id, .. } = &mut *inner;
+        let Inner { by_name, by_id, copies, .. } = &mut *inner;
         let Some(entry) = by_name.get(&name) else { return derive(self.namespace, topic, 0) };
         if real.is_nil() {
             return entry.virtual_id;
@@ -212,7 +224,7 @@ impl TopicIds {
         if seen.contains(&real) {
             return entry.virtual_id;
         }
-        let made_again = !seen.is_empty();
+        let made_again = !seen.is_empty() && !copies.contains(&(cluster.clone(), name.clone()));
         if seen.len() >= REMEMBERED {
             seen.remove(0);
         }
