@@ -2,7 +2,7 @@
 
 #![cfg_attr(
     not(feature = "bench"),
-    allow(dead_code, reason = "a drill without the benchmark needs Envoy only")
+    allow(dead_code, reason = "a drill without the benchmark needs Envoy and HAProxy only")
 )]
 
 use std::fs::File;

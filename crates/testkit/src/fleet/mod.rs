@@ -2,9 +2,13 @@
 
 #[cfg(feature = "drills")]
 mod balancer;
+#[cfg(feature = "drills")]
+mod haproxy;
 
 #[cfg(feature = "drills")]
 pub use balancer::Balancer;
+#[cfg(feature = "drills")]
+pub use haproxy::haproxy;
 pub use pointsman_sandbox::local::fleet::*;
 
 use crate::process::wait_for;

@@ -98,6 +98,12 @@ impl<'a> Applications<'a> {
         self.wait(|_| true, |events| records::last_progress(events, self.journal.clock).is_some())
     }
 
+    /// Waits until every running client has written or read another record.
+    pub(super) fn wait_progress(&self) -> Result<(), String> {
+        let (clock, now) = (self.journal.clock, Some(self.journal.clock.now()));
+        self.wait(|client| client.closed.is_none(), |events| records::last_progress(events, clock) >= now)
+    }
+
     pub(super) fn pause_readers(&mut self) -> Result<(), String> {
         self.signal(Client::is_reader, "pause", Driver::pause)
     }

@@ -1,5 +1,6 @@
 //! The options of the drill.
 
+use std::num::NonZeroU16;
 use std::path::PathBuf;
 use std::time::Duration;
 
@@ -17,13 +18,16 @@ cargo xtask drill day [options]
                           secure   plain with TLS, logins and ACLs
                           mesh     plain with a second chain, and migrations
                           fleet    plain with three instances on etcd, behind a load balancer
+                          peers    fleet with peer_listen, behind HAProxy, on an etcd of three members
                           copy     plain with replication: asynchronous; nobody creates topics on a standby
                           control  one cluster without Pointsman
   --set 'KEY: VALUE'    adds or replaces a key of the virtual cluster; may be repeated
   --seeds N,M           a day for each, default 1. The seed chooses the order of the events
   --length SECONDS      the time over which the events are spread, default 90. Each full 90 s have every kind of event
   --events A,B          these events, in this order: switch, lose, return, restart, crash, takeover, reset, delete, create, grow;
-                        in a mesh: switch-b, lose-b, migrate; in a fleet: kill-leader, pause-instance, lose-etcd
+                        in a mesh: switch-b, lose-b, migrate; in a fleet: kill-leader, pause-instance, lose-etcd, and only
+                        here: roll (a rolling restart), etcd (clients must work without it). switch:20 repeats an event
+  --outage SECONDS      how long the event etcd stops all members, default 20
   --clients A,B         default java,librdkafka,franz,sarama,kafka-python,aiokafka,kafkajs. Java always runs
   --rate N              records per second of each producer, default 5
   --brokers N           in each cluster, default 1
@@ -50,6 +54,7 @@ pub struct Options {
     pub(super) rate: u32,
     pub(super) brokers: usize,
     pub(super) patience: Duration,
+    pub(super) outage: Duration,
     pub(super) idempotent: bool,
     pub(super) latest: bool,
     pub(super) exact: bool,
@@ -70,6 +75,7 @@ impl Options {
             rate: 5,
             brokers: 1,
             patience: Duration::from_secs(90),
+            outage: Duration::from_secs(20),
             idempotent: false,
             latest: false,
             exact: false,
@@ -84,13 +90,14 @@ impl Options {
                 "--set" => options.keys.push(key(value()?)?),
                 "--seeds" | "--seed" => options.seeds = list(name, value()?)?,
                 "--length" => options.length = seconds(name, value()?)?,
-                "--events" => options.events = Some(list(name, value()?)?),
+                "--events" => options.events = Some(events(name, value()?)?),
                 "--clients" => options.libraries = libraries(value()?)?,
                 "--rate" => {
                     options.rate = number(name, value()?)?.try_into().map_err(|e| format!("{name}: {e}"))?;
                 }
                 "--brokers" => options.brokers = number(name, value()?)?,
                 "--patience" => options.patience = seconds(name, value()?)?,
+                "--outage" => options.outage = seconds(name, value()?)?,
                 "--idempotent" => options.idempotent = true,
                 "--latest" => options.latest = true,
                 "--exact" => options.exact = true,
@@ -113,6 +120,16 @@ impl Options {
 
 fn list<T: std::str::FromStr<Err: std::fmt::Display>>(name: &str, text: &str) -> Result<Vec<T>, String> {
     text.split(',').map(|item| item.parse().map_err(|e| format!("{name}: {item:?}: {e}"))).collect()
+}
+
+fn events(name: &str, text: &str) -> Result<Vec<Event>, String> {
+    let mut events = Vec::new();
+    for item in text.split(',') {
+        let (event, times) = item.split_once(':').unwrap_or((item, "1"));
+        let times: NonZeroU16 = times.parse().map_err(|e| format!("{name}: {item:?}: {e}"))?;
+        events.extend(list::<Event>(name, event)?.repeat(times.get().into()));
+    }
+    Ok(events)
 }
 
 fn key(text: &str) -> Result<(String, String), String> {
@@ -141,6 +158,9 @@ mod tests {
             ("--events nap", "expected one of switch"),
             ("--events migrate", "plain has no event migrate"),
             ("--events lose,switch,return", "event 2, switch,"),
+            ("--events switch:0", "switch:0"),
+            ("--events switch:2,lose:2", "event 4, lose,"),
+            ("--events roll", "plain has no event roll"),
             ("--events lose", "add return"),
             ("--clients java-2.8", "use java"),
             ("--set slots", "KEY: VALUE"),

@@ -25,10 +25,14 @@ pub(super) enum Event {
     KillLeader,
     PauseInstance,
     LoseEtcd,
+    /// SIGTERM and a start of each instance in turn.
+    Roll,
+    /// All members are down for `--outage`, and clients have to go on.
+    StopEtcd,
 }
 
 /// Each event with its name, and how often a round has it. Each loss brings its own return.
-const EVENTS: [(Event, &str, usize); 16] = [
+const EVENTS: [(Event, &str, usize); 18] = [
     (Event::Switch(0), "switch", 2),
     (Event::Switch(1), "switch-b", 1),
     (Event::Lose(0), "lose", 1),
@@ -45,6 +49,8 @@ const EVENTS: [(Event, &str, usize); 16] = [
     (Event::KillLeader, "kill-leader", 1),
     (Event::PauseInstance, "pause-instance", 1),
     (Event::LoseEtcd, "lose-etcd", 1),
+    (Event::Roll, "roll", 0),
+    (Event::StopEtcd, "etcd", 0),
 ];
 
 #[derive(Clone, Copy, Default)]
@@ -53,7 +59,7 @@ struct State {
     is_deleted: bool,
 }
 
-/// Each round has every event that the set-up allows.
+/// Each round has every event that the set-up allows, except `roll` and `etcd`.
 pub(super) fn seeded(setup: &Setup, seed: u64, rounds: u64) -> Vec<Event> {
     let (mut rng, mut state, mut plan) = (Rng::new(seed), State::default(), Vec::new());
     for _ in 0..rounds {
@@ -95,7 +101,7 @@ impl State {
     /// `None`: the event is not possible in this state.
     fn after(self, event: Event) -> Option<Self> {
         match event {
-            Event::Restart | Event::Crash | Event::Takeover => Some(self),
+            Event::Restart | Event::Crash | Event::Takeover | Event::Roll => Some(self),
             Event::KillLeader | Event::PauseInstance | Event::LoseEtcd => Some(self),
             Event::Return => self.is_lost.then_some(Self { is_lost: false, ..self }),
             _ if self.is_lost => None,
@@ -103,7 +109,7 @@ impl State {
             Event::Delete => (!self.is_deleted).then_some(Self { is_deleted: true, ..self }),
             Event::Create => self.is_deleted.then_some(Self { is_deleted: false, ..self }),
             Event::Grow => (!self.is_deleted).then_some(self),
-            Event::Switch(_) | Event::Migrate | Event::Reset => Some(self),
+            Event::Switch(_) | Event::Migrate | Event::Reset | Event::StopEtcd => Some(self),
         }
     }
 }
@@ -127,7 +133,9 @@ impl Event {
             Self::Lose(0) | Self::Return | Self::Delete | Self::Create | Self::Grow => true,
             Self::Switch(0) | Self::Restart | Self::Crash | Self::Takeover | Self::Reset => !setup.is_control,
             Self::Switch(_) | Self::Lose(_) | Self::Migrate => setup.is_mesh,
-            Self::KillLeader | Self::PauseInstance | Self::LoseEtcd => setup.is_fleet,
+            Self::KillLeader | Self::PauseInstance | Self::LoseEtcd | Self::Roll | Self::StopEtcd => {
+                setup.is_fleet
+            }
         }
     }
 }

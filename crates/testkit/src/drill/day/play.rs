@@ -201,12 +201,34 @@ impl<'a> Play<'a> {
                 self.instance().process.resume();
                 Ok(())
             }
+            Event::Roll => self.roll(),
+            Event::StopEtcd => self.stop_etcd(),
             Event::LoseEtcd => {
                 self.stage.etcd.iter_mut().for_each(Etcd::kill);
                 sleep(FLEET_FAULT);
                 Etcd::restart_all(&mut self.stage.etcd)
             }
         }
+    }
+
+    fn roll(&mut self) -> Result<(), String> {
+        for chosen in 0..self.stage.instances.len() {
+            self.stage.chosen = chosen;
+            self.restart(Process::terminate, Duration::ZERO)?;
+            self.stage.wait_serving()?;
+            self.applications.wait_progress()?;
+        }
+        Ok(())
+    }
+
+    /// Clients hide a stop of minutes with their retries, so they have to make progress before etcd returns.
+    fn stop_etcd(&mut self) -> Result<(), String> {
+        self.stage.etcd.iter_mut().for_each(Etcd::kill);
+        sleep(self.options.outage);
+        let progress = self.applications.wait_progress();
+        Etcd::restart_all(&mut self.stage.etcd)?;
+        self.journal.note("etcd is back");
+        progress.map_err(|why| format!("traffic has stopped without etcd: {why}"))
     }
 
     fn instance(&mut self) -> &mut Instance {

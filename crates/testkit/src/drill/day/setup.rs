@@ -11,6 +11,8 @@ pub(super) struct Setup {
     pub(super) is_secure: bool,
     pub(super) is_mesh: bool,
     pub(super) is_fleet: bool,
+    /// The fleet has `peer_listen`, HAProxy and an etcd of three members.
+    pub(super) has_peers: bool,
     pub(super) is_replicated: bool,
 }
 
@@ -37,10 +39,11 @@ impl FromStr for Setup {
                 "secure" => setup.is_secure = true,
                 "mesh" => setup.is_mesh = true,
                 "fleet" => setup.is_fleet = true,
+                "peers" => (setup.is_fleet, setup.has_peers) = (true, true),
                 "copy" => setup.is_replicated = true,
                 _ => {
                     return Err(
-                        "expected control, or any of plain, secure, mesh, fleet and copy joined with +",
+                        "expected control, or any of plain, secure, mesh, fleet, peers and copy joined with +",
                     );
                 }
             }

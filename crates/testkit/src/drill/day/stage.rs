@@ -46,6 +46,7 @@ pub(super) struct Stage<'a> {
     ports: Vec<u16>,
     files: Option<Files>,
     balancer: Option<Balancer>,
+    haproxy: Option<process::Process>,
     /// Empty in the control.
     pub(super) instances: Vec<Instance>,
     /// The index of the instance that gets commands and faults.
@@ -87,6 +88,7 @@ impl<'a> Stage<'a> {
             ports,
             files,
             balancer: None,
+            haproxy: None,
             instances,
             chosen: 0,
             etcd,
@@ -100,19 +102,25 @@ impl<'a> Stage<'a> {
         }
         let mut hosts = vec![Ipv4Addr::LOCALHOST];
         if self.setup.is_fleet {
-            self.etcd = Etcd::cluster(&tools::etcd()?, 1)?;
-            self.balancer = Some(Balancer::start(&self.ports, INSTANCES)?);
+            self.etcd = Etcd::cluster(&tools::etcd()?, if self.setup.has_peers { 3 } else { 1 })?;
             hosts = (0..INSTANCES).map(fleet::host).collect();
         }
         if let Some(files) = &self.files {
             cache::write(&files.path("acls.yaml"), ACLS)?;
         }
-        let port = free_ports(1)?[0];
+        // The second one is for peers.
+        let port = free_ports(2)?[0];
         for host in hosts {
             let (admin, config) = (SocketAddr::from((host, port)), self.config(host, port));
             self.instances.push(Instance::start(&self.binary, &self.journal.dir, admin, &config)?);
         }
-        self.wait_serving().and_then(|()| self.wait_complete())
+        self.wait_serving().and_then(|()| self.wait_complete())?;
+        if self.setup.has_peers {
+            self.haproxy = Some(fleet::haproxy(&self.journal.dir, &self.ports, INSTANCES, port)?);
+        } else if self.setup.is_fleet {
+            self.balancer = Some(Balancer::start(&self.ports, INSTANCES)?);
+        }
+        Ok(())
     }
 
     /// The addresses for clients.
@@ -242,6 +250,11 @@ impl<'a> Stage<'a> {
 
     fn config(&self, host: Ipv4Addr, admin: u16) -> String {
         let state = match self.setup.is_fleet {
+            true if self.setup.has_peers => fleet::state(
+                &self.etcd,
+                host,
+                &format!("on_state_loss: fence, peer_listen: {host}:{}", admin + 1),
+            ),
             true => fleet::state(&self.etcd, host, "on_state_loss: fence"),
             false => format!("{{ file: '{}' }}", self.journal.dir.join("state.json").display()),
         };
