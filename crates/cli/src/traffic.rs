@@ -40,6 +40,7 @@ pub(crate) fn run(command: &TrafficCommand) -> Result<String, Error> {
         (200, _) if parameters.contains_key("format") => Ok(body),
         (200, Ok(answer)) => {
             list(&answer["warnings"]).iter().for_each(|line| eprintln!("pointsman: warning: {}", text(line)));
+            let show = if answer["preview"].is_object() { preview } else { show };
             Ok(if common.json { body + "\n" } else { show(&answer) })
         }
         (_, Ok(answer)) if answer["error"].is_string() => Err(Error::Failed(text(&answer["error"]).into())),
@@ -61,6 +62,23 @@ fn request(command: &TrafficCommand) -> (Option<&str>, Value) {
         TrafficCommand::Breaker { action: Some(BreakerAction::Close(it)), .. } => (Some("close"), json!(it)),
         _ => (None, Value::Null),
     }
+}
+
+fn preview(answer: &Value) -> String {
+    let preview = &answer["preview"];
+    let effects: Vec<&str> = list(&preview["effects"]).iter().map(text).collect();
+    // Clients choose their ids, which must not control the terminal.
+    let [topics, clients] = ["topics", "client_ids"].map(|key| {
+        let mut names: Vec<String> =
+            list(&preview[key]).iter().map(|name| format!("{:?}", text(name))).collect();
+        let more = number(&preview[format!("{key}_total")]).saturating_sub(names.len() as u64);
+        names.extend((more > 0).then(|| format!("and {more} more")));
+        if names.is_empty() { "none".into() } else { names.join(", ") }
+    });
+    format!(
+        "{}\n\nmatching topics:  {topics}\nmatching clients: {clients}\n\nIt is a dry run, so nothing has changed.\n",
+        effects.join("\n")
+    )
 }
 
 fn usage(answer: &Value) -> String {

@@ -118,6 +118,9 @@ pub(crate) struct Clients {
     /// The same for client ids
     #[arg(long, value_name = "NAME")]
     client_id: Option<String>,
+    #[command(flatten)]
+    #[serde(flatten)]
+    dry_run: DryRun,
 }
 
 #[derive(Debug, Args, Serialize)]
@@ -204,6 +207,16 @@ pub(crate) struct Close {
     /// The virtual cluster [default: the only one, or main]
     #[arg(long, value_name = "NAME")]
     virtual_cluster: Option<String>,
+    #[command(flatten)]
+    #[serde(flatten)]
+    dry_run: DryRun,
+}
+
+#[derive(Debug, Args, Serialize)]
+struct DryRun {
+    /// Only show what would change, and for which topics and clients
+    #[arg(long, display_order = 98)]
+    dry_run: bool,
 }
 
 #[derive(Debug, Args)]

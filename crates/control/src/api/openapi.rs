@@ -142,7 +142,8 @@ mod tests {
         ] {
             let (_, known) =
                 fault.lines().find_map(|line| line.split_once("the keys here are")).expect(&fault);
-            let known: BTreeSet<&str> = known.split('`').skip(1).step_by(2).collect();
+            // The route takes `dry_run` out before the reader sees the body.
+            let known: BTreeSet<&str> = known.split('`').skip(1).step_by(2).chain(["dry_run"]).collect();
             let described = document["components"]["schemas"][name]["properties"].as_object().unwrap();
             assert_eq!(described.keys().map(String::as_str).collect::<BTreeSet<_>>(), known, "{name}");
         }

@@ -2,13 +2,14 @@
 
 pub(super) mod commands;
 pub(super) mod lists;
+mod preview;
 
 use super::{Api, answer::failure};
 use crate::{
     access::audit::Change,
     clock::Clock,
     prometheus::AllMetrics,
-    traffic::{query::Query, unknown_topic},
+    traffic::{effects::Effects, query::Query, unknown_topic},
 };
 use axum::{
     Json, Router,
@@ -22,16 +23,18 @@ use axum::{
     routing::{MethodRouter, get, post},
 };
 use commands::CloseBreaker;
-use lists::{list_advice, list_breakers, list_limits};
+use lists::{Remarks, list_advice, list_breakers, list_limits};
 use pointsman_core::{
     config::{
         refusals,
-        traffic::{BreakerRule, Limit, Selector},
+        traffic::{BreakerRule, Flow, Limit, Selector},
     },
     limits,
-    routes::TopicPattern,
+    observe::metrics::VirtualClusterMetrics,
+    snapshot::VirtualCluster,
     traffic::Traffic,
 };
+use preview::Preview;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use tokio::{sync::Semaphore, task::spawn_blocking};
@@ -39,10 +42,18 @@ use tokio::{sync::Semaphore, task::spawn_blocking};
 /// One usage query runs at a time, which bounds their memory and threads.
 static QUERIES: Semaphore = Semaphore::const_new(1);
 
-/// The topic of the rule that a command has put in force, if there is one.
-type Done = Result<Option<TopicPattern>, (StatusCode, String)>;
-/// Lists the rules in force, with the warning about a command.
-type List<T> = fn(&AllMetrics, Option<String>) -> T;
+type Refusal = (StatusCode, String);
+type Done = Result<Subject, Refusal>;
+/// Lists the rules in force.
+type List<T> = fn(&AllMetrics, Remarks) -> T;
+
+/// The rule that a command has changed.
+enum Subject {
+    SetLimit(Selector),
+    RemovedLimit(Selector),
+    OpenedBreaker(Box<BreakerRule>),
+    ClosedBreaker(String, Option<Flow>),
+}
 
 pub(super) fn routes() -> Router<Api> {
     Router::new()
@@ -57,7 +68,9 @@ pub(super) fn routes() -> Router<Api> {
 }
 
 fn listing<T: Serialize + 'static>(list: List<T>) -> MethodRouter<Api> {
-    get(move |State(api): State<Api>| async move { Json(list(&api.metrics, None)).into_response() })
+    get(
+        move |State(api): State<Api>| async move { Json(list(&api.metrics, Remarks::default())).into_response() },
+    )
 }
 
 fn changing<T: Serialize + 'static>(apply: fn(&Traffic, &Value) -> Done, list: List<T>) -> MethodRouter<Api> {
@@ -117,22 +130,26 @@ async fn command<T: Serialize>(
         let text = pointsman_core::support::text::decode(&body).map_err(|error| bad(error.to_string()))?;
         serde_json::from_str::<Value>(&text).map_err(|error| bad(format!("expected a JSON object: {error}")))
     });
-    let is_passthrough = |status: pointsman_core::observe::status::Status| {
-        status.virtual_clusters.iter().any(|v| *v.name == *name && v.mode == "passthrough")
-    };
+    let status = api.handle.status().await.ok();
+    let mut all = status.iter().flat_map(|status| &status.virtual_clusters);
+    let is_passthrough = all.any(|v| *v.name == *name && v.mode == "passthrough");
     let done = match api.metrics.iter().find(|(known, _)| **known == *name) {
         None => Err((StatusCode::NOT_FOUND, format!("there is no virtual cluster {name:?}"))),
-        Some(_) if api.handle.status().await.is_ok_and(is_passthrough) => {
-            Err((StatusCode::CONFLICT, refusals::PASSTHROUGH.to_string()))
+        Some(_) if is_passthrough => Err((StatusCode::CONFLICT, refusals::PASSTHROUGH.to_string())),
+        Some((_, metrics)) => {
+            let view = api.migrations.virtual_cluster(&name);
+            asked.clone().and_then(|asked| run(asked, apply, view.as_deref(), metrics))
         }
-        Some((_, metrics)) => asked.clone().and_then(|asked| apply(&metrics.traffic, &asked)),
     };
     let (mut response, change) = match done {
-        Ok(topic) => {
-            let view = api.migrations.virtual_cluster(&name);
-            let warning = view.zip(topic).and_then(|(view, topic)| unknown_topic(&view, &topic));
+        Ok(mut remarks) => {
+            if remarks.preview.is_some() && status.is_some_and(|status| status.fleet.is_some()) {
+                remarks.warnings.push(
+                    "the command applies to the whole fleet; only this instance's clients are listed".into(),
+                );
+            }
             (
-                Json(list(&api.metrics, warning)).into_response(),
+                Json(list(&api.metrics, remarks)).into_response(),
                 Change { asked: asked.unwrap_or_default(), ..Change::default() },
             )
         }
@@ -142,7 +159,36 @@ async fn command<T: Serialize>(
     response
 }
 
-fn bad(why: String) -> (StatusCode, String) {
+/// A dry run applies the same command to a copy of the rules. Its key is in the body, so that a release without dry runs refuses it.
+fn run(
+    mut asked: Value,
+    apply: fn(&Traffic, &Value) -> Done,
+    view: Option<&VirtualCluster>,
+    metrics: &VirtualClusterMetrics,
+) -> Result<Remarks, Refusal> {
+    let dry_run = asked.as_object_mut().and_then(|keys| keys.shift_remove("dry_run")).unwrap_or(false.into());
+    let is_dry_run = dry_run.as_bool().ok_or_else(|| bad("dry_run: expected true or false".into()))?;
+    let (before, copy) = (metrics.traffic.rules(), is_dry_run.then(|| metrics.traffic.detached()));
+    let subject = apply(copy.as_ref().unwrap_or(&metrics.traffic), &asked)?;
+    let topic = match &subject {
+        Subject::SetLimit(selector) => selector.topic.as_ref(),
+        Subject::OpenedBreaker(rule) => rule.selector.topic.as_ref(),
+        Subject::RemovedLimit(_) | Subject::ClosedBreaker(..) => None,
+    };
+    let effects = copy.map(|copy| match &subject {
+        Subject::SetLimit(selector) | Subject::RemovedLimit(selector) => {
+            Effects::of_limit(&before, &copy.rules(), selector)
+        }
+        Subject::OpenedBreaker(rule) => Effects::of_opening(&before, rule),
+        Subject::ClosedBreaker(name, side) => Effects::of_closing(&before, name, *side),
+    });
+    Ok(Remarks {
+        warnings: view.zip(topic).and_then(|(view, topic)| unknown_topic(view, topic)).into_iter().collect(),
+        preview: effects.map(|effects| Preview::of(effects, view, metrics)),
+    })
+}
+
+fn bad(why: String) -> Refusal {
     (StatusCode::BAD_REQUEST, why)
 }
 
@@ -154,7 +200,7 @@ fn set_limit(traffic: &Traffic, asked: &Value) -> Done {
         limit.burst = asked.get("burst").map_or(limit.burst, |_| new.burst);
         limit.shared = asked.get("shared").map_or(limit.shared, |_| new.shared);
     });
-    edited.map(|()| new.selector.topic).map_err(|why| (StatusCode::CONFLICT, why))
+    edited.map(|()| Subject::SetLimit(new.selector)).map_err(|why| (StatusCode::CONFLICT, why))
 }
 
 fn remove_limit(traffic: &Traffic, asked: &Value) -> Done {
@@ -164,18 +210,21 @@ fn remove_limit(traffic: &Traffic, asked: &Value) -> Done {
             format!("no command has set a limit {selector}; remove a limit of the configuration in its file");
         return Err((StatusCode::NOT_FOUND, why));
     }
-    traffic.edit_limit(&selector, |limit| limit.values.fill(None)).map(|()| None).map_err(bad)
+    traffic
+        .edit_limit(&selector, |limit| limit.values.fill(None))
+        .map(|()| Subject::RemovedLimit(selector))
+        .map_err(bad)
 }
 
 fn open_breaker(traffic: &Traffic, asked: &Value) -> Done {
     let rule = BreakerRule::parse(&asked.to_string(), &traffic.rules().cluster_names()).map_err(bad)?;
-    let topic = rule.selector.topic.clone();
-    traffic.open_breaker(rule).map(|()| topic).map_err(|why| (StatusCode::CONFLICT, why))
+    let subject = Subject::OpenedBreaker(Box::new(rule.clone()));
+    traffic.open_breaker(rule).map(|()| subject).map_err(|why| (StatusCode::CONFLICT, why))
 }
 
 fn close_breaker(traffic: &Traffic, asked: &Value) -> Done {
     let has_only_text = asked.as_object().is_some_and(|keys| keys.values().all(Value::is_string));
-    let CloseBreaker { name, side } = CloseBreaker::deserialize(asked)
+    let CloseBreaker { name, side, .. } = CloseBreaker::deserialize(asked)
         .ok()
         .filter(|_| has_only_text)
         .ok_or_else(|| bad("expected `name`, and optionally `side` with produce or consume".into()))?;
@@ -185,5 +234,5 @@ fn close_breaker(traffic: &Traffic, asked: &Value) -> Done {
             format!("there is no such breaker {name:?}; `pointsman breaker` lists them"),
         ));
     }
-    Ok(None)
+    Ok(Subject::ClosedBreaker(name, side))
 }

@@ -2,6 +2,7 @@
 //!
 //! Each virtual cluster has two tasks, so that a slow disk keeps no breaker open.
 
+pub(crate) mod effects;
 mod journal;
 mod overrides;
 pub(crate) mod query;

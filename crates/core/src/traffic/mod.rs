@@ -96,6 +96,16 @@ impl Traffic {
         self.revision.load(Ordering::Acquire)
     }
 
+    /// A copy of the rules for a dry run. Commands on it reach no session.
+    #[must_use]
+    pub fn detached(&self) -> Self {
+        let mut rules = Rules::clone(&self.rules());
+        for breaker in &mut rules.breakers {
+            *breaker = Arc::new(Breaker::new(breaker.rule.clone(), self.now()));
+        }
+        Self { rules: Mutex::new(Arc::new(rules)), ..Self::default() }
+    }
+
     /// Applies the configuration. Commands stay in force, and unchanged breakers keep their state.
     pub fn configure(&self, config: &TrafficConfig, clusters: BTreeMap<Arc<str>, Option<Arc<str>>>) {
         let before = self.rules();

@@ -21,6 +21,9 @@ pub(crate) struct LimitSelector {
     /// A topic or a pattern.
     #[schemars(with = "String", default)]
     topic: Option<String>,
+    /// Changes nothing, and answers with a `preview`.
+    #[schemars(with = "bool", default)]
+    dry_run: Option<bool>,
 }
 
 /// A limit as in the configuration, with at least one quantity.
@@ -90,4 +93,7 @@ pub(crate) struct CloseBreaker {
     /// Producers or consumers.
     #[schemars(with = "Flow", default)]
     pub(super) side: Option<Flow>,
+    /// Changes nothing, and answers with a `preview`.
+    #[schemars(with = "bool", default)]
+    dry_run: Option<bool>,
 }

@@ -1,5 +1,6 @@
 //! The lists of limits, circuit breakers and advice.
 
+use super::preview::Preview;
 use crate::prometheus::AllMetrics;
 use pointsman_core::{
     config::traffic::{BreakerMode, Flow, Selector, shadowed},
@@ -9,6 +10,13 @@ use schemars::JsonSchema;
 use serde::Serialize;
 use std::{net::IpAddr, sync::Arc};
 
+/// What a list says about the command that it answers.
+#[derive(Default)]
+pub(super) struct Remarks {
+    pub(super) warnings: Vec<String>,
+    pub(super) preview: Option<Preview>,
+}
+
 /// The limits in force.
 #[derive(Serialize, JsonSchema)]
 pub(crate) struct Limits {
@@ -16,6 +24,9 @@ pub(crate) struct Limits {
     limits: Vec<Limit>,
     /// Limits that others shadow, and a topic of the command that is not known.
     warnings: Vec<String>,
+    /// Only for a dry run.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    preview: Option<Preview>,
 }
 
 /// One limit.
@@ -60,6 +71,9 @@ pub(crate) struct Breakers {
     breakers: Vec<Breaker>,
     /// A topic of the command that is not known.
     warnings: Vec<String>,
+    /// Only for a dry run.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    preview: Option<Preview>,
 }
 
 /// One breaker.
@@ -151,7 +165,7 @@ struct Finding {
     benefit: String,
 }
 
-pub(super) fn list_limits(all: &AllMetrics, warning: Option<String>) -> Limits {
+pub(super) fn list_limits(all: &AllMetrics, remarks: Remarks) -> Limits {
     let (mut limits, mut warnings) = (Vec::new(), Vec::new());
     for (name, metrics) in all {
         let rules = metrics.traffic.rules();
@@ -176,11 +190,11 @@ pub(super) fn list_limits(all: &AllMetrics, warning: Option<String>) -> Limits {
             });
         }
     }
-    warnings.extend(warning);
-    Limits { limits, warnings }
+    warnings.extend(remarks.warnings);
+    Limits { limits, warnings, preview: remarks.preview }
 }
 
-pub(super) fn list_breakers(all: &AllMetrics, warning: Option<String>) -> Breakers {
+pub(super) fn list_breakers(all: &AllMetrics, remarks: Remarks) -> Breakers {
     let mut breakers = Vec::new();
     for (name, metrics) in all {
         for breaker in &metrics.traffic.rules().breakers {
@@ -201,7 +215,7 @@ pub(super) fn list_breakers(all: &AllMetrics, warning: Option<String>) -> Breake
             });
         }
     }
-    Breakers { breakers, warnings: warning.into_iter().collect() }
+    Breakers { breakers, warnings: remarks.warnings, preview: remarks.preview }
 }
 
 pub(super) fn list_advice(all: &AllMetrics) -> Findings {
