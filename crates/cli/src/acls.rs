@@ -6,11 +6,8 @@ use crate::{
 };
 use pointsman_control::{access::acls, text_file};
 use pointsman_core::{
-    access::acl::{Acls, Entry, Filter, Patterns, read_listing},
-    config::{
-        acls::{fault, written},
-        user_principal,
-    },
+    access::acl::{Acls, Entry, Filter, Patterns, read_listing, typed_principal},
+    config::acls::{fault, written},
     limits::{ACLS, MAX_ACLS_FILE},
     support::text,
 };
@@ -36,13 +33,8 @@ pub(crate) fn run(AclsArgs { action, file, about }: &AclsArgs) -> Result<ExitCod
     crate::say(&words).map(|success| if is_good { success } else { ExitCode::FAILURE })
 }
 
-/// The principal with its type. A user's name may have a colon too, so another type counts only if an ACL has it.
 fn principal(entries: &BTreeSet<Entry>, about: &About) -> Option<String> {
-    let name = about.principal.as_deref()?;
-    let has_type = name
-        .find(':')
-        .is_some_and(|at| entries.iter().any(|entry| entry.principal.starts_with(&name[..=at])));
-    Some(if has_type { name.into() } else { user_principal(name) })
+    about.principal.as_deref().map(|name| typed_principal(entries, name))
 }
 
 fn import(listing: Option<&Path>, file: Option<&Path>) -> Result<String, String> {

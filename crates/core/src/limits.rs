@@ -19,6 +19,7 @@
 //! [`MEMORY_PERCENT`] of the cgroup's limit) new clients are refused. Open connections can still grow beyond it.
 
 mod admission;
+mod console;
 mod http;
 mod migration;
 mod producers;
@@ -28,6 +29,7 @@ mod tables;
 
 pub use self::http::*;
 pub use admission::*;
+pub use console::*;
 pub use migration::*;
 pub use producers::*;
 pub use replication::*;
@@ -393,14 +395,6 @@ pub const TRAFFIC_INTERVAL: Duration = Duration::from_millis(100);
 pub const TRAFFIC_SAMPLES: usize = 1_800;
 /// Lifetime of an event stream of the admin API. Its client then has to log in again.
 pub const EVENT_STREAM: Duration = Duration::from_secs(60);
-/// Rows of a list of the admin API, by default.
-pub const LIST_PAGE: usize = 100;
-/// Rows of a list of the admin API, at most.
-pub const LIST_PAGE_MAX: usize = 1_000;
-/// Names of topics or groups in one row.
-pub const LIST_NAMES: usize = 20;
-/// Positions that are shown of one group: 2,000 × 120 bytes = 240 kB.
-pub const LIST_POSITIONS: usize = 2_000;
 /// Topics that are recorded of a connection. Their names are shared, so the table has 256 × 25 bytes = 6.4 kB at most.
 pub const CONNECTION_TOPICS: usize = 200;
 /// Groups that are recorded of a connection: 8 × [`SHOWN_NAME`] = 2 KiB.

@@ -48,7 +48,7 @@ impl Reads for UsersFile {
 /// The content of one version of the file.
 #[derive(Debug)]
 pub(crate) struct Known {
-    admins: Admins,
+    pub(crate) admins: Admins,
     /// A random key for each version.
     key: hmac::Key,
     /// By user: a keyed hash of the last valid password.

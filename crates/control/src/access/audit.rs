@@ -3,6 +3,7 @@
 //! Without `admin.audit_file` these entries go to the log of the process.
 
 pub(crate) mod clients;
+pub(crate) mod recent;
 
 use crate::clock::Clock;
 use pointsman_core::{access::auth::admins::Role, limits, observe::metrics::PROCESS, support::date};
@@ -115,6 +116,7 @@ pub struct Audit {
     /// Locked during a write.
     file: Option<Arc<Mutex<PathBuf>>>,
     refused: StdMutex<HashMap<RefusalKey, (u64, Instant)>>,
+    pub(crate) recent: recent::Recent,
 }
 
 impl Audit {
@@ -124,7 +126,14 @@ impl Audit {
     /// The file cannot be written.
     pub(crate) fn open(path: &Path) -> io::Result<Self> {
         append(path, "")?;
-        Ok(Self { file: Some(Arc::new(Mutex::new(path.to_owned()))), ..Self::default() })
+        let audit = Self { file: Some(Arc::new(Mutex::new(path.to_owned()))), ..Self::default() };
+        if let Err(error) = audit.recent.load(path) {
+            tracing::warn!(
+                "the audit log {} cannot be read: {error}; only new entries are listed",
+                path.display()
+            );
+        }
+        Ok(audit)
     }
 
     /// Writes an entry. Returns when it is on the disk, or after a time limit.
@@ -160,6 +169,7 @@ impl Audit {
         if lines.is_empty() {
             return;
         }
+        lines.iter().for_each(|line| self.recent.add(&serde_json::json!(line)));
         let Some(file) = self.file.clone() else {
             for Line { entry, count, .. } in lines {
                 match count {

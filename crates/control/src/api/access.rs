@@ -138,6 +138,11 @@ impl Access {
         self.audit.clone()
     }
 
+    /// The users in force, if there are any.
+    pub(super) fn users(&self) -> Option<Arc<Known>> {
+        self.users.as_ref()?.current().ok()
+    }
+
     async fn identify(&self, request: &RequestInfo) -> Result<Caller, Refused> {
         let caller = |user, role| {
             let agent = agent(&request.headers);

@@ -1,10 +1,10 @@
-//! The lists of topics, groups, clients and time lines, and `GET /v1/session`.
+//! The lists of topics, groups, clients, time lines, users, ACLs and audit entries, and `GET /v1/session`.
 
 use super::{Api, access::Caller, answer::failure};
 use crate::console::{
-    clients, groups,
-    query::{Accepted, Query, Source},
-    timelines, topics,
+    acls, audit, clients, groups,
+    query::{Accepted, Query, SEARCHED, Source},
+    timelines, topics, users,
 };
 use axum::{
     Extension, Json, Router,
@@ -37,14 +37,21 @@ pub(super) struct Session {
 pub(super) fn routes() -> Router<Api> {
     let topics: List<topics::Page> =
         |api, sources, query| topics::list(sources, &api.console.rates, query, api.console.clock.now());
+    let groups: List<groups::Page> = |api, sources, query| groups::list(sources, &api.console.lags, query);
+    let users: List<users::Page> = |api, sources, query| {
+        users::list(api.access.users().as_ref().map(|known| &known.admins), sources, query)
+    };
     Router::new()
         .route("/v1/topics", route(&topics::ACCEPTED, topics))
-        .route("/v1/groups", route(&groups::ACCEPTED, |_, sources, query| groups::list(sources, query)))
+        .route("/v1/groups", route(&groups::ACCEPTED, groups))
         .route("/v1/clients", route(&clients::ACCEPTED, |_, sources, query| clients::list(sources, query)))
         .route(
             "/v1/timelines",
             route(&timelines::ACCEPTED, |api, _, query| api.console.timelines.list(query)),
         )
+        .route("/v1/users", route(&SEARCHED, users))
+        .route("/v1/acls", route(&SEARCHED, |_, sources, query| acls::list(sources, query)))
+        .route("/v1/audit", route(&SEARCHED, |api, _, query| audit::list(&api.access.audit().recent, query)))
         .route("/v1/session", get(session))
 }
 

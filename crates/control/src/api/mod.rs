@@ -8,6 +8,7 @@ mod answer;
 mod assets;
 mod config;
 mod connections;
+mod details;
 mod events;
 mod guard;
 pub mod health_listeners;

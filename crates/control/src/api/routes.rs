@@ -45,6 +45,7 @@ pub fn router(api: Api) -> Router {
             post(reset::reset_client).get(reset::progress_of_client),
         )
         .merge(migrations::routes())
+        .merge(super::details::routes())
         .merge(replication::routes(api.clone()))
         .route("/v1/openapi.json", get(openapi))
         .fallback(not_found)

@@ -18,7 +18,7 @@ use super::{
     },
 };
 use crate::{
-    console::{clients, groups, timelines, topics},
+    console::{acls, audit, clients, groups, members, partitions, timelines, topics, users},
     handle::{Decision, topic_offsets::TopicOffsets},
     jobs::{
         migration::{Job, Order, Overview},
@@ -99,6 +99,51 @@ pub(super) const ROUTES: &[Operation] = &[
             LIMIT,
         ])
         .answers(&[json::<timelines::Page>(200, "One page"), BAD_PARAMETER, NO_VIRTUAL_CLUSTER]),
+    get("/v1/users", "users", "the users of the admin API and of Kafka clients, without credentials")
+        .parameters(&[OF_VIRTUAL_CLUSTER, SEARCH, OFFSET, LIMIT])
+        .answers(&[json::<users::Page>(200, "One page"), BAD_PARAMETER, NO_VIRTUAL_CLUSTER]),
+    get("/v1/acls", "acls", "the ACLs in force")
+        .parameters(&[OF_VIRTUAL_CLUSTER, SEARCH, OFFSET, LIMIT])
+        .answers(&[json::<acls::Page>(200, "One page"), BAD_PARAMETER, NO_VIRTUAL_CLUSTER]),
+    get("/v1/audit", "audit", "the newest entries of the audit log")
+        .parameters(&[OF_VIRTUAL_CLUSTER, SEARCH, OFFSET, LIMIT])
+        .answers(&[json::<audit::Page>(200, "One page"), BAD_PARAMETER, NO_VIRTUAL_CLUSTER]),
+    get(
+        "/v1/virtual-clusters/{name}/topics/{topic}",
+        "topic",
+        "the settings, leaders and offsets of a topic",
+    )
+    .parameters(&[NAME, TOPIC, OFFSET, LIMIT])
+    .answers(&[
+        json::<partitions::TopicDetails>(200, "The topic, with one page of partitions"),
+        BAD_PARAMETER,
+        json::<Failure>(404, "There is no such virtual cluster or topic"),
+        PASSTHROUGH,
+    ]),
+    get("/v1/virtual-clusters/{name}/groups/{group}/members", "members", "members and their assignments")
+        .parameters(&[NAME, GROUP, OFFSET, LIMIT])
+        .answers(&[
+            json::<members::Page>(200, "One page"),
+            BAD_PARAMETER,
+            NO_VIRTUAL_CLUSTER,
+            PASSTHROUGH,
+            json::<Failure>(502, "The coordinator has refused the request or did not answer"),
+        ]),
+    get("/v1/virtual-clusters/{name}/acls/check", "checkAcls", "whether a principal may do something")
+        .parameters(&[
+            NAME,
+            parameter("principal", "Such as User:alice, or alice").required(),
+            parameter("operation", "Such as READ").required(),
+            parameter("resource_type", "TOPIC, GROUP, TRANSACTIONAL_ID or CLUSTER").required(),
+            parameter("resource", "Its name; CLUSTER needs none"),
+            parameter("host", "The client's IP address; default: 127.0.0.1"),
+        ])
+        .answers(&[
+            json::<acls::Verdict>(200, "The verdict"),
+            BAD_PARAMETER,
+            NO_VIRTUAL_CLUSTER,
+            PASSTHROUGH,
+        ]),
     get("/v1/events", "events", "status and traffic as server-sent events").answers(&[text(
         200,
         "text/event-stream",
@@ -380,6 +425,7 @@ const NO_LEADER: Answer = json::<Failure>(
 const TOO_LARGE: Answer = json::<Failure>(413, "The body is too large");
 const BAD_PARAMETER: Answer = json::<Failure>(400, "A parameter is unknown or invalid");
 const NO_VIRTUAL_CLUSTER: Answer = json::<Failure>(404, "There is no such virtual cluster");
+const PASSTHROUGH: Answer = json::<Failure>(409, "The virtual cluster is in passthrough mode");
 const BAD_RULE: Answer = json::<Failure>(400, "The body has faults");
 const NO_RULE: Answer = json::<Failure>(404, "There is no such virtual cluster or rule");
 const RULE_REFUSED: Answer =

@@ -248,6 +248,12 @@ async fn the_description_has_exactly_the_routes_that_exist() {
             assert_eq!(body["code"], if path.ends_with("{id}") { "no_job" } else { "no_virtual_cluster" });
             continue;
         }
+        if ["/topics/{topic}", "/members", "/acls/check"].iter().any(|end| path.ends_with(end)) {
+            // These need clusters: see `cli/tests/console/routes.rs`.
+            let (_, body) = running.json(method, &path.replace(['{', '}'], "")).await;
+            assert_eq!(body["error"], "there is no virtual cluster \"name\"");
+            continue;
+        }
         if path.ends_with("/reset") {
             // A reset needs clusters: see `cli/tests/reset.rs`.
             let (_, body) = running.json(method, &path.replace(['{', '}'], "")).await;

@@ -1,12 +1,15 @@
 //! The list of groups with their lag: polled end offsets, less the commits that passed through this instance.
 
-use super::query::{Accepted, Query, Source, passes};
+use super::{
+    lag_history::{LagHistory, Point},
+    query::{Accepted, Query, Source, passes},
+};
 use pointsman_core::{
     groups::GroupPosition,
     limits::{LIST_NAMES, LIST_POSITIONS},
     log::Log,
     rules::Side,
-    snapshot::{Chain, VirtualCluster},
+    snapshot::{Chain, Snapshot, VirtualCluster},
 };
 use schemars::JsonSchema;
 use serde::Serialize;
@@ -46,6 +49,8 @@ struct Shown {
     positions_total: usize,
     /// Only with the parameter `group`; the 2000 with most lag, in offsets of each cluster.
     positions: Vec<Position>,
+    /// Only with the parameter `group`: a sample every 15 s of the last hour, the oldest first.
+    history: Vec<Point>,
 }
 
 #[derive(Default)]
@@ -74,29 +79,53 @@ struct Position {
 /// Name, virtual cluster and figures.
 type Row<'a> = (String, &'a str, Group);
 
-pub(crate) fn list(sources: &[Source<'_>], query: &Query) -> Page {
+pub(crate) fn list(sources: &[Source<'_>], history: &LagHistory, query: &Query) -> Page {
     let mut rows: Vec<Row<'_>> = Vec::new();
     for (virtual_cluster, _) in sources {
-        let mut groups: HashMap<String, Group> = HashMap::new();
-        for chain in &virtual_cluster.chains {
-            let wanted = |name: &str| passes(query.group.as_deref(), name) && query.finds(name);
-            chain.groups.visit(wanted, |name, idle, mut positions| {
-                positions.retain(|position| passes(query.topic.as_deref(), &position.topic));
-                let group = groups.entry(name.into()).or_default();
-                group.idle = group.idle.into_iter().chain(idle).min();
-                positions.iter().for_each(|position| group.add(chain, position, query.group.is_some()));
-            });
-        }
-        groups.retain(|_, group| !group.topics.is_empty());
+        let groups = collect(virtual_cluster, query);
         rows.extend(groups.into_iter().map(|(name, group)| (name, &*virtual_cluster.name, group)));
     }
     let rank = |group: &Group| {
         (query.sort == "lag").then(|| group.unread_elsewhere.saturating_add(group.lag.unwrap_or(0)))
     };
+    let show = |row: &Row<'_>| {
+        show(row, query.group.as_ref().map(|name| history.of(history.key(row.1, name))).unwrap_or_default())
+    };
     Page {
         total: rows.len(),
         groups: query.page(rows, |a, b| (rank(&b.2), &a.0, a.1).cmp(&(rank(&a.2), &b.0, b.1)), show),
     }
+}
+
+/// Adds the present lag of all groups to their history.
+pub(super) fn sample(snapshot: &Snapshot, history: &LagHistory, at_ms: u64) {
+    let mut lags = Vec::new();
+    for of in &snapshot.virtual_clusters {
+        for (name, Group { lag, unread_elsewhere, .. }) in collect(of, &Query::default()) {
+            let elsewhere = Some(unread_elsewhere).filter(|unread| *unread > 0);
+            lags.push((
+                history.key(&of.name, &name),
+                lag.into_iter().chain(elsewhere).reduce(u64::saturating_add),
+            ));
+        }
+    }
+    history.add(at_ms, lags);
+}
+
+/// The groups that a query asks for, by name.
+fn collect(of: &VirtualCluster, query: &Query) -> HashMap<String, Group> {
+    let mut groups: HashMap<String, Group> = HashMap::new();
+    for chain in &of.chains {
+        let wanted = |name: &str| passes(query.group.as_deref(), name) && query.finds(name);
+        chain.groups.visit(wanted, |name, idle, mut positions| {
+            positions.retain(|position| passes(query.topic.as_deref(), &position.topic));
+            let group = groups.entry(name.into()).or_default();
+            group.idle = group.idle.into_iter().chain(idle).min();
+            positions.iter().for_each(|position| group.add(chain, position, query.group.is_some()));
+        });
+    }
+    groups.retain(|_, group| !group.topics.is_empty());
+    groups
 }
 
 /// The highest lags, each with its group and topic. Records on other clusters of a chain count if the group will get them.
@@ -157,7 +186,7 @@ impl Group {
     }
 }
 
-fn show((name, virtual_cluster, group): &Row<'_>) -> Shown {
+fn show((name, virtual_cluster, group): &Row<'_>, history: Vec<Point>) -> Shown {
     let mut positions: Vec<&Position> = group.positions.iter().collect();
     positions.sort_by_key(|position| std::cmp::Reverse(position.lag));
     Shown {
@@ -170,6 +199,7 @@ fn show((name, virtual_cluster, group): &Row<'_>) -> Shown {
         topics_total: group.topics.len(),
         positions_total: positions.len(),
         positions: positions.into_iter().take(LIST_POSITIONS).cloned().collect(),
+        history,
     }
 }
 

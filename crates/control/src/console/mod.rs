@@ -1,15 +1,22 @@
-//! The data behind the web console: lists of topics, groups and clients, recent traffic, and the time lines of switches.
+//! The data behind the web console: lists of topics, groups, clients and rights, recent traffic and lag, and the time lines of switches.
 //!
 //! It only observes. Lists are made on request, from the newest snapshot and outside of the reconcile loop. `api` serves all of it as public
 //! routes.
 
+pub(crate) mod acls;
+pub(crate) mod audit;
 pub(crate) mod clients;
 pub(crate) mod groups;
+mod lag_history;
+pub(crate) mod members;
+pub(crate) mod partitions;
 pub(crate) mod query;
+mod ranges;
 mod recorder;
 pub(crate) mod timelines;
 pub(crate) mod topics;
 pub(crate) mod traffic;
+pub(crate) mod users;
 
 use crate::{clock::Clock, handle::Handle, prometheus::AllMetrics, state};
 use pointsman_core::{config::StateConfig, snapshot::Snapshot};
@@ -31,6 +38,7 @@ pub struct Console {
     pub(crate) traffic: Arc<traffic::Traffic>,
     pub(crate) timelines: Arc<timelines::Timelines>,
     pub(crate) rates: Arc<topics::Rates>,
+    pub(crate) lags: Arc<lag_history::LagHistory>,
     pub(crate) clock: Clock,
     /// Ends the recording and all event streams.
     pub(crate) stop: CancellationToken,
@@ -53,13 +61,14 @@ impl Console {
             traffic: Arc::default(),
             timelines: Arc::default(),
             rates: Arc::default(),
+            lags: Arc::default(),
             clock,
             stop,
             commands_without_users: Arc::default(),
         }
     }
 
-    /// The task that records traffic and time lines. With a state file, time lines are stored next to it.
+    /// The task that records traffic, lag and time lines. With a state file, time lines are stored next to it.
     pub fn record(
         &self,
         handle: Handle,
@@ -68,7 +77,7 @@ impl Console {
     ) -> impl Future<Output = ()> + use<> {
         let file = state::place(state).ok().flatten().map(|file| file.with_added_extension("timelines"));
         let (traffic, timelines) = (self.traffic.clone(), self.timelines.clone());
-        Recorder { handle, metrics, clock: self.clock, traffic, timelines, file }
+        Recorder { handle, metrics, clock: self.clock, traffic, timelines, lags: self.lags.clone(), file }
             .run(self.snapshots.clone(), self.stop.clone())
     }
 

@@ -17,6 +17,9 @@ pub(crate) struct Accepted {
     pub(crate) orders: &'static [&'static str],
 }
 
+/// A list that can only be searched.
+pub(crate) const SEARCHED: Accepted = Accepted { parameters: &["search"], orders: &[] };
+
 /// A valid query.
 #[derive(Debug, Default, PartialEq, Eq)]
 pub(crate) struct Query {
@@ -103,7 +106,7 @@ pub(crate) fn passes(filter: Option<&str>, name: &str) -> bool {
     filter.is_none_or(|wanted| wanted == name)
 }
 
-fn decode(text: &str) -> Option<String> {
+pub(super) fn decode(text: &str) -> Option<String> {
     let (mut bytes, mut decoded) = (text.bytes(), Vec::new());
     while let Some(byte) = bytes.next() {
         let mut digit = || char::from(bytes.next()?).to_digit(16);

@@ -1,6 +1,8 @@
-//! The task that samples traffic, and makes a time line of each new entry in the switch history.
+//! The task that samples traffic and lag, and makes a time line of each new entry in the switch history.
 
 use super::{
+    groups,
+    lag_history::LagHistory,
     timelines::{Timeline, Timelines, steps},
     traffic::{Traffic, millis},
 };
@@ -8,7 +10,7 @@ use crate::{clock::Clock, handle::Handle, prometheus::AllMetrics};
 use pointsman_core::{
     Now,
     failover::Reason,
-    limits::{TIMELINE_AFTER, TIMELINE_BEFORE, TIMELINES, TRAFFIC_INTERVAL},
+    limits::{LAG_INTERVAL, TIMELINE_AFTER, TIMELINE_BEFORE, TIMELINES, TRAFFIC_INTERVAL},
     observe::status::Status,
     snapshot::Snapshot,
 };
@@ -37,6 +39,7 @@ pub(super) struct Recorder {
     pub(super) clock: Clock,
     pub(super) traffic: Arc<Traffic>,
     pub(super) timelines: Arc<Timelines>,
+    pub(super) lags: Arc<LagHistory>,
     pub(super) file: Option<PathBuf>,
 }
 
@@ -55,7 +58,11 @@ impl Recorder {
         self.use_file("read", Timelines::load).await;
         let mut progress = Progress::default();
         stop.run_until_cancelled(async {
-            tokio::join!(self.sample(), self.follow(snapshots, &mut progress))
+            tokio::join!(
+                self.sample(),
+                self.sample_lags(snapshots.clone()),
+                self.follow(snapshots, &mut progress)
+            )
         })
         .await;
         let last = async {
@@ -76,6 +83,15 @@ impl Recorder {
             self.metrics
                 .iter()
                 .for_each(|(name, metrics)| self.traffic.sample(name, metrics, self.clock.now()));
+        }
+    }
+
+    async fn sample_lags(&self, snapshots: watch::Receiver<Arc<Snapshot>>) {
+        loop {
+            sleep(LAG_INTERVAL).await;
+            let (snapshot, lags) = (snapshots.borrow().clone(), self.lags.clone());
+            let at_ms = self.clock.unix_ms_at(self.clock.now());
+            let _ = spawn_blocking(move || groups::sample(&snapshot, &lags, at_ms)).await;
         }
     }
 

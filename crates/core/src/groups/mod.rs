@@ -4,6 +4,7 @@
 //! that was read on one cluster begin on the next one where that took over, and says what was left unread. Nothing here
 //! decides which cluster serves.
 
+pub mod assignment;
 pub mod cross_chain;
 pub mod members;
 mod offsets;

@@ -114,6 +114,11 @@ impl Resets {
         Self { snapshots, dialer, clock, history: Arc::default() }
     }
 
+    /// How Pointsman connects to the clusters as itself.
+    pub(crate) fn dialer(&self) -> &Dialer {
+        &self.dialer
+    }
+
     pub(crate) async fn dry_run(&self, order: Order) -> Result<Report, ResetError> {
         let virtual_cluster = self.settled(&order.virtual_cluster)?;
         let plan = self.plan(&virtual_cluster, &order).await?;

@@ -1,7 +1,8 @@
 //! Requests about groups, their members and their committed offsets.
 
-use super::{ANY, Admin, TOPICS, check, check_complete, strings};
+use super::{ANY, Admin, TOPICS, check, check_complete, numbers, strings};
 use crate::kafka::{CallError, Log};
+use pointsman_core::groups::assignment::{self, Assignment};
 use pointsman_wire::{ApiKey, Struct, Value};
 use std::collections::BTreeMap;
 
@@ -30,9 +31,11 @@ pub(crate) struct Group {
 pub(crate) struct Member {
     pub(crate) id: String,
     /// That of a static member.
-    instance_id: Option<String>,
+    pub(crate) instance_id: Option<String>,
     pub(crate) client_id: String,
     pub(crate) host: String,
+    /// `None`: it is not that of a consumer.
+    pub(crate) assignment: Option<Assignment>,
 }
 
 /// A committed offset.
@@ -65,18 +68,19 @@ impl Admin<'_> {
             Protocol::Heartbeat => (ApiKey::CONSUMER_GROUP_DESCRIBE, 1, "GroupIds"),
         };
         let answer = self.send(key, 0..=newest, Struct::new().with(field, strings(groups))).await?;
-        let member = |of: &Struct| Member {
+        let member = |group: &Struct, of: &Struct| Member {
             id: of.str("MemberId").into(),
             instance_id: of.opt_str("GroupInstanceId").or(of.opt_str("InstanceId")).map(Into::into),
             client_id: of.str("ClientId").into(),
             host: of.str("ClientHost").into(),
+            assignment: assignment_of(group, of),
         };
         let group = |of: &Struct| Group {
             id: of.str("GroupId").into(),
             protocol,
             protocol_type: of.str("ProtocolType").into(),
             state: of.str("GroupState").into(),
-            members: of.structs("Members").map(member).collect(),
+            members: of.structs("Members").map(|one| member(of, one)).collect(),
         };
         Ok(answer.structs("Groups").map(|of| check(key, of).map(|()| group(of))).collect())
     }
@@ -147,6 +151,44 @@ impl Admin<'_> {
     }
 }
 
+fn assignment_of(group: &Struct, member: &Struct) -> Option<Assignment> {
+    let Some(assigned) = member.nested("Assignment") else {
+        return assignment::parse(
+            member.bytes("MemberAssignment").filter(|_| group.str("ProtocolType") == "consumer")?,
+        );
+    };
+    let topic = |of: &Struct| (of.str("TopicName").into(), numbers(of.array("Partitions")));
+    Some(assigned.structs("TopicPartitions").map(topic).collect())
+}
+
 fn all_topics_of(group: &str) -> Struct {
     Struct::new().with("GroupId", group).with("Topics", Value::Null)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use pointsman_sandbox::client::consumer::protocol::encode_assignment;
+    use proptest::{
+        collection::{btree_map, vec},
+        prelude::*,
+    };
+
+    proptest! {
+        #[test]
+        fn both_protocols_give_the_assignment_that_was_written(topics in btree_map(".{0,8}", vec(any::<i32>(), 1..5), 0..4)) {
+            let group = |kind: &str| Struct::new().with("ProtocolType", kind);
+            let classic = Struct::new().with("MemberAssignment", encode_assignment(&topics));
+            let topic = |(name, all): (&String, &Vec<i32>)| {
+                let partitions: Vec<Value> = all.iter().map(|index| (*index).into()).collect();
+                Struct::new().with("TopicName", &**name).with("Partitions", partitions)
+            };
+            let assigned = Struct::new().with("TopicPartitions", topics.iter().map(topic).collect::<Vec<_>>());
+            let expected = Some(Assignment::from_iter(topics));
+
+            prop_assert_eq!(&assignment_of(&group("consumer"), &classic), &expected);
+            prop_assert_eq!(assignment_of(&Struct::new(), &Struct::new().with("Assignment", assigned)), expected);
+            prop_assert_eq!(assignment_of(&group("connect"), &classic), None);
+        }
+    }
 }

@@ -122,6 +122,10 @@ fn check_complete<'a, T>(
     Err(CallError::Unanswered(format!("the response to {} lacks {topic}:{index}", api_name(key))))
 }
 
+fn numbers(all: &[Value]) -> Vec<i32> {
+    all.iter().filter_map(|number| number.as_int()?.try_into().ok()).collect()
+}
+
 fn strings(all: &[impl AsRef<str>]) -> Vec<Value> {
     all.iter().map(|text| text.as_ref().into()).collect()
 }

@@ -1,6 +1,6 @@
 //! Requests about a cluster and its topics: metadata, settings and creation.
 
-use super::{ANY, Admin, check, check_all, strings};
+use super::{ANY, Admin, check, check_all, numbers, strings};
 use crate::kafka::CallError;
 use pointsman_core::{
     cluster::topology::{Observation, Partition, Topic},
@@ -8,7 +8,7 @@ use pointsman_core::{
     support::error::UNKNOWN_TOPIC_OR_PARTITION,
 };
 use pointsman_wire::{ApiKey, Struct, Value};
-use std::sync::Arc;
+use std::{collections::BTreeMap, sync::Arc};
 use uuid::Uuid;
 
 const INVALID_TOPIC: i16 = 17;
@@ -25,6 +25,14 @@ pub(crate) struct Setting {
     pub(crate) value: Option<String>,
     /// The topic has it itself, and not as a default.
     pub(crate) is_own: bool,
+}
+
+/// The nodes that have a partition.
+#[derive(Clone, Default)]
+pub(crate) struct Replicas {
+    pub(crate) leader: Option<i32>,
+    pub(crate) all: Vec<i32>,
+    pub(crate) in_sync: Vec<i32>,
 }
 
 /// A topic to create.
@@ -169,6 +177,17 @@ impl Metadata {
         let exists = |t: &&Struct| !matches!(t.i16("ErrorCode"), UNKNOWN_TOPIC_OR_PARTITION | INVALID_TOPIC);
         let found = self.0.structs("Topics").find(exists);
         found.map(|found| check(ApiKey::METADATA, found).map(|()| topic(found))).transpose()
+    }
+
+    /// The partitions of the one topic that was asked for, by index.
+    pub(crate) fn partitions(&self) -> BTreeMap<i32, Replicas> {
+        let replicas = |p: &Struct| Replicas {
+            leader: Some(p.i32("LeaderId")).filter(|node| *node >= 0),
+            all: numbers(p.array("ReplicaNodes")),
+            in_sync: numbers(p.array("IsrNodes")),
+        };
+        let all = self.sound_topics().flat_map(|topic| topic.structs("Partitions"));
+        all.map(|p| (p.i32("PartitionIndex"), replicas(p))).collect()
     }
 
     /// Fails if the cluster calls a name invalid. For [`topic`](Self::topic) that one does not exist.

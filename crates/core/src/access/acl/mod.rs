@@ -90,5 +90,15 @@ impl Acls {
     }
 }
 
+/// A principal that somebody has typed, with its type. A user's name may have a colon too, so another type counts only if an ACL has it.
+pub fn typed_principal(entries: &BTreeSet<Entry>, name: &str) -> String {
+    let is_type = |at: usize| entries.iter().any(|entry| entry.principal.starts_with(&name[..=at]));
+    if name.starts_with(USER) || name.find(':').is_some_and(is_type) {
+        name.into()
+    } else {
+        format!("{USER}{name}")
+    }
+}
+
 #[cfg(test)]
 mod tests;
