@@ -1,5 +1,6 @@
 //! The web console: its routes, its pages in a browser, its lint and type check, and the documentation site with its screenshots.
 
+mod actions;
 mod cost;
 mod routes;
 #[path = "../../../control/src/api/schema.rs"]
@@ -35,7 +36,7 @@ fn the_console_passes_lint_and_type_check_and_its_libraries_are_those_of_npm() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs npm, Chromium, mdBook and etcd"]
-async fn after_a_failover_the_api_and_the_console_answer_and_the_site_shows_it() {
+async fn after_a_failover_the_api_and_the_console_answer_operators_act_and_the_site_shows_it() {
     let (bench, chromium, screenshots) = (Workbench::new(), browser::chromium(), Scratch::new());
     let mut stage = Stage::after_failover().await;
     block_in_place(|| {
@@ -62,6 +63,9 @@ async fn after_a_failover_the_api_and_the_console_answer_and_the_site_shows_it()
         routes::check_restart(&mut stage);
     });
     drop(stage);
+    if let (Ok(bench), Ok(chromium)) = (&bench, &chromium) {
+        actions::act(bench, chromium, 1, "", Some(&screenshots.0)).await;
+    }
     match (bench, tools::mdbook()) {
         (Ok(bench), Ok(mdbook)) => {
             let site = Path::new(BINARY).ancestors().nth(2).expect("the target directory").join("site");

@@ -2,16 +2,18 @@
 
 use crate::console::{
     schema,
-    stage::{ODD_NAMES, Stage, UNREAD},
+    stage::{ODD_NAMES, Stage, UNREAD, request},
     support::{ground::LIMIT, spawn},
 };
-use pointsman_control::api::OPENAPI;
+use pointsman_control::api::generate_openapi;
 use pointsman_testkit::process::wait_for;
 use serde_json::{Value, json};
 use std::io::{BufRead, BufReader};
 
 pub(crate) fn check(stage: &Stage) {
     lists(stage);
+    details(stage);
+    rights(stage);
     timeline(stage);
     events(stage);
     for (query, expected) in
@@ -22,15 +24,15 @@ pub(crate) fn check(stage: &Stage) {
     }
     let session = described("Session", stage.until("/v1/session", |_| true));
     assert_eq!(session, json!({ "user": "victor", "role": "viewer", "commands": false }));
-    for path in ["topics", "groups", "clients", "timelines", "events", "session"] {
+    for path in ["topics", "groups", "clients", "timelines", "events", "session", "users", "acls", "audit"] {
         assert!(stage.proxy.get(&format!("/v1/{path}")).expect("an answer").contains("log in"), "{path}");
     }
 }
 
-/// An open event stream does not keep the process from ending, and time lines outlive it.
+/// An open event stream does not keep the process from ending, and time lines and audit entries outlive it.
 pub(crate) fn check_restart(stage: &mut Stage) {
     let before = failover(stage);
-    let mut stream = BufReader::new(stage.request("/v1/events"));
+    let mut stream = BufReader::new(request(&stage.proxy, "/v1/events"));
     stream.read_line(&mut String::new()).expect("an answer");
     stage.applications.abort_all();
     stage.old_clients.clear();
@@ -44,10 +46,12 @@ pub(crate) fn check_restart(stage: &mut Stage) {
     let after = failover(stage);
     assert_eq!((&after["steps"], &after["samples"][0]), (&before["steps"], &before["samples"][0]));
     assert_eq!(after["recording"], false);
+    let audit = described("Audit", stage.until("/v1/audit?search=GET+/v1/topics", |_| true));
+    assert_eq!(column(&audit["entries"], "status"), [401]);
 }
 
 fn described(name: &str, answer: Value) -> Value {
-    let document: Value = serde_json::from_str(OPENAPI).expect("JSON");
+    let document: Value = serde_json::from_str(&generate_openapi()).expect("JSON");
     let faults = schema::faults(&document, &document["components"]["schemas"][name], &answer);
     assert!(faults.is_empty(), "{name}: {faults:#?}");
     answer
@@ -79,6 +83,60 @@ fn lists(stage: &Stage) {
     stage.until("/v1/clients?search=loader", |page| page["total"] == 0);
 }
 
+fn details(stage: &Stage) {
+    let main = |path: &str| format!("/v1/virtual-clusters/main/{path}");
+    let has_answered = |page: &Value| page["chains"][0]["problem"].is_null();
+    let topic = described("TopicDetails", stage.until(&main("topics/%3Dcmd()?limit=1"), has_answered));
+    let (chain, partition) = (&topic["chains"][0], &topic["chains"][0]["partitions"][0]);
+    assert_eq!((&chain["total"], column(&chain["partitions"], "partition")), (&json!(3), vec![json!(0)]));
+    assert!(column(&chain["settings"], "name").contains(&json!("cleanup.policy")), "{topic}");
+    assert!(stage.servers(1).contains(partition["broker"].as_str().expect("a leader")), "{topic}");
+    assert_eq!(partition["replicas"].as_array().map(Vec::len), Some(3));
+    assert_eq!(column(&partition["ranges"], "role"), ["separate", "served"]);
+    assert_eq!(column(&partition["ranges"], "end"), [UNREAD, 0]);
+    assert_eq!(stage.until(&main("topics/none"), |_| true)["error"], "there is no topic \"none\"");
+
+    let all = json!([{ "topic": "orders", "partitions": [0, 1, 2] }]);
+    described(
+        "Members",
+        stage.until(&main("groups/billing/members"), |page| page["members"][0]["assignment"] == all),
+    );
+    stage.until(&main("groups/none/members"), |page| page["state"] == "Dead");
+}
+
+fn rights(stage: &Stage) {
+    let users = described("Users", stage.until("/v1/users", |_| true));
+    assert_eq!(
+        column(&users["users"], "role"),
+        ["operator", "viewer", "client", "client", "client", "super_user"]
+    );
+    assert_eq!(described("Acls", stage.until("/v1/acls?search=ACME", |_| true))["total"], 3);
+    let check = |of: &str, more: &str| {
+        let usual = "principal=acme&operation=write&resource_type=topic&resource=acme.prices";
+        stage.until(&format!("/v1/virtual-clusters/{of}/acls/check?{usual}&{more}"), |_| true)
+    };
+    for (of, more, allowed, reason) in [
+        ("partners", "", true, "an ACL allows it"),
+        ("partners", "host=192.0.2.7", false, "an ACL denies it"),
+        ("partners", "resource=other", false, "no ACL allows it"),
+        ("partners", "principal=User:root&host=192.0.2.7", true, "it is a super user"),
+        ("main", "", true, "the virtual cluster has no ACLs"),
+        ("main", "resource=__pointsman-main", false, "the name is reserved for Pointsman"),
+    ] {
+        let verdict = described("AclVerdict", check(of, more));
+        assert!(verdict["allowed"] == allowed && verdict["reason"] == reason, "{more}: {verdict}");
+    }
+    for (more, error) in [
+        ("host=x", "host: expected an IP"),
+        ("principal=", "missing parameter principal"),
+        ("resource_type=group", "operation: expected one of READ, DESCRIBE"),
+        ("resource=%ff", "UTF-8"),
+        ("topic=x", "unknown parameter"),
+    ] {
+        assert!(check("partners", more)["error"].to_string().contains(error), "{more}");
+    }
+}
+
 /// The first time line, when all six partitions were written to and consumers have fetched.
 fn failover(stage: &Stage) -> Value {
     let all = stage.until("/v1/timelines", |page| page["total"].as_u64() > Some(0));
@@ -106,7 +164,8 @@ fn timeline(stage: &Stage) {
 }
 
 fn events(stage: &Stage) {
-    let mut lines = BufReader::new(stage.request("/v1/events")).lines().map(|line| line.expect("a line"));
+    let mut lines =
+        BufReader::new(request(&stage.proxy, "/v1/events")).lines().map(|line| line.expect("a line"));
     let mut next = |name: &str| -> Value {
         lines.find(|line| *line == format!("event: {name}")).expect("an event");
         serde_json::from_str(lines.next().expect("its data").trim_start_matches("data: ")).expect("JSON")

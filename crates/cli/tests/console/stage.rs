@@ -1,7 +1,11 @@
 //! A Pointsman with something to show: a failover under load, stranded records, old and refused clients, certificates, and 1,000 topics.
 
 use crate::support::{Proxy, ground::LIMIT};
-use pointsman_core::access::auth::admins::{Admin, Admins, Password, Role, token_hash};
+use pointsman_core::access::auth::{
+    admins::{Admin, Admins, Password, Role, token_hash},
+    scram::{Credential, Hash},
+    users::{User, Users},
+};
 use pointsman_sandbox::{
     Cluster, ClusterSpec,
     client::{
@@ -30,6 +34,11 @@ pub(crate) const ODD_NAMES: [&str; 2] = ["<img src=x onerror=alert(1)>", "=cmd()
 pub(crate) const UNREAD: usize = 40;
 /// Topic, producer and group.
 const APPLICATIONS: [[&str; 3]; 2] = [["orders", "checkout", "billing"], ["payments", "gateway", "ledger"]];
+const ACLS: &str = "\
+- { allow: User:acme, operations: [READ, WRITE], topic: acme., pattern: prefixed }
+- { deny: 'User:*', operations: WRITE, topic: acme.prices, host: 192.0.2.7 }
+- { allow: 'User:<img src=x onerror=alert(1)>', operations: READ, group: '=cmd()' }
+";
 
 pub(crate) struct Stage {
     pub(crate) applications: JoinSet<()>,
@@ -44,7 +53,9 @@ impl Stage {
         for name in ODD_NAMES {
             stage.leave_unread(name).await;
         }
-        APPLICATIONS.into_iter().for_each(|names| stage.run_application(names));
+        APPLICATIONS
+            .into_iter()
+            .for_each(|names| run_application(&mut stage.applications, &stage.proxy, names));
         stage.until("/v1/groups", |page| {
             let lags = |row: usize| page["groups"][row]["lag"] == UNREAD;
             page["total"] == 4 && lags(0) && lags(1)
@@ -94,79 +105,90 @@ impl Stage {
         stage
     }
 
-    fn client(&self, id: &str) -> ClientConfig {
-        ClientConfig::new([self.proxy.bootstrap()]).client_id(id)
-    }
-
     /// Writes to a topic, and commits offset 0 for the group of the same name.
     async fn leave_unread(&self, name: &str) {
-        let producer = Producer::start(ProducerConfig::new(self.client("loader"), name));
+        let producer = Producer::start(ProducerConfig::new(client(&self.proxy, "loader"), name));
         for _ in 0..UNREAD {
             let delivery = producer.queue(0, record()).await.expect("queued");
             timeout(LIMIT, delivery).await.expect("in time").expect("acknowledged");
         }
         producer.close(LIMIT).await.expect("closed");
-        let partition = Struct::new().with("PartitionIndex", 0).with("CommittedOffset", 0);
-        let topic = Struct::new().with("Name", name).with("Partitions", vec![partition]);
-        let commit = Struct::new()
-            .with("GroupId", name)
-            .with("GenerationIdOrMemberEpoch", -1)
-            .with("Topics", vec![topic]);
-        let mut stream = connect(self.proxy.ports[0]);
-        let committed = || {
-            let answer = call(&mut stream, "loader", (8, 7), &commit);
-            let done = answer
-                .structs("Topics")
-                .flat_map(|t| t.structs("Partitions"))
-                .any(|p| p.i16("ErrorCode") == 0);
-            done.then_some(()).ok_or(format!("{answer:?}"))
-        };
-        block_in_place(|| wait_for(LIMIT, committed)).expect("a commit");
-    }
-
-    fn run_application(&mut self, [topic, producer, group]: [&str; 3]) {
-        let producer = Producer::start(ProducerConfig::new(self.client(producer), topic));
-        self.applications.spawn(async move {
-            let mut ticks = interval(Duration::from_millis(25));
-            ticks.set_missed_tick_behavior(MissedTickBehavior::Skip);
-            for partition in (0..3).cycle() {
-                ticks.tick().await;
-                drop(producer.queue(partition, record()).await);
-            }
-        });
-        let mut config = ConsumerConfig::new(self.client(&format!("{group}-1")), group, topic);
-        (config.commit_interval, config.heartbeat_interval) =
-            (Duration::from_millis(500), Duration::from_millis(500));
-        let mut consumer = Consumer::start(config);
-        self.applications.spawn(async move {
-            loop {
-                consumer.next().await;
-            }
-        });
+        commit_start(&mut connect(self.proxy.ports[0]), name, name, 1);
     }
 
     pub(crate) fn servers(&self, cluster: usize) -> String {
         servers(&self.clusters[cluster])
     }
 
-    /// Sends a request as a viewer.
-    pub(crate) fn request(&self, path: &str) -> TcpStream {
-        let mut stream = connect(self.proxy.admin);
-        write!(stream, "GET {path} HTTP/1.0\r\nAuthorization: Bearer viewer-token\r\n\r\n")
-            .expect("an open connection");
-        stream
-    }
-
-    /// Waits for an answer of the admin API.
     pub(crate) fn until(&self, path: &str, good: impl Fn(&Value) -> bool) -> Value {
-        let look = || {
-            let text = std::io::read_to_string(self.request(path)).map_err(|e| e.to_string())?;
-            let body = text.split_once("\r\n\r\n").and_then(|(_, body)| serde_json::from_str(body).ok());
-            body.filter(&good).ok_or(text)
-        };
-        block_in_place(|| wait_for(LIMIT, look))
-            .unwrap_or_else(|e| panic!("{path}: {e}\n{}", self.proxy.log()))
+        until(&self.proxy, path, good)
     }
+}
+
+fn client(proxy: &Proxy, id: &str) -> ClientConfig {
+    ClientConfig::new([proxy.bootstrap()]).client_id(id)
+}
+
+pub(crate) fn run_application(
+    applications: &mut JoinSet<()>,
+    proxy: &Proxy,
+    [topic, producer, group]: [&str; 3],
+) {
+    let producer = Producer::start(ProducerConfig::new(client(proxy, producer), topic));
+    applications.spawn(async move {
+        let mut ticks = interval(Duration::from_millis(25));
+        ticks.set_missed_tick_behavior(MissedTickBehavior::Skip);
+        for partition in (0..3).cycle() {
+            ticks.tick().await;
+            drop(producer.queue(partition, record()).await);
+        }
+    });
+    let mut config = ConsumerConfig::new(client(proxy, &format!("{group}-1")), group, topic);
+    (config.commit_interval, config.heartbeat_interval) =
+        (Duration::from_millis(500), Duration::from_millis(500));
+    let mut consumer = Consumer::start(config);
+    applications.spawn(async move {
+        loop {
+            consumer.next().await;
+        }
+    });
+}
+
+/// Commits offset 0 of the first partitions.
+pub(crate) fn commit_start(stream: &mut TcpStream, group: &str, topic: &str, partitions: i32) {
+    let partition = |index: i32| Struct::new().with("PartitionIndex", index).with("CommittedOffset", 0);
+    let topic = Struct::new()
+        .with("Name", topic)
+        .with("Partitions", (0..partitions).map(partition).collect::<Vec<_>>());
+    let commit = Struct::new()
+        .with("GroupId", group)
+        .with("GenerationIdOrMemberEpoch", -1)
+        .with("Topics", vec![topic]);
+    let committed = || {
+        let answer = call(stream, "loader", (8, 7), &commit);
+        let done =
+            answer.structs("Topics").flat_map(|t| t.structs("Partitions")).any(|p| p.i16("ErrorCode") == 0);
+        done.then_some(()).ok_or(format!("{answer:?}"))
+    };
+    block_in_place(|| wait_for(LIMIT, committed)).expect("a commit");
+}
+
+/// Sends a request as a viewer.
+pub(crate) fn request(proxy: &Proxy, path: &str) -> TcpStream {
+    let mut stream = connect(proxy.admin);
+    write!(stream, "GET {path} HTTP/1.0\r\nAuthorization: Bearer viewer-token\r\n\r\n")
+        .expect("an open connection");
+    stream
+}
+
+/// Waits for an answer of the admin API.
+pub(crate) fn until(proxy: &Proxy, path: &str, good: impl Fn(&Value) -> bool) -> Value {
+    let look = || {
+        let text = std::io::read_to_string(request(proxy, path)).map_err(|e| e.to_string())?;
+        let body = text.split_once("\r\n\r\n").and_then(|(_, body)| serde_json::from_str(body).ok());
+        body.filter(&good).ok_or(text)
+    };
+    block_in_place(|| wait_for(LIMIT, look)).unwrap_or_else(|e| panic!("{path}: {e}\n{}", proxy.log()))
 }
 
 pub(crate) async fn cluster(name: &str, brokers: usize) -> Cluster {
@@ -184,7 +206,7 @@ pub(crate) fn servers(cluster: &Cluster) -> String {
 fn configuration(admin: u16, ports: &[u16], [primary, secondary, archive, edge]: [String; 4]) -> String {
     let (first, last, telemetry, partners) = (ports[0], ports[2], ports[3], ports[4]);
     format!(
-        "admin: {{ listen: 127.0.0.1:{admin}, users_file: admin.users }}
+        "admin: {{ listen: 127.0.0.1:{admin}, users_file: admin.users, audit_file: audit.log }}
 clusters:
   primary: {primary}
   secondary: {secondary}
@@ -197,7 +219,7 @@ virtual_clusters:
     failover: {{ failback: manual }}
     usage: true
     advice: true
-    limits: [{{ topic: orders, produce: 5MB/s }}]
+    limits: [{{ topic: orders, produce: 5MB/s }}, {{ principal: '*', connections: 500 }}]
     breakers: [{{ topic: 'pay*', when: {{ rate: 50MB/s }} }}]
   telemetry:
     listen: 127.0.0.1:{telemetry}
@@ -208,17 +230,29 @@ virtual_clusters:
     listen: 127.0.0.1:{partners}
     chain: [edge]
     tls: {{ cert_file: partners.pem, key_file: partners.key }}
+    sasl: {{ mechanisms: [SCRAM-SHA-512], users_file: users.scram }}
+    authorization: {{ acls_file: acls.yaml, super_users: [User:root] }}
 "
     )
+}
+
+pub(crate) fn write_admins(directory: &Path) {
+    let password = Some(Password::derive("correct hörse", b"salt".to_vec()));
+    let alice = Admin { role: Role::Operator, password, token: Some(token_hash("operator-token")) };
+    let victor = Admin { role: Role::Viewer, password: None, token: Some(token_hash("viewer-token")) };
+    let admins = Admins([("alice".into(), alice), ("victor".into(), victor)].into());
+    fs::write(directory.join("admin.users"), admins.to_string()).expect("a writable directory");
 }
 
 fn write_files(directory: &Path) {
     let write =
         |name: &str, text: String| fs::write(directory.join(name), text).expect("a writable directory");
-    let password = Some(Password::derive("correct hörse", b"salt".to_vec()));
-    let alice = Admin { role: Role::Operator, password, token: None };
-    let victor = Admin { role: Role::Viewer, password: None, token: Some(token_hash("viewer-token")) };
-    write("admin.users", Admins([("alice".into(), alice), ("victor".into(), victor)].into()).to_string());
+    write_admins(directory);
+    write("acls.yaml", ACLS.into());
+    let mut user = User::default();
+    user.set(Credential::derive(Hash::Sha512, "secret", b"salt".to_vec(), 4096.try_into().expect("not 0")));
+    let users = ["acme", "root"].into_iter().chain(ODD_NAMES).map(|name| (name.to_owned(), user.clone()));
+    write("users.scram", Users(users.collect()).to_string());
     for (name, days) in [("telemetry", 200), ("partners", 12)] {
         let key = rcgen::KeyPair::generate().expect("a key");
         let mut params = rcgen::CertificateParams::new(["127.0.0.1".to_owned()]).expect("a name");
@@ -249,7 +283,7 @@ fn produce_with_weak_acks(stream: &mut TcpStream, client_id: &str) {
     call(stream, client_id, (0, 8), &body);
 }
 
-fn connect(port: u16) -> TcpStream {
+pub(crate) fn connect(port: u16) -> TcpStream {
     let stream = TcpStream::connect(("127.0.0.1", port)).expect("an open port");
     stream.set_read_timeout(Some(LIMIT)).expect("a socket");
     stream

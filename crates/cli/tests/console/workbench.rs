@@ -1,6 +1,7 @@
 //! A copy of the console's directory with its npm packages, so that scripts write nothing into the source tree.
 
 use crate::support::{Scratch, files::root};
+use pointsman_control::api::generate_openapi;
 use pointsman_testkit::{
     browser,
     process::{Process, run},
@@ -25,7 +26,9 @@ impl Workbench {
         let parts = ["src", "test", "tools", "package.json", "tsconfig.json", "biome.json"];
         run("cp", Command::new("cp").current_dir(source).arg("-R").args(parts).arg(&copy)).expect("a copy");
         symlink(modules, copy.join("node_modules")).expect("a link");
-        symlink(control.join("src"), scratch.0.join("src")).expect("a link");
+        let api = scratch.0.join("src/api");
+        fs::create_dir_all(&api).expect("a writable directory");
+        fs::write(api.join("openapi.json"), generate_openapi()).expect("a writable directory");
         Ok(Self(scratch))
     }
 

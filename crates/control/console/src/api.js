@@ -2,7 +2,7 @@
 
 import { useEffect, useState } from "./vendor/hooks.js";
 
-/** @typedef {Record<string, string | number | null | undefined>} Params */
+/** @typedef {Record<string, string | number | boolean | null | undefined>} Params */
 /** @typedef {Partial<Api.NotDone & Api.Invalid & Api.Refused>} Details */
 /** @template T @typedef {{ data?: T, error?: Failure }} Loaded */
 
@@ -36,6 +36,9 @@ export function withQuery(path, params) {
   const pairs = Object.entries(params).flatMap(([key, value]) => (value == null ? [] : [[key, String(value)]]));
   return pairs.length ? `${path}?${new URLSearchParams(pairs)}` : path;
 }
+
+/** The path of a route of one virtual cluster. @param {string[]} parts its name, and the rest */
+export const below = (...parts) => ["virtual-clusters", ...parts].map(encodeURIComponent).join("/");
 
 /** @param {string} path below /v1/ @param {RequestInit} [options] */
 export async function request(path, options) {

@@ -33,7 +33,7 @@ const HEIGHT = 150;
 export const rates = (samples, column) =>
   samples.slice(1).map((sample, i) => ((sample[column] - samples[i][column]) * 1000) / Math.max(1, sample[0] - samples[i][0]));
 
-/** @param {Measure} measure @param {(number | undefined)[]} [values] */
+/** @param {Measure} measure @param {(number | null | undefined)[]} [values] */
 export function legend({ unit, series, format }, values = []) {
   const keys = series.map(
     ([label], i) => html`<span class="key series-${i}">${label} <b>${values[i] != null && format(values[i])}</b></span>`,
@@ -77,10 +77,15 @@ function options(figure, measure, onCursor) {
 
 /** @param {{ samples: Api.Sample[], origin: number, measure: Measure }} props */
 export function Chart({ samples, origin, measure }) {
+  const series = measure.series.map(([, column]) => rates(samples, column));
+  return html`<${Plot} times=${samples.slice(1).map(([ms]) => origin + ms)} series=${series} measure=${measure} />`;
+}
+
+/** @param {{ times: number[], series: (number | null)[][], measure: Measure }} props `times`: Unix milliseconds */
+export function Plot({ times, series, measure }) {
   const area = useRef(/** @type {HTMLElement | null} */ (null));
   const plot = useRef(/** @type {uPlot | null} */ (null));
   const [cursor, setCursor] = useState(/** @type {number | null} */ (null));
-  const series = measure.series.map(([, column]) => rates(samples, column));
   useLayoutEffect(() => {
     const target = area.current;
     if (!target?.parentElement) return;
@@ -93,7 +98,7 @@ export function Chart({ samples, origin, measure }) {
       made.destroy();
     };
   }, []);
-  useLayoutEffect(() => plot.current?.setData([samples.slice(1).map(([ms]) => (origin + ms) / 1000), ...series]), [samples]);
+  useLayoutEffect(() => plot.current?.setData([times.map((ms) => ms / 1000), ...series]), [times]);
   return html`<figure>
     ${legend(
       measure,

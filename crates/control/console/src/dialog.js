@@ -3,9 +3,9 @@
 import { failure, html } from "./ui.js";
 import { useLayoutEffect, useRef, useState } from "./vendor/hooks.js";
 
-/** @param {{ title: string, confirm: string, ready?: boolean, act: () => Promise<unknown>, onClose: () => void,
- *   children: import("./ui.js").View }} props */
-export function Confirmation({ title, confirm, ready = true, act, onClose, children }) {
+/** @param {{ title: string, confirm: string, dismiss?: string, ready?: boolean, act: () => Promise<unknown>,
+ *   onClose: () => void, children: import("./ui.js").View }} props */
+export function Confirmation({ title, confirm, dismiss = "Cancel", ready = true, act, onClose, children }) {
   const dialog = useRef(/** @type {HTMLDialogElement | null} */ (null));
   const [state, setState] = useState(/** @type {{ busy?: boolean, error?: import("./api.js").Failure }} */ ({}));
   useLayoutEffect(() => dialog.current?.showModal(), []);
@@ -18,7 +18,7 @@ export function Confirmation({ title, confirm, ready = true, act, onClose, child
     <header><h2>${title}</h2></header>
     <div class="body">${children}${failure(state.error)}</div>
     <footer>
-      <button onClick=${close}>Cancel</button>
+      <button onClick=${close}>${dismiss}</button>
       <button class="primary" disabled=${!ready || state.busy} onClick=${run}>${confirm}</button>
     </footer>
   </dialog>`;

@@ -2,7 +2,7 @@
 
 import { withQuery } from "./api.js";
 import { number } from "./format.js";
-import { html, withControl } from "./ui.js";
+import { html, table, withControl } from "./ui.js";
 import { useEffect, useState } from "./vendor/hooks.js";
 
 export const PAGE = 50;
@@ -28,18 +28,51 @@ export function useList(params, orders = {}) {
   const controls = html`<input type="search" aria-label="Search" aria-keyshortcuts="/" placeholder="Search" value=${typed}
     onInput=${withControl(({ value }) => setTyped(value))} />${query.sort && order}`;
 
-  /** @param {number} total */
-  const pager = (total) =>
-    (total > PAGE || offset > 0) &&
+  return { query, controls, pager: pager(query, (offset) => go({ offset })) };
+}
+
+/** @param {{ offset: number, limit: number }} query @param {(offset: number) => void} go */
+const pager =
+  ({ offset, limit }, go) =>
+  (/** @type {number} */ total) =>
+    (total > limit || offset > 0) &&
     html`<footer>
-      <span class="muted">${number(Math.min(total, offset + 1))}–${number(Math.min(total, offset + PAGE))} of ${number(total)}</span>
+      <span class="muted">${number(Math.min(total, offset + 1))}–${number(Math.min(total, offset + limit))} of ${number(total)}</span>
       <div class="row">
-        <button disabled=${offset === 0} onClick=${() => go({ offset: Math.max(0, offset - PAGE) })}>Previous</button>
-        <button disabled=${offset + PAGE >= total} onClick=${() => go({ offset: offset + PAGE })}>Next</button>
+        ${
+          total > 5 * limit &&
+          html`<label class="row muted">Page<input type="number" min="1" max=${Math.ceil(total / limit)} placeholder=${Math.floor(offset / limit) + 1}
+          onChange=${withControl((page) => jump(page, limit, go))} /></label>`
+        }
+        <button disabled=${offset === 0} onClick=${() => go(Math.max(0, offset - limit))}>Previous</button>
+        <button disabled=${offset + limit >= total} onClick=${() => go(offset + limit)}>Next</button>
       </div>
     </footer>`;
-  return { query, controls, pager };
+
+/** @param {HTMLInputElement} page @param {number} limit @param {(offset: number) => void} go */
+function jump(page, limit, go) {
+  if (!page.value || !page.reportValidity()) return;
+  go((page.valueAsNumber - 1) * limit);
+  page.value = "";
 }
+
+/** The pages of a further list, which the address does not have. @param {number} limit */
+export function usePages(limit) {
+  const [offset, setOffset] = useState(0);
+  return { query: { offset, limit }, pager: pager({ offset, limit }, setOffset) };
+}
+
+/** A table in pages, of rows that are all loaded.
+ * @template T @param {{ rows: T[], columns: import("./ui.js").Column<T>[], size: number, otherwise?: string }} props */
+function Paged({ rows, columns, size, otherwise }) {
+  const [chosen, choose] = useState(0);
+  const offset = chosen < rows.length ? chosen : 0;
+  return [table(rows.slice(offset, offset + size), columns, otherwise), pager({ offset, limit: size }, choose)(rows.length)];
+}
+
+/** Like `table`, in pages.
+ * @template T @param {T[]} rows @param {(import("./ui.js").Column<T> | false)[]} columns @param {string} [otherwise] */
+export const pagedTable = (rows, columns, otherwise, size = PAGE) => html`<${Paged} ...${{ rows, columns, otherwise, size }} />`;
 
 /** The column of the virtual cluster, if there are several. @param {Api.Status} status
  * @returns {import("./ui.js").Column<{ virtual_cluster: string }> | false} */

@@ -1,13 +1,13 @@
 // The reset of a group's offsets: a dry run, the confirmation, and how far the members are.
 
-import { post, useApi } from "./api.js";
+import { below, post, useApi } from "./api.js";
 import { Confirmation } from "./dialog.js";
 import { count, number } from "./format.js";
 import { badge, command, failure, html, notice, table, withControl } from "./ui.js";
 import { useState } from "./vendor/hooks.js";
 
 /** @param {Api.Group} of */
-const path = (of) => ["virtual-clusters", of.virtual_cluster, "groups", of.group, "reset"].map(encodeURIComponent).join("/");
+const path = (of) => below(of.virtual_cluster, "groups", of.group, "reset");
 
 /** @param {{ group: Api.Group, session: Api.Session, onReset: (id: string) => void, id: string }} props `id`: of the last reset */
 export function ResetCommand({ group, session, onReset, id }) {

@@ -9,7 +9,7 @@ export const html = htm.bind(h);
 
 /** @typedef {import("./vendor/preact.js").ComponentChildren} View */
 /** @typedef {"good" | "warn" | "bad" | "info" | "plain"} Tone */
-/** @template T @typedef {[title: string, cell: (row: T) => View, kind?: "figure" | "prose"]} Column */
+/** @template T @typedef {[title: string, cell: (row: T) => View, kind?: "figure" | "prose" | "wide" | "actions"]} Column */
 /** @typedef {{ status: Api.Status, live: import("./live.js").Live, session: Api.Session, params: Record<string, string> }} Page */
 
 /** @param {string} page @param {import("./api.js").Params} [params] */

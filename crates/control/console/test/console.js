@@ -5,7 +5,22 @@ import { readdirSync, readFileSync, writeFileSync } from "node:fs";
 import { after, afterEach, test } from "node:test";
 import { pathToFileURL } from "node:url";
 import { gzipSync } from "node:zlib";
-import { audit, browser, control, DESKTOP, incidents, ODD_NAMES, open, PHONE, settled, shows, tabTo, visit } from "./harness.js";
+import {
+  api,
+  audit,
+  browser,
+  control,
+  DESKTOP,
+  fill,
+  incidents,
+  ODD_NAMES,
+  open,
+  PHONE,
+  settled,
+  shows,
+  tabTo,
+  visit,
+} from "./harness.js";
 
 const { ADMIN_PORT, OPEN_PORT, FLEET, FILES, SCREENSHOTS } = process.env;
 const ADDRESS = `http://127.0.0.1:${ADMIN_PORT}/`;
@@ -54,6 +69,18 @@ const QUESTIONS = [
   ["which clients use old protocol versions?", ["Clients"], "tbody tr:nth-child(2)", "=cmd()", "old: Fetch v4"],
   ["what would a switch do?", ["Switch…"], "dialog", /Connections[1-9]/, "Topics that differ0", "Switch to primary"],
   ["who uses this topic?", ["Topics", "orders"], "tbody", /billing-1.*consumes.*checkout.*produces/],
+  [
+    "who leads a partition?",
+    ["Topics", "orders"],
+    "tr",
+    /node \d/,
+    "all in sync",
+    /primary0–\d+: separate.*secondary0–[\d,]+: consumers/,
+  ],
+  ["how long are records kept?", ["Topics", "orders"], "tr", "retention.ms", "7 days", "default"],
+  ["which member has a partition?", ["Groups", "billing"], "tr", "billing-1", "orders 0–2"],
+  ["who can log in?", ["Access"], "tr", "root", "super user", "SCRAM-SHA-512"],
+  ["whose login failed?", ["Audit log"], "tr", "alice", "no user has this password", "refused, 401"],
   ["why was this client refused?", ["Closed connections"], "tr", "127.0.0.1", "this port speaks TLS"],
   ["which certificate expires next?", ["Configuration"], "tbody tr:first-child", "partners.pem", "in 12 days"],
 ];
@@ -68,7 +95,7 @@ for (const [question, clicks, place, ...words] of QUESTIONS) {
 
 test("names stay text on every page that has them", async () => {
   for (const name of ODD_NAMES) {
-    const lists = ["topics", "groups", "clients", "traffic", "virtual-cluster?virtual_cluster=main"];
+    const lists = ["topics", "access", "groups", "clients", "traffic", "virtual-cluster?virtual_cluster=main"];
     for (const path of [...lists, TIMELINE, detail("topic", name), detail("group", name)]) {
       await visit(page, path);
       await rows.getByText(name, { exact: true }).first().waitFor();
@@ -104,6 +131,19 @@ test("1,000 topics can be searched and paged by keyboard", async (t) => {
   await shows(rows, "sensor-999");
 });
 
+test("may this principal do that? The answer names the ACL, and goes with its question", async () => {
+  await visit(page, "access?search=acme");
+  const check = page.getByRole("region", { name: "May this principal do that?" });
+  await fill(check, { Principal: "acme", Operation: "WRITE", "Resource name": "acme.prices\n" });
+  await shows(check, "Allowed for User:acme", "topic, prefixed");
+  await fill(check, { "From address": "192.0.2.7" });
+  await check.getByText("Allowed").waitFor({ state: "detached" });
+  await page.keyboard.press("Enter");
+  await shows(check, "Denied", "User:*");
+  await audit(page);
+  await screenshot("acl-check");
+});
+
 const PAGES = {
   timeline: TIMELINE,
   "virtual-cluster": "virtual-cluster?virtual_cluster=main",
@@ -115,6 +155,8 @@ const PAGES = {
   group: detail("group", "billing"),
   clients: "clients",
   traffic: "traffic",
+  access: "access",
+  audit: "audit",
   connections: "connections",
   configuration: "configuration",
   overview: "",
@@ -138,6 +180,15 @@ for (const [name, path] of Object.entries(PAGES)) {
     assert.deepEqual(wide, []);
   });
 }
+
+test("a group's lag is plotted over time", async () => {
+  await page.setViewportSize(DESKTOP);
+  await page.emulateMedia({ colorScheme: "light" });
+  await visit(page, detail("group", "=cmd()"));
+  await shows(page.getByRole("region", { name: "Lag over time" }), "Unread 40");
+  await visit(page, detail("group", "billing"));
+  await screenshot("group");
+});
 
 test("a viewer cannot command, nor can anybody without users", async () => {
   const options = { method: "POST", headers: { Authorization: "Bearer viewer-token" }, body: '{"to":"primary"}' };
@@ -241,11 +292,31 @@ test("a reload shows the faults of the file with their lines", async () => {
   }
 });
 
+test("the configuration page prints YAML that Pointsman reads as the same", async () => {
+  const file = `${FILES}/pointsman.yaml`;
+  const names = [...ODD_NAMES, "*", "a: b #c", "true", "007", "null", "- x", "'\"\\", "[a, b]", "end:", " ü ", "&a", "-1"];
+  const limits = names.map((client_id) => JSON.stringify({ client_id, requests: "9000/s" }));
+  /** @param {string} text */
+  async function reload(text) {
+    writeFileSync(file, text);
+    await api(ADDRESS, "config/reload", {});
+    return (await api(ADDRESS, "config")).config;
+  }
+  const before = await reload(readFileSync(file, "utf8").replace("limits: [", `policies: []\n    limits: [${limits}, `));
+  await visit(page, "switches");
+  await visit(page, "configuration");
+
+  const printed = await page.locator("pre").innerText();
+
+  assert.match(printed, /- principal: "\*"\n/);
+  assert.deepEqual(await reload(printed), before);
+});
+
 test("it says when Pointsman does not answer, and recovers", async () => {
   await withoutUsers.route("**/v1/events", (route) => route.abort());
   await withoutUsers.reload();
   await shows(withoutUsers.getByRole("alert"), "does not answer");
-  await withoutUsers.unrouteAll();
+  await withoutUsers.unroute("**/v1/events");
   await settled(withoutUsers);
   await withoutUsers.getByRole("alert").waitFor({ state: "detached" });
 });

@@ -25,11 +25,18 @@ const closed = await load();
 console.log(`without a console: ${closed.toFixed(2)} % of a core`);
 const page = await open(`http://127.0.0.1:${port}/`);
 await settled(page);
-for (const path of ["", "topics", "clients"]) {
+for (const path of ["", "topics", "groups", "clients"]) {
   await visit(page, path);
   await page.reload();
   await settled(page);
   const loaded = Math.round(await page.evaluate(() => performance.now()));
   console.log(`${path || "overview"}: loaded in ${loaded} ms, ${((await load()) - closed).toFixed(2)} % more`);
+}
+const wide = (/** @type {string} */ kind) => `${kind}?virtual_cluster=main&${kind}=wide`;
+for (const path of ["groups?offset=4950", "topics?search=99", "migrations", wide("group"), wide("topic")]) {
+  const begun = performance.now();
+  await visit(page, path);
+  const [ms, rows] = [Math.round(performance.now() - begun), await page.locator("tbody tr").count()];
+  console.log(`${path}: ${rows} rows in ${ms} ms`, ...(await page.getByRole("alert").allInnerTexts()));
 }
 await browser.close();

@@ -8,6 +8,7 @@ import { chromium } from "playwright-core";
 /** @typedef {import("playwright-core").Locator} Locator */
 
 export const ODD_NAMES = ["<img src=x onerror=alert(1)>", "=cmd()"];
+export const WAIT_MS = Number(process.env.WAIT_MS ?? 120_000);
 export const DESKTOP = { width: 1280, height: 860 };
 export const PHONE = { width: 390, height: 844 };
 
@@ -29,13 +30,16 @@ export const browser = await chromium.launch({
 /** @param {string} address */
 export async function open(address) {
   const page = await browser.newPage({ viewport: DESKTOP });
-  page.setDefaultTimeout(Number(process.env.WAIT_MS ?? 120_000));
+  page.setDefaultTimeout(WAIT_MS);
   page.on("pageerror", (error) => incidents.push(error.stack ?? error.message));
   page.on(
     "console",
     (line) => line.type() === "error" && !line.text().startsWith("Failed to load") && incidents.push(line.text()),
   );
   page.on("request", (request) => request.url().startsWith(address) || incidents.push(`request for ${request.url()}`));
+  // For work on the pages without a new build.
+  if (process.env.CONSOLE_FROM_SOURCE)
+    await page.route(/\/console\/./, (route) => route.fulfill({ path: `src/${route.request().url().split("/console/")[1]}` }));
   await page.goto(address);
   return page;
 }
@@ -69,11 +73,30 @@ export const control = (page, name) =>
 
 /** Moves the focus to an element with the keyboard. @param {Locator} element */
 export async function tabTo(element, key = "Tab") {
-  for (let presses = 0; presses < 40; presses++) {
-    if (await element.evaluate((node) => node.matches(":focus-visible"))) return;
+  const found = await element.elementHandle();
+  for (let presses = 0; presses < 60; presses++) {
+    if (await found?.evaluate((node) => node.matches(":focus-visible"))) return;
     await element.page().keyboard.press(key);
   }
   assert.fail(`${key} does not reach ${element}`);
+}
+
+/** Fills a form with the keyboard alone. A space ticks a box. @param {Locator} form @param {Record<string, string>} texts by label */
+export async function fill(form, texts) {
+  const { keyboard } = form.page();
+  for (const [label, text] of Object.entries(texts)) {
+    await tabTo(form.getByLabel(new RegExp(`^${label}`)).first());
+    await keyboard.type(text);
+  }
+}
+
+/** Asks the admin API as an operator, which must succeed. @param {string} address @param {string} path @param {object} [body] */
+export async function api(address, path, body) {
+  const headers = { Authorization: "Bearer operator-token", Connection: "close" };
+  const response = await fetch(`${address}v1/${path}`, { headers, method: body ? "POST" : "GET", body: JSON.stringify(body) });
+  const text = await response.text();
+  assert(response.ok, text);
+  return JSON.parse(text);
 }
 
 /** Fails at a serious or critical finding of axe. @param {Page} page @param {import("axe-core").RunOptions} [options] */

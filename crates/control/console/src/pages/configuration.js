@@ -5,6 +5,7 @@ import { Confirmation } from "../dialog.js";
 import { date, words } from "../format.js";
 import { badge, card, command, facts, heading, html, loaded, notice, table, twoLines, when } from "../ui.js";
 import { useState } from "../vendor/hooks.js";
+import { yaml } from "../yaml.js";
 
 /** @param {import("../ui.js").Page} page */
 export function Configuration({ status, session }) {
@@ -52,14 +53,5 @@ function lastReload(last) {
 /** @param {Api.Config} config */
 const inForce = ({ file, since_ms, hash, config }) => html`<div class="body">
   ${facts({ File: file && html`<code>${file}</code>`, Since: date(since_ms), "SHA-256": hash && html`<code>${hash}</code>` })}
-  <pre>${outline(config ?? {}, "")}</pre>
+  <pre>${yaml(config ?? {})}</pre>
 </div>`;
-
-/** Keys and values, laid out like YAML. @param {object} node @param {string} indent @returns {import("../ui.js").View} */
-function outline(node, indent) {
-  return Object.entries(node).map(([key, value]) => {
-    const label = [indent, html`<b>${Array.isArray(node) ? "-" : `${key}:`}</b>`];
-    if ([value].flat().some((part) => part instanceof Object)) return [label, "\n", outline(value, `${indent}  `)];
-    return [label, ` ${Array.isArray(value) ? `[${value.join(", ")}]` : value}\n`];
-  });
-}

@@ -1,12 +1,17 @@
 // Groups with their lag, and one group with its positions.
 
 import { useApi, withQuery } from "../api.js";
-import { count, duration, number } from "../format.js";
-import { ownerColumn, useList, whyEmpty } from "../list.js";
+import { Plot } from "../chart.js";
+import { count, duration, number, short } from "../format.js";
+import { ownerColumn, pagedTable, useList, whyEmpty } from "../list.js";
+import { Members } from "../members.js";
 import { ResetCommand } from "../reset.js";
 import { badge, card, empty, facts, heading, html, link, loaded, name, some, table } from "../ui.js";
 import { useState } from "../vendor/hooks.js";
 import { ClientList } from "./clients.js";
+
+/** @type {import("../chart.js").Measure} */
+const LAG = { unit: "Records on all clusters", format: short, series: [["Unread", 0]] };
 
 /** @param {Api.Group} group */
 function activity({ idle_s }) {
@@ -56,18 +61,27 @@ export function Group(page) {
     (found) => html`${activity(found)}<${ResetCommand} group=${found} session=${page.session} id=${reset} onReset=${setReset} />`,
   );
   return html`${heading(name(group), `Group of ${virtual_cluster}`, actions)}
-    ${loaded(answer, ({ groups: [found] }) => (found ? positions(found) : empty("No commit of this group is known.")))}
+    ${loaded(answer, ({ groups: [found] }) => (found ? lag(found) : empty("No commit of this group is known.")))}
+    <${Members} ...${page} />
+    ${answer.data?.groups.map(positions)}
     <${ClientList} ...${page} />`;
 }
 
 /** @param {Api.Group} group */
-function positions(group) {
+function lag(group) {
   const figures = {
     Lag: number(group.lag),
     "Unread on other clusters": number(group.unread_elsewhere),
     Topics: number(group.topics_total),
   };
-  const rows = table(
+  const [times, unread] = [group.history.map((point) => point.at_ms), group.history.map((point) => point.unread)];
+  const plot = html`<div class="body"><${Plot} times=${times} series=${[unread]} measure=${LAG} /></div>`;
+  return [facts(figures, "stats"), card("Lag over time", times.length > 1 ? plot : empty("The first samples come within 30 s."))];
+}
+
+/** @param {Api.Group} group */
+function positions(group) {
+  const rows = pagedTable(
     group.positions.toSorted((a, b) => a.topic.localeCompare(b.topic) || a.partition - b.partition),
     [
       ["Topic", (p) => link("topic", group.virtual_cluster, p.topic)],
@@ -79,8 +93,9 @@ function positions(group) {
     ],
   );
   const cut = group.positions_total > group.positions.length;
-  return [
-    facts(figures, "stats"),
-    card("Positions", rows, cut && `The ${number(group.positions.length)} with most lag, of ${number(group.positions_total)}`),
-  ];
+  return card(
+    "Positions",
+    rows,
+    cut && `The ${number(group.positions.length)} with most lag, of ${number(group.positions_total)}`,
+  );
 }

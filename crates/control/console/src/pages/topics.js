@@ -1,9 +1,12 @@
 // Topics, and one topic: where it is and who uses it.
 
 import { useApi, withQuery } from "../api.js";
+import { useDialog } from "../form.js";
 import { count, number, short } from "../format.js";
-import { ownerColumn, useList, whyEmpty } from "../list.js";
-import { badge, card, empty, facts, heading, html, link, loaded, name, table } from "../ui.js";
+import { ownerColumn, useList, usePages, whyEmpty } from "../list.js";
+import { migrate } from "../migrate.js";
+import { Partitions } from "../partitions.js";
+import { badge, card, command, empty, facts, heading, href, html, link, loaded, name, table } from "../ui.js";
 import { ClientList } from "./clients.js";
 import { groupTable } from "./groups.js";
 import { Rules, Usage } from "./traffic.js";
@@ -44,45 +47,7 @@ export function Topics(page) {
     list.pager(data.total),
   ]);
   return html`${heading("Topics", "Where each topic is, and who uses it")}
-    ${card(answer.data ? count(answer.data.total, "topic") : "Topics", body, list.controls)}
-    ${page.status.virtual_clusters.map((v) => html`<${Migrations} status=${page.status} owner=${v.name} key=${v.name} />`)}`;
-}
-
-/** @param {Api.Status} status @param {string | undefined} owner
- * @returns {import("../api.js").Loaded<Api.Migrations>} */
-function useMigrations(status, owner = "") {
-  const isMesh = status.virtual_clusters.some((v) => v.name === owner && v.routes.length > 0);
-  return useApi(isMesh ? `virtual-clusters/${encodeURIComponent(owner)}/migrations` : null, {
-    version: status.generation,
-    soon: ({ jobs }) => jobs[0]?.state === "running",
-  });
-}
-
-/** @param {Api.MigratedTopic["former"][number]} former */
-function remains({ cluster, records, stray_records }) {
-  if (stray_records) return badge("bad", `${cluster}: ${count(stray_records, "stray record")}`);
-  if (records === null) return badge("warn", `${cluster}: unknown`);
-  return badge("plain", `${cluster}: ${records ? count(records, "record") : "can be retired"}`);
-}
-
-/** @param {{ status: Api.Status, owner: string }} props */
-function Migrations({ status, owner }) {
-  const { topics = [], jobs = [] } = useMigrations(status, owner).data ?? {};
-  const moved = table(topics, [
-    ["Topic", (t) => link("topic", owner, t.topic)],
-    ["Now on", (t) => badge("good", t.cluster)],
-    ["Former clusters", (t) => (t.former.length > 0 ? t.former.map(remains) : "retired")],
-    ["Migrations", (t) => number(t.moves), "figure"],
-  ]);
-  const history = table(jobs, [
-    ["Job", ({ order }) => `${order.action} ${order.from ?? order.topics?.join(", ")}${order.dry_run ? " (dry run)" : ""}`],
-    ["To", (job) => job.order.to ?? ""],
-    ["State", (job) => badge(job.state === "done" ? "good" : "warn", job.state)],
-    ["Reason", (job) => job.reason ?? ""],
-    ["Producers held, ms", (job) => number(job.held_ms), "figure"],
-  ]);
-  return html`${topics.length > 0 && card(`Migrated topics of ${owner}`, moved)}
-    ${jobs.length > 0 && card(`Migration jobs of ${owner}`, history)}`;
+    ${card(answer.data ? count(answer.data.total, "topic") : "Topics", body, list.controls)}`;
 }
 
 /** @param {import("../ui.js").Page} page */
@@ -90,25 +55,31 @@ export function Topic(page) {
   const { virtual_cluster, topic = "" } = page.params;
   const answer = useTopics(page.status, { virtual_cluster, topic });
   const version = page.status.generation;
+  const pages = usePages(20);
   /** @type {import("../api.js").Loaded<Api.Groups>} */
-  const groups = useApi(withQuery("groups", { virtual_cluster, topic, sort: "lag" }), { version });
-  const isMigrated = useMigrations(page.status, virtual_cluster).data?.topics.some((t) => t.topic === topic);
-  const oneLog = isMigrated || page.status.virtual_clusters.some((v) => v.name === virtual_cluster && v.one_log);
-  const path = ["virtual-clusters", virtual_cluster, "offsets", topic].map(encodeURIComponent).join("/");
-  /** @type {import("../api.js").Loaded<Api.TopicOffsets>} */
-  const offsets = useApi(oneLog ? path : null, { version });
-  return html`${heading(name(topic), `Topic of ${virtual_cluster}`)}
+  const groups = useApi(withQuery("groups", { virtual_cluster, topic, sort: "lag", ...pages.query }), { version });
+  const dialog = useDialog();
+  const [known, owner] = [answer.data?.topics[0], page.status.virtual_clusters.find((v) => v.name === virtual_cluster)];
+  const move =
+    known && owner && command(page.session, "Migrate…", () => dialog.open(thenShowJob(migrate(page.status, owner, known))));
+  return html`${heading(name(topic), `Topic of ${virtual_cluster}`, move)}${dialog.view}
     ${loaded(answer, ({ topics: [found] }) => (found ? figures(found) : empty("The active cluster does not have this topic.")))}
+    ${known && html`<${Partitions} ...${page} />`}
     <${ClientList} ...${page} />
     ${card(
       "Groups",
-      loaded(groups, (data) => groupTable(data.groups, page)),
+      loaded(groups, (data) => [groupTable(data.groups, page), pages.pager(data.total)]),
     )}
     ${answer.data?.topics.map(clusters)}
-    ${oneLog && card("Spans", loaded(offsets, spans))}
     <${Usage} ...${page} />
     <${Rules} ...${page} />`;
 }
+
+/** @param {import("../migrate.js").Action} action @returns {import("../migrate.js").Action} */
+const thenShowJob = (action) => ({
+  ...action,
+  act: (values) => action.act(values).then(() => location.assign(href("migrations"))),
+});
 
 /** @param {Api.Topic} topic */
 const figures = ({ active, partitions, records, records_per_s }) =>
@@ -116,7 +87,7 @@ const figures = ({ active, partitions, records, records_per_s }) =>
     {
       "Served by": active ?? "no cluster",
       Partitions: number(partitions),
-      Records: number(records),
+      "Records there": number(records),
       "Records per second": short(records_per_s),
     },
     "stats",
@@ -131,16 +102,3 @@ function clusters(topic) {
   ]);
   return card("Clusters", rows);
 }
-
-/** @param {Api.TopicOffsets} offsets */
-const spans = ({ partitions }) =>
-  table(
-    partitions.flatMap(({ partition, spans }) => spans.map((span) => ({ partition, ...span }))),
-    [
-      ["Partition", (span) => span.partition],
-      ["Cluster", (span) => badge(span.live ? "good" : "warn", `${span.cluster ?? "removed"}${span.live ? "" : ", left out"}`)],
-      ["First offset", (span) => number(span.first), "figure"],
-      ["End offset", (span) => (span.end === null ? "open" : number(span.end)), "figure"],
-      ["First offset on the cluster", (span) => number(span.cluster_first), "figure"],
-    ],
-  );

@@ -1,12 +1,29 @@
 // Usage, limits and circuit breakers, of everybody or of one topic.
 
 import { request, useApi, withQuery } from "../api.js";
+import { useDialog } from "../form.js";
 import { bytes, count, duration, number, words } from "../format.js";
-import { ownerColumn, PAGE } from "../list.js";
-import { badge, card, download, failure, heading, html, loaded, name, notice, table, twoLines, withControl } from "../ui.js";
+import { ownerColumn, PAGE, pagedTable } from "../list.js";
+import { closeBreaker, openBreaker, removeLimit, selectorOf, setLimit } from "../rules.js";
+import {
+  badge,
+  card,
+  command,
+  download,
+  failure,
+  heading,
+  html,
+  loaded,
+  name,
+  notice,
+  table,
+  twoLines,
+  withControl,
+} from "../ui.js";
 import { useState } from "../vendor/hooks.js";
 
 /** @typedef {"client_id" | "principal" | "topic" | "group" | "cluster" | "zone"} Dimension */
+/** @typedef {(label: string, action: import("../rules.js").Action) => import("../ui.js").View} Offer */
 
 const DIMENSIONS = {
   client_id: "Client id",
@@ -74,23 +91,30 @@ function mayApply({ virtual_cluster, topic = "*" }, params) {
 }
 
 /** @param {import("../ui.js").Page} page */
-export function Rules({ status, params }) {
+export function Rules({ status, session, params }) {
+  const dialog = useDialog();
+  /** @type {Offer} */
+  const offer = (label, action) => command(session, label, () => dialog.open(action));
+  const initial = { virtual_cluster: params.virtual_cluster, topic: params.topic };
   /** @type {import("../api.js").Loaded<Api.Limits>} */
-  const limits = useApi("limits");
+  const limits = useApi("limits", { version: dialog.version });
   /** @type {import("../api.js").Loaded<Api.Breakers>} */
-  const breakers = useApi("breakers");
+  const breakers = useApi("breakers", { version: dialog.version });
   /** @param {Parameters<typeof mayApply>[0]} rule */
   const shown = (rule) => !params.topic || mayApply(rule, params);
   const suffix = params.topic ? " that may apply" : "";
   return [
     card(
       `Circuit breakers${suffix}`,
-      loaded(breakers, (data) => breakerTable(data.breakers.filter(shown), status)),
+      loaded(breakers, (data) => breakerTable(data.breakers.filter(shown), status, offer)),
+      offer("Open breaker…", openBreaker(status, initial)),
     ),
     card(
       `Limits${suffix}`,
-      loaded(limits, (data) => limitTable(data.limits.filter(shown), status)),
+      loaded(limits, (data) => limitTable(data.limits.filter(shown), status, offer)),
+      offer("Set limit…", setLimit(status, initial)),
     ),
+    dialog.view,
   ];
 }
 
@@ -100,10 +124,10 @@ const listed = (fields) =>
     .flatMap(([key, value]) => (value === undefined ? [] : `${words(key)} ${value}`))
     .join(", ");
 
-/** @param {Api.Breakers["breakers"]} rows @param {Api.Status} status */
-const breakerTable = (rows, status) =>
-  table(
-    rows,
+/** @param {Api.Breakers["breakers"]} rows @param {Api.Status} status @param {Offer} offer */
+const breakerTable = (rows, status, offer) =>
+  pagedTable(
+    rows.toSorted((a, b) => Number(a.state === "closed") - Number(b.state === "closed")),
     [
       [
         "Breaker",
@@ -113,8 +137,12 @@ const breakerTable = (rows, status) =>
       ownerColumn(status),
       ["Side", (b) => b.side],
       ["State", (b) => badge(b.state === "closed" ? "good" : b.state === "refuse" ? "bad" : "warn", words(b.state))],
-      ["Reason", (b) => twoLines(b.reason || "–", b.remaining_ms !== undefined && `${duration(b.remaining_ms)} left`), "prose"],
+      [
+        "Reason",
+        (b) => twoLines(b.reason ? name(b.reason) : "–", b.remaining_ms !== undefined && `${duration(b.remaining_ms)} left`),
+      ],
       ["Trips", (b) => number(b.trips), "figure"],
+      ["Actions", (b) => b.state !== "closed" && offer("Close…", closeBreaker(b)), "actions"],
     ],
     "No circuit breakers.",
   );
@@ -132,16 +160,24 @@ const allowed = (limit) =>
     connection_rate: perSecond(limit.connection_rate, String),
   });
 
-/** @param {Api.Limits["limits"]} rows @param {Api.Status} status */
-const limitTable = (rows, status) =>
-  table(
+/** @param {Api.Limits["limits"]} rows @param {Api.Status} status @param {Offer} offer */
+const limitTable = (rows, status, offer) =>
+  pagedTable(
     rows,
     [
       ["Limit", (limit) => name(limit.name)],
       ownerColumn(status),
       ["Set by", (limit) => limit.source],
-      ["Allows", allowed, "prose"],
+      ["Allows", allowed],
       ["Throttled", (limit) => number(limit.throttled), "figure"],
+      [
+        "Actions",
+        (limit) => [
+          limit.source === "command" && offer("Remove…", removeLimit(limit)),
+          offer("Change…", setLimit(status, selectorOf(limit))),
+        ],
+        "actions",
+      ],
     ],
     "No limits.",
   );

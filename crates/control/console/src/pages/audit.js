@@ -1,0 +1,46 @@
+// The newest entries of the audit log.
+
+import { useApi, withQuery } from "../api.js";
+import { useList } from "../list.js";
+import { badge, card, heading, html, loaded, name, table, twoLines, when } from "../ui.js";
+
+/** @param {import("../ui.js").Page} page */
+export function Audit({ status, params }) {
+  const list = useList(params);
+  /** @type {import("../api.js").Loaded<Api.Audit>} */
+  const answer = useApi(withQuery("audit", list.query));
+  /** @type {import("../ui.js").Column<Api.AuditEntry>[]} */
+  const columns = [
+    ["When", (entry) => twoLines(when(Date.parse(entry.at) || 0), html`<time>${entry.at.slice(11, 19)} UTC</time>`)],
+    ["Who", ({ user, from, agent }) => twoLines(name(user ?? ""), [from, agent].filter(Boolean).join(", "))],
+    ["What", what, "wide"],
+    ["Result", result],
+  ];
+  const none = params.search ? "Nothing matches the search." : "No command or refusal yet.";
+  const body = loaded(answer, (data) => [table(data.entries, columns, none), list.pager(data.total)]);
+  const scope = status.fleet ? ` on instance ${status.fleet.instance}. Each instance has its own log` : "";
+  return html`${heading("Audit log", `Who changed what, and who was refused${scope}`)}${card("Newest entries", body, list.controls)}`;
+}
+
+/** @param {Api.AuditEntry} entry */
+const what = ({ request, details, error }) =>
+  html`<code>${request}</code>${[error, ...details.split("\n").map(readable)].map((line) => line && html`<small><bdi>${line}</bdi></small>`)}`;
+
+/** The parameters of a request, without those that were not given. @param {string} line */
+function readable(line) {
+  try {
+    const asked = Object.entries(JSON.parse(line.replace(/^asked: (?=\{)/, "")));
+    // Only `shared` has a default other than false.
+    const given = asked.filter(([key, value]) => value !== null && (value !== false || key === "shared"));
+    return given.map(([key, value]) => `${key}: ${JSON.stringify(value)}`).join(", ");
+  } catch {
+    // It is another line, or it was cut.
+    return line;
+  }
+}
+
+/** @param {Api.AuditEntry} entry */
+function result({ status, dry_run }) {
+  if (status >= 400) return badge("bad", `${status < 500 ? "refused" : "failed"}, ${status}`);
+  return dry_run ? badge("plain", "dry run") : badge("good", status === 202 ? "accepted" : "done");
+}
