@@ -5,6 +5,7 @@
 mod acls;
 mod admin;
 mod demo;
+mod fleet;
 mod migrate;
 mod proxy;
 mod replication;
@@ -17,6 +18,7 @@ pub(crate) use acls::{About, AclsAction, AclsArgs};
 pub(crate) use admin::{AdminArgs, LoginArgs, Scheme};
 use clap::{Arg, ArgAction, CommandFactory, FromArgMatches, Parser, error::ErrorKind};
 pub(crate) use demo::DemoArgs;
+pub(crate) use fleet::{FleetAction, FleetArgs};
 pub(crate) use migrate::JobArgs;
 pub(crate) use proxy::{StateAction, StateArgs, StatusArgs, SwitchArgs};
 pub(crate) use replication::{ReplicationAction, ReplicationArgs};
@@ -66,6 +68,7 @@ pub(crate) enum Command {
     Admins(AdminsArgs),
     Acls(AclsArgs),
     State(StateArgs),
+    Fleet(FleetArgs),
     Certs(CertsArgs),
     Convert(tools::ConvertOptions),
     Demo(DemoArgs),

@@ -10,6 +10,7 @@ mod convert;
 #[cfg(feature = "demo")]
 mod demo;
 mod error;
+mod fleet;
 mod http;
 mod level;
 mod log;
@@ -77,6 +78,7 @@ fn execute(command: Command) -> Result<ExitCode, Error> {
         Command::Admins(args) => say(&admins::run(&args)?),
         Command::Acls(args) => acls::run(&args),
         Command::State(args) => state::run(&args).map(|()| ExitCode::SUCCESS),
+        Command::Fleet(args) => say(&fleet::run(&args)?),
         Command::Certs(args) => say(&certs::run(&args)?),
         Command::Convert(options) => {
             Ok(convert::run(&options.args().map_err(|why| Error::Usage(why.into()))?))

@@ -147,6 +147,10 @@ pub(crate) enum StartError {
     Audit(AuditError),
     #[error("metrics cannot be served on {0}: {1}; change `metrics.listen`, or end what uses the port")]
     Metrics(std::net::SocketAddr, io::Error),
+    #[error(
+        "other instances cannot be served on {0}: {1}; change `state.fleet.peer_listen`, or end what uses the port"
+    )]
+    Peers(std::net::SocketAddr, io::Error),
     /// A port that reports a cluster's quorum.
     #[error("{0}")]
     Health(ListenError),
@@ -159,7 +163,7 @@ impl StartError {
     pub(crate) fn port_is_taken(&self) -> bool {
         let source = match self {
             Self::Bind(error) => &error.cause,
-            Self::Admin(_, error) | Self::Metrics(_, error) => error,
+            Self::Admin(_, error) | Self::Metrics(_, error) | Self::Peers(_, error) => error,
             Self::Audit(_) | Self::Health(_) | Self::Control(_) => return false,
         };
         source.kind() == io::ErrorKind::AddrInUse
@@ -175,6 +179,7 @@ struct Opened {
     /// The port of metrics and probes.
     watched: Option<TcpListener>,
     health: HealthListeners,
+    peer_listener: Option<TcpListener>,
 }
 
 impl Opened {
@@ -189,7 +194,10 @@ impl Opened {
         let mut open = |address| ports.listen(address).map_err(|e| StartError::Metrics(address, e));
         let watched = config.metrics.map(|metrics| open(metrics.listen)).transpose()?;
         let health = HealthListeners::bind(config, ports).map_err(StartError::Health)?;
-        Ok(Self { hangup, listeners, admin, access, watched, health })
+        let peers = config.fleet().and_then(|fleet| fleet.peers.as_ref()).map(|peers| peers.listen);
+        let peer_listener =
+            peers.map(|at| ports.listen(at).map_err(|e| StartError::Peers(at, e))).transpose()?;
+        Ok(Self { hangup, listeners, admin, access, watched, health, peer_listener })
     }
 }
 
@@ -221,7 +229,7 @@ impl Running {
         shown: Shown,
         opened: Opened,
     ) -> Result<Self, StartError> {
-        let Opened { hangup, listeners, admin, access, watched, health } = opened;
+        let Opened { hangup, listeners, admin, access, watched, health, peer_listener } = opened;
         let metrics: Vec<(Arc<str>, Arc<VirtualClusterMetrics>)> =
             config.virtual_clusters.iter().map(|v| (v.name.clone(), Arc::default())).collect();
         let generations = Arc::new(Generations::default());
@@ -240,6 +248,7 @@ impl Running {
             dialer: dialer.clone(),
             metrics: metrics.clone(),
             audit: audit.clone(),
+            peer_listener,
         };
         let control = control::start(startup).await.map_err(StartError::Control)?;
         let migrations = control.migrations();

@@ -3,6 +3,7 @@
 mod broker_scope;
 mod demo;
 mod empty_partitions;
+mod failsafe;
 mod identical;
 mod migration;
 mod one_log;

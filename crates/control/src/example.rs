@@ -28,6 +28,7 @@ fn fleet() -> pointsman_core::observe::status::FleetStatus {
     let instance = |name: &str, confirmed| status::InstanceStatus {
         name: name.into(),
         version: "0.1.0".into(),
+        peer: Some(format!("{name}:9903").into()),
         confirmed,
         behind: confirmed < 7,
         differs: if name == "proxy-2" { vec![routes()] } else { Vec::new() },
@@ -40,6 +41,14 @@ fn fleet() -> pointsman_core::observe::status::FleetStatus {
         decide: config::Decide::Majority,
         on_state_loss: config::OnStateLoss::Serve,
         lease: Lease::Held,
+        failsafe: Some(status::FailsafeStatus {
+            armed: false,
+            members: vec!["proxy-0".into()],
+            unreachable: vec!["proxy-2".into()],
+            awaited: vec!["proxy-0".into()],
+            remaining_ms: Some(60_000),
+            refused_total: 1,
+        }),
         generation: 7,
         problem: Some("etcd cannot be reached".into()),
         conflict: None,

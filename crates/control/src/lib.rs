@@ -14,6 +14,7 @@ pub mod handle;
 pub mod jobs;
 pub mod kafka;
 pub mod live;
+pub mod peers;
 pub mod prometheus;
 mod reconcile;
 pub mod reload;

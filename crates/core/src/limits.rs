@@ -22,6 +22,7 @@ mod admission;
 mod console;
 mod http;
 mod migration;
+mod peers;
 mod producers;
 mod replication;
 mod spans;
@@ -31,6 +32,7 @@ pub use self::http::*;
 pub use admission::*;
 pub use console::*;
 pub use migration::*;
+pub use peers::*;
 pub use producers::*;
 pub use replication::*;
 pub use spans::*;
@@ -477,8 +479,6 @@ pub const ETCD_RENEWAL: Duration = Duration::from_millis(500);
 /// How long an instance of a fleet serves clients after it sent a renewal: [`ETCD_LEASE`], less [`FLUSH_WAIT`] for responses that are
 /// queued, less 100 ms for clocks whose rates differ by up to 5 %.
 pub const FLEET_PERMIT: Duration = Duration::from_millis(1_700);
-/// A control plane that has not run for so long was paused.
-pub const FLEET_PAUSE: Duration = Duration::from_secs(1);
 /// Bytes of urgent facts that wait to be sent to other instances, for each chain, and again of deferred commits: 100,000 of each.
 pub const FLEET_JOURNAL: usize = 16 << 20;
 /// Bytes of facts in one value of etcd. With one more fact of 64 KiB, and every character escaped in 6 bytes, it has 768 KiB.

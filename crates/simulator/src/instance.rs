@@ -43,6 +43,7 @@ pub(crate) async fn run(config: String, terminate: CancellationToken) -> Exit {
         dialer: dialer.clone(),
         metrics: metrics.clone(),
         audit: access.audit(),
+        peer_listener: None,
     };
     let control = Box::pin(pointsman_control::start(startup)).await?;
     let data =

@@ -32,7 +32,11 @@ impl Fleet {
         let text = |host: Ipv4Addr| {
             let state = format!(
                 "state: {}",
-                state(&self.etcd, host, &format!("advertise: {host}, on_state_loss: fence"))
+                state(
+                    &self.etcd,
+                    host,
+                    &format!("advertise: {host}, on_state_loss: fence, peer_listen: {host}:0")
+                )
             );
             single.replace("listen: 127.0.0.1", &format!("listen: {host}")).replace("state: none", &state)
         };

@@ -13,14 +13,32 @@ pub(crate) fn fleet_words(fleet: &Value) -> Option<(String, Vec<(String, bool)>)
     let problem = match text(&fleet["lease"]) {
         "expired" => Some("no lease: clients wait"),
         "serving_without" => Some("etcd is lost: traffic continues, but no switch is possible"),
+        "failsafe" => Some("etcd is lost: traffic continues, but failover is suspended"),
         "fenced" => Some("etcd is lost: clients are refused"),
         _ => fleet["leader"].is_null().then_some("no leader: no switch is possible"),
     };
     let problems = problem.into_iter().chain(fleet["problem"].as_str()).map(|words| (words.to_owned(), true));
+    let problems = problems.chain(failsafe_words(&fleet["failsafe"]));
     let width = instances.iter().map(|instance| text(&instance["name"]).len()).max().unwrap_or(0).min(40);
     let lines = problems.chain(instances.iter().map(|instance| instance_words(instance, fleet, width)));
     let lines = lines.chain(instances.iter().flat_map(differences));
     Some((format!("fleet of {}   this is {own}", instances.len()), lines.collect()))
+}
+
+fn failsafe_words(failsafe: &Value) -> Vec<(String, bool)> {
+    let names = |key: &str| list(&failsafe[key]).iter().map(text).collect::<Vec<_>>().join(", ");
+    let (awaited, unreachable) = (names("awaited"), names("unreachable"));
+    let mut lines = match failsafe["remaining_ms"].as_u64().map(|ms| ms.div_ceil(1_000)) {
+        Some(rest) if !awaited.is_empty() => vec![
+            (format!("failover is suspended for {rest} s: waiting for {awaited}"), true),
+            ("if they have ended, run `pointsman fleet forget`".into(), true),
+        ],
+        Some(rest) => vec![(format!("traffic stops in {rest} s, or when an instance fails"), true)],
+        None if failsafe["armed"] == true => vec![("traffic would continue without etcd".into(), false)],
+        None => Vec::new(),
+    };
+    lines.extend((!unreachable.is_empty()).then(|| (format!("no connection to {unreachable}"), true)));
+    lines
 }
 
 /// Lines of their own, because a long line is cut.

@@ -58,6 +58,34 @@ fn partitions_are_handed_over_without_duplicates_when_instances_join_and_die() {
 
 #[test]
 #[ignore = "needs etcd"]
+fn peers_copy_without_etcd_and_take_over_from_one_that_stops() {
+    let Some(mut etcd) = etcd_or_skip("peers_copy_without_etcd") else { return };
+    let mut world = World::new(2);
+    world.direct[PRIMARY].grow(ORDERS.0, PARTITIONS);
+    for host in [0, 1].map(host) {
+        let keys = format!("on_state_loss: fence, peer_listen: '{host}:0'");
+        world.add_instance(&state(std::slice::from_ref(&etcd), host, &keys));
+    }
+    write(&world.client, "a");
+    until_read(&world.direct[SECONDARY], "a");
+    for instance in &world.instances {
+        let is_armed = |of: &serde_json::Value| of["armed"] == true && of["members"][1].is_string();
+        instance.until(|s| is_armed(&s["fleet"]["failsafe"])).expect("both are members");
+    }
+
+    etcd.kill();
+
+    world.instances[0].until(|s| s["fleet"]["lease"] == "failsafe").expect("it serves");
+    write(&world.client, "b");
+    until_read(&world.direct[SECONDARY], "a b");
+    world.instances[0].process.terminate();
+    world.instances[1].until(|s| s["fleet"]["instances"][1].is_null()).expect("a goodbye");
+    write(&world.client, "c");
+    until_read(&world.direct[SECONDARY], "a b c");
+}
+
+#[test]
+#[ignore = "needs etcd"]
 fn a_planned_switch_of_a_fleet_leaves_no_gap() {
     let Some(etcd) = etcd_or_skip("a_planned_switch_of_a_fleet_leaves_no_gap") else { return };
     let world = fleet(&etcd, 3);

@@ -3,7 +3,7 @@
 use super::{
     Api, ROUTES, access,
     answer::{Failure, in_time, reply, shutting_down},
-    assets, config, connections, events, lists, migrations, offsets, pclusters, replication, reset,
+    assets, config, connections, events, forget, lists, migrations, offsets, pclusters, replication, reset,
     server::serve_router,
     switch, traffic, watch,
 };
@@ -35,6 +35,7 @@ pub fn router(api: Api) -> Router {
         .route("/v1/virtual-clusters/{name}/offsets/{topic}", get(offsets::offsets))
         .route("/v1/virtual-clusters/{name}/offsets/{topic}/groups/{group}", get(offsets::offsets))
         .route("/v1/config/reload", post(config::reload))
+        .route("/v1/fleet/forget", post(forget::forget))
         .route("/v1/virtual-clusters/{name}/switch", post(switch::switch))
         .route("/v1/virtual-clusters/{name}/automatic", post(switch::automatic))
         .merge(traffic::routes())

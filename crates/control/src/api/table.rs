@@ -4,6 +4,7 @@ use super::{
     answer::{Failure, Health, Ready},
     config::{Changed, Invalid, Refused},
     connections::Connections,
+    forget::Forgotten,
     lists::Session,
     migrations::NoMigration,
     offsets::NoOffsets,
@@ -173,6 +174,9 @@ pub(super) const ROUTES: &[Operation] = &[
             json::<Invalid>(422, "The file has faults or cannot be read"),
             SHUTTING_DOWN,
         ]),
+    post("/v1/fleet/forget", "forget", "ends the wait for former instances of a fleet")
+        .details("Takes no body. Make sure first that no instance in `fleet.failsafe.awaited` runs.")
+        .answers(&[json::<Forgotten>(200, "Nobody is awaited any more"), SHUTTING_DOWN]),
     post("/v1/virtual-clusters/{name}/switch", "switch", "makes another cluster of the chain active")
         .details(
             "No automatic failback leaves the cluster, until it is given back (see `automatic`) or loses \

@@ -71,7 +71,9 @@ async fn given_for(name: &str, status: Status, applied: Applied, access: Access)
                 Request::PollTopics(_, reply) => drop(reply),
                 Request::Migrate(.., reply) => drop(reply),
                 Request::PreviewChain(..) | Request::AddChain(..) => {}
-                Request::RollCall(reply) => drop(reply.send(vec!["proxy-3".into()])),
+                Request::RollCall(reply) | Request::ForgetMembers(reply) => {
+                    drop(reply.send(vec!["proxy-3".into()]))
+                }
                 Request::Usage(_, _, reply) => drop(reply.send(Vec::new())),
                 Request::Save(reply) => drop(reply),
             }
@@ -292,6 +294,7 @@ async fn real_answers_are_what_the_description_says() {
         (&running, "GET", "/readyz", 200),
         (&unready, "GET", "/readyz", 503),
         (&running, "POST", "/v1/config/reload", 200),
+        (&running, "POST", "/v1/fleet/forget", 200),
         (&refusing, "POST", "/v1/config/reload", 409),
         (&broken, "POST", "/v1/config/reload", 422),
         (&missing, "POST", "/v1/config/reload", 422),

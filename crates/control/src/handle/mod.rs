@@ -45,6 +45,8 @@ pub enum Request {
     Apply(Box<Config>, oneshot::Sender<Applied>),
     /// Checks a switch, and returns how to find out its consequences.
     Survey(ChainId, Command, oneshot::Sender<Result<Survey, CommandError>>),
+    /// Ends the wait for former instances of a fleet, and names them.
+    ForgetMembers(oneshot::Sender<Vec<Arc<str>>>),
     /// Finds out which instances of a fleet do not answer.
     RollCall(oneshot::Sender<Vec<Arc<str>>>),
     /// A command for a chain.

@@ -1,7 +1,10 @@
 //! Metrics of the fleet. A single instance has no samples of them.
 
 use super::{Family, Input, count, family, flag, number, text::Page};
-use pointsman_core::{fleet::Lease, observe::status::FleetStatus};
+use pointsman_core::{
+    fleet::Lease,
+    observe::status::{FailsafeStatus, FleetStatus},
+};
 
 pub(super) const INSTANCES: Family =
     family("pointsman_fleet_instances", "gauge", "Instances with a lease in etcd.", |i, p| {
@@ -36,6 +39,36 @@ pub(super) const HAS_LEASE: Family =
     family("pointsman_fleet_has_lease", "gauge", "1 while this instance has a lease in etcd.", |i, p| {
         sample(i, p, |fleet| flag(fleet.lease == Lease::Held));
     });
+pub(super) const FAILSAFE: Family = family(
+    "pointsman_fleet_failsafe",
+    "gauge",
+    "1 while this instance serves without etcd because its peers vouch for it.",
+    |i, p| sample(i, p, |fleet| flag(fleet.lease == Lease::Failsafe)),
+);
+pub(super) const ARMED: Family = family(
+    "pointsman_fleet_failsafe_armed",
+    "gauge",
+    "1 if this instance would go on serving without etcd.",
+    |i, p| of_peers(i, p, |failsafe| flag(failsafe.armed)),
+);
+pub(super) const AWAITED: Family = family(
+    "pointsman_fleet_instances_awaited",
+    "gauge",
+    "Former instances that may still serve without etcd.",
+    |i, p| of_peers(i, p, |failsafe| count(failsafe.awaited.len())),
+);
+pub(super) const UNREACHABLE: Family = family(
+    "pointsman_fleet_peers_unreachable",
+    "gauge",
+    "Peers to which this instance has no connection.",
+    |i, p| of_peers(i, p, |failsafe| count(failsafe.unreachable.len())),
+);
+pub(super) const REFUSED: Family = family(
+    "pointsman_fleet_peers_refused_total",
+    "counter",
+    "Connections to the peer port that had no key of the fleet.",
+    |i, p| of_peers(i, p, |failsafe| number(failsafe.refused_total)),
+);
 pub(super) const HAS_LEADER: Family =
     family("pointsman_fleet_has_leader", "gauge", "1 while this instance knows a leader.", |i, p| {
         sample(i, p, |fleet| flag(fleet.leader.is_some()));
@@ -60,6 +93,12 @@ pub(super) const FACTS_DROPPED: Family = family(
         sample(i, p, |fleet| number(fleet.facts_dropped_total));
     },
 );
+
+fn of_peers(input: &Input<'_>, page: &mut Page, value: fn(&FailsafeStatus) -> f64) {
+    if let Some(failsafe) = input.status.fleet.as_ref().and_then(|fleet| fleet.failsafe.as_ref()) {
+        page.sample(&[], value(failsafe));
+    }
+}
 
 fn sample(input: &Input<'_>, page: &mut Page, value: fn(&FleetStatus) -> f64) {
     if let Some(fleet) = &input.status.fleet {

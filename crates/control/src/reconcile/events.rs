@@ -2,10 +2,14 @@
 
 use super::chain_logs::SwitchedLogs;
 use crate::{
+    peers::PeerNews,
     state::{News, chain_id::ChainId},
     watch::{metadata::Refreshed, offsets::LeaderCheck, probe::Report},
 };
-use pointsman_core::{config::Address, fleet::Progress};
+use pointsman_core::{
+    config::Address,
+    fleet::{PeerId, Progress},
+};
 use std::sync::Arc;
 use tokio::sync::mpsc;
 
@@ -28,6 +32,8 @@ pub(crate) enum Event {
     Witnessed(ChainId, Arc<str>, u64, bool),
     /// News of the link to the fleet.
     Fleet(Box<News>),
+    /// News of a peer.
+    Peer(PeerId, PeerNews),
     /// The store of a single instance has the decision of this generation.
     Stored(u64),
     /// In a fleet: no connection of this instance uses a snapshot that is older than this generation.

@@ -1,16 +1,17 @@
 //! What the reconcile loop keeps as a member of a fleet. `fleet/` has what it does with it.
 
-use super::{chain::Chain, relay::Relay};
+use super::{chain::Chain, peering::Peering, relay::Relay};
 use crate::{
     handle::{Handle, Request},
     jobs::migration::Migrations,
+    peers::Peers,
     state::{Journals, Link, State},
 };
 use pointsman_core::{
     Now,
     config::{Config, FleetConfig},
     fleet::{Addressee, Answer, DifferingPart, Digests, Inbox, Lease, Member, Permit, Progress},
-    observe::status::{FleetStatus, InstanceStatus},
+    observe::status::{FailsafeStatus, FleetStatus, InstanceStatus},
     snapshot::Snapshot,
     traffic::sharing::{SharedRules, Update},
 };
@@ -25,6 +26,8 @@ pub(super) struct Fleet {
     pub(super) digests: Digests,
     pub(super) member: Member,
     pub(super) link: Link,
+    /// `None`: this instance has no `peer_listen`.
+    pub(super) peering: Option<Peering>,
     pub(super) permit: Arc<Permit>,
     pub(super) journals: Journals,
     /// The state that clients are served with.
@@ -131,6 +134,8 @@ pub(super) struct Figures {
     pub(super) problem: Option<String>,
     /// The differences from the leader that the log has reported, with their instances.
     pub(super) differences: BTreeSet<(Arc<str>, DifferingPart)>,
+    /// The log has reported a wait for former members.
+    pub(super) awaits_members: bool,
     pub(super) waited_out: u64,
     pub(super) write_failures: u64,
     /// The connections in the report, and when they are counted again.
@@ -149,7 +154,41 @@ impl Fleet {
 
     /// Whether etcd counts as lost, so that no other instance can be asked.
     pub(super) fn is_cut_off(&self) -> bool {
-        matches!(self.member.lease(), Lease::ServingWithout | Lease::Fenced)
+        self.member.is_cut_off()
+    }
+
+    pub(super) fn peers(&self) -> Option<&Peers> {
+        self.peering.as_ref().map(|peering| &peering.messenger.peers)
+    }
+
+    /// Whether it does the leader's work that needs no decision, because the fleet serves without etcd.
+    pub(super) fn is_deputy(&self) -> bool {
+        self.member.lease() == Lease::Failsafe
+            && self.member.is_cut_off()
+            && self.member.view().instances.keys().next() == Some(self.member.name())
+    }
+
+    /// Why this instance has no permit or no leader, if that is known.
+    pub(super) fn problem(&self) -> Option<String> {
+        let awaits =
+            || self.figures.awaits_members.then(|| "former instances may still serve without etcd".into());
+        self.figures.problem.clone().or_else(awaits)
+    }
+
+    fn failsafe_status(&self) -> Option<FailsafeStatus> {
+        let failsafe = &self.member.failsafe;
+        let misses = |id| self.peering.as_ref().is_some_and(|peering| !peering.messenger.reaches(id));
+        let mut unreachable = self.member.peers().all;
+        unreachable.retain(|peer| peer.name != *self.member.name() && misses(peer.id));
+        let members = failsafe.roster().members.iter().filter(|member| !failsafe.has_departed(member.id));
+        (self.peering.is_some() || self.figures.awaits_members).then(|| FailsafeStatus {
+            armed: failsafe.is_armed() && !failsafe.others().any(|member| misses(member.id)),
+            members: members.map(|member| member.name.clone()).collect(),
+            unreachable: unreachable.into_iter().map(|peer| peer.name).collect(),
+            awaited: failsafe.awaited(),
+            remaining_ms: failsafe.remaining().map(|rest| rest.as_millis().try_into().unwrap_or(u64::MAX)),
+            refused_total: self.peers().map_or(0, Peers::refused),
+        })
     }
 
     /// Gives the slots of this instance and its last commits to the others.
@@ -185,6 +224,7 @@ impl Fleet {
         let instances = view.instances.iter().map(|(name, report)| InstanceStatus {
             name: name.clone(),
             version: report.version.clone(),
+            peer: report.peer.as_ref().map(|peer| peer.address.clone()),
             confirmed: report.confirmed,
             behind: report.confirmed < view.generation,
             differs: view.differences(report),
@@ -197,8 +237,9 @@ impl Fleet {
             decide: self.config.decide,
             on_state_loss: self.config.on_state_loss,
             lease: self.member.lease(),
+            failsafe: self.failsafe_status(),
             generation: view.generation,
-            problem: self.figures.problem.clone().or_else(|| self.migrations.conflict.clone()),
+            problem: self.problem().or_else(|| self.migrations.conflict.clone()),
             conflict: self.migrations.conflict.clone(),
             waited_out_total: self.figures.waited_out,
             facts_dropped_total: self.journals.values().map(|journal| journal.dropped()).sum(),

@@ -28,6 +28,7 @@ mod moved_positions;
 mod moves;
 mod one_log;
 mod passthrough;
+mod peering;
 mod publish;
 mod reconciler;
 mod relay;
@@ -54,6 +55,7 @@ use crate::{
     clock::Clock,
     handle::Handle,
     jobs::migration::Migrations,
+    peers::Peers,
     prometheus::AllMetrics,
     state::{self, Forgotten, Joined, State, StateError, StateStore},
     tasks::Tasks,
@@ -76,6 +78,7 @@ use std::{
     sync::Arc,
 };
 use tokio::{
+    net::TcpListener,
     sync::{mpsc, watch},
     task::spawn_blocking,
     time::timeout,
@@ -99,6 +102,8 @@ pub struct Startup {
     pub metrics: AllMetrics,
     /// Where changes that clients make are written down.
     pub audit: Arc<Audit>,
+    /// The socket of `state.fleet.peer_listen`, if the caller has opened it.
+    pub peer_listener: Option<TcpListener>,
 }
 
 /// Why the control plane did not start.
@@ -110,6 +115,9 @@ pub enum StartError {
     /// Offsets that clients hold could get another meaning. The message says what to do.
     #[error("{0}")]
     OneLog(String),
+    /// Other instances could not reach this one.
+    #[error("{0}")]
+    Peers(String),
 }
 
 /// The running control plane.
@@ -121,6 +129,7 @@ pub struct ControlPlane {
     lost: watch::Receiver<Option<String>>,
     outdated: watch::Receiver<Option<String>>,
     permit: Option<Arc<Permit>>,
+    peers: Option<Peers>,
     migrations: Migrations,
 }
 
@@ -143,6 +152,11 @@ impl ControlPlane {
     /// In a fleet: the permit without which the data plane must not serve. Its clock is [`Clock::boot_time`].
     pub fn permit(&self) -> Option<Arc<Permit>> {
         self.permit.clone()
+    }
+
+    /// With `peer_listen`: the channel to the other instances.
+    pub fn peers(&self) -> Option<Peers> {
+        self.peers.clone()
     }
 
     /// The migration jobs. In a fleet they are those of all instances.
@@ -181,11 +195,14 @@ async fn first_text(mut texts: watch::Receiver<Option<String>>) -> String {
 ///
 /// # Errors
 /// The state file is damaged or cannot be read, or another process uses it.
-pub async fn start(startup: Startup) -> Result<ControlPlane, StartError> {
+pub async fn start(mut startup: Startup) -> Result<ControlPlane, StartError> {
     if let StateConfig::Etcd(etcd) = &startup.config.state
         && let Some(fleet) = etcd.fleet.clone()
     {
-        let mut joined = Box::pin(Joined::new(etcd, &startup.config)).await.map_err(StartError::State)?;
+        let (name, listener) = (state::instance_name(&startup.config), startup.peer_listener.take());
+        let peers = Peers::bind(&name, (&startup.config, etcd), listener).await.map_err(StartError::Peers)?;
+        let mut joined =
+            Box::pin(Joined::new(etcd, &startup.config, peers)).await.map_err(StartError::State)?;
         let unchecked = Box::pin(seed_from_copies(&mut joined, &startup.config, &startup.dialer)).await?;
         one_log::check_others(&startup.config, &joined.first.view).map_err(StartError::OneLog)?;
         let state = one_log::restore(
@@ -275,6 +292,7 @@ async fn launch(
     fleet: Option<Box<(FleetConfig, Joined)>>,
 ) -> ControlPlane {
     let lost = fleet.as_ref().map_or_else(|| store.lost(), |fleet| fleet.1.lost.subscribe());
+    let peers = fleet.as_ref().and_then(|fleet| fleet.1.peers.clone());
     let tasks = Tasks::default();
     let (handle, requests) = Handle::new();
     let (mut reconciler, events, snapshots) = Reconciler::new(
@@ -306,7 +324,7 @@ async fn launch(
     tasks.spawn(certificates::remind(handle.clone()));
     tasks.spawn(differences::report(handle.clone()));
     tasks.spawn(migrations.clone().drop_emptied_spans(handle.clone()));
-    ControlPlane { snapshots, handle, tasks, lost, outdated, permit, migrations }
+    ControlPlane { snapshots, handle, tasks, lost, outdated, permit, peers, migrations }
 }
 
 /// What the reconcile loop uses.

@@ -31,15 +31,16 @@ impl Reconciler {
         loop {
             let wake = self.around.clock.instant(self.next_wake());
             tokio::select! {
-                () = stop.cancelled() => {
-                    self.save_all();
-                    return self.propose();
-                }
-                Some(event) = events.recv() => self.on_event(event),
-                Some(signal) = signals.recv() => self.on_signal(&signal),
-                Some(request) = requests.recv() => self.on_request(request),
-                () = sleep_until(wake) => {}
-            }
+                           () = stop.cancelled() => {
+                               self.save_all();
+                               self.propose();
+            return self.say_goodbye();
+                           }
+                           Some(event) = events.recv() => self.on_event(event),
+                           Some(signal) = signals.recv() => self.on_signal(&signal),
+                           Some(request) = requests.recv() => self.on_request(request),
+                           () = sleep_until(wake) => {}
+                       }
             // Events that came at the same time are all known before anything is decided.
             while let Ok(event) = events.try_recv() {
                 self.on_event(event);
@@ -143,6 +144,7 @@ impl Reconciler {
                 self.with_chain(&id, |this, at| this.on_witnessed(at, &cluster, known, has_later));
             }
             Event::Fleet(news) => self.on_news(*news),
+            Event::Peer(from, news) => self.on_peer(from, news),
             Event::Stored(generation) => self.stored = self.stored.max(generation),
             Event::Passed(generation) => self.on_passed(generation),
             Event::PassedBarrier(generation) => self.on_passed_barrier(generation),
@@ -189,6 +191,7 @@ impl Reconciler {
         match signal {
             Signal::BrokerFailed { cluster, broker, failure } => {
                 tracing::debug!(cluster = &**cluster, %broker, ?failure, "signal");
+                self.suspect(cluster);
                 if let Some(cluster) = self.cluster(cluster) {
                     cluster.health.probe_one(broker, now);
                     cluster.health.probe_all();
@@ -280,6 +283,7 @@ impl Reconciler {
             Request::Command(chain, order, reply) => {
                 let _ = reply.send(self.command(&chain, order));
             }
+            Request::ForgetMembers(reply) => drop(reply.send(self.forget_members())),
             Request::RollCall(reply) => self.begin_roll_call(reply),
             Request::Snapshot(reply) => drop(reply.send(self.snapshots.borrow().clone())),
             Request::Migrate(name, step, reply) => self.on_migration_step(name, step, reply),

@@ -56,7 +56,7 @@ pub(super) async fn run(link: Arc<Link>) {
     loop {
         let _ = timeout(INTERVAL, link.commits_due.notified()).await;
         let begun = link.now();
-        if link.view().share.leads && link.is_up() && follower.round().await {
+        if link.view().share.has_commits() && link.is_up() && follower.round().await {
             link.commits_copied.send_replace(Some(begun));
             if let Some(journal) = link.around.journal.as_ref().filter(|_| begun >= share_at) {
                 journal

@@ -13,11 +13,13 @@ pub(crate) struct Share {
     others: Vec<u32>,
     /// Only the leader changes places, delivers late records, and copies commits and deletions.
     pub(super) leads: bool,
+    /// It copies commits while the fleet serves without etcd, and so has no leader.
+    is_deputy: bool,
 }
 
 impl Share {
     pub(crate) fn alone() -> Self {
-        Self { own: 0, others: Vec::new(), leads: true }
+        Self { own: 0, others: Vec::new(), leads: true, is_deputy: false }
     }
 
     pub(crate) fn new<'a>(own: &str, others: impl Iterator<Item = &'a str>, leads: bool) -> Self {
@@ -25,7 +27,16 @@ impl Share {
             own: crc32c(own.as_bytes()),
             others: others.map(|name| crc32c(name.as_bytes())).collect(),
             leads,
+            is_deputy: false,
         }
+    }
+
+    pub(crate) fn with_deputy(self, is_deputy: bool) -> Self {
+        Self { is_deputy, ..self }
+    }
+
+    pub(super) fn has_commits(&self) -> bool {
+        self.leads || self.is_deputy
     }
 
     pub(super) fn instances(&self) -> u64 {

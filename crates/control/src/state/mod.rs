@@ -19,7 +19,9 @@ mod place;
 pub(crate) mod text;
 mod writer;
 
-pub(crate) use etcd::fleet::{Joined, Journals, Link, News, Proposal, Reading};
+pub(crate) use etcd::fleet::{
+    Batch, Batches, Joined, Journals, Link, News, Proposal, Reading, instance_name,
+};
 pub use etcd::{EtcdError, EtcdProblem, EtcdReport, EtcdStore};
 pub use file::FileStore;
 use format::{Content, NEWEST};

@@ -222,6 +222,7 @@ fn startup(config: Config, signals: mpsc::Receiver<Signal>, fence: TestFence) ->
         dialer: Dialer::default(),
         metrics: vec![("main".into(), Arc::default())],
         audit: Arc::default(),
+        peer_listener: None,
     }
 }
 

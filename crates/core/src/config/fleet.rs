@@ -4,6 +4,8 @@ use super::{
     Address, Positions, VirtualClusterConfig,
     address::{SLOT, name_of_slot, valid_host},
     error::Problems,
+    listen::Listener,
+    peers::{PeerConfig, read_peers},
     read::{Field, Keys},
 };
 use crate::{
@@ -12,7 +14,18 @@ use crate::{
 };
 use std::{net::IpAddr, sync::Arc};
 
-const FLEET: Keys = Keys { known: &["instance", "advertise", "decide", "on_state_loss"], later: &[] };
+const FLEET: Keys = Keys {
+    known: &[
+        "instance",
+        "advertise",
+        "decide",
+        "on_state_loss",
+        "peer_listen",
+        "peer_advertise",
+        "failsafe_timeout",
+    ],
+    later: &[],
+};
 /// Longest name of an instance: that of a host or a pod.
 const MAX_NAME: usize = 253;
 
@@ -27,6 +40,8 @@ pub struct FleetConfig {
     pub decide: Decide,
     /// What an instance does without etcd.
     pub on_state_loss: OnStateLoss,
+    /// `None`: this instance talks only to etcd.
+    pub peers: Option<PeerConfig>,
 }
 
 /// Whose probes decide whether a cluster has quorum.
@@ -49,7 +64,7 @@ pub enum OnStateLoss {
     /// It serves clients with the last decisions that it knows.
     #[default]
     Serve,
-    /// It closes client connections.
+    /// It closes client connections, unless all its peers vouch for it.
     Fence,
 }
 
@@ -68,7 +83,8 @@ impl std::fmt::Display for FleetConfig {
         let loss = if self.on_state_loss == OnStateLoss::Fence { "fence" } else { "serve" };
         let instance = self.instance.as_ref().map(|name| format!("instance: {name}, ")).unwrap_or_default();
         let host = self.advertise.as_ref().map(|host| format!("advertise: {host}, ")).unwrap_or_default();
-        write!(f, "a fleet ({instance}{host}decide: {decide}, on_state_loss: {loss})")
+        let peers = self.peers.as_ref().map(|peers| format!(", {peers}")).unwrap_or_default();
+        write!(f, "a fleet ({instance}{host}decide: {decide}, on_state_loss: {loss}{peers})")
     }
 }
 
@@ -76,6 +92,7 @@ impl std::fmt::Display for FleetConfig {
 pub(super) fn read_fleet(
     field: &Field<'_>,
     virtual_clusters: &[VirtualClusterConfig],
+    listeners: &mut Vec<Listener>,
     problems: &mut Problems,
 ) -> Option<FleetConfig> {
     let table = field.table(&FLEET, "a mapping", "write fleet: {} for the defaults", problems)?;
@@ -93,6 +110,7 @@ pub(super) fn read_fleet(
         advertise: table.get("advertise").and_then(|field| read_host(field, virtual_clusters, problems)),
         decide: table.get("decide").and_then(|f| f.choice(&deciders, problems)).unwrap_or_default(),
         on_state_loss,
+        peers: read_peers(&table, listeners, problems),
     })
 }
 

@@ -4,6 +4,7 @@ use super::{
     Address, HttpUrl, StateConfig, VirtualClusterConfig,
     error::Problems,
     fleet::{FleetConfig, read_fleet},
+    listen::Listener,
     read::{Field, Keys, Table},
     security::{ClientTls, Endpoint, SecretSource, read_client_tls},
     yaml,
@@ -47,6 +48,7 @@ pub(super) fn read_state(
     root: &Table<'_>,
     own: &Path,
     virtual_clusters: &[VirtualClusterConfig],
+    listeners: &mut Vec<Listener>,
     problems: &mut Problems,
 ) -> StateConfig {
     let Some(field) = root.get("state") else { return StateConfig::Default(own.to_owned()) };
@@ -60,7 +62,8 @@ pub(super) fn read_state(
             problems.add(etcd.key, &etcd.path, problem, "keep one of them");
         }
         if let Some(etcd) = table.get("etcd") {
-            let fleet = table.get("fleet").and_then(|field| read_fleet(field, virtual_clusters, problems));
+            let fleet =
+                table.get("fleet").and_then(|field| read_fleet(field, virtual_clusters, listeners, problems));
             let etcd = read_etcd(etcd, base_dir, problems)?;
             return Some(StateConfig::Etcd(Box::new(EtcdConfig { fleet, ..etcd })));
         }

@@ -8,23 +8,29 @@
 //!
 //! No instance publishes a decision before it is stored, not even the leader. An instance serves clients only for
 //! [`FLEET_PERMIT`] after it sent a renewal, and only with a state that it read after that. So [`ETCD_LEASE`] after a state was
-//! stored, nobody serves with an older one.
+//! stored, nobody serves with an older one, unless the leader has [vouched](Failsafe) for it.
 //!
 //! Times in this module are boot times, which go on while a machine is suspended.
 
+mod admission;
+pub mod channel;
 mod digests;
 pub mod facts;
+mod failsafe;
 mod permit;
 mod relay;
 mod report;
+mod roster;
 mod slots;
 #[cfg(test)]
 mod tests;
 
 pub use digests::{DifferingPart, Digests};
+pub use failsafe::Failsafe;
 pub use permit::{Permission, Permit};
 pub use relay::{Addressee, Inbox, Relayed};
 pub use report::{Answer, ChainReport, Forwarded, Outcome, Progress, Report, Vote};
+pub use roster::{Basis, Peer, PeerId, PeerSet, Roster, RosterChange};
 pub use slots::deal;
 
 use crate::{
@@ -48,8 +54,12 @@ pub struct View {
     pub leader: Option<Leader>,
     /// The generation of the stored state; 0: there is none.
     pub generation: u64,
-    /// The reports of all instances whose lease has not ended, by name.
+    /// The reports of all instances whose lease has not ended, by name. A [`Member`] also keeps the last reports of those that it vouches for.
     pub instances: BTreeMap<Arc<str>, Report>,
+    /// Who may serve without etcd.
+    pub roster: Roster,
+    /// The revisions that a change of it depends on.
+    pub basis: Basis,
 }
 
 /// The holder of the leader's key.
@@ -74,11 +84,15 @@ pub enum Lease {
     ServingWithout,
     /// etcd is lost, and clients are refused: `on_state_loss: fence`, or the others have switched.
     Fenced,
+    /// etcd does not answer, and clients are served because all instances vouch for this one. Failover is suspended.
+    Failsafe,
 }
 
 /// One instance's side of the protocol.
-#[derive(Debug)]
+#[derive(Debug, Clone)]
 pub struct Member {
+    /// Its side of serving without etcd.
+    pub failsafe: Failsafe,
     name: Arc<str>,
     decide: Decide,
     on_state_loss: OnStateLoss,
@@ -104,6 +118,13 @@ pub struct Member {
     has_missed_switch: bool,
 }
 
+impl Lease {
+    /// Whether the instance serves, and no switch can go on without it.
+    pub fn is_current(self) -> bool {
+        matches!(self, Self::Held | Self::Failsafe)
+    }
+}
+
 impl View {
     /// The parts in which the configuration of an instance differs from the leader's. Without a leader there are none.
     pub fn differences(&self, report: &Report) -> Vec<DifferingPart> {
@@ -116,6 +137,7 @@ impl Member {
     /// An instance that has read nothing yet.
     pub fn new(name: Arc<str>, decide: Decide, on_state_loss: OnStateLoss, now: Now) -> Self {
         Self {
+            failsafe: Failsafe::default(),
             name,
             decide,
             on_state_loss,
@@ -131,6 +153,22 @@ impl Member {
             settled: 0,
             has_missed_switch: false,
         }
+    }
+
+    /// Makes it a peer, before the first view.
+    #[must_use]
+    pub fn with_peer(mut self, own: Option<Peer>) -> Self {
+        self.failsafe.admission.own = own;
+        self
+    }
+
+    /// The peers in the last view.
+    pub fn peers(&self) -> PeerSet {
+        let mut all: Vec<Peer> =
+            self.view.instances.values().filter_map(|report| report.peer.clone()).collect();
+        let is_complete = all.len() == self.view.instances.len();
+        all.retain(|peer| !self.failsafe.has_departed(peer.id));
+        PeerSet { all, is_complete }
     }
 
     /// The name of this instance.
@@ -153,11 +191,24 @@ impl Member {
         while let Some((generation, _)) = self.recent.pop_front_if(|(_, read)| *read + ETCD_LEASE <= now) {
             self.settled = generation;
         }
+        self.failsafe.tick(now);
+        // With etcd a stopped peer stays until it has written its last facts, which a fence waits for.
+        if now >= self.until {
+            let has_departed = |peer: &Peer| self.failsafe.has_departed(peer.id);
+            self.view.instances.retain(|_, report| !report.peer.as_ref().is_some_and(has_departed));
+        }
+        self.note_passed();
+    }
+
+    fn note_passed(&mut self) {
+        if self.leads().is_some() {
+            self.failsafe.note_passed(self.passed(), self.view.generation);
+        }
     }
 
     /// Takes a view in. `renewed`: when the last successful renewal before that read was sent. The caller publishes the view's state before it
     /// passes [`serves_until`](Self::serves_until) on.
-    pub fn on_view(&mut self, view: View, renewed: Now, now: Now) {
+    pub fn on_view(&mut self, mut view: View, renewed: Now, now: Now) {
         if self.failures >= FAILURES && now >= self.until {
             self.quiet_until = now + ETCD_LEASE;
         }
@@ -168,10 +219,23 @@ impl Member {
         }
         let serves_from =
             *self.serves_from.get_or_insert(if view.leader.is_some() { now } else { now + ETCD_LEASE });
-        if now >= serves_from && view.instances.values().all(|report| report.confirmed <= self.newest) {
+        let (has_permit, admission) = (self.lease().is_current(), &mut self.failsafe.admission);
+        admission.on_view((&view.roster, view.basis), view.instances.values(), has_permit, now);
+        let serves = now >= serves_from
+            && admission.may_serve(now)
+            && view.instances.values().all(|report| report.confirmed <= self.newest);
+        if serves {
             self.until = renewed + FLEET_PERMIT;
         }
+        self.failsafe.on_view(serves.then_some((renewed, self.newest)), now < self.quiet_until);
+        // So slots and partitions stay where they are while the instances register again one by one.
+        for (name, report) in std::mem::take(&mut self.view.instances) {
+            if self.failsafe.has_promised(&report) {
+                view.instances.entry(name).or_insert(report);
+            }
+        }
         (self.view, self.failures, self.has_missed_switch) = (view, 0, false);
+        self.note_passed();
     }
 
     /// The others have switched without this instance. It no longer serves without etcd, until it has read the state again.
@@ -186,6 +250,8 @@ impl Member {
     /// etcd answers, but another process has the state or this instance's name. That is no loss of etcd.
     pub fn on_contested(&mut self) {
         self.failures = 0;
+        self.failsafe.disarm();
+        self.note_passed();
     }
 
     /// An attempt to reach etcd that began at `begun` has failed.
@@ -202,15 +268,25 @@ impl Member {
     pub fn lease(&self) -> Lease {
         match self.on_state_loss {
             _ if self.ticked < self.until => Lease::Held,
+            _ if self.ticked < self.failsafe.until => Lease::Failsafe,
             _ if self.failures < FAILURES => Lease::Expired,
+            // A peer may only be late.
+            _ if self.failsafe.until > self.until && self.ticked < self.failsafe.until + ETCD_LEASE => {
+                Lease::Expired
+            }
             OnStateLoss::Serve if !self.has_missed_switch => Lease::ServingWithout,
             _ => Lease::Fenced,
         }
     }
 
+    /// Whether etcd counts as lost.
+    pub fn is_cut_off(&self) -> bool {
+        self.ticked >= self.until && self.failures >= FAILURES
+    }
+
     /// Until when clients may be served if there is no further tick.
     pub fn serves_until(&self) -> Now {
-        if self.serves_without() { self.until.max(self.ticked + FLEET_PAUSE) } else { self.until }
+        self.until.max(if self.serves_without() { self.ticked + FLEET_PAUSE } else { self.failsafe.until })
     }
 
     /// The leader, as far as this instance can know.
@@ -221,21 +297,29 @@ impl Member {
     /// The election by which this instance decides now; `None`: it follows.
     pub fn leads(&self) -> Option<u64> {
         let own = self.leader().filter(|leader| leader.instance == self.name)?;
-        (self.failures == 0 && self.ticked >= self.quiet_until && self.is_eligible()).then_some(own.election)
+        let knows_all = self.ticked >= self.quiet_until && !self.failsafe.has_promised_absent();
+        (self.failures == 0 && knows_all && self.is_eligible()).then_some(own.election)
     }
 
     /// Whether this instance should lead if nobody does. It should not if another one knows a newer state than etcd, as after a restore of
-    /// etcd, or has more chains, as during the rollout of a new virtual cluster.
+    /// etcd, or has more chains, as during the rollout of a new virtual cluster. It must not if the roster excludes it.
     pub fn is_eligible(&self) -> bool {
         let rank = |report: &Report| (report.confirmed.max(self.view.generation), report.chains.len());
         let own = self.view.instances.get(&self.name).map(rank);
-        own.is_some() && own == self.view.instances.values().map(rank).max()
+        self.failsafe.admission.may_lead()
+            && own.is_some()
+            && own == self.view.instances.values().map(rank).max()
     }
 
-    /// Whether no instance with a lease serves with a generation older than this one any more.
+    /// Whether no instance with a permit serves with a generation older than this one any more.
     pub fn has_passed(&self, generation: u64) -> bool {
-        let is_stored = self.view.generation >= generation;
-        is_stored && (self.settled >= generation || self.behind(generation).next().is_none())
+        self.passed() >= generation
+    }
+
+    fn passed(&self) -> u64 {
+        let confirmed = self.view.instances.values().map(|report| report.confirmed).min().unwrap_or(u64::MAX);
+        let promised = self.failsafe.oldest_promised(&self.view.instances).unwrap_or(u64::MAX);
+        self.settled.max(confirmed).min(promised).min(self.view.generation)
     }
 
     /// The instances that have not confirmed this generation.

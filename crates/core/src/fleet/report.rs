@@ -2,7 +2,10 @@
 //!
 //! Unknown fields are ignored and missing ones have defaults, so that releases can differ during an upgrade.
 
-use super::digests::Digests;
+use super::{
+    digests::Digests,
+    roster::{Peer, PeerId},
+};
 use crate::{
     cluster::health::Standing,
     failover::{Command, Refusal},
@@ -16,6 +19,9 @@ use std::{collections::BTreeMap, sync::Arc};
 pub struct Report {
     /// The version of its binary.
     pub version: String,
+    /// How other instances reach it; `None`: it has no `peer_listen`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub peer: Option<Peer>,
     /// Its configuration, as far as all instances must share it.
     pub digests: Digests,
     /// None of its connections uses an older generation.
@@ -119,4 +125,10 @@ pub struct Outcome {
     pub from: Option<Arc<str>>,
     /// The next active cluster; `None`: it does not change.
     pub to: Option<Arc<str>>,
+}
+
+impl Report {
+    pub(super) fn is_of(&self, id: PeerId) -> bool {
+        self.peer.as_ref().is_some_and(|peer| peer.id == id)
+    }
 }

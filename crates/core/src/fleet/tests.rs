@@ -35,7 +35,12 @@ fn view(instances: &[(u64, Standing)]) -> View {
         (number.to_string().into(), Report { confirmed, clusters, ..Report::default() })
     };
     let leader = Some(Leader { instance: "0".into(), election: 9 });
-    View { leader, generation: 5, instances: instances.iter().enumerate().map(report).collect() }
+    View {
+        leader,
+        generation: 5,
+        instances: instances.iter().enumerate().map(report).collect(),
+        ..View::default()
+    }
 }
 
 fn first(decide: Decide, instances: &[(u64, Standing)]) -> Member {
@@ -307,6 +312,11 @@ fn what_a_fleet_cannot_do_is_refused_by_name() {
         (ETCD, "{ advertise: 0.0.0.0 }", "chain: [a]", "without a port"),
         (ETCD, "{ instance: a/b }", "chain: [a]", "state.fleet.instance"),
         (ETCD, "{ decide: all }", "chain: [a]", "majority or leader"),
+        (ETCD, "{ peer_listen: 9903 }", "chain: [a]", "write peer_listen: 0.0.0.0:9903"),
+        (ETCD, "{ peer_listen: '0.0.0.0:9092' }", "chain: [a]", "port 9092 is already used"),
+        (ETCD, "{ peer_listen: '[::]:0', peer_advertise: 0.0.0.0 }", "chain: [a]", "instances can reach"),
+        (ETCD, "{ peer_listen: '[::]:0', failsafe_timeout: 1s }", "chain: [a]", "nearest allowed is 5s"),
+        (ETCD, "{ peer_advertise: h }", "chain: [a]", "needs `peer_listen`"),
         (ETCD, "true", "chain: [a]", "write fleet: {}"),
         ("file: s.json", "{}", "chain: [a]", "a fleet needs its state in etcd"),
     ] {

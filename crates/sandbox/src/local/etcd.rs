@@ -56,6 +56,13 @@ impl Etcd {
         Self::restart_all(std::slice::from_mut(self))
     }
 
+    /// Starts the only member again, without its data.
+    pub fn restart_empty(&mut self) -> Result<(), String> {
+        self.kill();
+        std::fs::remove_dir_all(&self.data).map_err(|e| format!("{}: {e}", self.data.display()))?;
+        self.restart()
+    }
+
     /// Restarts the member with a second port for clients, which speaks TLS. Returns its address, as `host:port`.
     pub fn add_tls(&mut self, cert: &Path, key: &Path) -> Result<String, String> {
         let port = free_ports(1)?[0];

@@ -5,6 +5,7 @@
 //! commands to the leader (`commands`).
 
 mod commands;
+mod failsafe;
 mod follow;
 mod lead;
 mod peers;
@@ -20,12 +21,14 @@ use super::{
     cluster::ClusterMonitor,
     events::Event,
     membership::{Commands, Figures, Fleet, MigrationNotes, TrafficNotes},
+    peering::Peering,
     reconciler::Reconciler,
     relay::Relay,
 };
 use crate::{
     clock::Clock,
-    state::{Joined, Journals, News, Reading},
+    peers::Messenger,
+    state::{Batch, Joined, Journals, News, Reading},
 };
 use pointsman_core::{
     Now,
@@ -50,17 +53,25 @@ impl Reconciler {
         joined: Joined,
         migrations: MigrationNotes,
     ) -> Arc<Permit> {
+        let peers = joined.peers.clone();
         let member =
-            Member::new(joined.name().clone(), config.decide, config.on_state_loss, Clock::boot_time());
+            Member::new(joined.name().clone(), config.decide, config.on_state_loss, Clock::boot_time())
+                .with_peer(peers.as_ref().map(|peers| peers.own().clone()));
         let events = self.events.clone();
         let report = Arc::new(move |news| events.send(Event::Fleet(Box::new(news))));
         let (link, first) = joined.start(&self.around.tasks, report);
+        let peering = peers.map(|peers| {
+            let events = self.events.clone();
+            let deliver = Arc::new(move |from, news| events.send(Event::Peer(from, news)));
+            Peering::new(Messenger::start(peers, &self.around.tasks, deliver), link.batches.clone())
+        });
         let permit = Arc::<Permit>::default();
         let fleet = self.fleet.insert(Box::new(Fleet {
             config,
             digests: Digests::of(&self.config),
             member,
             link,
+            peering,
             permit: permit.clone(),
             journals: Journals::new(),
             state: first.stored.state.clone(),
@@ -99,16 +110,24 @@ impl Reconciler {
         }
     }
 
-    fn on_reading(&mut self, Reading { view, renewed, stored, facts, has_newcomer }: Reading) {
-        let Some(fleet) = &mut self.fleet else { return };
+    /// Applies facts to the tables that a new state builds on. Returns those that this instance has not had before.
+    fn learn_of_groups(&mut self, batches: Vec<Batch>) -> Vec<(Arc<str>, Fact)> {
+        let Some(fleet) = &mut self.fleet else { return Vec::new() };
         let now = self.around.clock.now();
+        let facts = fleet.new_facts(batches, now);
         for (name, fact) in &facts {
             fleet.journals.get(name).into_iter().for_each(|journal| journal.supersede(fact));
             let chains = self.chains.iter().filter(|chain| *chain.id.name() == **name);
             chains.for_each(|chain| chain.handover.learn(fact, now));
         }
+        facts
+    }
+
+    fn on_reading(&mut self, Reading { view, renewed, revision, stored, facts, has_newcomer }: Reading) {
+        let (facts, now) = (self.learn_of_groups(facts), self.around.clock.now());
+        let Some(fleet) = &mut self.fleet else { return };
         fleet.member.tick(Clock::boot_time());
-        let is_fresh = fleet.member.lease() == Lease::Held;
+        let is_fresh = fleet.member.lease().is_current();
         if has_newcomer {
             fleet.traffic.has_newcomer = true;
             self.chains.iter().for_each(|chain| chain.handover.members.share_all());
@@ -126,7 +145,9 @@ impl Reconciler {
             |chain: &Chain| chain.machine.parting().is_some() || chain.machine.fence().is_some();
         fleet.log_peers(&view, self.chains.iter().any(is_switching));
         fleet.relay.note_view(fleet.member.view(), &view, now);
+        fleet.announce(&view, revision);
         fleet.member.on_view(view, renewed, Clock::boot_time());
+        fleet.update_peers();
         fleet.figures.problem = None;
         let is_replaced = std::mem::replace(&mut fleet.revision, stored.revision) != fleet.revision;
         if stored.state.generation > fleet.state.generation {
@@ -139,6 +160,12 @@ impl Reconciler {
             );
             self.step_down();
         }
+        self.learn_of_logs(facts, is_fresh);
+    }
+
+    /// Applies facts to the logs and to traffic governance, after the state that they refer to.
+    fn learn_of_logs(&mut self, facts: Vec<(Arc<str>, Fact)>, is_fresh: bool) {
+        let now = self.around.clock.now();
         for (name, fact) in facts {
             let chains = self.chains.iter_mut().filter(|chain| *chain.id.name() == *name);
             chains.filter_map(|chain| chain.one_log.as_mut()).for_each(|logs| logs.learn(&fact, now));
@@ -187,6 +214,7 @@ impl Reconciler {
         }) {
             self.step_down();
         }
+        self.contact_peers();
         self.update_lease();
         self.end_drains();
         (0..self.chains.len()).for_each(|at| self.count_votes(at));
@@ -229,12 +257,15 @@ impl Reconciler {
         let Some(before) = fleet.figures.lease.replace(lease).filter(|before| *before != lease) else {
             return;
         };
-        let why = fleet.figures.problem.as_deref().unwrap_or("etcd has not answered in time");
+        let why = fleet.problem().unwrap_or_else(|| "etcd has not answered in time".into());
         match lease {
             Lease::Held if has_conflict => {}
             Lease::Held => tracing::info!("this instance has a lease, and serves clients"),
             Lease::Expired => tracing::warn!("the lease has ended: {why}. Clients wait"),
             Lease::ServingWithout => tracing::error!("{why}. Traffic continues, but no switch is possible"),
+            Lease::Failsafe => tracing::warn!(
+                "{why}. Traffic continues while all instances answer, but failover is suspended"
+            ),
             Lease::Fenced => tracing::error!("{why}. Clients are refused until etcd answers"),
         }
         if lease == Lease::ServingWithout || before == Lease::ServingWithout {
@@ -291,7 +322,7 @@ impl Reconciler {
         }
         for chain in &self.chains {
             chain.handover.order_guard.release_slots(now);
-            let journal = fleet.journals.get(chain.id.name()).filter(|_| fleet.member.lease() == Lease::Held);
+            let journal = fleet.journals.get(chain.id.name()).filter(|_| fleet.member.lease().is_current());
             let Some(journal) = journal else { continue };
             if chain.machine.trailing() {
                 journal.release(usize::MAX);
@@ -342,6 +373,7 @@ impl Reconciler {
         let slot_hosts = fleet.config.advertise.clone().filter(|_| !fleet.is_leaving);
         let report = Report {
             version: env!("CARGO_PKG_VERSION").into(),
+            peer: fleet.peers().map(|peers| peers.own().clone()),
             digests: fleet.digests.clone(),
             confirmed: fleet.confirmed,
             advertise: slot_hosts.as_ref().map(|pattern| name_of_slot(pattern, 0).into()),
@@ -365,6 +397,6 @@ impl Reconciler {
             roll_call: Some(fleet.relay.roll_call()),
             migrations: fleet.migrations.notice.clone(),
         };
-        fleet.link.report(report, fleet.member.is_eligible());
+        fleet.link.report(report, fleet.member.is_eligible(), fleet.member.failsafe.change().cloned());
     }
 }

@@ -11,7 +11,8 @@ impl Fleet {
         for name in new.instances.keys().filter(|name| *name != own && !old.contains_key(*name)) {
             tracing::info!("instance {name} is in the fleet");
         }
-        for name in old.keys().filter(|name| !new.instances.contains_key(*name)) {
+        let gone = old.iter().filter(|(name, _)| !new.instances.contains_key(*name));
+        for (name, _) in gone.filter(|(_, report)| !self.member.failsafe.has_promised(report)) {
             if is_switching {
                 tracing::warn!("instance {name} has left or lost its lease; the switch goes on without it");
             } else {

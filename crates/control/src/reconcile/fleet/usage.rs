@@ -7,10 +7,7 @@ use super::super::{
     relay::{Parts, Question},
 };
 use crate::{clock::Clock, handle::UsageAnswers, traffic::query};
-use pointsman_core::{
-    fleet::{Lease, facts::Fact},
-    limits::FLEET_BATCH,
-};
+use pointsman_core::{fleet::facts::Fact, limits::FLEET_BATCH};
 use std::{sync::Arc, time::Duration};
 use tokio::sync::oneshot;
 
@@ -45,7 +42,7 @@ impl Reconciler {
         } else if notes.received.is_empty() && !fleet.is_leaving {
             return;
         }
-        let has_peers = fleet.member.lease() == Lease::Held && fleet.member.others().next().is_some();
+        let has_peers = fleet.member.lease().is_current() && fleet.member.others().next().is_some();
         let all = std::mem::take(&mut notes.has_newcomer);
         for (name, metrics) in &self.around.metrics {
             let Some(journal) = fleet.journals.get(name) else { continue };
@@ -71,8 +68,8 @@ impl Reconciler {
         let Some(fleet) = &mut self.fleet else { return drop(reply.send(UsageAnswers::new())) };
         let others = fleet.member.view().instances.keys().filter(|name| *name != fleet.member.name());
         let question = Question::Usage(others.map(|name| (name.clone(), Parts::default())).collect(), reply);
-        let journal =
-            fleet.journals.values().next().filter(|_| !fleet.is_cut_off() && parameters.len() <= PART);
+        let has_route = !fleet.is_cut_off() || fleet.member.lease().is_current();
+        let journal = fleet.journals.values().next().filter(|_| has_route && parameters.len() <= PART);
         let id = fleet.relay.ask(question, journal.is_some(), self.around.clock.now());
         if let Some((journal, id)) = journal.zip(id) {
             journal.note(Fact::UsageAsked(id, parameters, now_ms));

@@ -144,7 +144,7 @@ impl Reconciler {
         };
         let others = self.others().filter(|(_, report)| copies(report)).map(|(name, _)| &**name);
         (self.others().all(|(_, report)| agrees(report)) || logs.has_places())
-            .then(|| Share::new(fleet.member.name(), others, !self.follows()))
+            .then(|| Share::new(fleet.member.name(), others, !self.follows()).with_deputy(fleet.is_deputy()))
     }
 
     pub(in super::super) fn on_copier_request(&mut self, at: usize, request: Request) {

@@ -3,14 +3,19 @@
 //! ```text
 //! PREFIX/leader                     the instance that may replace the state
 //! PREFIX/fleet/instances/NAME       the report of an instance
-//! PREFIX/fleet/facts/NAME/NUMBER    a batch of its facts, for some seconds
+//! PREFIX/fleet/facts/NAME/NUMBER    a batch of its facts, for some seconds; PROCESS-NUMBER for a peer
+//! PREFIX/fleet/roster               the processes that may serve without etcd
 //! ```
 //!
-//! All of these keys end with the lease of their instance. One task makes rounds: it renews the lease, and then writes the report and reads
+//! All keys but the roster end with the lease of their instance. One task makes rounds: it renews the lease, and then writes the report and reads
 //! everything in one transaction. A watch only starts the next round early, so a broken watch costs time but hides nothing.
 
+mod batches;
 mod facts;
+mod roster;
 mod round;
+
+pub(crate) use batches::{Batch, Batches, Journals};
 
 use super::{
     EtcdError, EtcdProblem, LOOK,
@@ -22,20 +27,18 @@ use super::{
 };
 use crate::{
     clock::Clock,
+    peers::Peers,
     state::{State, StateError, lock, text},
     tasks::Tasks,
 };
 use pointsman_core::{
     Now,
     config::{Config, EtcdConfig},
-    fleet::{
-        Report, View,
-        facts::{Fact, Journal},
-    },
+    fleet::{Report, RosterChange, View, facts::Journal},
     limits::{COPY_START_WAIT, ETCD_LEASE, ETCD_RENEWAL, ETCD_TIMEOUT, MAX_STATE},
 };
 use round::Rounds;
-use std::{collections::BTreeMap, sync::Arc, time::Duration};
+use std::{future::pending, sync::Arc, time::Duration};
 use tokio::{
     sync::{Notify, watch},
     task::spawn_blocking,
@@ -50,9 +53,8 @@ const RESIGNS_AFTER: u32 = 3;
 const START: Duration = Duration::from_secs(15);
 /// An election is the revision that created the leader's key. With this one a write succeeds only while there is no such key.
 const NO_ELECTION: u64 = 0;
-
-/// The journal of each chain, by its name.
-pub(crate) type Journals = BTreeMap<Arc<str>, Arc<Journal>>;
+/// How long the watch may take to report what a peer has announced. Without this wait most changes would start two rounds.
+const WATCH_DELAY: Duration = Duration::from_millis(20);
 
 /// What the link reports.
 #[derive(Debug)]
@@ -72,9 +74,11 @@ pub(crate) struct Reading {
     pub(crate) view: View,
     /// The boot time at which the last successful renewal before the read was sent.
     pub(crate) renewed: Now,
+    /// The revision of etcd at the read.
+    pub(crate) revision: u64,
     pub(crate) stored: Stored,
-    /// New facts of other instances with the names of their chains, oldest first.
-    pub(crate) facts: Vec<(Arc<str>, Fact)>,
+    /// New facts of other instances, oldest first.
+    pub(crate) facts: Vec<Batch>,
     /// An instance has registered since the last reading, perhaps this one. Facts have not reached it, or were lost with its lease.
     pub(crate) has_newcomer: bool,
 }
@@ -100,18 +104,22 @@ struct Outbox {
     report: Report,
     /// Whether to take the leader's key if it is free, or else to give it back.
     is_eligible: bool,
+    roster: Option<RosterChange>,
 }
 
 /// An instance that is registered, and has read the fleet once.
 pub(crate) struct Joined {
     rounds: Rounds,
     pub(crate) first: Reading,
+    pub(crate) peers: Option<Peers>,
     pub(crate) lost: watch::Sender<Option<String>>,
 }
 
 /// The running link. The instance leaves the fleet when this is dropped.
 #[derive(Debug)]
 pub(crate) struct Link {
+    pub(crate) batches: Batches,
+    announced: watch::Sender<u64>,
     journals: watch::Sender<Journals>,
     outbox: watch::Sender<Outbox>,
     proposals: watch::Sender<Option<Arc<Proposal>>>,
@@ -120,20 +128,23 @@ pub(crate) struct Link {
 
 impl Joined {
     /// Registers this instance. Waits for the lease of a process with the same name that may have crashed.
-    pub(crate) async fn new(etcd: &EtcdConfig, config: &Config) -> Result<Self, StateError> {
-        let name = etcd.fleet.as_ref().and_then(|fleet| fleet.instance.clone());
-        let name = name.unwrap_or_else(|| format!("{}:{}", lock::host(), config.admin.listen.port()).into());
+    pub(crate) async fn new(
+        etcd: &EtcdConfig,
+        config: &Config,
+        peers: Option<Peers>,
+    ) -> Result<Self, StateError> {
+        let name = instance_name(config);
         tracing::info!(instance = &*name, "the state is in {etcd}");
         let space =
             Space::new(Client::new(etcd), etcd.prefix.clone(), Owner::of(config), Holder::of_fleet(&name));
-        let mut rounds = Rounds::new(Arc::new(space), name);
+        let mut rounds = Rounds::new(Arc::new(space), name, peers.as_ref().map(|peers| peers.own().clone()));
         let first = first_reading(&mut rounds).await?;
-        Ok(Self { rounds, first, lost: watch::channel(None).0 })
+        Ok(Self { rounds, first, peers, lost: watch::channel(None).0 })
     }
 
     /// Whether etcd has no state, and no running instance is about to store one.
     pub(crate) fn is_empty(&self) -> bool {
-        let View { leader, generation, instances } = &self.first.view;
+        let View { leader, generation, instances, .. } = &self.first.view;
         *generation == 0 && leader.is_none() && instances.values().all(|report| report.confirmed == 0)
     }
 
@@ -173,6 +184,8 @@ impl Joined {
         self.read_again().await?;
         self.await_state().await?;
         if self.is_empty() {
+            // The instances that wrote the copy may still serve, and not reach this etcd.
+            self.rounds.mark_roster_lost().await.map_err(|fault| start_error(&self.rounds, fault.into()))?;
             let proposal = Proposal { state, after: wire::ABSENT.into(), election: NO_ELECTION };
             let stored = write(&self.rounds.space, Arc::new(proposal)).await;
             self.read_again().await?;
@@ -193,17 +206,18 @@ impl Joined {
 
     /// Starts the tasks of the link. Returns it with the first reading.
     pub(crate) fn start(self, tasks: &Tasks, report: Arc<dyn Fn(News) + Send + Sync>) -> (Link, Reading) {
-        let Self { mut rounds, first, lost } = self;
+        let Self { mut rounds, first, lost, .. } = self;
         let (outbox, wanted) = watch::channel(Outbox::default());
         let (journals, shared) = watch::channel(Journals::new());
         let (proposals, proposed) = watch::channel(None);
         let wake = Arc::new(Notify::new());
         tasks.spawn(watch_keys(rounds.space.clone(), wake.clone()));
-        let link = Link { journals, outbox, proposals, wake: wake.clone() };
+        let ((announced, revisions), batches) = (watch::channel(0), rounds.facts.batches.clone());
+        let link = Link { batches, announced, journals, outbox, proposals, wake: wake.clone() };
         // Not ended by the token: the last state and the last facts are written before the instance leaves.
         let writer = tasks.tracker.spawn(store(rounds.space.clone(), proposed, wake.clone(), report.clone()));
         tasks.tracker.spawn(async move {
-            if let Some(by) = make_rounds(&mut rounds, wanted, &shared, &wake, &*report).await {
+            if let Some(by) = make_rounds(&mut rounds, wanted, &shared, (&wake, revisions), &*report).await {
                 lost.send_replace(Some(by));
             }
             drop(writer.await);
@@ -215,8 +229,8 @@ impl Joined {
 
 impl Link {
     /// Sets what the next round writes, and starts it if that is new.
-    pub(crate) fn report(&self, report: Report, is_eligible: bool) {
-        let new = Outbox { report, is_eligible };
+    pub(crate) fn report(&self, report: Report, is_eligible: bool, roster: Option<RosterChange>) {
+        let new = Outbox { report, is_eligible, roster };
         if *self.outbox.borrow() != new {
             self.outbox.send_replace(new);
         }
@@ -232,10 +246,21 @@ impl Link {
         self.wake.notify_one();
     }
 
+    /// Starts a round soon, unless one has read this revision by then.
+    pub(crate) fn announce(&self, revision: u64) {
+        self.announced.send_replace(revision);
+    }
+
     /// Stores a state. A later reading has it, or [`News::NotStored`] follows.
     pub(crate) fn propose(&self, proposal: Proposal) {
         self.proposals.send_replace(Some(Arc::new(proposal)));
     }
+}
+
+/// The name of this instance in its fleet.
+pub(crate) fn instance_name(config: &Config) -> Arc<str> {
+    let name = config.fleet().and_then(|fleet| fleet.instance.clone());
+    name.unwrap_or_else(|| format!("{}:{}", lock::host(), config.admin.listen.port()).into())
 }
 
 /// Makes rounds at a start until one succeeds.
@@ -268,7 +293,7 @@ async fn make_rounds(
     rounds: &mut Rounds,
     mut wanted: watch::Receiver<Outbox>,
     journals: &watch::Receiver<Journals>,
-    wake: &Notify,
+    (wake, mut announced): (&Notify, watch::Receiver<u64>),
     report: &(dyn Fn(News) + Send + Sync),
 ) -> Option<String> {
     let (mut contested, mut failures, mut is_last) = (None, 0_u32, false);
@@ -276,6 +301,7 @@ async fn make_rounds(
         tokio::select! {
             changed = wanted.changed() => is_last = changed.is_err(),
             () = wake.notified() => {}
+            () = unread(&mut announced, rounds.revision) => {}
             () = sleep(rounds.until_renewal()) => {}
         }
         let (outbox, begun) = (wanted.borrow_and_update().clone(), Clock::boot_time());
@@ -310,6 +336,16 @@ async fn make_rounds(
         sleep(LOOK).await;
     }
     None
+}
+
+/// Waits until a peer has announced a revision after the one that was `read`, and the watch has had its time.
+async fn unread(announced: &mut watch::Receiver<u64>, read: u64) {
+    while announced.changed().await.is_ok() {
+        if *announced.borrow() > read {
+            return sleep(WATCH_DELAY).await;
+        }
+    }
+    pending().await
 }
 
 /// Stores proposals, apart from the rounds: a large state must not delay a renewal.

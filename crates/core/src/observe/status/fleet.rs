@@ -24,6 +24,8 @@ pub struct FleetStatus {
     pub on_state_loss: OnStateLoss,
     /// The lease of this instance.
     pub lease: Lease,
+    /// Serving without etcd; `None`: this instance has no `peer_listen`, and waits for nobody.
+    pub failsafe: Option<FailsafeStatus>,
     /// The generation of the state in etcd.
     pub generation: u64,
     /// Why the last attempt to use etcd failed, if it did. Otherwise why it cannot serve the migrated topics.
@@ -39,6 +41,24 @@ pub struct FleetStatus {
     pub instances: Vec<InstanceStatus>,
 }
 
+/// The peers of an instance, and whether it would serve without etcd.
+#[derive(Debug, Clone, Serialize, JsonSchema)]
+#[schemars(inline)]
+pub struct FailsafeStatus {
+    /// It would go on serving if etcd failed now.
+    pub armed: bool,
+    /// The instances that must all answer then. It is empty unless all have `peer_listen` and `on_state_loss: fence`.
+    pub members: Vec<Arc<str>>,
+    /// The peers to which it has no connection.
+    pub unreachable: Vec<Arc<str>>,
+    /// Former instances that may still serve without etcd. Nobody decides until they return, or the wait ends.
+    pub awaited: Vec<Arc<str>>,
+    /// The rest of that wait, or of `failsafe_timeout` while it serves without etcd.
+    pub remaining_ms: Option<u64>,
+    /// Connections to `peer_listen` that had no key of the fleet.
+    pub refused_total: u64,
+}
+
 /// An instance of a fleet.
 #[derive(Debug, Clone, Serialize, JsonSchema)]
 #[schemars(inline)]
@@ -47,6 +67,8 @@ pub struct InstanceStatus {
     pub name: Arc<str>,
     /// The version of its binary.
     pub version: String,
+    /// Where the others reach it; `None`: it has no `peer_listen`.
+    pub peer: Option<Arc<str>>,
     /// None of its connections uses an older generation.
     pub confirmed: u64,
     /// Whether etcd has a newer generation.

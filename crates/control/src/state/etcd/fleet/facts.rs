@@ -2,21 +2,18 @@
 
 use super::{
     super::wire::{Found, delete, get_changed, put_leased},
-    Journals,
+    batches::{Batch, Batches, Journals, KEPT},
 };
 use pointsman_core::{
-    fleet::facts::Fact,
-    limits::{ETCD_OPERATIONS, FLEET_BATCH, FLEET_BATCHES},
+    fleet::PeerId,
+    limits::{ETCD_OPERATIONS, FLEET_BATCHES},
 };
 use serde_json::Value;
 use std::{
-    collections::{BTreeMap, VecDeque},
-    sync::Arc,
+    collections::VecDeque,
     time::{Duration, Instant},
 };
 
-/// How long a batch stays in etcd. Every instance with a lease has read it long before.
-const KEPT: Duration = Duration::from_secs(10);
 /// Least time between two batches that nothing waits for.
 const INTERVAL: Duration = Duration::from_millis(50);
 
@@ -24,48 +21,56 @@ pub(super) struct Facts {
     /// What the keys of all batches begin with, and those of this instance.
     all: String,
     own: String,
-    /// The batch that etcd has not confirmed yet.
-    unconfirmed: Option<String>,
-    number: u64,
+    /// What stands before the number in the keys of a peer.
+    process: String,
+    pub(super) batches: Batches,
+    /// The number of the batch that etcd has not confirmed yet.
+    unconfirmed: Option<u64>,
     /// The batches in etcd, oldest first, and how many of them the last request deletes.
     kept: VecDeque<(u64, Instant)>,
     expired: usize,
     /// The revision of the last batch that was read.
     revision: u64,
-    received: Vec<(Arc<str>, Fact)>,
+    received: Vec<Batch>,
 }
 
 impl Facts {
-    pub(super) fn new(prefix: &str, name: &str) -> Self {
+    pub(super) fn new(prefix: &str, name: &str, peer: Option<PeerId>) -> Self {
         let all = format!("{prefix}/fleet/facts/");
-        let (unconfirmed, number, kept, expired, revision, received) = Default::default();
-        Self { own: format!("{all}{name}/"), all, unconfirmed, number, kept, expired, revision, received }
+        let process = peer.map(|id| format!("{id}-")).unwrap_or_default();
+        let (unconfirmed, batches, kept, expired, revision, received) = Default::default();
+        Self {
+            own: format!("{all}{name}/"),
+            all,
+            process,
+            batches,
+            unconfirmed,
+            kept,
+            expired,
+            revision,
+            received,
+        }
     }
 
     /// The operations that write the next batch and delete old ones, and whether that leaves no due fact behind.
     pub(super) fn writes(&mut self, journals: &Journals, lease: &str, is_urgent: bool) -> (Vec<Value>, bool) {
-        let mut is_complete = !journals.values().any(|journal| journal.has_due());
         let is_time = is_urgent || self.kept.back().is_none_or(|(_, at)| at.elapsed() >= INTERVAL);
-        if !is_complete && is_time && self.unconfirmed.is_none() {
-            let mut room = FLEET_BATCH;
-            let batch: BTreeMap<_, _> =
-                journals.iter().map(|(chain, journal)| (chain, journal.take(&mut room))).collect();
-            (self.unconfirmed, is_complete) = (serde_json::to_string(&batch).ok(), room > 0);
-        }
-        let key = |number: u64| format!("{}{number}", self.own);
+        let (batch, is_complete) = self.batches.undelivered(journals, is_time);
+        self.unconfirmed = batch.as_ref().map(|(number, _)| *number);
+        let key = |number: u64| format!("{}{}{number}", self.own, self.process);
         let expired = self.kept.iter().take_while(|(_, at)| at.elapsed() >= KEPT).take(ETCD_OPERATIONS / 2);
         let mut operations: Vec<Value> = expired.map(|(number, _)| delete(&key(*number))).collect();
         self.expired = operations.len();
-        operations.extend(self.unconfirmed.iter().map(|batch| put_leased(&key(self.number), batch, lease)));
+        operations.extend(batch.map(|(number, text)| put_leased(&key(number), &text, lease)));
         (operations, is_complete)
     }
 
     /// etcd has carried those operations out.
     pub(super) fn written(&mut self) {
         self.kept.drain(..std::mem::take(&mut self.expired));
-        if self.unconfirmed.take().is_some() {
-            self.kept.push_back((self.number, Instant::now()));
-            self.number += 1;
+        if let Some(number) = self.unconfirmed.take() {
+            self.kept.push_back((number, Instant::now()));
+            self.batches.mark_delivered(number + 1);
         }
     }
 
@@ -78,14 +83,14 @@ impl Facts {
     pub(super) fn receive(&mut self, found: &Found) -> bool {
         for entry in &found.kvs {
             self.revision = entry.mod_revision.parse().unwrap_or(self.revision);
-            if entry.key().is_ok_and(|key| !key.starts_with(&self.own)) {
-                self.received.extend(parse(&entry.value().unwrap_or_default()));
+            if let Some(key) = entry.key().ok().filter(|key| !key.starts_with(&self.own)) {
+                self.received.push(Batch::parse(origin(&key), &entry.value().unwrap_or_default()));
             }
         }
         found.kvs.len() < FLEET_BATCHES
     }
 
-    pub(super) fn take(&mut self) -> Vec<(Arc<str>, Fact)> {
+    pub(super) fn take(&mut self) -> Vec<Batch> {
         std::mem::take(&mut self.received)
     }
 
@@ -97,22 +102,7 @@ impl Facts {
     }
 }
 
-/// The facts of a batch that this version knows.
-fn parse(text: &str) -> impl Iterator<Item = (Arc<str>, Fact)> + use<> {
-    let batch: BTreeMap<Arc<str>, Vec<Value>> = serde_json::from_str(text).unwrap_or_default();
-    batch.into_iter().flat_map(|(chain, facts)| {
-        facts.into_iter().filter_map(move |fact| Some((chain.clone(), serde_json::from_value(fact).ok()?)))
-    })
-}
-
-#[cfg(test)]
-mod tests {
-    use super::{Fact, parse};
-
-    #[test]
-    fn unknown_facts_and_damaged_batches_are_skipped() {
-        let batch = r#"{"main":[{"of_a_later_version":1},{"in_doubt":7},{"in_doubt":"x"}]}"#;
-        assert_eq!(parse(batch).collect::<Vec<_>>(), [("main".into(), Fact::InDoubt(7))]);
-        assert!((0..batch.len()).all(|end| parse(&batch[..end]).next().is_none()));
-    }
+fn origin(key: &str) -> Option<(PeerId, u64)> {
+    let (process, number) = key.rsplit_once('/')?.1.split_once('-')?;
+    Some((PeerId(u64::from_str_radix(process, 16).ok()?), number.parse().ok()?))
 }

@@ -12,11 +12,12 @@ use super::{
     },
     Journals, Outbox, Reading, Stored,
     facts::Facts,
+    roster,
 };
 use crate::clock::Clock;
 use pointsman_core::{
     Now,
-    fleet::{Leader, Report, View},
+    fleet::{Basis, Leader, Peer, Report, Roster, RosterChange, View},
     limits::ETCD_RENEWAL,
 };
 use serde_json::Value;
@@ -35,6 +36,9 @@ const FEW_CHUNKS: usize = 8;
 pub(super) struct Rounds {
     pub(super) space: Arc<Space>,
     pub(super) name: Arc<str>,
+    peer: Option<Peer>,
+    /// The revision of etcd at the last read.
+    pub(super) revision: u64,
     /// The id of the lease; empty: there is none.
     lease: String,
     /// When the last successful renewal was sent.
@@ -43,16 +47,29 @@ pub(super) struct Rounds {
     written: Report,
     stored: Stored,
     chunks: Chunks,
-    facts: Facts,
+    pub(super) facts: Facts,
     /// The leases of the instances at the last reading.
     leases: BTreeSet<String>,
 }
 
 impl Rounds {
-    pub(super) fn new(space: Arc<Space>, name: Arc<str>) -> Self {
-        let facts = Facts::new(&space.prefix, &name);
-        let (lease, renewed, written, stored, chunks) = Default::default();
-        Self { space, name, lease, renewed, written, stored, chunks, facts, leases: BTreeSet::new() }
+    pub(super) fn new(space: Arc<Space>, name: Arc<str>, peer: Option<Peer>) -> Self {
+        let facts = Facts::new(&space.prefix, &name, peer.as_ref().map(|peer| peer.id));
+        let written = Report { peer: peer.clone(), ..Report::default() };
+        let (lease, renewed, revision, stored, chunks) = Default::default();
+        Self {
+            space,
+            name,
+            peer,
+            revision,
+            lease,
+            renewed,
+            written,
+            stored,
+            chunks,
+            facts,
+            leases: BTreeSet::new(),
+        }
     }
 
     fn key(&self) -> String {
@@ -70,7 +87,8 @@ impl Rounds {
     pub(super) async fn run(&mut self, outbox: &Outbox, journals: &Journals) -> Result<Reading, EtcdProblem> {
         for _ in 0..READS {
             self.renew().await?;
-            let Some([leader, root, instances, facts]) = self.exchange(&outbox.report, journals).await?
+            let Some([leader, root, instances, facts, roster]) =
+                self.exchange(&outbox.report, journals).await?
             else {
                 self.register().await?;
                 continue;
@@ -79,8 +97,12 @@ impl Rounds {
             if !self.load(leader, root.kvs.first()).await? || !self.facts.receive(&facts) {
                 continue;
             }
-            let view = self.view(leader, &instances.kvs);
+            let view = self.view(leader, &instances.kvs, roster.kvs.first());
             self.written = view.instances.get(&self.name).cloned().unwrap_or_default();
+            if let Some(change) = outbox.roster.as_ref().filter(|change| change.basis == view.basis) {
+                self.change_roster(change).await?;
+                continue;
+            }
             if self.campaign(leader, outbox.is_eligible).await? {
                 continue;
             }
@@ -92,6 +114,7 @@ impl Rounds {
             return Ok(Reading {
                 view,
                 renewed,
+                revision: self.revision,
                 stored,
                 facts,
                 has_newcomer: !self.leases.is_subset(&before),
@@ -114,11 +137,12 @@ impl Rounds {
     }
 
     /// Writes and reads in one transaction. `None`: this instance is not registered, so a leader would not wait for it.
-    async fn exchange(&mut self, report: &Report, journals: &Journals) -> Result<Option<[Found; 4]>, Fault> {
-        let (mut then, is_complete) = self.facts.writes(journals, &self.lease, *report != self.written);
+    async fn exchange(&mut self, report: &Report, journals: &Journals) -> Result<Option<[Found; 5]>, Fault> {
+        let report = Report { peer: self.peer.clone(), ..report.clone() };
+        let (mut then, is_complete) = self.facts.writes(journals, &self.lease, report != self.written);
         // Whoever sees a fence confirmed must have the facts from before it.
         let confirmed = if is_complete { report.confirmed } else { self.written.confirmed };
-        let report = Report { confirmed, ..report.clone() };
+        let report = Report { confirmed, ..report };
         if report != self.written {
             then.push(self.put(&report));
         }
@@ -128,6 +152,7 @@ impl Rounds {
             get(&space.state()),
             get_below(&space.instances()),
             self.facts.read(),
+            get(&roster::key(space)),
         ]);
         let known: Option<u64> =
             self.stored.revision.parse().ok().filter(|_| self.chunks.len() <= FEW_CHUNKS);
@@ -138,12 +163,13 @@ impl Rounds {
             return Ok(None);
         }
         self.facts.written();
+        self.revision = answer.header.revision.parse().unwrap_or(0);
         self.written = report;
         let mut found: Vec<Found> = answer.ranges().collect();
         if let Some(new) = found.pop_if(|_| known.is_some()) {
             keep_chunks(&new, &mut self.chunks);
         }
-        let found = <[Found; 4]>::try_from(found);
+        let found = <[Found; 5]>::try_from(found);
         found.map(Some).map_err(|_| Fault::Refused("its answer lacks keys that were asked for".into()))
     }
 
@@ -182,9 +208,10 @@ impl Rounds {
         Ok(true)
     }
 
-    fn view(&self, leader: Option<&Entry>, instances: &[Entry]) -> View {
+    fn view(&self, leader: Option<&Entry>, instances: &[Entry], roster: Option<&Entry>) -> View {
         let above = self.space.instances();
         let mut view = View { generation: self.stored.state.generation, ..View::default() };
+        (view.roster, view.basis.roster) = roster::parse(roster);
         for entry in instances.iter().filter(|entry| !entry.lease.is_empty()) {
             let key = entry.key().unwrap_or_default();
             let name: Arc<str> =
@@ -193,11 +220,28 @@ impl Rounds {
                 let election = leader.create_revision.parse().unwrap_or(0);
                 view.leader = Some(Leader { instance: name.clone(), election });
             }
+            if entry.lease == self.lease {
+                view.basis.registration = entry.create_revision.parse().unwrap_or(0);
+            }
             // A report that cannot be read confirms nothing, and has no vote.
             let report = entry.value().ok().and_then(|text| serde_json::from_str(&text).ok());
             view.instances.insert(name, report.unwrap_or_default());
         }
         view
+    }
+
+    async fn change_roster(&self, change: &RosterChange) -> Result<(), Fault> {
+        let Basis { roster: revision, registration } = change.basis;
+        let Txn { mut conditions, then } = roster::replace(&self.space, revision, &change.roster);
+        conditions.push(created(&self.key(), &registration.to_string()));
+        self.txn(conditions, then).await.map(drop)
+    }
+
+    /// If there is no roster, notes that a fleet like this instance has had one.
+    pub(super) async fn mark_roster_lost(&self) -> Result<(), Fault> {
+        let Some(timeout) = self.peer.as_ref().and_then(|peer| peer.failsafe_timeout) else { return Ok(()) };
+        let Txn { conditions, then } = roster::replace(&self.space, 0, &Roster::lost(timeout));
+        self.txn(conditions, then).await.map(drop)
     }
 
     /// Takes the leader's key or gives it back. Returns whether it has tried either.
@@ -229,6 +273,9 @@ impl Rounds {
     pub(super) async fn leave(&self) {
         if !self.lease.is_empty() && self.delete_own(&self.space.leader()).await.is_ok() {
             drop(self.delete_own(&self.key()).await);
+            if let Some(peer) = &self.peer {
+                drop(roster::leave(&self.space, peer.id).await);
+            }
         }
     }
 }

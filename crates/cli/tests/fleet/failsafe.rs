@@ -1,0 +1,149 @@
+//! Instances with `peer_listen`: traffic without etcd, and who may decide afterwards.
+
+use super::{
+    one_log::{Following, until_committed},
+    *,
+};
+use tokio::io::AsyncWriteExt;
+
+const PEERS: &str = "on_state_loss: fence, peer_listen: 'HOST:0'";
+const ONE_LOG: &str = "    positions: one_log\n";
+
+fn until_armed(world: &World, numbers: &[usize]) {
+    for number in numbers {
+        world.until(*number, |s| {
+            let failsafe = &s["fleet"]["failsafe"];
+            s["fleet"]["leader"].is_string()
+                && failsafe["armed"] == true
+                && failsafe["members"].as_array().map(Vec::len) == Some(numbers.len())
+        });
+    }
+}
+
+fn until_lease(world: &World, numbers: &[usize], lease: &str) {
+    numbers.iter().for_each(|number| drop(world.until(*number, |s| s["fleet"]["lease"] == lease)));
+}
+
+fn until_awaited(world: &World, number: usize, name: &str) {
+    let status = world.until(number, |s| {
+        s["fleet"]["failsafe"]["awaited"] == json!([name]) && s["fleet"]["lease"] == "held"
+    });
+    assert_eq!(status["fleet"]["leader"], Value::Null);
+}
+
+fn stop(instance: &mut Instance) {
+    instance.process.terminate();
+    assert!(block_in_place(|| instance.process.wait_exit(LIMIT)).expect("it ends").success());
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs etcd"]
+async fn traffic_outlives_etcd_and_a_stopped_instance_but_not_a_silent_one() {
+    let Some(mut world) = World::new("traffic_outlives_etcd_and_a_stopped_instance").await else { return };
+    world.add(3, PEERS, ONE_LOG);
+    until_armed(&world, &[0, 1, 2]);
+    let (end, ended) = watch::channel(false);
+    let producing = ground::produce_every(Duration::from_millis(20), world.client(1), ended);
+
+    world.etcd[0].kill();
+
+    until_lease(&world, &[0, 1, 2], "failsafe");
+    let mut group = Following::start(world.client(2));
+    group.until_read(&produce(world.client(0), "without", 9).await).await;
+    // Only the channel can tell it of the group.
+    world.until(1, |s| s["virtual_clusters"][0]["groups_seen"] == 1);
+    world.until(1, |_| world.ask(1, &["status"]).contains("failover is suspended"));
+    assert!(world.ask(1, &["switch", "--to", "secondary", "--force"]).contains("no leader of the fleet"));
+    block_in_place(|| world.instances[0].take_over()).expect_err("no process starts without etcd");
+    stop(&mut world.instances[0]);
+    let count = group.until_live_read(&end, producing).await;
+    until_committed(world.client(1)).await;
+    assert!(is_exact(&group.got.borrow(), count) || world.missed_a_deadline(0));
+    world.instances[2].process.pause();
+    until_lease(&world, &[1], "fenced");
+    world.instances[2].process.resume();
+    until_lease(&world, &[1, 2], "failsafe");
+    block_in_place(|| world.etcd[0].restart()).expect("it starts");
+    until_armed(&world, &[1, 2]);
+    world.switch(1, "secondary");
+    group.until_read(&produce(world.client(1), "back", 9).await).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs etcd"]
+async fn a_newcomer_serves_but_leads_only_when_the_former_members_have_ended() {
+    let Some(mut world) = World::new("a_newcomer_serves_but_leads_only_when").await else { return };
+    world.add(1, PEERS, ONE_LOG);
+    until_armed(&world, &[0]);
+    world.instances[0].process.kill();
+
+    world.spawn(PEERS, |text| text + ONE_LOG);
+
+    until_awaited(&world, 1, "127.0.0.2");
+    produce(world.client(1), "served", 9).await;
+    assert_eq!(world.ask(1, &["fleet", "forget"]), "the fleet no longer waits for 127.0.0.2\n");
+    until_armed(&world, &[1]);
+    // Neither a restart in place nor a stop needs the operator.
+    world.instances[1].process.kill();
+    world.instances[1].restart().expect("it starts");
+    until_armed(&world, &[1]);
+    stop(&mut world.instances[1]);
+    world.add(1, FENCE, ONE_LOG);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs etcd"]
+async fn an_emptied_etcd_gets_its_roster_from_the_members_and_not_from_a_newcomer() {
+    let Some(mut world) = World::new("an_emptied_etcd_gets_its_roster_from_the_members").await else {
+        return;
+    };
+    world.add(2, PEERS, ONE_LOG);
+    produce(world.client(0), "before", 9).await;
+    world.switch(0, "secondary");
+    until_armed(&world, &[0, 1]);
+    world.etcd[0].kill();
+    until_lease(&world, &[0, 1], "failsafe");
+
+    block_in_place(|| world.etcd[0].restart_empty()).expect("it starts");
+
+    until_armed(&world, &[0, 1]);
+    world.until_active(1, "secondary");
+    world.instances.iter_mut().for_each(|instance| instance.process.pause());
+    block_in_place(|| world.etcd[0].restart_empty()).expect("it starts");
+    world.spawn(PEERS, |text| text + ONE_LOG);
+    until_awaited(&world, 2, "(unknown)");
+    produce(world.client(2), "served", 9).await;
+    world.instances[..2].iter_mut().for_each(|instance| instance.process.resume());
+    until_armed(&world, &[0, 1, 2]);
+    world.until_active(2, "secondary");
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs etcd"]
+async fn peers_are_turned_on_one_by_one_keep_their_port_and_refuse_strangers() {
+    let Some(mut world) = World::new("peers_are_turned_on_one_by_one").await else { return };
+    world.add(1, FENCE, "");
+    world.add(1, "on_state_loss: fence, peer_listen: '0.0.0.0:0'", "");
+    let fleet = world.until(1, |s| s["fleet"]["instances"][1].is_object())["fleet"].take();
+    assert!(fleet["instances"][1]["peer"].to_string().starts_with("\"127.0.0.1:"), "{fleet}");
+    assert_eq!(fleet["failsafe"]["armed"], false);
+    let (port, first) = (free_ports(1).expect("a port")[0], &mut world.instances[0]);
+    let keys = format!("{FENCE}, peer_listen: '127.0.0.1:{port}', peer_advertise: localhost");
+    let text = std::fs::read_to_string(&first.config).expect("its configuration");
+    std::fs::write(&first.config, text.replace(FENCE, &keys)).expect("written");
+
+    for _ in 0..2 {
+        block_in_place(|| world.instances[0].take_over()).unwrap_or_else(|why| panic!("{why}"));
+        until_armed(&world, &[0, 1]);
+    }
+
+    let mut stranger = TcpStream::connect(("127.0.0.1", port)).await.expect("it listens");
+    stranger.write_all(b"\0\0\0\x07\"fleet\"").await.expect("written");
+    world.until(0, |s| s["fleet"]["failsafe"]["refused_total"].as_u64() > Some(0));
+    // A member that crashes while etcd works is not needed later.
+    world.instances[1].process.kill();
+    until_armed(&world, &[0]);
+    world.etcd[0].pause();
+    until_lease(&world, &[0], "failsafe");
+    produce(world.client(0), "alone", 9).await;
+}

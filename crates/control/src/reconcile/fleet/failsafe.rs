@@ -1,0 +1,122 @@
+//! The reconcile loop and its peers: vouches and facts while etcd is lost, and hints that save a poll.
+
+use super::super::{membership::Fleet, reconciler::Reconciler};
+use crate::{clock::Clock, peers::PeerNews, state::Batch};
+use pointsman_core::{
+    Now,
+    fleet::{PeerId, View, channel::Message, facts::Fact},
+};
+use std::sync::Arc;
+
+impl Reconciler {
+    pub(in super::super) fn on_peer(&mut self, from: PeerId, news: PeerNews) {
+        let Some(fleet) = self.fleet.as_deref_mut() else { return };
+        let Some(peering) = &mut fleet.peering else { return };
+        fleet.member.tick(Clock::boot_time());
+        let failsafe = &mut fleet.member.failsafe;
+        let PeerNews::Message(message, _room) = news else { return failsafe.on_alive(from) };
+        match message {
+            Message::Ask(ask) => {
+                if failsafe.vouch(from, ask) {
+                    peering.messenger.send(from, Message::Vouch(ask));
+                }
+            }
+            Message::Vouch(ask) => failsafe.on_vouch(from, ask),
+            Message::Goodbye(needed) => {
+                failsafe.on_goodbye(from, needed);
+                fleet.update_peers();
+            }
+            Message::Pull(number) => peering.on_pull(from, number, failsafe, &fleet.journals),
+            Message::Facts(batches) => {
+                let is_fresh = fleet.member.lease().is_current();
+                let batches = batches.iter().map(|(number, text)| Batch::parse(Some((from, *number)), text));
+                let facts = self.learn_of_groups(batches.collect());
+                self.learn_of_logs(facts, is_fresh);
+            }
+            Message::Changed(revision) => fleet.link.announce(revision),
+            Message::Suspect(name) => {
+                if let Some(cluster) = self.cluster(&name) {
+                    cluster.health.probe_all();
+                }
+            }
+        }
+    }
+
+    /// Sends what is due.
+    pub(super) fn contact_peers(&mut self) {
+        let Some(fleet) = self.fleet.as_deref_mut() else { return };
+        let (Some(peering), now) = (&mut fleet.peering, self.around.clock.now()) else { return };
+        let failsafe = &mut fleet.member.failsafe;
+        if let Some(ask) = failsafe.ask() {
+            failsafe.others().for_each(|member| peering.messenger.send(member.id, Message::Ask(ask)));
+        }
+        peering.pull(failsafe, now);
+        for cluster in &self.clusters {
+            peering.note_healthy(&cluster.config.name, cluster.health.verdict().healthy, now);
+        }
+    }
+
+    pub(in super::super) fn suspect(&mut self, cluster: &Arc<str>) {
+        if let Some(peering) = self.fleet.as_mut().and_then(|fleet| fleet.peering.as_mut()) {
+            peering.suspect(cluster, self.around.clock.now());
+        }
+    }
+
+    /// The last thing that the loop does: the others may serve without asking this instance from now on.
+    pub(in super::super) fn say_goodbye(&self) {
+        let Some(fleet) = &self.fleet else { return };
+        let Some(peering) = &fleet.peering else { return };
+        fleet.permit.set(Now::ZERO, true, Clock::boot_time);
+        peering.leave(&fleet.member.failsafe, &fleet.journals);
+    }
+
+    /// Ends the wait for former members, and returns their names.
+    pub(in super::super) fn forget_members(&mut self) -> Vec<Arc<str>> {
+        let Some(fleet) = &mut self.fleet else { return Vec::new() };
+        let awaited = fleet.member.failsafe.awaited();
+        fleet.member.failsafe.forget();
+        fleet.link.wake();
+        awaited
+    }
+}
+
+impl Fleet {
+    /// The facts of those batches that this instance has not had yet.
+    pub(super) fn new_facts(&mut self, mut batches: Vec<Batch>, now: Now) -> Vec<(Arc<str>, Fact)> {
+        batches.retain(|batch| self.peering.as_mut().is_none_or(|peering| peering.is_new(batch, now)));
+        batches.into_iter().flat_map(|batch| batch.facts).collect()
+    }
+
+    /// Announces what this instance has written for a switch. The watch of a peer may be on a member of etcd that failed with the cluster.
+    pub(super) fn announce(&self, new: &View, revision: u64) {
+        let (Some(peering), old) = (&self.peering, self.member.view()) else { return };
+        let [before, after] = [old, new].map(|view| {
+            view.instances.get(self.member.name()).map(|own| (own.confirmed, &own.clusters, &own.chains))
+        });
+        if before != after || (self.leading.is_some() && new.generation != old.generation) {
+            peering.messenger.broadcast(&Message::Changed(revision));
+        }
+    }
+
+    /// Passes on what a view or a goodbye has changed.
+    pub(super) fn update_peers(&mut self) {
+        let failsafe = &self.member.failsafe;
+        if let Some(peering) = &mut self.peering {
+            peering.messenger.update(self.member.peers(), failsafe.others());
+        }
+        let awaited = failsafe.awaited();
+        if std::mem::replace(&mut self.figures.awaits_members, !awaited.is_empty())
+            != self.figures.awaits_members
+        {
+            match failsafe.remaining().filter(|_| !awaited.is_empty()) {
+                Some(wait) => tracing::warn!(
+                    "former instances may still serve without etcd: {}. No switch is possible until they return, or for {} s. If they have \
+                     ended, run `pointsman fleet forget`",
+                    awaited.join(", "),
+                    wait.as_secs()
+                ),
+                None => tracing::info!("this instance no longer waits for former instances"),
+            }
+        }
+    }
+}
