@@ -1,7 +1,7 @@
 //! Hostile bytes, at the places where bytes from a network are looked at: frames, the cursor, the translation of requests and
 //! responses of every api, the walkers of large Fetch responses and Produce requests, a whole session, logins, the
 //! header of a load balancer, and the spans of a partition's log. Also the users file, listings of ACLs, certificates,
-//! MirrorMaker's checkpoints, and the batches that the copier opens.
+//! MirrorMaker's checkpoints, the frames of peers, and the batches that the copier opens.
 //!
 //! A target is a plain function of bytes: it panics when something that must hold does not. libFuzzer can drive it (see `fuzz/`), and
 //! so does the driver here, on any compiler and by seed: it makes inputs that are valid, with odd values, and then damages them.
@@ -15,6 +15,7 @@ mod jwt;
 mod make;
 mod messages;
 mod one_log;
+mod peer;
 mod proxy_header;
 mod replies;
 mod sasl;
@@ -50,7 +51,7 @@ impl Target {
 }
 
 /// All targets.
-pub static TARGETS: [Target; 17] = [
+pub static TARGETS: [Target; 18] = [
     Target { name: "frame", run: wire::frame, make: wire::make_frame },
     Target { name: "cursor", run: wire::cursor, make: wire::make_body },
     Target { name: "request", run: messages::request, make: messages::make_request },
@@ -62,6 +63,7 @@ pub static TARGETS: [Target; 17] = [
     Target { name: "scram", run: scram::run, make: scram::make },
     Target { name: "jwt", run: jwt::run, make: jwt::make },
     Target { name: "proxy_header", run: proxy_header::run, make: proxy_header::make },
+    Target { name: "peer", run: peer::run, make: peer::make },
     Target { name: "one_log", run: one_log::run, make: one_log::make },
     Target { name: "users_file", run: users_file::run, make: users_file::make },
     Target { name: "acl_listing", run: acl_listing::run, make: acl_listing::make },
