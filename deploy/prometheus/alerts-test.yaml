@@ -350,6 +350,69 @@ tests:
       - eval_time: 5m
         alertname: FleetWithoutLeader
         exp_alerts: []
+  - name: "FleetFailsafe fires"
+    interval: 1m
+    input_series:
+      - { series: 'pointsman_fleet_failsafe{instance="a"}', values: '1+0x9' }
+    alert_rule_test:
+      - eval_time: 5m
+        alertname: FleetFailsafe
+        exp_alerts:
+          - exp_labels: { severity: critical, instance: a }
+            exp_annotations:
+              summary: "the fleet serves without etcd"
+              description: "Failover is suspended. Traffic stops at `failsafe_timeout`, or when an instance fails."
+              runbook: "docs/reference/runbook.md#fleetfailsafe"
+  - name: "FleetFailsafe stays silent"
+    interval: 1m
+    input_series:
+      - { series: 'pointsman_fleet_failsafe{instance="a"}', values: '0+0x4 1 0' }
+    alert_rule_test:
+      - eval_time: 5m
+        alertname: FleetFailsafe
+        exp_alerts: []
+  - name: "FleetAwaitsInstances fires"
+    interval: 1m
+    input_series:
+      - { series: 'pointsman_fleet_instances_awaited{instance="a"}', values: '1+0x9' }
+    alert_rule_test:
+      - eval_time: 5m
+        alertname: FleetAwaitsInstances
+        exp_alerts:
+          - exp_labels: { severity: critical, instance: a }
+            exp_annotations:
+              summary: "the fleet waits for former instances"
+              description: "Failover is suspended, because they may still serve without etcd. `pointsman status` names them."
+              runbook: "docs/reference/runbook.md#fleetawaitsinstances"
+  - name: "FleetAwaitsInstances stays silent"
+    interval: 1m
+    input_series:
+      - { series: 'pointsman_fleet_instances_awaited{instance="a"}', values: '0+0x4 1 0' }
+    alert_rule_test:
+      - eval_time: 5m
+        alertname: FleetAwaitsInstances
+        exp_alerts: []
+  - name: "FleetPeerUnreachable fires"
+    interval: 1m
+    input_series:
+      - { series: 'pointsman_fleet_peers_unreachable{instance="a"}', values: '1+0x9' }
+    alert_rule_test:
+      - eval_time: 5m
+        alertname: FleetPeerUnreachable
+        exp_alerts:
+          - exp_labels: { severity: warning, instance: a }
+            exp_annotations:
+              summary: "this instance does not reach another one of its fleet"
+              description: "Traffic would not outlive etcd. `pointsman status` names the instance."
+              runbook: "docs/reference/runbook.md#fleetpeerunreachable"
+  - name: "FleetPeerUnreachable stays silent"
+    interval: 1m
+    input_series:
+      - { series: 'pointsman_fleet_peers_unreachable{instance="a"}', values: '0+0x4 1 0' }
+    alert_rule_test:
+      - eval_time: 5m
+        alertname: FleetPeerUnreachable
+        exp_alerts: []
   - name: "FleetInstanceBehind fires"
     interval: 1m
     input_series:

@@ -121,6 +121,30 @@ groups:
           summary: "this instance knows no leader of its fleet"
           description: "No failover is possible for it. `pointsman status` says why: most often it cannot reach etcd."
           runbook: "docs/reference/runbook.md#fleetwithoutleader"
+      - alert: FleetFailsafe
+        expr: pointsman_fleet_failsafe > 0
+        for: 1m
+        labels: { severity: critical }
+        annotations:
+          summary: "the fleet serves without etcd"
+          description: "Failover is suspended. Traffic stops at `failsafe_timeout`, or when an instance fails."
+          runbook: "docs/reference/runbook.md#fleetfailsafe"
+      - alert: FleetAwaitsInstances
+        expr: pointsman_fleet_instances_awaited > 0
+        for: 1m
+        labels: { severity: critical }
+        annotations:
+          summary: "the fleet waits for former instances"
+          description: "Failover is suspended, because they may still serve without etcd. `pointsman status` names them."
+          runbook: "docs/reference/runbook.md#fleetawaitsinstances"
+      - alert: FleetPeerUnreachable
+        expr: pointsman_fleet_peers_unreachable > 0
+        for: 2m
+        labels: { severity: warning }
+        annotations:
+          summary: "this instance does not reach another one of its fleet"
+          description: "Traffic would not outlive etcd. `pointsman status` names the instance."
+          runbook: "docs/reference/runbook.md#fleetpeerunreachable"
       - alert: FleetInstanceBehind
         expr: pointsman_fleet_instances_behind > 0
         for: 1m

@@ -84,11 +84,18 @@ fn kubernetes_and_pointsman_take_what_the_chart_renders() {
 
         let mut check = Command::new(BINARY);
         check.arg("check").arg("-c").arg(configuration(&manifests, &scratch.0));
-        check.env("PRIMARY_PASSWORD", "x").env("SECONDARY_PASSWORD", "y");
+        check.env("PRIMARY_PASSWORD", "x").env("SECONDARY_PASSWORD", "y").env("POINTSMAN_POD_IP", "::1");
         let summary = run("check", &mut check).unwrap_or_else(|e| panic!("{example}: {e}"));
-        let of_fleet =
-            ["kind: Deployment", "kind: PodDisruptionBudget", "topologySpreadConstraints", "on_state_loss"];
-        assert_eq!(of_fleet.map(|words| manifests.contains(words)), [example == "fleet"; 4], "{example}");
+        let of_fleet = [
+            "kind: Deployment",
+            "kind: PodDisruptionBudget",
+            "topologySpreadConstraints",
+            "on_state_loss",
+            "peer_listen",
+            "containerPort: 9903",
+            "kind: NetworkPolicy",
+        ];
+        assert_eq!(of_fleet.map(|words| manifests.contains(words)), [example == "fleet"; 7], "{example}");
         // One log always has a warning.
         let warnings = ["warning", "warning: virtual_clusters.main.positions: one_log"]
             .map(|words| summary.matches(words).count());

@@ -25,7 +25,7 @@ for path in map(pathlib.Path, sys.argv[1:]):
     for manifest in yaml.safe_load_all(path.read_text(encoding="utf-8")):
         if manifest is None:
             continue
-        if manifest["apiVersion"] in ("v1", "apps/v1", "policy/v1"):
+        if manifest["apiVersion"] in ("v1", "apps/v1", "policy/v1", "networking.k8s.io/v1"):
             check(path.stem, manifest)
         else:
             print(json.dumps([path.stem, manifest]))

@@ -20,6 +20,12 @@ fleet:
   etcd: {}                    # as `state.etcd`, e.g. { endpoints: [etcd-0.etcd:2379] }
   decide: majority            # or leader
   onStateLoss: serve          # or fence
+  peerPort: 9903              # the pods talk to each other here; 0: they do not
+  failsafeTimeout: 1h         # with fence: how long they serve without etcd, see docs/guide/failsafe.md
+  # Opens the peer port to these pods only, and the ports of clients and metrics to `from`. It closes all others.
+  networkPolicy:
+    enabled: false
+    from: []                  # as in a NetworkPolicy; empty: everybody
   maxUnavailable: 1           # of the PodDisruptionBudget
   spreadOver: [topology.kubernetes.io/zone, kubernetes.io/hostname]
 # Replace the pod when `config` changes. With false, reload it: docs/guide/kubernetes.md.

@@ -5,6 +5,7 @@ preStopSeconds: 5
 fleet:
   enabled: true
   onStateLoss: fence
+  networkPolicy: { enabled: true }
   etcd:
     endpoints: [etcd-0.etcd:2379, etcd-1.etcd:2379, etcd-2.etcd:2379]
 config:

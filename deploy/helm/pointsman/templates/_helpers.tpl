@@ -22,7 +22,17 @@ helm.sh/chart: {{ printf "%s-%s" .Chart.Name .Chart.Version | replace "+" "_" }}
 {{- with .Values.fleet }}{{ if .enabled -}}
 {{- $_ := set $own "state" (dict "etcd" .etcd "fleet" (dict "decide" .decide "on_state_loss" .onStateLoss)) -}}
 {{- end }}{{ end -}}
+{{- with include "pointsman.peerPort" . -}}
+{{- $_ := set $own.state.fleet "peer_listen" (printf "[::]:%s" .) -}}
+{{- $_ := set $own.state.fleet "peer_advertise" (dict "env" "POINTSMAN_POD_IP") -}}
+{{- $_ := set $own.state.fleet "failsafe_timeout" ($.Values.fleet.failsafeTimeout | default "1h") -}}
+{{- end -}}
 {{- toYaml (merge $own (omit .Values.config "metrics" "state")) -}}
+{{- end -}}
+
+{{/* The port on which pods talk to each other; empty: they do not. */}}
+{{- define "pointsman.peerPort" -}}
+{{- if and .Values.fleet.enabled .Values.fleet.peerPort }}{{ .Values.fleet.peerPort }}{{ end -}}
 {{- end -}}
 
 {{/* Every port for clients, as a JSON list. */}}

@@ -65,6 +65,10 @@ spec:
           env:
             - name: POINTSMAN_CONFIG
               value: /etc/pointsman/config/pointsman.yaml
+            {{- if include "pointsman.peerPort" . }}
+            - name: POINTSMAN_POD_IP
+              valueFrom: { fieldRef: { fieldPath: status.podIP } }
+            {{- end }}
             {{- with .Values.env }}
             {{- toYaml . | nindent 12 }}
             {{- end }}
@@ -75,6 +79,10 @@ spec:
             {{- end }}
             - name: metrics
               containerPort: 9902
+            {{- with include "pointsman.peerPort" . }}
+            - name: peers
+              containerPort: {{ . }}
+            {{- end }}
           startupProbe:
             httpGet: { path: /healthz, port: metrics }
             periodSeconds: 1

@@ -1,0 +1,27 @@
+{{- if and .Values.fleet.enabled (.Values.fleet.networkPolicy).enabled }}
+apiVersion: networking.k8s.io/v1
+kind: NetworkPolicy
+metadata:
+  name: {{ include "pointsman.name" . }}
+  labels: {{- include "pointsman.labels" . | nindent 4 }}
+spec:
+  podSelector:
+    matchLabels: {{- include "pointsman.selector" . | nindent 6 }}
+  policyTypes: [Ingress]
+  ingress:
+    {{- with include "pointsman.peerPort" . }}
+    - ports:
+        - port: {{ . }}
+      from:
+        - podSelector:
+            matchLabels: {{- include "pointsman.selector" $ | nindent 14 }}
+    {{- end }}
+    - ports:
+        {{- range include "pointsman.ports" . | fromJsonArray }}
+        - port: {{ . }}
+        {{- end }}
+        - port: 9902
+      {{- with .Values.fleet.networkPolicy.from }}
+      from: {{- toYaml . | nindent 8 }}
+      {{- end }}
+{{- end }}
