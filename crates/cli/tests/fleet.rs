@@ -12,6 +12,7 @@ mod recreated;
 mod rejoin;
 mod replicated;
 mod reset;
+mod routing;
 mod sharing;
 mod store;
 mod switches;

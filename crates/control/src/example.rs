@@ -54,6 +54,11 @@ fn fleet() -> pointsman_core::observe::status::FleetStatus {
         conflict: None,
         waited_out_total: 1,
         facts_dropped_total: 0,
+        routing: vec![status::PendingRouting {
+            virtual_cluster: "main".into(),
+            waits_for: vec!["proxy-1".into()],
+            message: "the new routing waits for proxy-1 (has another file)".into(),
+        }],
         instances: vec![instance("proxy-1", 7), instance("proxy-2", 6)],
     }
 }

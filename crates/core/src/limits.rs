@@ -25,6 +25,7 @@ mod migration;
 mod peers;
 mod producers;
 mod replication;
+mod sharing;
 mod spans;
 mod tables;
 
@@ -35,6 +36,7 @@ pub use migration::*;
 pub use peers::*;
 pub use producers::*;
 pub use replication::*;
+pub use sharing::*;
 pub use spans::*;
 use std::{num::NonZeroU32, time::Duration};
 pub use tables::*;
@@ -485,10 +487,6 @@ pub const FLEET_JOURNAL: usize = 16 << 20;
 pub const FLEET_BATCH: usize = 64 << 10;
 /// Such values in one answer of etcd: at most 6 MiB in base64, which leaves 2 MiB of [`ETCD_ANSWER`] for the rest.
 pub const FLEET_BATCHES: usize = 6;
-/// Budgets whose use an instance reports at once, the busiest first: 100 of 150 bytes, 5 times a second, are 270 MB of etcd's history in an hour.
-pub const FLEET_BUDGETS: usize = 100;
-/// Bytes of one instance's answer to a usage query: some 15,000 rows, which pass etcd within a second.
-pub const FLEET_USAGE: usize = 1 << 20;
 /// Commands of one instance that wait for the leader, and again usage queries that wait for all instances.
 pub const FLEET_COMMANDS: usize = 32;
 /// How long a command waits for the leader: longer than an election, shorter than [`ADMIN_TIMEOUT`].

@@ -22,6 +22,8 @@ pub(crate) fn fleet_words(fleet: &Value) -> Option<(String, Vec<(String, bool)>)
     let width = instances.iter().map(|instance| text(&instance["name"]).len()).max().unwrap_or(0).min(40);
     let lines = problems.chain(instances.iter().map(|instance| instance_words(instance, fleet, width)));
     let lines = lines.chain(instances.iter().flat_map(differences));
+    let pending = |of: &Value| (format!("{}: {}", text(&of["virtual_cluster"]), text(&of["message"])), true);
+    let lines = lines.chain(list(&fleet["routing"]).iter().map(pending));
     Some((format!("fleet of {}   this is {own}", instances.len()), lines.collect()))
 }
 

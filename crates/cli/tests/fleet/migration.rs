@@ -304,14 +304,14 @@ async fn nothing_migrates_while_instances_have_different_routes() {
 async fn an_instance_that_cannot_serve_a_migrated_topic_refuses_clients() {
     let Some(mut world) = World::new("an_instance_that_cannot_serve_a_migrated_topic").await else { return };
     world.add_mesh(1, FENCE);
-    world.add_with_chains(FENCE, "chain: [primary]");
-    // Its digests leave etcd with its lease.
+    world.add_mesh(1, "");
+    // Its `on_state_loss` leaves etcd with its lease.
     world.instances[1].process.pause();
     world.until_prints(0, "migrate orders --to secondary", "done");
 
     world.instances[1].process.resume();
 
-    world.until(1, |s| s["fleet"]["problem"].as_str().is_some_and(|why| why.contains("topic orders needs")));
+    world.until(1, |s| s["fleet"]["problem"].as_str().is_some_and(|why| why.contains("has migrated topics")));
     let mut client = Raw::new(SocketAddr::from((host(1), world.ports[0])), None);
     assert!(block_in_place(|| client.call(3, 3, &Struct::new())).is_err());
 }

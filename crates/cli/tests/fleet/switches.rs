@@ -187,6 +187,6 @@ async fn one_chain_of_a_mesh_switches_on_all_instances_and_its_group_skips_nothi
     let text = std::fs::read_to_string(file).expect("its configuration");
     std::fs::write(file, text.replace("sales }", "sales }, { topics: new, chain: [secondary] }"))
         .expect("written");
-    let refused = world.ask(1, &["reload"]);
-    assert!(refused.contains("chains of a fleet are added"), "{refused}");
+    let answer = world.ask(1, &["reload"]);
+    assert!(answer.contains("the new routing waits for 127.0.0.2"), "{answer}");
 }

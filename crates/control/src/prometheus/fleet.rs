@@ -35,6 +35,14 @@ pub(super) const DIFFERS: Family = family(
         }
     },
 );
+pub(super) const ROUTING_PENDING: Family = family(
+    "pointsman_fleet_routing_pending",
+    "gauge",
+    "Virtual clusters for which a file has another routing than the one in force.",
+    |i, p| {
+        sample(i, p, |fleet| count(fleet.routing.len()));
+    },
+);
 pub(super) const HAS_LEASE: Family =
     family("pointsman_fleet_has_lease", "gauge", "1 while this instance has a lease in etcd.", |i, p| {
         sample(i, p, |fleet| flag(fleet.lease == Lease::Held));

@@ -127,6 +127,7 @@ pub const FAMILIES: &[Family] = &[
     fleet::INSTANCES,
     fleet::BEHIND,
     fleet::DIFFERS,
+    fleet::ROUTING_PENDING,
     fleet::HAS_LEASE,
     fleet::FAILSAFE,
     fleet::ARMED,

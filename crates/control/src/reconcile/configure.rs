@@ -8,8 +8,8 @@ use pointsman_core::{
 };
 
 impl Reconciler {
-    pub(super) fn configure(&mut self, new: &Config) -> Applied {
-        let new = new.with_unrouted(self.config.unrouted());
+    pub(super) fn configure(&mut self, file: &Config) -> Applied {
+        let new = self.unchecked_part(file).with_unrouted(self.config.unrouted());
         let plan = plan(&self.config, &new);
         let mut refused = plan.refused();
         refused.extend(self.reroutes(&new));
@@ -20,21 +20,27 @@ impl Reconciler {
         if !refused.is_empty() {
             return Applied::Refused(refused);
         }
-        if plan.is_empty() {
-            return Applied::Changed(Vec::new());
+        let mut words = plan.words();
+        if self.fleet.is_some() {
+            words.extend(self.reload_in_fleet(file));
+        } else if !plan.is_empty() {
+            self.config = new;
+            self.apply_config();
+            self.publish_config();
         }
-        self.config = new;
-        self.apply_config();
+        for change in &words {
+            tracing::info!("configuration: {change}");
+        }
+        Applied::Changed(words)
+    }
+
+    pub(super) fn publish_config(&mut self) {
         if self.follows() {
             // A chain may have got the active cluster only now.
             self.adopt_decisions();
         }
         self.publish_next();
         self.save();
-        for change in plan.words() {
-            tracing::info!("configuration: {change}");
-        }
-        Applied::Changed(plan.words())
     }
 
     /// Makes clusters and chains fit the configuration.

@@ -184,6 +184,7 @@ fn part(state: &State, id: &ChainId, clusters: &[Arc<str>]) -> State {
     part.clusters.retain(|name, _| clusters.contains(name));
     part.virtual_clusters.retain(|name, _| **name == *id.virtual_cluster());
     part.chains.retain(|chain, _| chain == id);
+    part.unbind_routing();
     part
 }
 

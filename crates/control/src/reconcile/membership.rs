@@ -1,6 +1,6 @@
 //! What the reconcile loop keeps as a member of a fleet. `fleet/` has what it does with it.
 
-use super::{chain::Chain, peering::Peering, relay::Relay};
+use super::{chain::Chain, peering::Peering, relay::Relay, routing_notes::RoutingNotes};
 use crate::{
     handle::{Handle, Request},
     jobs::migration::Migrations,
@@ -24,6 +24,7 @@ use tokio_util::sync::DropGuard;
 pub(super) struct Fleet {
     pub(super) config: FleetConfig,
     pub(super) digests: Digests,
+    pub(super) routing: RoutingNotes,
     pub(super) member: Member,
     pub(super) link: Link,
     /// `None`: this instance has no `peer_listen`.
@@ -76,7 +77,7 @@ pub(super) struct MigrationNotes {
     pub(super) handle: Handle,
     /// What the report says of jobs.
     pub(super) notice: serde_json::Value,
-    /// Why the configuration cannot serve the stored placements. Clients are refused while it is set.
+    /// Why the configuration cannot serve the stored routing or placements. Clients are refused while it is set.
     pub(super) conflict: Option<String>,
 }
 
@@ -194,6 +195,7 @@ impl Fleet {
     /// Gives the slots of this instance and its last commits to the others.
     pub(super) fn prepare_leaving(&mut self) {
         self.is_leaving = true;
+        self.routing.of.values_mut().for_each(|of| of.report.is_leaving = true);
         self.journals.values().for_each(|journal| journal.release(usize::MAX));
     }
 
@@ -213,9 +215,9 @@ impl Fleet {
 
     /// Chains may have other topics and clusters now.
     pub(super) fn note_reload(&mut self, config: &Config) {
-        self.digests = Digests::of(config);
+        self.digests = Digests::of(&self.routing.file.with_unrouted(config.unrouted()));
         // A reload that cannot serve the placements is refused.
-        self.migrations.conflict = None;
+        self.migrations.conflict.clone_from(&self.routing.conflict);
         self.chains.iter_mut().for_each(|notes| (notes.topics, notes.witnesses) = Default::default());
     }
 
@@ -243,6 +245,7 @@ impl Fleet {
             conflict: self.migrations.conflict.clone(),
             waited_out_total: self.figures.waited_out,
             facts_dropped_total: self.journals.values().map(|journal| journal.dropped()).sum(),
+            routing: self.routing.pending(&self.member, &self.digests),
             instances: instances.collect(),
         }
     }

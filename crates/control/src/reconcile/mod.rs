@@ -34,6 +34,7 @@ mod reconciler;
 mod relay;
 mod replication;
 mod reroutes;
+mod routing_notes;
 mod run;
 mod shadowed;
 mod slots;

@@ -44,6 +44,7 @@ pub(super) fn virtual_cluster(
     let supported =
         common_versions(generation, chains.iter().flat_map(|chain| members(chain, clusters)), &ours);
     let mut published: Vec<_> = chains.iter().map(|of| chain(of, clusters)).collect();
+    published.iter_mut().for_each(|chain| chain.settling |= of.awaits_routing);
     let migrated = Migrated::new(&of.placements, of.barrier.clone(), &mut published);
     snapshot::VirtualCluster {
         name: config.name.clone(),

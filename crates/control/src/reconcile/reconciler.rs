@@ -35,7 +35,7 @@ const RESERVE: u64 = 1_000;
 /// How long a start and a stop wait for the state store.
 pub(super) const STORE_WAIT: Duration = Duration::from_secs(2);
 
-/// Methods take a chain by its index in `chains`, which never changes. Events name it by its id.
+/// Methods take a chain by its index in `chains`, which only a new routing of a fleet changes. Events name it by its id.
 pub(crate) struct Reconciler {
     pub(super) config: Config,
     /// The API versions that Pointsman supports.

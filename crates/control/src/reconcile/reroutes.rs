@@ -27,21 +27,11 @@ impl Reconciler {
             let topics = differs.then(|| self.reroutes_of(v, new));
             Some(topics.into_iter().flatten().chain(moved_clients(&v.config, new)))
         });
-        let how = if self.fleet.is_some() { "; stop all instances first" } else { "" };
-        changed.flatten().map(|line| line + how).collect()
+        changed.flatten().collect()
     }
 
     fn reroutes_of(&self, old: &VirtualCluster, new: &VirtualClusterConfig) -> Vec<String> {
         let chains = new.chains();
-        // Producer ids and slots depend on the place of a chain, which has to be the same on an instance that starts later.
-        if self.fleet.is_some()
-            && old.config.chains()[1..].iter().map(|c| &c.name).ne(chains[1..].iter().map(|c| &c.name))
-        {
-            return vec![format!(
-                "virtual cluster {}: routes: chains of a fleet are added, removed or reordered: needs a restart",
-                new.name
-            )];
-        }
         let routes = new.topic_routes(|of| place_of(&chains, of));
         let mut moved = Moved::new();
         self.find_moved(old, &chains, [old.routes.as_deref(), routes.as_ref()], &mut moved);

@@ -39,6 +39,10 @@ pub(crate) struct VirtualCluster {
     pub(crate) acls: Option<Arc<AclsCell>>,
     /// `None`: the home chain has all topics.
     pub(crate) routes: Option<Arc<Routes>>,
+    /// In a fleet: the generation in which the routes have changed last.
+    pub(crate) routing_since: u64,
+    /// In a fleet: requests are held, because the routing is about to change.
+    pub(crate) awaits_routing: bool,
     pub(crate) mesh: Arc<MeshState>,
     /// The cluster that a migration adds as a chain, until that is decided.
     pub(crate) proposed_chain: Option<Arc<str>>,
@@ -89,6 +93,8 @@ impl VirtualCluster {
             realm: sasl.map(|sasl| realm::watch(name.clone(), sasl.clone(), audit, *clock, dialer, tasks)),
             acls: rules.map(|rules| acls::watch(name.clone(), rules, audit, *clock, tasks)),
             routes: None,
+            routing_since: 0,
+            awaits_routing: false,
             mesh: Arc::default(),
             proposed_chain: None,
             // Readers may have offsets of a copy that began to serve just before a crash.
@@ -125,6 +131,7 @@ impl VirtualCluster {
                 routes.pin(topic, ChainIndex(chain));
             }
         }
+        routes.iter_mut().for_each(|routes| routes.since = self.routing_since);
         self.routes = routes.map(Arc::new);
     }
 
@@ -189,6 +196,14 @@ impl VirtualCluster {
         let own = chains.iter().filter(|chain| chain.is_of(&self.config.name));
         own.flat_map(|chain| &chain.one_log).for_each(|logs| logs.save_migrated(&mut migrated));
         let unrouted = self.config.unrouted.iter().chain(&self.proposed_chain).cloned().collect();
-        VirtualClusterState { incarnations, topic_ids: real, home, unrouted, migrated, barrier: None }
+        VirtualClusterState {
+            incarnations,
+            topic_ids: real,
+            home,
+            unrouted,
+            migrated,
+            barrier: None,
+            routing: None,
+        }
     }
 }

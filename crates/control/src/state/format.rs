@@ -6,6 +6,8 @@
 //!
 //! An instance of a fleet ends when it reads a newer format. So whatever leads to format 5 or 6 first checks `Report::serves_all_migrations`
 //! of all instances: a further chain, a migration, and a start that turns one log on. For format 7 it checks `Report::copies`.
+//!
+//! Format 8 has the content of format 7, and says that the stored routing must not be ignored. It needs `Report::routing`.
 
 use super::{ChainState, ClusterState, State, VirtualClusterState};
 use crate::state::chain_id::ChainId;
@@ -23,7 +25,7 @@ use serde::{Deserialize, Serialize};
 use std::{collections::BTreeMap, sync::Arc};
 
 /// The newest format that this release reads.
-pub(super) const NEWEST: u64 = 7;
+pub(super) const NEWEST: u64 = 8;
 
 /// The content of the file.
 #[derive(Serialize, Deserialize)]
@@ -76,6 +78,9 @@ fn is_empty(groups: &SavedGroups) -> bool {
 impl State {
     /// The oldest format that has everything of it.
     pub(super) fn format(&self) -> u64 {
+        if self.virtual_clusters.values().flat_map(|of| &of.routing).any(|stored| stored.is_binding) {
+            return 8;
+        }
         if self
             .chains
             .values()
@@ -87,7 +92,7 @@ impl State {
                     || of.migrated.topics.values().any(Placement::shares_clusters)
             })
         {
-            return NEWEST;
+            return 7;
         }
         if self.virtual_clusters.values().any(|of| of.migrated.has_one_log) {
             return 6;
@@ -152,6 +157,7 @@ impl From<Content> for State {
                 unrouted: std::mem::take(&mut entry.unrouted),
                 migrated: entry.migrated.clone(),
                 barrier: entry.barrier.take(),
+                routing: None,
             };
             chains.insert(ChainId::home(&name), entry.into());
             virtual_clusters.insert(name, virtual_cluster);
@@ -163,7 +169,7 @@ impl From<Content> for State {
 impl From<State> for Content {
     fn from(State { generation, clusters, virtual_clusters, chains }: State) -> Self {
         let mut entries: BTreeMap<Arc<str>, Entry> = BTreeMap::new();
-        for (name, VirtualClusterState { incarnations, topic_ids, home, unrouted, migrated, barrier }) in
+        for (name, VirtualClusterState { incarnations, topic_ids, home, unrouted, migrated, barrier, .. }) in
             virtual_clusters
         {
             entries.insert(

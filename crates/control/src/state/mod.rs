@@ -16,6 +16,7 @@ pub(crate) mod lock;
 mod open;
 mod paths;
 mod place;
+pub mod routing;
 pub(crate) mod text;
 mod writer;
 
@@ -105,6 +106,8 @@ pub struct VirtualClusterState {
     pub migrated: Arc<Placements>,
     /// Only in a fleet: what the migration in progress waits for.
     pub barrier: Option<Barrier>,
+    /// Only in a fleet: the chains, routes and zones in force.
+    pub routing: Option<Arc<routing::StoredRouting>>,
 }
 
 /// The state of a chain.

@@ -1,8 +1,8 @@
 //! The state as text, which every store keeps: JSON with a format number and a checksum.
 
-use super::{State, format::NEWEST};
+use super::{State, format::NEWEST, routing::StoredRouting};
 use serde::Deserialize;
-use std::io;
+use std::{collections::BTreeMap, io, sync::Arc};
 use uuid::Uuid;
 
 /// The text before the state. The checksum covers the bytes between it and the last brace.
@@ -12,6 +12,8 @@ const BODY: &str = "\"state\":";
 struct Envelope {
     format: u64,
     checksum: String,
+    /// The routing of a fleet as JSON, and its checksum. It stands beside the state, where older releases ignore it.
+    routing: Option<(String, String)>,
 }
 
 /// Why a text is no state.
@@ -39,18 +41,28 @@ pub(crate) fn decode(bytes: &[u8], limit: usize) -> Result<State, Unusable> {
     if envelope.checksum != digest(body) {
         return Err(damaged("its checksum does not match its content".into()));
     }
-    let state: State = serde_json::from_str(body).map_err(|e| damaged(e.to_string()))?;
+    let mut state: State = serde_json::from_str(body).map_err(|e| damaged(e.to_string()))?;
+    if let Some((text, checksum)) = envelope.routing {
+        if checksum != digest(&text) {
+            return Err(damaged("its checksum does not match its routing".into()));
+        }
+        let mut all: BTreeMap<Arc<str>, Arc<StoredRouting>> =
+            serde_json::from_str(&text).map_err(|e| damaged(e.to_string()))?;
+        state.virtual_clusters.iter_mut().for_each(|(name, of)| of.routing = all.remove(name));
+    }
     state.check().map_err(damaged)?;
     Ok(state)
 }
 
 impl State {
-    /// The state as a state file has it.
+    /// The state as a state file has it. It has no routing, so that of the configuration counts after an import.
     ///
     /// # Errors
     /// It cannot be written as JSON.
     pub fn text(&self) -> io::Result<String> {
-        text(self)
+        let mut state = self.clone();
+        state.virtual_clusters.values_mut().for_each(|of| of.routing = None);
+        text(&state)
     }
 }
 
@@ -79,7 +91,16 @@ pub(crate) fn encode(state: &State, limit: usize) -> io::Result<String> {
 fn text(state: &State) -> io::Result<String> {
     let body = serde_json::to_string_pretty(state)?;
     let format = state.format();
-    Ok(format!("{{\"format\":{format},\"checksum\":\"{}\",{BODY}{body}}}\n", digest(&body)))
+    let all: BTreeMap<_, _> =
+        state.virtual_clusters.iter().filter_map(|(name, of)| Some((name, of.routing.as_ref()?))).collect();
+    let routing = serde_json::to_string(&all)?;
+    // Inside a string no name can look like `BODY`.
+    let routing = if all.is_empty() {
+        String::new()
+    } else {
+        format!("\n\"routing\":{},\n", serde_json::json!([routing, digest(&routing)]))
+    };
+    Ok(format!("{{\"format\":{format},\"checksum\":\"{}\",{routing}{BODY}{body}}}\n", digest(&body)))
 }
 
 /// A shortened SHA-1, against damage but not against forgery.

@@ -24,6 +24,7 @@ pub mod refusals;
 mod renaming;
 mod replication;
 mod routes;
+mod routing;
 mod security;
 mod shown;
 mod state;
@@ -51,6 +52,7 @@ pub use read::{duration_text, parse_duration};
 pub use renaming::{can_hold, split_cluster_name};
 pub use replication::CopyConfig;
 pub use routes::{ChainConfig, RouteConfig};
+pub use routing::Routing;
 pub use security::{
     AclRules, AdminConfig, Authorization, AwsMskIam, ClientAuth, ClientTls, ClusterAccess, ClusterSasl,
     Endpoint, JwksSource, ListenerSasl, ListenerTls, Login, OAuthRules, Passwords, ProxyProtocol,
@@ -313,7 +315,9 @@ pub struct VirtualClusterConfig {
 }
 
 /// What copies records between the clusters of a chain.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Default, serde::Serialize, schemars::JsonSchema)]
+#[derive(
+    Debug, Clone, Copy, PartialEq, Eq, Default, serde::Serialize, serde::Deserialize, schemars::JsonSchema,
+)]
 #[serde(rename_all = "snake_case")]
 #[schemars(inline)]
 pub enum Replication {

@@ -17,7 +17,7 @@ use crate::{
 use std::sync::Arc;
 
 /// Topics of a virtual cluster, and the chain that has them.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
 pub struct RouteConfig {
     /// Which topics; one or more patterns.
     pub topics: Vec<TopicPattern>,
@@ -34,7 +34,7 @@ pub struct RouteConfig {
 }
 
 /// Clusters in order of preference, and what the chain of them is called.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
 pub struct ChainConfig {
     /// Unique in the virtual cluster, as the clusters are. Default: the name of the first cluster.
     pub name: Arc<str>,

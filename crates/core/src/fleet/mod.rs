@@ -29,7 +29,7 @@ pub use digests::{DifferingPart, Digests};
 pub use failsafe::Failsafe;
 pub use permit::{Permission, Permit};
 pub use relay::{Addressee, Inbox, Relayed};
-pub use report::{Answer, ChainReport, Forwarded, Outcome, Progress, Report, Vote};
+pub use report::{Answer, ChainReport, Forwarded, Outcome, Progress, Report, RoutingReport, Vote};
 pub use roster::{Basis, Peer, PeerId, PeerSet, Roster, RosterChange};
 pub use slots::deal;
 

@@ -24,6 +24,8 @@ pub struct Report {
     pub peer: Option<Peer>,
     /// Its configuration, as far as all instances must share it.
     pub digests: Digests,
+    /// Its routing, by virtual cluster; `None`: its release routes by its own file.
+    pub routing: Option<BTreeMap<Arc<str>, RoutingReport>>,
     /// None of its connections uses an older generation.
     pub confirmed: u64,
     /// The host under which it takes slots; `None`: it takes none.
@@ -57,6 +59,34 @@ pub struct Report {
     /// The migration jobs that it asks for or runs. Only the control plane reads them.
     #[serde(skip_serializing_if = "serde_json::Value::is_null")]
     pub migrations: serde_json::Value,
+}
+
+/// An instance's vote on the routing of a virtual cluster.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct RoutingReport {
+    /// The digest of the routing in its file.
+    pub wanted: Arc<str>,
+    /// The shape of the routing in force.
+    pub shape: Arc<str>,
+    /// It has read the file after the last change of the stored routing.
+    pub is_fresh: bool,
+    /// It was started with that routing, which allows what a reload refuses.
+    pub by_restart: bool,
+    /// It has served no client yet.
+    pub is_starting: bool,
+    /// It is being stopped.
+    pub is_leaving: bool,
+    /// On the leader: why a routing that all instances have cannot be applied.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub obstacle: Option<String>,
+}
+
+impl Report {
+    /// Its vote on the routing of a virtual cluster.
+    pub fn routing_of(&self, virtual_cluster: &str) -> Option<&RoutingReport> {
+        self.routing.as_ref()?.get(virtual_cluster)
+    }
 }
 
 /// An instance's view of a cluster.

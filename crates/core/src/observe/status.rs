@@ -9,7 +9,7 @@ mod mirror;
 
 pub use crate::log::SpanUsage;
 pub use compacted::{CompactedTopics, TopicNames};
-pub use fleet::{FailsafeStatus, FleetStatus, InstanceStatus};
+pub use fleet::{FailsafeStatus, FleetStatus, InstanceStatus, PendingRouting};
 pub use mirror::{AfterSwitch, CheckpointsStatus, ReadAgain, ResumedAt};
 
 use super::replication::StandbyCopy;

@@ -166,6 +166,18 @@ impl fmt::Display for TopicPattern {
     }
 }
 
+impl serde::Serialize for TopicPattern {
+    fn serialize<S: serde::Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        serializer.serialize_str(&self.text)
+    }
+}
+
+impl<'de> serde::Deserialize<'de> for TopicPattern {
+    fn deserialize<D: serde::Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+        String::deserialize(deserializer)?.parse().map_err(serde::de::Error::custom)
+    }
+}
+
 impl PartialEq for TopicPattern {
     fn eq(&self, other: &Self) -> bool {
         self.text == other.text

@@ -152,6 +152,11 @@ impl Migrations {
         Some(job.clone())
     }
 
+    /// Whether this instance runs a job.
+    pub(crate) fn is_busy(&self) -> bool {
+        self.turn.try_lock().is_err()
+    }
+
     fn jobs(&self) -> MutexGuard<'_, VecDeque<(Job, CancellationToken)>> {
         self.jobs.lock().unwrap_or_else(PoisonError::into_inner)
     }

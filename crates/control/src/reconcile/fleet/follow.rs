@@ -39,6 +39,7 @@ impl Reconciler {
     /// Sets all machines to the stored state, and publishes that.
     pub(in super::super) fn adopt_decisions(&mut self) {
         self.virtual_clusters.iter_mut().for_each(|of| of.proposed_chain = None);
+        self.adopt_routing();
         self.start_unrouted();
         let Some(fleet) = &mut self.fleet else { return };
         let (now, nothing) = (self.around.clock.now(), ChainState::default());

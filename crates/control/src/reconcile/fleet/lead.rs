@@ -85,6 +85,7 @@ impl Reconciler {
                 .entry(of.config.name.clone())
                 .and_modify(|v| v.barrier = of.barrier.clone());
         }
+        self.add_routing(&mut state);
         let Some(fleet) = &mut self.fleet else { return };
         // Virtual clusters that only other instances have keep their decisions.
         for (id, chain) in &before.chains {
@@ -118,7 +119,7 @@ impl Reconciler {
             fleet.state = state.clone();
             self.install(snapshot);
             self.copy_state(&state);
-            if self.start_unrouted() {
+            if self.adopt_routing() | self.start_unrouted() {
                 self.publish_next();
             }
             return;

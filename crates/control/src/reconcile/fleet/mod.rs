@@ -10,6 +10,8 @@ mod follow;
 mod lead;
 mod peers;
 mod placements;
+mod rerouting;
+mod routing;
 mod usage;
 mod witness;
 
@@ -24,6 +26,7 @@ use super::{
     peering::Peering,
     reconciler::Reconciler,
     relay::Relay,
+    routing_notes::RoutingNotes,
 };
 use crate::{
     clock::Clock,
@@ -69,6 +72,7 @@ impl Reconciler {
         let fleet = self.fleet.insert(Box::new(Fleet {
             config,
             digests: Digests::of(&self.config),
+            routing: RoutingNotes::new(&self.config, self.around.clock.now()),
             member,
             link,
             peering,
@@ -146,6 +150,7 @@ impl Reconciler {
         fleet.log_peers(&view, self.chains.iter().any(is_switching));
         fleet.relay.note_view(fleet.member.view(), &view, now);
         fleet.announce(&view, revision);
+        fleet.routing.note_view(fleet.member.view(), &view, now);
         fleet.member.on_view(view, renewed, Clock::boot_time());
         fleet.update_peers();
         fleet.figures.problem = None;
@@ -205,9 +210,12 @@ impl Reconciler {
 
     /// Begins a round of the loop: the role, the permit, and what the probes of all instances say.
     pub(super) fn begin_fleet_tick(&mut self) {
+        self.check_routing();
         let Some(fleet) = &mut self.fleet else { return };
         fleet.member.tick(Clock::boot_time());
         let leads = fleet.member.leads().filter(|_| self.around.clock.now() >= fleet.retry_at);
+        let awaits_step = fleet.routing.awaits_step(fleet.state.generation, self.around.clock.now());
+        let leads = leads.filter(|_| fleet.routing.conflict.is_none() && !awaits_step);
         if fleet.leading.as_ref().is_some_and(|leading| {
             Some(leading.election) != leads
                 || (leading.proposal.is_some() && self.around.clock.now() >= leading.deadline)
@@ -233,6 +241,7 @@ impl Reconciler {
         (0..self.chains.len()).for_each(|at| self.check_fleet(at));
         self.exchange_jobs();
         if !self.awaits_logs() {
+            self.advance_routing();
             self.propose();
         }
         (0..self.chains.len()).for_each(|at| self.update_witnesses(at));
@@ -375,6 +384,7 @@ impl Reconciler {
             version: env!("CARGO_PKG_VERSION").into(),
             peer: fleet.peers().map(|peers| peers.own().clone()),
             digests: fleet.digests.clone(),
+            routing: Some(fleet.routing.reports()),
             confirmed: fleet.confirmed,
             advertise: slot_hosts.as_ref().map(|pattern| name_of_slot(pattern, 0).into()),
             slot_hosts,

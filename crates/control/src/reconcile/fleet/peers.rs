@@ -32,7 +32,7 @@ impl Fleet {
             tracing::warn!(
                 virtual_cluster = &**virtual_cluster,
                 leader = &*leader.instance,
-                "instance {name} differs from the leader in `{part}`; give all instances the same configuration, or consumers can skip records"
+                "instance {name} differs from the leader in `{part}`; give all instances the same configuration"
             );
         }
         if found.is_empty() && !self.figures.differences.is_empty() {

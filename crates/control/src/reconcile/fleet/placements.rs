@@ -30,12 +30,17 @@ impl Reconciler {
         }
     }
 
-    /// Ends the permit if the configuration cannot serve the stored placements. The leader cannot compare the digests of an instance that
+    /// Ends the permit if the configuration cannot serve the stored routing or placements. The leader cannot compare the digests of an instance that
     /// reloads, joins or has no lease while it stores them.
     fn check_placements(&mut self) {
         let Some(fleet) = self.fleet.as_deref_mut() else { return };
         let mut stored = fleet.state.virtual_clusters.iter();
-        let found = stored.find_map(|(name, of)| conflict(&self.config, name, &of.migrated));
+        fleet.routing.conflict = fleet.routing_conflict();
+        let found = fleet
+            .routing
+            .conflict
+            .clone()
+            .or_else(|| stored.find_map(|(name, of)| conflict(&self.config, name, &of.migrated)));
         if let Some(why) = found.as_ref().filter(|_| found != fleet.migrations.conflict) {
             tracing::error!("{why}. Clients are refused: give this instance the configuration of the leader");
             fleet.permit.set(Now::ZERO, true, Clock::boot_time);

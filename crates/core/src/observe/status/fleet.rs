@@ -28,15 +28,17 @@ pub struct FleetStatus {
     pub failsafe: Option<FailsafeStatus>,
     /// The generation of the state in etcd.
     pub generation: u64,
-    /// Why the last attempt to use etcd failed, if it did. Otherwise why it cannot serve the migrated topics.
+    /// Why the last attempt to use etcd failed, if it did. Otherwise why it cannot serve the routing or the migrated topics.
     pub problem: Option<String>,
-    /// Why this instance cannot serve the migrated topics, and so refuses clients.
+    /// Why this instance cannot serve the routing or the migrated topics, and so refuses clients.
     #[serde(skip)]
     pub conflict: Option<String>,
     /// How often this instance, as the leader, has waited for the lease of an instance that did not confirm a fence.
     pub waited_out_total: u64,
     /// Facts about groups that this instance could not pass on, because too many waited.
     pub facts_dropped_total: u64,
+    /// The virtual clusters for which a file has other chains, routes or zones than those in force.
+    pub routing: Vec<PendingRouting>,
     /// The instances with a lease.
     pub instances: Vec<InstanceStatus>,
 }
@@ -57,6 +59,18 @@ pub struct FailsafeStatus {
     pub remaining_ms: Option<u64>,
     /// Connections to `peer_listen` that had no key of the fleet.
     pub refused_total: u64,
+}
+
+/// Chains, routes or zones that are in a file, but not in force.
+#[derive(Debug, Clone, Serialize, JsonSchema)]
+#[schemars(inline)]
+pub struct PendingRouting {
+    /// The virtual cluster.
+    pub virtual_cluster: Arc<str>,
+    /// The instances that need another file or release.
+    pub waits_for: Vec<Arc<str>>,
+    /// What waits for whom, in words.
+    pub message: String,
 }
 
 /// An instance of a fleet.

@@ -524,7 +524,7 @@ impl Session {
 /// Whether each branch can go on: what is remembered of a chain is shared between snapshots.
 fn has_same_chains(before: &VirtualCluster, now: &VirtualCluster) -> bool {
     let mut pairs = before.chains.iter().zip(&now.chains);
-    before.routes.is_some() == now.routes.is_some()
+    before.routes.as_ref().map(|routes| routes.since) == now.routes.as_ref().map(|routes| routes.since)
         && before.chains.len() == now.chains.len()
         && pairs.all(|(before, now)| Arc::ptr_eq(&before.groups, &now.groups))
 }
