@@ -1,4 +1,4 @@
-//! `pointsman usage`, `limit`, `breaker` and `advise`: requests to the admin API, and their answers as tables.
+//! `pointsman usage`, `limit`, `breaker`, `advise`, `clients` and `connections`: requests to the admin API, and their answers as tables.
 
 use crate::{
     args::{BreakerAction, LimitAction, TrafficCommand, given},
@@ -22,7 +22,9 @@ pub(crate) fn run(command: &TrafficCommand) -> Result<String, Error> {
         TrafficCommand::Usage { common, .. } => ("usage", usage, common),
         TrafficCommand::Limit { common, .. } => ("limits", limits, common),
         TrafficCommand::Breaker { common, .. } => ("breakers", breakers, common),
-        TrafficCommand::Advise(common) => ("advice", advice, common),
+        TrafficCommand::Advise(scoped) => ("advice", advice, &scoped.common),
+        TrafficCommand::Clients { scoped, .. } => ("clients", clients, &scoped.common),
+        TrafficCommand::Connections(scoped) => ("connections", connections, &scoped.common),
     };
     let (server, (action, parameters)) = (Server::new(&common.admin)?, request(command));
     let mut parameters: Map<String, Value> = given(&parameters).collect();
@@ -60,6 +62,14 @@ fn request(command: &TrafficCommand) -> (Option<&str>, Value) {
         TrafficCommand::Limit { action: Some(LimitAction::Remove(it)), .. } => (Some("remove"), json!(it)),
         TrafficCommand::Breaker { action: Some(BreakerAction::Open(it)), .. } => (Some("open"), json!(it)),
         TrafficCommand::Breaker { action: Some(BreakerAction::Close(it)), .. } => (Some("close"), json!(it)),
+        TrafficCommand::Advise(scoped) | TrafficCommand::Connections(scoped) => {
+            (None, json!({ "scope": scoped.scope }))
+        }
+        TrafficCommand::Clients { query, scoped } => {
+            let mut query = json!(query);
+            query["scope"] = json!(scoped.scope);
+            (None, query)
+        }
         _ => (None, Value::Null),
     }
 }
@@ -120,6 +130,38 @@ fn breakers(answer: &Value) -> String {
         "remaining" => Some(words::length(Duration::from_millis(row["remaining_ms"].as_u64()?))),
         _ => None,
     })
+}
+
+fn clients(answer: &Value) -> String {
+    let rows = &answer["clients"];
+    let mut columns = vec!["virtual_cluster", "client_id", "principal", "address", "software", "connections"];
+    columns.extend(rows[0].get("instances").map(|_| "instances"));
+    let shown = table(rows, &columns, "No clients.", &|row, column| match column {
+        "instances" => Some(list(&row[column]).iter().map(text).collect::<Vec<_>>().join(", ")),
+        _ => printable(&row[column]),
+    });
+    match number(&answer["total"]).saturating_sub(list(rows).len() as u64) {
+        0 => shown,
+        more => format!("{shown}and {more} more; use --search or --limit\n"),
+    }
+}
+
+fn connections(answer: &Value) -> String {
+    let rows = &answer["connections"];
+    let instance = rows[0].get("instance").map(|_| "instance");
+    let columns: Vec<_> = instance
+        .into_iter()
+        .chain(["at", "virtual_cluster", "client", "principal", "count", "reason", "detail"])
+        .collect();
+    table(rows, &columns, "No closed connections.", &|row, column| match column {
+        "at" => Some(date::utc(number(&row["at_ms"]))),
+        _ => printable(&row[column]),
+    })
+}
+
+/// A client's text must not control the terminal.
+fn printable(value: &Value) -> Option<String> {
+    value.as_str().filter(|text| !text.is_empty()).map(|text| text.replace(char::is_control, "?"))
 }
 
 fn advice(answer: &Value) -> String {

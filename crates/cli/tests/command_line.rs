@@ -149,6 +149,8 @@ fn a_command_without_a_process_says_so_and_exits_with_1() {
         "limit",
         "breaker open t",
         "advise",
+        "clients",
+        "connections",
         "migrate t --to b --copy --rate 5MB/s",
         "evacuate a --to b --pause 2m",
         "reset-offsets g --topic t --to time 2026-12-27T15:00:00.000+01:00",

@@ -1,6 +1,7 @@
 //! Several processes on a real etcd, in front of two clusters of the sandbox.
 
 mod broker_scope;
+mod changes;
 mod demo;
 mod empty_partitions;
 mod failsafe;

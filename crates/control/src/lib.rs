@@ -14,6 +14,7 @@ pub mod handle;
 pub mod jobs;
 pub mod kafka;
 pub mod live;
+mod packed;
 pub mod peers;
 pub mod prometheus;
 mod reconcile;

@@ -1,4 +1,4 @@
-//! The arguments of `usage`, `limit`, `breaker` and `advise`. They serialise to parameters of the admin API, which checks the values.
+//! The arguments of `usage`, `limit`, `breaker`, `advise`, `clients` and `connections`. They serialise to parameters of the admin API, which checks the values.
 
 use super::AdminArgs;
 use clap::{Args, Subcommand};
@@ -24,7 +24,7 @@ pub(crate) enum TrafficCommand {
     /// List, set and remove limits of clients and topics
     ///
     /// Without a command it lists the limits in force, and warns of those that another one shadows. A limit that is set here takes precedence
-    /// over the same one in the configuration. It ends with the process, unless there is an `overrides_file`.
+    /// over the same one in the configuration. It ends with the process, unless there is an `overrides_file` or `peer_listen`.
     #[command(after_help = "Examples:\n  pointsman limit set --principal billing --produce 5MB/s")]
     Limit {
         #[command(subcommand)]
@@ -34,7 +34,7 @@ pub(crate) enum TrafficCommand {
     },
     /// List, open and close circuit breakers
     ///
-    /// Without a command it lists them. A breaker that is opened here ends with the process, unless there is an `overrides_file`.
+    /// Without a command it lists them. A breaker that is opened here ends with the process, unless there is an `overrides_file` or `peer_listen`.
     #[command(after_help = "Examples:
   pointsman breaker open payments --consume --for 10m --reason 'bad deployment'
   pointsman breaker close payments")]
@@ -47,7 +47,49 @@ pub(crate) enum TrafficCommand {
     /// Show which settings of clients cost throughput or safety
     ///
     /// The virtual cluster needs `advice: true`. The exit code is 0 also with findings.
-    Advise(Common),
+    Advise(Scoped),
+    /// List the connected clients
+    ///
+    /// Connections with the same client id, principal and address are one client.
+    #[command(after_help = "Examples:\n  pointsman clients --topic orders")]
+    Clients {
+        #[command(flatten)]
+        query: ClientQuery,
+        #[command(flatten)]
+        scoped: Scoped,
+    },
+    /// Show why client connections were closed or refused
+    ///
+    /// The newest come first. Those of one client with the same reason are one row.
+    Connections(Scoped),
+}
+
+#[derive(Debug, Args)]
+pub(crate) struct Scoped {
+    /// `fleet` or `instance` [default: fleet with `peer_listen`]
+    #[arg(long, value_name = "SCOPE")]
+    pub(crate) scope: Option<String>,
+    #[command(flatten)]
+    pub(crate) common: Common,
+}
+
+#[derive(Debug, Args, Serialize)]
+pub(crate) struct ClientQuery {
+    /// Only this virtual cluster
+    #[arg(long, value_name = "NAME")]
+    virtual_cluster: Option<String>,
+    /// Only clients of this topic
+    #[arg(long, value_name = "NAME")]
+    topic: Option<String>,
+    /// Only members of this group
+    #[arg(long, value_name = "NAME")]
+    group: Option<String>,
+    /// Part of a client id, principal, library or address
+    #[arg(long, value_name = "TEXT")]
+    search: Option<String>,
+    /// Rows, at most 1000 [default: 100]
+    #[arg(long, value_name = "N")]
+    limit: Option<String>,
 }
 
 #[derive(Debug, Args)]

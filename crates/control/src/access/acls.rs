@@ -1,8 +1,15 @@
 //! The ACLs of a virtual cluster: a file that is read again when it changes, and written when clients change the ACLs.
 
 use crate::{
-    access::audit::{self, Audit},
+    access::{
+        audit::{self, Audit},
+        shared::{
+            InForce, SharedFile,
+            formats::{Format, acls_of, lines_of_acls},
+        },
+    },
     clock::Clock,
+    state::changes::Changes,
     tasks::Tasks,
     text_file,
 };
@@ -56,6 +63,7 @@ pub fn read(path: &Path) -> Result<(String, BTreeSet<Entry>), AclsFault> {
 pub(crate) fn watch(
     name: Arc<str>,
     rules: &AclRules,
+    fleet: Option<&Arc<Changes>>,
     audit: &Arc<Audit>,
     clock: Clock,
     tasks: &Tasks,
@@ -65,20 +73,32 @@ pub(crate) fn watch(
     let keeper =
         writable.then(|| -> Keeper { Box::new(move |change, client| drop(sender.send((change, client)))) });
     let cell = Arc::new(AclsCell::new(super_users, open, keeper));
+    let shared = fleet
+        .filter(|_| writable)
+        .map(|changes| SharedFile::watch(Format::Acls, (&name, &acls_file), changes, tasks));
+    let mut in_force = shared.as_ref().map(|shared| shared.subscribe());
     let mut file = RulesFile {
+        shared,
         name,
         seen: Stamp::of(&acls_file),
         path: acls_file,
         cell: cell.clone(),
         audit: audit.clone(),
     };
-    file.take(read(&file.path), "only super users may do anything");
+    match &mut in_force {
+        Some(in_force) => take_shared(&file.name, &cell, &in_force.borrow_and_update()),
+        None => file.take(read(&file.path), "only super users may do anything"),
+    }
     tasks.spawn(async move {
         let mut looks = interval(LOOK);
         looks.set_missed_tick_behavior(MissedTickBehavior::Delay);
         loop {
             tokio::select! {
                 Some((change, client)) = changes.recv() => file.change(change, client).await,
+                Some(new) = next_shared(in_force.as_mut()) => {
+                    let (name, cell) = (file.name.clone(), file.cell.clone());
+                    drop(spawn_blocking(move || take_shared(&name, &cell, &new)).await);
+                }
                 _ = looks.tick() => {
                     file.look().await;
                     for refusals in file.cell.denials.due(clock.now()) {
@@ -91,7 +111,29 @@ pub(crate) fn watch(
     cell
 }
 
+async fn next_shared(in_force: Option<&mut tokio::sync::watch::Receiver<InForce>>) -> Option<InForce> {
+    let in_force = in_force?;
+    in_force.changed().await.ok()?;
+    Some(in_force.borrow_and_update().clone())
+}
+
+fn take_shared(name: &str, cell: &AclsCell, InForce { lines, fault }: &InForce) {
+    match lines.as_deref().map(acls_of) {
+        Some(Ok(entries)) => {
+            let count = entries.len();
+            if cell.store(entries) {
+                tracing::info!("virtual cluster {name}: {count} ACLs are in force");
+            }
+        }
+        Some(Err(why)) => cell.set_fault(format!("an ACL in etcd cannot be read: {why}")),
+        None => {}
+    }
+    fault.iter().for_each(|fault| cell.set_fault(fault.clone()));
+}
+
 struct RulesFile {
+    /// In a fleet it reads and writes the file.
+    shared: Option<Arc<SharedFile>>,
     name: Arc<str>,
     path: PathBuf,
     seen: Option<Stamp>,
@@ -102,7 +144,7 @@ struct RulesFile {
 impl RulesFile {
     async fn look(&mut self) {
         let now = Stamp::of(&self.path);
-        if now == self.seen {
+        if now == self.seen || self.shared.is_some() {
             return;
         }
         let path = self.path.clone();
@@ -133,9 +175,15 @@ impl RulesFile {
     }
 
     async fn change(&mut self, mut change: Box<dyn Change>, client: Client) {
-        let path = self.path.clone();
+        let (path, shared) = (self.path.clone(), self.shared.clone());
         let changing = spawn_blocking(move || {
-            let changed = store(&path, change.as_mut());
+            let changed = match shared {
+                Some(shared) => shared.change(|lines| {
+                    let stored = apply(&acls_of(lines)?, change.as_mut())?;
+                    Ok((lines_of_acls(&stored.entries), stored))
+                }),
+                None => store(&path, change.as_mut()),
+            };
             (change, changed)
         });
         // After a panic the change has been dropped, which answers the client.
@@ -179,13 +227,18 @@ fn store(path: &Path, change: &mut dyn Change) -> Result<Stored, String> {
     let _lock =
         text_file::lock(path).map_err(|error| format!("{} cannot be changed: {error}", path.display()))?;
     let (text, before) = read(path).map_err(|fault| fault.to_string())?;
+    let stored = apply(&before, change)?;
+    text_file::replace(path, &acls::written(&stored.entries, &text))
+        .map_err(|error| format!("{} cannot be written: {error}", path.display()))?;
+    Ok(stored)
+}
+
+fn apply(before: &BTreeSet<Entry>, change: &mut dyn Change) -> Result<Stored, String> {
     let mut entries = before.clone();
     change.make(&mut entries);
     if entries.len() > limits::ACLS {
         return Err(format!("{} ACLs, more than {}; use prefixed patterns", entries.len(), limits::ACLS));
     }
-    text_file::replace(path, &acls::written(&entries, &text))
-        .map_err(|error| format!("{} cannot be written: {error}", path.display()))?;
-    let (added, removed) = (&entries - &before, &before - &entries);
+    let (added, removed) = (&entries - before, before - &entries);
     Ok(Stored { entries, added: added.into_iter().collect(), removed: removed.into_iter().collect() })
 }

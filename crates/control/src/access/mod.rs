@@ -6,3 +6,4 @@ pub(crate) mod audit;
 pub(crate) mod certificates;
 pub(crate) mod realm;
 pub(crate) mod security_files;
+mod shared;

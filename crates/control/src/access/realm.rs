@@ -4,7 +4,19 @@
 mod issuer;
 mod users;
 
-use crate::{access::audit::Audit, clock::Clock, tasks::Tasks, text_file};
+use crate::{
+    access::{
+        audit::Audit,
+        shared::{
+            SharedFile,
+            formats::{Format, users_of},
+        },
+    },
+    clock::Clock,
+    state::changes::Changes,
+    tasks::Tasks,
+    text_file,
+};
 use aws_lc_rs::rand::{SecureRandom, SystemRandom};
 use pointsman_core::{
     access::auth::{
@@ -32,14 +44,20 @@ pub(crate) struct Fault {
 }
 
 /// Reads the files. The keys are `None` if they come from a URL.
-fn read(sasl: &ListenerSasl) -> Result<(Users, TokenRules, Option<Keys>), Fault> {
+fn read(
+    sasl: &ListenerSasl,
+    in_fleet: Option<&SharedFile>,
+) -> Result<(Users, TokenRules, Option<Keys>), Fault> {
     let fault = |key, path: &PathBuf, problem: String| Fault {
         key,
         problem: format!("{}: {problem}", path.display()),
     };
-    let users = match &sasl.users_file {
-        None => Users::default(),
-        Some(path) => {
+    let users = match (&sasl.users_file, in_fleet) {
+        (None, _) => Users::default(),
+        (Some(path), Some(file)) => {
+            file.lines().and_then(|lines| users_of(&lines)).map_err(|why| fault("users_file", path, why))?
+        }
+        (Some(path), None) => {
             let text = text_file::read(path).map_err(|e| fault("users_file", path, e.to_string()))?;
             Users::parse(&text).map_err(|faults| {
                 let lines: Vec<_> = faults.iter().map(ToString::to_string).collect();
@@ -56,12 +74,18 @@ fn read(sasl: &ListenerSasl) -> Result<(Users, TokenRules, Option<Keys>), Fault>
 
 /// The fault in the files, if there is one.
 pub(crate) fn fault(sasl: &ListenerSasl) -> Option<Fault> {
-    read(sasl).err()
+    read(sasl, None).err()
 }
 
 /// `fetched`: the keys from a URL.
-fn realm(sasl: &ListenerSasl, seed: [u8; 32], fetched: &Arc<KeysCell>, clock: Clock) -> Result<Realm, Fault> {
-    let (users, tokens, keys) = read(sasl)?;
+fn realm(
+    sasl: &ListenerSasl,
+    in_fleet: Option<&SharedFile>,
+    seed: [u8; 32],
+    fetched: &Arc<KeysCell>,
+    clock: Clock,
+) -> Result<Realm, Fault> {
+    let (users, tokens, keys) = read(sasl, in_fleet)?;
     let mut realm = Realm::new(sasl.mechanisms.clone(), seed);
     (realm.users, realm.tokens, realm.max_reauth) = (users, tokens, sasl.max_reauth);
     (realm.admins, realm.forwards) = (sasl.user_admins.clone(), sasl.forward);
@@ -80,6 +104,7 @@ fn origin(clock: Clock) -> Duration {
 pub(crate) fn watch(
     name: Arc<str>,
     sasl: ListenerSasl,
+    fleet: Option<&Arc<Changes>>,
     audit: &Arc<Audit>,
     clock: Clock,
     dialer: &Dialer,
@@ -97,12 +122,19 @@ pub(crate) fn watch(
     // Without random numbers TLS would fail too.
     let random = SystemRandom::new().fill(&mut seed).is_ok();
     let nobody = Realm::new(sasl.mechanisms.clone(), seed);
-    let (mut seen, first) = (stamps(&sasl), realm(&sasl, seed, &fetched, clock));
+    let in_fleet = sasl
+        .users_file
+        .as_ref()
+        .zip(fleet)
+        .map(|(path, changes)| SharedFile::watch(Format::Users, (&name, path), changes, tasks));
+    let mut in_force = in_fleet.as_ref().map(|file| file.subscribe());
+    let (mut seen, first) = (stamps(&sasl), realm(&sasl, in_fleet.as_deref(), seed, &fetched, clock));
     if let Err(fault) = &first {
         tracing::error!("virtual cluster {name}: nobody can log in: {}", fault.problem);
     }
-    let store =
-        |path: &PathBuf| Box::new(UsersFile::new(name.clone(), path, audit.clone())) as Box<dyn UserStore>;
+    let store = |path: &PathBuf| {
+        Box::new(UsersFile::new(name.clone(), path, in_fleet.clone(), audit.clone())) as Box<dyn UserStore>
+    };
     let first = first.ok().filter(|_| random).unwrap_or(nobody);
     let cell = Arc::new(RealmCell::new(first, sasl.users_file.as_ref().map(store)));
     if !random {
@@ -112,13 +144,20 @@ pub(crate) fn watch(
     let shared = cell.clone();
     tasks.spawn(async move {
         loop {
-            tokio::time::sleep(LOOK).await;
+            match &mut in_force {
+                Some(in_force) => {
+                    if tokio::time::timeout(LOOK, in_force.changed()).await.is_ok() {
+                        seen.clear();
+                    }
+                }
+                None => tokio::time::sleep(LOOK).await,
+            }
             let now = stamps(&sasl);
             let is_clock_set = origin(clock).abs_diff(shared.load().origin) >= CLOCK_SET;
             if now == seen && !is_clock_set {
                 continue;
             }
-            let read = realm(&sasl, seed, &fetched, clock);
+            let read = realm(&sasl, in_fleet.as_deref(), seed, &fetched, clock);
             if stamps(&sasl) != now {
                 // Somebody is writing them.
                 continue;
@@ -159,7 +198,7 @@ mod tests {
     async fn tokens_are_judged_by_the_time_that_the_system_has_now() {
         let (clock, tasks) = (Clock::start(), Tasks::default());
         let sasl = ListenerSasl { mechanisms: vec![Mechanism::OAuthBearer], ..ListenerSasl::default() };
-        let cell = watch("main".into(), sasl, &Arc::default(), clock, &Dialer::default(), &tasks);
+        let cell = watch("main".into(), sasl, None, &Arc::default(), clock, &Dialer::default(), &tasks);
 
         // As if the system's clock had begun in 1970.
         cell.store(Realm::new(vec![Mechanism::OAuthBearer], [0; 32]));

@@ -44,7 +44,7 @@ pub(super) fn routes() -> Router<Api> {
     Router::new()
         .route("/v1/topics", route(&topics::ACCEPTED, topics))
         .route("/v1/groups", route(&groups::ACCEPTED, groups))
-        .route("/v1/clients", route(&clients::ACCEPTED, |_, sources, query| clients::list(sources, query)))
+        .route("/v1/clients", get(list_clients))
         .route(
             "/v1/timelines",
             route(&timelines::ACCEPTED, |api, _, query| api.console.timelines.list(query)),
@@ -59,7 +59,20 @@ fn route<T: Serialize + 'static>(accepted: &'static Accepted, list: List<T>) -> 
     get(move |State(api): State<Api>, uri: Uri| answer(api, uri, accepted, list))
 }
 
-async fn answer<T: Serialize + 'static>(api: Api, uri: Uri, accepted: &Accepted, list: List<T>) -> Response {
+async fn list_clients(State(api): State<Api>, uri: Uri) -> Response {
+    let of_fleet = Query::parse(uri.query().unwrap_or_default(), &clients::ACCEPTED)
+        .map_or(Some(false), |query| query.of_fleet);
+    let others = api.handle.list_of_others(crate::handle::lists::List::Clients, of_fleet).await;
+    answer(api, uri, &clients::ACCEPTED, move |_, sources, query| clients::list(sources, query, &others))
+        .await
+}
+
+async fn answer<T: Serialize + 'static>(
+    api: Api,
+    uri: Uri,
+    accepted: &Accepted,
+    list: impl FnOnce(&Api, &[Source<'_>], &Query) -> T + Send + 'static,
+) -> Response {
     let query = match Query::parse(uri.query().unwrap_or_default(), accepted) {
         Ok(query) => query,
         Err(error) => return failure(StatusCode::BAD_REQUEST, &error),

@@ -14,8 +14,9 @@ use super::{
     reset::{self, ClientResetProgress, NotReset},
     switch::{self, NotDone},
     traffic::{
+        advice::Findings,
         commands::{CloseBreaker, LimitSelector, OpenBreaker, SetLimit},
-        lists::{Breakers, Findings, Limits},
+        lists::{Breakers, Limits},
     },
 };
 use crate::{
@@ -54,11 +55,12 @@ pub(super) const ROUTES: &[Operation] = &[
              The newest is first.",
         )
         .parameters(&[
-            parameter("state", "Which connections; there is only `closed`").of(Kind::Words(&["closed"]))
+            parameter("state", "Which connections; there is only `closed`").of(Kind::Words(&["closed"])),
+            SCOPE,
         ])
         .answers(&[
             json::<Connections>(200, "What ended last, at most 1000 entries for each virtual cluster"),
-            json::<Failure>(400, "Another state was asked for"),
+            json::<Failure>(400, "Another state or scope was asked for"),
         ]),
     get("/v1/topics", "topics", "topics: where each is, its rate, how many clients use it")
         .parameters(&[
@@ -88,6 +90,7 @@ pub(super) const ROUTES: &[Operation] = &[
             OF_TOPIC,
             OF_GROUP,
             SORT.of(Kind::Words(clients::ACCEPTED.orders)),
+            SCOPE,
             OFFSET,
             LIMIT,
         ])
@@ -236,7 +239,7 @@ pub(super) const ROUTES: &[Operation] = &[
             parameter("cluster", "Filter. The cluster that served it"),
             parameter("zone", "Filter. The zone of the client"),
             parameter("broker_zone", "Filter. The rack of the broker, or the region of its cluster"),
-            parameter("scope", "fleet (default): the sum of all live instances; or instance"),
+            parameter("scope", "fleet (default): the sum of all instances; or instance"),
         ])
         .answers(&[
             json::<Usage>(200, "Sums of usage"),
@@ -249,7 +252,8 @@ pub(super) const ROUTES: &[Operation] = &[
     get("/v1/breakers", "breakers", "the circuit breakers and their states")
         .answers(&[json::<Breakers>(200, "The circuit breakers")]),
     get("/v1/advice", "advice", "settings that clients should change")
-        .answers(&[json::<Findings>(200, "Advice for the owners of clients")]),
+        .parameters(&[SCOPE])
+        .answers(&[json::<Findings>(200, "Advice for the owners of clients"), BAD_PARAMETER]),
     post("/v1/virtual-clusters/{name}/limits/set", "setLimit", "sets a limit")
         .parameters(&[NAME])
         .body::<SetLimit>()
@@ -416,6 +420,9 @@ const CLIENT_ID: Parameter = parameter("client_id", "A client id that only this 
 const OF_VIRTUAL_CLUSTER: Parameter = parameter("virtual_cluster", "Only this virtual cluster");
 const OF_TOPIC: Parameter = parameter("topic", "Only rows that concern this topic");
 const OF_GROUP: Parameter = parameter("group", "Only rows that concern this group");
+const SCOPE: Parameter =
+    parameter("scope", "Whose clients; default: fleet with `peer_listen`, otherwise instance")
+        .of(Kind::Words(&["fleet", "instance"]));
 const SEARCH: Parameter = parameter("search", "Part of a name, in any case");
 const SORT: Parameter = parameter("sort", "By name, or the largest first");
 const OFFSET: Parameter = parameter("offset", "Rows to skip").of(Kind::Integer);

@@ -1,5 +1,6 @@
 //! The routes of traffic governance: usage, limits, circuit breakers and advice.
 
+pub(super) mod advice;
 pub(super) mod commands;
 pub(super) mod lists;
 mod preview;
@@ -8,8 +9,17 @@ use super::{Api, answer::failure};
 use crate::{
     access::audit::Change,
     clock::Clock,
+    handle::{
+        UsageAnswers,
+        lists::{List::Sources, Others},
+    },
     prometheus::AllMetrics,
-    traffic::{effects::Effects, query::Query, unknown_topic},
+    traffic::{
+        archive::{Archive, Covered},
+        effects::Effects,
+        query::Query,
+        unknown_topic,
+    },
 };
 use axum::{
     Json, Router,
@@ -23,7 +33,7 @@ use axum::{
     routing::{MethodRouter, get, post},
 };
 use commands::CloseBreaker;
-use lists::{Remarks, list_advice, list_breakers, list_limits};
+use lists::{Remarks, list_breakers, list_limits};
 use pointsman_core::{
     config::{
         refusals,
@@ -60,7 +70,7 @@ pub(super) fn routes() -> Router<Api> {
         .route("/v1/usage", get(usage))
         .route("/v1/limits", listing(list_limits))
         .route("/v1/breakers", listing(list_breakers))
-        .route("/v1/advice", listing(|all, _| list_advice(all)))
+        .route("/v1/advice", get(advice::advice))
         .route("/v1/virtual-clusters/{name}/limits/set", changing(set_limit, list_limits))
         .route("/v1/virtual-clusters/{name}/limits/remove", changing(remove_limit, list_limits))
         .route("/v1/virtual-clusters/{name}/breakers/open", changing(open_breaker, list_breakers))
@@ -84,14 +94,29 @@ async fn usage(State(api): State<Api>, uri: Uri) -> Response {
         Err(why) => return failure(StatusCode::BAD_REQUEST, &why),
     };
     let turn = QUERIES.acquire().await;
-    let others =
-        if query.is_local { Ok(Vec::new()) } else { api.handle.usage_of_others(parameters, now_ms).await };
-    let Ok(others) = others else {
+    let archive = api.handle.archive.clone().filter(|_| !query.is_local);
+    let others = async {
+        if query.is_local { Ok(Vec::new()) } else { api.handle.usage_of_others(parameters, now_ms).await }
+    };
+    let (others, sources) = tokio::join!(others, api.handle.list_of_others(Sources, Some(archive.is_some())));
+    let Ok(mut others) = others else {
         return failure(StatusCode::SERVICE_UNAVAILABLE, "the process is shutting down");
     };
     let answer = spawn_blocking(move || {
         let _turn = turn;
         let mut sums = query.run(&api.metrics)?;
+        if let Some(archive) = archive {
+            others.retain(|(_, answer)| answer.is_some());
+            let covered = covered(&archive, &others, &sources);
+            if let Err(why) =
+                tokio::runtime::Handle::current().block_on(query.add_archived(&mut sums, &archive, &covered))
+            {
+                return Ok(failure(
+                    StatusCode::SERVICE_UNAVAILABLE,
+                    &format!("{why}; ask each instance for /v1/usage?scope=instance"),
+                ));
+            }
+        }
         for (instance, answer) in others {
             if let Err(why) = sums.add(answer.as_deref()) {
                 let why =
@@ -157,6 +182,20 @@ async fn command<T: Serialize>(
     };
     response.extensions_mut().insert(change);
     response
+}
+
+/// What this instance and those that have answered count themselves.
+fn covered(archive: &Archive, answers: &UsageAnswers, sources: &Others) -> Covered {
+    let mut covered = Covered {
+        sources: archive.sources().into_iter().collect(),
+        instances: answers.iter().map(|(instance, _)| instance.clone()).collect(),
+    };
+    for (instance, sources) in sources.lists::<Vec<String>>().0 {
+        if covered.instances.remove(&instance) {
+            covered.sources.extend(sources);
+        }
+    }
+    covered
 }
 
 /// A dry run applies the same command to a copy of the rules. Its key is in the body, so that a release without dry runs refuses it.

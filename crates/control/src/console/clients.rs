@@ -1,21 +1,27 @@
 //! The list of connected clients. Connections with the same client id, principal and address are one client.
 
 use super::query::{Accepted, Query, Source};
+use crate::{handle::lists::Others, prometheus::AllMetrics};
 use pointsman_core::{
     limits::LIST_NAMES,
-    observe::clients::{Activity, TopicUse},
+    observe::{
+        clients::{Activity, TopicUse},
+        metrics::VirtualClusterMetrics,
+    },
 };
 use pointsman_wire::{ApiKey, tables};
 use schemars::JsonSchema;
-use serde::Serialize;
+use serde::{Deserialize, Serialize};
 use std::{
     collections::{BTreeMap, BTreeSet, HashMap},
     net::IpAddr,
     sync::Arc,
 };
 
-pub(crate) const ACCEPTED: Accepted =
-    Accepted { parameters: &["search", "topic", "group", "sort"], orders: &["name", "connections", "old"] };
+pub(crate) const ACCEPTED: Accepted = Accepted {
+    parameters: &["search", "topic", "group", "sort", "scope"],
+    orders: &["name", "connections", "old"],
+};
 
 /// One page of clients.
 #[derive(Serialize, JsonSchema)]
@@ -26,6 +32,9 @@ pub(crate) struct Page {
     clients: Vec<Shown>,
     /// Clients with old protocol versions, on all pages.
     old_total: usize,
+    /// The instances of the fleet that are missing.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    warnings: Vec<String>,
 }
 
 /// The connections with one client id, principal and address.
@@ -39,6 +48,9 @@ struct Shown {
     /// Name and version of its library, if it sends them.
     software: Option<Arc<str>>,
     connections: usize,
+    /// With the scope `fleet`: the instances that have them.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    instances: Vec<Arc<str>>,
     /// It uses a version that Kafka 4 has removed, Produce below 7, or Fetch below 10.
     old: bool,
     /// At most 20.
@@ -70,8 +82,14 @@ struct UsedApi {
 /// Client id, principal and address.
 pub(super) type Identity = (Arc<str>, Option<Arc<str>>, IpAddr);
 
-#[derive(Default)]
-struct Client {
+/// The clients of one instance, by virtual cluster.
+pub(crate) type Connected = BTreeMap<Arc<str>, Vec<(Identity, Client)>>;
+
+#[derive(Default, Serialize, Deserialize)]
+#[serde(default)]
+pub(crate) struct Client {
+    #[serde(skip)]
+    instances: BTreeSet<Arc<str>>,
     connections: usize,
     software: Option<Arc<str>>,
     /// The lowest version of each API.
@@ -91,11 +109,27 @@ pub(super) fn identity(activity: &Activity) -> Identity {
     (activity.client_id.clone(), activity.principal.clone(), activity.address)
 }
 
-pub(crate) fn list(sources: &[Source<'_>], query: &Query) -> Page {
-    let mut rows = Vec::new();
+/// For the other instances of a fleet.
+pub(crate) fn connected(all: &AllMetrics) -> Connected {
+    all.iter().map(|(name, metrics)| (name.clone(), own_clients(metrics).into_iter().collect())).collect()
+}
+
+fn own_clients(metrics: &VirtualClusterMetrics) -> HashMap<Identity, Client> {
+    let mut clients: HashMap<Identity, Client> = HashMap::new();
+    metrics.open.visit(&mut |activity| clients.entry(identity(activity)).or_default().add(activity));
+    clients
+}
+
+pub(crate) fn list(sources: &[Source<'_>], query: &Query, others: &Others) -> Page {
+    let (mut rows, (mut lists, warnings)) = (Vec::new(), others.lists::<Connected>());
     for &source in sources {
-        let mut clients: HashMap<Identity, Client> = HashMap::new();
-        source.1.open.visit(&mut |activity| clients.entry(identity(activity)).or_default().add(activity));
+        let mut clients = own_clients(source.1);
+        clients.values_mut().for_each(|client| client.instances.extend(others.own.clone()));
+        for (instance, list) in &mut lists {
+            for (identity, client) in list.remove(&source.0.name).unwrap_or_default() {
+                clients.entry(identity).or_default().merge(instance, client);
+            }
+        }
         rows.extend(clients.into_iter().map(|(identity, client)| Row { source, identity, client }));
     }
     rows.retain(|row| row.matches(query));
@@ -108,10 +142,27 @@ pub(crate) fn list(sources: &[Source<'_>], query: &Query) -> Page {
     let order = |a: &Row<'_>, b: &Row<'_>| {
         (rank(b), &a.identity, &a.source.0.name).cmp(&(rank(a), &b.identity, &b.source.0.name))
     };
-    Page { total: rows.len(), clients: query.page(rows, order, |row| row.show(query)), old_total: old }
+    Page {
+        total: rows.len(),
+        clients: query.page(rows, order, |row| row.show(query)),
+        old_total: old,
+        warnings,
+    }
 }
 
 impl Client {
+    fn merge(&mut self, instance: &Arc<str>, other: Self) {
+        self.instances.insert(instance.clone());
+        self.connections = self.connections.saturating_add(other.connections);
+        self.software = self.software.take().max(other.software);
+        self.old |= other.old;
+        for (key, version) in other.apis {
+            self.apis.entry(key).and_modify(|lowest| *lowest = version.min(*lowest)).or_insert(version);
+        }
+        other.topics.into_iter().for_each(|(topic, used)| self.topics.entry(topic).or_default().add(used));
+        self.groups.extend(other.groups);
+    }
+
     fn add(&mut self, activity: &Activity) {
         self.connections += 1;
         self.software = self.software.take().max(activity.software.clone());
@@ -156,6 +207,7 @@ impl Row<'_> {
             address: *address,
             software: client.software.clone(),
             connections: client.connections,
+            instances: client.instances.iter().cloned().collect(),
             old: client.old,
             groups: client.groups.iter().take(LIST_NAMES).cloned().collect(),
             topics_total: topics.len(),

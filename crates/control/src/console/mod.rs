@@ -13,6 +13,7 @@ pub(crate) mod partitions;
 pub(crate) mod query;
 mod ranges;
 mod recorder;
+pub(crate) mod rows;
 pub(crate) mod timelines;
 pub(crate) mod topics;
 pub(crate) mod traffic;

@@ -28,6 +28,8 @@ pub(crate) struct Query {
     pub(crate) group: Option<String>,
     pub(crate) generation: Option<u64>,
     pub(crate) sort: String,
+    /// Whether `scope` names the whole fleet.
+    pub(crate) of_fleet: Option<bool>,
     /// In lower case.
     search: String,
     offset: usize,
@@ -54,6 +56,7 @@ impl Query {
                 "topic" => query.topic = Some(value),
                 "group" => query.group = Some(value),
                 "search" => query.search = value.to_lowercase(),
+                "scope" => query.of_fleet = Some(crate::handle::lists::parse_scope(&value)?),
                 "generation" => query.generation = Some(value.parse().map_err(|_| expected("a number"))?),
                 "offset" => query.offset = value.parse().map_err(|_| expected("a number"))?,
                 "limit" => {

@@ -1,5 +1,6 @@
 //! Requests to the reconcile loop, which makes all decisions.
 
+pub(crate) mod lists;
 pub mod preview;
 pub mod topic_offsets;
 
@@ -10,6 +11,7 @@ use crate::{
     },
     replication::standby::Copies,
     state::{Ticket, chain_id::ChainId},
+    traffic::archive::Archive,
 };
 use pointsman_core::{
     config::Config,
@@ -209,6 +211,11 @@ enum Checked {
 #[derive(Debug, Clone)]
 pub struct Handle {
     requests: mpsc::Sender<Request>,
+    /// The name of this instance in its fleet.
+    pub(crate) instance: Option<Arc<str>>,
+    /// Only with `peer_listen`.
+    pub(crate) archive: Option<Arc<Archive>>,
+    recent: Arc<lists::Recent>,
 }
 
 /// The reconcile loop has ended, because the process shuts down.
@@ -220,7 +227,7 @@ impl Handle {
     /// A handle, and the receiver for the reconcile loop.
     pub fn new() -> (Self, mpsc::Receiver<Request>) {
         let (requests, receiver) = mpsc::channel(64);
-        (Self { requests }, receiver)
+        (Self { requests, instance: None, archive: None, recent: Arc::default() }, receiver)
     }
 
     /// Waits until the loop has handled this request.

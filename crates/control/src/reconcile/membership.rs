@@ -119,6 +119,8 @@ pub(super) struct TrafficNotes {
     /// By virtual cluster.
     pub(super) rules: BTreeMap<Arc<str>, SharedRules>,
     pub(super) received: Vec<(Arc<str>, Update)>,
+    /// The commands in etcd that were applied, by virtual cluster.
+    pub(super) stored: BTreeMap<Arc<str>, Arc<crate::state::changes::Section>>,
     /// An instance needs all commands.
     pub(super) has_newcomer: bool,
     /// When the use of budgets is reported next.

@@ -58,15 +58,18 @@ use crate::{
     jobs::migration::Migrations,
     peers::Peers,
     prometheus::AllMetrics,
-    state::{self, Forgotten, Joined, State, StateError, StateStore},
+    state::{
+        self, EtcdError, EtcdProblem, Forgotten, Joined, State, StateError, StateStore, changes::Changes,
+    },
     tasks::Tasks,
+    traffic::archive::Archive,
     watch::differences,
 };
 use membership::MigrationNotes;
 use migration_copies::Source;
 use pointsman_core::{
     cluster::api_versions::ApiVersions,
-    config::{Config, FleetConfig, Positions, StateConfig},
+    config::{Config, EtcdConfig, FleetConfig, Positions, StateConfig},
     fleet::Permit,
     observe::signal::Signal,
     snapshot::Snapshot,
@@ -215,12 +218,14 @@ pub async fn start(mut startup: Startup) -> Result<ControlPlane, StartError> {
         let state = state.map_err(StartError::OneLog)?.unwrap_or_default();
         migration::check_start(&startup.config, Some(&state)).map_err(StartError::OneLog)?;
         fleet::check_conversion(&startup.config, &state, &joined.first.view).map_err(StartError::OneLog)?;
+        let shared = Box::pin(Shared::open(etcd, joined.name())).await?;
         return Ok(launch(
             startup,
             Arc::new(Forgotten),
             Some(&state),
             unchecked,
             Some(Box::new((fleet, joined))),
+            shared,
         )
         .await);
     }
@@ -281,7 +286,7 @@ async fn load(
 /// As [`start`].
 pub async fn start_with(startup: Startup, store: Arc<dyn StateStore>) -> Result<ControlPlane, StartError> {
     let (state, unchecked) = load(&startup.config, store.clone(), &startup.dialer).await?;
-    Ok(launch(startup, store, state.as_ref(), unchecked, None).await)
+    Ok(launch(startup, store, state.as_ref(), unchecked, None, Shared::default()).await)
 }
 
 /// Starts the reconcile loop. A fleet stores its state through its link, and not in `store`.
@@ -291,11 +296,14 @@ async fn launch(
     state: Option<&State>,
     unchecked: Vec<Source>,
     fleet: Option<Box<(FleetConfig, Joined)>>,
+    Shared { changes, archive }: Shared,
 ) -> ControlPlane {
     let lost = fleet.as_ref().map_or_else(|| store.lost(), |fleet| fleet.1.lost.subscribe());
     let peers = fleet.as_ref().and_then(|fleet| fleet.1.peers.clone());
     let tasks = Tasks::default();
-    let (handle, requests) = Handle::new();
+    let (mut handle, requests) = Handle::new();
+    (handle.instance, handle.archive) = (fleet.as_ref().map(|fleet| fleet.1.name().clone()), archive);
+    changes.iter().for_each(|changes| changes.clone().follow(&tasks));
     let (mut reconciler, events, snapshots) = Reconciler::new(
         unrouted::completed(&startup.config, state),
         startup.ours,
@@ -305,6 +313,7 @@ async fn launch(
             dialer: startup.dialer,
             metrics: startup.metrics,
             audit: startup.audit,
+            changes,
             tasks: tasks.clone(),
         },
         store,
@@ -319,13 +328,34 @@ async fn launch(
     reconciler.reserve_generations().await;
     let Surroundings { metrics, clock, audit, .. } = &reconciler.around;
     crate::access::audit::clients::start(audit, metrics, &tasks);
-    crate::traffic::start(&reconciler.config, metrics, &snapshots, *clock, &tasks).await;
+    crate::traffic::start(&reconciler.config, metrics, handle.archive.as_ref(), &snapshots, *clock, &tasks)
+        .await;
     // Not `tasks.spawn`: the loop ends by itself, after it has stored the state.
     tasks.tracker.spawn(reconciler.run(events, startup.signals, requests));
     tasks.spawn(certificates::remind(handle.clone()));
     tasks.spawn(differences::report(handle.clone()));
     tasks.spawn(migrations.clone().drop_emptied_spans(handle.clone()));
     ControlPlane { snapshots, handle, tasks, lost, outdated, permit, peers, migrations }
+}
+
+/// What a fleet with `peer_listen` keeps in etcd besides its state.
+#[derive(Default)]
+struct Shared {
+    changes: Option<Arc<Changes>>,
+    archive: Option<Arc<Archive>>,
+}
+
+impl Shared {
+    async fn open(etcd: &EtcdConfig, instance: &Arc<str>) -> Result<Self, StartError> {
+        if !etcd.fleet.as_ref().is_some_and(FleetConfig::shares_changes) {
+            return Ok(Self::default());
+        }
+        let unreadable = |why| {
+            StateError::Etcd(EtcdError { prefix: etcd.prefix.clone(), problem: EtcdProblem::Unreadable(why) })
+        };
+        let changes = Changes::load(etcd).await.map_err(unreadable).map_err(StartError::State)?;
+        Ok(Self { changes: Some(changes), archive: Some(Arc::new(Archive::new(etcd, instance.clone()))) })
+    }
 }
 
 /// What the reconcile loop uses.
@@ -335,5 +365,6 @@ pub(crate) struct Surroundings {
     pub(crate) dialer: Dialer,
     pub(crate) metrics: AllMetrics,
     pub(crate) audit: Arc<Audit>,
+    pub(crate) changes: Option<Arc<Changes>>,
     pub(crate) tasks: Tasks,
 }

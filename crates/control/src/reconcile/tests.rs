@@ -51,6 +51,7 @@ fn start_with(config: &str, state: Option<&State>) -> (Reconciler, UnboundedRece
         dialer: Dialer::default(),
         metrics: vec![("main".into(), Arc::default())],
         audit: Arc::default(),
+        changes: None,
         tasks: Tasks::default(),
     };
     let (reconciler, events, _) = Reconciler::new(config, rules::ours(), around, Arc::new(Forgotten), state);

@@ -74,7 +74,7 @@ impl StoredTopics {
 
 impl VirtualCluster {
     pub(crate) fn new(config: VirtualClusterConfig, state: Option<&State>, around: &Surroundings) -> Self {
-        let Surroundings { clock, dialer, audit, tasks, .. } = around;
+        let Surroundings { clock, dialer, audit, changes, tasks, .. } = around;
         let (name, now) = (&config.name, clock.now());
         let stored = state.and_then(|s| s.virtual_clusters.get(name));
         let topic_ids = TopicIds::new(name, stored.map(|s| s.incarnations.clone()).unwrap_or_default());
@@ -90,8 +90,10 @@ impl VirtualCluster {
             topics: StoredTopics::of(&topic_ids, now),
             topic_ids,
             hosts: BTreeSet::new(),
-            realm: sasl.map(|sasl| realm::watch(name.clone(), sasl.clone(), audit, *clock, dialer, tasks)),
-            acls: rules.map(|rules| acls::watch(name.clone(), rules, audit, *clock, tasks)),
+            realm: sasl.map(|sasl| {
+                realm::watch(name.clone(), sasl.clone(), changes.as_ref(), audit, *clock, dialer, tasks)
+            }),
+            acls: rules.map(|rules| acls::watch(name.clone(), rules, changes.as_ref(), audit, *clock, tasks)),
             routes: None,
             routing_since: 0,
             awaits_routing: false,

@@ -9,11 +9,13 @@
 //! New chunks are written first. Then one transaction replaces `state`, if this process still has `leader` and nobody else has changed
 //! `state`. So all chains change together, as in a file that is renamed. Chunks that nothing names any more are deleted last.
 
+pub(crate) mod changes;
 mod chunks;
 mod claim;
 mod client;
 mod error;
 pub(super) mod fleet;
+pub(crate) mod hours;
 mod live;
 mod root;
 mod space;

@@ -24,6 +24,7 @@ pub(crate) use etcd::fleet::{
     Batch, Batches, Joined, Journals, Link, News, Proposal, Reading, instance_name,
 };
 pub use etcd::{EtcdError, EtcdProblem, EtcdReport, EtcdStore};
+pub(crate) use etcd::{changes, hours};
 pub use file::FileStore;
 use format::{Content, NEWEST};
 pub use open::{open, reader};

@@ -104,6 +104,6 @@ fn text(state: &State) -> io::Result<String> {
 }
 
 /// A shortened SHA-1, against damage but not against forgery.
-pub(super) fn digest(text: &str) -> String {
+pub(crate) fn digest(text: &str) -> String {
     Uuid::new_v5(&Uuid::NAMESPACE_OID, text.as_bytes()).simple().to_string()
 }

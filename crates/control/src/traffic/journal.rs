@@ -43,6 +43,16 @@ impl Journal {
         Self(directory.join(virtual_cluster))
     }
 
+    /// The id by which a fleet knows these files. The first call makes it.
+    pub(super) fn source(&self) -> io::Result<String> {
+        let path = self.0.join("source");
+        if !text_file::read(&path).is_ok_and(|id| !id.trim().is_empty()) {
+            fs::create_dir_all(&self.0)?;
+            text_file::replace(&path, &format!("{}\n", uuid::Uuid::new_v4().simple()))?;
+        }
+        Ok(text_file::read(&path)?.trim().into())
+    }
+
     /// Takes out the rows that it has written.
     pub(super) fn append(&self, rows: &mut VecDeque<Row>) -> io::Result<()> {
         fs::create_dir_all(&self.0)?;

@@ -2,12 +2,14 @@
 //!
 //! Each virtual cluster has two tasks, so that a slow disk keeps no breaker open.
 
+pub(crate) mod archive;
 pub(crate) mod effects;
 mod journal;
 mod overrides;
 pub(crate) mod query;
 
 use crate::{clock::Clock, prometheus::AllMetrics, tasks::Tasks};
+use archive::Archive;
 use journal::{Journal, MINUTE_MS};
 use overrides::Overrides;
 use pointsman_core::{
@@ -32,7 +34,7 @@ use tokio::{
     task::spawn_blocking,
     time::{sleep, timeout},
 };
-use tokio_util::sync::CancellationToken;
+use tokio_util::{sync::CancellationToken, task::TaskTracker};
 
 const TICK: Duration = Duration::from_millis(250);
 /// Ticks between two searches for clients that have left.
@@ -43,6 +45,7 @@ struct Recorder {
     name: Arc<str>,
     metrics: Arc<VirtualClusterMetrics>,
     overrides: Overrides,
+    archive: Option<Arc<Archive>>,
     /// The configuration under which the pending counts were made.
     usage: Option<UsageConfig>,
     /// Unix time of the last flush.
@@ -65,6 +68,7 @@ pub(crate) fn configure(config: &Config, metrics: &AllMetrics) {
 pub(crate) async fn start(
     config: &Config,
     all: &AllMetrics,
+    archive: Option<&Arc<Archive>>,
     snapshots: &watch::Receiver<Arc<Snapshot>>,
     clock: Clock,
     tasks: &Tasks,
@@ -72,14 +76,21 @@ pub(crate) async fn start(
     // New breakers take their time from the last tick.
     all.iter().for_each(|(_, metrics)| drop(metrics.traffic.tick(clock.now(), |_| 0)));
     configure(config, all);
+    let recorders = TaskTracker::new();
     for (name, metrics) in all {
         tasks.spawn(advance(name.clone(), metrics.clone(), snapshots.clone(), clock));
-        if let Some(recorder) =
-            Recorder::new(name.clone(), metrics.clone(), Clock::unix_ms()).step(false).await
-        {
+        let recorder = Recorder {
+            archive: archive.cloned(),
+            ..Recorder::new(name.clone(), metrics.clone(), Clock::unix_ms())
+        };
+        if let Some(recorder) = recorder.step(false).await {
             // Not `tasks.spawn`: it ends by itself, after its last write.
-            tasks.tracker.spawn(recorder.run(tasks.stop.clone()));
+            tasks.tracker.spawn(recorders.track_future(recorder.run(tasks.stop.clone())));
         }
+    }
+    recorders.close();
+    if let Some(archive) = archive {
+        tasks.tracker.spawn(archive.clone().run(recorders));
     }
 }
 
@@ -152,6 +163,7 @@ impl Recorder {
             name,
             metrics,
             overrides: Overrides::default(),
+            archive: None,
             usage: None,
             flushed_ms: now_ms,
             compacted: None,
@@ -187,6 +199,7 @@ impl Recorder {
             }
             if flushes {
                 self.flush(now_ms);
+                self.archive.iter().for_each(|archive| archive.configure(&self.name, self.usage.as_ref()));
             }
             self
         };
@@ -201,6 +214,7 @@ impl Recorder {
         let Some(usage) = std::mem::replace(&mut self.usage, next) else { return };
         let mut backlog = ledger.backlog();
         let rows = ledger.take(minute);
+        self.archive.iter().for_each(|archive| archive.add(virtual_cluster, &rows));
         if backlog.is_empty() {
             *backlog = rows.into();
         } else {

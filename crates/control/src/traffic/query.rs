@@ -1,6 +1,9 @@
 //! Usage queries: their parameters, the sums over files and memory, and the answer as JSON or CSV.
 
-use super::journal::{Journal, MINUTE_MS};
+use super::{
+    archive::{Archive, Covered},
+    journal::{Journal, MINUTE_MS},
+};
 use crate::prometheus::AllMetrics;
 use pointsman_core::{
     config::{parse_duration, user_principal},
@@ -10,7 +13,13 @@ use pointsman_core::{
 };
 use schemars::JsonSchema;
 use serde::Serialize;
-use std::{cmp::Reverse, collections::HashMap, io, ops::Range, sync::Arc};
+use std::{
+    cmp::Reverse,
+    collections::{BTreeSet, HashMap},
+    io,
+    ops::Range,
+    sync::Arc,
+};
 
 /// The parameters of `GET /v1/usage`. Columns are indices into [`DIMENSIONS`]; the one behind them is the virtual cluster.
 #[derive(Debug)]
@@ -34,6 +43,7 @@ pub(crate) struct Sums {
     rows: HashMap<(u64, String), Counts>,
     recorded: Vec<Arc<str>>,
     damaged: u64,
+    stopped: BTreeSet<String>,
 }
 
 /// Sums of usage.
@@ -49,6 +59,9 @@ pub(crate) struct Usage {
     recorded: Vec<Arc<str>>,
     /// Lines of usage files that were left out.
     damaged_lines: u64,
+    /// The instances whose usage comes from etcd, because they have stopped or lost their files.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    stopped: Vec<String>,
     /// By time, then with the most bytes first.
     rows: Vec<UsageRow>,
 }
@@ -145,32 +158,60 @@ impl Query {
         for (name, metrics) in metrics {
             let Some(usage) = metrics.traffic.rules().config.usage.clone() else { continue };
             let mut visit = |minute: u64, key: [&str; DIMENSIONS.len()], counts: &Counts| {
-                let value = |column: usize| key.get(column).copied().unwrap_or(name);
-                if !self.range.contains(&minute)
-                    || self.filters.iter().any(|(at, wanted)| value(*at) != wanted)
-                {
-                    return;
-                }
-                id.0 = self.step.map_or(0, |step| minute - minute % step);
-                id.1.clear();
-                id.1.extend(self.by.iter().flat_map(|column| [value(*column), "\t"]));
-                if let Some(sum) = sums.rows.get_mut(&id) {
-                    add(sum, counts);
-                } else if sums.rows.len() <= limits::USAGE_ROWS {
-                    sums.rows.insert(id.clone(), *counts);
-                }
+                self.count((&mut sums, &mut id), (name, minute, key), counts);
             };
             let backlog = metrics.traffic.usage.backlog();
             for row in backlog.iter().chain(&metrics.traffic.usage.peek(self.now)) {
                 visit(row.minute, row.key.names(), &row.counts);
             }
             if let Some(directory) = &usage.directory {
-                sums.damaged +=
+                let damaged =
                     Journal::new(directory, name).read(&self.range, self.step == Some(1), &mut visit)?;
+                sums.damaged += damaged;
             }
             sums.recorded.push(name.clone());
         }
         Ok(sums)
+    }
+
+    /// Adds the usage in etcd for which no running instance has answered.
+    pub(crate) async fn add_archived(
+        &self,
+        sums: &mut Sums,
+        archive: &Archive,
+        covered: &Covered,
+    ) -> Result<(), String> {
+        let mut id = (0, String::new());
+        let read = archive.read(&self.range, covered, |instance, (_, name, key, minute), counts| {
+            if self.count((sums, &mut id), (name, *minute, key.each_ref().map(String::as_str)), counts) {
+                sums.stopped.insert(instance.into());
+            }
+        });
+        let damaged = read.await?;
+        sums.damaged += damaged;
+        Ok(())
+    }
+
+    /// Adds a row of a virtual cluster, and returns whether it matches. `id`: memory that is used again.
+    fn count(
+        &self,
+        (sums, id): (&mut Sums, &mut (u64, String)),
+        (name, minute, key): (&str, u64, [&str; DIMENSIONS.len()]),
+        counts: &Counts,
+    ) -> bool {
+        let value = |column: usize| key.get(column).copied().unwrap_or(name);
+        if !self.range.contains(&minute) || self.filters.iter().any(|(at, wanted)| value(*at) != wanted) {
+            return false;
+        }
+        id.0 = self.step.map_or(0, |step| minute - minute % step);
+        id.1.clear();
+        id.1.extend(self.by.iter().flat_map(|column| [value(*column), "\t"]));
+        if let Some(sum) = sums.rows.get_mut(id) {
+            add(sum, counts);
+        } else if sums.rows.len() <= limits::USAGE_ROWS {
+            sums.rows.insert(id.clone(), *counts);
+        }
+        true
     }
 
     pub(crate) fn json(&self, sums: &Sums) -> Usage {
@@ -205,6 +246,7 @@ impl Query {
             by: self.names().collect(),
             recorded: sums.recorded.clone(),
             damaged_lines: sums.damaged,
+            stopped: sums.stopped.iter().cloned().collect(),
             rows: rows.collect(),
         }
     }

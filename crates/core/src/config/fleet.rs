@@ -69,6 +69,11 @@ pub enum OnStateLoss {
 }
 
 impl FleetConfig {
+    /// Whether etcd also has users, ACLs, commands and usage. An operator agrees to that with `peer_listen`.
+    pub fn shares_changes(&self) -> bool {
+        self.peers.is_some()
+    }
+
     /// Lets listeners with server names accept those of this instance.
     pub(super) fn add_server_names(&self, virtual_clusters: &mut [VirtualClusterConfig]) {
         for names in virtual_clusters.iter_mut().filter_map(|of| of.security.tls.as_mut()?.names.as_mut()) {

@@ -17,3 +17,28 @@ pub const ROUTING_PLACES: usize = 1 << 11;
 pub const FLEET_BUDGETS: usize = 100;
 /// Bytes of one instance's answer to a usage query: some 15,000 rows, which pass etcd within a second.
 pub const FLEET_USAGE: usize = 1 << 20;
+
+/// Changed users, ACLs or traffic rules of one virtual cluster: at 500 bytes they are 25 MB in etcd. Deletions may add as many again.
+pub const FLEET_CHANGES: usize = 50_000;
+/// Bytes of one of them with its key. A user has about 600.
+pub const FLEET_CHANGE: usize = 4 << 10;
+/// Changes in one answer of etcd: the largest ones are 6.8 MB in base64, which [`ETCD_ANSWER`](super::ETCD_ANSWER) allows.
+pub const FLEET_CHANGES_PAGE: usize = 1_200;
+/// Time between two looks for changes, in etcd and in the files.
+pub const FLEET_CHANGES_POLL: Duration = Duration::from_millis(250);
+/// Attempts to store a change while other instances store theirs.
+pub const FLEET_CHANGE_ATTEMPTS: usize = 10;
+/// Bytes of an hour of one instance's usage in etcd. Written every 10 s, that is at most 12 MB of history in an hour.
+pub const ARCHIVED_HOUR: usize = 32 << 10;
+/// Time between two writes of it.
+pub const ARCHIVE_INTERVAL: Duration = Duration::from_secs(10);
+/// Such hours of all instances: 113 days of three instances, and at most 256 MiB.
+pub const ARCHIVED_HOURS: usize = 8_192;
+/// Rows of an hour in memory. No more fit into [`ARCHIVED_HOUR`].
+pub const ARCHIVED_ROWS: usize = 10_000;
+/// Bytes of JSON to which a list or an hour of another instance may expand.
+pub const FLEET_EXPANDED: u64 = 64 << 20;
+/// Least time for which the lists of other instances are used again.
+pub const FLEET_LIST_AGE: Duration = Duration::from_secs(2);
+/// Larger ones are used for longer, so that they pass etcd at so many bytes per second: 72 MB of history in an hour.
+pub const FLEET_LIST_RATE: usize = 20_000;

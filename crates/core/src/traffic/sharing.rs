@@ -61,6 +61,24 @@ pub struct SharedRules {
 }
 
 impl Update {
+    /// The rule that a command has set or removed, and its version.
+    pub fn command(&self) -> Option<(&str, u64)> {
+        let Change::Commanded { rule, version, .. } = &self.0 else { return None };
+        Some((rule, *version))
+    }
+
+    /// This update so much later. A breaker may have run out by then.
+    #[must_use]
+    pub fn after(mut self, age: Duration) -> Self {
+        if let Change::Commanded { version, command, open_for: Some(left), .. } = &mut self.0 {
+            *left = left.saturating_sub(age);
+            if left.is_zero() {
+                (*version, *command) = (version.saturating_add(1), None);
+            }
+        }
+        self
+    }
+
     /// Whether it says what clients have just used. That is of no use later.
     pub fn is_sample(&self) -> bool {
         matches!(self.0, Change::Spent(..) | Change::Sampled(..))

@@ -1,7 +1,13 @@
 //! Changes of the users file by clients.
 
 use crate::{
-    access::audit::{Audit, Change, Entry},
+    access::{
+        audit::{Audit, Change, Entry},
+        shared::{
+            SharedFile,
+            formats::{lines_of_users, users_of},
+        },
+    },
     text_file,
 };
 use pointsman_core::{
@@ -9,7 +15,7 @@ use pointsman_core::{
         acl::USER,
         auth::{
             login::UserStore,
-            manage::UsersRequest,
+            manage::{Changes, UsersRequest},
             users::{Users, edited},
         },
     },
@@ -24,6 +30,8 @@ use tokio::{runtime::Handle, task::spawn_blocking};
 pub(super) struct UsersFile {
     virtual_cluster: Arc<str>,
     path: Arc<Path>,
+    /// In a fleet it reads and writes the file.
+    shared: Option<Arc<SharedFile>>,
     audit: Arc<Audit>,
 }
 
@@ -53,8 +61,13 @@ struct Changed {
 }
 
 impl UsersFile {
-    pub(super) fn new(virtual_cluster: Arc<str>, path: &Path, audit: Arc<Audit>) -> Self {
-        Self { virtual_cluster, path: path.into(), audit }
+    pub(super) fn new(
+        virtual_cluster: Arc<str>,
+        path: &Path,
+        shared: Option<Arc<SharedFile>>,
+        audit: Arc<Audit>,
+    ) -> Self {
+        Self { virtual_cluster, path: path.into(), shared, audit }
     }
 
     /// For the audit log, if something was to be changed.
@@ -71,7 +84,7 @@ impl UsersFile {
         Some(entry.by(format!("{USER}{}", request.client()).into(), request.host()))
     }
 
-    fn carry_out(&self, request: &mut UsersRequest) -> Result<Changed, String> {
+    fn change_file(&self, request: &mut UsersRequest) -> Result<Changes, String> {
         let _lock = text_file::lock(&self.path)
             .map_err(|error| format!("the users file cannot be changed: {error}"))?;
         let text =
@@ -82,7 +95,7 @@ impl UsersFile {
         })?;
         let changes = request.apply(&users);
         if changes.is_empty() {
-            return Ok(Changed::default());
+            return Ok(changes);
         }
         let text = changes.iter().fold(text, |text, (name, user)| edited(&text, name, user.as_ref()));
         if text.len() > MAX_CONFIG {
@@ -90,6 +103,14 @@ impl UsersFile {
         }
         text_file::replace(&self.path, &text)
             .map_err(|error| format!("the users file cannot be written: {error}"))?;
+        Ok(changes)
+    }
+
+    fn carry_out(&self, request: &mut UsersRequest) -> Result<Changed, String> {
+        let changes = match &self.shared {
+            Some(shared) => change_fleet(shared, request)?,
+            None => self.change_file(request)?,
+        };
         let mut changed = Changed::default();
         for (name, user) in changes {
             let what = if user.is_some() { "has another password" } else { "is removed" };
@@ -103,4 +124,25 @@ impl UsersFile {
         }
         Ok(changed)
     }
+}
+
+fn change_fleet(shared: &SharedFile, request: &mut UsersRequest) -> Result<Changes, String> {
+    if !request.changes() {
+        return Ok(request.apply(&users_of(&*shared.lines()?)?));
+    }
+    shared.change(|before| {
+        let mut users = users_of(before)?;
+        let changes = request.apply(&users);
+        for (name, user) in changes.clone() {
+            match user {
+                Some(user) => users.0.insert(name, user),
+                None => users.0.remove(&name),
+            };
+        }
+        let after = lines_of_users(users);
+        if after.len() > before.len() && after.values().map(String::len).sum::<usize>() > MAX_CONFIG {
+            return Err(format!("the users file would have more than {MAX_CONFIG} bytes"));
+        }
+        Ok((after, changes))
+    })
 }

@@ -1,14 +1,11 @@
-//! The lists of limits, circuit breakers and advice.
+//! The lists of limits and circuit breakers.
 
 use super::preview::Preview;
 use crate::prometheus::AllMetrics;
-use pointsman_core::{
-    config::traffic::{BreakerMode, Flow, Selector, shadowed},
-    traffic::advice::Advice,
-};
+use pointsman_core::config::traffic::{BreakerMode, Flow, Selector, shadowed};
 use schemars::JsonSchema;
 use serde::Serialize;
-use std::{net::IpAddr, sync::Arc};
+use std::sync::Arc;
 
 /// What a list says about the command that it answers.
 #[derive(Default)]
@@ -133,38 +130,6 @@ enum Source {
     Command,
 }
 
-/// Advice for the owners of clients.
-#[derive(Serialize, JsonSchema)]
-#[schemars(rename = "Advice")]
-pub(crate) struct Findings {
-    /// The virtual clusters with `advice`.
-    observed: Vec<Arc<str>>,
-    /// Of the last 10 to 20 minutes.
-    findings: Vec<Finding>,
-}
-
-/// One finding.
-#[derive(Serialize, JsonSchema)]
-#[schemars(inline)]
-struct Finding {
-    /// The virtual cluster.
-    virtual_cluster: Arc<str>,
-    /// The principal.
-    principal: Arc<str>,
-    /// The client id.
-    client_id: Arc<str>,
-    /// The address of the client.
-    host: IpAddr,
-    /// A stable word, such as `linger`.
-    kind: &'static str,
-    /// What was measured.
-    evidence: String,
-    /// The setting to change.
-    change: &'static str,
-    /// What that would save.
-    benefit: String,
-}
-
 pub(super) fn list_limits(all: &AllMetrics, remarks: Remarks) -> Limits {
     let (mut limits, mut warnings) = (Vec::new(), Vec::new());
     for (name, metrics) in all {
@@ -216,26 +181,6 @@ pub(super) fn list_breakers(all: &AllMetrics, remarks: Remarks) -> Breakers {
         }
     }
     Breakers { breakers, warnings: remarks.warnings, preview: remarks.preview }
-}
-
-pub(super) fn list_advice(all: &AllMetrics) -> Findings {
-    let (mut observed, mut findings) = (Vec::new(), Vec::new());
-    for (name, metrics) in all.iter().filter(|(_, metrics)| metrics.traffic.rules().config.advice) {
-        observed.push(name.clone());
-        for Advice { principal, client_id, host, finding } in metrics.traffic.advice() {
-            findings.push(Finding {
-                virtual_cluster: name.clone(),
-                principal,
-                client_id,
-                host,
-                kind: finding.kind,
-                evidence: finding.evidence,
-                change: finding.change,
-                benefit: finding.benefit,
-            });
-        }
-    }
-    Findings { observed, findings }
 }
 
 fn source(by_command: bool) -> Source {

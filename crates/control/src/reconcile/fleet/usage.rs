@@ -1,13 +1,25 @@
 //! Traffic governance in a fleet: the exchange of limits and circuit breakers, and usage queries that all instances answer.
 //!
-//! Usage stays in the files of the instance that has counted it. Only the sums of a query pass through etcd.
+//! A running instance answers from its own files, and only the sums pass through etcd. Its lists of clients travel the same way.
 
 use super::super::{
     reconciler::Reconciler,
     relay::{Parts, Question},
 };
-use crate::{clock::Clock, handle::UsageAnswers, traffic::query};
-use pointsman_core::{fleet::facts::Fact, limits::FLEET_BATCH};
+use crate::{
+    clock::Clock,
+    console::{clients, rows},
+    handle::{UsageAnswers, lists::List},
+    packed::pack,
+    prometheus::AllMetrics,
+    state::changes::{Change, Changes, Section},
+    traffic::{archive::Archive, query},
+};
+use pointsman_core::{
+    fleet::facts::Fact,
+    limits::{FLEET_BATCH, FLEET_USAGE},
+    traffic::sharing::Update,
+};
 use std::{sync::Arc, time::Duration};
 use tokio::sync::oneshot;
 
@@ -48,11 +60,24 @@ impl Reconciler {
             let Some(journal) = fleet.journals.get(name) else { continue };
             let (traffic, shared) = (&metrics.traffic, notes.rules.entry(name.clone()).or_default());
             let samples = is_due.then(|| traffic.samples(now)).filter(|_| has_peers).unwrap_or_default();
+            let store = self.around.changes.as_deref().map(|changes| (changes, format!("traffic/{name}")));
+            let keep = |update: &Update| {
+                store.iter().for_each(|(changes, section)| keep_command(changes, section, update))
+            };
             for update in samples.into_iter().chain(shared.changes(traffic, all, Clock::unix_ms())) {
+                keep(&update);
                 journal.note(Fact::Traffic(Box::new(update)));
             }
             for (_, update) in notes.received.extract_if(.., |(of, _)| of == name) {
+                keep(&update);
                 shared.learn(traffic, update, now);
+            }
+            if let Some((changes, section)) = &store {
+                let stored = changes.section(section);
+                let known = notes.stored.insert(name.clone(), stored.clone()).unwrap_or_default();
+                if !Arc::ptr_eq(&known, &stored) {
+                    new_commands(&known, &stored).for_each(|update| shared.learn(traffic, update, now));
+                }
             }
         }
         notes.received.clear();
@@ -81,8 +106,10 @@ impl Reconciler {
         for (id, parameters, now_ms) in fleet.traffic.asked.drain(..) {
             let Some(journal) = fleet.journals.values().next().cloned() else { return };
             let (metrics, name) = (self.around.metrics.clone(), fleet.member.name().clone());
+            let archive = fleet.migrations.handle.archive.clone();
             self.around.tasks.tracker.spawn_blocking(move || {
-                let text: Vec<char> = query::answer(&parameters, now_ms, &metrics).chars().collect();
+                let text: Vec<char> =
+                    answer(&parameters, now_ms, &metrics, archive.as_deref()).chars().collect();
                 for (index, part) in text.chunks(PART).enumerate() {
                     let place = (index, text.len().div_ceil(PART));
                     journal.note(Fact::UsageAnswered(id.clone(), name.clone(), place, part.iter().collect()));
@@ -90,4 +117,36 @@ impl Reconciler {
             });
         }
     }
+}
+
+/// Stores a command for a limit or breaker, with the time from which its duration counts.
+fn keep_command(changes: &Changes, section: &str, update: &Update) {
+    let Some((rule, version)) = update.command() else { return };
+    let change = Change {
+        version,
+        value: serde_json::to_string(&(update, Clock::unix_ms())).ok(),
+        ..Change::default()
+    };
+    if let Err(why) = changes.offer(section, rule, change) {
+        tracing::error!("the {rule} is not kept over a stop of all instances: {why}");
+    }
+}
+
+fn new_commands(known: &Section, stored: &Section) -> impl Iterator<Item = Update> {
+    stored.iter().filter(|(rule, change)| known.get(*rule) != Some(change)).filter_map(|(_, change)| {
+        let (update, at_ms): (Update, u64) = serde_json::from_str(change.value.as_ref()?).ok()?;
+        Some(update.after(Duration::from_millis(Clock::unix_ms().saturating_sub(at_ms))))
+    })
+}
+
+/// Answers a usage query, or the word of a list. It blocks.
+fn answer(question: &str, now_ms: u64, metrics: &AllMetrics, archive: Option<&Archive>) -> String {
+    let packed = match List::ALL.into_iter().find(|list| list.word() == question) {
+        None => return query::answer(question, now_ms, metrics),
+        Some(List::Clients) => pack(&clients::connected(metrics)),
+        Some(List::Connections) => pack(&rows::closed(metrics)),
+        Some(List::Advice) => pack(&rows::findings(metrics)),
+        Some(List::Sources) => pack(&archive.map(Archive::sources)),
+    };
+    packed.ok().filter(|text| text.len() <= FLEET_USAGE).unwrap_or_else(|| "too long".into())
 }

@@ -48,7 +48,7 @@ pub struct Activity {
 }
 
 /// What a client does with a topic.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
 pub struct TopicUse {
     /// It has sent a Produce request.
     pub produces: bool,
