@@ -78,6 +78,27 @@ tests:
       - eval_time: 15m
         alertname: SwitchedAwayFromPreferredCluster
         exp_alerts: []
+  - name: "FailoverNotReady fires"
+    interval: 1m
+    input_series:
+      - { series: 'pointsman_failover_ready{job="pointsman",instance="a",virtual_cluster="main"}', values: '0+0x20' }
+    alert_rule_test:
+      - eval_time: 15m
+        alertname: FailoverNotReady
+        exp_alerts:
+          - exp_labels: { severity: warning, job: pointsman, instance: a, virtual_cluster: main }
+            exp_annotations:
+              summary: "a failover of main is not known to work"
+              description: "`pointsman readiness` on that instance names each cause, with its consequence and its remedy."
+              runbook: "docs/reference/runbook.md#failovernotready"
+  - name: "FailoverNotReady stays silent"
+    interval: 1m
+    input_series:
+      - { series: 'pointsman_failover_ready{job="pointsman",instance="a",virtual_cluster="main"}', values: '1+0x12 0+0x3' }
+    alert_rule_test:
+      - eval_time: 15m
+        alertname: FailoverNotReady
+        exp_alerts: []
   - name: "StandbyWithoutQuorum fires"
     interval: 1m
     input_series:

@@ -26,6 +26,14 @@ groups:
           summary: "{{ $labels.virtual_cluster }} is not on its preferred cluster"
           description: "`pointsman status` says since when and why. With `failback: automatic` it returns by itself, unless a command holds it."
           runbook: "docs/reference/runbook.md#switchedawayfrompreferredcluster"
+      - alert: FailoverNotReady
+        expr: pointsman_failover_ready == 0
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "a failover of {{ $labels.virtual_cluster }} is not known to work"
+          description: "`pointsman readiness` on that instance names each cause, with its consequence and its remedy."
+          runbook: "docs/reference/runbook.md#failovernotready"
       - alert: StandbyWithoutQuorum
         expr: ((pointsman_active_cluster == 0) and on (job, instance, virtual_cluster) (pointsman_active_cluster == 1)) and on (job, instance, cluster) (pointsman_cluster_quorum == 0)
         for: 1m

@@ -8,6 +8,7 @@ mod demo;
 mod fleet;
 mod migrate;
 mod proxy;
+mod readiness;
 mod replication;
 mod reset;
 mod tools;
@@ -21,6 +22,7 @@ pub(crate) use demo::DemoArgs;
 pub(crate) use fleet::{FleetAction, FleetArgs};
 pub(crate) use migrate::JobArgs;
 pub(crate) use proxy::{StateAction, StateArgs, StatusArgs, SwitchArgs};
+pub(crate) use readiness::ReadinessArgs;
 pub(crate) use replication::{ReplicationAction, ReplicationArgs};
 pub(crate) use reset::{OffsetsArgs, ResetArgs};
 use serde_json::Value;
@@ -33,13 +35,14 @@ pub(crate) use users::{AdminsArgs, UsersAction, UsersArgs};
 ///
 /// Results go to standard output, errors and the log to standard error. Colours are used on a terminal only, and not if `NO_COLOR` is set.
 ///
-/// Exit codes: 0 success, 1 failure, 2 wrong usage. `switch` and `reset-offsets` have one more.
+/// Exit codes: 0 success, 1 failure, 2 wrong usage. `init`, `readiness`, `switch` and `reset-offsets` have one more.
 #[derive(Debug, Parser)]
 #[command(name = "pointsman", version = env!("POINTSMAN_VERSION"), max_term_width = 100)]
 pub(crate) enum Command {
     Run(proxy::RunArgs),
     Check(proxy::CheckArgs),
     Status(StatusArgs),
+    Readiness(ReadinessArgs),
     Switch(SwitchArgs),
     Replication(ReplicationArgs),
     ResetOffsets(ResetArgs),

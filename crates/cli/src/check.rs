@@ -143,6 +143,9 @@ fn summary(config: &Config) -> String {
         }
         zone_and_route_lines(v, &mut out);
     }
+    if config.readiness != Default::default() {
+        let _ = writeln!(out, "  readiness: {}", config.readiness);
+    }
     let _ = writeln!(out, "  admin API on {}", config.admin.listen);
     if let StateConfig::Etcd(etcd) = &config.state {
         let _ = writeln!(out, "  state in {etcd}");

@@ -18,6 +18,7 @@ mod manual;
 mod migrate;
 mod offsets;
 mod output;
+mod readiness;
 mod reload;
 mod replication;
 mod reset;
@@ -58,6 +59,7 @@ fn execute(command: Command) -> Result<ExitCode, Error> {
         Command::Run(args) => Ok(run_proxy(args.config.path()?, args.takeover)),
         Command::Check(args) => check_file(args.config.path()?, args.live),
         Command::Status(args) => say(&status::run(&args)?),
+        Command::Readiness(args) => readiness::run(&args),
         Command::Switch(args) => match switch::run(&args) {
             Ok(words) => say(&(words + "\n")),
             // Its lines are one report, not a fault each.

@@ -97,8 +97,21 @@ fn render(status: &Value, now_ms: u64) -> Table {
         table.blank();
         render_virtual(virtual_cluster, now_ms, &mut table);
     }
+    render_readiness(list(&status["readiness"]["chains"]), &mut table);
     render_certificates(list(&status["certificates"]), &mut table);
     table
+}
+
+/// The verdict on each chain that has a standby.
+fn render_readiness(chains: &[Value], table: &mut Table) {
+    for (number, chain) in chains.iter().filter(|chain| chain["standby"].is_string()).enumerate() {
+        if number == 0 {
+            table.blank();
+        }
+        let colour = if chain["verdict"] == "ready" { Colour::Good } else { Colour::Warn };
+        let more = if list(&chain["findings"]).is_empty() { "" } else { "; see `pointsman readiness`" };
+        table.push(Line::new(format!("failover of {}{more}", crate::readiness::headline(chain)), colour));
+    }
 }
 
 /// Those that need something.

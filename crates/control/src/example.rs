@@ -63,6 +63,30 @@ fn fleet() -> pointsman_core::observe::status::FleetStatus {
     }
 }
 
+fn readiness() -> pointsman_core::observe::readiness::Readiness {
+    use pointsman_core::observe::readiness::{ChainReadiness, Finding, Readiness, Severity, Verdict};
+    let finding = Finding {
+        check: "quorum",
+        severity: Severity::Blocker,
+        cluster: Some("primary".into()),
+        problem: "primary has 0 of 1 needed healthy brokers".into(),
+        consequence: "It cannot take over.",
+        remedy: "Repair its brokers.",
+    };
+    let chain = ChainReadiness {
+        virtual_cluster: "main".into(),
+        chain: None,
+        active: Some("secondary".into()),
+        standby: Some("primary".into()),
+        verdict: Verdict::NotReady,
+        outcome: "If secondary dies now, no cluster takes over, and clients wait.".into(),
+        age_ms: Some(1_200),
+        findings: vec![finding],
+        omitted: 0,
+    };
+    Readiness { verdict: Verdict::NotReady, chains: vec![chain] }
+}
+
 fn broker(address: &str, state: &'static str) -> BrokerStatus {
     let healthy = state == "healthy";
     BrokerStatus {
@@ -314,6 +338,7 @@ pub(crate) fn status() -> Status {
             cluster("primary", vec![broker("a0:9092", "unhealthy"), broker("a1:9092", "unknown")]),
             cluster("secondary", vec![broker("b0:9092", "healthy")]),
         ],
+        readiness: readiness(),
         certificates: vec![CertificateStatus {
             of: "virtual_cluster",
             name: "main".into(),

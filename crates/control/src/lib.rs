@@ -17,6 +17,7 @@ pub mod live;
 mod packed;
 pub mod peers;
 pub mod prometheus;
+mod readiness;
 mod reconcile;
 pub mod reload;
 mod replication;

@@ -24,6 +24,7 @@ mod http;
 mod migration;
 mod peers;
 mod producers;
+mod readiness;
 mod replication;
 mod sharing;
 mod spans;
@@ -35,6 +36,7 @@ pub use console::*;
 pub use migration::*;
 pub use peers::*;
 pub use producers::*;
+pub use readiness::*;
 pub use replication::*;
 pub use sharing::*;
 pub use spans::*;
@@ -238,8 +240,6 @@ pub const CHECKPOINTS_FETCH: i32 = 1 << 20;
 pub const CHECKPOINTS_INTERVAL: Duration = Duration::from_secs(1);
 /// Longest time after a start in which groups without a commit wait for the checkpoints: [`MIRROR_BYTES`] take 16 fetches.
 pub const CHECKPOINTS_WAIT: Duration = Duration::from_secs(10);
-/// Subjects of a schema registry that `check --live` compares, with one request each.
-pub const COMPARED_SUBJECTS: usize = 1_000;
 /// Bytes of one record of a copy of the state: half of what brokers accept by default (`message.max.bytes`).
 pub const COPY_CHUNK: usize = 512 << 10;
 /// Bytes of copies that a cluster keeps: a complete one, and one whose writer was interrupted.

@@ -28,7 +28,9 @@ pub(crate) type Exit = Result<(), Box<dyn Error + Send + Sync>>;
 
 /// Serves the first virtual cluster of a configuration until `terminate`.
 pub(crate) async fn run(config: String, terminate: CancellationToken) -> Exit {
-    let config = Config::parse(&config, "pointsman.yaml", Path::new("."))?;
+    let mut config = Config::parse(&config, "pointsman.yaml", Path::new("."))?;
+    // Its rounds decide nothing, and would only cost seeds.
+    config.readiness.enabled = false;
     let listener = VirtualListener::bind(&config.virtual_clusters[0])?;
     let (admin, access) = (listen(config.admin.listen)?, Arc::new(Access::default()));
     let metrics = vec![(config.virtual_clusters[0].name.clone(), Arc::default())];

@@ -1,7 +1,7 @@
 //! Comparison of the clusters of a chain: what clients would miss after a switch.
 
 use super::count;
-use pointsman_control::live::{Report, Settings, copied_topics, schemas_apart};
+use pointsman_control::live::{Report, Settings, copied_topics, schemas_apart, settings};
 use pointsman_core::{
     cluster::{
         CleanupPolicies,
@@ -98,7 +98,7 @@ fn standby_lines(
     }
     if !topics.is_empty() {
         let title = format!("{name} differs from {first} in {}", count(topics.len(), "topic"));
-        listed(v, &title, &topics.iter().map(difference_words).collect::<Vec<_>>(), out);
+        listed(v, &title, &topics.iter().map(ToString::to_string).collect::<Vec<_>>(), out);
     }
     let settings = settings_apart(&preferred.settings, &standby.settings, is_copied);
     if !settings.is_empty() {
@@ -148,13 +148,9 @@ fn listed(v: &VirtualClusterConfig, title: &str, lines: &[String], out: &mut Str
 fn settings_apart(preferred: &Settings, standby: &Settings, is_copied: &dyn Fn(&str) -> bool) -> Vec<String> {
     let both = preferred.iter().filter_map(|(topic, expected)| Some((topic, expected, standby.get(topic)?)));
     both.filter_map(|(topic, expected, found)| {
-        let known = expected.iter().filter_map(|(key, value)| Some((key, value, found.get(key)?)));
-        let apart: Vec<String> = known
-            .filter(|(_, expected, found)| expected != found)
-            .filter(|(key, ..)| {
-                !is_copied(topic) || ["replication.factor", "min.insync.replicas"].contains(key)
-            })
-            .map(|(key, expected, found)| format!("{key} {found}, expected {expected}"))
+        let apart: Vec<String> = settings::differences(expected, found)
+            .filter(|of| !is_copied(topic) || ["replication.factor", "min.insync.replicas"].contains(&of.key))
+            .map(|of| of.to_string())
             .collect();
         (!apart.is_empty()).then(|| format!("{topic}: {}", apart.join("; ")))
     })
@@ -177,14 +173,5 @@ fn feature_lines(v: &VirtualClusterConfig, reports: &Reports, out: &mut String) 
             v.name,
             missing.join(", ")
         );
-    }
-}
-
-fn difference_words(difference: &TopicDifference) -> String {
-    match difference {
-        TopicDifference::Missing { topic } => format!("{topic}: missing"),
-        TopicDifference::Partitions { topic, expected, found } => {
-            format!("{topic}: {}, expected {expected}", count(*found, "partition"))
-        }
     }
 }

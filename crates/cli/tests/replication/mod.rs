@@ -8,6 +8,7 @@ mod fleet;
 mod late;
 mod migrated_tables;
 mod mirrored_migrations;
+mod readiness;
 mod records;
 mod scattered;
 mod shared_clusters;

@@ -101,8 +101,7 @@ impl Source {
         let unknown = Validity { from: Duration::ZERO, until: Duration::ZERO };
         let Validity { from, until } = if fault.is_some() { unknown } else { self.validity()? };
         let left = until.checked_sub(now);
-        let soon = if self.is_list() { Duration::ZERO } else { SOON.min(until.saturating_sub(from) / 3) };
-        let renew_at = until.saturating_sub(soon);
+        let renew_at = if self.is_list() { until } else { renew_at(Validity { from, until }) };
         let note = match left {
             _ if fault.is_some() => {
                 fault.map(|fault| format!("is not reloaded, and the former one stays: {fault}"))
@@ -127,11 +126,16 @@ impl Source {
     }
 }
 
+/// From when on a certificate should be renewed.
+pub(crate) fn renew_at(Validity { from, until }: Validity) -> Duration {
+    until.saturating_sub(SOON.min(until.saturating_sub(from) / 3))
+}
+
 fn ms(time: Duration) -> u64 {
     u64::try_from(time.as_millis()).unwrap_or(u64::MAX)
 }
 
-fn days(time: Duration) -> String {
+pub(crate) fn days(time: Duration) -> String {
     match time.as_secs() / DAY.as_secs() {
         0 => "less than a day".into(),
         1 => "1 day".into(),

@@ -27,6 +27,7 @@ pub const OPENAPI: &str = include_str!("openapi.json");
 pub fn router(api: Api) -> Router {
     Router::new()
         .route("/v1/status", get(status))
+        .route("/v1/readiness", get(readiness))
         .merge(watch::routes(api.handle.clone(), api.metrics.clone(), Duration::ZERO))
         .route("/v1/config", get(config::config))
         .route("/v1/connections", get(connections::connections))
@@ -67,6 +68,13 @@ pub async fn serve(listener: TcpListener, api: Api, stop: CancellationToken) {
 async fn status(State(api): State<Api>) -> Response {
     match api.handle.status().await {
         Ok(status) => Json(status).into_response(),
+        Err(error) => shutting_down(error),
+    }
+}
+
+async fn readiness(State(api): State<Api>) -> Response {
+    match api.handle.status().await {
+        Ok(status) => Json(status.readiness).into_response(),
         Err(error) => shutting_down(error),
     }
 }

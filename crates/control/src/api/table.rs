@@ -30,6 +30,7 @@ use crate::{
     traffic::query::Usage,
 };
 use pointsman_core::observe::{
+    readiness::Readiness,
     replication::{Standbys, Verification},
     status::Status,
 };
@@ -38,6 +39,8 @@ use pointsman_core::observe::{
 pub(super) const ROUTES: &[Operation] = &[
     get("/v1/status", "status", "everything an operator asks first")
         .answers(&[json::<Status>(200, "The status as of now"), SHUTTING_DOWN]),
+    get("/v1/readiness", "readiness", "what happens if the active cluster dies now")
+        .answers(&[json::<Readiness>(200, "The verdict on each chain, whatever it is"), SHUTTING_DOWN]),
     get("/healthz", "healthz", "200 as long as the task that decides answers")
         .without_login()
         .answers(&[json::<Health>(200, "It answers"), SHUTTING_DOWN]),

@@ -12,7 +12,7 @@ use pointsman_core::{
     rules::renaming::Renamer,
     support::error::UNSUPPORTED_VERSION,
 };
-use pointsman_socket::{Dialer, Opened, Transport};
+use pointsman_socket::{Dialer, Opened, Transport, tls::Validity};
 use pointsman_wire::{
     ApiKey, Struct, decode_response, encode_sized_request,
     frame::{SIZE_LEN, frame_size},
@@ -127,6 +127,17 @@ impl Connection {
         Ok(self.api_versions.clone())
     }
 
+    /// The last answer of [`api_versions`](Self::api_versions).
+    pub(crate) fn known_versions(&self) -> &ApiVersions {
+        &self.api_versions
+    }
+
+    /// When the broker's own certificate is valid; `None`: there is no TLS.
+    pub(crate) fn peer_validity(&self) -> Option<Validity> {
+        let Transport::Tls(stream) = &self.stream else { return None };
+        Validity::of_certificate(stream.peer_certificates()?.first()?)
+    }
+
     /// How far the broker has read the metadata of the cluster, as of the last [`api_versions`](Self::api_versions). In
     /// KRaft this is the epoch of the finalized features, which grows every half second while there is a metadata
     /// quorum (KIP-835).
@@ -154,7 +165,7 @@ impl Connection {
 
     /// Sends all requests before it reads a response. Those must be small, or the broker would stop reading.
     /// Each request comes with about its size.
-    pub(super) async fn call_all(
+    pub(crate) async fn call_all(
         &mut self,
         key: ApiKey,
         versions: RangeInclusive<i16>,

@@ -3,7 +3,7 @@
 use pointsman_core::support::error::LEADER_NOT_AVAILABLE;
 use pointsman_socket::{AccessError, DialError, is_shortage};
 use pointsman_wire::{ApiKey, tables};
-use std::io;
+use std::{io, time::Duration};
 
 /// Why a request failed.
 #[derive(Debug, thiserror::Error)]
@@ -56,6 +56,16 @@ pub enum CallError {
 impl CallError {
     pub(crate) fn code(key: ApiKey, code: i16) -> Self {
         Self::Code { code, api: api_name(key), text: None }
+    }
+
+    /// A deadline has passed.
+    pub(crate) fn late(deadline: Duration) -> Self {
+        Self::Unanswered(format!("no answer within {deadline:?}"))
+    }
+
+    /// The message, for a reader who does not know which request has failed.
+    pub(crate) fn with_api(&self) -> String {
+        if let Self::Code { api, .. } = self { format!("{api} gets {self}") } else { self.to_string() }
     }
 
     /// No broker is known to lead a partition.

@@ -17,15 +17,17 @@ use tokio::{task::JoinSet, time::timeout};
 
 /// The id of a member and of a group that nobody has.
 const NOBODY: &str = "pointsman-check";
+/// Requests in flight. Their responses have 2 kB together.
+pub(crate) const AT_ONCE: usize = 100;
 
 /// Names of groups, and transactional ids.
 pub type Names = [BTreeSet<String>; 2];
 
 /// A kind of resource that has a coordinator.
-struct Kind {
-    noun: &'static str,
+pub(crate) struct Kind {
+    pub(crate) noun: &'static str,
     /// The right that clients need.
-    right: &'static str,
+    pub(crate) right: &'static str,
     /// An API that needs the right.
     probe: ApiKey,
     /// A request of that API that cannot succeed.
@@ -35,7 +37,7 @@ struct Kind {
 }
 
 /// In the order of [`Names`].
-const KINDS: [Kind; 2] = [
+pub(crate) const KINDS: [Kind; 2] = [
     Kind { noun: "group", right: "Read", probe: ApiKey::HEARTBEAT, request: heartbeat, denied: 30 },
     Kind {
         noun: "transactional id",
@@ -63,7 +65,8 @@ impl Report {
         for broker in self.reachable_brokers() {
             let dialer = dialer.clone();
             asked.spawn(async move {
-                let listed = timeout(DEADLINE, list(&dialer, &broker)).await.map_err(|_| no_answer());
+                let listed = async { list(&mut Connection::open(&dialer, &broker, DEADLINE).await?).await };
+                let listed = timeout(DEADLINE, listed).await.map_err(|_| no_answer());
                 (broker, listed.and_then(|listed| listed.map_err(|error| error.to_string())))
             });
         }
@@ -91,9 +94,9 @@ impl Report {
     }
 }
 
-async fn list(dialer: &Dialer, broker: &Address) -> Result<Names, CallError> {
-    let mut connection = Connection::open(dialer, broker, DEADLINE).await?;
-    let (mut admin, mut names) = (Admin::Broker(&mut connection), Names::default());
+/// The names that one broker coordinates.
+pub(crate) async fn list(connection: &mut Connection) -> Result<Names, CallError> {
+    let (mut admin, mut names) = (Admin::Broker(connection), Names::default());
     if admin.offers(ApiKey::LIST_GROUPS, ANY) {
         names[0].extend(admin.groups().await?.into_iter().map(|(group, _)| group));
     }
@@ -127,6 +130,17 @@ pub async fn note_missing_rights(config: &Config, reports: &mut [(Arc<str>, Repo
 }
 
 impl Kind {
+    /// Whether the right is there, for each of at most [`AT_ONCE`] names.
+    pub(crate) async fn allowed(
+        &self,
+        connection: &mut Connection,
+        names: &[impl AsRef<str>],
+    ) -> Result<Vec<bool>, CallError> {
+        let requests = Vec::from_iter(names.iter().map(|name| ((self.request)(name.as_ref()), 0)));
+        let answers = connection.call_all(self.probe, ANY, &requests).await?;
+        Ok(answers.iter().map(|answer| answer.i16("ErrorCode") != self.denied).collect())
+    }
+
     /// Notes about the names without the right, and about those that could not be tried in time.
     async fn missing(
         &self,
@@ -139,13 +153,10 @@ impl Kind {
         let (mut tried, mut denied) = (0_usize, Vec::new());
         let ask = async {
             let mut connection = Connection::open(&dialer, server, DEADLINE).await?;
-            for name in names {
-                let answer =
-                    Admin::Broker(&mut connection).send(self.probe, ANY, (self.request)(name)).await?;
-                if answer.i16("ErrorCode") == self.denied {
-                    denied.push(name.as_str());
-                }
-                tried += 1;
+            for names in Vec::from_iter(names).chunks(AT_ONCE) {
+                let answers = names.iter().zip(self.allowed(&mut connection, names).await?);
+                denied.extend(answers.filter(|(_, is_allowed)| !is_allowed).map(|(&name, _)| name.as_str()));
+                tried += names.len();
             }
             Ok::<_, CallError>(())
         };

@@ -1,11 +1,11 @@
 //! The checks of `pointsman check --live`: all bootstrap servers of a cluster, its topics, and the addresses that its
-//! brokers advertise.
+//! brokers advertise. The rounds of `readiness` use the same requests and comparisons.
 
-mod coordinated;
+pub(crate) mod coordinated;
 mod copier;
 pub(crate) mod rights;
 mod schemas;
-mod settings;
+pub mod settings;
 
 use crate::{
     cluster_id::cluster_id,
@@ -170,14 +170,34 @@ async fn denied(
     let mut denied = Vec::new();
     for name in cluster.access.credentials.keys() {
         let dialer = dialer.clone().on_behalf(OnBehalf::Principal(name.clone()));
-        let why = match timeout(DEADLINE, dialer.open(server, DEADLINE)).await {
-            Ok(Ok(_)) => continue,
-            Ok(Err(error)) => error.to_string(),
-            Err(_) => format!("no answer within {DEADLINE:?}"),
-        };
-        denied.push((name.clone(), why));
+        denied.extend(open(&dialer, server, DEADLINE).await.err().map(|why| (name.clone(), why.to_string())));
     }
     denied
+}
+
+/// A new connection with its login.
+pub(crate) async fn open(
+    dialer: &Dialer,
+    address: &Address,
+    deadline: Duration,
+) -> Result<Connection, CallError> {
+    timeout(deadline, Connection::open(dialer, address, deadline))
+        .await
+        .unwrap_or_else(|_| Err(CallError::late(deadline)))
+}
+
+/// Opens these connections at the same time. The results are ordered by their keys.
+pub(crate) async fn open_all<K: Ord + Send + 'static>(
+    all: Vec<(K, Dialer, Address)>,
+    deadline: Duration,
+) -> Vec<(K, Result<Connection, CallError>)> {
+    let mut attempts = JoinSet::new();
+    for (key, dialer, address) in all {
+        attempts.spawn(async move { (key, open(&dialer, &address, deadline).await) });
+    }
+    let mut opened = attempts.join_all().await;
+    opened.sort_by(|a, b| a.0.cmp(&b.0));
+    opened
 }
 
 /// Why a server has not answered.
@@ -247,23 +267,14 @@ impl Report {
     /// Connects to the advertised addresses that are not bootstrap servers.
     async fn advertised(&mut self, dialer: &Dialer) {
         let Some(topology) = &self.topology else { return };
-        let mut asked = JoinSet::new();
-        for (node, broker) in topology.brokers.iter().filter(|(_, broker)| broker.listed) {
-            if self.servers.iter().any(|(server, _)| *server == broker.address) {
-                continue;
-            }
-            let (dialer, node, address) = (dialer.clone(), *node, broker.address.clone());
-            asked.spawn(async move {
-                let why = match timeout(DEADLINE, dialer.open(&address, DEADLINE)).await {
-                    Ok(Ok(_)) => return None,
-                    Ok(Err(error)) => error.to_string(),
-                    Err(_) => no_answer(),
-                };
-                Some((node, address, why))
-            });
+        let is_new = |address: &Address| self.servers.iter().all(|(server, _)| server != address);
+        let brokers = topology.brokers.iter().filter(|(_, broker)| broker.listed && is_new(&broker.address));
+        let all = Vec::from_iter(
+            brokers.map(|(node, of)| ((*node, of.address.clone()), dialer.clone(), of.address.clone())),
+        );
+        for ((node, address), opened) in open_all(all, DEADLINE).await {
+            self.unreachable.extend(opened.err().map(|why| (node, address, why.to_string())));
         }
-        self.unreachable = asked.join_all().await.into_iter().flatten().collect();
-        self.unreachable.sort_by_key(|(node, ..)| *node);
     }
 
     /// Asks for the settings of all topics except internal ones.

@@ -9,8 +9,8 @@ use pointsman_wire::{ApiKey, Struct, Value};
 /// The last version that reports rights on the cluster.
 const VERSION: i16 = 10;
 /// The numbers of operations in Kafka (`AclOperation`), which are also their bit positions.
-const READ: (u32, &str) = (3, "Read");
-const WRITE: (u32, &str) = (4, "Write");
+pub(crate) const READ: (u32, &str) = (3, "Read");
+pub(crate) const WRITE: (u32, &str) = (4, "Write");
 const DESCRIBE: (u32, &str) = (8, "Describe");
 /// What the copier needs on a topic, and what does not reach a standby without it.
 const OF_COPIER: [((u32, &str), &str); 6] = [
@@ -35,7 +35,7 @@ pub(crate) async fn missing(admin: &mut Admin<'_>) -> Result<Vec<String>, CallEr
 }
 
 /// Metadata with rights; `None`: the broker does not report them.
-pub(super) async fn ask(admin: &mut Admin<'_>) -> Result<Option<Struct>, CallError> {
+pub(crate) async fn ask(admin: &mut Admin<'_>) -> Result<Option<Struct>, CallError> {
     if !admin.offers(ApiKey::METADATA, VERSION..=VERSION) {
         return Ok(None);
     }
@@ -48,15 +48,21 @@ pub(super) async fn ask(admin: &mut Admin<'_>) -> Result<Option<Struct>, CallErr
 }
 
 /// Messages about the rights that the copier lacks.
-pub(super) fn missing_for_copier(answer: &Struct, is_copied: impl Fn(&str) -> bool) -> Vec<String> {
+pub(crate) fn missing_for_copier(answer: &Struct, is_copied: impl Fn(&str) -> bool) -> Vec<String> {
     let message = |(operation, what): ((u32, &str), &str)| {
-        let denied =
-            answer.structs("Topics").filter(|topic| lacks(topic.i32("TopicAuthorizedOperations"), operation));
-        let names: Vec<&str> = denied.map(|topic| topic.str("Name")).filter(|name| is_copied(name)).collect();
+        let names: Vec<&str> = denied(answer, operation).filter(|name| is_copied(name)).collect();
         (!names.is_empty())
             .then(|| format!("its user needs {} to copy the {what} of: {}", operation.1, listed(&names)))
     };
     OF_COPIER.into_iter().filter_map(message).collect()
+}
+
+/// The topics on which a right is missing, except internal ones.
+pub(crate) fn denied<'a>(answer: &'a Struct, operation: (u32, &'a str)) -> impl Iterator<Item = &'a str> {
+    let topics = answer.structs("Topics").filter(|topic| !topic.bool("IsInternal"));
+    topics
+        .filter(move |topic| lacks(topic.i32("TopicAuthorizedOperations"), operation))
+        .map(|topic| topic.str("Name"))
 }
 
 fn lacks(operations: i32, (bit, _): (u32, &str)) -> bool {
@@ -69,9 +75,7 @@ fn missing_in(answer: &Struct) -> Vec<String> {
         missing.push("its user may not Describe the cluster: the metadata quorum cannot be watched".into());
     }
     for operation in [READ, WRITE] {
-        let topics = answer.structs("Topics").filter(|topic| !topic.bool("IsInternal"));
-        let denied = topics.filter(|topic| lacks(topic.i32("TopicAuthorizedOperations"), operation));
-        let names: Vec<&str> = denied.map(|topic| topic.str("Name")).collect();
+        let names: Vec<&str> = denied(answer, operation).collect();
         missing.extend(lacking(operation.1, "topic", &names));
     }
     missing
@@ -86,9 +90,10 @@ pub(crate) fn lacking(right: &str, noun: &str, names: &[&str]) -> Option<String>
 }
 
 /// The first of these names.
-pub(super) fn listed(names: &[&str]) -> String {
+pub(crate) fn listed(names: &[&str]) -> String {
     // Clients choose the names of groups: they may contain control characters.
-    let named: Vec<String> = names.iter().take(NAMED).map(|name| name.escape_debug().to_string()).collect();
+    let named: Vec<String> =
+        names.iter().take(NAMED).map(|name| name.escape_debug().to_string().replace("\\'", "'")).collect();
     named.join(", ") + if names.len() > NAMED { ", …" } else { "" }
 }
 

@@ -1,14 +1,25 @@
 //! Topic settings whose differences clients notice after a switch.
 
-use crate::kafka::{Admin, CallError};
-use std::{collections::BTreeMap, sync::Arc};
+use crate::kafka::{Admin, CallError, admin::topics::Setting};
+use std::{collections::BTreeMap, fmt, sync::Arc};
 
 /// Settings by topic and name.
-pub type Settings = BTreeMap<Arc<str>, BTreeMap<&'static str, String>>;
+pub type Settings = BTreeMap<Arc<str>, TopicSettings>;
+/// The settings of one topic, by name.
+pub type TopicSettings = BTreeMap<&'static str, String>;
+
+/// A setting that has another value on a standby.
+#[derive(Debug)]
+pub struct Difference<'a> {
+    /// Its name.
+    pub key: &'static str,
+    pub(crate) expected: &'a str,
+    pub(crate) found: &'a str,
+}
 
 /// Topics in one request, so that the response stays far below the limit of a connection.
-pub(super) const AT_ONCE: usize = 500;
-const REPLICATION: &str = "replication.factor";
+pub(crate) const AT_ONCE: usize = 500;
+pub(crate) const REPLICATION: &str = "replication.factor";
 const NOTICED: [&str; 9] = [
     "cleanup.policy",
     "delete.retention.ms",
@@ -27,10 +38,38 @@ pub(super) async fn ask(mut admin: Admin<'_>, topics: &[Arc<str>]) -> Result<Set
     for (topic, factor) in admin.metadata(0, Some(topics)).await?.replicas() {
         settings.insert(topic.into(), BTreeMap::from([(REPLICATION, factor.to_string())]));
     }
-    for (topic, found) in admin.settings(topics, Some(&NOTICED)).await? {
-        let found = found?.into_iter();
-        let noticed = found.filter_map(|of| NOTICED.into_iter().find(|key| *key == of.name).zip(of.value));
-        settings.entry(topic).and_modify(|known| known.extend(noticed));
+    for (topic, found) in describe(&mut admin, topics).await? {
+        let found = found?;
+        settings.entry(topic).and_modify(|known| known.extend(found));
     }
     Ok(settings)
+}
+
+/// As `ask`, with a result for each topic, and without the replication factor.
+pub(crate) async fn describe(
+    admin: &mut Admin<'_>,
+    topics: &[Arc<str>],
+) -> Result<Vec<(Arc<str>, Result<TopicSettings, CallError>)>, CallError> {
+    let noticed = |of: Setting| NOTICED.into_iter().find(|key| *key == of.name).zip(of.value);
+    let all = admin.settings(topics, Some(&NOTICED)).await?.into_iter();
+    Ok(all
+        .map(|(topic, found)| (topic, found.map(|found| found.into_iter().filter_map(noticed).collect())))
+        .collect())
+}
+
+/// The settings that both clusters report, with different values.
+pub fn differences<'a>(
+    expected: &'a TopicSettings,
+    found: &'a TopicSettings,
+) -> impl Iterator<Item = Difference<'a>> {
+    let both = expected
+        .iter()
+        .filter_map(|(key, expected)| Some(Difference { key, expected, found: found.get(key)? }));
+    both.filter(|of| of.expected != of.found)
+}
+
+impl fmt::Display for Difference<'_> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{} {}, expected {}", self.key, self.found, self.expected)
+    }
 }

@@ -8,6 +8,7 @@ mod chains;
 mod fleet;
 mod lags;
 mod process;
+mod readiness;
 mod replication;
 mod samples;
 mod text;
@@ -303,6 +304,8 @@ pub const FAMILIES: &[Family] = &[
         "Records that groups read again after the last switch to a copy.",
         read_again,
     ),
+    readiness::READY,
+    readiness::FINDINGS,
     replication::LAG_RECORDS,
     replication::LAG_SECONDS,
     replication::LATE_RECORDS,

@@ -48,6 +48,7 @@ impl Reconciler {
         crate::traffic::configure(&self.config, &self.around.metrics);
         self.update_clusters();
         self.update_uses();
+        self.checks = Default::default();
         self.update_virtual_clusters();
         self.drop_clusters();
         self.fleet.iter_mut().for_each(|fleet| fleet.note_reload(&self.config));

@@ -30,6 +30,7 @@ mod one_log;
 mod passthrough;
 mod peering;
 mod publish;
+mod readiness;
 mod reconciler;
 mod relay;
 mod replication;

@@ -16,6 +16,7 @@ use super::{
 };
 use crate::{
     cluster_id::cluster_id,
+    readiness::schedule::Checks,
     state::{State, StateStore, Ticket, Writer, chain_id::ChainId},
 };
 use pointsman_core::{
@@ -55,6 +56,7 @@ pub(crate) struct Reconciler {
     pub(super) snapshots: watch::Sender<Arc<Snapshot>>,
     /// `None`: this is the only instance.
     pub(super) fleet: Option<Box<Fleet>>,
+    pub(super) checks: Checks,
     pub(super) evictions: tables::EvictionLog,
     pub(super) span_limit: SpanLimit,
 }
@@ -105,6 +107,7 @@ impl Reconciler {
             writer,
             snapshots,
             fleet: None,
+            checks: Checks::default(),
             evictions: tables::EvictionLog::default(),
             span_limit: SpanLimit::default(),
         };

@@ -103,6 +103,7 @@ impl Reconciler {
         self.check_migrated_topics();
         self.advance_migration();
         self.want_spares();
+        self.check_readiness(now);
         self.evictions.update(now, tables::all(&self.clusters, &self.virtual_clusters, &self.chains));
         self.save_news();
         self.end_fleet_tick();

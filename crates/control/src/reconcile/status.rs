@@ -12,7 +12,9 @@ use super::{
     tables,
     virtual_cluster::VirtualCluster,
 };
-use crate::{access::certificates, clock::Clock, replication::standby::Standby};
+use crate::{
+    access::certificates, clock::Clock, readiness::verdict::Evidence, replication::standby::Standby,
+};
 use pointsman_core::{
     Now,
     cluster::{
@@ -43,6 +45,7 @@ pub(super) struct Draft {
     /// One for each virtual cluster.
     rest: Vec<Rest>,
     certificates: Vec<certificates::Source>,
+    evidence: Evidence,
 }
 
 /// What the status of a virtual cluster still needs.
@@ -83,9 +86,15 @@ impl Draft {
                 .map(|table| table.status())
                 .collect(),
             certificates: Vec::new(),
+            readiness: Default::default(),
         };
         let rest = homes().map(|(v, home)| Rest::of(v, home, reconciler)).collect();
-        Self { status, rest, certificates: certificates::sources(&reconciler.config) }
+        Self {
+            status,
+            rest,
+            certificates: certificates::sources(&reconciler.config),
+            evidence: reconciler.readiness_evidence(now),
+        }
     }
 
     pub(super) fn finish(mut self) -> Status {
@@ -98,6 +107,7 @@ impl Draft {
             virtual_cluster.shadowed_topics = rest.shadows.map(Shadows::find).unwrap_or_default();
         }
         self.status.certificates = certificates::statuses(&self.certificates, certificates::now());
+        self.status.readiness = self.evidence.judge(&self.status);
         self.status
     }
 }
@@ -359,7 +369,7 @@ fn forwarded_slots(slots: &[Address], view: &View, now: Now) -> Vec<SlotStatus> 
 }
 
 /// The active cluster. With `scope: broker`: the cluster that all slots lead to, if there is one.
-fn active(chain: &Chain) -> Option<Arc<str>> {
+pub(super) fn active(chain: &Chain) -> Option<Arc<str>> {
     let mut actives = chain.slot_machines().map(|machine| machine.active());
     match actives.next() {
         None => chain.serving().cloned(),

@@ -10,8 +10,8 @@ use crate::{
 };
 use pointsman_core::{
     cluster::{
-        Cluster,
-        topology::{TopicDifference, compare_topics},
+        LogEndOffsets,
+        topology::{TopicDifference, Topology, compare_topics},
     },
     failover::Command,
     groups::Groups,
@@ -63,8 +63,11 @@ impl Reconciler {
         let is_forced = matches!(command, Command::Switch { force: true, .. });
         let is_behind = !is_forced && copier.is_some_and(|copier| !copier.is_ready());
         let look = move || {
-            let mut differences =
-                compared.map(|clusters| differences(&clusters, &served, &groups)).unwrap_or_default();
+            let mut differences = compared
+                .map(|[from, to]| {
+                    differences([&from.topology.load(), &to.topology.load()], &from.ends, &served, &groups)
+                })
+                .unwrap_or_default();
             let unread = active.map(|c| match &one_log {
                 Some(logs) => {
                     groups.unread(&c.name, &c.ends.all(), Some(&logs.first_unread(logs.clusters.home)))
@@ -126,9 +129,14 @@ impl Reconciler {
 }
 
 /// Topics that the second cluster lacks, or that have a different number of partitions there. Those in use come first.
-fn differences([active, to]: &[Arc<Cluster>; 2], served: &Served, groups: &Groups) -> Vec<Difference> {
-    let topology = active.topology.load();
-    let mut found = compare_topics(&topology, &to.topology.load());
+/// `ends`: those of the first cluster.
+pub(super) fn differences(
+    [topology, to]: [&Topology; 2],
+    ends: &LogEndOffsets,
+    served: &Served,
+    groups: &Groups,
+) -> Vec<Difference> {
+    let mut found = compare_topics(topology, to);
     found.retain(|difference| served.needs_operator(difference));
     if found.is_empty() {
         return Vec::new();
@@ -136,7 +144,7 @@ fn differences([active, to]: &[Arc<Cluster>; 2], served: &Served, groups: &Group
     let read = groups.topics();
     let in_use = |topic: &Arc<str>| {
         let partitions = topology.topics.get(topic).map_or(0, |t| t.partitions.len());
-        read.contains(topic) || active.ends.holds_records(topic, partitions)
+        read.contains(topic) || ends.holds_records(topic, partitions)
     };
     let difference =
         |difference: TopicDifference| Difference { in_use: in_use(difference.topic()), difference };

@@ -84,6 +84,7 @@ pub(crate) fn config(primary: &Brokers, secondary: &Brokers) -> Config {
         state: StateConfig::File(directory.join("state.json")),
         log: Default::default(),
         limits: LimitsConfig::default(),
+        readiness: pointsman_core::config::ReadinessConfig::OFF,
         clusters: vec![cluster("primary", primary), cluster("secondary", secondary)],
         virtual_clusters: vec![VirtualClusterConfig {
             name: "main".into(),

@@ -2,6 +2,8 @@
 
 /// Begins the topics with copies of the state and with the switches of a fleet.
 pub const TOPIC_PREFIX: &str = "__pointsman-";
+/// The topic of the canary. The second dash keeps it apart from the state of a virtual cluster named `canary`.
+pub const CANARY_TOPIC: &str = "__pointsman--canary";
 /// Begins the groups whose offsets record a reset.
 pub const RESET_GROUP_PREFIX: &str = "pointsman-reset-";
 /// The group whose offsets are the checkpoints of copied topics.

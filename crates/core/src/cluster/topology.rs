@@ -214,6 +214,22 @@ impl TopicDifference {
     }
 }
 
+/// `orders: 1 partition, expected 6`.
+impl std::fmt::Display for TopicDifference {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        match self {
+            Self::Missing { topic } => write!(f, "{topic}: missing"),
+            Self::Partitions { topic, expected, found } => {
+                write!(
+                    f,
+                    "{topic}: {found} partition{}, expected {expected}",
+                    if *found == 1 { "" } else { "s" }
+                )
+            }
+        }
+    }
+}
+
 /// Whether a topic belongs to one cluster alone: those of Kafka itself, and those in which MirrorMaker 2 keeps its state.
 pub fn is_internal(topic: &str) -> bool {
     let of_mirror = topic.starts_with("mm2-") && topic.ends_with("internal");

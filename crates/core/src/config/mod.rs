@@ -20,6 +20,7 @@ pub mod plan;
 mod probe;
 mod produce;
 mod read;
+mod readiness;
 pub mod refusals;
 mod renaming;
 mod replication;
@@ -49,6 +50,7 @@ pub use peers::PeerConfig;
 pub use place::{fault_at, place};
 pub use produce::ProduceConfig;
 pub use read::{duration_text, parse_duration};
+pub use readiness::ReadinessConfig;
 pub use renaming::{can_hold, split_cluster_name};
 pub use replication::CopyConfig;
 pub use routes::{ChainConfig, RouteConfig};
@@ -84,6 +86,8 @@ pub struct Config {
     pub log: LogConfig,
     /// What the process takes in at most.
     pub limits: LimitsConfig,
+    /// How the standbys are checked.
+    pub readiness: ReadinessConfig,
     /// The real clusters, in the order of the file.
     pub clusters: Vec<ClusterConfig>,
     /// What clients see, in the order of the file.

@@ -4,7 +4,7 @@
 //! all faults. A configuration with such a part is never returned.
 
 use super::{
-    Config, ConfigErrors, LimitsConfig, LogConfig, LogFormat, MemoryLimit, MetricsConfig,
+    Config, ConfigErrors, LimitsConfig, LogConfig, LogFormat, MemoryLimit, MetricsConfig, ReadinessConfig,
     clusters::read_clusters,
     env::{self, Lookup},
     error::{Mark, Problems},
@@ -20,7 +20,7 @@ use crate::limits::MAX_CONFIG;
 use std::path::Path;
 
 const ROOT: Keys = Keys {
-    known: &["admin", "metrics", "state", "log", "limits", "clusters", "virtual_clusters"],
+    known: &["admin", "metrics", "state", "log", "limits", "readiness", "clusters", "virtual_clusters"],
     later: &[],
 };
 const LOG: Keys = Keys { known: &["format"], later: &[] };
@@ -89,13 +89,14 @@ fn read_root(root: &Table<'_>, own: &Path, problems: &mut Problems) -> Config {
     let metrics = read_metrics(root, &mut listeners, problems);
     let log = read_log(root, problems);
     let limits = read_limits(root, problems);
+    let readiness = ReadinessConfig::read(root, problems);
     let clusters = read_clusters(root, base_dir, &mut listeners, problems);
     let virtual_clusters = read_virtual_clusters(root, &clusters, base_dir, &mut listeners, problems);
     check_prefixes(root, &virtual_clusters, problems);
     let clusters = with_renamed(clusters, &virtual_clusters);
     let state = read_state(root, own, &virtual_clusters, &mut listeners, problems);
     check_overlaps(&listeners, problems);
-    let mut config = Config { admin, metrics, state, log, limits, clusters, virtual_clusters };
+    let mut config = Config { admin, metrics, state, log, limits, readiness, clusters, virtual_clusters };
     if let Some(fleet) = config.fleet().cloned() {
         fleet.add_server_names(&mut config.virtual_clusters);
     }

@@ -6,7 +6,7 @@
 use crate::config::{
     AdminConfig, Bootstrap, ClusterAccess, ClusterConfig, Config, CopyConfig, Failback, FailoverConfig,
     HealthConfig, LimitsConfig, LogConfig, MetricsConfig, Mode, Passthrough, Positions, ProduceConfig,
-    Replication, RouteConfig, Security, StateConfig, VirtualClusterConfig, duration_text,
+    ReadinessConfig, Replication, RouteConfig, Security, StateConfig, VirtualClusterConfig, duration_text,
     traffic::TrafficConfig,
 };
 use std::{
@@ -44,6 +44,8 @@ pub enum Effect {
     Log(LogConfig),
     /// Other limits of the process. Needs a restart.
     Limits(LimitsConfig),
+    /// Other checks of the standbys.
+    Readiness(ReadinessConfig),
     /// A new cluster, at the end.
     AddCluster(ClusterConfig),
     /// A cluster goes.
@@ -182,6 +184,12 @@ pub fn plan(old: &Config, new: &Config) -> Plan {
     if old.limits.max_connections != new.limits.max_connections {
         let (before, after) = (most(old.limits.max_connections), most(new.limits.max_connections));
         plan.push(Effect::Limits(new.limits), format!("limits: max_connections {before} → {after}"));
+    }
+    if old.readiness != new.readiness {
+        plan.push(
+            Effect::Readiness(new.readiness),
+            format!("readiness: {} → {}", old.readiness, new.readiness),
+        );
     }
     plan_clusters(&old.clusters, &new.clusters, &mut plan);
     plan_virtual_clusters(&old.virtual_clusters, &new.virtual_clusters, &mut plan);
@@ -408,6 +416,7 @@ fn apply_one(effect: &Effect, config: &mut Config) {
         Effect::State(state) => config.state = state.clone(),
         Effect::Log(log) => config.log = *log,
         Effect::Limits(limits) => config.limits = *limits,
+        Effect::Readiness(readiness) => config.readiness = *readiness,
         Effect::AddCluster(cluster) => config.clusters.push(cluster.clone()),
         Effect::RemoveCluster(name) => config.clusters.retain(|c| c.name != *name),
         Effect::Bootstrap(name, bootstrap) => on_cluster(config, name, |c| c.bootstrap = bootstrap.clone()),

@@ -60,6 +60,7 @@ fn the_small_example_has_the_documented_defaults() {
         state: StateConfig::Default("/etc/pointsman/pointsman.yaml".into()),
         log: LogConfig::default(),
         limits: LimitsConfig::default(),
+        readiness: Default::default(),
         clusters: vec![
             cluster("primary", ["kafka-a0", "kafka-a1", "kafka-a2"]),
             cluster("secondary", ["kafka-b0", "kafka-b1", "kafka-b2"]),

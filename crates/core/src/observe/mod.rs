@@ -4,6 +4,7 @@ pub mod clients;
 pub(crate) mod close_reason;
 pub mod closed;
 pub mod metrics;
+pub mod readiness;
 pub mod replication;
 pub mod signal;
 pub mod status;

@@ -12,7 +12,7 @@ pub use compacted::{CompactedTopics, TopicNames};
 pub use fleet::{FailsafeStatus, FleetStatus, InstanceStatus, PendingRouting};
 pub use mirror::{AfterSwitch, CheckpointsStatus, ReadAgain, ResumedAt};
 
-use super::replication::StandbyCopy;
+use super::{readiness::Readiness, replication::StandbyCopy};
 use crate::{
     cluster::{api_versions::FeatureDifferences, topology::TopicDifference},
     config::{Positions, Replication, Scope},
@@ -47,6 +47,8 @@ pub struct Status {
     pub tables: Vec<TableStatus>,
     /// Certificates and revocation lists that the configuration names.
     pub certificates: Vec<CertificateStatus>,
+    /// Whether a failover would work.
+    pub readiness: Readiness,
 }
 
 /// A certificate or revocation list, and whose it is.

@@ -17,7 +17,7 @@ const TOPIC: i8 = 2;
 const SET_ON_TOPIC: i64 = 1;
 
 /// The answer to a Metadata request.
-pub(crate) struct Metadata(Struct);
+pub(crate) struct Metadata(pub(crate) Struct);
 
 /// A setting of a topic.
 pub(crate) struct Setting {
@@ -208,6 +208,12 @@ impl Metadata {
     pub(crate) fn replicas(&self) -> impl Iterator<Item = (&str, usize)> {
         let factor = |t: &Struct| t.structs("Partitions").map(|p| p.array("ReplicaNodes").len()).min();
         self.sound_topics().map(move |topic| (topic.str("Name"), factor(topic).unwrap_or(0)))
+    }
+
+    /// The fewest in-sync replicas among the partitions of each topic, in the order of [`replicas`](Self::replicas).
+    pub(crate) fn in_sync(&self) -> impl Iterator<Item = usize> {
+        self.sound_topics()
+            .map(|t| t.structs("Partitions").map(|p| p.array("IsrNodes").len()).min().unwrap_or(0))
     }
 
     /// `all_topics`: all were asked for.

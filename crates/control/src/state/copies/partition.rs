@@ -80,6 +80,11 @@ impl Partition {
         in_time(Admin::Broker(&mut self.leader).prepare_groups(&self.log.0)).await
     }
 
+    /// Fails unless the cluster has a coordinator for this group.
+    pub(crate) async fn find_coordinator(&mut self, group: &str) -> Result<(), CallError> {
+        in_time(Admin::Broker(&mut self.leader).coordinator(group)).await.map(drop)
+    }
+
     /// The offsets of its records.
     pub(crate) async fn offsets(&mut self) -> Result<Range<i64>, CallError> {
         Ok(self.offset(START).await?..self.offset(END).await?)
@@ -91,7 +96,7 @@ impl Partition {
     }
 
     /// The value of a record. It is empty if the batch has another form than those of Pointsman.
-    pub(super) async fn read(&mut self, offset: i64) -> Result<Vec<u8>, CallError> {
+    pub(crate) async fn read(&mut self, offset: i64) -> Result<Vec<u8>, CallError> {
         let records = self.fetch(offset, 1).await?;
         if records.is_empty() {
             return Err(CallError::Protocol(format!("no record at offset {offset}")));
@@ -108,7 +113,7 @@ impl Partition {
     }
 
     /// Appends a record on all in-sync replicas. Returns its offset.
-    pub(super) async fn append(&mut self, value: &[u8]) -> Result<i64, CallError> {
+    pub(crate) async fn append(&mut self, value: &[u8]) -> Result<i64, CallError> {
         let batch = Bytes::from(record::single(value, i64::try_from(Clock::unix_ms()).unwrap_or(0)));
         only(
             in_time(Admin::Broker(&mut self.leader).produce(&[(self.log.clone(), batch)], BROKER_WAIT_MS))

@@ -116,6 +116,7 @@ impl Seeded {
                 max_connections: self.pick(&[None, Some(9)]),
                 memory: self.pick(&[MemoryLimit::Auto, MemoryLimit::Bytes(1 << 30)]),
             },
+            readiness: self.pick(&[Default::default(), crate::config::ReadinessConfig::OFF]),
             clusters: clusters.into_iter().map(|name| self.cluster(name)).collect(),
             virtual_clusters: virtuals.into_iter().map(|name| self.virtual_cluster(name)).collect(),
         }

@@ -1,0 +1,112 @@
+//! Topics, their settings and their copies.
+
+use super::*;
+use pointsman_sandbox::ClusterSpec;
+
+#[test]
+fn a_missing_topic_blocks_once_it_is_used_and_a_table_without_a_copy_warns() {
+    let world = World::new(2).in_mode(ONE_LOG);
+    world.direct[PRIMARY].create(TABLE.0, 2, COMPACTED);
+    let world = world.watched("");
+    world.until_found("warning", "topics", "table: missing");
+
+    world.client.write(TABLE, "k=v");
+
+    world.until_found("blocker", "topics", "table: missing");
+    world.direct[SECONDARY].create(TABLE.0, 1, COMPACTED);
+    world.until_found("blocker", "topics", "table: 1 partition, expected 2");
+    world.direct[SECONDARY].grow(TABLE.0, 2);
+    world.until_found("warning", "tables", "no copy: table");
+}
+
+#[test]
+fn a_setting_blocks_only_if_the_standby_would_refuse_or_delete_more() {
+    let world = World::new(2).in_mode(ONE_LOG).green("");
+
+    world.direct[SECONDARY].set(ORDERS.0, "max.message.bytes", "1000");
+
+    world.until_found("blocker", "settings", "orders: max.message.bytes 1000, expected");
+    world.direct[SECONDARY].set(ORDERS.0, "max.message.bytes", "9000000");
+    world.until_found("warning", "settings", "orders: max.message.bytes 9000000, expected");
+    world.until_exit("", 0);
+    assert!(world.until_exit("--strict", 1).contains("): ready"));
+}
+
+#[test]
+fn partitions_that_need_a_dead_broker_are_blockers_despite_quorum() {
+    let world = World::with(2, |spec| ClusterSpec { brokers: 3, ..spec }).in_mode("replication: none");
+    for cluster in &world.clusters {
+        cluster.create_topic("single", 3, 1, &[("min.insync.replicas", "1")]).expect("a topic");
+        cluster.create_topic("strict", 1, 3, &[("min.insync.replicas", "3")]).expect("a topic");
+    }
+    let world = world.green("");
+
+    world.clusters[SECONDARY].kill(2);
+
+    world.until_found("blocker", "partitions", "without a leader on secondary: single");
+    world.until_found("blocker", "partitions", "strict has 2 of 3");
+    world.kill(SECONDARY);
+    world.revive(SECONDARY);
+    world.until_green();
+}
+
+#[test]
+fn a_copy_that_lags_is_a_blocker() {
+    let world = World::new(2).green("max_lag: 1s");
+    world.stall(SECONDARY, ORDERS);
+
+    world.client.write(ORDERS, "a b");
+
+    world.until_found("blocker", "lag", "secondary lacks 2 records");
+    world.clusters[SECONDARY].refuse_produces(None);
+    world.until_green();
+}
+
+#[test]
+fn a_topic_that_cannot_be_copied_blocks_until_it_is_excluded() {
+    let world = World::new(2).green("");
+
+    world.direct[PRIMARY].create("stamped", 1, &[("message.timestamp.type", "LogAppendTime")]);
+
+    world.until_found("blocker", "copy", "LogAppendTime: stamped");
+    world.until_found("blocker", "copy", "has stopped in 1 of its partitions; topic stamped");
+    world.reload(ASYNCHRONOUS, "replication: asynchronous, copy: { exclude: stamped }");
+    world.until_green();
+}
+
+#[test]
+fn commits_that_do_not_reach_the_standby_are_a_blocker() {
+    let world = World::new(2).green("max_lag: 1s");
+    let remedy = alter(&world.clusters[PRIMARY], ApiKey::LIST_GROUPS, |answer| answer.set("ErrorCode", 15));
+
+    // The copier lists the groups for each new topic.
+    world.client.create("new", 1, &[]);
+
+    world.until_found("blocker", "commits", "have reached secondary");
+    remedy();
+    world.until_green();
+}
+
+#[test]
+fn identical_offsets_that_stay_behind_are_a_blocker() {
+    let world = World::new(2).in_mode("replication: identical_offsets").green("max_lag: 1s");
+
+    world.direct[PRIMARY].write(ORDERS, "a");
+
+    world.until_found("blocker", "lag", "older than 1s in: orders");
+    world.direct[SECONDARY].write(ORDERS, "a");
+    world.until_green();
+}
+
+#[test]
+fn a_mirrormaker_that_renames_topics_and_has_no_checkpoints_is_named() {
+    let world = World::new(2).in_mode("replication: mirrormaker2");
+    world.direct[PRIMARY].write(ORDERS, "a b c d e f");
+    world.direct[SECONDARY].create("primary.orders", 1, &[]);
+
+    let world = world.watched("max_lag: 1s");
+
+    world.until_found("blocker", "copy", "has orders as primary.orders");
+    world.until_found("blocker", "commits", "emit checkpoints");
+    world.until_found("blocker", "lag", "about 6 records");
+}

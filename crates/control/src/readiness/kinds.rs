@@ -1,0 +1,314 @@
+//! Every kind of finding, with its consequence and its remedy.
+
+use crate::live::rights::listed;
+use pointsman_core::{
+    limits::READINESS_PROBLEM,
+    observe::readiness::{
+        Finding,
+        Severity::{self, Blocker, Unknown, Warning},
+    },
+};
+use std::sync::Arc;
+
+/// A finding without its problem.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct Kind {
+    check: &'static str,
+    severity: Severity,
+    consequence: &'static str,
+    remedy: &'static str,
+}
+
+impl Kind {
+    /// A problem can quote clients and brokers, so it is cut, and loses its control characters.
+    pub(super) fn found<'a>(self, cluster: impl Into<Option<&'a Arc<str>>>, problem: &str) -> Finding {
+        let Self { check, severity, consequence, remedy } = self;
+        let problem = problem.chars().take(READINESS_PROBLEM).map(|c| if c.is_control() { ' ' } else { c });
+        Finding {
+            check,
+            severity,
+            cluster: cluster.into().cloned(),
+            problem: problem.collect(),
+            consequence,
+            remedy,
+        }
+    }
+
+    /// One finding for all of these names, if there are any.
+    pub(super) fn naming<'a>(
+        self,
+        cluster: impl Into<Option<&'a Arc<str>>>,
+        what: &str,
+        names: impl IntoIterator<Item = impl AsRef<str>>,
+    ) -> Option<Finding> {
+        let all = Vec::from_iter(names);
+        let mut names: Vec<&str> = all.iter().map(AsRef::as_ref).collect();
+        names.sort_unstable();
+        let count = if names.len() > 1 { format!(" ({} in all)", names.len()) } else { String::new() };
+        (!names.is_empty()).then(|| self.found(cluster, &format!("{what}: {}{count}", listed(&names))))
+    }
+
+    /// The same as a blocker, or else as a warning.
+    pub(super) fn blocking_if(self, blocks: bool) -> Self {
+        Self { severity: if blocks { Blocker } else { Warning }, ..self }
+    }
+}
+
+pub(super) const NO_STANDBY: Kind = Kind {
+    check: "standby",
+    severity: Blocker,
+    consequence: "Clients wait until the active cluster is back.",
+    remedy: "Add a second cluster to the chain.",
+};
+pub(super) const SAME_CLUSTER: Kind = Kind {
+    check: "standby",
+    severity: Blocker,
+    consequence: "The standby fails together with the active cluster.",
+    remedy: "Correct the bootstrap_servers of the standby.",
+};
+pub(super) const MANUAL: Kind = Kind {
+    check: "standby",
+    severity: Blocker,
+    consequence: "Clients wait until somebody runs pointsman switch.",
+    remedy: "Set failover.automatic to true, and reload.",
+};
+pub(super) const LEFT_OUT: Kind = Kind {
+    check: "standby",
+    severity: Warning,
+    consequence: "Consumers are not sent to the records that only it has.",
+    remedy: "Wait until it has had quorum for failover.hold.",
+};
+pub(super) const NO_QUORUM: Kind = Kind {
+    check: "quorum",
+    severity: Blocker,
+    consequence: "It cannot take over.",
+    remedy: "Repair its brokers, or the network to them; pointsman status lists each.",
+};
+pub(super) const UNHEALTHY: Kind = Kind {
+    check: "brokers",
+    severity: Warning,
+    consequence: "It can lose fewer brokers before it loses quorum.",
+    remedy: "Repair these brokers, or remove them from bootstrap_servers.",
+};
+pub(super) const UNREACHABLE: Kind = Kind {
+    check: "brokers",
+    severity: Blocker,
+    consequence: "Requests for the partitions and groups of these brokers fail.",
+    remedy: "Start them, correct their advertised.listeners, or open the network to them.",
+};
+pub(super) const CREDENTIALS: Kind = Kind {
+    check: "credentials",
+    severity: Blocker,
+    consequence: "New connections for clients fail, even while older ones work.",
+    remedy: "Create the user on that cluster, or correct its secret in sasl or credentials.",
+};
+pub(super) const BAD_CERTIFICATE: Kind = Kind {
+    check: "certificates",
+    severity: Blocker,
+    consequence: "New connections fail in the TLS handshake.",
+    remedy: "Renew the certificate, or correct the files in tls.",
+};
+pub(super) const OLD_CERTIFICATE: Kind = Kind {
+    check: "certificates",
+    severity: Warning,
+    consequence: "New connections fail when a certificate has expired.",
+    remedy: "Renew it.",
+};
+pub(super) const TOPICS: Kind = Kind {
+    check: "topics",
+    severity: Blocker,
+    consequence: "Clients of these topics fail, or keys go to other partitions.",
+    remedy: "Give both clusters these topics with the same number of partitions, and Pointsman's user Describe on them.",
+};
+pub(super) const UNUSED_TOPICS: Kind = Kind {
+    check: "topics",
+    severity: Warning,
+    consequence: "Clients that begin to use these topics fail after a failover.",
+    remedy: "Give both clusters these topics with the same number of partitions, or delete them.",
+};
+pub(super) const LEADERLESS: Kind = Kind {
+    check: "partitions",
+    severity: Blocker,
+    consequence: "Nobody can write or read these partitions.",
+    remedy: "Start the brokers that have their replicas.",
+};
+pub(super) const FEW_REPLICAS: Kind = Kind {
+    check: "partitions",
+    severity: Blocker,
+    consequence: "Brokers can refuse records with acks=all.",
+    remedy: "Start the missing brokers, add replicas, or lower min.insync.replicas.",
+};
+pub(super) const HARMFUL_SETTINGS: Kind = Kind {
+    check: "settings",
+    severity: Blocker,
+    consequence: "The standby refuses or deletes records that the active cluster keeps.",
+    remedy: "Set the expected values on the standby. The copier does that if its user has AlterConfigs.",
+};
+pub(super) const SETTINGS: Kind = Kind {
+    check: "settings",
+    severity: Warning,
+    consequence: "These topics behave differently after a failover.",
+    remedy: "Set the expected values on the standby, unless the difference is intended.",
+};
+pub(super) const PRODUCE: Kind = Kind {
+    check: "settings",
+    severity: Warning,
+    consequence: "Batches that are accepted now can be refused after a failover.",
+    remedy: "Give both clusters the same produce settings.",
+};
+pub(super) const RIGHTS: Kind = Kind {
+    check: "rights",
+    severity: Blocker,
+    consequence: "Clients get authorization errors that they do not get now.",
+    remedy: "Give Pointsman's user that right on the standby.",
+};
+pub(super) const COPIER_RIGHTS: Kind = Kind {
+    check: "rights",
+    severity: Warning,
+    consequence: "These changes do not reach that cluster while it is a standby.",
+    remedy: "Give Pointsman's user that right on every cluster of the chain.",
+};
+pub(super) const HIDDEN_SETTINGS: Kind = Kind {
+    check: "rights",
+    severity: Blocker,
+    consequence: "Settings cannot be compared. With one log, consumers of compacted topics can get old values last.",
+    remedy: "Give Pointsman's user DescribeConfigs on all topics.",
+};
+pub(super) const COPY_STOPPED: Kind = Kind {
+    check: "copy",
+    severity: Blocker,
+    consequence: "Records that are not copied are unreadable during an outage, and lost with their cluster.",
+    remedy: "Do what the reason says; pointsman replication lists every topic. The copy is retried every 10 s.",
+};
+pub(super) const COPY_INCOMPLETE: Kind = Kind {
+    check: "copy",
+    severity: Blocker,
+    consequence: "Records that are not copied are unreadable during an outage, and lost with their cluster.",
+    remedy: "Wait for the copy; pointsman replication shows its progress.",
+};
+pub(super) const APPEND_TIME: Kind = Kind {
+    check: "copy",
+    severity: Blocker,
+    consequence: "They get no copy, so their records are unreadable during an outage.",
+    remedy: "Set message.timestamp.type to CreateTime, or add them to copy.exclude.",
+};
+pub(super) const RENAMED: Kind = Kind {
+    check: "copy",
+    severity: Blocker,
+    consequence: "Clients do not find the copied records.",
+    remedy: "Give MirrorMaker the IdentityReplicationPolicy, and delete the renamed topics.",
+};
+pub(super) const LAG: Kind = Kind {
+    check: "lag",
+    severity: Blocker,
+    consequence: "These records are unreadable during an outage, and lost with their cluster.",
+    remedy: "Check the standby, the network to it, copy.rate and open transactions, or raise readiness.max_lag.",
+};
+pub(super) const EXTERNAL_LAG: Kind = Kind {
+    check: "lag",
+    severity: Blocker,
+    consequence: "A failover loses these records.",
+    remedy: "Start or speed up the program that replicates, or raise readiness.max_lag.",
+};
+pub(super) const COMMITS: Kind = Kind {
+    check: "commits",
+    severity: Blocker,
+    consequence: "Groups read again what they have read since the last copied commit.",
+    remedy: "Give Pointsman's user Read on all groups of both clusters, and stop consumers that use the standby directly.",
+};
+pub(super) const CHECKPOINTS: Kind = Kind {
+    check: "commits",
+    severity: Blocker,
+    consequence: "Groups cannot continue at their checkpoints, and read records again.",
+    remedy: "Repair MirrorMaker's checkpoint connector, and let Pointsman's user read its topic.",
+};
+pub(super) const TABLES: Kind = Kind {
+    check: "tables",
+    severity: Warning,
+    consequence: "While the active cluster is down, no new reader gets the whole table.",
+    remedy: "Replicate these topics, for example with replication: asynchronous.",
+};
+pub(super) const NO_ETCD: Kind = Kind {
+    check: "etcd",
+    severity: Blocker,
+    consequence: "A failover cannot be stored, and a fleet cannot decide on one.",
+    remedy: "Repair etcd, or the network and the login to it.",
+};
+pub(super) const WEAK_ETCD: Kind = Kind {
+    check: "etcd",
+    severity: Warning,
+    consequence: "A further failure can prevent or delay a failover.",
+    remedy: "Repair that member of etcd.",
+};
+pub(super) const STATE_COPY: Kind = Kind {
+    check: "state",
+    severity: Warning,
+    consequence: "If the state is lost too, that cluster cannot restore it.",
+    remedy: "Give Pointsman's user Create, Read and Write on the topics __pointsman-*.",
+};
+pub(super) const CUT_OFF: Kind = Kind {
+    check: "fleet",
+    severity: Blocker,
+    consequence: "Clients of these instances are not served after a failover.",
+    remedy: "Check the network and the credentials of these instances.",
+};
+pub(super) const DIFFERING: Kind = Kind {
+    check: "fleet",
+    severity: Warning,
+    consequence: "These instances can treat clients differently, or delay a failover.",
+    remedy: "Give all instances the same configuration; pointsman status shows what differs.",
+};
+pub(super) const VERSIONS: Kind = Kind {
+    check: "clients",
+    severity: Blocker,
+    consequence: "The standby closes the connections that carry these requests.",
+    remedy: "Upgrade the standby, or restart these clients, so that they negotiate versions again.",
+};
+pub(super) const SKIPPING: Kind = Kind {
+    check: "clients",
+    severity: Warning,
+    consequence: "With auto.offset.reset=latest they can skip records at a switch.",
+    remedy: "Set auto.offset.reset=earliest, or use replication: asynchronous.",
+};
+pub(super) const IMPATIENT: Kind = Kind {
+    check: "clients",
+    severity: Warning,
+    consequence: "With their default retries they can fail records before a failover has ended.",
+    remedy: "Let them retry for two minutes.",
+};
+pub(super) const WEAK_ACKS: Kind = Kind {
+    check: "clients",
+    severity: Warning,
+    consequence: "Records that they report as written can be lost.",
+    remedy: "Set acks=all.",
+};
+pub(super) const NOT_IDEMPOTENT: Kind = Kind {
+    check: "clients",
+    severity: Warning,
+    consequence: "Their retries can duplicate and reorder records.",
+    remedy: "Set enable.idempotence=true.",
+};
+pub(super) const CANARY: Kind = Kind {
+    check: "canary",
+    severity: Blocker,
+    consequence: "That cluster may not serve producers or consumers.",
+    remedy: "Read the log of its brokers. Pointsman's user needs Create, Read and Write on the topics __pointsman-*.",
+};
+pub(super) const NOT_VISIBLE: Kind = Kind {
+    check: "coverage",
+    severity: Warning,
+    consequence: "A fault there shows only at a failover.",
+    remedy: "Check that yourself, for example with a planned switch.",
+};
+pub(super) const PENDING: Kind = Kind {
+    check: "round",
+    severity: Unknown,
+    consequence: "A fault may be unnoticed.",
+    remedy: "Wait for the next round. If this stays, check the load of Pointsman and the clusters.",
+};
+pub(super) const FAILED: Kind = Kind {
+    check: "round",
+    severity: Unknown,
+    consequence: "A fault may be unnoticed.",
+    remedy: "Repair the cause; pointsman check --live says more.",
+};

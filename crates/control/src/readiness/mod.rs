@@ -1,0 +1,18 @@
+//! Failover readiness: what would happen if the active cluster died now (docs/decisions/0042-readiness.md).
+//!
+//! A *round* asks the clusters of one chain, with the requests of `check --live`. The *verdict* joins the last round with the present status.
+//! It is only a report: no failover depends on it.
+
+mod canary;
+mod clients;
+mod compare;
+mod copy;
+mod external;
+mod inspect;
+mod kinds;
+pub(crate) mod round;
+pub(crate) mod schedule;
+pub(crate) mod scope;
+pub(crate) mod store;
+mod sweep;
+pub(crate) mod verdict;

@@ -1,0 +1,96 @@
+//! One round for one chain: it asks the active cluster, then the standbys, and compares them.
+
+use super::{
+    canary, clients,
+    compare::{Pair, Side},
+    external,
+    inspect::{Inspection, Seen},
+    kinds::{FAILED, NOT_VISIBLE},
+    scope::{Member, Scope},
+};
+use crate::kafka::CallError;
+use pointsman_core::{
+    config::ProbeKind,
+    limits::READINESS_CLUSTER,
+    observe::readiness::{Finding, Severity},
+};
+use std::sync::Arc;
+use tokio::{
+    task::{JoinSet, spawn_blocking},
+    time::timeout,
+};
+
+/// What a cluster has said, unless that has failed, and the findings on the way.
+type Inspected = (Option<Seen>, Vec<Finding>);
+
+pub(crate) async fn run(scope: Scope) -> Vec<Finding> {
+    if scope.standbys.is_empty() {
+        return Vec::new();
+    }
+    let (scope, mut asked) = (Arc::new(scope), JoinSet::new());
+    let active = Box::pin(inspect(&scope, &scope.active, None)).await;
+    let names = scope.active.memory.lock().await.rights.each_ref().map(|sweep| {
+        Vec::from_iter(sweep.answers().filter(|(_, is_allowed)| **is_allowed).map(|(name, _)| name.clone()))
+    });
+    for at in 0..scope.standbys.len() {
+        let (scope, names) = (scope.clone(), names.clone());
+        asked.spawn(async move { (at, Box::pin(inspect(&scope, &scope.standbys[at], Some(names))).await) });
+    }
+    let standbys = asked.join_all().await;
+    let compared = spawn_blocking(move || compare(&scope, active, standbys)).await;
+    compared.unwrap_or_else(|error| vec![FAILED.found(None, &format!("the comparison has failed: {error}"))])
+}
+
+/// `names`: those to try on a standby; `None`: this is the active cluster.
+async fn inspect(scope: &Scope, member: &Member, names: Option<[Vec<Arc<str>>; 2]>) -> Inspected {
+    let name = &member.config.name;
+    if scope.is_passthrough && member.config.health.probe != ProbeKind::Kafka {
+        let problem = format!("the topics of {name} are not compared, because its probe is not kafka");
+        return (None, vec![NOT_VISIBLE.found(name, &problem)]);
+    }
+    let (mut memory, mut found) = (member.memory.lock().await, Vec::new());
+    let group = names.as_ref().and_then(|[groups, _]| groups.first().cloned());
+    let inspection = Inspection { scope, member, memory: &mut memory, found: &mut found };
+    let asked = async {
+        match names {
+            Some(names) => inspection.standby(names).await,
+            None => inspection.active().await,
+        }
+    };
+    let (seen, canary) = tokio::join!(
+        timeout(READINESS_CLUSTER, Box::pin(asked)),
+        Box::pin(canary::check(scope, member, group.as_deref()))
+    );
+    let seen = seen.unwrap_or_else(|_| Err(CallError::late(READINESS_CLUSTER)));
+    // A blocker has the cause already.
+    if let Err(error) = &seen
+        && found.iter().all(|finding| finding.severity != Severity::Blocker)
+    {
+        found.push(FAILED.found(name, &format!("{name} cannot be checked: {}", error.with_api())));
+    }
+    found.extend(canary);
+    (seen.ok(), found)
+}
+
+/// Visits every topic and every client connection, so it runs on a thread that may block.
+fn compare(scope: &Scope, (seen, mut found): Inspected, standbys: Vec<(usize, Inspected)>) -> Vec<Finding> {
+    let mut memory = scope.active.memory.blocking_lock();
+    found.extend(external::lags(scope, &mut memory));
+    found.extend(clients::settings(scope));
+    let active = seen.as_ref().map(|seen| Side { member: &scope.active, seen, memory: &memory });
+    found.extend(active.iter().flat_map(|active| active.findings(scope)));
+    for (at, (seen, own)) in standbys {
+        found.extend(own);
+        let Some((active, seen)) = active.zip(seen.as_ref()) else { continue };
+        let member = &scope.standbys[at];
+        let standby = Side { member, seen, memory: &member.memory.blocking_lock() };
+        found.extend(standby.findings(scope));
+        found.extend(Pair { scope, active, standby }.findings());
+        found.extend(clients::versions(
+            scope,
+            &member.config.name,
+            [&active.seen.api_versions, &seen.api_versions],
+        ));
+    }
+    found
+}

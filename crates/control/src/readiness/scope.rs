@@ -1,0 +1,68 @@
+//! What a round gets from the reconcile loop, and what it keeps for the next one.
+
+use super::sweep::Sweep;
+use crate::{handle::preview::Difference, live::settings::TopicSettings};
+use pointsman_core::{
+    Now,
+    cluster::{Cluster, LogOffsets, topology::Topology},
+    config::{Address, ClusterConfig, CopyConfig, Positions, ReadinessConfig, Replication},
+    observe::{metrics::VirtualClusterMetrics, status::Uncopied},
+};
+use pointsman_socket::Dialer;
+use std::sync::Arc;
+use tokio::sync::Mutex;
+
+/// A chain at the start of a round.
+pub(crate) struct Scope {
+    pub(crate) now: Now,
+    pub(crate) config: ReadinessConfig,
+    pub(crate) active: Member,
+    /// Those with quorum.
+    pub(crate) standbys: Vec<Member>,
+    pub(crate) is_passthrough: bool,
+    pub(crate) forwards_logins: bool,
+    pub(crate) replication: Replication,
+    pub(crate) positions: Positions,
+    pub(crate) copy: Arc<CopyConfig>,
+    /// With MirrorMaker 2: its last measured lags.
+    pub(crate) uncopied: Vec<Uncopied>,
+    pub(crate) metrics: Option<Arc<VirtualClusterMetrics>>,
+    /// Whether clients can use a topic on this chain.
+    pub(crate) serves: Box<dyn Fn(&str) -> bool + Send + Sync>,
+    pub(crate) differences: Box<Differences>,
+}
+
+/// The comparison of a dry run, for the topics of the active cluster and a standby.
+type Differences = dyn Fn([&Topology; 2]) -> Vec<Difference> + Send + Sync;
+
+/// A cluster of the chain.
+pub(crate) struct Member {
+    pub(crate) config: ClusterConfig,
+    pub(crate) shared: Arc<Cluster>,
+    /// Its healthy brokers, as they are probed.
+    pub(crate) servers: Vec<Address>,
+    pub(crate) dialer: Dialer,
+    /// Has the control plane poll its topics soon.
+    pub(crate) refresh: Box<dyn Fn() + Send + Sync>,
+    pub(crate) memory: Arc<Mutex<Memory>>,
+}
+
+/// What earlier rounds have learnt of a cluster.
+#[derive(Debug, Default)]
+pub(crate) struct Memory {
+    /// Topics with equal settings share them. `None`: the cluster refuses to show them.
+    pub(super) settings: Sweep<Option<Arc<TopicSettings>>>,
+    /// Whether Pointsman's user may use each group, and each transactional id.
+    pub(super) rights: [Sweep<bool>; 2],
+    /// Why the login of each principal in `credentials` fails.
+    pub(super) logins: Sweep<Option<String>>,
+    /// At most two former end offsets, the older first.
+    pub(super) ends: Vec<(Now, LogOffsets)>,
+}
+
+impl Scope {
+    /// Whether Pointsman is to copy this topic.
+    pub(super) fn copies(&self, topic: &str) -> bool {
+        self.replication == Replication::Asynchronous && (self.serves)(topic) && !self.copy.excludes(topic)
+    }
+}

@@ -1,0 +1,225 @@
+//! The verdict on each chain, from its last round and the present status. So a lost quorum counts at once, and not with the next round.
+
+use super::{
+    copy,
+    kinds::{
+        BAD_CERTIFICATE, CREDENTIALS, MANUAL, NO_QUORUM, NO_STANDBY, OLD_CERTIFICATE, PENDING, TABLES,
+        UNHEALTHY,
+    },
+    schedule::{self, Round},
+    store,
+};
+use crate::{clock::Clock, live::rights::listed, state::chain_id::ChainId};
+use pointsman_core::{
+    Now,
+    config::{ReadinessConfig, Replication},
+    limits::{READINESS_FINDINGS, READINESS_GRACE},
+    observe::{
+        readiness::{ChainReadiness, Finding, Readiness, Severity, Verdict},
+        replication::StandbyCopy,
+        status::{CertificateStatus, ChainStatus, ClusterStatus, Status},
+    },
+};
+use std::{sync::Arc, time::Duration};
+
+/// What the verdict needs beside the status.
+pub(crate) struct Evidence {
+    pub(crate) now: Now,
+    pub(crate) config: ReadinessConfig,
+    pub(crate) has_etcd: bool,
+    pub(crate) etcd: Option<Round>,
+    pub(crate) chains: Vec<ChainEvidence>,
+}
+
+pub(crate) struct ChainEvidence {
+    pub(crate) id: ChainId,
+    pub(crate) replication: Replication,
+    pub(crate) is_automatic: bool,
+    pub(crate) is_passthrough: bool,
+    /// Whether its active cluster has topics of applications. Otherwise no end offsets are polled.
+    pub(crate) has_topics: bool,
+    /// For how long it has had the same active cluster and standbys with quorum.
+    pub(crate) watched: Duration,
+    /// The last one in that time.
+    pub(crate) round: Option<Round>,
+}
+
+struct Judged<'a> {
+    all: &'a Evidence,
+    own: &'a ChainEvidence,
+    status: &'a Status,
+    chain: &'a ChainStatus,
+}
+
+impl Evidence {
+    pub(crate) fn judge(&self, status: &Status) -> Readiness {
+        if !self.config.enabled {
+            return Readiness::default();
+        }
+        let judge = |own: &ChainEvidence| {
+            let of = status.virtual_clusters.iter().find(|of| *of.name == *own.id.virtual_cluster())?;
+            let (_, chain) = of.chains().find(|(name, _)| *name == own.id.own_name().unwrap_or_default())?;
+            Some(Judged { all: self, own, status, chain }.readiness())
+        };
+        let chains = Vec::from_iter(self.chains.iter().filter_map(judge));
+        Readiness { verdict: chains.iter().map(|of| of.verdict).max().unwrap_or(Verdict::Unknown), chains }
+    }
+}
+
+impl Judged<'_> {
+    fn readiness(&self) -> ChainReadiness {
+        let target = self.standbys().find(|of| of.quorum).or_else(|| self.standbys().next());
+        let mut findings = match target {
+            Some(target) => self.findings(target),
+            None => vec![NO_STANDBY.found(None, "the chain has only one cluster")],
+        };
+        findings.sort_by_key(|of| of.severity);
+        let verdict = findings.first().map_or(Verdict::Ready, |worst| worst.severity.verdict());
+        let omitted = findings.len().saturating_sub(READINESS_FINDINGS);
+        findings.truncate(READINESS_FINDINGS);
+        let age = self.own.round.as_ref().map(|round| self.all.now.saturating_sub(round.begun));
+        ChainReadiness {
+            virtual_cluster: self.own.id.virtual_cluster().into(),
+            chain: self.own.id.own_name().map(Into::into),
+            active: self.chain.active.clone(),
+            standby: target.map(|of| of.name.clone()),
+            verdict,
+            outcome: self.outcome(target, verdict),
+            age_ms: age.and_then(|age| age.as_millis().try_into().ok()),
+            findings,
+            omitted,
+        }
+    }
+
+    fn cluster(&self, name: &str) -> Option<&ClusterStatus> {
+        self.status.clusters.iter().find(|of| *of.name == *name)
+    }
+
+    fn standbys(&self) -> impl Iterator<Item = &ClusterStatus> {
+        let ChainStatus { chain, active, .. } = self.chain;
+        let others = chain.iter().filter(move |name| chain.len() > 1 && Some(*name) != active.as_ref());
+        others.filter_map(|name| self.cluster(name))
+    }
+
+    fn copy_on(&self, name: &str) -> Option<&StandbyCopy> {
+        self.chain.one_log.as_ref()?.standbys.iter().find(|of| *of.cluster == *name)
+    }
+
+    fn findings(&self, target: &ClusterStatus) -> Vec<Finding> {
+        let Evidence { now, config, .. } = *self.all;
+        let mut found = schedule::findings(self.own.round.as_ref(), "the clusters", now, config.interval);
+        if self.all.has_etcd {
+            found.extend(schedule::findings(self.all.etcd.as_ref(), "etcd", now, config.interval));
+        }
+        found.extend(self.status.fleet.iter().flat_map(|fleet| store::of_fleet(fleet, &target.name)));
+        found.extend((!self.own.is_automatic).then(|| MANUAL.found(None, "automatic failover is off")));
+        found.extend(self.standbys().flat_map(|standby| self.of_standby(standby)));
+        found.extend(self.status.certificates.iter().filter_map(|of| self.of_certificate(of)));
+        found.extend(self.tables().into_iter().chain(self.stale_offsets()));
+        // A failover goes to one standby, so the others cannot block it.
+        for other in self.standbys().filter(|of| of.name != target.name) {
+            let own = found.iter_mut().filter(|of| of.cluster.as_ref() == Some(&other.name));
+            own.for_each(|finding| finding.severity = Severity::Warning);
+        }
+        found
+    }
+
+    fn of_standby(&self, standby: &ClusterStatus) -> Vec<Finding> {
+        let name = &standby.name;
+        if !standby.quorum {
+            return vec![without_quorum(standby)];
+        }
+        let unhealthy = standby.brokers.iter().filter(|of| of.state != "healthy").map(|of| &of.address);
+        let mut found =
+            Vec::from_iter(UNHEALTHY.naming(name, &format!("brokers of {name} are not healthy"), unhealthy));
+        found.extend(self.chain.one_log.iter().flat_map(|logs| copy::of_logs(logs, name)));
+        if self.own.replication == Replication::Asynchronous {
+            found.extend(copy::of_copier(
+                self.copy_on(name),
+                name,
+                self.all.config.max_lag,
+                self.own.watched,
+            ));
+        }
+        found
+    }
+
+    fn of_certificate(&self, certificate: &CertificateStatus) -> Option<Finding> {
+        let CertificateStatus { of, name, key, file, expires_at_ms, note, .. } = certificate;
+        let cluster = match *of {
+            "cluster" if self.chain.chain.contains(name) => Some(name),
+            "virtual_cluster" if **name == *self.own.id.virtual_cluster() => None,
+            _ => return None,
+        };
+        let has_expired = key.ends_with("cert_file") && (1..Clock::unix_ms()).contains(expires_at_ms);
+        let kind = if has_expired { BAD_CERTIFICATE } else { OLD_CERTIFICATE };
+        Some(kind.found(cluster, &format!("{key} of {name}: {file} {}", note.as_ref()?)))
+    }
+
+    /// Without a replication that is a limit of the mode, and the copier reports its own faults.
+    fn tables(&self) -> Option<Finding> {
+        let tables = &self.chain.compacted_topics.without_copy;
+        let names = Vec::from_iter(tables.topics.iter().map(|topic| &**topic));
+        let problem = format!("compacted topics have no copy: {} ({} in all)", listed(&names), tables.total);
+        (tables.total > 0)
+            .then(|| TABLES.blocking_if(self.own.replication.is_external()).found(None, &problem))
+    }
+
+    /// Every lag is measured against the end offsets of the active cluster.
+    fn stale_offsets(&self) -> Option<Finding> {
+        let ClusterStatus { name, offsets_age_s, .. } = self.cluster(self.chain.active.as_ref()?)?;
+        let is_stale = offsets_age_s.is_none_or(|age| age > READINESS_GRACE.as_secs_f64());
+        (is_stale && self.own.has_topics && self.own.replication != Replication::None).then(|| {
+            PENDING.found(
+                name,
+                &format!("the lag is unknown: not all brokers of {name} report their end offsets"),
+            )
+        })
+    }
+
+    fn outcome(&self, target: Option<&ClusterStatus>, verdict: Verdict) -> String {
+        let Some(from) = &self.chain.active else { return "No cluster serves the whole chain now.".into() };
+        let Some(to) = target.filter(|of| of.quorum).map(|of| &of.name) else {
+            return format!("If {from} dies now, no cluster takes over, and clients wait.");
+        };
+        match verdict {
+            Verdict::Ready => format!("If {from} dies now, clients move to {to}. {}", self.records(from, to)),
+            Verdict::NotReady => {
+                format!("If {from} dies now, the failover to {to} does not work as it should.")
+            }
+            Verdict::Unknown | Verdict::Off => {
+                format!("It is not known whether {to} can take over from {from}.")
+            }
+        }
+    }
+
+    fn records(&self, from: &Arc<str>, to: &Arc<str>) -> String {
+        match self.own.replication {
+            _ if self.own.is_passthrough => {
+                "Offsets are not translated, so consumers can skip or repeat records.".into()
+            }
+            Replication::Asynchronous => match self.copy_on(to).map_or(0, |of| of.lag_records) {
+                0 => "Its copy was complete at the last measurement.".into(),
+                lag => format!("About {lag} uncopied records follow when {from} is back."),
+            },
+            Replication::IdenticalOffsets | Replication::MirrorMaker2 => {
+                "Records that are not copied yet are lost.".into()
+            }
+            Replication::None => {
+                format!("Nothing is copied, so the records on {from} are unreadable until it is back.")
+            }
+        }
+    }
+}
+
+fn without_quorum(ClusterStatus { name, healthy, needed, brokers, .. }: &ClusterStatus) -> Finding {
+    let failed =
+        brokers.iter().filter(|of| of.state != "healthy").find_map(|of| Some((of, of.reason.as_ref()?)));
+    let kind = match failed {
+        Some((_, why)) if why.starts_with("TLS") => BAD_CERTIFICATE,
+        Some((broker, _)) if broker.denied => CREDENTIALS,
+        _ => NO_QUORUM,
+    };
+    let why = failed.map(|(broker, why)| format!("; {}: {why}", broker.address)).unwrap_or_default();
+    kind.found(name, &format!("{name} has {healthy} of {needed} needed healthy brokers{why}"))
+}

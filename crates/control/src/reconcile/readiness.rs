@@ -1,0 +1,129 @@
+//! Starts the rounds that check whether a failover would work, and gives their results to the status.
+
+use super::{chain::Chain, cluster::ClusterMonitor, reconciler::Reconciler, status, survey::differences};
+use crate::readiness::{
+    round,
+    schedule::{Checks, Rounds, Watched},
+    scope::{Member, Memory, Scope},
+    store,
+    verdict::{ChainEvidence, Evidence},
+};
+use pointsman_core::{
+    Now,
+    cluster::{health::BrokerState, topology::is_internal},
+    config::StateConfig,
+};
+use std::{sync::Arc, time::Duration};
+use tokio::sync::Mutex;
+
+/// Time between two searches for due rounds.
+const PAUSE: Duration = Duration::from_millis(250);
+/// The first round after a change waits so long, and leaves the brokers to clients that reconnect.
+const SETTLE: Duration = Duration::from_secs(1);
+
+impl Reconciler {
+    pub(super) fn check_readiness(&mut self, now: Now) {
+        let config = self.config.readiness;
+        if !config.enabled || now < self.checks.due {
+            return;
+        }
+        let mut checks = Checks { due: now + PAUSE, ..std::mem::take(&mut self.checks) };
+        for chain in self.chains.iter().filter(|chain| chain.clusters.len() > 1) {
+            let line_up = self.line_up(chain);
+            let known = checks.chains.remove(&chain.id).filter(|known| known.line_up == line_up);
+            let mut watched = known.unwrap_or_else(|| {
+                let memories = line_up.iter().map(|_| Arc::default()).collect();
+                Watched { line_up, since: now, memories, rounds: Rounds::default() }
+            });
+            if now >= watched.since + SETTLE
+                && watched.rounds.is_due(now, config.interval)
+                && let Some(scope) = self.scope_of_round(chain, &watched, now)
+            {
+                watched.rounds.start(now, &self.around.tasks, round::run(scope));
+            }
+            checks.chains.insert(chain.id.clone(), watched);
+        }
+        if let StateConfig::Etcd(etcd) = &self.config.state
+            && !checks.chains.is_empty()
+            && checks.etcd.is_due(now, config.interval)
+        {
+            checks.etcd.start(now, &self.around.tasks, store::run(etcd.clone()));
+        }
+        self.checks = checks;
+    }
+
+    pub(super) fn readiness_evidence(&self, now: Now) -> Evidence {
+        let of_chain = |chain: &Chain| {
+            let watched =
+                self.checks.chains.get(&chain.id).filter(|known| known.line_up == self.line_up(chain));
+            let active = self.clusters.iter().find(|of| Some(&of.config.name) == chain.serving());
+            ChainEvidence {
+                id: chain.id.clone(),
+                replication: chain.replication,
+                is_automatic: chain.rules.automatic,
+                is_passthrough: chain.passthrough.is_some(),
+                has_topics: active.is_some_and(|of| {
+                    of.shared.topology.load().topics.keys().any(|topic| !is_internal(topic))
+                }),
+                watched: watched.map_or(Duration::ZERO, |of| now.saturating_sub(of.since)),
+                round: watched.and_then(|of| of.rounds.last()),
+            }
+        };
+        Evidence {
+            now,
+            config: self.config.readiness,
+            has_etcd: matches!(self.config.state, StateConfig::Etcd(_)),
+            etcd: self.checks.etcd.last(),
+            chains: self.chains.iter().map(of_chain).collect(),
+        }
+    }
+
+    /// The active cluster, and then the standbys with quorum. Empty: none is active.
+    fn line_up(&self, chain: &Chain) -> Vec<Arc<str>> {
+        let Some(active) = status::active(chain) else { return Vec::new() };
+        let has_quorum = |name: &Arc<str>| {
+            self.clusters.iter().any(|of| of.config.name == *name && of.health.verdict().quorum())
+        };
+        let standbys = chain.clusters.iter().filter(|name| **name != active && has_quorum(name));
+        std::iter::once(&active).chain(standbys).cloned().collect()
+    }
+
+    fn scope_of_round(&self, chain: &Chain, watched: &Watched, now: Now) -> Option<Scope> {
+        let of = self.config.virtual_clusters.iter().find(|of| chain.is_of(&of.name))?;
+        let mut members = watched.line_up.iter().zip(&watched.memories).map(|(name, memory)| {
+            Some(self.member_of_round(self.clusters.iter().find(|of| of.config.name == *name)?, memory))
+        });
+        let active = members.next()??;
+        let served = Arc::new(self.served_by(chain));
+        let (routed, ends, groups) =
+            (served.clone(), active.shared.ends.clone(), chain.handover.groups.clone());
+        Some(Scope {
+            now,
+            config: self.config.readiness,
+            active,
+            standbys: members.collect::<Option<_>>()?,
+            is_passthrough: chain.passthrough.is_some(),
+            forwards_logins: of.security.sasl.as_ref().is_some_and(|sasl| sasl.forward),
+            replication: chain.replication,
+            positions: chain.positions,
+            copy: chain.copy.clone(),
+            uncopied: chain.one_log.as_ref().map(|logs| logs.uncopied.borrow().clone()).unwrap_or_default(),
+            metrics: self.around.metrics.iter().find(|(name, _)| *name == of.name).map(|(_, of)| of.clone()),
+            serves: Box::new(move |topic| !is_internal(topic) && routed.has(topic)),
+            differences: Box::new(move |topologies| differences(topologies, &ends, &served, &groups)),
+        })
+    }
+
+    fn member_of_round(&self, cluster: &ClusterMonitor, memory: &Arc<Mutex<Memory>>) -> Member {
+        let healthy = cluster.health.brokers().filter(|broker| broker.state == BrokerState::Healthy);
+        let look_up = cluster.refresher.lookups();
+        Member {
+            config: cluster.config.clone(),
+            shared: cluster.shared.clone(),
+            servers: healthy.map(|broker| broker.address).collect(),
+            dialer: self.around.dialer.of(&cluster.config.name),
+            refresh: Box::new(move || look_up(&[])),
+            memory: memory.clone(),
+        }
+    }
+}
