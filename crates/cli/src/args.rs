@@ -6,6 +6,7 @@ mod acls;
 mod admin;
 mod demo;
 mod fleet;
+mod init;
 mod migrate;
 mod proxy;
 mod readiness;
@@ -20,6 +21,7 @@ pub(crate) use admin::{AdminArgs, LoginArgs, Scheme};
 use clap::{Arg, ArgAction, CommandFactory, FromArgMatches, Parser, error::ErrorKind};
 pub(crate) use demo::DemoArgs;
 pub(crate) use fleet::{FleetAction, FleetArgs};
+pub(crate) use init::InitArgs;
 pub(crate) use migrate::JobArgs;
 pub(crate) use proxy::{StateAction, StateArgs, StatusArgs, SwitchArgs};
 pub(crate) use readiness::ReadinessArgs;
@@ -39,6 +41,7 @@ pub(crate) use users::{AdminsArgs, UsersAction, UsersArgs};
 #[derive(Debug, Parser)]
 #[command(name = "pointsman", version = env!("POINTSMAN_VERSION"), max_term_width = 100)]
 pub(crate) enum Command {
+    Init(Box<InitArgs>),
     Run(proxy::RunArgs),
     Check(proxy::CheckArgs),
     Status(StatusArgs),

@@ -30,10 +30,14 @@ pub(crate) fn check(file: &Path) -> Result<(Config, String), String> {
 /// Asks every cluster of a configuration and prints what it found.
 pub(crate) fn ask_clusters(config: &Config) -> ExitCode {
     let Ok(runtime) = tokio::runtime::Runtime::new() else { return ExitCode::FAILURE };
-    let (text, good) =
-        runtime.block_on(ask_live(config, async |cluster| live::ask(cluster, config).await, resolve));
+    let (text, good) = runtime.block_on(live_report(config));
     print!("{text}");
     if good { ExitCode::SUCCESS } else { ExitCode::FAILURE }
+}
+
+/// The report of `--live`, and whether it has no faults.
+pub(crate) async fn live_report(config: &Config) -> (String, bool) {
+    Box::pin(ask_live(config, async |cluster| live::ask(cluster, config).await, resolve)).await
 }
 
 /// Why a name does not resolve on this machine; `None`: it does.

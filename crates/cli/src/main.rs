@@ -12,6 +12,7 @@ mod demo;
 mod error;
 mod fleet;
 mod http;
+mod init;
 mod level;
 mod log;
 mod manual;
@@ -56,6 +57,7 @@ fn main() -> ExitCode {
 
 fn execute(command: Command) -> Result<ExitCode, Error> {
     match command {
+        Command::Init(args) => init::run(&args),
         Command::Run(args) => Ok(run_proxy(args.config.path()?, args.takeover)),
         Command::Check(args) => check_file(args.config.path()?, args.live),
         Command::Status(args) => say(&status::run(&args)?),

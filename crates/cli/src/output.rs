@@ -14,7 +14,7 @@ const LISTED: usize = 5;
 #[derive(Debug)]
 pub(crate) struct File {
     pub(crate) name: String,
-    text: String,
+    pub(crate) text: String,
     mode: u32,
 }
 

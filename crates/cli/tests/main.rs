@@ -17,6 +17,7 @@ mod entrance;
 mod examples;
 mod fleet;
 mod helm;
+mod init;
 mod log;
 mod log_spans;
 mod matrix;

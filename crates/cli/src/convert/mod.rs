@@ -22,6 +22,7 @@ use crate::{
     output::{self, File},
 };
 use draft::Block;
+pub(crate) use draft::quoted;
 use pointsman_control::text_file;
 use pointsman_core::config::Config;
 use report::Report;

@@ -1,0 +1,270 @@
+//! From the properties of a Kafka client to `tls` and `sasl` of a cluster. Secrets become references.
+
+use super::{
+    draft::{Mapping, absolute},
+    jaas,
+    properties::Properties,
+};
+use crate::{convert::quoted, output::File};
+use std::path::Path;
+
+/// Keys that only librdkafka has, and whose values can have a backslash.
+const RAW: [&str; 3] = ["sasl.username", "sasl.password", "sasl.oauthbearer.client.secret"];
+
+/// How Pointsman gets into a cluster.
+#[derive(Default)]
+pub(super) struct Access {
+    pub(super) tls: Option<Mapping>,
+    pub(super) sasl: Option<Mapping>,
+    /// What the references lead to, beside the configuration.
+    pub(super) files: Vec<File>,
+}
+
+/// Where properties come from, and what they are for.
+pub(super) struct Source<'a> {
+    pub(super) file: &'a Path,
+    /// Begins the names of new files.
+    pub(super) prefix: &'a str,
+    /// The host of a broker.
+    pub(super) host: &'a str,
+}
+
+struct Reader<'a> {
+    properties: &'a Properties,
+    source: &'a Source<'a>,
+    files: Vec<File>,
+}
+
+impl Access {
+    pub(super) fn new(properties: &Properties, source: &Source<'_>) -> Result<Self, String> {
+        let mut reader = Reader { properties, source, files: Vec::new() };
+        let (has_tls, has_sasl) = match &*reader.protocol()?.to_uppercase() {
+            "PLAINTEXT" => (false, false),
+            "SSL" => (true, false),
+            "SASL_PLAINTEXT" => (false, true),
+            "SASL_SSL" => (true, true),
+            _ => return Err("security.protocol must be PLAINTEXT, SSL, SASL_PLAINTEXT or SASL_SSL, without quotes or a comment".into()),
+        };
+        let tls = has_tls.then(|| reader.tls()).transpose()?;
+        let sasl = has_sasl.then(|| reader.sasl()).transpose()?;
+        Ok(Self { tls, sasl, files: reader.files })
+    }
+}
+
+impl Reader<'_> {
+    /// The first of these keys that has a value.
+    fn value(&self, keys: &[&str]) -> Result<Option<String>, String> {
+        for key in keys {
+            let value = if RAW.contains(key) {
+                self.properties.raw(key).map(Into::into)
+            } else {
+                self.properties.value(key)?
+            };
+            if let Some(value) = value.filter(|value| !value.is_empty()) {
+                return self.resolved(key, value).map(Some);
+            }
+        }
+        Ok(None)
+    }
+
+    /// Follows `${file:PATH:KEY}` of Kafka's configuration providers.
+    fn resolved(&self, key: &str, value: String) -> Result<String, String> {
+        if value.starts_with("{{") && value.ends_with("}}") {
+            return Err(format!("{key} still has a placeholder in double braces; fill it in"));
+        }
+        let Some(inner) = reference(&value).filter(|_| variable(&value).is_none()) else { return Ok(value) };
+        let place = inner.strip_prefix("file:").and_then(|place| place.rsplit_once(':'));
+        let (path, name) =
+            place.ok_or_else(|| format!("{key}: only the providers env and file are supported"))?;
+        let found = Properties::read(Path::new(&self.located(path)?)).and_then(|other| other.value(name));
+        found
+            .and_then(|value| value.ok_or_else(|| format!("it has no {name}")))
+            .map_err(|why| format!("{key}: {path}: {why}"))
+    }
+
+    /// Java starts a relative path at the working directory. People often mean that of the file.
+    fn located(&self, path: &str) -> Result<String, String> {
+        let beside = self.source.file.with_file_name(path);
+        absolute(if Path::new(path).exists() { Path::new(path) } else { &beside })
+    }
+
+    fn protocol(&self) -> Result<String, String> {
+        let has = |part: &str| self.properties.keys().any(|key| key.contains(part));
+        match self.value(&["security.protocol"])? {
+            Some(protocol) => Ok(protocol),
+            None if has(".security.protocol") => {
+                Err("security.protocol has a prefix such as producer.; remove it from all keys".into())
+            }
+            None if has("bootstrap.servers") && !has("sasl.") && !has("ssl.") => Ok("PLAINTEXT".into()),
+            None => Err("security.protocol is missing; add a line such as security.protocol=SASL_SSL".into()),
+        }
+    }
+
+    fn tls(&mut self) -> Result<Mapping, String> {
+        let ca = self.file(
+            "ca",
+            &["ssl.truststore.certificates", "ssl.ca.pem"],
+            &["ssl.truststore.location", "ssl.ca.location"],
+        )?;
+        let cert = self.file(
+            "cert",
+            &["ssl.keystore.certificate.chain", "ssl.certificate.pem"],
+            &["ssl.keystore.location", "ssl.certificate.location"],
+        )?;
+        let key = self.file(
+            "key",
+            &["ssl.keystore.key", "ssl.key.pem"],
+            &["ssl.keystore.location", "ssl.key.location"],
+        )?;
+        let ca_password = self.value(&["ssl.truststore.password"])?.filter(|_| ca.is_some());
+        let key_password =
+            self.value(&["ssl.keystore.password", "ssl.key.password"])?.filter(|_| key.is_some());
+        let takes_any_name =
+            matches!(self.properties.raw("ssl.endpoint.identification.algorithm"), Some("" | "none"));
+        Ok(Mapping::default()
+            .with("ca_file", ca)
+            .with("ca_password", ca_password.map(|text| self.secret("ca-password", &text)))
+            .with("cert_file", cert)
+            .with("key_file", key)
+            .with("key_password", key_password.map(|text| self.secret("key-password", &text)))
+            .with("server_name", takes_any_name.then(|| "none".to_owned())))
+    }
+
+    /// A file that the properties contain as PEM, or name.
+    fn file(&mut self, what: &str, inline: &[&str], named: &[&str]) -> Result<Option<String>, String> {
+        if let Some(text) = self.value(inline)? {
+            let name = format!("{}-{what}.pem", self.source.prefix);
+            self.files.push(File::secret(name.clone(), pem(&text)));
+            return Ok(Some(quoted(&name)));
+        }
+        // With `probe` librdkafka looks for the CAs of the system.
+        match self.value(named)?.filter(|path| path != "probe") {
+            Some(path) if variable(&path).is_none() => Ok(Some(quoted(&self.located(&path)?))),
+            path => Ok(path.as_deref().map(public)),
+        }
+    }
+
+    fn sasl(&mut self) -> Result<Mapping, String> {
+        let mechanism =
+            self.value(&["sasl.mechanism", "sasl.mechanisms"])?.unwrap_or_default().to_uppercase();
+        let options = self.value(&["sasl.jaas.config"])?.map(|text| jaas::options(&text)).transpose();
+        let options = options.map_err(|why| format!("sasl.jaas.config: {why}"))?.unwrap_or_default();
+        let handler =
+            self.value(&["sasl.login.callback.handler.class", "sasl.client.callback.handler.class"])?;
+        let sasl = |mechanism: &str| Mapping::default().with("mechanism", mechanism.to_owned());
+        match &*mechanism {
+            "PLAIN" | "SCRAM-SHA-256" | "SCRAM-SHA-512" => {
+                let username = self.required(&options, &["username"], &["sasl.username"])?;
+                let password = self.required(&options, &["password"], &["sasl.password"])?;
+                Ok(sasl(&mechanism).with("username", public(&username)).with("password", self.secret("password", &password)))
+            }
+            "OAUTHBEARER" if handler.is_none_or(|class| !class.contains(".msk.")) => {
+                Ok(sasl(&mechanism).with("token_endpoint", self.token_endpoint(&options)?).with("extensions", self.extensions(&options)?))
+            }
+            "OAUTHBEARER" | "AWS_MSK_IAM" => Ok(sasl("OAUTHBEARER").with("aws_msk_iam", self.aws(&options)?)),
+            "" | "GSSAPI" => Err("sasl.mechanism is GSSAPI, or missing; Kerberos needs mode: passthrough, which has no replication".into()),
+            _ => Err("sasl.mechanism must be PLAIN, SCRAM-SHA-256, SCRAM-SHA-512, OAUTHBEARER or AWS_MSK_IAM".into()),
+        }
+    }
+
+    /// An option of `sasl.jaas.config`, or else a key.
+    fn option(
+        &self,
+        options: &jaas::Options,
+        names: &[&str],
+        keys: &[&str],
+    ) -> Result<Option<String>, String> {
+        match names.iter().find_map(|name| options.get(*name)).filter(|value| !value.is_empty()) {
+            Some(value) => self.resolved("sasl.jaas.config", value.clone()).map(Some),
+            None => self.value(keys),
+        }
+    }
+
+    fn required(&self, options: &jaas::Options, names: &[&str], keys: &[&str]) -> Result<String, String> {
+        self.option(options, names, keys)?.ok_or_else(|| {
+            let is_cut = self.properties.raw(names[0]).is_some();
+            let hint = if is_cut { "; end each of its lines but the last with a backslash" } else { "" };
+            format!("expected {}, or {} in sasl.jaas.config{hint}", keys[0], names[0])
+        })
+    }
+
+    /// Options that begin with `oauth.` are those of Strimzi.
+    fn token_endpoint(&mut self, options: &jaas::Options) -> Result<String, String> {
+        let url =
+            self.required(options, &["oauth.token.endpoint.uri"], &["sasl.oauthbearer.token.endpoint.url"])?;
+        let id = ["sasl.oauthbearer.client.credentials.client.id", "sasl.oauthbearer.client.id"];
+        let id = self.required(options, &["clientId", "oauth.client.id"], &id)?;
+        let secret = ["sasl.oauthbearer.client.credentials.client.secret", "sasl.oauthbearer.client.secret"];
+        let secret = self.required(options, &["clientSecret", "oauth.client.secret"], &secret)?;
+        let scope = self.option(options, &["scope", "oauth.scope"], &["sasl.oauthbearer.scope"])?;
+        let endpoint = Mapping::default()
+            .with("url", public(&url))
+            .with("client_id", public(&id))
+            .with("client_secret", self.secret("client-secret", &secret))
+            .with("scope", scope.as_deref().map(public))
+            .with("audience", options.get("oauth.audience").map(|audience| public(audience)));
+        Ok(endpoint.to_string())
+    }
+
+    fn extensions(&self, options: &jaas::Options) -> Result<Option<String>, String> {
+        let listed = self.value(&["sasl.oauthbearer.extensions"])?.unwrap_or_default();
+        let own = options
+            .iter()
+            .filter_map(|(name, value)| Some((name.strip_prefix("extension_")?, value.as_str())));
+        let all = Vec::from_iter(own.chain(listed.split(',').filter_map(|pair| pair.trim().split_once('='))));
+        let mapping =
+            all.iter().fold(Mapping::default(), |mapping, (name, value)| mapping.with(name, public(value)));
+        Ok((!all.is_empty()).then(|| mapping.to_string()))
+    }
+
+    fn aws(&self, options: &jaas::Options) -> Result<String, String> {
+        if options.contains_key("awsRoleArn") {
+            return Err(
+                "awsRoleArn is not supported; put the role into a profile, and name that with awsProfileName"
+                    .into(),
+            );
+        }
+        let region =
+            self.source.host.split_once(".amazonaws.com").and_then(|(name, _)| name.rsplit('.').next());
+        let region =
+            region.ok_or("IAM needs the region: give a broker whose name ends with REGION.amazonaws.com")?;
+        let program = |profile: &String| {
+            format!("{{ exec: [aws, configure, export-credentials, '--profile', {}] }}", quoted(profile))
+        };
+        let credentials = options.get("awsProfileName").map(program);
+        Ok(Mapping::default().with("region", quoted(region)).with("credentials", credentials).to_string())
+    }
+
+    fn secret(&mut self, what: &str, text: &str) -> String {
+        if variable(text).is_some() {
+            return public(text);
+        }
+        let name = format!("{}-{what}.secret", self.source.prefix);
+        self.files.push(File::secret(name.clone(), format!("{text}\n")));
+        format!("{{ file: {} }}", quoted(&name))
+    }
+}
+
+/// A value that may stand in the configuration.
+fn public(text: &str) -> String {
+    variable(text).map_or_else(|| quoted(text), |name| format!("{{ env: {} }}", quoted(name)))
+}
+
+fn reference(text: &str) -> Option<&str> {
+    text.strip_prefix("${")?.strip_suffix('}')
+}
+
+/// The name in `${env:NAME}` or `${NAME}`.
+fn variable(text: &str) -> Option<&str> {
+    let name = reference(text).map(|inner| inner.strip_prefix("env:").unwrap_or(inner))?;
+    (!name.is_empty() && name.chars().all(|c| c.is_ascii_alphanumeric() || c == '_')).then_some(name)
+}
+
+/// Restores the line breaks that continued lines have lost.
+fn pem(text: &str) -> String {
+    let part = |(number, part): (usize, &str)| match number % 2 {
+        0 => part.split_whitespace().flat_map(|line| [line, "\n"]).collect(),
+        _ => format!("-----{part}-----\n"),
+    };
+    text.split("-----").enumerate().map(part).collect()
+}

@@ -1,0 +1,86 @@
+//! What the clusters add to a draft: their brokers, the number of ports, and topics that each keeps for itself.
+
+use super::draft::{Cluster, Draft};
+use pointsman_control::live::{self, Report};
+use pointsman_core::{
+    cluster::topology::{Topology, is_internal},
+    config::Config,
+};
+use std::{
+    net::{SocketAddr, TcpListener},
+    sync::Arc,
+};
+
+/// Brokers that are named, and ports for clients. Pointsman finds further brokers itself, and any port serves any of them.
+const MOST: u16 = 15;
+/// Parts of the names of services that replace their brokers. Only the bootstrap address lasts there.
+const HOSTED: [&str; 2] = [".confluent.cloud", ".kafka-serverless."];
+/// Beginnings of the topics of registries and of vendors' brokers.
+const LOCAL: [&str; 3] = ["_schemas", "_confluent", "_redpanda"];
+
+/// `config`: the draft with the addresses that the user has given.
+pub(super) async fn complete(draft: &mut Draft<'_>, config: &Config) -> Result<(), String> {
+    let [primary, secondary] = [0, 1].map(|at| Box::pin(live::ask(&config.clusters[at], config)));
+    let (primary, secondary) = tokio::join!(primary, secondary);
+    let (primary, secondary) =
+        (topology(&draft.clusters[0], &primary)?, topology(&draft.clusters[1], &secondary)?);
+    if let Some(id) = primary.cluster_id.as_ref().filter(|_| primary.cluster_id == secondary.cluster_id) {
+        return Err(format!("both addresses lead to the cluster with the id {id}; name two clusters"));
+    }
+    name_brokers(&mut draft.clusters[0], &primary);
+    name_brokers(&mut draft.clusters[1], &secondary);
+    let count =
+        u16::try_from(primary.brokers.len().max(secondary.brokers.len())).unwrap_or(MOST).clamp(1, MOST);
+    draft.listen = (draft.args.listen.map_or_else(|| free_ports(draft.listen.0, count), Ok)?, count);
+    let both =
+        primary.topics.keys().filter(|topic| secondary.topics.contains_key(*topic) && !is_internal(topic));
+    draft.excluded = both
+        .filter(|topic| LOCAL.iter().any(|start| topic.starts_with(start)))
+        .map(ToString::to_string)
+        .collect();
+    draft.excluded.sort();
+    Ok(())
+}
+
+fn topology(cluster: &Cluster, report: &Report) -> Result<Arc<Topology>, String> {
+    let name = cluster.name;
+    if let Some((node, address, why)) = report.unreachable.first() {
+        return Err(format!(
+            "broker {node} of the {name} advertises {address}, which cannot be reached: {why}; use a listener that serves this machine"
+        ));
+    }
+    report.topology.clone().ok_or_else(|| {
+        let failed = report
+            .servers
+            .iter()
+            .filter_map(|(server, answer)| Some(format!("\n  {server}: {}", answer.as_ref().err()?)));
+        let hint = if cluster.sasl.is_none() {
+            "\n  if it needs TLS or a login, give a client.properties with --properties"
+        } else {
+            ""
+        };
+        format!("the {name} cannot be asked:{}{hint}", String::from_iter(failed))
+    })
+}
+
+/// Quorum is a majority of the named brokers. With only the given one, its restart would move all clients.
+fn name_brokers(cluster: &mut Cluster, topology: &Topology) {
+    if cluster.servers.iter().any(|server| HOSTED.iter().any(|part| server.host.contains(part))) {
+        return;
+    }
+    cluster.servers =
+        topology.brokers.values().take(MOST.into()).map(|broker| broker.address.clone()).collect();
+    cluster.servers.dedup();
+    cluster.health =
+        (cluster.servers.len() == 2).then_some("{ quorum: 1 }   # so that one of the two can restart");
+}
+
+/// The first of so many free ports in a row. A broker on this machine may have the usual ones.
+fn free_ports(from: SocketAddr, count: u16) -> Result<SocketAddr, String> {
+    let is_free =
+        |first: &u16| (*first..first + count).all(|port| TcpListener::bind((from.ip(), port)).is_ok());
+    let first = (from.port()..from.port() + 500).find(is_free);
+    first
+        .map(|port| (from.ip(), port).into())
+        .ok_or_else(|| format!("no ports are free from {from} on; choose some with --listen"))
+}

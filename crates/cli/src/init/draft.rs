@@ -1,0 +1,134 @@
+//! The text of the recommended configuration.
+
+use crate::{args::InitArgs, convert::quoted};
+use pointsman_core::config::Address;
+use std::{
+    fmt,
+    net::SocketAddr,
+    path::{Path, PathBuf},
+};
+
+/// What the file says beside the arguments.
+pub(super) struct Draft<'a> {
+    pub(super) args: &'a InitArgs,
+    pub(super) clusters: Vec<Cluster>,
+    /// The first port, and the number of ports.
+    pub(super) listen: (SocketAddr, u16),
+    pub(super) excluded: Vec<String>,
+}
+
+pub(super) struct Cluster {
+    pub(super) name: &'static str,
+    pub(super) servers: Vec<Address>,
+    pub(super) tls: Option<Mapping>,
+    pub(super) sasl: Option<Mapping>,
+    pub(super) health: Option<&'static str>,
+}
+
+/// A YAML mapping. Its values are YAML already.
+#[derive(Default)]
+pub(super) struct Mapping(Vec<String>);
+
+impl Draft<'_> {
+    pub(super) fn text(&self) -> Result<String, String> {
+        let clusters = String::from_iter(self.clusters.iter().map(Cluster::text));
+        let (name, main) = (quoted(&self.args.name), self.virtual_cluster()?.lines("    "));
+        let (state, admin) = (self.state()?, quoted(&self.args.admin_listen.to_string()));
+        Ok(format!(
+            "# Written by `pointsman init`. After a change, run `pointsman check --live` and `pointsman reload`.\n\
+             clusters:\n{clusters}virtual_clusters:\n  {name}:\n{main}\
+             readiness: {{ canary: true }}   # writes and reads a record on each cluster\n\
+             admin: {{ listen: {admin} }}\n{state}"
+        ))
+    }
+
+    fn virtual_cluster(&self) -> Result<Mapping, String> {
+        let (args, (first, count)) = (self.args, self.listen);
+        let last = if count > 1 {
+            format!("-{}", u32::from(first.port()) + u32::from(count) - 1)
+        } else {
+            String::new()
+        };
+        let tls = file(args.cert_file.as_ref())?.zip(file(args.key_file.as_ref())?);
+        let users = file(args.users_file.as_ref())?;
+        let acls = file(args.acls_file.as_ref())?.map(|file| format!("{{ acls_file: {file} }}"));
+        let copy = format!("{{ exclude: {} }}   # each cluster has its own", list(&self.excluded));
+        Ok(Mapping::default()
+            .with("listen", quoted(&format!("{first}{last}")))
+            .with("advertise", args.advertise.as_deref().map(quoted))
+            .with("chain", "[primary, secondary]".to_owned())
+            .with(
+                "replication",
+                "asynchronous   # copies topics, records and commits to the standby".to_owned(),
+            )
+            .with("copy", (!self.excluded.is_empty()).then_some(copy))
+            .with("tls", tls.map(|(cert, key)| format!("{{ cert_file: {cert}, key_file: {key} }}")))
+            .with(
+                "sasl",
+                users.as_ref().map(|file| format!("{{ mechanisms: [SCRAM-SHA-512], users_file: {file} }}")),
+            )
+            .with("authorization", acls.or(users.map(|_| "allow_everything".into()))))
+    }
+
+    fn state(&self) -> Result<String, String> {
+        let args = self.args;
+        if args.etcd.is_empty() {
+            return Ok(String::new());
+        }
+        let etcd = Mapping::default()
+            .with("endpoints", list(&args.etcd))
+            .with("prefix", args.etcd_prefix.as_deref().map(quoted))
+            .with("username", args.etcd_user.as_deref().map(quoted))
+            .with(
+                "password",
+                file(args.etcd_password_file.as_ref())?.map(|file| format!("{{ file: {file} }}")),
+            )
+            .with("tls", file(args.etcd_ca_file.as_ref())?.map(|file| format!("{{ ca_file: {file} }}")));
+        let fleet = Mapping::default().with("on_state_loss", "fence".to_owned());
+        Ok(format!("state:\n  etcd:\n{}  fleet: {fleet}\n", etcd.lines("    ")))
+    }
+}
+
+impl Cluster {
+    fn text(&self) -> String {
+        let keys = Mapping::default()
+            .with("bootstrap_servers", list(&self.servers))
+            .with("health", self.health.map(str::to_owned))
+            .with("tls", self.tls.as_ref().map(ToString::to_string))
+            .with("sasl", self.sasl.as_ref().map(ToString::to_string));
+        format!("  {}:\n{}", self.name, keys.lines("    "))
+    }
+}
+
+impl Mapping {
+    /// Adds a key, if it has a value.
+    pub(super) fn with(mut self, key: &str, value: impl Into<Option<String>>) -> Self {
+        self.0.extend(value.into().map(|value| format!("{}: {value}", quoted(key))));
+        self
+    }
+
+    fn lines(&self, indent: &str) -> String {
+        self.0.iter().flat_map(|entry| [indent, entry, "\n"]).collect()
+    }
+}
+
+/// In one line.
+impl fmt::Display for Mapping {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        if self.0.is_empty() { f.write_str("{}") } else { write!(f, "{{ {} }}", self.0.join(", ")) }
+    }
+}
+
+/// In a configuration a relative path would start at another directory.
+pub(super) fn absolute(path: &Path) -> Result<String, String> {
+    let whole = std::path::absolute(path).map_err(|error| format!("{}: {error}", path.display()))?;
+    whole.into_os_string().into_string().map_err(|_| format!("{}: the path is not UTF-8", path.display()))
+}
+
+fn file(path: Option<&PathBuf>) -> Result<Option<String>, String> {
+    path.map(|path| Ok(quoted(&absolute(path)?))).transpose()
+}
+
+fn list(items: &[impl ToString]) -> String {
+    format!("[{}]", Vec::from_iter(items.iter().map(|item| quoted(&item.to_string()))).join(", "))
+}

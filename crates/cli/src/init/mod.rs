@@ -1,0 +1,135 @@
+//! `pointsman init`: from two running clusters to the recommended configuration.
+//!
+//! It writes nothing before both clusters have accepted the logins, never replaces a file, and never prints a secret.
+
+mod access;
+mod discover;
+mod draft;
+mod jaas;
+mod properties;
+#[cfg(test)]
+mod tests;
+mod trial;
+
+use crate::{
+    args::InitArgs,
+    check,
+    error::Error,
+    output::{self, File},
+    say,
+};
+use access::{Access, Source};
+use draft::{Cluster, Draft};
+use pointsman_core::config::Config;
+use properties::Properties;
+use std::{ffi::OsStr, net::Ipv4Addr, path::Path, process::ExitCode};
+use tokio::signal::unix::{SignalKind, signal};
+use trial::Trial;
+
+const FIRST_PORT: u16 = 9092;
+
+pub(crate) fn run(args: &InitArgs) -> Result<ExitCode, Error> {
+    let written = write(args).map_err(|why| format!("{why}\nnothing was written"))?;
+    say(&written)?;
+    let (config, summary) = check::check(&args.output).map_err(Error::Uncertain)?;
+    say(&summary)?;
+    let file = args.output.to_string_lossy();
+    let file = shlex::try_quote(&file).unwrap_or_default();
+    let (report, is_good) =
+        until_signal(async { Ok(check::live_report(&config).await) }).map_err(Error::Uncertain)?;
+    say(&report)?;
+    if !is_good {
+        return Err(Error::Uncertain(format!(
+            "the file is written, but the check above has found faults; fix them, and run `pointsman check -c {file} --live`"
+        )));
+    }
+    let place = if args.etcd.is_empty() { "" } else { ", with these files on each machine of the fleet" };
+    let (admin, slots) = (args.admin_listen, config.virtual_clusters[0].slot_addresses());
+    let servers = Vec::from_iter(slots.iter().take(3).map(ToString::to_string)).join(",");
+    say(&format!(
+        "\nNext{place}:\n  pointsman run -c {file}\n  pointsman readiness --admin {admin} --wait 1m\nClients use bootstrap.servers={servers}\n"
+    ))
+}
+
+/// Returns a line for each new file.
+fn write(args: &InitArgs) -> Result<String, String> {
+    let name =
+        args.output.file_name().and_then(OsStr::to_str).ok_or("--output must name a file, in UTF-8")?;
+    let directory = args.output.parent().unwrap_or(Path::new(""));
+    let (mut draft, mut files) = first_draft(args, name.rsplit_once('.').map_or(name, |(stem, _)| stem))?;
+    let paths = Vec::from_iter(
+        [name].into_iter().chain(files.iter().map(|file| &*file.name)).map(|name| directory.join(name)),
+    );
+    if let Some(path) = paths.iter().find(|path| path.symlink_metadata().is_ok()) {
+        return Err(format!(
+            "{} exists already; move it, or choose another name with --output",
+            path.display()
+        ));
+    }
+    until_signal(async {
+        let trial = Trial::new(directory, &files)?;
+        let config = trial.load(draft.text()?)?;
+        check_entrance(args, &config)?;
+        discover::complete(&mut draft, &config).await?;
+        trial.load(draft.text()?).map(drop)
+    })?;
+    files.push(File::public(name.to_owned(), draft.text()?));
+    output::write(directory, &files, false)?;
+    Ok(paths.iter().map(|path| format!("wrote {}\n", path.display())).collect())
+}
+
+/// The draft with the given addresses, and the files that it refers to.
+fn first_draft<'a>(args: &'a InitArgs, stem: &str) -> Result<(Draft<'a>, Vec<File>), String> {
+    let (mut clusters, mut all) = (Vec::new(), Vec::new());
+    let named = |file: &Path, why| format!("{}: {why}", file.display());
+    let read =
+        |file: &'a Path| Properties::read(file).map(|read| (file, read)).map_err(|why| named(file, why));
+    // Once, because it may be a pipe.
+    let shared = args.properties.as_deref().map(read).transpose()?;
+    for (name, servers, own) in [
+        ("primary", &args.primary.0, &args.primary_properties),
+        ("secondary", &args.secondary.0, &args.secondary_properties),
+    ] {
+        let own = own.as_deref().map(read).transpose()?;
+        let access = own.as_ref().or(shared.as_ref()).map(|(file, properties)| {
+            let source = Source { file, prefix: &format!("{stem}-{name}"), host: &servers[0].host };
+            Access::new(properties, &source).map_err(|why| named(file, why))
+        });
+        let Access { tls, sasl, files } = access.transpose()?.unwrap_or_default();
+        clusters.push(Cluster { name, servers: servers.clone(), tls, sasl, health: None });
+        all.extend(files);
+    }
+    let interface = if args.advertise.is_some() { Ipv4Addr::UNSPECIFIED } else { Ipv4Addr::LOCALHOST };
+    let first = args.listen.unwrap_or((interface, FIRST_PORT).into());
+    Ok((Draft { args, clusters, listen: (first, 1), excluded: Vec::new() }, all))
+}
+
+/// Refuses to open a cluster to the network that was closed to it.
+fn check_entrance(args: &InitArgs, config: &Config) -> Result<(), String> {
+    let has_login = config.clusters.iter().any(|of| {
+        of.access.sasl.is_some() || of.access.tls.as_ref().is_some_and(|tls| tls.identity.is_some())
+    });
+    if has_login
+        && !config.virtual_clusters[0].bind.is_loopback()
+        && args.users_file.is_none()
+        && !args.allow_anonymous
+    {
+        return Err("anybody on the network could use the clusters with Pointsman's login; add --users-file, or --allow-anonymous".into());
+    }
+    Ok(())
+}
+
+/// A signal drops the work, which removes the secrets of its trial.
+fn until_signal<T>(work: impl Future<Output = Result<T, String>>) -> Result<T, String> {
+    let runtime = tokio::runtime::Runtime::new().map_err(|error| error.to_string())?;
+    runtime.block_on(async {
+        let listen = |kind| signal(kind).map_err(|error| error.to_string());
+        let (mut interrupt, mut terminate) =
+            (listen(SignalKind::interrupt())?, listen(SignalKind::terminate())?);
+        tokio::select! {
+            done = work => done,
+            _ = interrupt.recv() => Err("interrupted".into()),
+            _ = terminate.recv() => Err("terminated".into()),
+        }
+    })
+}

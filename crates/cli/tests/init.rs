@@ -1,0 +1,165 @@
+//! `pointsman init` against clusters of the sandbox.
+
+use crate::support::{BINARY, Scratch, ground, spawn};
+use pointsman_sandbox::{Cluster, ClusterSpec, client::ClientConfig};
+use pointsman_testkit::{
+    etcd::etcd_or_skip,
+    kafka::free_ports,
+    process::wait_for,
+    security::{Files, PASSWORD},
+};
+use std::{fs, os::unix::fs::PermissionsExt, path::Path, process::Command};
+use tokio::task::block_in_place;
+
+/// A directory, three ports for clients, and one for the admin API.
+struct Desk(Scratch, Vec<u16>);
+
+impl Desk {
+    fn new() -> Self {
+        Self(Scratch::new(), free_ports(4).expect("ports"))
+    }
+
+    fn dir(&self) -> &Path {
+        &self.0.0
+    }
+
+    fn command(&self, line: &str) -> (Option<i32>, String) {
+        let mut command = Command::new(BINARY);
+        command.args(line.split_whitespace()).current_dir(self.dir()).env("STATE_DIRECTORY", self.dir());
+        command.env("POINTSMAN_ADMIN", format!("127.0.0.1:{}", self.1[3]));
+        let output = block_in_place(|| command.output()).expect("the binary");
+        (output.status.code(), String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned())
+    }
+
+    #[track_caller]
+    fn init(&self, clusters: [&Cluster; 2], options: &str, code: i32) -> String {
+        let ([a, b], ports) = (clusters.map(|of| of.addresses()[0]), &self.1);
+        let (found, printed) = self.command(&format!(
+            "init {a} {b} --listen 127.0.0.1:{} --admin-listen 127.0.0.1:{} {options}",
+            ports[0], ports[3]
+        ));
+        assert!(found == Some(code) && !printed.contains(PASSWORD), "{found:?}: {printed}");
+        printed
+    }
+
+    #[track_caller]
+    fn until_printed(&self, line: &str, words: &str) {
+        let look = || match self.command(line) {
+            (Some(0), printed) if printed.contains(words) => Ok(()),
+            (_, printed) => Err(printed),
+        };
+        block_in_place(|| wait_for(ground::LIMIT, look)).expect(line);
+    }
+
+    /// As Windows PowerShell saves it.
+    fn save_properties(&self, name: &str, lines: &str, password: &str) {
+        let text = format!(
+            "\u{feff}{lines}\nsasl.mechanism=PLAIN\nsasl.jaas.config=M required \\\n username=\"p\" password=\"{password}\";\n"
+        );
+        let bytes = Vec::from_iter(text.replace('\n', "\r\n").encode_utf16().flat_map(u16::to_le_bytes));
+        fs::write(self.dir().join(name), bytes).expect("a writable directory");
+    }
+
+    fn read(&self, name: &str) -> String {
+        fs::read_to_string(self.dir().join(name)).expect(name)
+    }
+}
+
+async fn open(name: &str) -> Cluster {
+    Cluster::start(ClusterSpec::new(name, 1)).await.expect("a sandbox")
+}
+
+async fn guarded(name: &str, keystores: Vec<String>) -> Cluster {
+    let users = vec![("p".into(), PASSWORD.into())];
+    Cluster::start(ClusterSpec { users, keystores, ..ClusterSpec::new(name, 1) }).await.expect("a sandbox")
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn init_and_run_replicate_without_an_edit_and_keep_secrets_apart() {
+    let desk = Desk::new();
+    Files::make(Path::new(BINARY), &desk.dir().join("tls")).expect("certificates");
+    let (primary, secondary) =
+        (ground::start("a").await, guarded("b", vec![desk.read("tls/127.0.0.1.keystore.pem")]).await);
+    [&primary, &secondary]
+        .iter()
+        .for_each(|of| drop(of.create_topic("_schemas", 1, 1, &[("min.insync.replicas", "1")])));
+    desk.save_properties(
+        "tls/client.properties",
+        "security.protocol=SASL_SSL\nssl.truststore.location=ca.pem",
+        PASSWORD,
+    );
+
+    desk.init([&primary, &secondary], "--secondary-properties tls/client.properties -o etc/p.yaml", 0);
+
+    let written = desk.read("etc/p.yaml");
+    assert!(primary.addresses().iter().all(|broker| written.contains(&broker.to_string())), "{written}");
+    assert!(written.contains("exclude: ['_schemas']") && !written.contains(PASSWORD), "{written}");
+    let secret = fs::metadata(desk.dir().join("etc/p-secondary-password.secret")).expect("a file");
+    assert_eq!(secret.permissions().mode() & 0o777, 0o600);
+    let _process = spawn(&desk.dir().join("etc/p.yaml"), desk.dir());
+    desk.until_printed("readiness --wait 10s", "): ready");
+    ground::produce(ClientConfig::new([format!("127.0.0.1:{}", desk.1[2])]), "record", 6).await;
+    desk.until_printed("replication verify", "3 equal (6 records)");
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_refusal_names_its_cause_and_leaves_the_directory_as_it_was() {
+    let (desk, a, b) = (Desk::new(), guarded("a", Vec::new()).await, guarded("b", Vec::new()).await);
+    desk.save_properties("good", "security.protocol=SASL_PLAINTEXT", PASSWORD);
+    desk.save_properties("wrong", "security.protocol=SASL_PLAINTEXT", "another");
+    let store = concat!(env!("CARGO_MANIFEST_DIR"), "/../socket/tests/certificates/trust.jks");
+    desk.save_properties(
+        "jks",
+        &format!("security.protocol=SASL_SSL\nssl.truststore.location={store}"),
+        PASSWORD,
+    );
+    fs::write(desk.dir().join("old.yaml"), "mine").expect("a file");
+    std::os::unix::fs::symlink("nowhere", desk.dir().join("link-primary-password.secret")).expect("a link");
+    let public = format!("--properties good --advertise 127.0.0.1 --listen 0.0.0.0:{}", desk.1[0]);
+
+    for (secondary, options, cause) in [
+        (&b, "", "--properties"),
+        (&b, "--properties missing", "missing: it cannot be read"),
+        (&b, "--properties good --secondary-properties wrong", "refuses the PLAIN credentials"),
+        (&b, "--properties jks", "keytool"),
+        (&a, "--properties good", "name two clusters"),
+        (&b, "--properties good -o old.yaml", "old.yaml exists already"),
+        (&b, "--properties good -o link.yaml", "password.secret exists already"),
+        (&b, &public, "--allow-anonymous"),
+    ] {
+        let printed = desk.init([&a, secondary], options, 1);
+
+        assert!(printed.contains(cause) && printed.contains("nothing was written"), "{options}: {printed}");
+        assert_eq!(
+            (fs::read_dir(desk.dir()).expect("a directory").count(), &*desk.read("old.yaml")),
+            (5, "mine")
+        );
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_topic_that_cannot_be_copied_is_reported_with_the_written_file() {
+    let (desk, a, b) = (Desk::new(), open("a").await, open("b").await);
+    a.create_topic("stamped", 1, 1, &[("message.timestamp.type", "LogAppendTime")]).expect("a topic");
+    Files::make(Path::new(BINARY), desk.dir()).expect("certificates and a user");
+
+    let printed =
+        desk.init([&a, &b], "--cert-file 127.0.0.1.pem --key-file 127.0.0.1.key --users-file users.scram", 3);
+
+    assert!(printed.contains("exclude them: stamped"), "{printed}");
+    assert!(desk.read("pointsman.yaml").contains("users_file"));
+    assert_eq!(desk.command("check -c pointsman.yaml").0, Some(0));
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs etcd"]
+async fn with_etcd_it_writes_a_fleet_that_runs() {
+    let Some(etcd) = etcd_or_skip("with_etcd_it_writes_a_fleet_that_runs") else { return };
+    let (desk, a, b) = (Desk::new(), open("a").await, open("b").await);
+
+    desk.init([&a, &b], &format!("--etcd {} --etcd-prefix /shop", etcd.address()), 0);
+
+    let _process = spawn(&desk.dir().join("pointsman.yaml"), desk.dir());
+    desk.until_printed("readiness --wait 10s", "): ready");
+    desk.until_printed("status --json", "\"on_state_loss\":\"fence\"");
+}
