@@ -21,6 +21,7 @@ fn every_help_is_printed_and_exits_with_0() {
         (drill, &["logins"]),
         (drill, &["guesses"]),
         (drill, &["one-log"]),
+        (drill, &["readiness"]),
         (drill, &["replication"]),
         (drill, &["upgrade"]),
         (env!("CARGO_BIN_EXE_matrix"), &[]),

@@ -1,8 +1,8 @@
 //! The list of all drills. The command and the test of the documentation both read it.
 
 use super::{
-    calm, day, evacuate, fleet, guesses, logins, mesh, mirrormaker, one_log, pingpong, replication, reset,
-    traffic, transactions, upgrade,
+    calm, day, evacuate, fleet, guesses, logins, mesh, mirrormaker, one_log, pingpong, readiness,
+    replication, reset, traffic, transactions, upgrade,
 };
 
 /// A drill whose options have been read.
@@ -14,7 +14,7 @@ struct Drill {
     prepare: fn(&[String]) -> Result<Prepared, String>,
 }
 
-const DRILLS: [Drill; 17] = [
+const DRILLS: [Drill; 18] = [
     Drill { name: "day", usage: day::USAGE, prepare: |args| with(day::Options::parse(args)?, day::run) },
     Drill {
         name: "failover",
@@ -80,6 +80,11 @@ const DRILLS: [Drill; 17] = [
         name: "mirrormaker",
         usage: mirrormaker::USAGE,
         prepare: |args| with(mirrormaker::Options::parse(args)?, mirrormaker::run),
+    },
+    Drill {
+        name: "readiness",
+        usage: readiness::USAGE,
+        prepare: |args| with(readiness::Options::parse(args)?, readiness::run),
     },
     Drill {
         name: "replication",

@@ -24,6 +24,7 @@ mod options;
 pub mod pingpong;
 mod proxy;
 mod readers;
+pub mod readiness;
 pub mod replication;
 pub mod reset;
 mod run;

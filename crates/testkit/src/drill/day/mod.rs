@@ -8,6 +8,7 @@ mod jvm;
 mod options;
 mod plan;
 mod play;
+mod readiness;
 mod records;
 mod report;
 mod setup;

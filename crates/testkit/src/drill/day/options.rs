@@ -35,6 +35,7 @@ cargo xtask drill day [options]
   --idempotent          all producers are idempotent, whatever their default is
   --latest              the groups of all libraries have auto.offset.reset=latest instead of earliest
   --exact               every finding fails the day, also a record that is read again; for planned events
+  --ready               each outage and switch waits until pointsman readiness is green, and fails if it never is
   --keep                keep the logs of a day that passes too
   --binary PATH         the Pointsman to test, default: build it";
 
@@ -58,6 +59,7 @@ pub struct Options {
     pub(super) idempotent: bool,
     pub(super) latest: bool,
     pub(super) exact: bool,
+    pub(super) ready: bool,
     pub(super) keep: bool,
     pub(super) binary: Option<PathBuf>,
 }
@@ -79,6 +81,7 @@ impl Options {
             idempotent: false,
             latest: false,
             exact: false,
+            ready: false,
             keep: false,
             binary: None,
         };
@@ -101,6 +104,7 @@ impl Options {
                 "--idempotent" => options.idempotent = true,
                 "--latest" => options.latest = true,
                 "--exact" => options.exact = true,
+                "--ready" => options.ready = true,
                 "--keep" => options.keep = true,
                 "--binary" => options.binary = Some(build::given(value()?)),
                 _ => return Err(format!("unknown option {name}\n{USAGE}")),

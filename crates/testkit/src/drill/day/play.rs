@@ -153,6 +153,7 @@ impl<'a> Play<'a> {
     }
 
     fn apply(&mut self, event: Event) -> Result<(), String> {
+        super::readiness::before(event, &self.stage, self.options, self.journal)?;
         match event {
             Event::Switch(chain) => {
                 let standby = self.stage.chains[chain][1 - self.stage.active(chain)?].name();
