@@ -157,7 +157,11 @@ async fn with_etcd_it_writes_a_fleet_that_runs() {
     let Some(etcd) = etcd_or_skip("with_etcd_it_writes_a_fleet_that_runs") else { return };
     let (desk, a, b) = (Desk::new(), open("a").await, open("b").await);
 
-    desk.init([&a, &b], &format!("--etcd {} --etcd-prefix /shop", etcd.address()), 0);
+    desk.init(
+        [&a, &b],
+        &format!("--etcd {} --etcd-prefix /shop --peer-listen 127.0.0.1:0", etcd.address()),
+        0,
+    );
 
     let _process = spawn(&desk.dir().join("pointsman.yaml"), desk.dir());
     desk.until_printed("readiness --wait 10s", "): ready");

@@ -71,6 +71,9 @@ pub(crate) struct InitArgs {
     /// Write a fleet, with its state at these endpoints of etcd
     #[arg(long, value_name = "URL,...", value_delimiter = ',', help_heading = FLEET)]
     pub(crate) etcd: Vec<String>,
+    /// Where instances talk to each other [default: port 9903 on the interface for clients]
+    #[arg(long, value_name = "IP:PORT", requires = "etcd", help_heading = FLEET)]
+    pub(crate) peer_listen: Option<SocketAddr>,
     /// The prefix of its keys [default: /pointsman]
     #[arg(long, value_name = "PATH", requires = "etcd", help_heading = FLEET)]
     pub(crate) etcd_prefix: Option<String>,

@@ -8,6 +8,8 @@ use std::{
     path::{Path, PathBuf},
 };
 
+const PEER_PORT: u16 = 9903;
+
 /// What the file says beside the arguments.
 pub(super) struct Draft<'a> {
     pub(super) args: &'a InitArgs,
@@ -84,7 +86,10 @@ impl Draft<'_> {
                 file(args.etcd_password_file.as_ref())?.map(|file| format!("{{ file: {file} }}")),
             )
             .with("tls", file(args.etcd_ca_file.as_ref())?.map(|file| format!("{{ ca_file: {file} }}")));
-        let fleet = Mapping::default().with("on_state_loss", "fence".to_owned());
+        let peers = args.peer_listen.unwrap_or((self.listen.0.ip(), PEER_PORT).into());
+        let fleet = Mapping::default()
+            .with("on_state_loss", "fence".to_owned())
+            .with("peer_listen", quoted(&peers.to_string()));
         Ok(format!("state:\n  etcd:\n{}  fleet: {fleet}\n", etcd.lines("    ")))
     }
 }

@@ -252,6 +252,12 @@ pub(super) const CUT_OFF: Kind = Kind {
     consequence: "Clients of these instances are not served after a failover.",
     remedy: "Check the network and the credentials of these instances.",
 };
+pub(super) const AWAITED: Kind = Kind {
+    check: "fleet",
+    severity: Blocker,
+    consequence: "Nobody decides on a failover while they may still serve without etcd.",
+    remedy: "Start them again. If they have ended for good, run pointsman fleet forget.",
+};
 pub(super) const DIFFERING: Kind = Kind {
     check: "fleet",
     severity: Warning,

@@ -1,6 +1,6 @@
 //! Whether a failover could be decided and stored: etcd, and the instances of a fleet.
 
-use super::kinds::{CUT_OFF, DIFFERING, FAILED, NO_ETCD, WEAK_ETCD};
+use super::kinds::{AWAITED, CUT_OFF, DIFFERING, FAILED, NO_ETCD, WEAK_ETCD};
 use crate::state::EtcdReport;
 use pointsman_core::{
     cluster::health::Standing,
@@ -25,6 +25,10 @@ pub(crate) async fn run(etcd: Box<EtcdConfig>) -> Vec<Finding> {
 }
 
 pub(super) fn of_fleet(fleet: &FleetStatus, standby: &Arc<str>) -> Vec<Finding> {
+    let awaited = fleet.failsafe.iter().flat_map(|of| &of.awaited);
+    if let Some(finding) = AWAITED.naming(None, "the fleet waits for former instances", awaited) {
+        return vec![finding];
+    }
     if fleet.lease != Lease::Held || fleet.leader.is_none() {
         let why = fleet.problem.as_deref().unwrap_or("etcd has not named one in time");
         return vec![NO_ETCD.found(None, &format!("instance {} knows no leader: {why}", fleet.instance))];

@@ -110,3 +110,11 @@ fn a_mirrormaker_that_renames_topics_and_has_no_checkpoints_is_named() {
     world.until_found("blocker", "commits", "emit checkpoints");
     world.until_found("blocker", "lag", "about 6 records");
 }
+
+#[test]
+fn a_standby_that_takes_no_copy_of_the_state_warns() {
+    let world = World::new(2);
+    world.stall(SECONDARY, ("__pointsman-main", 0));
+
+    world.watched("").until_found("warning", "state", "cannot be copied to secondary");
+}

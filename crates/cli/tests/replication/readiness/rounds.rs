@@ -98,3 +98,35 @@ fn a_round_tries_half_of_5000_groups_and_none_is_missed() {
     remedy();
     world.until_green();
 }
+
+/// In passthrough mode only rounds ask for topics, so the sandbox need not hold them.
+#[test]
+fn one_of_20000_partitions_is_found_with_two_requests_for_settings() {
+    let world = World::new(2).in_mode("mode: passthrough");
+    let [asked, most] = [0, 0].map(|count| Arc::new(AtomicUsize::new(count)));
+    for (cluster, last_leader) in world.clusters.iter().zip([1, -1]) {
+        let (in_round, asked, most) = (asked.clone(), asked.clone(), most.clone());
+        drop(alter(cluster, ApiKey::METADATA, move |answer| {
+            let topic = |number| {
+                let leader = |index| if (number, index) == (999, 19) { last_leader } else { 1 };
+                let partition =
+                    |index| Struct::new().with("PartitionIndex", index).with("LeaderId", leader(index));
+                Struct::new()
+                    .with("Name", format!("t{number}"))
+                    .with("Partitions", Vec::from_iter((0..20).map(partition)))
+            };
+            if answer.array("Topics").len() == 1 {
+                in_round.store(0, SeqCst);
+                answer.set("Topics", Vec::from_iter((0..1_000).map(topic)));
+            }
+        }));
+        drop(alter(cluster, ApiKey::DESCRIBE_CONFIGS, move |_| {
+            _ = most.fetch_max(asked.fetch_add(1, SeqCst) + 1, SeqCst)
+        }));
+    }
+
+    world.watched("").until_found("blocker", "partitions", "without a leader on secondary: t999\"");
+
+    // A round that has timed out can leave one behind.
+    assert!((2..=3).contains(&most.load(SeqCst)), "{most:?}");
+}

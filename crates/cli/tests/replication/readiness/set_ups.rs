@@ -4,8 +4,9 @@ use super::*;
 use crate::support::raw::Raw;
 use pointsman_sandbox::ClusterSpec;
 use pointsman_testkit::{
-    etcd::etcd_or_skip,
+    etcd::{Etcd, etcd_or_skip},
     fleet::{host, state},
+    kafka::free_ports,
 };
 use std::slice::from_ref;
 
@@ -96,21 +97,44 @@ fn connected_clients_are_named_while_they_would_skip_or_fail() {
     world.until_green();
 }
 
+/// Two instances, of which the follower is green.
+fn fleet(etcd: &Etcd) -> World {
+    let mut world = World::new(2);
+    for number in 0..2 {
+        let state = state(from_ref(etcd), host(number), "on_state_loss: fence");
+        world.add_instance(&format!("{state}\nreadiness: {{ interval: 1s, canary: true }}"));
+    }
+    world.until_green();
+    world
+}
+
 #[test]
 #[ignore = "needs etcd"]
 fn a_follower_is_green_until_its_fleet_loses_etcd() {
     let Some(mut etcd) = etcd_or_skip("a_follower_is_green_until_its_fleet_loses_etcd") else { return };
-    let mut world = World::new(2);
-    for number in 0..2 {
-        let state = state(from_ref(&etcd), host(number), "on_state_loss: fence");
-        world.add_instance(&format!("{state}\nreadiness: {{ interval: 1s, canary: true }}"));
-    }
-    world.until_green();
+    let world = fleet(&etcd);
 
     etcd.kill();
 
     world.until_found("blocker", "etcd", "0 of 1 endpoints");
     world.until_found("blocker", "etcd", "knows no leader");
     etcd.restart().expect("it starts");
+    world.until_green();
+}
+
+#[test]
+#[ignore = "needs etcd"]
+fn another_instance_that_cannot_reach_the_standby_is_a_blocker() {
+    let Some(etcd) = etcd_or_skip("another_instance_that_cannot_reach_the_standby_is_a_blocker") else {
+        return;
+    };
+    let mut world = fleet(&etcd);
+    let nowhere = format!("127.0.0.1:{}", free_ports(1).expect("a port")[0]);
+
+    world.reload(&world.clusters[SECONDARY].bootstrap(), &nowhere);
+
+    let cut_off = world.instances.pop();
+    world.until_found("blocker", "fleet", &format!("no quorum of secondary: {}", host(1)));
+    drop(cut_off);
     world.until_green();
 }
