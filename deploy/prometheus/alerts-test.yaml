@@ -169,6 +169,27 @@ tests:
       - eval_time: 15m
         alertname: ReplicationStopped
         exp_alerts: []
+  - name: "ReplicationUnprotected fires"
+    interval: 1m
+    input_series:
+      - { series: 'pointsman_replication_protected{job="pointsman",instance="a",virtual_cluster="main"}', values: '0+0x20' }
+    alert_rule_test:
+      - eval_time: 15m
+        alertname: ReplicationUnprotected
+        exp_alerts:
+          - exp_labels: { severity: critical, job: pointsman, instance: a, virtual_cluster: main }
+            exp_annotations:
+              summary: "main has no standby in sync"
+              description: "New records are on one cluster only, or are refused. `pointsman status` gives the reason."
+              runbook: "docs/reference/runbook.md#replicationunprotected"
+  - name: "ReplicationUnprotected stays silent"
+    interval: 1m
+    input_series:
+      - { series: 'pointsman_replication_protected{job="pointsman",instance="a",virtual_cluster="main"}', values: '1+0x20' }
+    alert_rule_test:
+      - eval_time: 15m
+        alertname: ReplicationUnprotected
+        exp_alerts: []
   - name: "ReplicationBehind fires"
     interval: 1m
     input_series:

@@ -58,6 +58,14 @@ groups:
           summary: "the copy of {{ $labels.virtual_cluster }} to {{ $labels.cluster }} has stopped for some partitions"
           description: "A failover would leave their records behind. `pointsman replication` names the topics and the reasons."
           runbook: "docs/reference/runbook.md#replicationstopped"
+      - alert: ReplicationUnprotected
+        expr: pointsman_replication_protected == 0
+        for: 1m
+        labels: { severity: critical }
+        annotations:
+          summary: "{{ $labels.virtual_cluster }} has no standby in sync"
+          description: "New records are on one cluster only, or are refused. `pointsman status` gives the reason."
+          runbook: "docs/reference/runbook.md#replicationunprotected"
       - alert: ReplicationBehind
         expr: pointsman_replication_lag_seconds > 60
         for: 5m

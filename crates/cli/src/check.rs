@@ -134,7 +134,7 @@ fn summary(config: &Config) -> String {
         let last = match v.mode.passthrough() {
             Some(rules) => format!("on a switch {}", rules.on_switch),
             None => {
-                format!("replication {}, positions {}", v.replication_of(&v.chain).word(), v.positions.word())
+                format!("replication {}, positions {}", v.replication_word(&v.chain), v.positions.word())
             }
         };
         let _ = writeln!(out, "    chain {chain}, {failover}, {last}");
@@ -179,7 +179,7 @@ fn zone_and_route_lines(v: &VirtualClusterConfig, out: &mut String) {
         for (zone, chain) in route.chains() {
             let place = zone.map(|zone| format!(" in zone {zone}")).unwrap_or_default();
             let own =
-                v.has_copier().then(|| format!(", replication {}", v.replication_of(&chain.clusters).word()));
+                v.has_copier().then(|| format!(", replication {}", v.replication_word(&chain.clusters)));
             let own = own.unwrap_or_default();
             let _ = writeln!(out, "    {}{place}: {}{own}", route.patterns(), chain.clusters.join(" → "));
         }

@@ -96,6 +96,14 @@ fn the_migration_demo_moves_a_topic_there_and_back() {
     assert!(json["consumed"] == json["acked"] && json["clusters"]["new"].as_u64() > Some(0), "{json}");
 }
 
+#[test]
+fn the_synchronous_demo_loses_a_cluster_and_no_record() {
+    let output = Command::new(BINARY).args(["demo", "--synchronous", "--json"]).output().expect("it starts");
+    assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
+    let json: serde_json::Value = serde_json::from_slice(&output.stdout).expect("one JSON object");
+    assert!(json["lost"] == 0 && json["acked"].as_u64() >= Some(400), "{json}");
+}
+
 /// Passwords and keys are not left behind.
 #[test]
 fn a_demo_that_is_told_to_end_removes_its_files() {

@@ -5,7 +5,9 @@ use pointsman_core::{
     config::{Positions, Replication, Scope},
     failover::{Ended, Reason},
     log::{ClusterId, Clusters, Logs},
-    observe::replication::{CopyProgress, CopyState, StandbyCopy, TopicCopy},
+    observe::replication::{
+        CopyProgress, CopyState, NOT_COVERED, Protection, StandbyCopy, SyncStandby, TopicCopy,
+    },
     observe::status::{
         AbsentGroups, AclStatus, BrokerStatus, CertificateStatus, ChainStatus, ClusterStatus,
         CompactedTopics, DrainStatus, DrainingStatus, FailbackStatus, FurtherChainStatus, OneLogStatus,
@@ -220,6 +222,16 @@ fn one_log_status(stranded: &Stranded) -> OneLogStatus {
             error: "timed out".into(),
         }],
         standbys: vec![standby()],
+        synchronous: Some(Protection {
+            standbys: vec![SyncStandby {
+                cluster: "primary".into(),
+                in_sync: false,
+                reason: Some("it has no quorum".into()),
+            }],
+            wait_ms: Some(2.5),
+            not_covered: NOT_COVERED.into(),
+            ..Protection::default()
+        }),
         left_out: vec!["primary".into()],
         awaited: std::iter::once("prices".into()).collect(),
         unread: vec![Stranded { cluster: "tertiary".into(), records: 5, ..stranded.clone() }],
@@ -313,7 +325,7 @@ fn virtual_cluster() -> VirtualClusterStatus {
             reason: "maintenance".into(),
         }],
         slots: vec![slot(0, Some("4@b0:9092")), slot(1, None)],
-        replication: Replication::None,
+        replication: Replication::None.word(),
         positions: Positions::SwitchPoint,
         feature_differences: vec![FeatureDifferences {
             cluster: "secondary".into(),

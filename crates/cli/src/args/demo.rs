@@ -36,6 +36,9 @@ pub(crate) struct DemoArgs {
     /// Instead of a failover: a topic moves to another cluster and back, under two producers and a slow consumer
     #[arg(long, group = "scene")]
     pub(crate) migrate: bool,
+    /// With synchronous replication the primary is lost for good under traffic, and a new reader counts the records
+    #[arg(long, group = "scene")]
+    pub(crate) synchronous: bool,
     /// Play the script and exit, even in a terminal
     #[arg(long)]
     pub(crate) headless: bool,

@@ -23,8 +23,14 @@ pub(super) async fn lines(
         v.chains().iter().filter(|chain| v.replication_of(&chain.clusters) == Replication::Asynchronous)
     {
         let clusters: Vec<_> = chain.clusters.iter().filter_map(known).collect();
-        let CopyFindings { faults, notes } = check_copier(&clusters, copied_topics(v, chain)).await;
+        let CopyFindings { faults, mut notes } = check_copier(&clusters, copied_topics(v, chain)).await;
         good &= faults.is_empty();
+        if v.replication_word(&chain.clusters) == "synchronous" {
+            notes.extend(
+                pointsman_core::observe::replication::NOT_COVERED
+                    .map(|what| format!("not covered on chain {}: {what}", chain.name)),
+            );
+        }
         out.extend(faults.iter().map(|fault| format!("  virtual cluster {}: {fault}\n", v.name)));
         out.extend(notes.iter().map(|note| format!("  virtual cluster {}: note: {note}\n", v.name)));
     }

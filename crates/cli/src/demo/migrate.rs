@@ -22,7 +22,7 @@ use tokio::{
     time::{sleep, timeout},
 };
 
-const TOPIC: &str = "orders";
+pub(super) const TOPIC: &str = "orders";
 const CLUSTERS: [&str; 2] = ["old", "new"];
 /// Records of each producer between two steps.
 const RECORDS: u64 = 100;
@@ -33,13 +33,13 @@ const LIMIT: Duration = Duration::from_secs(120);
 
 /// Each partition has a producer, whose values are the numbers from 0 on.
 #[derive(Debug, Default, Clone, Copy)]
-struct Tally {
-    acknowledged: [u64; 2],
-    consumed: [u64; 2],
+pub(super) struct Tally {
+    pub(super) acknowledged: [u64; 2],
+    pub(super) consumed: [u64; 2],
     /// Records that were not the next one of their partition.
     misplaced: u64,
-    errors: u64,
-    stopping: bool,
+    pub(super) errors: u64,
+    pub(super) stopping: bool,
 }
 
 /// Returns whether the promises held.
@@ -131,7 +131,7 @@ fn command(words: &str, admin: u16) -> Result<Value, String> {
 }
 
 /// Waits until both producers and the consumer have made progress.
-async fn flow(tally: &watch::Sender<Tally>) -> Result<Tally, String> {
+pub(super) async fn flow(tally: &watch::Sender<Tally>) -> Result<Tally, String> {
     let before = *tally.borrow();
     until(tally, |now| {
         now.consumed != before.consumed
@@ -140,13 +140,16 @@ async fn flow(tally: &watch::Sender<Tally>) -> Result<Tally, String> {
     .await
 }
 
-async fn until(tally: &watch::Sender<Tally>, holds: impl Fn(&Tally) -> bool) -> Result<Tally, String> {
+pub(super) async fn until(
+    tally: &watch::Sender<Tally>,
+    holds: impl Fn(&Tally) -> bool,
+) -> Result<Tally, String> {
     let in_time = timeout(LIMIT, tally.subscribe().wait_for(holds)).await.is_ok();
     let now = *tally.borrow();
     if in_time { Ok(now) } else { Err(format!("the clients stood still for {LIMIT:?}: {now:?}")) }
 }
 
-async fn produce(producer: Producer, partition: u8, tally: watch::Sender<Tally>) {
+pub(super) async fn produce(producer: Producer, partition: u8, tally: watch::Sender<Tally>) {
     let at = usize::from(partition);
     while !tally.borrow().stopping {
         let value = Bytes::from(tally.borrow().acknowledged[at].to_string());
@@ -160,7 +163,7 @@ async fn produce(producer: Producer, partition: u8, tally: watch::Sender<Tally>)
     }
 }
 
-async fn consume(mut consumer: Consumer, tally: watch::Sender<Tally>) {
+pub(super) async fn consume(mut consumer: Consumer, tally: watch::Sender<Tally>) {
     loop {
         match consumer.next().await {
             Event::Records { partition, records } => tally.send_modify(|tally| {

@@ -20,6 +20,7 @@ mod script;
 mod secure;
 mod settings;
 mod stage;
+mod synchronous;
 pub(crate) mod traffic;
 mod view;
 
@@ -36,7 +37,7 @@ const ENDS_WITHIN: Duration = Duration::from_secs(5);
 impl Options {
     /// Is there a terminal for the view, and is it wanted?
     pub(crate) fn live(self) -> bool {
-        !self.migrate && !self.headless && !self.json && view::possible()
+        !self.migrate && !self.synchronous && !self.headless && !self.json && view::possible()
     }
 }
 
@@ -46,6 +47,9 @@ pub(crate) fn run(options: Options) -> ExitCode {
     let played = async {
         if options.migrate {
             return Box::pin(migrate::run(options.kafka, options.json)).await.map(Ended::Mesh);
+        }
+        if options.synchronous {
+            return Box::pin(synchronous::run(options.kafka, options.json)).await.map(Ended::Mesh);
         }
         if options.mesh {
             return Box::pin(mesh::run(options)).await.map(Ended::Mesh);

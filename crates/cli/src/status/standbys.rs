@@ -20,6 +20,32 @@ pub(super) fn render(one_log: &Value, table: &mut Table) {
     }
 }
 
+/// With `replication: synchronous`.
+pub(super) fn render_protection(of: &Value, now_ms: u64, table: &mut Table) {
+    let Some(is_protected) = of["protected"].as_bool() else { return };
+    let (state, colour) =
+        if is_protected { ("protected", Colour::Plain) } else { ("NOT PROTECTED", Colour::Bad) };
+    let mut parts = vec![format!(
+        "  synchronous: {state} for {}",
+        duration_ms(now_ms.saturating_sub(number(&of["since_ms"])))
+    )];
+    parts.extend(
+        of["wait_ms"].as_f64().filter(|_| is_protected).map(|ms| format!("acknowledgements wait {ms:.1} ms")),
+    );
+    parts.extend((of["refusing"] == true).then(|| "writes are refused".into()));
+    parts.extend((of["failover_blocked"] == true).then(|| "a failover needs --force".into()));
+    table.push(Line::new(parts.join(", "), colour));
+    for standby in list(&of["standbys"]).iter().filter(|standby| standby["in_sync"] == false) {
+        table.push(Line::new(
+            format!("    {} is not in sync: {}", text(&standby["cluster"]), text(&standby["reason"])),
+            Colour::Warn,
+        ));
+    }
+    for what in list(&of["not_covered"]) {
+        table.push(Line::new(format!("    not covered: {}", text(what)), Colour::Plain));
+    }
+}
+
 /// The lines about the whole copy.
 pub(crate) fn standby_words(standby: &Value) -> Vec<String> {
     let (cluster, mut lines) = (text(&standby["cluster"]), Vec::new());

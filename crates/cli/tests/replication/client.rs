@@ -68,6 +68,16 @@ impl Client {
         first(&self.call(PRODUCE, &request), ["Responses", "PartitionResponses"]).int("BaseOffset")
     }
 
+    /// Sends one batch once, and returns its error code.
+    pub(super) fn try_write(&self, (topic, index): Partition<'_>, words: &str) -> i16 {
+        let partition = Struct::new().with("Index", index).with("Records", batch(words, Stamp::NONE));
+        let request = patient()
+            .with("Acks", -1)
+            .with("TopicData", vec![named(topic).with("PartitionData", vec![partition])]);
+        let answer = self.0.borrow_mut().call(PRODUCE.0, PRODUCE.1, &request).expect("an answer");
+        first(&answer, ["Responses", "PartitionResponses"]).i16("ErrorCode")
+    }
+
     /// What a new `read_committed` consumer gets. It has to reach the high watermark.
     pub(super) fn records(&self, of: Partition<'_>) -> Vec<StoredRecord> {
         until(|| {

@@ -13,5 +13,6 @@ mod records;
 mod scattered;
 mod shared_clusters;
 mod switches;
+mod synchronous;
 mod topics;
 mod world;

@@ -296,7 +296,7 @@ impl Handle {
         let (reply, answer) = oneshot::channel();
         self.requests.send(Request::Command(chain, order, reply)).await.map_err(|_| ShuttingDown)?;
         let done = answer.await.map_err(|_| ShuttingDown)?;
-        Ok(done.map(|decided| Decision { warnings, ..decided }))
+        Ok(done.map(|decided| Decision { warnings: [warnings, decided.warnings].concat(), ..decided }))
     }
 
     /// Checks the consequences of a switch. A forced switch is not checked.

@@ -313,6 +313,11 @@ pub const FAMILIES: &[Family] = &[
     replication::FIRST_COPY_RATIO,
     replication::STOPPED_PARTITIONS,
     replication::READY,
+    replication::PROTECTED,
+    replication::PROTECTION_CHANGED,
+    replication::IN_SYNC,
+    replication::WAITS,
+    replication::WAIT_SECONDS,
     replication::TOPIC_LAG_RECORDS,
     replication::TOPIC_LAG_SECONDS,
     family(

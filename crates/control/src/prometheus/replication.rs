@@ -1,7 +1,12 @@
 //! Metrics of `replication: asynchronous`. Only the worst topics of a standby have series of their own.
 
-use super::{Family, Input, chains::each, family, flag, number, text::Page};
-use pointsman_core::observe::replication::{StandbyCopy, TopicCopy};
+use super::{
+    Family, Input,
+    chains::{chains, each},
+    family, flag, number,
+    text::Page,
+};
+use pointsman_core::observe::replication::{Protection, StandbyCopy, TopicCopy};
 
 pub(super) const LAG_RECORDS: Family =
     family("pointsman_replication_lag_records", "gauge", "Offsets that a standby lacks.", |i, p| {
@@ -71,6 +76,49 @@ pub(super) const TOPIC_LAG_SECONDS: Family = family(
         topics(i, p, |of| of.lag_seconds);
     },
 );
+
+pub(super) const PROTECTED: Family = family(
+    "pointsman_replication_protected",
+    "gauge",
+    "1 if a chain with synchronous replication has a standby in sync.",
+    |i, p| protection(i, p, |of| flag(of.protected)),
+);
+pub(super) const PROTECTION_CHANGED: Family = family(
+    "pointsman_replication_protection_timestamp_seconds",
+    "gauge",
+    "Unix time since which the chain has been protected, or has not.",
+    |i, p| protection(i, p, |of| number(of.since_ms) / 1e3),
+);
+pub(super) const IN_SYNC: Family = family(
+    "pointsman_replication_in_sync",
+    "gauge",
+    "1 if a standby has all that was acknowledged or read.",
+    in_sync,
+);
+pub(super) const WAITS: Family = family(
+    "pointsman_replication_waits_total",
+    "counter",
+    "Acknowledgements that have waited for standbys.",
+    |i, p| protection(i, p, |of| number(of.waits_total)),
+);
+pub(super) const WAIT_SECONDS: Family = family(
+    "pointsman_replication_wait_seconds_total",
+    "counter",
+    "The time that they have waited.",
+    |i, p| protection(i, p, |of| of.wait_seconds_total),
+);
+
+fn protection(input: &Input<'_>, page: &mut Page, value: impl Fn(&Protection) -> f64) {
+    chains(input, page, |chain| chain.one_log.as_ref()?.synchronous.as_ref().map(&value));
+}
+
+fn in_sync(input: &Input<'_>, page: &mut Page) {
+    each(input, |labels, chain| {
+        for standby in chain.one_log.iter().flat_map(|of| &of.synchronous).flat_map(|of| &of.standbys) {
+            page.sample(&[labels, &[("cluster", &*standby.cluster)]].concat(), flag(standby.in_sync));
+        }
+    });
+}
 
 fn standbys(input: &Input<'_>, page: &mut Page, value: impl Fn(&StandbyCopy) -> Option<f64>) {
     measured(input, |labels, standby| {

@@ -186,6 +186,12 @@ pub(super) const COPY_INCOMPLETE: Kind = Kind {
     consequence: "Records that are not copied are unreadable during an outage, and lost with their cluster.",
     remedy: "Wait for the copy; pointsman replication shows its progress.",
 };
+pub(super) const NOT_IN_SYNC: Kind = Kind {
+    check: "copy",
+    severity: Blocker,
+    consequence: "It takes over only by force or with unclean_failover, and can lack acknowledged records.",
+    remedy: "Repair what the reason names; the standby then returns by itself.",
+};
 pub(super) const APPEND_TIME: Kind = Kind {
     check: "copy",
     severity: Blocker,

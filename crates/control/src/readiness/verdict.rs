@@ -3,8 +3,8 @@
 use super::{
     copy,
     kinds::{
-        BAD_CERTIFICATE, CREDENTIALS, MANUAL, NO_QUORUM, NO_STANDBY, OLD_CERTIFICATE, PENDING, TABLES,
-        UNHEALTHY,
+        BAD_CERTIFICATE, CREDENTIALS, MANUAL, NO_QUORUM, NO_STANDBY, NOT_IN_SYNC, OLD_CERTIFICATE, PENDING,
+        TABLES, UNHEALTHY,
     },
     schedule::{self, Round},
     store,
@@ -16,7 +16,7 @@ use pointsman_core::{
     limits::{READINESS_FINDINGS, READINESS_GRACE},
     observe::{
         readiness::{ChainReadiness, Finding, Readiness, Severity, Verdict},
-        replication::StandbyCopy,
+        replication::{StandbyCopy, SyncStandby},
         status::{CertificateStatus, ChainStatus, ClusterStatus, Status},
     },
 };
@@ -68,7 +68,9 @@ impl Evidence {
 
 impl Judged<'_> {
     fn readiness(&self) -> ChainReadiness {
-        let target = self.standbys().find(|of| of.quorum).or_else(|| self.standbys().next());
+        let target = self
+            .standbys()
+            .min_by_key(|of| (!of.quorum, of.quorum && self.sync_of(&of.name).is_some_and(|of| !of.in_sync)));
         let mut findings = match target {
             Some(target) => self.findings(target),
             None => vec![NO_STANDBY.found(None, "the chain has only one cluster")],
@@ -105,6 +107,10 @@ impl Judged<'_> {
         self.chain.one_log.as_ref()?.standbys.iter().find(|of| *of.cluster == *name)
     }
 
+    fn sync_of(&self, name: &str) -> Option<&SyncStandby> {
+        self.chain.one_log.as_ref()?.synchronous.as_ref()?.standbys.iter().find(|of| *of.cluster == *name)
+    }
+
     fn findings(&self, target: &ClusterStatus) -> Vec<Finding> {
         let Evidence { now, config, .. } = *self.all;
         let mut found = schedule::findings(self.own.round.as_ref(), "the clusters", now, config.interval);
@@ -133,6 +139,8 @@ impl Judged<'_> {
         let mut found =
             Vec::from_iter(UNHEALTHY.naming(name, &format!("brokers of {name} are not healthy"), unhealthy));
         found.extend(self.chain.one_log.iter().flat_map(|logs| copy::of_logs(logs, name)));
+        let reason = self.sync_of(name).and_then(|of| of.reason.as_ref());
+        found.extend(reason.map(|why| NOT_IN_SYNC.found(name, &format!("{name} is not in sync: {why}"))));
         if self.own.replication == Replication::Asynchronous {
             found.extend(copy::of_copier(
                 self.copy_on(name),
@@ -197,6 +205,9 @@ impl Judged<'_> {
         match self.own.replication {
             _ if self.own.is_passthrough => {
                 "Offsets are not translated, so consumers can skip or repeat records.".into()
+            }
+            _ if self.sync_of(to).is_some_and(|of| of.in_sync) => {
+                "It has every acknowledged record of the synchronous topics.".into()
             }
             Replication::Asynchronous => match self.copy_on(to).map_or(0, |of| of.lag_records) {
                 0 => "Its copy was complete at the last measurement.".into(),

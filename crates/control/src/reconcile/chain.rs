@@ -214,6 +214,10 @@ impl Chain {
         if let Some(why) = order.as_ref().and_then(|order| order.reason.as_ref()) {
             reason = format!("{reason}: {why}");
         }
+        let loss = self.one_log.as_mut().and_then(|logs| logs.sync.loss.take());
+        if let Some(loss) = if switch.to.is_some() { loss } else { self.loss_words(None) } {
+            reason = format!("{reason}; {loss}");
+        }
         let entry = SwitchStatus {
             caller: order.and_then(|order| order.caller).map(|caller| caller.to_string()),
             generation: switch.generation,

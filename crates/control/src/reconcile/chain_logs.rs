@@ -1,6 +1,7 @@
 //! The logs of a chain with `positions: one_log`: which cluster holds which part of them, and which clusters clients are sent to.
 
 mod borrowed;
+mod in_sync;
 mod kept;
 mod late;
 mod mirroring;
@@ -21,7 +22,9 @@ use pointsman_core::{
     failover::moves::{Kind, Move, Step},
     groups::members::Members,
     limits::{JOIN_WAIT, STANDBY_TIMEOUT},
-    log::{Back, ClusterId, Clusters, Log, Logs, Outage, Passed, SavedLogs, Tails, Topics},
+    log::{
+        Back, ClusterId, Clusters, Log, Logs, Outage, Passed, SavedLogs, Tails, Topics, synchronous::InSync,
+    },
     observe::status::Uncopied,
     snapshot::{OneLog, Term},
 };
@@ -73,6 +76,7 @@ pub(crate) struct ChainLogs {
     pub(super) late: LateRecords,
     pub(crate) copies: Copies,
     pub(crate) copiers: places::Copiers,
+    pub(crate) sync: in_sync::SyncSet,
     /// With a replication: the last measurements of its lag.
     pub(crate) uncopied: watch::Sender<Vec<Uncopied>>,
     /// When to measure it again.
@@ -132,6 +136,12 @@ impl ChainLogs {
             topics: saved.topics,
             compared: BTreeMap::new(),
             moved_at: None,
+            // A silent cluster may know that a standby has left.
+            sync: in_sync::SyncSet::new(if saved.in_doubt.is_empty() {
+                saved.in_sync
+            } else {
+                InSync::default()
+            }),
             in_doubt: saved.in_doubt,
             late: LateRecords::new(now),
             copies: Copies::default(),
@@ -198,6 +208,10 @@ impl ChainLogs {
 
     pub(crate) fn id(&self, cluster: &str) -> Option<ClusterId> {
         self.ids.get(cluster).copied()
+    }
+
+    pub(super) fn name(&self, cluster: ClusterId) -> Arc<str> {
+        self.ids.iter().find(|(_, id)| **id == cluster).map(|(name, _)| name.clone()).unwrap_or_default()
     }
 
     pub(crate) fn clusters(&self) -> Option<&Clusters> {
@@ -315,6 +329,7 @@ impl ChainLogs {
         }
         if self.clusters.as_ref().is_none_or(|before| before.home != next.clusters.home) {
             self.late = LateRecords::new(now);
+            self.sync.replace(InSync::default());
         }
         (self.clusters, self.logs, self.topics) = (Some(next.clusters), next.logs, next.topics);
         self.has_switched = true;
@@ -457,6 +472,7 @@ impl ChainLogs {
             mirror: self.mirroring.shared.clone(),
             readable: self.mirroring.readable.clone(),
             deletions: self.copiers.deleted.clone(),
+            synchronous: None,
             terms: members.iter().filter_map(term).collect(),
             migrated: Arc::default(),
         }
@@ -489,6 +505,18 @@ impl ChainLogs {
         if let (Some(_), Some(clusters)) = (fleet, &clusters) {
             passed.retain(|cluster, _| !clusters.is_live(*cluster));
         }
-        SavedLogs { ids: self.ids.clone(), clusters, passed, logs, has_migrated, topics, in_doubt, fleet }
+        let stays = clusters.as_ref().map(|of| of.home) == self.clusters.as_ref().map(|of| of.home);
+        let in_sync = if stays { self.sync.decided.clone() } else { InSync::default() };
+        SavedLogs {
+            ids: self.ids.clone(),
+            in_sync,
+            clusters,
+            passed,
+            logs,
+            has_migrated,
+            topics,
+            in_doubt,
+            fleet,
+        }
     }
 }

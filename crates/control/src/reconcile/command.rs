@@ -18,6 +18,10 @@ impl Reconciler {
         let (caller, reason) = (order.caller.as_deref(), order.reason.as_deref());
         tracing::info!(virtual_cluster = id.name(), caller, reason, "command: {}", order.command);
         let command = order.command.clone();
+        let warnings = match &command {
+            Command::Switch { to, force: true, .. } => Vec::from_iter(chain.loss_words(Some(to))),
+            _ => Vec::new(),
+        };
         let before = chain.order.replace(order);
         let mut refused = None;
         self.step_with(at, |machine, moment| {
@@ -39,7 +43,7 @@ impl Reconciler {
         // A switch that waits for transactions gets its generation when it begins.
         let generation = if machine.parting().is_some() { self.generation + 1 } else { machine.since() };
         let chain = id.own_name().map(Into::into);
-        Ok(Decision { generation, chain, from, to, warnings: Vec::new(), preview: None })
+        Ok(Decision { generation, chain, from, to, warnings, preview: None })
     }
 
     /// The index of the chain that a command is for. The chain has to take commands, and the cluster of the command has to exist.

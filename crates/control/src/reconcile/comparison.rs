@@ -134,7 +134,7 @@ mod tests {
 
     #[test]
     fn what_a_copier_adds_is_no_difference() {
-        let copy = CopyConfig { rate: None, exclude: vec!["tmp".parse().unwrap()] };
+        let copy = CopyConfig { exclude: vec!["tmp".parse().unwrap()], ..CopyConfig::default() };
         let stopped = TopicCopy { topic: "denied".into(), state: CopyState::Stopped, ..TopicCopy::default() };
         let served = Served::Copied {
             served: Served::All.into(),

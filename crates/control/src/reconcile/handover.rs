@@ -94,7 +94,9 @@ impl Handover {
             | Fact::TopicReplaced(..)
             | Fact::Deleted(..)
             | Fact::CopyWaits(..)
-            | Fact::CommitsCopied(..) => {}
+            | Fact::CommitsCopied(..)
+            | Fact::Overdue(..)
+            | Fact::Copied(..) => {}
             Fact::InDoubt(producer) => self.commits.asked(*producer),
             Fact::Joined((_, group, _), ..) | Fact::Joining((_, group, _), _) => {
                 self.groups.mark_seen(group, None);

@@ -88,7 +88,9 @@ fn chain(chain: &Chain, clusters: &[ClusterMonitor]) -> snapshot::Chain {
         consumers: consumers(chain),
         replication: chain.replication,
         positions: chain.positions,
-        one_log: logs.map(|logs| Arc::new(logs.view(&clusters, active.as_ref()))),
+        one_log: logs.map(|logs| {
+            Arc::new(OneLog { synchronous: chain.synchronous(), ..logs.view(&clusters, active.as_ref()) })
+        }),
         active,
         migrated_logs: None,
         groups: handover.groups.clone(),

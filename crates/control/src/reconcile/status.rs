@@ -225,7 +225,7 @@ fn virtual_cluster(of: &VirtualCluster, home: &Chain, reconciler: &Reconciler) -
         principals_total: clients.len(),
         principals: clients.into_iter().take(LISTED).map(principal).collect(),
         slots: slots(of, home, reconciler),
-        replication: home.replication,
+        replication: config.replication_word(&home.clusters),
         positions: home.positions,
         feature_differences: Vec::new(),
         acls: of
@@ -295,6 +295,7 @@ fn chain(chain: &Chain, reconciler: &Reconciler) -> ChainStatus {
             awaited: logs.awaited(),
             unread: Vec::new(),
             standbys: Vec::new(),
+            synchronous: chain.protection(reconciler.around.clock.unix_ms_at(logs.started)),
             uncopied: logs.uncopied.borrow().clone(),
             checkpoints: logs.mirroring.checkpoints(),
             after_switch: logs.mirroring.after_switch(chain.machine.active()),

@@ -126,16 +126,9 @@ impl Follower {
         // A reset reaches the active cluster first, so in this order it is not undone.
         let (mut found, all) = (self.target.committed(group).await?, self.source.committed(group).await?);
         let (link, mut changed) = (&self.link, Commits::new());
-        for (log, commit) in all {
-            let Some((source, mut metadata)) = entry(commit) else { continue };
-            let end = link.end_of_copy(&log, link.partitions().get(&log)).unwrap_or(0);
-            let known = found.remove(&log).and_then(entry).map(|(entry, _)| entry);
-            if let Some(Entry { offset, stamp: Some(stamp) }) =
-                link.log(&log).copied_entry(source, (link.target.id, known), end)
-            {
-                stamp.write(&mut metadata);
-                changed.insert(log, Commit { offset, metadata });
-            }
+        // Errands copy the others, each after the records of its transaction.
+        for (log, commit) in all.into_iter().filter(|(log, _)| !(link.covers(&log.0) && link.is_awaited())) {
+            changed.extend(copied_commit(link, &log, commit, found.remove(&log)).map(|commit| (log, commit)));
         }
         if changed.is_empty() {
             return Ok(());
@@ -196,8 +189,23 @@ impl Coordinators {
     }
 }
 
+/// What the standby needs for a commit on the active cluster; `None`: what was `found` there is the same, or newer.
+pub(super) fn copied_commit(
+    link: &Link,
+    log: &crate::kafka::Log,
+    commit: Commit,
+    found: Option<Commit>,
+) -> Option<Commit> {
+    let (source, mut metadata) = entry(commit)?;
+    let end = link.end_of_copy(log, link.partitions().get(log)).unwrap_or(0);
+    let known = found.and_then(entry).map(|(entry, _)| entry);
+    let Entry { offset, stamp } = link.log(log).copied_entry(source, (link.target.id, known), end)?;
+    stamp?.write(&mut metadata);
+    Some(Commit { offset, metadata })
+}
+
 /// An entry, and the metadata that its client wrote.
-fn entry(Commit { offset, mut metadata }: Commit) -> Option<(Entry, String)> {
+pub(super) fn entry(Commit { offset, mut metadata }: Commit) -> Option<(Entry, String)> {
     let stamp = Stamp::take(&mut metadata);
     (offset >= 0).then_some((Entry { offset, stamp }, metadata))
 }

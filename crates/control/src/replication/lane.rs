@@ -29,9 +29,9 @@ const PACKED_INLINE: usize = 128 << 10;
 /// OUT_OF_ORDER_SEQUENCE_NUMBER, INVALID_PRODUCER_EPOCH and UNKNOWN_PRODUCER_ID: the broker does not continue the run.
 pub(crate) const RUN_ENDED: [i16; 3] = [45, 47, 59];
 
-/// The lanes of a copier, by the cluster that they read and the node ids of their brokers.
+/// The lanes of a copier, by the cluster that they read and the node ids of their brokers. Partitions that answers wait for have their own.
 #[derive(Default)]
-pub(super) struct Lanes(BTreeMap<(ClusterId, [i32; 2]), Entrance>);
+pub(super) struct Lanes(BTreeMap<(ClusterId, [i32; 2], bool), Entrance>);
 
 type Entrance = mpsc::UnboundedSender<(Log, Copying)>;
 
@@ -50,9 +50,18 @@ pub(super) struct Copying {
     /// The records before this offset may be so old that compaction has removed tombstones among them.
     pub(super) old_end: i64,
     pub(super) active_at: Now,
+    /// Answers may wait for it.
+    pub(super) is_synchronous: bool,
 }
 
 impl Copying {
+    /// Releases the answers that wait for what is copied.
+    fn mark(&self, link: &Link, log: &Log) {
+        if let Some((_, marks)) = link.synchronous.as_ref().filter(|_| self.is_synchronous) {
+            marks.set(&(log.clone(), self.ids[0]), self.rest.first, true);
+        }
+    }
+
     fn is_overtaken(&self, fetched: &Fetched) -> bool {
         self.rest.real < self.old_end && fetched.has_hole(&(self.rest.real..self.old_end))
     }
@@ -61,6 +70,7 @@ impl Copying {
 struct Lane {
     link: Arc<Link>,
     nodes: [i32; 2],
+    is_synchronous: bool,
     source: Brokers,
     target: Brokers,
     partitions: BTreeMap<Log, Copying>,
@@ -78,12 +88,14 @@ impl Lanes {
         let holder = link.side(copying.rest.cluster)?;
         let nodes = [holder.leader(log)?, link.target.leader(log)?];
         link.edit(log, |of| (of.owner, of.cursor) = (Owner::Lane, Some(copying.cursor)));
-        let lane = self.0.entry((holder.id, nodes)).or_insert_with(|| {
+        copying.mark(link, log);
+        let lane = self.0.entry((holder.id, nodes, copying.is_synchronous)).or_insert_with(|| {
             let (sender, added) = mpsc::unbounded_channel();
             let (source, target) = (Brokers::new(&holder), Brokers::new(&link.target));
             let lane = Lane {
                 link: link.clone(),
                 nodes,
+                is_synchronous: copying.is_synchronous,
                 source,
                 target,
                 partitions: BTreeMap::new(),
@@ -121,8 +133,11 @@ impl Lane {
     async fn copy(&mut self) -> Result<(), Fault> {
         let fetched = self.fetch().await?;
         let bytes = fetched.iter().map(|(_, of)| of.records.len()).sum();
-        self.link.pace(bytes).await;
+        if !self.is_awaited() {
+            self.link.pace(bytes).await;
+        }
         self.check();
+        self.note_batches(&fetched)?;
         let mut waiting = self.pack(fetched, bytes).await?;
         while waiting.values().any(|of| !of.batches.is_empty()) {
             self.write(&mut waiting).await?;
@@ -136,6 +151,24 @@ impl Lane {
             }
         }
         Ok(())
+    }
+
+    /// No rate holds back what answers wait for.
+    fn is_awaited(&self) -> bool {
+        self.is_synchronous && self.link.is_awaited()
+    }
+
+    /// Their producers may resend them after a failover.
+    fn note_batches(&self, fetched: &[(Log, Fetched)]) -> Result<(), Fault> {
+        let Some((of, _)) = self.link.synchronous.as_ref().filter(|_| self.is_synchronous) else {
+            return Ok(());
+        };
+        let is_noted = fetched.iter().all(|(log, fetched)| {
+            self.partitions
+                .get(log)
+                .is_none_or(|copying| of.recent.note((of.term, log), &copying.rest, fetched, self.link.now()))
+        });
+        if is_noted { Ok(()) } else { Err(Fault::Transient("a switch is in progress".into())) }
     }
 
     /// Returns the partitions with records.
@@ -157,6 +190,7 @@ impl Lane {
                 Ok(fetched) if !fetched.records.is_empty() => found.push((log, fetched)),
                 Ok(fetched) if fetched.stable <= offset => {
                     self.link.advance(&log, self.partitions[&log].cursor);
+                    self.partitions[&log].mark(&self.link, &log);
                 }
                 Ok(_) => {}
                 Err(fault) => self.remove(&log, Err(fault)),
@@ -169,7 +203,7 @@ impl Lane {
     fn sort_out_idle(&mut self) {
         let (idle, compared) = (&mut self.idle, &mut self.idle_compared);
         let (ends, now) = (&self.source.side.cluster.ends, self.link.now());
-        if idle.len() + self.partitions.len() <= ALWAYS_FETCHED {
+        if self.is_synchronous || idle.len() + self.partitions.len() <= ALWAYS_FETCHED {
             self.partitions.append(idle);
         } else if std::mem::replace(compared, ends.reads()) != *compared {
             let ends = ends.all();
@@ -195,7 +229,8 @@ impl Lane {
     fn fetch_bytes(&self) -> [i32; 2] {
         let [sources, targets] =
             [&self.link.source, &self.link.target].map(|of| of.cluster.topology.load().brokers.len().max(2));
-        let rate = self.link.rate().and_then(|rate| usize::try_from(rate).ok());
+        let rate =
+            self.link.rate().filter(|_| !self.is_awaited()).and_then(|rate| usize::try_from(rate).ok());
         let share = rate.unwrap_or(usize::MAX).min(COPY_FETCH_BYTES) / (sources * targets);
         [COPY_PARTITION_BYTES, share].map(|bytes| i32::try_from(bytes.max(1)).unwrap_or(i32::MAX))
     }
@@ -257,11 +292,11 @@ impl Lane {
                 self.partitions.get(&log).map(|of| (log, fetched, of.packing, of.rest))
             })
             .collect();
-        let pack = || {
-            Vec::from_iter(
-                work.into_iter()
-                    .map(|(log, fetched, packing, rest)| (log, packing.pack(&fetched, rest.real..rest.end))),
-            )
+        let keeps_batches = self.is_synchronous;
+        let pack = move || {
+            Vec::from_iter(work.into_iter().map(|(log, fetched, packing, rest)| {
+                (log, packing.pack_keeping(&fetched, rest.real..rest.end, keeps_batches))
+            }))
         };
         let all = if bytes <= PACKED_INLINE {
             pack()
@@ -310,6 +345,7 @@ impl Lane {
                 let count = after.offset - offset;
                 of.rest = Span { first: of.rest.first + count, real: of.rest.real + count, ..of.rest };
                 (of.cursor, of.active_at) = (after, self.link.now());
+                of.mark(&self.link, log);
                 self.link.advance(log, after);
             }
             Ok(_) => {

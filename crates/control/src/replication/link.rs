@@ -14,6 +14,7 @@ use pointsman_core::{
     log::{
         self, ClusterId, Logs, Places, Span, Topics,
         copy::{BadBatch, Cursor},
+        synchronous::{Marks, Synchronous},
     },
     observe::replication::CopyProgress,
 };
@@ -84,6 +85,15 @@ pub(crate) struct View {
     pub(crate) wants: Arc<dyn Fn(&str) -> bool + Send + Sync>,
     /// Bytes per second for each standby.
     pub(crate) rate: Option<NonZero<u64>>,
+    pub(crate) synchronous: Option<Arc<Synchronous>>,
+    /// With `synchronous`: the clusters that another chain has too.
+    pub(crate) shared: Vec<ClusterId>,
+}
+
+impl View {
+    fn marks(&self, standby: ClusterId) -> Option<&Arc<Marks>> {
+        self.synchronous.as_ref().filter(|of| of.scope.is_some())?.marks.get(&standby)
+    }
 }
 
 /// What a copier needs of the reconcile loop. A dropped reply means no.
@@ -95,6 +105,19 @@ pub(crate) enum Request {
     Hold(oneshot::Sender<Hold>),
     /// A standby has followed the deletions of these topics and generations.
     Deleted(ClusterId, BTreeMap<Arc<str>, u64>),
+    /// In this term, about this standby.
+    Vote(u32, ClusterId, Vote),
+}
+
+/// What a copier says about whether its standby is in sync. A reply has the generation of the decision, once all instances follow it.
+#[derive(Debug)]
+pub(crate) enum Vote {
+    /// Answers are to wait for it.
+    Await(oneshot::Sender<u64>),
+    /// It has all that was answered before this generation.
+    InSync(u64, oneshot::Sender<u64>),
+    /// Answers are not to wait for it, for this reason.
+    Behind(String),
 }
 
 /// Produces are held until this is dropped. A write in flight is waited for, or a client's newer value could precede it.
@@ -128,6 +151,8 @@ pub(super) struct Link {
     pub(super) source: Side,
     pub(super) target: Side,
     pub(super) around: Around,
+    /// With `replication: synchronous`: its term and scope, and the standby's marks.
+    pub(super) synchronous: Option<(Arc<Synchronous>, Arc<Marks>)>,
     partitions: Mutex<BTreeMap<Log, Partition>>,
     /// Wakes the survey.
     pub(super) due: Notify,
@@ -232,7 +257,9 @@ impl Link {
     pub(super) fn new(source: Side, target: Side, around: Around) -> Self {
         let (partitions, due, late, commits_due, commits_copied, writes, progress, paced) =
             Default::default();
+        let view = around.view.borrow().clone();
         Self {
+            synchronous: view.synchronous.clone().zip(view.marks(target.id).cloned()),
             source,
             target,
             around,
@@ -253,6 +280,30 @@ impl Link {
 
     pub(super) fn view(&self) -> View {
         self.around.view.borrow().clone()
+    }
+
+    pub(super) fn has_current_marks(&self) -> bool {
+        self.around.view.borrow().marks(self.target.id).map(Arc::as_ptr)
+            == self.synchronous.as_ref().map(|of| Arc::as_ptr(&of.1))
+    }
+
+    /// Whether a topic has synchronous replication.
+    pub(super) fn covers(&self, topic: &str) -> bool {
+        self.synchronous.as_ref().is_some_and(|(of, _)| of.covers(topic))
+    }
+
+    /// Whether answers wait for the standby.
+    pub(super) fn is_awaited(&self) -> bool {
+        self.around.view.borrow().synchronous.as_ref().is_some_and(|of| of.awaited.contains(&self.target.id))
+    }
+
+    /// The open place of a partition, if a failover would serve the copy.
+    pub(super) fn whole_place(&self, log: &Log) -> Option<Span> {
+        self.log(log)
+            .places(self.target.id)
+            .filter(|of| of.is_whole && of.diverged.is_none())?
+            .open()
+            .copied()
     }
 
     /// Whether both clusters answer.
@@ -375,6 +426,7 @@ impl Link {
                 (Owner::Survey, self.now() + pause, of.failures.saturating_add(outcome.is_err().into()));
             of.fault = outcome.err();
         });
+        self.synchronous.iter().for_each(|(_, marks)| marks.release(log));
         self.due.notify_one();
     }
 

@@ -8,6 +8,7 @@
 //! | `commits.rs` | copies committed offsets |
 //! | `deletions.rs` | repeats the deletions of clients |
 //! | `lag.rs` | says how far the copy is |
+//! | `synchronous/` | serves the answers that wait for the copy |
 //!
 //! A copier passes no session, and changes no log: it asks the reconcile loop for that.
 
@@ -21,11 +22,12 @@ mod link;
 mod share;
 pub(crate) mod standby;
 mod survey;
+mod synchronous;
 mod topics;
 pub(crate) mod verify;
 
 pub(crate) use lane::RUN_ENDED;
-pub(crate) use link::{Around, Change, Hold, Request, Side, View};
+pub(crate) use link::{Around, Change, Hold, Request, Side, View, Vote};
 pub(crate) use share::Share;
 
 use crate::kafka::Log;
@@ -55,6 +57,7 @@ impl Copier {
         tasks.spawn(Box::pin(commits::run(link.clone())));
         tasks.spawn(Box::pin(deletions::run(link.clone())));
         tasks.spawn(lag::run(link.clone()));
+        synchronous::start(&link);
         Self(link)
     }
 
@@ -66,6 +69,7 @@ impl Copier {
     /// Whether it copies between these two, and may still write.
     pub(crate) fn serves(&self, pair: &[Side; 2]) -> bool {
         (self.0.around.has_permit)()
+            && self.0.has_current_marks()
             && self
                 .clusters()
                 .into_iter()

@@ -217,6 +217,9 @@ impl Survey {
             (of.rebuilt_at, of.is_overtaken) = (if is_whole { of.rebuilt_at } else { link.now() }, false);
         });
         let next = match before {
+            Some(places @ Places { diverged: Some(at), is_void: true, .. }) => {
+                self.discard(found, places, *at).await?
+            }
             Some(places @ Places { diverged: Some(at), .. }) => {
                 rejoin(found, places, *at, link.view().topics.is_table(&key.0))
             }
@@ -293,6 +296,7 @@ impl Survey {
                         longest_lag: self.longest_lag(&key.0).filter(|_| is_whole),
                         old_end: if is_old { found.source.end } else { 0 },
                         active_at: link.now(),
+                        is_synchronous: is_whole && link.covers(&key.0),
                     },
                 )?;
             }

@@ -8,6 +8,7 @@
 //! of all instances: a further chain, a migration, and a start that turns one log on. For format 7 it checks `Report::copies`.
 //!
 //! Format 8 has the content of format 7, and says that the stored routing must not be ignored. It needs `Report::routing`.
+//! It can also have standbys in sync and void tails, which need `Report::synchronous`.
 
 use super::{ChainState, ClusterState, State, VirtualClusterState};
 use crate::state::chain_id::ChainId;
@@ -78,7 +79,14 @@ fn is_empty(groups: &SavedGroups) -> bool {
 impl State {
     /// The oldest format that has everything of it.
     pub(super) fn format(&self) -> u64 {
-        if self.virtual_clusters.values().flat_map(|of| &of.routing).any(|stored| stored.is_binding) {
+        if self.virtual_clusters.values().flat_map(|of| &of.routing).any(|stored| stored.is_binding)
+            || self
+                .chains
+                .values()
+                .flat_map(|chain| &chain.one_log)
+                .any(|saved| !saved.in_sync.is_empty() || saved.logs.has_void_tails())
+            || self.virtual_clusters.values().any(|of| of.migrated.logs.has_void_tails())
+        {
             return 8;
         }
         if self

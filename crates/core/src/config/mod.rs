@@ -29,6 +29,7 @@ mod routing;
 mod security;
 mod shown;
 mod state;
+mod synchronous;
 #[cfg(test)]
 mod tests;
 pub mod traffic;
@@ -61,6 +62,7 @@ pub use security::{
     SecretSource, Security, ServerNameRule, TokenEndpoint, TokenSource,
 };
 pub use state::EtcdConfig;
+pub use synchronous::SynchronousConfig;
 pub use url::HttpUrl;
 pub use values::{parse_byte_rate, user_principal};
 
@@ -333,7 +335,7 @@ pub enum Replication {
     /// MirrorMaker 2 or its like: the same records under the same topic names, at other offsets.
     #[serde(rename = "mirrormaker2")]
     MirrorMaker2,
-    /// Pointsman itself, after the acknowledgement. Clients see the same offsets on every cluster.
+    /// Pointsman itself. Clients see the same offsets on every cluster. `synchronous` is this, with [`CopyConfig::synchronous`].
     Asynchronous,
 }
 

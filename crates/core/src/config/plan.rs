@@ -338,7 +338,8 @@ fn plan_replication(old: &VirtualClusterConfig, new: &VirtualClusterConfig, plan
     if before != after {
         let effect =
             if before.is_external() || after.is_external() { Effect::Replication } else { Effect::Copier };
-        let words = format!("virtual cluster {name}: replication {} → {}", before.word(), after.word());
+        let [from, to] = [old, new].map(|of| of.replication_word(&[]));
+        let words = format!("virtual cluster {name}: replication {from} → {to}");
         plan.push(effect(name.clone(), after), words);
     }
     if old.copy != new.copy {

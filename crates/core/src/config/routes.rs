@@ -9,6 +9,7 @@ use super::{
     passthrough::Mode,
     read::{Field, Keys, Table, words},
     renaming::read_as,
+    synchronous::{SynchronousConfig, WORDS},
 };
 use crate::{
     config::refusals,
@@ -152,7 +153,7 @@ const TOPICS: &str =
 pub(super) fn read_chains(
     table: &Table<'_>,
     mode: &Mode,
-    replication: Replication,
+    (replication, synchronous): (Replication, &mut SynchronousConfig),
     known: &[&str],
     zones: &[&str],
     problems: &mut Problems,
@@ -173,9 +174,9 @@ pub(super) fn read_chains(
             continue;
         };
         let Some(mut route) = read_route(&table, known, zones, &mut chains, problems) else { continue };
-        route.replication = table
-            .get("replication")
-            .and_then(|field| read_route_replication(field, &route, &routes, replication, problems));
+        route.replication = table.get("replication").and_then(|field| {
+            read_route_replication(field, &route, &routes, replication, synchronous, problems)
+        });
         routes.push(route);
     }
     let rest = home.map(|chain| RouteConfig {
@@ -232,10 +233,10 @@ fn read_route_replication(
     route: &RouteConfig,
     earlier: &[RouteConfig],
     outer: Replication,
+    synchronous: &mut SynchronousConfig,
     problems: &mut Problems,
 ) -> Option<Replication> {
-    let own =
-        field.choice(&[Replication::None, Replication::Asynchronous].map(|of| (of.word(), of)), problems)?;
+    let (own, waits) = field.choice(&WORDS[..3], problems)?;
     if outer.is_external() {
         let problem =
             format!("`replication: {}` of the virtual cluster applies to all its chains", outer.word());
@@ -243,11 +244,19 @@ fn read_route_replication(
         return None;
     }
     for (_, chain) in route.chains() {
-        if let Some(other) = routed_replication(earlier, &chain.clusters).filter(|other| *other != own) {
-            let problem =
-                format!("an earlier route gives chain `{}` `replication: {}`", chain.name, other.word());
+        let differs = waits != synchronous.applies_to(&chain.clusters);
+        if let Some(other) =
+            routed_replication(earlier, &chain.clusters).filter(|other| *other != own || differs)
+        {
+            let problem = format!(
+                "an earlier route gives chain `{}` `replication: {}`",
+                chain.name,
+                synchronous.word(other, &chain.clusters)
+            );
             let remedy = "remove it: routes to one chain share it; `copy.exclude` leaves out single topics";
             problems.add(field.node.mark, &field.path, problem, remedy);
+        } else if differs {
+            synchronous.exceptions.push(chain.clusters.clone());
         }
     }
     Some(own)

@@ -1,7 +1,7 @@
 //! `virtual_clusters`: ports, slots, chains and their switches.
 
 use super::{
-    Bootstrap, ClusterConfig, FailoverConfig, Positions, Replication, VirtualClusterConfig,
+    Bootstrap, ClusterConfig, CopyConfig, FailoverConfig, Positions, Replication, VirtualClusterConfig,
     address::parse_listen,
     clusters::named_entries,
     error::Problems,
@@ -128,8 +128,9 @@ fn read_virtual_cluster(
     });
     let traffic = read_traffic(&table, mode.passthrough().is_some(), known, base_dir, problems);
     let zones: Vec<&str> = traffic.zones.0.iter().map(|zone| &*zone.name).collect();
-    let replication = read_replication(&table, problems);
-    let (chain, routes) = read_chains(&table, &mode, replication, known, &zones, problems);
+    let (replication, mut synchronous) = read_replication(&table, problems);
+    let (chain, routes) =
+        read_chains(&table, &mode, (replication, &mut synchronous), known, &zones, problems);
     let one_slot = mode.passthrough().is_some() && listen.as_ref().is_some_and(|l| l.names.is_none());
     let all = chain.iter().chain(route_chains(&routes).flat_map(|chain| &chain.clusters));
     let default = default_slots(&all.collect::<Vec<_>>(), clusters);
@@ -139,7 +140,8 @@ fn read_virtual_cluster(
         Mode::Passthrough(_) => listen.as_ref().map_or("".into(), |l| l.bind.to_string().into()),
     };
     let shared = with_routes(replication, &routes);
-    let copy = table.get("copy").and_then(|field| read_copy(field, shared, problems)).unwrap_or_default();
+    let copy = table.get("copy").and_then(|field| read_copy(field, shared, synchronous.clone(), problems));
+    let copy = copy.unwrap_or(CopyConfig { synchronous, ..CopyConfig::default() });
     let mut failover = read_failover(table.get("failover"), shared, &mut mode, problems);
     if let Mode::Passthrough(rules) = &mut mode {
         rules.sni = listen.as_ref().and_then(|l| l.names.clone());
@@ -147,7 +149,7 @@ fn read_virtual_cluster(
             passthrough::check_chain(field, &chain, clusters, slots, problems);
         }
     }
-    let positions = read_positions(table.get("positions"), shared, problems);
+    let positions = read_positions(table.get("positions"), shared, copy.synchronous.is_used(), problems);
     if positions == Positions::OneLog {
         // Consumers read the old cluster for as long as they need.
         failover.consumer_drain = Duration::ZERO;
@@ -215,7 +217,12 @@ fn set_names(names: SniNames, security: &mut Security, table: &Table<'_>, proble
     }
 }
 
-fn read_positions(field: Option<&Field<'_>>, replication: Replication, problems: &mut Problems) -> Positions {
+fn read_positions(
+    field: Option<&Field<'_>>,
+    replication: Replication,
+    is_synchronous: bool,
+    problems: &mut Problems,
+) -> Positions {
     let all = [Positions::SwitchPoint, Positions::Committed, Positions::Earliest, Positions::OneLog];
     let words = all.map(|p| (p.word(), p));
     let chosen = field.and_then(|field| field.choice(&words, problems).map(|chosen| (field, chosen)));
@@ -230,8 +237,11 @@ fn read_positions(field: Option<&Field<'_>>, replication: Replication, problems:
         }
     };
     if let Some((field, chosen)) = chosen.filter(|(_, chosen)| *chosen != implied) {
-        let problem =
-            format!("`{}` cannot be combined with `replication: {}`", chosen.word(), replication.word());
+        let problem = format!(
+            "`{}` cannot be combined with `replication: {}`",
+            chosen.word(),
+            if is_synchronous { "synchronous" } else { replication.word() }
+        );
         problems.add(field.node.mark, &field.path, problem, format!("remove `positions`: {why}"));
     }
     implied

@@ -50,6 +50,9 @@ pub enum Refusal {
     /// It was lost, and has not reported since where a compacted log ends.
     #[error("{0} has not reported the end offsets of its compacted topics since its return")]
     EndsUnknown(Arc<str>),
+    /// The active cluster is lost, and has acknowledged records without this standby.
+    #[error("{0} is not in sync: it may lack acknowledged records and commits")]
+    NotInSync(Arc<str>),
     /// There was another switch since the generation that the operator looked at.
     #[error("decided for generation {seen}, but generation {since} switched")]
     Outdated {
@@ -89,6 +92,7 @@ impl Refusal {
             Self::AlreadyActive(_) => "already_active",
             Self::NoQuorum(_) => "no_quorum",
             Self::EndsUnknown(_) => "ends_unknown",
+            Self::NotInSync(_) => "not_in_sync",
             Self::Outdated { .. } => "outdated",
             Self::NothingPreferred => "nothing_preferred",
             Self::Switching => "switching",
@@ -108,6 +112,9 @@ impl Refusal {
             Self::NoQuorum(_) => "see its brokers in the status; `force` switches to it all the same",
             Self::EndsUnknown(_) => {
                 "ask again when their partitions have leaders; `force` can put old values last"
+            }
+            Self::NotInSync(_) => {
+                "bring the lost cluster back, or use `force` and go on without them; the status shows the lag"
             }
             Self::Outdated { .. } => "look at the status again, and decide anew",
             Self::NothingPreferred => "see the brokers of the preferred clusters in the status",

@@ -163,6 +163,8 @@ pub struct Machine {
     seen: HashMap<Arc<str>, Seen>,
     /// See [`Machine::set_unready`].
     unready: Vec<(Arc<str>, Unready)>,
+    /// See [`Machine::set_out_of_sync`].
+    out_of_sync: Vec<Arc<str>>,
     /// See [`Machine::set_full_topic`].
     full_topic: Option<Arc<str>>,
     phase: Phase,
@@ -249,6 +251,7 @@ impl Machine {
             rules,
             seen: HashMap::new(),
             unready: Vec::new(),
+            out_of_sync: Vec::new(),
             full_topic: None,
             phase: Phase::Closed(None),
             parting: None,

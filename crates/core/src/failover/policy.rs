@@ -25,7 +25,11 @@ impl Machine {
     /// Without automatic failover only the first of the chain.
     pub(super) fn first_eligible(&self) -> Option<Arc<str>> {
         let candidates = if self.rules.automatic { self.chain.len() } else { 1 };
-        let decided = self.chain.iter().take(candidates).find(|c| self.standing(c) != Standing::Lost)?;
+        let decided = self
+            .chain
+            .iter()
+            .take(candidates)
+            .find(|c| self.standing(c) != Standing::Lost && !self.out_of_sync.contains(c))?;
         (self.standing(decided) == Standing::Quorum).then(|| decided.clone())
     }
 
@@ -35,7 +39,10 @@ impl Machine {
             if self.forced {
                 return None;
             }
-            let with_quorum = self.chain.iter().find(|c| self.standing(c) == Standing::Quorum);
+            let with_quorum = self
+                .chain
+                .iter()
+                .find(|c| self.standing(c) == Standing::Quorum && !self.out_of_sync.contains(c));
             return self.rules.automatic.then(|| (with_quorum.cloned(), Reason::QuorumLost));
         }
         let (at, to) = self.failback_at(active)?;
@@ -47,12 +54,20 @@ impl Machine {
         self.unready = clusters;
     }
 
+    /// Sets the standbys that may lack acknowledged records. Only a planned or a forced switch goes there.
+    pub fn set_out_of_sync(&mut self, clusters: Vec<Arc<str>>) {
+        self.out_of_sync = clusters;
+    }
+
     fn unready(&self, cluster: &str) -> Option<Unready> {
         self.unready.iter().find(|(name, _)| **name == *cluster).map(|(_, why)| *why)
     }
 
     fn check_ends(&self, to: Arc<str>) -> Result<Arc<str>, Refusal> {
         let is_planned = self.active().is_some_and(|active| self.standing(active) != Standing::Lost);
+        if !is_planned && self.out_of_sync.contains(&to) {
+            return Err(Refusal::NotInSync(to));
+        }
         let is_unknown = self.unready(&to) == Some(Unready::TableEnds);
         if is_planned && is_unknown { Err(Refusal::EndsUnknown(to)) } else { Ok(to) }
     }

@@ -76,6 +76,16 @@ fn replication(of: &VirtualClusterConfig) -> Value {
         .filter(|chain| of.replication_of(&chain.clusters) != of.replication)
         .map(|chain| &chain.name)
         .collect();
+    if of.copy.synchronous.is_used() {
+        let scopes = Vec::from_iter(chains.iter().map(|chain| of.copy.synchronous_scope(&chain.clusters)));
+        return json!([
+            of.replication.word(),
+            others,
+            scopes,
+            of.copy.synchronous.refuses,
+            of.copy.synchronous.unclean_failover
+        ]);
+    }
     if others.is_empty() && of.copy.exclude.is_empty() {
         return json!(of.replication.word());
     }

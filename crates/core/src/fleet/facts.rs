@@ -66,6 +66,10 @@ pub enum Fact {
     CopyWaits(ClusterPartition, Option<Box<str>>),
     /// Replication: this standby has the commits from so many seconds ago.
     CommitsCopied(u16, u64),
+    /// Synchronous replication: in this term this standby keeps answers waiting for too long, for this reason.
+    Overdue(u32, u16, Box<str>),
+    /// Synchronous replication, at a failover: the last batches of a producer that may have reached a standby.
+    Copied(BatchSource, Vec<CopiedBatch>),
     /// On a home chain: a change of the limits or circuit breakers of its virtual cluster.
     Traffic(Box<Update>),
     /// On any chain: the id of a usage query for all instances, its parameters, and the Unix time that they refer to.
@@ -93,6 +97,10 @@ pub type GroupMember = (Arc<str>, Box<str>, Box<str>);
 
 /// The number of a cluster in the logs of its chain, topic and partition.
 pub type ClusterPartition = (u16, Arc<str>, i32);
+/// A term, a producer id on its cluster, and a partition.
+pub type BatchSource = (u32, i64, (Arc<str>, i32));
+/// The number of a batch's first record, with its producer epoch, its first sequence and its count of records.
+pub type CopiedBatch = (i64, (i16, i32, i32));
 
 /// What the commits of a member need, with `positions: one_log`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
@@ -254,6 +262,8 @@ impl Fact {
             Self::CopyWaits((_, topic, _), why) => {
                 FACT_BYTES + topic.len() + why.as_deref().map_or(0, str::len)
             }
+            Self::Overdue(.., why) => FACT_BYTES + why.len(),
+            Self::Copied((.., (topic, _)), batches) => FACT_BYTES + topic.len() + size_of_val(&batches[..]),
             Self::TopicReplaced(cluster, topic) => FACT_BYTES + cluster.len() + topic.len(),
             Self::Passed((_, name, _), _)
             | Self::Tail((_, name, _), ..)

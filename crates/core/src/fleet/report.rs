@@ -54,6 +54,9 @@ pub struct Report {
     pub serves_all_migrations: bool,
     /// The chains on which it has `replication: asynchronous`; `None`: its release cannot read a state with copies.
     pub copies: Option<Vec<Arc<str>>>,
+    /// The scope of `replication: synchronous` on each chain that has it; `None`: its release cannot read a state with that.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub synchronous: Option<BTreeMap<Arc<str>, u32>>,
     /// The highest roll call that it has begun or read; `None`: its release answers none.
     pub roll_call: Option<u64>,
     /// The migration jobs that it asks for or runs. Only the control plane reads them.

@@ -24,3 +24,21 @@ pub const COPY_REQUEST: Duration = Duration::from_secs(15);
 pub const COPY_READY_LAG: Duration = Duration::from_secs(2);
 /// Topics with a deletion that the control plane has not taken yet, which it does each second: at most 30 MB.
 pub const COPY_DELETIONS: usize = 100_000;
+
+/// The default of `copy.synchronous.timeout`. An answer waits a quarter longer at most, and the most impatient clients give up after 10 s.
+pub const SYNC_TIMEOUT: Duration = Duration::from_secs(5);
+/// Its range. With [`SYNC_DECISION`] the longest wait is the 30 s after which most clients give up.
+pub const SYNC_TIMEOUTS: std::ops::RangeInclusive<Duration> =
+    Duration::from_millis(500)..=Duration::from_secs(20);
+/// How much longer an answer waits for the decision to go on without a standby, or for a failover. Then its client has to retry.
+pub const SYNC_DECISION: Duration = Duration::from_secs(10);
+/// After this time a Fetch is answered with the records that are copied. Most consumers allow a broker as much.
+pub const SYNC_FETCH: Duration = Duration::from_millis(500);
+/// The same if it has only records of open transactions. Its other partitions wait meanwhile.
+pub const SYNC_UNSTABLE_FETCH: Duration = Duration::from_millis(100);
+/// Pairs of producer and partition whose last batches are remembered at least. Twice as many take 25 MB.
+pub const SYNC_PRODUCERS: usize = 50_000;
+/// Those that an instance passes to the others at a failover: 8 writes to etcd.
+pub const SYNC_SHARED_PRODUCERS: usize = 2_000;
+/// Time between two replays of a Produce without idempotence, as the back-off of most clients.
+pub const SYNC_REPLAY: Duration = Duration::from_millis(100);

@@ -32,6 +32,8 @@ pub struct ChainSwitch {
     pub is_replicated: bool,
     /// The topics that Pointsman copies, or is about to.
     pub copied: BTreeSet<Arc<str>>,
+    /// At a failover to a standby in sync: says of which topics it has all that was acknowledged or read.
+    pub in_sync: Option<Arc<crate::config::CopyConfig>>,
     /// An older instance of a fleet may not note what its readers pass over.
     pub is_in_fleet: bool,
     /// The compacted topics. Their records keep their order.

@@ -4,13 +4,14 @@ use super::{ClusterId, Log, Places, Span, dropped::DROPPED, span::OPEN, switch::
 use std::{fmt, str::FromStr};
 
 /// `first:cluster:real:end:since` for each span, with `;` between them; an open end, and a `since` of 0, are left empty. The
-/// places of each standby follow as `|cluster/is_whole/diverged/spans`.
+/// places of each standby follow as `|cluster/is_whole/diverged/spans`, with `!` behind the number of a void tail.
 impl fmt::Display for Log {
     fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
         write_spans(self.spans(), out)?;
         self.all_places().iter().try_for_each(|of| {
             let diverged = of.diverged.map(|number| number.to_string()).unwrap_or_default();
-            write!(out, "|{}/{}/{diverged}/", of.cluster.0, u8::from(of.is_whole))?;
+            let void = if of.is_void { "!" } else { "" };
+            write!(out, "|{}/{}/{diverged}{void}/", of.cluster.0, u8::from(of.is_whole))?;
             write_spans(of.spans(), out)
         })
     }
@@ -51,11 +52,13 @@ fn places(text: &str) -> Option<Places> {
     let mut parts = text.splitn(4, '/');
     let cluster = ClusterId(parts.next()?.parse().ok()?);
     let is_whole = parts.next().filter(|flag| matches!(*flag, "0" | "1"))? == "1";
-    let diverged = match parts.next()? {
-        "" => None,
+    let number = parts.next()?;
+    let is_void = number.ends_with('!');
+    let diverged = match number.strip_suffix('!').unwrap_or(number) {
+        "" if !is_void => None,
         number => Some(number.parse().ok().filter(|number| *number >= 0)?),
     };
-    Some(Places { cluster, spans: spans(parts.next()?)?, is_whole, diverged })
+    Some(Places { cluster, spans: spans(parts.next()?)?, is_whole, diverged, is_void })
 }
 
 fn spans(text: &str) -> Option<Vec<Span>> {

@@ -34,6 +34,11 @@ impl Logs {
         self.iter().any(|(_, logs)| logs.iter().any(|log| !log.all_places().is_empty()))
     }
 
+    /// Whether a standby has a [void](super::Places::is_void) tail.
+    pub fn has_void_tails(&self) -> bool {
+        self.iter().flat_map(|(_, logs)| logs.iter()).flat_map(Log::all_places).any(|of| of.is_void)
+    }
+
     /// Replaces the logs of a topic, in the order of its partitions.
     pub fn set(&mut self, topic: Arc<str>, logs: Arc<[Log]>) {
         self.0.insert_mut(topic, logs);

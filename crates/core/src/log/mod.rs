@@ -52,6 +52,7 @@ mod scattered;
 mod span;
 mod standing;
 mod switch;
+pub mod synchronous;
 mod table;
 mod tails;
 mod topics;

@@ -17,12 +17,14 @@ pub struct Places {
     pub is_whole: bool,
     /// The log has gone on without its records from this number on. They are late, and the copy waits for their delivery.
     pub diverged: Option<i64>,
+    /// Those records were neither read nor acknowledged with `acks=all`, so they are discarded. Others may have their numbers.
+    pub is_void: bool,
 }
 
 impl Places {
     /// A standby that has nothing yet.
     pub fn none(cluster: ClusterId) -> Self {
-        Self { cluster, spans: Vec::new(), is_whole: false, diverged: None }
+        Self { cluster, spans: Vec::new(), is_whole: false, diverged: None, is_void: false }
     }
 
     /// The same places, which no switch may take for the whole log.
@@ -82,6 +84,6 @@ impl Places {
         let mut spans = self.within(0..valid.min(next).min(self.end(offsets.end)));
         spans.retain(|span| span.end > offsets.start);
         spans.push(Span::open(next, self.cluster, offsets.end));
-        Self { spans, diverged: None, ..*self }
+        Self { spans, diverged: None, is_void: false, ..*self }
     }
 }

@@ -37,6 +37,7 @@ impl ChainSwitch {
             spans: log.active_spans().copied().collect(),
             is_whole: !is_scattered,
             diverged: None,
+            is_void: false,
         });
         let target =
             all.extract_if(.., |of| of.cluster == self.to).last().unwrap_or_else(|| Places::none(self.to));
@@ -57,7 +58,11 @@ impl ChainSwitch {
             partition,
         );
         let mut first = self.first_after(log, (shared, end.max(shared)), topic, partition);
-        for late in target.within(copied..end) {
+        // Without a place nothing was acknowledged yet.
+        let is_new = log.places(self.to).is_none() && log.own_spans().count() == 1;
+        let is_in_sync = self.in_sync.as_ref().is_some_and(|copy| copy.is_synchronous(topic))
+            && (is_new || (target.is_whole && target.diverged.is_none()));
+        for late in target.within(copied..end).into_iter().filter(|_| !target.is_void) {
             // Readers have gone on, so these records need new numbers. In a table they must stay before those that `from` will deliver.
             if self.tables.contains(topic) {
                 spans.push(late);
@@ -67,7 +72,9 @@ impl ChainSwitch {
             }
         }
         let settled = self.settled.as_ref().map_or(known, |ends| ends.get(topic, partition));
-        if settled.is_none() && target.open().is_some() && first > shared {
+        if is_in_sync && (is_new || settled.is_some()) {
+            first = shared.max(log.open().first);
+        } else if settled.is_none() && target.open().is_some() && first > shared {
             first = (first / ROOM + 1).saturating_mul(ROOM).saturating_add(SCREENED);
         }
         if is_scattered {
@@ -83,6 +90,9 @@ impl ChainSwitch {
         spans.sort_by_key(|span| span.first);
         spans.push(Span::open(first, self.to, real));
         for places in all.iter_mut().filter(|of| !of.spans.is_empty() && !of.cluster.is_foreign()) {
+            if places.diverged.is_none_or(|before| before > shared) {
+                places.is_void = is_in_sync && (places.diverged.is_none() || places.is_void);
+            }
             places.diverged = Some(places.diverged.map_or(shared, |before| before.min(shared)));
             // What it lacks could not be delivered late.
             places.is_whole &= has_all || places.cluster == self.from;

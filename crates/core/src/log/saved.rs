@@ -1,6 +1,6 @@
 //! What the state store keeps of the logs of a chain.
 
-use super::{ClusterId, Clusters, Log, Logs, Topics};
+use super::{ClusterId, Clusters, Log, Logs, Topics, synchronous::InSync};
 use crate::cluster::LogOffsets;
 use serde::{Deserialize, Deserializer, Serialize, Serializer, de::Error};
 use std::{
@@ -31,6 +31,9 @@ pub struct SavedLogs {
     /// See [`ChainSwitch::in_doubt`](super::ChainSwitch::in_doubt). No cluster serves before a switch has emptied this.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub in_doubt: BTreeSet<ClusterId>,
+    /// Only with `replication: synchronous`.
+    #[serde(default, skip_serializing_if = "InSync::is_empty")]
+    pub in_sync: InSync,
     /// Only in a fleet: what its instances need beyond what a restart needs.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub fleet: Option<FleetLogs>,

@@ -1,8 +1,10 @@
 //! How far the copies of `replication: asynchronous` are.
 
+mod protection;
 mod standby;
 mod verification;
 
+pub use protection::{NOT_COVERED, Protection, SyncStandby};
 pub use standby::{StandbyCopy, Standbys};
 pub use verification::{Finding, FindingKind, Verdict, Verification};
 

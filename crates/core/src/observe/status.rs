@@ -12,10 +12,13 @@ pub use compacted::{CompactedTopics, TopicNames};
 pub use fleet::{FailsafeStatus, FleetStatus, InstanceStatus, PendingRouting};
 pub use mirror::{AfterSwitch, CheckpointsStatus, ReadAgain, ResumedAt};
 
-use super::{readiness::Readiness, replication::StandbyCopy};
+use super::{
+    readiness::Readiness,
+    replication::{Protection, StandbyCopy},
+};
 use crate::{
     cluster::{api_versions::FeatureDifferences, topology::TopicDifference},
-    config::{Positions, Replication, Scope},
+    config::{Positions, Scope},
     failover::{Ended, Reason},
 };
 use schemars::JsonSchema;
@@ -174,7 +177,8 @@ pub struct VirtualClusterStatus {
     /// Slot → broker of the home chain's active cluster.
     pub slots: Vec<SlotStatus>,
     /// Whether the clusters of a chain hold the same logs.
-    pub replication: Replication,
+    #[schemars(extend("enum" = ["none", "identical_offsets", "mirrormaker2", "asynchronous", "synchronous"]))]
+    pub replication: &'static str,
     /// Where groups begin on a cluster on which they have committed nothing.
     pub positions: Positions,
     /// Features that clients do not get because these clusters lack them.
@@ -324,6 +328,9 @@ pub struct OneLogStatus {
     pub copy_faults: Vec<CopyFault>,
     /// With `replication: asynchronous`: the copy on each standby.
     pub standbys: Vec<StandbyCopy>,
+    /// With `replication: synchronous`: whether the loss of the active cluster would lose anything.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub synchronous: Option<Protection>,
     /// With `replication: mirrormaker2`: how far the copies are behind.
     pub uncopied: Vec<Uncopied>,
     /// With `replication: mirrormaker2`: the checkpoints on each cluster that has copies.

@@ -89,6 +89,12 @@ impl ProducerIds {
         Self { term: chain << TERM_BITS | self.term & TERM, in_mesh: true, ..self }
     }
 
+    /// Those of the same chain after it has moved `term` times.
+    pub(crate) fn in_term(self, term: u32) -> Self {
+        let term = term.checked_sub(1).map_or(0, |before| 1 + i64::from(before) % TERM);
+        Self { term: self.term & !TERM | term, ..self }
+    }
+
     /// As it stands in ids. No two chains of a mesh have the same.
     pub fn term(&self) -> i64 {
         self.term

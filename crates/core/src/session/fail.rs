@@ -244,6 +244,9 @@ impl Session {
 
     /// Handles a request, or a part of one, whose broker has failed and may have received it.
     pub(crate) fn lost(&mut self, id: ExchangeId, peer: Peer, sent: bool, now: Now, out: &mut Output) {
+        if self.park_batches(id, Cause::Broker, now) {
+            return;
+        }
         let Some(exchange) = self.exchange(id) else { return };
         let part = match &mut exchange.state {
             State::Merging(merge) => {
@@ -305,6 +308,9 @@ impl Session {
 
     /// Asks another broker where that is harmless, else answers with an error.
     fn retry_or_refuse(&mut self, id: ExchangeId, cause: Cause, now: Now, out: &mut Output) {
+        if self.park_batches(id, cause, now) {
+            return;
+        }
         // An answer to the first attempt must not be taken for one to the second.
         let is_due = || self.links.values().any(|link| link.exchanges().any(|due| due == id));
         let replays = cause == Cause::Switch && self.replays_offsets(id) && !is_due();

@@ -36,6 +36,7 @@ mod split;
 mod stages;
 pub mod stream;
 mod switch_points;
+mod synchronous;
 mod traffic;
 mod zone;
 
@@ -110,6 +111,7 @@ pub struct Session {
     activity: Activity,
     writes: Writes,
     reads: Reads,
+    awaiting: synchronous::Awaiting,
     member: Member,
     drain: Drain,
     /// Sessions with each chain, where there are routes. This one has no brokers then.
@@ -166,6 +168,7 @@ impl Session {
             activity: Activity::default(),
             writes: Writes::default(),
             reads: Reads::default(),
+            awaiting: synchronous::Awaiting::default(),
             member: Member::default(),
             drain: Drain::default(),
             metrics,
@@ -194,7 +197,9 @@ impl Session {
     /// Whether the newest request waits to be routed. Later ones must not overtake it.
     pub fn is_routing(&self) -> bool {
         let waits = |mesh: &Mesh| !mesh.accepts() || mesh.sessions().any(Self::is_routing);
-        self.pipeline.waiting().is_some() || self.mesh.as_deref().is_some_and(waits)
+        self.pipeline.waiting().is_some()
+            || self.awaiting.replay_at.is_some()
+            || self.mesh.as_deref().is_some_and(waits)
     }
 
     /// Whether bytes of the client are of use now: of a next request, or of the one that is coming in.
@@ -230,7 +235,7 @@ impl Session {
 
     /// Whether no produce is on its way to a broker or waits for its answer, and the client is not applying an assignment.
     pub fn is_settled(&self) -> bool {
-        if self.reconciliation_deadline().is_some() {
+        if self.reconciliation_deadline().is_some() || self.awaiting.has_commit() {
             return false;
         }
         if let Some(mesh) = &self.mesh {
@@ -314,7 +319,7 @@ impl Session {
         let branches = self.mesh.iter().flat_map(|mesh| mesh.sessions()).filter_map(Self::deadline);
         let held = self.mesh.as_deref().and_then(Mesh::deadline);
         let own = [incoming, exchanges.min(), paused, held, self.reconciliation_deadline()];
-        own.into_iter().flatten().chain(branches).min()
+        own.into_iter().flatten().chain(branches).chain(self.awaiting.deadline()).min()
     }
 
     /// Whether the observed topology has moved on since the session last looked.
@@ -326,7 +331,7 @@ impl Session {
     /// Whether there is news that something waits for: of the topology, of the keys of a token's issuer, or an answer that is made elsewhere.
     /// Otherwise the task is woken by it.
     pub fn poll_news(&self, waker: &std::task::Waker) -> bool {
-        let mut news = self.poll_keys(waker);
+        let mut news = self.poll_keys(waker) | self.poll_copies(waker);
         for branch in self.mesh.iter().flat_map(|mesh| mesh.sessions()) {
             news |= branch.poll_news(waker);
         }
@@ -366,6 +371,7 @@ impl Session {
             return self.flush(now, out);
         }
         self.refresh();
+        self.replay_batches(now, out);
         self.route_waiting(now, out);
         self.complete_held(now, out);
         self.complete_due(now, out);
@@ -385,10 +391,12 @@ impl Session {
         self.views = Views::new(virtual_cluster.clone());
         let before = std::mem::replace(&mut self.virtual_cluster, virtual_cluster);
         self.writes.adopt(before.home(), self.virtual_cluster.home(), now);
+        self.adopt_copies(&before);
         self.enter_drain();
         if switched != Switched::default() {
             self.note_active();
             self.switch(switched, now, out);
+            self.prevent_reordering(now, out);
         } else if self.virtual_cluster.home().one_log.is_some() {
             self.note_active();
             self.leave_logs(&before, now, out);
@@ -468,7 +476,10 @@ impl Session {
 
     /// Hands complete answers out, in order.
     fn flush(&mut self, now: Now, out: &mut Output) {
-        while let Some(mut done) = self.pipeline.pop_complete() {
+        let uncopied = self.first_uncopied(now, out);
+        while !self.is_first(uncopied)
+            && let Some(mut done) = self.pipeline.pop_complete()
+        {
             if let Some(api) = self.api_metrics(done.rule.key.0) {
                 api.latency.record(now.saturating_sub(done.received));
             }

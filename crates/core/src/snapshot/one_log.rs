@@ -33,6 +33,8 @@ pub struct OneLog {
     pub readable: Vec<ClusterId>,
     /// Only used with `replication: asynchronous`. Shared between snapshots.
     pub deletions: Arc<crate::log::SeenDeletions>,
+    /// Only with `replication: synchronous`.
+    pub synchronous: Option<Arc<crate::log::synchronous::Synchronous>>,
     /// A term for each cluster of the chain, live or not. That of the active cluster is [`Chain::active`](super::Chain::active). The others
     /// serve no produces; each [`Term::since`] stands for one cluster, so it tells their connections apart.
     pub terms: Vec<(ClusterId, Term)>,

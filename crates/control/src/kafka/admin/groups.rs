@@ -1,10 +1,10 @@
 //! Requests about groups, their members and their committed offsets.
 
-use super::{ANY, Admin, TOPICS, check, check_complete, numbers, strings};
+use super::{ANY, Admin, TOPICS, check, check_all, check_complete, numbers, strings};
 use crate::kafka::{CallError, Log};
 use pointsman_core::groups::assignment::{self, Assignment};
 use pointsman_wire::{ApiKey, Struct, Value};
-use std::collections::BTreeMap;
+use std::{collections::BTreeMap, sync::Arc};
 
 const DESCRIBE_GROUPS: ApiKey = ApiKey(15);
 
@@ -39,7 +39,7 @@ pub(crate) struct Member {
 }
 
 /// A committed offset.
-#[derive(Debug, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Commit {
     pub(crate) offset: i64,
     pub(crate) metadata: String,
@@ -118,20 +118,12 @@ impl Admin<'_> {
     pub(crate) async fn committed(&mut self, group: &str) -> Result<Commits, CallError> {
         // Ask for all topics, as tools do. A session takes a request that names partitions for that of a member, and notes its positions.
         let answer = self.call(ApiKey::OFFSET_FETCH, 2..=7, all_topics_of(group)).await?;
-        Ok(TOPICS.read(&answer, |p| Commit {
-            offset: p.int("CommittedOffset"),
-            metadata: p.str("Metadata").into(),
-        }))
+        Ok(committed(&answer))
     }
 
     /// Commits without a member. The coordinator accepts that only while the group is empty.
     pub(crate) async fn commit(&mut self, group: &str, commits: &Commits) -> Result<(), CallError> {
-        let entry = |of: &Commit| {
-            Struct::new().with("CommittedOffset", of.offset).with("CommittedMetadata", &*of.metadata)
-        };
-        let request = TOPICS.request(commits.iter().map(|(log, commit)| (log, entry(commit))));
-        let request = request.with("GroupId", group).with("GenerationIdOrMemberEpoch", -1);
-        let answer = self.call(ApiKey::OFFSET_COMMIT, 2..=8, request).await?;
+        let answer = self.call(ApiKey::OFFSET_COMMIT, 2..=8, commit(group, commits)).await?;
         check_complete(ApiKey::OFFSET_COMMIT, commits.keys(), &TOPICS.read(&answer, |_| ()))
     }
 
@@ -159,6 +151,52 @@ fn assignment_of(group: &Struct, member: &Struct) -> Option<Assignment> {
     };
     let topic = |of: &Struct| (of.str("TopicName").into(), numbers(of.array("Partitions")));
     Some(assigned.structs("TopicPartitions").map(topic).collect())
+}
+
+/// The same requests for several groups, which are in flight together.
+impl crate::kafka::Connection {
+    pub(crate) async fn coordinators(&mut self, groups: &[Arc<str>]) -> Result<Vec<i32>, CallError> {
+        let requests = Vec::from_iter(groups.iter().map(|group| (Struct::new().with("Key", &**group), 0)));
+        let answers = self.call_all(ApiKey::FIND_COORDINATOR, 0..=3, &requests).await?;
+        answers.iter().map(|of| check(ApiKey::FIND_COORDINATOR, of).map(|()| of.i32("NodeId"))).collect()
+    }
+
+    pub(crate) async fn committed_all(
+        &mut self,
+        groups: &[Arc<str>],
+        only_stable: bool,
+    ) -> Result<Vec<Result<Commits, CallError>>, CallError> {
+        let requests = Vec::from_iter(
+            groups.iter().map(|group| (all_topics_of(group).with("RequireStable", only_stable), 0)),
+        );
+        let answers = self.call_all(ApiKey::OFFSET_FETCH, 2..=7, &requests).await?;
+        Ok(answers.iter().map(|of| check_all(ApiKey::OFFSET_FETCH, of).map(|()| committed(of))).collect())
+    }
+
+    pub(crate) async fn commit_all(
+        &mut self,
+        groups: &[(Arc<str>, Commits)],
+    ) -> Result<Vec<Result<(), CallError>>, CallError> {
+        let requests = Vec::from_iter(groups.iter().map(|(group, commits)| (commit(group, commits), 0)));
+        let answers = self.call_all(ApiKey::OFFSET_COMMIT, 2..=8, &requests).await?;
+        let each = answers.iter().zip(groups).map(|(answer, (_, commits))| {
+            check_all(ApiKey::OFFSET_COMMIT, answer)?;
+            check_complete(ApiKey::OFFSET_COMMIT, commits.keys(), &TOPICS.read(answer, |_| ()))
+        });
+        Ok(each.collect())
+    }
+}
+
+fn committed(answer: &Struct) -> Commits {
+    TOPICS.read(answer, |p| Commit { offset: p.int("CommittedOffset"), metadata: p.str("Metadata").into() })
+}
+
+fn commit(group: &str, commits: &Commits) -> Struct {
+    let entry = |of: &Commit| {
+        Struct::new().with("CommittedOffset", of.offset).with("CommittedMetadata", &*of.metadata)
+    };
+    let request = TOPICS.request(commits.iter().map(|(log, commit)| (log, entry(commit))));
+    request.with("GroupId", group).with("GenerationIdOrMemberEpoch", -1)
 }
 
 fn all_topics_of(group: &str) -> Struct {

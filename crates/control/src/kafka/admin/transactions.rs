@@ -1,12 +1,12 @@
 //! Requests about transactions and their producers (KIP-664).
 
-use super::{Admin, strings};
-use crate::kafka::CallError;
+use super::{Admin, TOPICS, strings};
+use crate::kafka::{CallError, Log};
 use pointsman_core::support::error::{
     COORDINATOR_LOAD_IN_PROGRESS, COORDINATOR_NOT_AVAILABLE, NOT_COORDINATOR,
 };
 use pointsman_wire::{ApiKey, Struct, Value};
-use std::sync::Arc;
+use std::{collections::BTreeMap, sync::Arc};
 
 /// The states of a transaction that is open, or whose markers are being written.
 const INCOMPLETE: [&str; 4] = ["Ongoing", "PrepareCommit", "PrepareAbort", "PrepareEpochFence"];
@@ -23,6 +23,40 @@ impl Admin<'_> {
         let request = Struct::new().with("StateFilters", strings(states));
         let listed = self.call(ApiKey::LIST_TRANSACTIONS, 0..=0, request).await?;
         Ok(listed.structs("TransactionStates").map(|of| of.str("TransactionalId").into()).collect())
+    }
+
+    /// For those of these producers that the broker coordinates: whether the markers of a commit are still being written.
+    pub(crate) async fn committing(&mut self, producers: &[i64]) -> Result<BTreeMap<i64, bool>, CallError> {
+        let request = Struct::new()
+            .with("ProducerIdFilters", Vec::from_iter(producers.iter().copied().map(Value::from)));
+        let listed = self.call(ApiKey::LIST_TRANSACTIONS, 0..=0, request).await?;
+        Ok(listed
+            .structs("TransactionStates")
+            .map(|of| (of.int("ProducerId"), of.str("TransactionState") == "PrepareCommit"))
+            .collect())
+    }
+
+    /// The logs that are known to have an open transaction, each with the offset of the first one and the ids of all its producers.
+    pub(crate) async fn open_transactions(
+        &mut self,
+        logs: &[Log],
+    ) -> Result<BTreeMap<Log, (i64, Vec<i64>)>, CallError> {
+        if logs.is_empty() || !self.offers(ApiKey::DESCRIBE_PRODUCERS, 0..=0) {
+            return Ok(BTreeMap::new());
+        }
+        let topics = logs.chunk_by(|a, b| a.0 == b.0).map(|of| {
+            let indexes = Vec::from_iter(of.iter().map(|(_, index)| Value::from(*index)));
+            Struct::new().with("Name", &*of[0].0).with("PartitionIndexes", indexes)
+        });
+        let request = Struct::new().with("Topics", Vec::from_iter(topics));
+        let found = TOPICS.read(&self.send(ApiKey::DESCRIBE_PRODUCERS, 0..=0, request).await?, |partition| {
+            let all = |field: &'static str| partition.structs("ActiveProducers").map(move |of| of.int(field));
+            Some((
+                all("CurrentTxnStartOffset").filter(|offset| *offset >= 0).min()?,
+                all("ProducerId").collect(),
+            ))
+        });
+        Ok(found.into_iter().filter_map(|(log, open)| Some((log, open?))).collect())
     }
 
     /// The transactional ids whose transactions are incomplete, each with its topics.

@@ -6,7 +6,7 @@ use pointsman_core::{
     failover::moves::Step,
     fleet::facts::Fact,
     limits::{COPY_REQUEST, ENDS_WAIT},
-    log::{ClusterId, Log, SeenDeletions, migration::Placements},
+    log::{ClusterId, Log, Places, SeenDeletions, migration::Placements},
 };
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -103,6 +103,13 @@ impl ChainLogs {
                     Arc::make_mut(&mut self.topics).end_restart(topic);
                 }
                 self.logs.set(topic.clone(), logs.into());
+                let is_whole = |places: Option<&Places>| places.is_some_and(|of| of.is_whole);
+                let lost = of_topic
+                    .iter()
+                    .find(|of| is_whole(of.before.places(of.clusters[1])) && !is_whole(of.after.as_ref()));
+                if let Some(change) = lost {
+                    self.sync.note_emptied(change.clusters[1], topic);
+                }
                 has_changed = true;
             }
         }
@@ -177,6 +184,7 @@ impl ChainLogs {
         }
         self.logs.set(topic.clone(), logs.iter().map(|log| log.with_emptied(standby)).collect());
         Arc::make_mut(&mut self.topics).forget_id(standby, topic);
+        self.sync.note_emptied(standby, topic);
         true
     }
 

@@ -72,6 +72,7 @@ impl ChainLogs {
         // The stored logs lack those of migrated topics.
         self.borrowed = Borrowed::default();
         self.in_doubt.clone_from(&saved.in_doubt);
+        self.sync.replace(saved.in_sync.clone());
         self.number_clusters();
         self.merge_passed(saved);
     }
@@ -122,6 +123,10 @@ impl ChainLogs {
             Fact::CopyWaits((standby, topic, index), why) => self.copiers.running.iter().for_each(|copier| {
                 copier.learn(ClusterId(*standby), &(topic.clone(), *index), why.as_deref());
             }),
+            Fact::Overdue(term, standby, why) => {
+                drop(self.sync.behind.insert((ClusterId(*standby), *term), why.to_string()))
+            }
+            Fact::Copied(source, batches) => self.sync.recent.learn(source, batches),
             Fact::CommitsCopied(standby, age) => {
                 self.copiers
                     .running

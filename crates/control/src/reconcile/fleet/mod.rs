@@ -404,6 +404,12 @@ impl Reconciler {
                     .map(|chain| chain.id.name().into())
                     .collect(),
             ),
+            synchronous: Some(
+                self.chains
+                    .iter()
+                    .filter_map(|of| of.synchronous_scope().map(|scope| (of.id.name().into(), scope)))
+                    .collect(),
+            ),
             roll_call: Some(fleet.relay.roll_call()),
             migrations: fleet.migrations.notice.clone(),
         };

@@ -57,6 +57,7 @@ impl Reconciler {
 
     /// At a fence the leader copies alone. Returns the wait for the last writes of this instance, if it follows.
     pub(in super::super) fn end_fenced_copies(&mut self) -> impl Future<Output = ()> + use<> {
+        self.chains.iter().for_each(Chain::share_copied_batches);
         let (follows, mut writes) = (self.follows(), Vec::new());
         for Chain { machine, one_log, .. } in &mut self.chains {
             let Some(logs) = one_log else { continue };
@@ -148,9 +149,11 @@ impl Reconciler {
     }
 
     pub(in super::super) fn on_copier_request(&mut self, at: usize, request: Request) {
-        let decides = !self.follows() && self.chains[at].wants_copies();
+        let is_vote = matches!(request, Request::Vote(..));
+        let decides = (is_vote || !self.follows()) && self.chains[at].wants_copies();
         let Some(logs) = self.chains[at].one_log.as_mut().filter(|_| decides) else { return };
         let reply = match request {
+            Request::Vote(term, standby, vote) => return self.on_vote(at, term, standby, vote),
             Request::Hold(reply) => return logs.copiers.hold = Some(reply),
             Request::Change(changes, reply) => logs.change_places(&changes).then_some(reply),
             Request::Deleted(standby, done) => {
@@ -187,6 +190,8 @@ impl Reconciler {
         let goes_on = move |topic: &str| {
             all.of(topic).unwrap_or_default().iter().any(|log| log.is_replicated() && log.is_scattered())
         };
+        let others =
+            self.chains.iter().filter(|other| published.synchronous.is_some() && other.id != chain.id);
         Some(View {
             share: self.share(chain, &published.logs)?,
             clusters: published.clusters.clone(),
@@ -198,6 +203,8 @@ impl Reconciler {
                 !is_internal(topic) && served.has(topic) && (!copy.excludes(topic) || goes_on(topic))
             }),
             rate: chain.copy.rate,
+            synchronous: published.synchronous.clone(),
+            shared: others.flat_map(|other| &other.clusters).filter_map(|name| logs.id(name)).collect(),
         })
     }
 }

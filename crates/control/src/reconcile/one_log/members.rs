@@ -42,6 +42,7 @@ impl Chain {
             Some((name.clone(), why.or(is_behind.then_some(Unready::Copy))?))
         });
         self.machine.set_unready(unready.collect());
+        self.note_out_of_sync();
     }
 }
 
@@ -106,6 +107,7 @@ impl Reconciler {
             self.chains[at].note_unready(&self.clusters);
         }
         self.chains[at].one_log.iter_mut().for_each(ChainLogs::end_departed_copies);
+        self.check_in_sync(at);
         self.run_copiers(at);
     }
 

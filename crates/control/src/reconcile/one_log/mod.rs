@@ -8,6 +8,7 @@ mod replica;
 mod span_count;
 mod start;
 mod switch;
+mod synchronous;
 
 use super::{chain_logs::ChainLogs, publish, reconciler::Reconciler};
 use crate::{handle::topic_offsets::NoLogs, state::chain_id::ChainId};

@@ -11,7 +11,7 @@ use crate::reconcile::chain_logs::SwitchedLogs;
 use pointsman_core::{
     failover::moves::{Kind, Move, Step},
     limits::{ENDS_WAIT, FENCE_WAIT},
-    log::Logs,
+    log::{Logs, synchronous::Rule},
 };
 use std::time::Duration;
 use tokio::time::timeout;
@@ -68,6 +68,9 @@ impl Reconciler {
         let mut moving =
             logs.moving.unwrap_or_else(|| Move::new(Kind::Failover, Step::Fence, generation, now));
         moving.enter(Step::Measure, generation, now);
+        let is_failover = moving.kind() == Kind::Failover && Rule::Continuity.holds();
+        switch.in_sync = chain.in_sync_since(to).filter(|_| is_failover).map(|_| chain.copy.clone());
+        let loss = chain.loss_words(chain.machine.active()).filter(|_| is_failover);
         let settled = (moving.kind() != Kind::Failover).then(|| moving.quiet_since().is_some());
         let settled = settled.or(verdict.is_some_and(|own| own.quorum()).then_some(false));
         let is_blind = verdict.is_some_and(|own| !own.quorum() && now >= own.since + ENDS_TRUSTED);
@@ -79,7 +82,7 @@ impl Reconciler {
         let (mut before, id, events) = (logs.logs().clone(), chain.id.clone(), self.events.clone());
         gone.iter().for_each(|topic| before.remove(topic));
         let Some(logs) = &mut self.chains[at].one_log else { return };
-        logs.moving = Some(moving);
+        (logs.moving, logs.sync.loss) = (Some(moving), loss);
         // Another instance confirms the fence after this time, also with copies in flight.
         let has_overdue_copies = switch.is_in_fleet && now >= logs.fenced.0 + ENDS_WAIT;
         let copied = logs.copiers.settle(to, moving.kind() == Kind::InPlace);

@@ -1,6 +1,6 @@
 //! Checks the end of a copy against both clusters, before it goes on.
 
-use super::{Found, Next, Survey, continued};
+use super::{Found, Next, Survey, anew, continued};
 use crate::{clock::Clock, kafka::Log, replication::link::Fault};
 use pointsman_core::log::{
     self, ClusterId, Places,
@@ -80,6 +80,27 @@ impl Survey {
                 Next::Copy(cursor, rest, places.longest_gap())
             },
         )
+    }
+
+    /// Hides the void tail of a standby, which begins at the number `diverged`.
+    pub(super) async fn discard(
+        &mut self,
+        found: &Found<'_>,
+        places: &Places,
+        diverged: i64,
+    ) -> Result<Next, Fault> {
+        let (Found { key, target, .. }, end) = (found, places.end(found.target.end));
+        // Its marker would land amid the copy.
+        if end > diverged && self.target.read(key, target.end, 1, true).await?.stable < target.end {
+            return Err(self.link.target.transient("a transaction is still open"));
+        }
+        // Compaction may have removed a value in favour of a hidden one.
+        let is_damaged = end > diverged && self.configure(&key.0, self.begun).await?.tombstones.is_some();
+        Ok(if is_damaged || !places.is_whole {
+            anew(found)
+        } else {
+            continued(found, places, diverged.min(end))
+        })
     }
 
     /// The standby keeps its records, but they no longer count as a copy.

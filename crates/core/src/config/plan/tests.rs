@@ -78,7 +78,10 @@ impl Seeded {
                 transaction_wait: Duration::from_secs(self.below(2) as u64),
             },
             replication: self.pick(&[Replication::None, Replication::IdenticalOffsets]),
-            copy: CopyConfig { rate: self.pick(&[None, std::num::NonZero::new(1_000)]), exclude: Vec::new() },
+            copy: CopyConfig {
+                rate: self.pick(&[None, std::num::NonZero::new(1_000)]),
+                ..CopyConfig::default()
+            },
             positions: self.pick(&[Positions::SwitchPoint, Positions::Committed]),
             max_connections: self.pick(&[None, Some(7)]),
             traffic: TrafficConfig { advice: self.pick(&[false, true]), ..TrafficConfig::default() },

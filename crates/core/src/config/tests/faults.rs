@@ -113,8 +113,8 @@ fn what_does_not_go_with_a_replication_is_said_with_what_does() {
     let faulty = |more: &str| {
         of_virtual_clusters(&format!("  main: {{ listen: 127.0.0.1:9092, chain: [p], {more} }}"))
     };
-    let expected = "4:60: virtual_clusters.main.replication: expected none, asynchronous, identical_offsets or mirrormaker2, found `mirror`; \
-                    write none, asynchronous, identical_offsets or mirrormaker2";
+    let expected = "4:60: virtual_clusters.main.replication: expected none, asynchronous, synchronous, identical_offsets or mirrormaker2, found `mirror`; \
+                    write none, asynchronous, synchronous, identical_offsets or mirrormaker2";
     assert_eq!(faulty("replication: mirror"), [expected]);
     let expected = "virtual_clusters.main.positions: `earliest` cannot be combined with `replication: identical_offsets`; \
                     remove `positions`: a committed offset is right on every cluster of the chain";

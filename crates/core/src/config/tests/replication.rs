@@ -4,6 +4,7 @@ use super::*;
 use crate::config::plan::{apply, plan};
 
 const ON: &str = "replication: asynchronous";
+const WAITING: &str = "replication: synchronous";
 
 fn with(keys: &str) -> Result<Config, ConfigErrors> {
     let clusters = ["a", "b", "c", "d"]
@@ -56,7 +57,15 @@ fn each_fault_names_its_key() {
         (format!("{ON}, copy: {{ exclude: ['/(/'] }}"), "copy.exclude[0]: "),
         (format!("{ON}, copy: {{ exlude: a }}"), "`exclude`"),
         (format!("{ON}, failover: {{ catch_up: 0s }}"), "always waits for the copy"),
-        (routes(&["mirrormaker2"]), "routes[0].replication: expected none or asynchronous"),
+        (routes(&["mirrormaker2"]), "routes[0].replication: expected none, asynchronous or synchronous"),
+        (routes(&["synchronous", "asynchronous"]), "routes[1].replication: an earlier route"),
+        (
+            format!("{ON}, copy: {{ synchronous: {{ topics: a }} }}"),
+            "this key needs `replication: synchronous`",
+        ),
+        (format!("{WAITING}, copy: {{ synchronous: {{ timeout: 1m }} }}"), "copy.synchronous.timeout: "),
+        (format!("{WAITING}, copy: {{ synchronous: {{ topics: [] }} }}"), "copy.synchronous.topics: "),
+        (format!("{WAITING}, copy: {{ synchronous: {{ without_standby: no }} }}"), "continue or refuse"),
         (routes(&["none", "asynchronous"]), "routes[1].replication: an earlier route"),
         (routes(&["none"]) + ", replication: mirrormaker2", "applies to all its chains"),
         (routes(&["asynchronous"]) + ", positions: earliest", "positions: `earliest` cannot be combined"),
@@ -69,8 +78,8 @@ fn each_fault_names_its_key() {
 #[test]
 fn only_replication_by_another_program_needs_a_restart() {
     let (limited, routed) = (format!("{ON}, copy: {{ rate: 1MB/s }}"), routes(&["asynchronous"]));
-    let all =
-        ["replication: none", "positions: one_log", ON, &limited, &routed].map(|keys| with(keys).unwrap());
+    let all = ["replication: none", "positions: one_log", ON, WAITING, &limited, &routed]
+        .map(|keys| with(keys).unwrap());
     let external = with("replication: mirrormaker2").unwrap();
     for old in &all {
         for new in &all {
@@ -87,4 +96,19 @@ fn replication_without_a_standby_gives_a_warning() {
         |keys: &str| with(keys).unwrap().warnings().iter().any(|line| line.contains("nothing is copied"));
     assert!(warns(&routes(&["asynchronous"]).replace("[c, d]", "[c]")));
     assert!(!warns(ON));
+}
+
+#[test]
+fn synchronous_is_a_property_of_copied_chains() {
+    for (keys, expected) in [
+        (routes(&["synchronous"]), ["none", "synchronous"]),
+        (format!("{WAITING}, {}", routes(&["asynchronous"])), ["synchronous", "asynchronous"]),
+        (format!("{ON}, {}", routes(&["synchronous"])), ["asynchronous", "synchronous"]),
+    ] {
+        let v = main(&keys);
+        assert_eq!(Vec::from_iter(v.chains().iter().map(|of| v.replication_word(&of.clusters))), expected);
+        assert_eq!(v.replication_of(&v.chains()[1].clusters), Replication::Asynchronous);
+    }
+    let copy = main(&format!("{WAITING}, copy: {{ exclude: ab, synchronous: {{ topics: 'a*' }} }}")).copy;
+    assert_eq!(["aa", "ab", "b"].map(|topic| copy.is_synchronous(topic)), [true, false, false]);
 }

@@ -131,13 +131,22 @@ impl FetchedBatch<'_> {
     }
 
     /// Visits its records.
-    pub fn each(&self, mut visit: impl FnMut(&Record<'_>) -> Result<(), BadBatch>) -> Result<(), BadBatch> {
+    pub fn each(&self, visit: impl FnMut(&Record<'_>) -> Result<(), BadBatch>) -> Result<(), BadBatch> {
+        self.each_of(&self.plain()?, visit)
+    }
+
+    /// Its records without compression.
+    pub(super) fn plain(&self) -> Result<impl std::ops::Deref<Target = [u8]>, BadBatch> {
         self.check()?;
-        let plain = self
-            .codec()?
-            .decompress(&self.bytes[HEADER_LEN..], COPY_PLAIN_BATCH)
-            .map_err(|why| self.bad(&why))?;
-        let mut rest = &*plain;
+        self.codec()?.decompress(&self.bytes[HEADER_LEN..], COPY_PLAIN_BATCH).map_err(|why| self.bad(&why))
+    }
+
+    /// Visits its [`plain`](Self::plain) records.
+    pub(super) fn each_of(
+        &self,
+        mut rest: &[u8],
+        mut visit: impl FnMut(&Record<'_>) -> Result<(), BadBatch>,
+    ) -> Result<(), BadBatch> {
         (0..self.header.records_count).try_for_each(|_| {
             visit(
                 &next_record(&mut rest, &self.header, self.bytes)

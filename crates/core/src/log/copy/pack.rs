@@ -59,6 +59,7 @@ pub(super) struct Merger {
 }
 
 struct Packer {
+    keeps_batches: bool,
     merger: Merger,
     end: i64,
     longest_gap: i64,
@@ -69,9 +70,20 @@ struct Packer {
 impl Packing {
     /// Packs the committed records with the `wanted` offsets. The fetch has begun at the first of them.
     pub fn pack(self, fetched: &Fetched, wanted: Range<i64>) -> Result<Packed, BadBatch> {
+        self.pack_keeping(fetched, wanted, false)
+    }
+
+    /// With `keeps_batches` a merge divides no batch, so that a standby has all of a batch or nothing.
+    pub fn pack_keeping(
+        self,
+        fetched: &Fetched,
+        wanted: Range<i64>,
+        keeps_batches: bool,
+    ) -> Result<Packed, BadBatch> {
         let (batches, merger) = (fetched.batches()?, Merger::new(self.batch_bytes, wanted.start));
         let merged_below = if batches.len() > COPY_WINDOW { merger.limit / COPY_WINDOW / 2 } else { 0 };
         let mut packer = Packer {
+            keeps_batches,
             merger,
             end: wanted.end,
             longest_gap: self.longest_gap,
@@ -113,8 +125,11 @@ impl Packer {
         let is_whole = header.last_offset_delta == header.records_count - 1
             && self.merger.next <= header.base_offset
             && batch.end() <= self.end;
-        if merges || !is_whole || header.attributes & LOG_APPEND_TIME != 0 {
-            return batch.each(|record| {
+        let must_open = !is_whole || header.attributes & LOG_APPEND_TIME != 0;
+        if let Some(plain) = (merges || must_open).then(|| batch.plain()).transpose()?
+            && (must_open || !self.keeps_batches || self.make_room(batch, plain.len())?)
+        {
+            return batch.each_of(&plain, |record| {
                 if !is_filler(record) && self.fill(record.offset, record.timestamp)? {
                     self.merger.push(record.timestamp, record.content, Some(codec))?;
                 }
@@ -134,6 +149,16 @@ impl Packer {
             self.merger.next = batch.end();
         }
         Ok(())
+    }
+
+    /// Closes the merged batch unless all of this one fits into it. Returns whether it fits into any.
+    fn make_room(&mut self, batch: &FetchedBatch<'_>, plain: usize) -> Result<bool, BadBatch> {
+        let size = plain + usize::try_from(batch.header.records_count).unwrap_or(0) * RECORD_OVERHEAD;
+        self.fill(batch.header.base_offset, batch.timestamp())?;
+        if self.merger.open.size() + size > self.merger.limit {
+            self.merger.close()?;
+        }
+        Ok(self.merger.open.size() + size <= self.merger.limit)
     }
 
     /// Fills the gap before an offset. Returns whether the record with that offset comes next.

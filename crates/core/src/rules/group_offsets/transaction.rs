@@ -30,7 +30,8 @@ impl Commit {
             let Some(plan) = &part.plan else { continue };
             // The last position on a siding says whether it is finished.
             let is_on_siding = plan.commit.home.stamp.is_some_and(|stamp| stamp.at.siding);
-            if cx.chain.members.is_shared() {
+            // With synchronous replication no offset may reach a standby before the records of its transaction.
+            if cx.chain.members.is_shared() || self.one_log.synchronous.is_some() {
                 if is_on_siding {
                     // The end of the siding makes the group join again. After an abort it then gets the siding again.
                     let at = plan.commit.home.stamp.map(|stamp| stamp.at);

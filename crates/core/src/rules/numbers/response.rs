@@ -221,7 +221,16 @@ impl Numbers {
             (ApiKey::FETCH, Some(Asked::Section(section))) => match field.id {
                 fetch::RESPONSES_PARTITIONS_HIGH_WATERMARK
                 | fetch::RESPONSES_PARTITIONS_LAST_STABLE_OFFSET => {
-                    section.watermark(offset, one_log.latest(log, topic, partition.index))
+                    // The polled end is older, which would show readers the seam of a synchronous failover.
+                    let is_exact = one_log.synchronous.is_some() && section.cluster() == log.open().cluster;
+                    section.watermark(
+                        offset,
+                        if is_exact {
+                            log.latest(offset)
+                        } else {
+                            one_log.latest(log, topic, partition.index)
+                        },
+                    )
                 }
                 fetch::RESPONSES_PARTITIONS_ABORTED_TRANSACTIONS_FIRST_OFFSET => section.base(offset).max(0),
                 _ => section.number(offset),

@@ -81,6 +81,7 @@ impl Session {
     #[must_use]
     pub fn with_own_rights(mut self) -> Self {
         self.access.is_own = true;
+        self.awaiting.is_exempt = true;
         self
     }
 

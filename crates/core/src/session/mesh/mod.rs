@@ -310,6 +310,7 @@ impl Session {
             session.client.chain_apis = name.map(|name| self.metrics.chain_apis.of(name));
             session.activity = self.activity.clone();
             session.client.quirks = self.client.quirks;
+            session.awaiting.is_exempt = self.awaiting.is_exempt;
             session.access = self.access.of_branch();
             *place = Some(Box::new(Branch {
                 session,

@@ -38,6 +38,7 @@ const USERS: Collected =
 const QUOTAS: Collected = Collected::of(&[Key::DESCRIBE_CLIENT_QUOTAS, Key::ALTER_CLIENT_QUOTAS]);
 const WITHOUT_RECORDS: Collected = NOT_PRODUCE.without(Key::FETCH);
 const ZONED: Collected = Collected::of(admission::zones::APIS);
+const PROTECTED: Collected = Collected::of(super::synchronous::APIS);
 const OF_BROKERS: Collected = Collected::of(&[Key::FETCH, Key::FIND_COORDINATOR]);
 const FETCH: Collected = Collected::of(&[Key::FETCH]);
 const SEEKS: Collected = FETCH.and(&[Key::LIST_OFFSETS]);
@@ -113,6 +114,7 @@ impl Session {
     pub(crate) fn chain_stages(&mut self, request: &mut Request<'_, impl Form>, cx: &Context<'_>) -> Verdict {
         request.run_whole(FETCH, |r| self.find_rack(r))?;
         request.run_whole(NOT_PRODUCE, |r| self.keep_original(r, cx))?;
+        request.run(PRODUCE, |r| self.keep_batches(r))?;
         // After this the request has the cluster's identifiers, and its scan says what it is about.
         request.run(ALL, |r| self.translate(r, cx))?;
         request.run_whole(SHOWS_BEGINNING, |r| self.watch_beginnings::<Stop>(r))?;
@@ -123,6 +125,8 @@ impl Session {
         request.run(PRODUCE, |r| self.apply_produce_settings(r))?;
         request.run(PRODUCE, |r| self.check_transactional_batches(r))?;
         request.run_whole(TRANSACTIONS, |r| self.check_transaction(r))?;
+        request.run(PRODUCE, |r| self.protect_batches(r, cx))?;
+        request.run_whole(PROTECTED, |r| self.protect_answer(r, cx))?;
         request.run_whole(VALIDATION, |r| self.delay_validation(r))?;
         request.run_whole(MEMBERS, |r| self.check_member(r))?;
         request.run_whole(WITH_GENERATION, |r| self.restore_generation(r))?;

@@ -49,7 +49,9 @@ impl Session {
         };
         let fetch = exchange.and_then(|id| self.exchange_of(id)).filter(whole);
         let amended = fetch.is_some_and(|e| {
-            e.amendment.is_some() || (e.rule.key == ApiKey::SHARE_FETCH && self.has_copies())
+            e.amendment.is_some()
+                || (e.rule.key == ApiKey::SHARE_FETCH && self.has_copies())
+                || exchange.is_some_and(|id| self.awaits_copy(id))
         });
         if fetch.is_none() || amended {
             let is_part =

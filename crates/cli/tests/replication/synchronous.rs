@@ -1,0 +1,224 @@
+//! `replication: synchronous`, alone and in a fleet. The simulator has the coincidences.
+
+use super::{client::*, world::*};
+use pointsman_sandbox::client::batch::Stamp;
+use pointsman_testkit::{
+    etcd::etcd_or_skip,
+    fleet::{host, state},
+};
+use serde_json::Value;
+
+/// No stall of the machine costs the standby its place.
+const PATIENT: &str = "timeout: 20s";
+
+fn configured(clusters: usize, keys: &str) -> World {
+    let mut world = World::new(clusters);
+    world.main =
+        world.main.replace("asynchronous", &format!("synchronous, copy: {{ synchronous: {{ {keys} }} }}"));
+    world
+}
+
+fn protected(keys: &str) -> World {
+    let world = configured(2, keys).start();
+    until_protected(&world, true);
+    world
+}
+
+fn chain(world: &World) -> Value {
+    world.instances.last().expect("an instance").get("/v1/status").unwrap_or_default()["virtual_clusters"][0]
+        .take()
+}
+
+fn protection(world: &World) -> Value {
+    chain(world)["one_log"]["synchronous"].take()
+}
+
+#[track_caller]
+fn until_protected(world: &World, expected: bool) {
+    until(|| {
+        Some(protection(world))
+            .filter(|of| of["protected"] != expected)
+            .map_or(Ok(()), |of| Err(of.to_string()))
+    });
+}
+
+/// In a fleet the client's instance copies only some of the partitions.
+fn nothing_acknowledged_is_lost(world: &World) {
+    let (client, all) = (&world.client, || (0..6).map(|index| ("new", index)));
+    client.create("new", 6, &[]);
+    assert!(world.has(SECONDARY, ("new", 5)));
+    let producer = client.producer(None);
+    let send = |to, words, sequence| client.produce(to, batch(words, Stamp { sequence, ..producer }), None);
+    for partition in all() {
+        assert_eq!([send(partition, "a b", 0), send(partition, "c", 2)], [0, 2]);
+        assert_eq!(world.direct[SECONDARY].read(partition), "a b c");
+    }
+    client.commit("plain", ("new", 0), 2);
+    client.begin(ORDERS, "t").with_offset("exact", ("new", 1), 3).commit();
+
+    world.fail_over();
+
+    for partition in all() {
+        assert_eq!(send(partition, "c", 2), 2, "a resent batch");
+        send(partition, "d", 3);
+        assert_eq!(client.read(partition), "a b c d");
+    }
+    assert_eq!([client.committed("plain", ("new", 0)), client.committed("exact", ("new", 1))], [2, 3]);
+    assert_eq!(client.read(ORDERS), "t");
+}
+
+#[test]
+fn a_failover_loses_nothing_and_repeats_no_resent_batch() {
+    nothing_acknowledged_is_lost(&protected(PATIENT));
+}
+
+#[test]
+#[ignore = "needs etcd"]
+fn so_it_is_in_a_fleet() {
+    let Some(etcd) = etcd_or_skip("so_it_is_in_a_fleet") else { return };
+    let mut world = configured(2, PATIENT);
+    (0..3).for_each(|at| {
+        world.add_instance(&state(std::slice::from_ref(&etcd), host(at), "on_state_loss: fence"))
+    });
+    until_protected(&world, true);
+    nothing_acknowledged_is_lost(&world);
+}
+
+#[test]
+fn so_it_is_on_a_route_with_other_names() {
+    let mut world = World::new(4);
+    world.main = format!(
+        "chain: [primary, secondary], copy: {{ synchronous: {{ {PATIENT} }} }}, \
+         routes: [{{ topics: 'new*', as: 'x.new*', chain: [tertiary, quaternary], replication: synchronous }}]"
+    );
+    let (world, new) = (world.start(), ("new", 0));
+    until_eq(|| chain(&world)["further_chains"][0]["one_log"]["synchronous"]["protected"].take(), &true);
+    world.client.create(new.0, 1, &[]);
+    world.client.write(new, "a b");
+    world.client.commit("plain", new, 1);
+
+    world.kill(TERTIARY);
+
+    world.client.write(new, "c");
+    assert_eq!((&*world.client.numbered(new), world.client.committed("plain", new)), ("0:a 1:b 2:c", 1));
+    assert!(protection(&world).is_null());
+}
+
+#[test]
+fn an_uncopied_tail_is_never_read_and_cannot_damage_a_table() {
+    let world = protected(PATIENT);
+    world.client.create(TABLE.0, 1, COMPACTED);
+    world.client.write(TABLE, "a=1 b=1");
+    world.stall(SECONDARY, TABLE);
+    world.direct[PRIMARY].write(TABLE, "a=2 c=2");
+    assert!(until(|| world.client.fetch(TABLE, 2)).records.is_empty());
+
+    world.fail_over();
+
+    assert_eq!(world.client.write(TABLE, "d=1"), 2);
+    world.revive(PRIMARY);
+    until_protected(&world, true);
+    world.clusters[PRIMARY].compact(TABLE.0);
+    world.kill(SECONDARY);
+    world.until_active(PRIMARY);
+    assert_eq!(world.client.numbered(TABLE), "0:a=1 1:b=1 2:d=1");
+}
+
+#[test]
+fn a_slow_standby_leaves_before_the_first_answer_without_it_and_returns() {
+    let world = protected("timeout: 1s");
+    world.stall(SECONDARY, ORDERS);
+
+    world.client.write(ORDERS, "a");
+
+    assert_eq!(protection(&world)["protected"], false);
+    assert!(world.command("status").expect("a status").contains("NOT PROTECTED"));
+    world.clusters[SECONDARY].refuse_produces(None);
+    until_protected(&world, true);
+    assert_eq!(world.direct[SECONDARY].read(ORDERS), "a");
+}
+
+#[test]
+fn a_standby_that_has_left_takes_over_only_by_force_also_after_a_restart() {
+    let mut world = protected("timeout: 1s");
+    world.stall(SECONDARY, ORDERS);
+    world.client.write(ORDERS, "late");
+
+    world.restart(|world| world.kill(PRIMARY));
+
+    world.until_logged("takes over only by force");
+    until_eq(
+        || world.command("switch --to secondary").is_err_and(|why| why.contains("is not in sync")),
+        &true,
+    );
+    assert!(world.command("switch --to secondary --force").expect("a switch").contains("lost unless"));
+    world.until_active(SECONDARY);
+    world.clusters[SECONDARY].refuse_produces(None);
+    world.revive(PRIMARY);
+    world.client.until_read(ORDERS, "late");
+}
+
+#[test]
+fn unclean_failover_lets_it_take_over() {
+    let world = protected("timeout: 1s, unclean_failover: true");
+    world.stall(SECONDARY, ORDERS);
+    world.client.write(ORDERS, "late");
+
+    world.fail_over();
+
+    world.until_logged("secondary is not in sync");
+}
+
+#[test]
+fn without_a_standby_only_the_listed_topics_are_refused() {
+    let world = protected("timeout: 20s, topics: orders, without_standby: refuse");
+    world.client.create("other", 1, &[]);
+
+    world.kill(SECONDARY);
+
+    until_protected(&world, false);
+    assert_eq!([ORDERS, ("other", 0)].map(|to| world.client.try_write(to, "a")), [19, 0]);
+    world.revive(SECONDARY);
+    world.client.write(ORDERS, "b");
+    assert_eq!(world.direct[SECONDARY].read(ORDERS), "b");
+}
+
+#[test]
+fn an_open_transaction_delays_other_writers_only_until_the_standby_has_left() {
+    let world = protected("timeout: 1s");
+    let open = world.client.begin(ORDERS, "t");
+
+    world.client.write(ORDERS, "a");
+
+    assert_eq!(protection(&world)["protected"], false);
+    open.commit();
+    until_protected(&world, true);
+}
+
+#[test]
+fn a_third_cluster_protects_the_chain_again() {
+    let world = configured(3, PATIENT).start();
+    until_eq(|| [0, 1].map(|at| protection(&world)["standbys"][at]["in_sync"] == true), &[true; 2]);
+    world.client.write(ORDERS, "a");
+    world.fail_over();
+    until_protected(&world, true);
+    world.client.write(ORDERS, "b");
+
+    world.kill(SECONDARY);
+
+    world.client.write(ORDERS, "c");
+    assert_eq!(world.client.numbered(ORDERS), "0:a 1:b 2:c");
+}
+
+#[test]
+fn nothing_waits_after_a_change_to_asynchronous() {
+    let mut world = protected(PATIENT);
+    assert_eq!(chain(&world)["replication"], "synchronous");
+    world.stall(SECONDARY, ORDERS);
+
+    world.reconfigure(&format!("synchronous, copy: {{ synchronous: {{ {PATIENT} }} }}"), "asynchronous");
+
+    world.client.write(ORDERS, "a");
+    world.until_logged("the configuration has changed");
+    assert!(protection(&world).is_null());
+}

@@ -1,0 +1,104 @@
+//! Which standbys of a chain with `replication: synchronous` are in sync.
+
+use crate::clock::Clock;
+use pointsman_core::{
+    config::CopyConfig,
+    log::{
+        ClusterId,
+        synchronous::{InSync, Marks, RecentBatches, Synchronous, Waits},
+    },
+};
+use std::{
+    collections::BTreeMap,
+    sync::{Arc, Mutex, PoisonError},
+};
+use tokio::sync::oneshot;
+
+/// The decision, and what leads to it.
+#[derive(Default)]
+pub(crate) struct SyncSet {
+    pub(crate) decided: InSync,
+    /// A single instance publishes before it stores. So answers wait for these standbys until this generation is stored.
+    pub(crate) leaving: Vec<(u64, ClusterId)>,
+    /// The generation since which answers have waited for a joining standby without a break.
+    pub(crate) joining: BTreeMap<ClusterId, u64>,
+    /// Copiers that wait until all instances have a generation.
+    pub(crate) confirming: Vec<(u64, oneshot::Sender<u64>)>,
+    /// Standbys that have to leave, with the reason. One that was reported for another term does not.
+    pub(crate) behind: BTreeMap<(ClusterId, u32), String>,
+    /// Topics of which a standby has lost its copy.
+    pub(crate) emptied: Vec<(ClusterId, Arc<str>)>,
+    pub(crate) reasons: BTreeMap<ClusterId, String>,
+    /// When this instance last saw a standby leave, in Unix time.
+    pub(crate) left_ms: Option<u64>,
+    /// What the present failover leaves behind, for its entry in the history.
+    pub(crate) loss: Option<String>,
+    pub(crate) recent: Arc<RecentBatches>,
+    pub(crate) waits: Arc<Waits>,
+    marks: Mutex<TermMarks>,
+}
+
+/// The marks for one term and scope.
+type TermMarks = ((u32, Option<u32>), BTreeMap<ClusterId, Arc<Marks>>);
+
+impl SyncSet {
+    pub(super) fn new(decided: InSync) -> Self {
+        Self { decided, ..Self::default() }
+    }
+
+    /// Since when a standby is in sync for this scope.
+    pub(crate) fn since(&self, standby: ClusterId, scope: Option<u32>) -> Option<u64> {
+        *self.decided.standbys.get(&standby).filter(|_| scope == Some(self.decided.scope))?
+    }
+
+    /// Takes the decision of the leader, or an empty one after a switch.
+    pub(super) fn replace(&mut self, decided: InSync) {
+        if self
+            .decided
+            .standbys
+            .iter()
+            .any(|(id, since)| since.is_some() && !decided.standbys.contains_key(id))
+        {
+            self.left_ms = Some(Clock::unix_ms());
+        }
+        (self.leaving, self.joining, self.confirming, self.behind, self.emptied, self.reasons) =
+            Default::default();
+        self.decided = decided;
+    }
+
+    pub(super) fn note_emptied(&mut self, standby: ClusterId, topic: &Arc<str>) {
+        if self.decided.standbys.contains_key(&standby) {
+            self.emptied.push((standby, topic.clone()));
+        }
+    }
+
+    /// What sessions and copiers see; `None`: nothing waits, or will.
+    pub(crate) fn view(
+        &self,
+        (term, scope): (u32, Option<u32>),
+        copy: &Arc<CopyConfig>,
+        clusters: impl Iterator<Item = ClusterId>,
+    ) -> Option<Synchronous> {
+        let awaited =
+            Vec::from_iter(self.decided.standbys.keys().copied().chain(self.leaving.iter().map(|of| of.1)));
+        if scope.is_none() && awaited.is_empty() {
+            return None;
+        }
+        let scope = scope.filter(|own| awaited.is_empty() || *own == self.decided.scope);
+        let mut marks = self.marks.lock().unwrap_or_else(PoisonError::into_inner);
+        if marks.0 != (term, scope) {
+            *marks = ((term, scope), BTreeMap::new());
+        }
+        clusters.chain(awaited.iter().copied()).for_each(|id| _ = marks.1.entry(id).or_default());
+        Some(Synchronous {
+            term,
+            copy: copy.clone(),
+            scope,
+            marks: marks.1.clone(),
+            in_sync: awaited.iter().copied().filter(|id| self.since(*id, scope).is_some()).collect(),
+            awaited,
+            recent: self.recent.clone(),
+            waits: self.waits.clone(),
+        })
+    }
+}

@@ -1,0 +1,238 @@
+//! Chains with `replication: synchronous`: the decisions that a standby is in sync, or no longer is.
+//!
+//! ```text
+//!  out ── a trial has caught up ──▶ joining ── all instances wait, and it has what they answered before ──▶ in sync
+//!   ▲                                  │                                                                       │
+//!   └──────────────────────────────────┴──── too slow, no quorum, another scope, a switch ─────────────────────┘
+//! ```
+
+use super::super::{chain::Chain, reconciler::Reconciler};
+use crate::{clock::Clock, replication::Vote};
+use pointsman_core::{
+    cluster::health::Standing,
+    fleet::facts::Fact,
+    log::{
+        ClusterId,
+        synchronous::{Rule, Synchronous},
+    },
+    observe::replication::{NOT_COVERED, Protection, SyncStandby},
+};
+use std::{mem::take, sync::Arc, time::Duration};
+
+const DISAGREEMENT: &str = "the instances differ in their release, or in replication, copy or chain";
+const NO_QUORUM: &str = "it has no quorum";
+
+impl Chain {
+    /// `None`: it has no `replication: synchronous`, or no standby.
+    pub(in super::super) fn synchronous_scope(&self) -> Option<u32> {
+        self.copy.synchronous_scope(&self.clusters).filter(|_| self.wants_copies())
+    }
+
+    pub(in super::super) fn synchronous(&self) -> Option<Arc<Synchronous>> {
+        let logs = self.one_log.as_ref()?;
+        let clusters = self.clusters.iter().filter_map(|name| logs.id(name));
+        logs.sync.view((self.machine.term(), self.synchronous_scope()), &self.copy, clusters).map(Arc::new)
+    }
+
+    /// Since when a standby has had all that was acknowledged or read.
+    pub(super) fn in_sync_since(&self, standby: &str) -> Option<u64> {
+        let logs = self.one_log.as_ref()?;
+        logs.sync.since(logs.id(standby)?, self.synchronous_scope())
+    }
+
+    /// An operator who removes the cluster with the logs from the chain has given it up.
+    fn out_of_sync(&self) -> Vec<Arc<str>> {
+        let logs = self.one_log.as_ref().filter(|_| self.synchronous_scope().is_some());
+        let Some(home) = logs.and_then(|logs| self.clusters.iter().find(|name| logs.is_home(name))) else {
+            return Vec::new();
+        };
+        self.clusters
+            .iter()
+            .filter(|name| *name != home && self.in_sync_since(name).is_none())
+            .cloned()
+            .collect()
+    }
+
+    pub(super) fn note_out_of_sync(&mut self) {
+        let is_allowed = self.copy.synchronous.unclean_failover || !Rule::Eligibility.holds();
+        self.machine.set_out_of_sync(if is_allowed { Vec::new() } else { self.out_of_sync() });
+    }
+
+    /// What a failover to this cluster leaves behind, or why there is none; `None`: nothing.
+    pub(in super::super) fn loss_words(&self, to: Option<&Arc<str>>) -> Option<String> {
+        let standby = self.out_of_sync().into_iter().find(|name| to.is_none_or(|to| to == name))?;
+        let progress = self.one_log.as_ref()?.copiers.to(&standby).map(|copier| copier.progress().topics);
+        let lag: u64 = progress.iter().flat_map(|all| all.iter()).map(|topic| topic.lag_records).sum();
+        let what = if lag > 0 {
+            format!("lacks about {lag} records")
+        } else {
+            "may lack acknowledged records".into()
+        };
+        Some(match to {
+            Some(_) => {
+                format!("{standby} is not in sync and {what}, which are lost unless their cluster returns")
+            }
+            None => format!("{standby} is not in sync and {what}, so it takes over only by force"),
+        })
+    }
+
+    /// In a fleet, with each snapshot: at the fence of a failover the others learn which batches this instance has copied.
+    pub(super) fn share_copied_batches(&self) {
+        let Some((logs, journal)) = self.one_log.as_ref().and_then(|logs| Some((logs, logs.journal()?)))
+        else {
+            return;
+        };
+        if self.machine.active().is_some() || self.machine.planned().is_some() {
+            return logs.sync.recent.unseal();
+        }
+        logs.sync.recent.seal(self.machine.term()).into_iter().for_each(|fact| journal.note(fact));
+    }
+
+    /// `started_ms`: when this process began.
+    pub(in super::super) fn protection(&self, started_ms: u64) -> Option<Protection> {
+        let logs = self.one_log.as_ref().filter(|_| self.synchronous_scope().is_some())?;
+        let standby = |name: &Arc<str>| {
+            let in_sync = self.in_sync_since(name).is_some();
+            let reason = match logs.id(name).and_then(|id| logs.sync.reasons.get(&id)) {
+                _ if self.machine.standing(name) == Standing::Lost => NO_QUORUM,
+                Some(reason) => reason,
+                None => "it has not caught up",
+            };
+            SyncStandby { cluster: name.clone(), in_sync, reason: (!in_sync).then(|| reason.into()) }
+        };
+        let (since, waits) =
+            (self.clusters.iter().filter_map(|name| self.in_sync_since(name)).min(), &logs.sync.waits);
+        Some(Protection {
+            protected: since.is_some(),
+            since_ms: since.or(logs.sync.left_ms).unwrap_or(started_ms),
+            refusing: since.is_none() && self.copy.synchronous.refuses,
+            failover_blocked: since.is_none() && !self.copy.synchronous.unclean_failover,
+            standbys: self.clusters.iter().filter(|name| !logs.is_home(name)).map(standby).collect(),
+            wait_ms: waits.recent().map(|wait| wait.as_secs_f64() * 1e3),
+            waits_total: waits.count.value(),
+            wait_seconds_total: Duration::from_micros(waits.sum_us.value()).as_secs_f64(),
+            not_covered: NOT_COVERED.into(),
+        })
+    }
+
+    /// The set stays as it is from the loss of the active cluster on, because it says who may take over.
+    fn may_change_set(&self) -> bool {
+        self.serving().is_some_and(|active| self.machine.standing(active) != Standing::Lost)
+    }
+}
+
+impl Reconciler {
+    /// Takes what the copier of a term says about its standby.
+    pub(super) fn on_vote(&mut self, at: usize, term: u32, standby: ClusterId, vote: Vote) {
+        let (follows, chain) = (self.follows(), &self.chains[at]);
+        let agree =
+            self.agree_on_scope(chain) && self.others().all(|(_, report)| report.synchronous.is_some());
+        let scope = chain
+            .synchronous_scope()
+            .filter(|_| !follows && chain.may_change_set() && chain.machine.term() == term);
+        let Chain { id, one_log: Some(logs), .. } = &mut self.chains[at] else { return };
+        let (journal, name, sync) = (logs.journal().filter(|_| follows), logs.name(standby), &mut logs.sync);
+        let reply = match (vote, scope) {
+            (Vote::Behind(why), _) => {
+                return match journal {
+                    Some(journal) => journal.note(Fact::Overdue(term, standby.0, why.into())),
+                    None => drop(sync.behind.insert((standby, term), why)),
+                };
+            }
+            (Vote::Await(_), _) if !agree => return drop(sync.reasons.insert(standby, DISAGREEMENT.into())),
+            (Vote::Await(reply), Some(scope))
+                if sync.leaving.is_empty() && (sync.decided.is_empty() || sync.decided.scope == scope) =>
+            {
+                sync.decided.scope = scope;
+                sync.decided.standbys.entry(standby).or_default();
+                reply
+            }
+            (Vote::InSync(generation, reply), Some(_)) if sync.joining.get(&standby) == Some(&generation) => {
+                tracing::info!(virtual_cluster = id.name(), cluster = &*name, "the standby is in sync");
+                sync.decided.standbys.insert(standby, Some(Clock::unix_ms()));
+                sync.reasons.remove(&standby);
+                reply
+            }
+            _ => return,
+        };
+        let generation = self.decide();
+        if let Some(logs) = &mut self.chains[at].one_log {
+            logs.sync.joining.insert(standby, generation);
+            logs.sync.confirming.push((generation, reply));
+        }
+    }
+
+    /// In each round: lets standbys leave, and carries out what has been stored.
+    pub(super) fn check_in_sync(&mut self, at: usize) {
+        self.chains[at].note_out_of_sync();
+        let Some(logs) = &mut self.chains[at].one_log else { return };
+        let has_left =
+            logs.sync.leaving.extract_if(.., |(generation, _)| *generation <= self.stored).count() > 0;
+        let mut confirming = take(&mut logs.sync.confirming);
+        for (generation, reply) in confirming.extract_if(.., |(generation, _)| self.is_confirmed(*generation))
+        {
+            let _ = reply.send(generation);
+        }
+        self.chains[at].one_log.iter_mut().for_each(|logs| logs.sync.confirming.append(&mut confirming));
+        if has_left {
+            self.publish_next();
+        }
+        if !self.follows() && self.chains[at].may_change_set() {
+            for (standby, why) in self.take_behind(at) {
+                self.leave_set(at, standby, why);
+            }
+        }
+    }
+
+    fn take_behind(&mut self, at: usize) -> Vec<(ClusterId, String)> {
+        let Chain { one_log: Some(logs), machine, copy, .. } = &mut self.chains[at] else {
+            return Vec::new();
+        };
+        let reported =
+            take(&mut logs.sync.behind).into_iter().filter(|((_, term), _)| *term == machine.term());
+        let mut behind = Vec::from_iter(reported.map(|((standby, _), why)| (standby, why)));
+        let emptied = logs.sync.emptied.drain(..).filter(|(_, topic)| copy.is_synchronous(topic));
+        behind.extend(
+            emptied.map(|(standby, topic)| (standby, format!("it has lost its copy of topic {topic}"))),
+        );
+        let chain = &self.chains[at];
+        let Some(logs) = &chain.one_log else { return behind };
+        behind.extend(logs.sync.decided.standbys.keys().filter_map(|standby| {
+            let why = match () {
+                () if chain.synchronous_scope() != Some(logs.sync.decided.scope) => {
+                    "the configuration has changed"
+                }
+                () if !self.agree_on_scope(chain) => DISAGREEMENT,
+                () if chain.machine.standing(&logs.name(*standby)) == Standing::Lost => NO_QUORUM,
+                () => return None,
+            };
+            Some((*standby, why.into()))
+        }));
+        behind
+    }
+
+    fn leave_set(&mut self, at: usize, standby: ClusterId, why: String) {
+        let Chain { id, one_log: Some(logs), .. } = &mut self.chains[at] else { return };
+        let was = logs.sync.decided.standbys.remove(&standby);
+        if was.flatten().is_some() {
+            tracing::warn!(
+                virtual_cluster = id.name(),
+                cluster = &*logs.name(standby),
+                "the standby is no longer in sync: {why}"
+            );
+            logs.sync.left_ms = Some(Clock::unix_ms());
+        }
+        logs.sync.reasons.insert(standby, why);
+        logs.sync.joining.remove(&standby);
+        if was.is_some() {
+            logs.sync.leaving.extend(self.fleet.is_none().then_some((self.generation + 1, standby)));
+            self.decide();
+        }
+    }
+
+    fn agree_on_scope(&self, chain: &Chain) -> bool {
+        let (name, own) = (chain.id.name(), chain.synchronous_scope());
+        let mut serving = self.others().filter(|(_, report)| report.chains.contains_key(name));
+        serving.all(|(_, report)| report.synchronous.as_ref().and_then(|all| all.get(name).copied()) == own)
+    }
+}

@@ -1,0 +1,265 @@
+//! Copies the offsets that answers wait for. All errands that are due share one round of requests.
+
+use super::{
+    Standby,
+    barrier::Barrier,
+    offsets::{ByGroup, Call, Coordinators},
+    until, words,
+};
+use crate::{
+    kafka::{
+        CallError, Log,
+        admin::groups::{Commit, Commits},
+    },
+    replication::{
+        commits::{copied_commit, entry},
+        link::{Fault, Side, Vote},
+    },
+};
+use pointsman_core::{
+    Now,
+    limits::COPY_REQUEST,
+    log::synchronous::{Errand, Job, Need},
+    support::error::UNKNOWN_MEMBER_ID,
+};
+use std::{
+    collections::BTreeMap,
+    sync::{Arc, Weak},
+    task::Waker,
+    time::Duration,
+};
+use tokio::time::{sleep, timeout};
+
+/// The pause after a fault, at least and at most.
+const RETRY: [Duration; 2] = [Duration::from_millis(5), Duration::from_millis(250)];
+/// After a planned switch, members have so long to commit on the cluster that they have joined.
+const MEMBERS_STAY: Duration = Duration::from_secs(5);
+/// Faults count as one while no more time lies between them: a client retries sooner.
+const SAME_FAULT: Duration = Duration::from_secs(2);
+
+/// Each kind has a task, so that no plain commit waits for a barrier.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Kind {
+    Commits,
+    Barriers,
+}
+
+struct Runner {
+    standby: Standby,
+    kind: Kind,
+    started: Now,
+    source: Coordinators,
+    target: Coordinators,
+    /// Oldest first.
+    pending: Vec<Pending>,
+    /// The offsets of the last barrier that was written.
+    written: Arc<ByGroup<Commits>>,
+}
+
+struct Pending {
+    errand: Weak<Errand>,
+    needs: Vec<Need>,
+    offsets: Arc<ByGroup<Commits>>,
+}
+
+/// The offsets to copy; `None`: the present one.
+type Due<'a> = ByGroup<BTreeMap<Log, Option<&'a Commit>>>;
+
+/// A fault, and whether the standby is to blame.
+struct Failure(Fault, bool);
+
+pub(super) async fn run(standby: Standby, kind: Kind) {
+    let (Standby { link, marks, .. }, mut seen) = (&standby, 0);
+    let [source, target] = [&link.source, &link.target].map(Coordinators::new);
+    let mut runner = Runner {
+        standby: standby.clone(),
+        kind,
+        started: link.now(),
+        source,
+        target,
+        pending: Vec::new(),
+        written: Arc::default(),
+    };
+    // The first and the last fault in a row, and whose they are.
+    let mut failing: Option<(Now, Now, bool)> = None;
+    loop {
+        let begun = link.now();
+        match runner.round().await {
+            Ok(has_finished) => {
+                failing = failing.filter(|_| !has_finished);
+                until(|waker| {
+                    marks.has_news(&mut seen, waker)
+                        || runner.pending.iter().any(|of| of.is_ready(&standby, Some(waker)))
+                })
+                .await;
+            }
+            Err(Failure(fault, is_standbys)) => {
+                let since = failing
+                    .filter(|of| begun < of.1 + SAME_FAULT && of.2 == is_standbys)
+                    .map_or(begun, |of| of.0);
+                failing = Some((since, link.now(), is_standbys));
+                let lasted = link.now().saturating_sub(since);
+                runner.report(fault, is_standbys, lasted);
+                sleep((lasted / 2).clamp(RETRY[0], RETRY[1])).await;
+            }
+        }
+    }
+}
+
+impl Pending {
+    fn is_ready(&self, standby: &Standby, waker: Option<&Waker>) -> bool {
+        self.errand.strong_count() == 0
+            || self
+                .needs
+                .iter()
+                .filter(|need| standby.is_current(&need.of) && !standby.marks.meets(need, waker))
+                .count()
+                == 0
+    }
+}
+
+impl Runner {
+    /// A failing active cluster must not cost the standby its place, so that gets the time for a failover first.
+    fn report(&self, fault: Fault, is_standbys: bool, lasted: Duration) {
+        let Standby { link, marks, .. } = &self.standby;
+        tracing::debug!(?fault, "offsets are copied later");
+        (if is_standbys { &link.target } else { &link.source }.look_up)(&[]);
+        let has_client =
+            || marks.errands().iter().any(|of| matches!(of.job, Job::Commit(..) | Job::Transaction(_)));
+        let is_overdue = match fault {
+            Fault::Lasting(_) => true,
+            Fault::Transient(_) if is_standbys => lasted >= self.standby.timeout(),
+            Fault::Transient(_) => lasted >= self.standby.timeout() + COPY_REQUEST && has_client(),
+        };
+        if is_overdue {
+            self.standby.vote(Vote::Behind(format!("offsets cannot be copied: {}", words(fault))));
+        }
+    }
+
+    /// Returns whether it has finished an errand.
+    async fn round(&mut self) -> Result<bool, Failure> {
+        self.take_new().await?;
+        self.pending.retain(|of| of.errand.upgrade().is_some_and(|errand| !errand.is_done(None)));
+        let ready = self.pending.iter().filter(|of| of.is_ready(&self.standby, None));
+        let ready = Vec::from_iter(ready.filter_map(|of| Some((of.errand.upgrade()?, of.offsets.clone()))));
+        let Some((_, newest)) = ready.last() else { return Ok(false) };
+        let mut due = Due::new();
+        for (errand, _) in &ready {
+            match &errand.job {
+                Job::Commit(group, logs) => {
+                    due.entry(group.clone()).or_default().extend(logs.iter().map(|log| (log.clone(), None)))
+                }
+                Job::Transaction(_) => {}
+                // Entries may have expired or been lost there.
+                Job::Stable | Job::Everything => self.written = Arc::default(),
+            }
+        }
+        for (group, commits) in
+            newest.iter().filter(|(group, of)| !of.is_empty() && self.written.get(*group) != Some(of))
+        {
+            due.insert(
+                group.clone(),
+                commits.iter().map(|(log, commit)| (log.clone(), Some(commit))).collect(),
+            );
+        }
+        self.copy(due).await?;
+        self.written = newest.clone();
+        ready.iter().for_each(|(errand, _)| errand.finish());
+        Ok(true)
+    }
+
+    async fn take_new(&mut self) -> Result<(), Failure> {
+        let mut new = self.standby.marks.errands();
+        new.retain(|errand| {
+            matches!(errand.job, Job::Commit(..)) == (self.kind == Kind::Commits)
+                && !self.pending.iter().any(|known| std::ptr::eq(known.errand.as_ptr(), Arc::as_ptr(errand)))
+        });
+        let mut barrier = None;
+        if self.kind == Kind::Barriers && !new.is_empty() {
+            let committers = Vec::from_iter(
+                new.iter().filter_map(|of| if let Job::Transaction(id) = of.job { Some(id) } else { None }),
+            );
+            let reading = Barrier::read(&self.standby, &mut self.source, &committers);
+            barrier = Some(on(&self.standby, &self.standby.link.source, reading).await?);
+        }
+        self.pending.extend(new.iter().map(|errand| {
+            let (needs, offsets) =
+                barrier.as_ref().map(|of| (of.needs(&errand.job), of.offsets.clone())).unwrap_or_default();
+            Pending { errand: Arc::downgrade(errand), needs, offsets }
+        }));
+        Ok(())
+    }
+
+    async fn copy(&mut self, due: Due<'_>) -> Result<(), Failure> {
+        let (standby, link, groups) =
+            (&self.standby, &self.standby.link, Vec::from_iter(due.keys().cloned()));
+        // Every commit reaches the active cluster first, so in this order none is undone.
+        let found = on(standby, &link.target, self.target.read(&groups, false)).await?;
+        let present = on(standby, &link.source, self.source.read(&groups, false)).await?;
+        let mut changed = ByGroup::<Commits>::new();
+        for (group, logs) in due {
+            for (log, noted) in logs {
+                let [present, found] = [&present, &found].map(|all| all.get(&group)?.get(&log));
+                let Some(present) = present else { continue };
+                if let Some(commit) = self.change(&log, [noted.unwrap_or(present), present], found)? {
+                    changed.entry(group.clone()).or_default().insert(log, commit);
+                }
+            }
+        }
+        let _writing = link.begin_write().await;
+        let mut outcome = Ok(());
+        for (group, answer) in on(standby, &link.target, self.target.call(Call::Write, changed)).await? {
+            if matches!(answer, Err(CallError::Code { code: UNKNOWN_MEMBER_ID, .. })) {
+                // Those members are alive, and sessions sign their commits.
+                if link.view().shared.contains(&link.target.id) {
+                    continue;
+                } else if link.now() >= self.started + MEMBERS_STAY || link.is_awaited() {
+                    on(standby, &link.target, self.target.remove_members(&group)).await?;
+                }
+            }
+            outcome = outcome.and(link.target.part(Some(answer)).map(drop));
+        }
+        outcome.map_err(|fault| Failure(fault, true))
+    }
+
+    /// What the standby needs for the `wanted` commit. An outdated one only replaces a lower one.
+    fn change(
+        &self,
+        key: &Log,
+        [wanted, present]: [&Commit; 2],
+        found: Option<&Commit>,
+    ) -> Result<Option<Commit>, Failure> {
+        let (link, log) = (&self.standby.link, self.standby.link.log(key));
+        let is_copied = || {
+            link.source.leader(key).is_ok() && (link.view().wants)(&key.0) && !log.open().cluster.is_foreign()
+        };
+        if link.whole_place(key).is_none() && is_copied() {
+            return Err(Failure(
+                link.target.transient(&format!("it has no copy of topic {} yet", key.0)),
+                true,
+            ));
+        }
+        let number = |side: &Side, commit: &Commit| {
+            Some(log.last_stamp(&[(side.id, entry(commit.clone())?.0)])?.at.number)
+        };
+        if wanted != present
+            && found.and_then(|found| number(&link.target, found)) >= number(&link.source, wanted)
+        {
+            return Ok(None);
+        }
+        Ok(copied_commit(link, key, wanted.clone(), found.cloned()))
+    }
+}
+
+/// Gives the requests to one cluster their deadline.
+fn on<T>(
+    standby: &Standby,
+    side: &Side,
+    work: impl Future<Output = Result<T, Fault>>,
+) -> impl Future<Output = Result<T, Failure>> {
+    let work = timeout(standby.timeout(), Box::pin(work));
+    async move {
+        let outcome = work.await.unwrap_or_else(|_| Err(side.transient("a broker does not answer")));
+        outcome.map_err(|fault| Failure(fault, side.id == standby.link.target.id))
+    }
+}

@@ -1,0 +1,86 @@
+//! `replication: synchronous`: the tasks of a copier that answers wait for (`docs/decisions/0043-synchronous-replication.md`).
+//!
+//! Records take the same lanes as ever, which raise the marks.
+//!
+//! | file | task |
+//! | --- | --- |
+//! | `watch.rs` | raises the marks of partitions that another instance copies |
+//! | `errands.rs` | copies offsets for commits. `barrier.rs` finds what a transaction needs, and `offsets.rs` asks the coordinators |
+//! | `membership.rs` | asks the reconcile loop to take the standby in, or to go on without it |
+
+mod barrier;
+mod errands;
+mod membership;
+mod offsets;
+mod watch;
+
+use super::link::{Fault, Link, Request, Vote};
+use crate::kafka::Log;
+use pointsman_core::log::synchronous::{Marks, PartitionId, Synchronous};
+use std::{
+    future::poll_fn,
+    sync::Arc,
+    task::{Poll, Waker},
+    time::Duration,
+};
+
+/// What these tasks share.
+#[derive(Clone)]
+struct Standby {
+    link: Arc<Link>,
+    marks: Arc<Marks>,
+    /// As it was at the start. Another term or scope gets another copier.
+    first: Arc<Synchronous>,
+}
+
+pub(super) fn start(link: &Arc<Link>) {
+    let Some((first, marks)) = link.synchronous.clone() else { return };
+    let (standby, tasks) = (Standby { link: link.clone(), marks, first }, &link.around.tasks);
+    tasks.spawn(Box::pin(watch::run(standby.clone())));
+    tasks.spawn(Box::pin(errands::run(standby.clone(), errands::Kind::Commits)));
+    tasks.spawn(Box::pin(errands::run(standby.clone(), errands::Kind::Barriers)));
+    tasks.spawn(Box::pin(membership::join(standby.clone())));
+    tasks.spawn(Box::pin(membership::time_waits(standby)));
+}
+
+impl Standby {
+    fn present(&self) -> Arc<Synchronous> {
+        self.link.around.view.borrow().synchronous.as_ref().unwrap_or(&self.first).clone()
+    }
+
+    fn timeout(&self) -> Duration {
+        self.present().copy.synchronous.timeout
+    }
+
+    /// The covered partitions of the active cluster, in order.
+    fn partitions(&self) -> Vec<Log> {
+        let (view, topology) = (self.link.view(), self.link.source.cluster.topology.load());
+        let covered = topology.topics.values().filter(|of| {
+            self.link.covers(&of.name) && (view.wants)(&of.name) && !view.logs.has_left(&of.name)
+        });
+        let mut all = Vec::from_iter(
+            covered.flat_map(|of| (0..).take(of.partitions.len()).map(|index| (of.name.clone(), index))),
+        );
+        all.sort();
+        all
+    }
+
+    /// Whether its topic is still the same, and on this chain.
+    fn is_current(&self, ((topic, _), id): &PartitionId) -> bool {
+        self.link.source.cluster.topology.load().topics.get(topic).is_some_and(|of| of.id == *id)
+            && !self.link.around.view.borrow().logs.has_left(topic)
+    }
+
+    fn vote(&self, vote: Vote) {
+        (self.link.around.ask)(Request::Vote(self.first.term, self.link.target.id, vote));
+    }
+}
+
+/// Waits for a condition that registers the task's waker.
+async fn until(mut is_met: impl FnMut(&Waker) -> bool) {
+    poll_fn(|cx| if is_met(cx.waker()) { Poll::Ready(()) } else { Poll::Pending }).await;
+}
+
+fn words((Fault::Transient(why) | Fault::Lasting(why)): Fault) -> String {
+    why
+}

@@ -1,0 +1,204 @@
+//! How far a standby has each log, and what answers are waiting for. A copier raises the marks, which wakes the sessions.
+
+use std::{
+    collections::BTreeMap,
+    sync::{Arc, Mutex, MutexGuard, PoisonError, Weak},
+    task::Waker,
+};
+use uuid::Uuid;
+
+/// A topic and the index of a partition.
+pub type Partition = (Arc<str>, i32);
+/// With the topic's id on the active cluster, because a topic that is created again begins at 0. Nil while the topic is unknown.
+pub type PartitionId = (Partition, Uuid);
+
+/// A standby has to have a partition, with all records before a number.
+#[derive(Debug, Clone)]
+pub struct Need {
+    /// The partition.
+    pub of: PartitionId,
+    /// The number.
+    pub number: i64,
+    /// A writer waits. Readers wait out an open transaction, so for them that is no reason to go on without the standby.
+    pub is_write: bool,
+}
+
+/// The highest numbers that answers have waited for; −1: none.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Wanted {
+    /// By anybody.
+    pub number: i64,
+    /// By a writer.
+    pub written: i64,
+}
+
+/// What a copier has to bring to its standby, apart from known records.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum Job {
+    /// The offsets of a group for these partitions.
+    Commit(Arc<str>, Vec<Partition>),
+    /// What the producer with this id on the active cluster has just committed.
+    Transaction(i64),
+    /// All partitions with their stable records, and all offsets.
+    Stable,
+    /// Also the records behind open transactions.
+    Everything,
+}
+
+/// A job for one standby. Dropping it cancels it.
+#[derive(Debug)]
+pub struct Errand {
+    /// What is to be done.
+    pub job: Job,
+    done: Mutex<(bool, Option<Waker>)>,
+}
+
+/// The marks of one standby in one term. Partitions and in-flight requests bound its size.
+#[derive(Debug, Default)]
+pub struct Marks(Mutex<Table>);
+
+#[derive(Debug, Default)]
+struct Table {
+    copied: BTreeMap<PartitionId, Mark>,
+    waiting: BTreeMap<PartitionId, Waiting>,
+    errands: Vec<Weak<Errand>>,
+    /// Grows with each request that a task of the copier has to act on.
+    news: u64,
+    listeners: Vec<Waker>,
+}
+
+#[derive(Debug, Clone, Copy)]
+struct Mark {
+    number: i64,
+    /// A lane of this instance raises it without being asked.
+    is_local: bool,
+}
+
+#[derive(Debug)]
+struct Waiting {
+    wanted: Wanted,
+    tasks: Vec<(i64, Waker)>,
+}
+
+impl Marks {
+    /// Whether a need is met. Otherwise it is noted, and `waker` is woken when it may be.
+    pub fn meets(&self, need: &Need, waker: Option<&Waker>) -> bool {
+        let mut table = lock(&self.0);
+        let mark = table.copied.get(&need.of).copied();
+        if mark.is_some_and(|mark| mark.number >= need.number) {
+            return true;
+        }
+        let nobody = Waiting { wanted: Wanted { number: -1, written: -1 }, tasks: Vec::new() };
+        let Waiting { wanted, tasks } = table.waiting.entry(need.of.clone()).or_insert(nobody);
+        let is_new = wanted.number < 0;
+        wanted.number = wanted.number.max(need.number);
+        if need.is_write {
+            wanted.written = wanted.written.max(need.number);
+        }
+        if let Some(waker) = waker {
+            match tasks.iter_mut().find(|(_, known)| known.will_wake(waker)) {
+                Some((number, _)) => *number = need.number.min(*number),
+                None => tasks.push((need.number, waker.clone())),
+            }
+        }
+        if is_new && !mark.is_some_and(|mark| mark.is_local) {
+            table.announce();
+        }
+        false
+    }
+
+    /// The number before which the standby is known to have all records; −1: it may lack the partition.
+    pub fn copied(&self, of: &PartitionId) -> i64 {
+        lock(&self.0).copied.get(of).map_or(-1, |mark| mark.number)
+    }
+
+    /// Sets that number. `is_local`: this instance copies the partition.
+    pub fn set(&self, of: &PartitionId, number: i64, is_local: bool) {
+        let mut table = lock(&self.0);
+        table.copied.insert(of.clone(), Mark { number, is_local });
+        let Some(waiting) = table.waiting.get_mut(of) else { return };
+        let woken = Vec::from_iter(waiting.tasks.extract_if(.., |(wanted, _)| *wanted <= number));
+        if waiting.wanted.number <= number {
+            table.waiting.remove(of);
+        }
+        drop(table);
+        woken.into_iter().for_each(|(_, task)| task.wake());
+    }
+
+    /// No lane of this instance has the partition any more.
+    pub fn release(&self, partition: &Partition) {
+        let mut table = lock(&self.0);
+        let all = (partition.clone(), Uuid::nil())..=(partition.clone(), Uuid::max());
+        table.copied.range_mut(all).for_each(|(_, mark)| mark.is_local = false);
+        table.announce();
+    }
+
+    /// The needs that are not met.
+    pub fn wanted(&self) -> BTreeMap<PartitionId, Wanted> {
+        lock(&self.0).waiting.iter().map(|(of, waiting)| (of.clone(), waiting.wanted)).collect()
+    }
+
+    /// Forgets the marks and the needs of some partitions. Whoever still waits is woken, and asks again.
+    pub fn forget(&self, is_stale: impl Fn(&PartitionId) -> bool) {
+        let mut table = lock(&self.0);
+        table.copied.retain(|of, _| !is_stale(of));
+        let ended = table.waiting.extract_if(.., |of, _| is_stale(of));
+        ended.flat_map(|(_, waiting)| waiting.tasks).for_each(|(_, task)| task.wake());
+    }
+
+    /// Gives the copier a job.
+    pub fn ask(&self, job: Job) -> Arc<Errand> {
+        let (errand, mut table) = (Arc::new(Errand { job, done: Mutex::default() }), lock(&self.0));
+        table.errands.retain(|errand| errand.strong_count() > 0);
+        table.errands.push(Arc::downgrade(&errand));
+        table.announce();
+        errand
+    }
+
+    /// The errands that somebody waits for.
+    pub fn errands(&self) -> Vec<Arc<Errand>> {
+        lock(&self.0)
+            .errands
+            .iter()
+            .filter_map(Weak::upgrade)
+            .filter(|errand| !errand.is_done(None))
+            .collect()
+    }
+
+    /// Whether an errand has come since `seen`, or a need that no lane serves. Otherwise the next one wakes the task.
+    pub fn has_news(&self, seen: &mut u64, waker: &Waker) -> bool {
+        let mut table = lock(&self.0);
+        if !table.listeners.iter().any(|known| known.will_wake(waker)) {
+            table.listeners.push(waker.clone());
+        }
+        std::mem::replace(seen, table.news) != table.news
+    }
+}
+
+impl Table {
+    fn announce(&mut self) {
+        self.news += 1;
+        self.listeners.drain(..).for_each(Waker::wake);
+    }
+}
+
+impl Errand {
+    /// Whether the standby has it. Otherwise `waker` is woken when it has.
+    pub fn is_done(&self, waker: Option<&Waker>) -> bool {
+        let mut done = lock(&self.done);
+        if waker.is_some() {
+            done.1 = waker.cloned();
+        }
+        done.0
+    }
+
+    /// The standby has it.
+    pub fn finish(&self) {
+        let (_, task) = std::mem::replace(&mut *lock(&self.done), (true, None));
+        task.into_iter().for_each(Waker::wake);
+    }
+}
+
+pub(super) fn lock<T>(cell: &Mutex<T>) -> MutexGuard<'_, T> {
+    cell.lock().unwrap_or_else(PoisonError::into_inner)
+}

@@ -1,0 +1,106 @@
+//! `replication: synchronous`: answers wait for the copier (`docs/decisions/0043-synchronous-replication.md`).
+//!
+//! This is what sessions and copiers share. Nothing here copies a record.
+
+mod marks;
+mod recent;
+mod rules;
+#[cfg(test)]
+mod tests;
+
+pub use marks::{Errand, Job, Marks, Need, Partition, PartitionId, Wanted};
+pub use recent::RecentBatches;
+pub use rules::Rule;
+
+use super::ClusterId;
+use crate::{cluster::topology::is_internal, config::CopyConfig, support::counter::Counter};
+use serde::{Deserialize, Serialize};
+use std::{
+    collections::BTreeMap,
+    sync::{
+        Arc,
+        atomic::{AtomicU64, Ordering::Relaxed},
+    },
+    time::Duration,
+};
+
+/// The stored decision: the standbys that answers wait for.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct InSync {
+    /// The [scope](CopyConfig::synchronous_scope) for which that holds.
+    pub scope: u32,
+    /// Since when each is in sync, in milliseconds of Unix time. `None`: it is joining, and may lack what was answered before.
+    pub standbys: BTreeMap<ClusterId, Option<u64>>,
+}
+
+/// What answers wait for, at one moment.
+#[derive(Debug, Clone, Default)]
+pub struct Synchronous {
+    /// The chain's term. In another one the same number can stand for another record.
+    pub term: u32,
+    /// The configuration of this instance.
+    pub copy: Arc<CopyConfig>,
+    /// Its scope. `None`: the stored decision was made for another one, so all topics wait until that is revoked.
+    pub scope: Option<u32>,
+    /// The marks of every standby.
+    pub marks: BTreeMap<ClusterId, Arc<Marks>>,
+    /// The standbys that answers wait for.
+    pub awaited: Vec<ClusterId>,
+    /// Those of them that have everything.
+    pub in_sync: Vec<ClusterId>,
+    /// Shared between snapshots.
+    pub recent: Arc<RecentBatches>,
+    /// Shared between snapshots.
+    pub waits: Arc<Waits>,
+}
+
+/// The time that acknowledgements have waited for standbys.
+#[derive(Debug, Default)]
+pub struct Waits {
+    /// Their number.
+    pub count: Counter,
+    /// The sum in microseconds.
+    pub sum_us: Counter,
+    recent_us: AtomicU64,
+}
+
+impl InSync {
+    /// Whether answers wait for no standby.
+    pub fn is_empty(&self) -> bool {
+        self.standbys.is_empty()
+    }
+}
+
+impl Synchronous {
+    /// Whether answers about a topic wait.
+    pub fn covers(&self, topic: &str) -> bool {
+        !is_internal(topic) && (self.scope.is_none() || self.copy.is_synchronous(topic))
+    }
+
+    /// Whether writes are refused now.
+    pub fn refuses(&self) -> bool {
+        self.copy.synchronous.refuses && self.in_sync.is_empty()
+    }
+
+    /// The marks of the standbys that answers wait for.
+    pub fn awaited_marks(&self) -> impl Iterator<Item = &Arc<Marks>> {
+        self.awaited.iter().filter_map(|standby| self.marks.get(standby))
+    }
+}
+
+impl Waits {
+    pub(crate) fn add(&self, wait: Duration) {
+        let us = u64::from(u32::try_from(wait.as_micros()).unwrap_or(u32::MAX));
+        self.count.add(1);
+        self.sum_us.add(us);
+        // A race only loses a sample.
+        let weight = self.count.value().clamp(1, 16);
+        self.recent_us.store((self.recent_us.load(Relaxed) * (weight - 1) + us) / weight, Relaxed);
+    }
+
+    /// The moving average of about the last 16.
+    pub fn recent(&self) -> Option<Duration> {
+        (self.count.value() > 0).then(|| Duration::from_micros(self.recent_us.load(Relaxed)))
+    }
+}

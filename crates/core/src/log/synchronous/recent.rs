@@ -1,0 +1,114 @@
+//! The last batches of idempotent producers that went to a standby. A copy has the copier's producer id, so after a failover no broker
+//! recognises a resent batch.
+
+use super::marks::{Partition, lock};
+use crate::{
+    Now,
+    fleet::facts::{BatchSource, CopiedBatch, Fact},
+    limits::{COPY_WINDOW, SYNC_DECISION, SYNC_PRODUCERS, SYNC_SHARED_PRODUCERS, SYNC_TIMEOUTS},
+    log::{
+        Span,
+        copy::{Fetched, Run},
+    },
+};
+use std::{cmp::Reverse, collections::BTreeMap, sync::Mutex};
+
+/// Those of one chain.
+#[derive(Debug, Default)]
+pub struct RecentBatches(Mutex<Table>);
+
+#[derive(Debug, Default)]
+struct Table {
+    /// When `new` is full it replaces `old`.
+    new: BTreeMap<BatchSource, Entry>,
+    old: BTreeMap<BatchSource, Entry>,
+    is_sealed: bool,
+}
+
+#[derive(Debug, Default)]
+struct Entry {
+    /// By number. A producer has at most five in flight.
+    batches: Vec<CopiedBatch>,
+    /// When this instance has last copied one.
+    copied_at: Option<Now>,
+}
+
+impl RecentBatches {
+    /// Notes batches of a span before they are copied. Returns false if they must not be, because the table is [sealed](Self::seal).
+    pub fn note(
+        &self,
+        (term, partition): (u32, &Partition),
+        span: &Span,
+        fetched: &Fetched,
+        now: Now,
+    ) -> bool {
+        let (batches, mut table) = (fetched.batches().unwrap_or_default(), lock(&self.0));
+        for header in batches.iter().map(|batch| batch.header) {
+            let is_idempotent = header.producer_id >= 0
+                && !header.is_transactional()
+                && !Run::is_of_copier(header.producer_id);
+            if is_idempotent && (span.real..span.end).contains(&header.base_offset) {
+                let entry = table.entry((term, header.producer_id, partition.clone()));
+                let count = header.last_offset_delta.saturating_add(1);
+                entry.add((
+                    span.number(header.base_offset),
+                    (header.producer_epoch, header.base_sequence, count),
+                ));
+                entry.copied_at = Some(now);
+            }
+        }
+        !table.is_sealed
+    }
+
+    /// The number of the batch with this epoch, first sequence and count of records.
+    pub fn find(&self, source: &BatchSource, batch: (i16, i32, i32)) -> Option<i64> {
+        let table = lock(&self.0);
+        let entry = table.new.get(source).or_else(|| table.old.get(source))?;
+        entry.batches.iter().find(|known| known.1 == batch).map(|known| known.0)
+    }
+
+    /// Takes a [`Fact::Copied`] of another instance.
+    pub fn learn(&self, source: &BatchSource, batches: &[CopiedBatch]) {
+        let mut table = lock(&self.0);
+        let entry = table.entry(source.clone());
+        batches.iter().for_each(|batch| entry.add(*batch));
+    }
+
+    /// Stops the copies at the fence of a failover. The first call returns the batches whose acknowledgement may be outstanding.
+    pub fn seal(&self, term: u32) -> Vec<Fact> {
+        let mut table = lock(&self.0);
+        if std::mem::replace(&mut table.is_sealed, true) {
+            return Vec::new();
+        }
+        let all = table.new.iter().chain(&table.old).filter(|(source, _)| source.0 == term);
+        let mut own =
+            Vec::from_iter(all.filter_map(|(source, of)| Some((of.copied_at?, source, &of.batches))));
+        own.sort_by_key(|of| Reverse(of.0));
+        let oldest = own.first().map(|of| of.0.saturating_sub(*SYNC_TIMEOUTS.end() + SYNC_DECISION));
+        let recent = own.into_iter().take(SYNC_SHARED_PRODUCERS).filter(|of| Some(of.0) >= oldest);
+        recent.map(|(_, source, batches)| Fact::Copied(source.clone(), batches.clone())).collect()
+    }
+
+    /// A cluster serves again.
+    pub fn unseal(&self) {
+        lock(&self.0).is_sealed = false;
+    }
+}
+
+impl Table {
+    fn entry(&mut self, source: BatchSource) -> &mut Entry {
+        if self.new.len() >= SYNC_PRODUCERS {
+            self.old = std::mem::take(&mut self.new);
+        }
+        self.new.entry(source).or_insert_with_key(|source| self.old.remove(source).unwrap_or_default())
+    }
+}
+
+impl Entry {
+    fn add(&mut self, batch: CopiedBatch) {
+        if let Err(at) = self.batches.binary_search(&batch) {
+            self.batches.insert(at, batch);
+            self.batches.drain(..self.batches.len().saturating_sub(COPY_WINDOW));
+        }
+    }
+}

@@ -1,0 +1,47 @@
+//! Whether a chain with `replication: synchronous` would lose anything with its active cluster.
+
+use schemars::JsonSchema;
+use serde::Serialize;
+use std::sync::Arc;
+
+/// What synchronous replication does not cover, for the status and for `check --live`.
+pub const NOT_COVERED: [&str; 2] = [
+    "a transaction whose commit is not acknowledged at a failover can be partly visible",
+    "an open transaction delays other writers of its partitions, and after copy.synchronous.timeout the standby leaves",
+];
+
+/// A chain with `replication: synchronous`.
+#[derive(Debug, Clone, Default, PartialEq, Serialize, JsonSchema)]
+#[schemars(inline)]
+pub struct Protection {
+    /// Whether a standby is in sync.
+    pub protected: bool,
+    /// Since when that is so or not so, in milliseconds of Unix time. A time without protection begins anew at a restart.
+    pub since_ms: u64,
+    /// Whether `without_standby: refuse` refuses writes now.
+    pub refusing: bool,
+    /// Whether no standby may take over without `force`.
+    pub failover_blocked: bool,
+    /// Its standbys.
+    pub standbys: Vec<SyncStandby>,
+    /// How long the last acknowledgements on this instance have waited for standbys, on average.
+    pub wait_ms: Option<f64>,
+    /// Acknowledgements that have waited on this instance.
+    pub waits_total: u64,
+    /// The sum of their waits.
+    pub wait_seconds_total: f64,
+    /// What is not protected even with a standby in sync.
+    pub not_covered: Vec<&'static str>,
+}
+
+/// A standby of such a chain.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, JsonSchema)]
+#[schemars(inline)]
+pub struct SyncStandby {
+    /// The standby.
+    pub cluster: Arc<str>,
+    /// Whether it has all that was acknowledged or read.
+    pub in_sync: bool,
+    /// Why it has not. In a fleet the leader knows most.
+    pub reason: Option<String>,
+}

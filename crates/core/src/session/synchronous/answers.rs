@@ -1,0 +1,255 @@
+//! What a standby has to have for an answer. It is read from the frame that the client is about to get, so no way of making one is missed.
+
+use super::{CREATE_PARTITIONS, Entry, Held, requests::DUPLICATE_SEQUENCE_NUMBER};
+use crate::{
+    Now,
+    limits::{SYNC_DECISION, SYNC_FETCH, SYNC_UNSTABLE_FETCH},
+    log::{
+        OPEN, Position, Span,
+        synchronous::{Job, Need, Partition, Rule, Synchronous},
+    },
+    rules::Context,
+    session::{ExchangeId, Session, pipeline::exchange::State},
+};
+use pointsman_wire::{
+    ApiKey, Batches,
+    batch::BatchEvent,
+    record::int64,
+    value::{self, Struct},
+};
+use std::sync::Arc;
+use uuid::Uuid;
+
+/// The fields with the topics of an answer, their partitions, and the index of each.
+type Layout = [&'static str; 3];
+
+const PRODUCED: Layout = ["Responses", "PartitionResponses", "Index"];
+const FETCHED: Layout = ["Responses", "Partitions", "PartitionIndex"];
+const LISTED: Layout = ["Topics", "Partitions", "PartitionIndex"];
+
+/// An answer that is being read.
+struct Reading<'a> {
+    session: &'a Session,
+    synchronous: &'a Synchronous,
+    cx: &'a Context<'a>,
+    answer: &'a Struct,
+}
+
+impl Session {
+    /// Reads a complete answer. `None`: it can leave.
+    pub(super) fn hold_answer(&mut self, id: ExchangeId, entry: &Entry, now: Now) -> Option<Held> {
+        let (synchronous, exchange) = (self.synchronous()?.clone(), self.exchange_of(id)?);
+        let (key, may_have_failed) = (exchange.rule.key, entry.is_unordered && !exchange.scan.has_succeeded);
+        let is_alone = synchronous.awaited.is_empty() && !synchronous.refuses();
+        if is_alone && !may_have_failed && entry.duplicates.is_empty() {
+            return None;
+        }
+        let mut answer = self.decoded_answer(id)?;
+        if may_have_failed
+            && answer
+                .structs(PRODUCED[0])
+                .flat_map(|of| of.structs(PRODUCED[1]))
+                .any(|of| of.i16("ErrorCode") != 0)
+        {
+            self.awaiting.failed_at = Some(now);
+        }
+        let view = self.view_of(id)?;
+        let cx = view.context();
+        if !entry.duplicates.is_empty() {
+            acknowledge(&mut answer, &entry.duplicates, &cx);
+            self.replace_answer(id, &answer);
+        }
+        let (scan, timeout) = (&self.exchange_of(id)?.scan, synchronous.copy.synchronous.timeout);
+        let until = now + if Rule::Decision.holds() { timeout + SYNC_DECISION } else { timeout / 2 };
+        let needs_standby = matches!(key, ApiKey::PRODUCE | ApiKey::END_TXN);
+        let mut held = Held { term: synchronous.term, since: now, until, needs_standby, ..Held::default() };
+        let reading = Reading { session: self, synchronous: &synchronous, cx: &cx, answer: &answer };
+        match key {
+            _ if is_alone => {}
+            // A copy never ends amid a batch.
+            ApiKey::PRODUCE if Rule::Acknowledgement.holds() => {
+                held.needs = reading.needs(PRODUCED, |of, _| of.int("BaseOffset").saturating_add(1))
+            }
+            ApiKey::FETCH if Rule::Watermark.holds() => reading.fetch(&mut held),
+            ApiKey::SHARE_FETCH => {
+                held.needs =
+                    reading.needs(FETCHED, |of, open| open.map_or(end(of), |open| open.number(end(of))))
+            }
+            ApiKey::LIST_OFFSETS => held.needs = reading.needs(LISTED, |of, _| of.int("Offset")),
+            ApiKey::OFFSET_COMMIT if Rule::Commit.holds() => {
+                let partitions = Vec::from_iter(reading.partitions(LISTED).map(|(partition, _)| partition));
+                held.job = scan
+                    .keys
+                    .first()
+                    .filter(|_| !partitions.is_empty())
+                    .map(|group| Job::Commit(group.into(), partitions));
+            }
+            ApiKey::END_TXN if answer.i16("ErrorCode") == 0 && Rule::Transaction.holds() => {
+                held.job = Some(Job::Transaction(entry.committer?));
+                // If the client gets no answer, it must not conclude that the transaction was aborted.
+                cx.chain.commits.asked(scan.ends_for?);
+            }
+            ApiKey::CREATE_TOPICS | CREATE_PARTITIONS if Rule::Topic.holds() => {
+                held.needs = reading.created(&entry.created)
+            }
+            _ => {}
+        }
+        for marks in synchronous.awaited_marks() {
+            // So the copier works on all of them at once.
+            held.needs.iter().for_each(|need| _ = marks.meets(need, None));
+        }
+        (!held.needs.is_empty() || held.job.is_some() || held.has_unstable).then_some(held)
+    }
+
+    /// Takes the batches out of the answer to a Fetch that a standby may lack. The client asks for them again.
+    pub(super) fn cut_uncopied(&mut self, id: ExchangeId) {
+        let (Some(mut answer), Some(view), Some(synchronous)) =
+            (self.decoded_answer(id), self.view_of(id), self.synchronous())
+        else {
+            return;
+        };
+        let cx = view.context();
+        for topic in answer.structs_mut(FETCHED[0]) {
+            let Some(name) = name(topic, &cx).filter(|name| synchronous.covers(name)) else { continue };
+            for entry in topic.structs_mut(FETCHED[1]) {
+                let of = self.identified((name.clone(), entry.i32(FETCHED[2])));
+                let copied = synchronous.awaited_marks().map(|marks| marks.copied(&of)).min().unwrap_or(OPEN);
+                let copied = copied.max(open_span(&of.0, &cx).map_or(0, |open| open.first));
+                let cut = batches(entry).find(|(_, end)| *end > copied);
+                if let Some(records) = cut.and_then(|(at, _)| Some(entry.bytes("Records")?.slice(..at))) {
+                    entry.set("Records", records);
+                }
+            }
+        }
+        self.replace_answer(id, &answer);
+    }
+
+    fn decoded_answer(&mut self, id: ExchangeId) -> Option<Struct> {
+        let exchange = self.exchange(id)?;
+        if let State::Gathered(pieces) = &exchange.state {
+            exchange.state = State::Ready(pieces.concat().into());
+        }
+        let State::Ready(frame) = &exchange.state else { return None };
+        let decoded =
+            value::decode_response(exchange.rule.key.0, exchange.version, &frame.slice(frame.len().min(4)..));
+        decoded.ok().map(|(_, answer)| answer)
+    }
+
+    fn replace_answer(&mut self, id: ExchangeId, answer: &Struct) {
+        let Some(exchange) = self.exchange(id) else { return };
+        let frame =
+            value::encode_response(exchange.rule.key.0, exchange.version, exchange.correlation, answer);
+        debug_assert!(frame.is_ok(), "it was decoded before");
+        // A request that nothing will answer closes its connection.
+        exchange.state = frame.map_or(State::Routing, |frame| State::Ready(frame.into()));
+        self.pipeline.weigh(id);
+    }
+}
+
+impl Reading<'_> {
+    /// The covered partitions without an error.
+    fn partitions(&self, [topics, partitions, index]: Layout) -> impl Iterator<Item = (Partition, &Struct)> {
+        let named = self.answer.structs(topics).filter_map(|topic| Some((name(topic, self.cx)?, topic)));
+        named.filter(|(name, _)| self.synchronous.covers(name)).flat_map(move |(name, topic)| {
+            let sound = topic.structs(partitions).filter(|entry| entry.i16("ErrorCode") == 0);
+            sound.map(move |entry| ((name.clone(), entry.i32(index)), entry))
+        })
+    }
+
+    /// A standby in sync has all that precedes the open span.
+    fn needs(&self, layout: Layout, number: impl Fn(&Struct, Option<&Span>) -> i64) -> Vec<Need> {
+        let need = |(partition, entry): (Partition, &Struct)| {
+            let open = open_span(&partition, self.cx);
+            let number =
+                Some(number(entry, open)).filter(|number| *number > open.map_or(0, |open| open.first))?;
+            Some(Need { of: self.session.identified(partition), number, is_write: layout == PRODUCED })
+        };
+        self.partitions(layout).filter_map(need).collect()
+    }
+
+    /// Records behind an open transaction cannot be copied yet. A Fetch waits for them only if it has no others.
+    fn fetch(&self, held: &mut Held) {
+        let stable_end = |entry: &Struct| {
+            let stable = Some(entry.int("LastStableOffset"))
+                .filter(|offset| *offset >= 0 && entry.has("LastStableOffset"));
+            batches(entry)
+                .map(|(_, end)| end)
+                .take_while(|end| *end <= stable.unwrap_or(OPEN))
+                .last()
+                .unwrap_or(0)
+        };
+        held.has_unstable = self.partitions(FETCHED).any(|(_, entry)| stable_end(entry) < end(entry));
+        let mut all = self.answer.structs(FETCHED[0]).flat_map(|topic| topic.structs(FETCHED[1]));
+        (held.needs, held.until) = if all.any(|entry| stable_end(entry) > 0) {
+            (self.needs(FETCHED, |entry, _| stable_end(entry)), held.since + SYNC_FETCH)
+        } else {
+            (
+                self.needs(FETCHED, |entry, _| batches(entry).next().map_or(0, |(_, end)| end)),
+                held.since + SYNC_UNSTABLE_FETCH,
+            )
+        };
+    }
+
+    fn created(&self, asked: &[Partition]) -> Vec<Need> {
+        let results = self.answer.structs("Topics").chain(self.answer.structs("Results"));
+        let done = std::collections::BTreeSet::from_iter(
+            results.filter(|of| of.i16("ErrorCode") == 0).map(|of| of.str("Name")),
+        );
+        let covered =
+            asked.iter().filter(|(topic, _)| done.contains(&**topic) && self.synchronous.covers(topic));
+        covered
+            .map(|partition| Need { of: (partition.clone(), Uuid::nil()), number: 0, is_write: true })
+            .collect()
+    }
+}
+
+/// Answers resent batches as a broker does.
+fn acknowledge(answer: &mut Struct, duplicates: &[(Partition, i64)], cx: &Context<'_>) {
+    for topic in answer.structs_mut(PRODUCED[0]) {
+        let Some(name) = name(topic, cx) else { continue };
+        for entry in
+            topic.structs_mut(PRODUCED[1]).filter(|of| of.i16("ErrorCode") == DUPLICATE_SEQUENCE_NUMBER)
+        {
+            let partition = (name.clone(), entry.i32(PRODUCED[2]));
+            if let Some((_, number)) = duplicates.iter().find(|(known, _)| *known == partition) {
+                entry.set("ErrorCode", 0);
+                entry.set("BaseOffset", *number);
+            }
+        }
+    }
+}
+
+fn name(topic: &Struct, cx: &Context<'_>) -> Option<Arc<str>> {
+    match Uuid::from_bytes(topic.uuid("TopicId")) {
+        id if id.is_nil() => topic.opt_str("Name").or(topic.opt_str("Topic")).map(Into::into),
+        id => cx.identified_topic(id).0,
+    }
+}
+
+fn open_span<'a>((topic, index): &Partition, cx: &Context<'a>) -> Option<&'a Span> {
+    Some(cx.chain.one_log.as_ref()?.logs.get(topic, *index)?.open())
+}
+
+/// The number behind the last complete batch of a partition, or 0.
+fn end(entry: &Struct) -> i64 {
+    batches(entry).last().map_or(0, |(_, end)| end)
+}
+
+/// Where each complete batch begins in the records of a partition, and the number behind it.
+fn batches(entry: &Struct) -> impl Iterator<Item = (usize, i64)> {
+    let records = entry.bytes("Records").map_or(&[][..], |records| &records[..]);
+    let mut walker = Batches::new(records.len());
+    std::iter::from_fn(move || {
+        loop {
+            match walker.next(&records[walker.position()..]).ok()?? {
+                BatchEvent::Header { at, header, complete: true, .. } => {
+                    // Formats before 2 name the last offset first.
+                    let last = header.map_or_else(|| int64(records, at), |header| header.last_offset());
+                    return Some((at, Position::from_client(last).number.saturating_add(1)));
+                }
+                BatchEvent::Body { .. } => {}
+                BatchEvent::Header { .. } | BatchEvent::End => return None,
+            }
+        }
+    })
+}

@@ -1,0 +1,290 @@
+//! `replication: synchronous`: a complete answer stays in the pipeline until the standbys have what it says.
+//!
+//! Later requests go on meanwhile. `requests.rs` notes which answers matter, and `answers.rs` reads what they need. A session never decides to
+//! go on without a standby: at its deadline the client gets an error and retries.
+
+mod answers;
+mod replay;
+mod requests;
+
+use super::{
+    ExchangeId, Output, Session,
+    output::close,
+    pipeline::exchange::State,
+    refuse::{self, Cause},
+};
+use crate::{
+    Now,
+    limits::SYNC_DECISION,
+    log::synchronous::{Errand, Job, Marks, Need, Partition, PartitionId, Rule, Synchronous},
+    observe::metrics::CloseReason,
+    rules::{Fail, Side},
+    snapshot::VirtualCluster,
+};
+use pointsman_wire::ApiKey;
+use std::{collections::BTreeMap, mem::take, sync::Arc, task::Waker};
+
+pub(super) use requests::{APIS, CREATE_PARTITIONS};
+
+const NOT_ENOUGH_REPLICAS_AFTER_APPEND: i16 = 20;
+const REORDERING: &str =
+    "batches without idempotence have failed at a failover; their client resends them in order";
+
+/// The answers of a connection that may have to wait.
+#[derive(Debug, Default)]
+pub(crate) struct Awaiting {
+    entries: BTreeMap<ExchangeId, Box<Entry>>,
+    /// Pointsman's own client has no task to wake.
+    pub(super) is_exempt: bool,
+    /// A fetch session may have a covered topic that its requests no longer name.
+    has_read: bool,
+    /// When a batch without idempotence has last failed.
+    failed_at: Option<Now>,
+    is_closing: bool,
+    /// Whether it has sent such a batch; `None`: it has sent no batch yet.
+    has_unordered: Option<bool>,
+    /// When parked requests are replayed.
+    pub(super) replay_at: Option<Now>,
+}
+
+#[derive(Debug, Default)]
+struct Entry {
+    /// It has a batch without idempotence.
+    is_unordered: bool,
+    /// It waits for its replay.
+    is_parked: bool,
+    /// Resent batches that the log has, with their numbers.
+    duplicates: Vec<(Partition, i64)>,
+    /// The last partition of each topic that it creates or enlarges.
+    created: Vec<Partition>,
+    /// The id on the active cluster of a producer that commits.
+    committer: Option<i64>,
+    /// `None`: there is no answer yet.
+    held: Option<Held>,
+}
+
+#[derive(Debug, Default)]
+struct Held {
+    term: u32,
+    since: Now,
+    until: Now,
+    /// It is refused if a standby is required and none is in sync.
+    needs_standby: bool,
+    needs: Vec<Need>,
+    /// A Fetch has further records, which it does not wait for.
+    has_unstable: bool,
+    job: Option<Job>,
+    errands: Vec<(Arc<Marks>, Arc<Errand>)>,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Outcome {
+    Waits,
+    Copied,
+    Failed,
+}
+
+impl Awaiting {
+    fn held(&self) -> impl Iterator<Item = &Held> {
+        self.entries.values().filter_map(|entry| entry.held.as_ref())
+    }
+
+    #[inline]
+    pub(super) fn deadline(&self) -> Option<Now> {
+        if self.entries.is_empty() {
+            self.replay_at
+        } else {
+            self.held().take(1).map(|held| held.until).chain(self.replay_at).min()
+        }
+    }
+
+    /// Whether a switch would leave the outcome of a transaction in doubt.
+    pub(super) fn has_commit(&self) -> bool {
+        self.held().any(|held| matches!(held.job, Some(Job::Transaction(_))))
+    }
+}
+
+impl Session {
+    /// In a mesh only branches have it.
+    #[inline]
+    fn synchronous(&self) -> Option<&Arc<Synchronous>> {
+        of_chain(&self.virtual_cluster).filter(|_| self.mesh.is_none() && !self.awaiting.is_exempt)
+    }
+
+    /// Whether an answer has to be complete before any of it leaves.
+    pub(super) fn awaits_copy(&self, id: ExchangeId) -> bool {
+        self.synchronous().is_some_and(|of| !of.awaited.is_empty()) && self.awaiting.entries.contains_key(&id)
+    }
+
+    /// Holds and releases answers. Returns the first exchange whose answer must not leave.
+    #[inline]
+    pub(super) fn first_uncopied(&mut self, now: Now, out: &mut Output) -> ExchangeId {
+        if self.awaiting.entries.is_empty() { ExchangeId::MAX } else { self.check_answers(now, out) }
+    }
+
+    fn check_answers(&mut self, now: Now, out: &mut Output) -> ExchangeId {
+        let (mut entries, mut is_blocked) = (take(&mut self.awaiting.entries), false);
+        entries.retain(|&id, entry| {
+            match self.exchange_of(id) {
+                None => return false,
+                Some(exchange) if !exchange.is_complete() => return true,
+                Some(_) if entry.held.is_none() => entry.held = self.hold_answer(id, entry, now),
+                Some(_) => {}
+            }
+            let Some(held) = &mut entry.held else { return false };
+            self.ask_copiers(held);
+            if is_blocked {
+                return true;
+            }
+            match self.outcome(held, None) {
+                Outcome::Waits if now < held.until || self.is_switching() => is_blocked = true,
+                Outcome::Waits if !Rule::Decision.holds() => {}
+                Outcome::Copied => self.release(id, held, now),
+                Outcome::Waits | Outcome::Failed => {
+                    self.awaiting.failed_at = entry.is_unordered.then_some(now).or(self.awaiting.failed_at);
+                    self.give_up(id, now, out);
+                }
+            }
+            is_blocked
+        });
+        self.awaiting.entries = entries;
+        self.awaiting.entries.keys().next().copied().unwrap_or(ExchangeId::MAX)
+    }
+
+    /// Whether a held answer can leave. The first one that cannot wakes the task.
+    #[inline]
+    pub(super) fn poll_copies(&self, waker: &Waker) -> bool {
+        let has_ended = |held: &&Held| self.outcome(held, Some(waker)) != Outcome::Waits;
+        !self.awaiting.entries.is_empty() && self.awaiting.held().take_while(has_ended).count() > 0
+    }
+
+    fn ask_copiers(&self, Held { job, errands, .. }: &mut Held) {
+        let Some((job, synchronous)) = job.as_ref().zip(self.synchronous()) else { return };
+        for marks in synchronous.awaited_marks() {
+            if !errands.iter().any(|(asked, _)| Arc::ptr_eq(asked, marks)) {
+                errands.push((marks.clone(), marks.ask(job.clone())));
+            }
+        }
+    }
+
+    fn outcome(&self, held: &Held, waker: Option<&Waker>) -> Outcome {
+        let synchronous = match self.synchronous() {
+            _ if self.is_switching() => return Outcome::Waits,
+            None => return Outcome::Copied,
+            Some(of) if of.term != held.term || (held.needs_standby && of.refuses()) => {
+                return Outcome::Failed;
+            }
+            Some(of) => of,
+        };
+        for marks in synchronous.awaited_marks() {
+            for need in &held.needs {
+                let of = self.identified(need.of.0.clone());
+                if of.1 != need.of.1 && !need.of.1.is_nil() {
+                    return Outcome::Failed;
+                } else if !marks.meets(&Need { of, ..*need }, waker) {
+                    return Outcome::Waits;
+                }
+            }
+            let mut errands = held.errands.iter();
+            if held.job.is_some()
+                && !errands.any(|(asked, of)| Arc::ptr_eq(asked, marks) && of.is_done(waker))
+            {
+                return Outcome::Waits;
+            }
+        }
+        Outcome::Copied
+    }
+
+    fn identified(&self, partition: Partition) -> PartitionId {
+        let id = self.topology(Side::Produce).topics.get(&partition.0).map(|topic| topic.id);
+        (partition, id.unwrap_or_default())
+    }
+
+    fn release(&mut self, id: ExchangeId, held: &Held, now: Now) {
+        let Some(exchange) = self.exchange_of(id) else { return };
+        match (exchange.rule.key, exchange.scan.ends_for, self.synchronous()) {
+            (ApiKey::PRODUCE, _, Some(of)) => of.waits.add(now.saturating_sub(held.since)),
+            (ApiKey::END_TXN, Some(producer), _) => self.virtual_cluster.home().commits.settled(producer),
+            _ if held.has_unstable => self.cut_uncopied(id),
+            _ => {}
+        }
+    }
+
+    fn give_up(&mut self, id: ExchangeId, now: Now, out: &mut Output) {
+        let Some(exchange) = self.exchange(id) else { return };
+        match (exchange.rule.key, exchange.rule.fail) {
+            (ApiKey::FETCH, _) => self.cut_uncopied(id),
+            // A retry would fail, and the first record waits in any case.
+            (ApiKey::CREATE_TOPICS | CREATE_PARTITIONS, _) => {}
+            (ApiKey::PRODUCE, Fail::Partitions(shape, _)) => {
+                let (api, scan) = (exchange.api(), take(&mut exchange.scan));
+                exchange.state = State::Parked;
+                self.note_failed(&scan, now);
+                match refuse::partitions(api, shape, &scan, None, NOT_ENOUGH_REPLICAS_AFTER_APPEND, None) {
+                    Some(answer) => self.answer_with(id, &answer, out),
+                    None => self.refuse(id, Cause::Broker, now, out),
+                }
+            }
+            _ => {
+                exchange.state = State::Parked;
+                self.refuse(id, Cause::Broker, now, out);
+            }
+        }
+    }
+
+    /// Takes a new snapshot. After a switch, held answers count as in flight, unless they acknowledge records that the new cluster has.
+    pub(super) fn adopt_copies(&mut self, before: &VirtualCluster) {
+        let (term, scope) = self.synchronous().map(|of| (of.term, of.scope)).unzip();
+        if scope.is_some() && scope != of_chain(before).map(|of| of.scope) {
+            self.note_in_flight();
+        }
+        let mut entries = take(&mut self.awaiting.entries);
+        entries.retain(|&id, entry| {
+            if self.is_switching() || !self.is_orphan(id) {
+                return true;
+            }
+            let key = self.exchange_of(id).map(|exchange| exchange.rule.key);
+            if let Some(held) = entry.held.as_ref().filter(|held| held.needs_standby && self.has_cluster()) {
+                if term == Some(held.term) {
+                    return true;
+                }
+                let mut needs = held.needs.iter();
+                if key == Some(ApiKey::PRODUCE)
+                    && term == Some(held.term + 1)
+                    && needs.all(|need| self.has_kept(&need.of.0, need.number))
+                {
+                    return false;
+                }
+            }
+            if let (Some(_), Some(exchange)) = (entry.held.take(), self.exchange(id)) {
+                (exchange.state, exchange.scan.has_succeeded) = (State::Whole, false);
+            }
+            entry.is_unordered
+        });
+        self.awaiting.entries = entries;
+    }
+
+    /// After a switch: closes the connection if batches without idempotence have failed in spite of replays.
+    pub(super) fn prevent_reordering(&mut self, now: Now, out: &mut Output) {
+        // Requests that the client has sent before it read the errors would overtake the failed ones.
+        if self.has_cluster() && self.awaiting.failed_at.is_some_and(|at| now < at + SYNC_DECISION) {
+            self.awaiting.is_closing = true;
+            close(CloseReason::Switched, REORDERING.into(), out);
+        }
+    }
+
+    /// Whether the active cluster has taken over the record before this number.
+    fn has_kept(&self, (topic, index): &Partition, end: i64) -> bool {
+        let log = self.virtual_cluster.home().one_log.as_ref().and_then(|of| of.logs.get(topic, *index));
+        log.and_then(|log| log.spans().split_last()).is_some_and(|(open, closed)| {
+            closed
+                .iter()
+                .any(|span| span.cluster == open.cluster && span.first < end && end <= span.number(span.end))
+        })
+    }
+}
+
+#[inline]
+fn of_chain(virtual_cluster: &VirtualCluster) -> Option<&Arc<Synchronous>> {
+    virtual_cluster.home().one_log.as_ref()?.synchronous.as_ref()
+}

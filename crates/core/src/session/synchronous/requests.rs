@@ -1,0 +1,195 @@
+//! The stage that notes the requests whose answers may have to wait, and keeps batches from the active cluster that it must not get.
+
+use super::{Entry, REORDERING};
+use crate::{
+    log::synchronous::{Partition, Rule, Synchronous},
+    observe::metrics::CloseReason,
+    producers::{openings::opening_id, order_guard::Producer},
+    rules::{
+        Context,
+        request::{Scan, TopicRef},
+    },
+    session::{
+        Close, Session,
+        stages::{Form, Request, Stop, Verdict, Whole},
+    },
+};
+use pointsman_wire::{ApiKey, BatchHeader, value::Struct};
+use smallvec::SmallVec;
+use std::num::NonZero;
+
+pub(crate) const CREATE_PARTITIONS: ApiKey = ApiKey(37);
+/// The APIs beside Produce whose answers say something that a standby has to have.
+pub(crate) const APIS: &[ApiKey] = &[
+    ApiKey::FETCH,
+    ApiKey::SHARE_FETCH,
+    ApiKey::LIST_OFFSETS,
+    ApiKey::OFFSET_COMMIT,
+    ApiKey::END_TXN,
+    ApiKey::CREATE_TOPICS,
+    CREATE_PARTITIONS,
+];
+
+const NOT_ENOUGH_REPLICAS: i16 = 19;
+pub(super) const DUPLICATE_SEQUENCE_NUMBER: i16 = 46;
+/// Where `IsolationLevel` stands in a ListOffsets, from version 2 on.
+const ISOLATION_AT: usize = 4;
+
+impl Session {
+    /// Notes a Produce with `acks=all`. Marks the batches as refused that the log has already, or that need a standby while none is in sync.
+    #[inline]
+    pub(crate) fn protect_batches(
+        &mut self,
+        request: &mut Request<'_, impl Form>,
+        cx: &Context<'_>,
+    ) -> Verdict {
+        match super::of_chain(cx.virtual_cluster) {
+            Some(_) if self.awaiting.is_closing => {
+                return Err(Stop::Close(Close { reason: CloseReason::Switched, detail: REORDERING.into() }));
+            }
+            Some(synchronous) if !self.awaiting.is_exempt => {
+                self.note_batches(request, synchronous, cx);
+                let is_unordered =
+                    self.awaiting.entries.get(&request.id).is_some_and(|entry| entry.is_unordered);
+                self.awaiting.has_unordered = self.awaiting.has_unordered.max(Some(is_unordered));
+                self.exchange(request.id)
+                    .into_iter()
+                    .for_each(|exchange| _ = exchange.original.take_if(|_| !is_unordered));
+            }
+            _ => {}
+        }
+        Ok(())
+    }
+
+    fn note_batches(
+        &mut self,
+        request: &mut Request<'_, impl Form>,
+        synchronous: &Synchronous,
+        cx: &Context<'_>,
+    ) {
+        let id = request.id;
+        let Some(scan) = self.exchange_of(id).map(|exchange| &exchange.scan) else { return };
+        if !scan.topics.iter().any(|topic| may_cover(synchronous, topic))
+            || !request.form.acks(scan).starts_with(&[0xff; 2])
+        {
+            return;
+        }
+        let mut batches = SmallVec::<[(usize, i32); 8]>::new();
+        request.form.each_batch(request.version, |number, records, _| {
+            batches.push((number, BatchHeader::parse(records).map_or(0, |header| header.records_count)));
+        });
+        for (number, count) in batches {
+            let Some(scan) = self.exchange_of(id).map(|exchange| &exchange.scan) else { return };
+            let Some(&batch) = scan.partitions.get(number).filter(|of| of.refused.is_none()) else {
+                continue;
+            };
+            let topic = &scan.topics[batch.topic];
+            if !may_cover(synchronous, topic) {
+                continue;
+            }
+            let duplicate = topic.name.clone().zip(batch.producer).and_then(|(name, producer)| {
+                let partition = (name, batch.index);
+                let number = copied_number(synchronous, &partition, (producer, count), cx)?;
+                self.has_kept(&partition, number + i64::from(count)).then_some((partition, number))
+            });
+            let code = duplicate
+                .as_ref()
+                .map(|_| DUPLICATE_SEQUENCE_NUMBER)
+                .or(synchronous.refuses().then_some(NOT_ENOUGH_REPLICAS));
+            if let Some(exchange) = self.exchange(id) {
+                exchange.scan.partitions[number].refused = code.and_then(NonZero::new);
+            }
+            // The commit of a transaction waits for its batches.
+            if !batch.transactional {
+                let entry = self.awaiting.entries.entry(id).or_default();
+                entry.is_unordered |= batch.producer.is_none();
+                entry.duplicates.extend(duplicate);
+            }
+        }
+    }
+
+    /// Notes a request of the other [`APIS`].
+    #[inline]
+    pub(crate) fn protect_answer(&mut self, request: &mut Request<'_, Whole>, cx: &Context<'_>) -> Verdict {
+        let Some((synchronous, exchange)) =
+            self.synchronous().and_then(|of| Some((of, self.exchange_of(request.id)?)))
+        else {
+            return Ok(());
+        };
+        let (scan, mut entry) = (&exchange.scan, Entry::default());
+        let covered = scan.topics.iter().filter(|topic| may_cover(synchronous, topic)).count();
+        let matters = match request.key {
+            ApiKey::FETCH => covered > 0 || (scan.fetch.in_session() && self.awaiting.has_read),
+            ApiKey::LIST_OFFSETS => {
+                // The copy ends at the last stable offset, and so does the log for every reader.
+                if covered == scan.topics.len() && request.version >= 2 && !synchronous.awaited.is_empty() {
+                    request.form.body()[ISOLATION_AT] = 1;
+                }
+                covered > 0
+            }
+            ApiKey::END_TXN => {
+                entry.committer = committer(scan, cx);
+                entry.committer.is_some()
+            }
+            ApiKey::CREATE_TOPICS | CREATE_PARTITIONS => {
+                entry.created = created(&exchange.decode(&request.form.frame).unwrap_or_default());
+                true
+            }
+            _ => true,
+        };
+        if matters {
+            self.awaiting.has_read |= request.key == ApiKey::FETCH;
+            self.awaiting.entries.insert(request.id, Box::new(entry));
+        }
+        Ok(())
+    }
+
+    /// Other topics are covered from now on, so any request in flight may concern one.
+    pub(super) fn note_in_flight(&mut self) {
+        self.awaiting.has_read = true;
+        for id in self.pipeline.ids() {
+            let Some((exchange, view)) = self.exchange_of(id).zip(self.view_of(id)) else { continue };
+            let is_plain = exchange.rule.key == ApiKey::PRODUCE
+                && !exchange.scan.partitions.iter().any(|of| of.transactional);
+            if is_plain || APIS.contains(&exchange.rule.key) {
+                let committer = committer(&exchange.scan, &view.context());
+                self.awaiting.entries.entry(id).or_default().committer = committer;
+            }
+        }
+    }
+}
+
+/// The name behind an id may become known later.
+fn may_cover(synchronous: &Synchronous, topic: &TopicRef) -> bool {
+    topic.name.as_ref().is_none_or(|name| synchronous.covers(name))
+}
+
+fn committer(scan: &Scan, cx: &Context<'_>) -> Option<i64> {
+    let id = scan.ends_for.filter(|_| scan.commits_transaction)?;
+    Some(cx.renewed(id).map_or_else(|| cx.active.producer_ids.upstream(id), |renewed| renewed.here.id))
+}
+
+/// The first partition stands for a new topic, because a standby gets all of them at once.
+fn created(request: &Struct) -> Vec<Partition> {
+    let topics =
+        request.structs("Topics").filter(|_| !request.bool("validateOnly") && !request.bool("ValidateOnly"));
+    topics.map(|topic| (topic.str("Name").into(), topic.i32("Count").max(1) - 1)).collect()
+}
+
+/// The number that the cluster of the former term has given a batch of so many records.
+fn copied_number(
+    synchronous: &Synchronous,
+    partition: &Partition,
+    (batch, count): (Producer, i32),
+    cx: &Context<'_>,
+) -> Option<i64> {
+    let is_older = cx.active.producer_ids.is_of_another_term(batch.id) && !batch.is_transactional;
+    let term = synchronous.term.checked_sub(1).filter(|_| is_older && Rule::Resend.holds())?;
+    let ids = cx.active.producer_ids.in_term(term);
+    let placement = cx.virtual_cluster.migrated().and_then(|all| all.get(&partition.0));
+    let upstream = placement.map_or_else(|| ids.upstream(batch.id), |of| ids.after_moves(batch.id, of.moves));
+    let find = |id, sequence| {
+        synchronous.recent.find(&(term, id, partition.clone()), (batch.epoch, sequence, count))
+    };
+    find(upstream, batch.sequence).or_else(|| find(opening_id(upstream, batch, &partition.0, partition.1), 0))
+}
