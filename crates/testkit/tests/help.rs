@@ -23,6 +23,7 @@ fn every_help_is_printed_and_exits_with_0() {
         (drill, &["one-log"]),
         (drill, &["readiness"]),
         (drill, &["replication"]),
+        (drill, &["synchronous"]),
         (drill, &["upgrade"]),
         (env!("CARGO_BIN_EXE_matrix"), &[]),
         #[cfg(feature = "bench")]

@@ -14,7 +14,7 @@ struct Drill {
     prepare: fn(&[String]) -> Result<Prepared, String>,
 }
 
-const DRILLS: [Drill; 18] = [
+const DRILLS: [Drill; 19] = [
     Drill { name: "day", usage: day::USAGE, prepare: |args| with(day::Options::parse(args)?, day::run) },
     Drill {
         name: "failover",
@@ -90,6 +90,11 @@ const DRILLS: [Drill; 18] = [
         name: "replication",
         usage: replication::USAGE,
         prepare: |args| with(replication::Options::parse(args)?, replication::run),
+    },
+    Drill {
+        name: "synchronous",
+        usage: replication::synchronous::USAGE,
+        prepare: |args| with(replication::synchronous::Options::parse(args)?, replication::synchronous::run),
     },
     Drill {
         name: "upgrade",

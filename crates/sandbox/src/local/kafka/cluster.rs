@@ -188,6 +188,17 @@ impl Cluster {
         brokers.iter().try_for_each(|b| self.launch(*b))
     }
 
+    /// Kills all brokers, deletes their data, and starts an empty cluster on the same ports, without waiting. Not with ZooKeeper.
+    pub fn replace(&mut self) -> Result<(), String> {
+        let all = Vec::from_iter(0..self.size());
+        self.kill(&all);
+        for data in all.iter().map(|broker| self.data(*broker)) {
+            fs::remove_dir_all(&data).map_err(|e| format!("{}: {e}", data.display()))?;
+        }
+        self.format()?;
+        self.restart(&all)
+    }
+
     /// Makes a topic. `configs` are topic settings.
     pub fn create_topic(
         &self,

@@ -70,6 +70,8 @@ public final class Jobs {
                 case "load" -> load();
                 case "delay" -> delay();
                 case "silence" -> silence();
+                case "acknowledgements" -> acknowledgements();
+                case "committed" -> committed();
                 default -> throw new IllegalArgumentException("unknown op " + job.get("op"));
             };
             answer.set("result", Lines.JSON.valueToTree(result));
@@ -257,6 +259,35 @@ public final class Jobs {
             }
             return Map.of("seconds", load.get(), "micros", micros);
         }
+    }
+
+    /** Sends one record after the other for some seconds. Returns the microseconds until each acknowledgement. */
+    private List<Long> acknowledgements() throws Exception {
+        List<Long> micros = new ArrayList<>();
+        try (var producer = producer(Map.of("linger.ms", 0))) {
+            var record = new ProducerRecord<byte[], byte[]>(topic, 0, null, new byte[VALUE_BYTES]);
+            producer.send(record).get();
+            for (long now = System.nanoTime(), end = now + number("seconds") * 1_000_000_000L; now < end; now = System.nanoTime()) {
+                producer.send(record).get();
+                micros.add((System.nanoTime() - now) / 1000);
+            }
+        }
+        return micros;
+    }
+
+    /** Returns the group, the partition and the offset of each commit of some groups. */
+    private List<List<Object>> committed() throws Exception {
+        List<List<Object>> commits = new ArrayList<>();
+        try (AdminClient admin = AdminClient.create(settings("bootstrap", Map.of()))) {
+            for (JsonNode group : job.get("groups")) {
+                admin.listConsumerGroupOffsets(group.asText()).partitionsToOffsetAndMetadata().get().forEach((at, commit) -> {
+                    if (commit != null) {
+                        commits.add(List.of(group.asText(), at.partition(), commit.offset()));
+                    }
+                });
+            }
+        }
+        return commits;
     }
 
     /** Returns the longest time between two acknowledgements in seconds. Short back-offs keep the client's share small. */

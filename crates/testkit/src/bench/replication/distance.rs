@@ -15,7 +15,7 @@ use super::options::Options;
 use crate::drill::replication::Report;
 use crate::drill::replication::stage::{NAMES, REPLICATED, Stage};
 use crate::drill::traffic::table::Figure;
-use crate::kafka::{Release, free_ports};
+use crate::kafka::{ClusterSpec, Release, free_ports};
 
 const TOPIC: &str = "distant";
 const ONE_WAY: Duration = Duration::from_millis(25);
@@ -25,21 +25,26 @@ const HELD_READS: usize = 1024;
 const MOST_DELAY_MS: f64 = 500.0;
 const WARM_UP_SECONDS: u16 = 5;
 
-pub(super) fn run(options: &Options, report: &mut Report) -> Result<(), String> {
+/// A stage whose standby is reached at the addresses of relays, which do not run yet.
+pub(super) fn behind_relays(options: &Options, edit: fn(&mut ClusterSpec)) -> Result<Stage, String> {
     let ports = free_ports(options.deployment.brokers)?;
     let relays: Vec<SocketAddr> = ports.into_iter().map(|port| (Ipv4Addr::LOCALHOST, port).into()).collect();
-    let stage = Stage::start(&options.deployment, Release::Current, |spec| {
+    let mut stage = Stage::start(&options.deployment, Release::Current, |spec| {
+        edit(spec);
         if spec.name == NAMES[1] {
             spec.advertised = relays.iter().map(ToString::to_string).collect();
         }
-    });
-    report.add(stage, |stage, figures| {
-        let _relays = start_relays(&relays, stage.clusters[1].front()).map_err(|e| format!("relay: {e}"))?;
-        stage.servers[1] = relays;
+    })?;
+    stage.servers[1] = relays;
+    Ok(stage)
+}
+
+pub(super) fn run(options: &Options, report: &mut Report) {
+    report.add(behind_relays(options, |_| ()), |stage, figures| {
+        let _relays = start_relays(stage, ONE_WAY).map_err(|e| format!("relay: {e}"))?;
         figures.extend(measure(stage, options.seconds)?);
         Ok(())
     });
-    Ok(())
 }
 
 fn measure(stage: &mut Stage, seconds: u16) -> Result<[Figure; 2], String> {
@@ -67,39 +72,41 @@ fn measure(stage: &mut Stage, seconds: u16) -> Result<[Figure; 2], String> {
 }
 
 /// Dropping the runtime ends them.
-fn start_relays(relays: &[SocketAddr], brokers: Vec<SocketAddr>) -> io::Result<Runtime> {
+pub(super) fn start_relays(stage: &Stage, one_way: Duration) -> io::Result<Runtime> {
     let runtime = Builder::new_multi_thread().worker_threads(1).enable_all().build()?;
-    for (relay, broker) in relays.iter().zip(brokers) {
+    for (relay, broker) in stage.servers[1].iter().zip(stage.clusters[1].front()) {
         let listener = runtime.block_on(TcpListener::bind(relay))?;
         runtime.spawn(async move {
             while let Ok((client, _)) = listener.accept().await {
-                tokio::spawn(connect(client, broker));
+                tokio::spawn(connect(client, broker, one_way));
             }
         });
     }
     Ok(runtime)
 }
 
-async fn connect(client: TcpStream, broker: SocketAddr) -> io::Result<()> {
+async fn connect(client: TcpStream, broker: SocketAddr, one_way: Duration) -> io::Result<()> {
     let broker = TcpStream::connect(broker).await?;
     client.set_nodelay(true).and(broker.set_nodelay(true))?;
     let ((from_client, to_client), (from_broker, to_broker)) = (client.into_split(), broker.into_split());
-    tokio::spawn(delay(from_client, to_broker));
-    delay(from_broker, to_client).await
+    tokio::spawn(delay(from_client, to_broker, one_way));
+    delay(from_broker, to_client, one_way).await
 }
 
-async fn delay(mut from: OwnedReadHalf, mut to: OwnedWriteHalf) -> io::Result<()> {
+async fn delay(mut from: OwnedReadHalf, mut to: OwnedWriteHalf, one_way: Duration) -> io::Result<()> {
     let (sender, mut held) = tokio::sync::mpsc::channel(HELD_READS);
     tokio::spawn(async move {
         let mut buffer = vec![0; 64 << 10];
         while let Ok(length @ 1..) = from.read(&mut buffer).await {
-            if sender.send((Instant::now() + ONE_WAY, buffer[..length].to_vec())).await.is_err() {
+            if sender.send((Instant::now() + one_way, buffer[..length].to_vec())).await.is_err() {
                 break;
             }
         }
     });
     while let Some((due, bytes)) = held.recv().await {
-        sleep_until(due).await;
+        if !one_way.is_zero() {
+            sleep_until(due).await;
+        }
         to.write_all(&bytes).await?;
     }
     Ok(())

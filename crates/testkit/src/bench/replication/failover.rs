@@ -7,7 +7,7 @@ use serde_json::json;
 use super::measure::ratio;
 use super::options::Options;
 use crate::drill::replication::Report;
-use crate::drill::replication::stage::{REPLICATED, Stage};
+use crate::drill::replication::stage::{REPLICATED, SYNCHRONOUS, Stage};
 use crate::kafka::Release;
 
 const TOPIC: &str = "ticks";
@@ -15,16 +15,20 @@ const ONE_LOG: &str = "positions: one_log, failover: { failback: manual, hold: 1
 /// The records before and after each failover.
 const RECORDS: u64 = 200;
 
-pub(super) fn run(options: &Options, report: &mut Report) {
+pub(super) fn run(options: &Options, report: &mut Report, is_synchronous: bool) {
     let (stage, mut without) = (|| Stage::start(&options.deployment, Release::Current, |_| ()), Vec::new());
     report.add(stage(), |stage, _| {
-        without = pauses(stage, options.rounds, false)?;
+        without = pauses(stage, options.rounds, ONE_LOG)?;
         Ok(())
     });
     report.add(stage(), |stage, figures| {
-        let with = pauses(stage, options.rounds, true)?;
+        let with = pauses(stage, options.rounds, if is_synchronous { SYNCHRONOUS } else { REPLICATED })?;
         figures.push(ratio(
-            "failover: a producer's pause, ms",
+            if is_synchronous {
+                "synchronous failover: a producer's pause, ms"
+            } else {
+                "failover: a producer's pause, ms"
+            },
             Some(1.2),
             &with,
             ("without replication", &without),
@@ -34,9 +38,9 @@ pub(super) fn run(options: &Options, report: &mut Report) {
 }
 
 /// The clusters take turns.
-fn pauses(stage: &mut Stage, rounds: u16, is_replicated: bool) -> Result<Vec<f64>, String> {
+fn pauses(stage: &mut Stage, rounds: u16, keys: &str) -> Result<Vec<f64>, String> {
     (0..2).try_for_each(|cluster| stage.create_topic(cluster, TOPIC, 1, &[]))?;
-    stage.start_pointsman(if is_replicated { REPLICATED } else { ONE_LOG })?;
+    stage.start_pointsman(keys)?;
     let (brokers, mut pauses) = (stage.brokers(), Vec::new());
     for round in 0..usize::from(rounds) {
         let (active, standby) = (round % 2, 1 - round % 2);
@@ -47,8 +51,11 @@ fn pauses(stage: &mut Stage, rounds: u16, is_replicated: bool) -> Result<Vec<f64
         }
         warm_up(stage, standby, round)?;
         stage.wait_quorum()?;
-        if is_replicated {
+        if keys != ONE_LOG {
             stage.wait_copied(&[TOPIC])?;
+        }
+        if keys == SYNCHRONOUS {
+            stage.wait_protected(true)?;
         }
         pauses.push(pause(stage, active)?);
     }

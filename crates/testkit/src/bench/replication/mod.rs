@@ -1,6 +1,6 @@
 //! `bench --replication`: what the copy costs on real Kafka, beside MirrorMaker 2.
 //!
-//! Except for a failover, producers write directly to the primary. So the figures of Pointsman are those of its copier.
+//! Except for a failover and the part `synchronous`, producers write directly to the primary. So the figures of Pointsman are those of its copier.
 
 mod beside;
 mod distance;
@@ -9,6 +9,7 @@ mod idle;
 mod measure;
 mod mirrormaker;
 mod options;
+mod synchronous;
 
 use super::proc;
 use crate::drill::replication::{Report, stage::Stage};
@@ -28,14 +29,18 @@ pub(super) fn main(args: &[String]) -> Result<(), String> {
         report.add(stage, |stage, figures| beside::play(stage, &options, figures));
     }
     if options.has(Part::Distance) {
-        distance::run(&options, &mut report)?;
+        distance::run(&options, &mut report);
     }
     if options.has(Part::Idle) {
         let stage = Stage::start(&options.deployment, Release::Current, idle::configure);
         report.add(stage, |stage, figures| idle::play(stage, &options, figures));
     }
     if options.has(Part::Failover) {
-        failover::run(&options, &mut report);
+        failover::run(&options, &mut report, false);
+    }
+    if options.has(Part::Synchronous) {
+        synchronous::run(&options, &mut report);
+        failover::run(&options, &mut report, true);
     }
     println!("{}; load average {:.1}\n{options}\n", proc::machine(), process::load_average());
     report.finish()

@@ -13,6 +13,7 @@ cargo xtask bench --replication [options]
                           distance  2,000 batches/s on one partition, over a round trip of 50 ms
                           idle      CPU time for idle partitions; the brokers need up to 2 GiB each, and an open file for each partition
                           failover  a producer's pause, beside one log without replication
+                          synchronous  acknowledgements, throughput, other topics and a failover, with round trips of 0, 2 and 50 ms
   --rounds N            of cost, delay and failover, default 3
   --megabytes N         of records in a round of cost, default 250
   --seconds N           of a measurement of delay, distance and idle, default 10
@@ -22,12 +23,13 @@ cargo xtask bench --replication [options]
   --patience SECONDS    how long a step may take, default 120
   --binary PATH         the Pointsman to measure, default: build it";
 
-const PARTS: [(&str, Part); 5] = [
+const PARTS: [(&str, Part); 6] = [
     ("cost", Part::Cost),
     ("delay", Part::Delay),
     ("distance", Part::Distance),
     ("idle", Part::Idle),
     ("failover", Part::Failover),
+    ("synchronous", Part::Synchronous),
 ];
 
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -37,6 +39,7 @@ pub(super) enum Part {
     Distance,
     Idle,
     Failover,
+    Synchronous,
 }
 
 pub(super) struct Options {

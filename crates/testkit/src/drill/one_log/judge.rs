@@ -39,7 +39,7 @@ pub(in crate::drill) fn missing(expected: &[String], found: &[&str]) -> Vec<Stri
         .collect()
 }
 
-pub(super) fn repeated(found: &[&str]) -> Vec<String> {
+pub(in crate::drill) fn repeated(found: &[&str]) -> Vec<String> {
     let mut seen = HashSet::new();
     found.iter().filter(|value| !seen.insert(**value)).map(|value| format!("{value} is repeated")).collect()
 }
@@ -50,7 +50,7 @@ pub(in crate::drill) fn inexact(expected: &[String], found: &[&str]) -> Vec<Stri
 }
 
 /// Records that come after a later one of their partition. Values are `<producer>-<number>`, of one producer.
-pub(super) fn out_of_order(records: &[(u32, String)]) -> Vec<String> {
+pub(in crate::drill) fn out_of_order(records: &[(u32, String)]) -> Vec<String> {
     let (mut last, mut faults) = (HashMap::new(), Vec::new());
     for (partition, value) in records {
         if let Some(before) = last.insert(partition, value).filter(|before| number(before) > number(value)) {

@@ -15,7 +15,7 @@ const TABLE: &str = "table";
 /// A table with tombstones. The drivers print values, so only Java reads it.
 const DELETIONS: &str = "deletions";
 const TOPICS: [&str; 3] = [LOG, TABLE, DELETIONS];
-const COMPACTED: &[(&str, &str)] =
+pub(super) const COMPACTED: &[(&str, &str)] =
     &[("cleanup.policy", "compact"), ("segment.ms", "500"), ("min.cleanable.dirty.ratio", "0.01")];
 /// How long the report may take to show the lag. The probes of the frozen standby wait longer.
 const REPORT_LIMIT: Duration = Duration::from_secs(8);

@@ -11,6 +11,7 @@ mod plant;
 mod restore;
 pub(crate) mod stage;
 mod switches;
+pub mod synchronous;
 
 pub use options::{Options, USAGE};
 

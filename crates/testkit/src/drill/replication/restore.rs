@@ -12,8 +12,8 @@ use crate::drill::one_log::{judge, streams};
 use crate::drill::traffic::table::Figure;
 
 const APPLICATION: &str = "tally";
-const INPUT: &str = "tally-in";
-const OUTPUT: &str = "tally-out";
+pub(super) const INPUT: &str = "tally-in";
+pub(super) const OUTPUT: &str = "tally-out";
 const CHANGELOG: &str = "tally-counts-changelog";
 /// The workers' group, and the beginning of the connector's values.
 const CONNECT: &str = "connect";
@@ -92,13 +92,13 @@ impl Stopped {
 }
 
 /// Each process has a new state directory.
-fn start_tally(bootstrap: &str) -> Result<Driver, String> {
+pub(super) fn start_tally(bootstrap: &str) -> Result<Driver, String> {
     let settings = [("processing.guarantee".to_owned(), "exactly_once_v2".to_owned())].into();
     let spec = DriverSpec::new(Mode::Consume, APPLICATION, bootstrap, INPUT);
     Driver::start(&streams::install()?, &DriverSpec { group: APPLICATION.to_owned(), settings, ..spec })
 }
 
-fn values(stage: &Stage, topic: &str) -> Result<Vec<String>, String> {
+pub(super) fn values(stage: &Stage, topic: &str) -> Result<Vec<String>, String> {
     let records = stage.jobs.read(&stage.bootstrap(), topic)?.into_iter();
     records
         .map(|record| {

@@ -18,6 +18,7 @@ use crate::{build, tools};
 pub(crate) const NAMES: [&str; 2] = ["primary", "secondary"];
 /// Keys of the virtual cluster.
 pub(crate) const REPLICATED: &str = "replication: asynchronous, failover: { failback: manual, hold: 1s }";
+pub(crate) const SYNCHRONOUS: &str = "replication: synchronous, failover: { failback: manual, hold: 1s }";
 const INSTANCES: u8 = 3;
 /// A report can be this old: ends are polled each second, and the lag is measured each second.
 const REPORT_AGE: Duration = Duration::from_millis(2500);
@@ -158,6 +159,18 @@ impl Stage {
         self.wait_status("a cluster has no quorum, or is left out", |status| {
             (0..NAMES.len()).all(|at| status["clusters"][at]["quorum"] == true)
                 && status["virtual_clusters"][0]["one_log"]["left_out"].as_array().is_none_or(Vec::is_empty)
+        })
+    }
+
+    /// Waits until a standby is in sync, or none is.
+    pub(crate) fn wait_protected(&self, expected: bool) -> Result<(), String> {
+        self.instances.iter().try_for_each(|instance| {
+            self.poll(|| {
+                let found = &instance.get("/v1/status")?["virtual_clusters"][0]["one_log"]["synchronous"];
+                (found["protected"] == expected)
+                    .then_some(())
+                    .ok_or_else(|| format!("the standbys are {}", found["standbys"]))
+            })
         })
     }
 

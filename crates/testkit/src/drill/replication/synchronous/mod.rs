@@ -1,0 +1,211 @@
+//! The drill of `replication: synchronous`. All checks share two clusters, which take turns at being destroyed.
+
+mod load;
+
+use std::time::{Duration, Instant};
+
+use super::Report;
+use super::jobs::Writing;
+use super::options::{Deployment, choose};
+use super::restore::{INPUT, OUTPUT, start_tally, values};
+use super::stage::{NAMES, SYNCHRONOUS, Stage};
+use crate::clients::ClientKind::{self, Aiokafka, Franz, Java, KafkaPython, Kafkajs, Librdkafka, Sarama};
+use crate::drill::one_log::judge;
+use crate::drill::options::{clients, number};
+use crate::drill::traffic::table::Figure;
+use crate::kafka::Release;
+use load::Load;
+
+/// How to call it.
+pub const USAGE: &str = "\
+cargo xtask drill synchronous [options]
+  --checks A,B          default all
+                          loss      the active cluster is killed under load and its data deleted, 50 times
+                          instance  the same 5 times, and an instance of Pointsman is killed with it
+                          standby   the standby is paused, killed and flapping, twice
+                          streams   Streams with exactly_once_v2 over 10 losses
+  --rounds N            of each check, instead of those numbers
+  --clients A,B         default java,librdkafka,franz,sarama,kafka-python,aiokafka,kafkajs
+  --brokers 1|3         in each cluster, default 1
+  --fleet               three instances on etcd, behind a load balancer
+  --patience SECONDS    how long a step may take, default 120
+  --binary PATH         the Pointsman to test, default: build it";
+
+/// Each with its number of rounds.
+const CHECKS: [(&str, (Check, usize)); 4] = [
+    ("loss", (Check::Loss, 50)),
+    ("instance", (Check::Instance, 5)),
+    ("standby", (Check::Standby, 2)),
+    ("streams", (Check::Streams, 10)),
+];
+/// Pauses of a flapping standby: short ones, and one about as long as `copy.synchronous.timeout`.
+const FLAPS_MS: [u64; 4] = [300, 1_500, 5_500, 700];
+
+/// The options of the drill. [`USAGE`] explains them.
+#[derive(Debug)]
+pub struct Options {
+    checks: Vec<(Check, usize)>,
+    libraries: Vec<ClientKind>,
+    deployment: Deployment,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Check {
+    Loss,
+    Instance,
+    Standby,
+    Streams,
+}
+
+struct Play<'a> {
+    stage: &'a mut Stage,
+    active: usize,
+}
+
+impl Options {
+    /// Reads the arguments after `drill synchronous`.
+    pub fn parse(args: &[String]) -> Result<Self, String> {
+        let (mut checks, mut rounds) = (CHECKS.map(|(_, check)| check).to_vec(), None);
+        let mut libraries = vec![Java, Librdkafka, Franz, Sarama, KafkaPython, Aiokafka, Kafkajs];
+        let deployment = Deployment::parse(args, |name, value| {
+            match name {
+                "--checks" => checks = choose(name, value?, &CHECKS)?,
+                "--rounds" => rounds = Some(number(name, value?)?),
+                "--clients" => libraries = clients(value?)?,
+                _ => return Err(format!("unknown option {name}\n{USAGE}")),
+            }
+            Ok(())
+        })?;
+        checks.iter_mut().for_each(|(_, usual)| *usual = rounds.unwrap_or(*usual));
+        Ok(Self { checks, libraries, deployment })
+    }
+}
+
+/// Runs the drill and prints a table. An error says which promises did not hold.
+pub fn run(options: &Options) -> Result<(), String> {
+    options.libraries.iter().try_for_each(|library| crate::clients::install(*library).map(drop))?;
+    let mut report = Report::default();
+    report.add(Stage::start(&options.deployment, Release::Current, |_| ()), |stage, figures| {
+        stage.start_pointsman(SYNCHRONOUS)?;
+        let mut play = Play { stage, active: 0 };
+        for &(check, rounds) in &options.checks {
+            figures.extend(match check {
+                Check::Streams => play.streams(rounds)?,
+                _ => play.under_load(check, rounds, &options.libraries)?,
+            });
+        }
+        Ok(())
+    });
+    report.finish()
+}
+
+impl Play<'_> {
+    fn under_load(
+        &mut self,
+        check: Check,
+        rounds: usize,
+        libraries: &[ClientKind],
+    ) -> Result<Vec<Figure>, String> {
+        let mut load = Load::start(self.stage, self.active, &format!("{check:?}").to_lowercase(), libraries)?;
+        for round in 0..rounds {
+            self.stage.wait_protected(true)?;
+            load.note_commits(self.stage)?;
+            load.wait_progress(self.stage)?;
+            match check {
+                Check::Standby => self.disturb_standby(&load)?,
+                _ => self.destroy(round, check == Check::Instance)?,
+            }
+        }
+        load.wait_progress(self.stage)?;
+        load.judge(self.stage, check == Check::Instance)
+    }
+
+    /// The empty cluster starts while the clients recover.
+    fn destroy(&mut self, round: usize, kills_instance: bool) -> Result<(), String> {
+        let (stage, lost) = (&mut *self.stage, self.active);
+        stage.wait_protected(true)?;
+        let (brokers, instance, begun) = (stage.brokers(), round % stage.instances.len(), Instant::now());
+        if kills_instance {
+            stage.instances[instance].process.begin_kill();
+        }
+        stage.clusters[lost].kill(&brokers);
+        if kills_instance {
+            stage.instances[instance].process.kill();
+            stage.instances[instance].restart()?;
+        }
+        self.active = 1 - lost;
+        stage.wait_active(self.active)?;
+        eprintln!(
+            "round {}: the {} is destroyed, and the other serves after {:.1?}",
+            round + 1,
+            NAMES[lost],
+            begun.elapsed()
+        );
+        stage.clusters[lost].replace()
+    }
+
+    fn disturb_standby(&mut self, load: &Load) -> Result<(), String> {
+        let (standby, brokers) = (1 - self.active, self.stage.brokers());
+        let settle = |stage: &Stage, is_protected| {
+            stage.wait_protected(is_protected).and_then(|()| load.wait_progress(stage))
+        };
+        eprintln!("the standby is paused, flaps and is killed");
+        self.stage.clusters[standby].pause(&brokers);
+        settle(self.stage, false)?;
+        self.stage.clusters[standby].resume(&brokers);
+        settle(self.stage, true)?;
+        for ms in FLAPS_MS {
+            self.stage.clusters[standby].pause(&brokers);
+            std::thread::sleep(Duration::from_millis(ms));
+            self.stage.clusters[standby].resume(&brokers);
+            load.wait_progress(self.stage)?;
+        }
+        self.stage.wait_protected(true)?;
+        self.stage.clusters[standby].kill(&brokers);
+        settle(self.stage, false)?;
+        self.stage.clusters[standby].restart(&brokers)?;
+        settle(self.stage, true)
+    }
+
+    /// A commit in flight can be partial, so repeated inputs are counted. None may be skipped.
+    fn streams(&mut self, rounds: usize) -> Result<Vec<Figure>, String> {
+        [INPUT, OUTPUT]
+            .into_iter()
+            .try_for_each(|topic| self.stage.create_topic(self.active, topic, 2, &[]))?;
+        let bootstrap = self.stage.bootstrap();
+        let tally = start_tally(&bootstrap)?;
+        let writer = self.stage.jobs.begin_writer(
+            &bootstrap,
+            INPUT,
+            Writing { pause_ms: 100, ..Writing::plain(u32::MAX) },
+            "lz4",
+        )?;
+        let with_log = |why| format!("Streams: {why}\n{}", tally.log_tail(10));
+        for round in 0..rounds {
+            self.stage.wait_protected(true)?;
+            let further = self.stage.end(self.active, OUTPUT)? + 100;
+            self.stage.wait_end(self.active, OUTPUT, further).map_err(with_log)?;
+            self.destroy(round, false)?;
+        }
+        let stage = &*self.stage;
+        stage.jobs.stop(&writer)?;
+        let inputs =
+            Vec::from_iter(stage.jobs.written(&[writer])?.into_iter().filter_map(|record| record.value));
+        // The verdict names what stays missing.
+        let _ = stage.poll(|| {
+            judge::missing(&inputs, &judge::inputs(&values(stage, OUTPUT)?)).pop().map_or(Ok(()), Err)
+        });
+        let (errors, output) = (judge::errors(&tally.finish(stage.patience)), values(stage, OUTPUT)?);
+        let repeated = format!("{} of {}", judge::repeated(&judge::inputs(&output)).len(), inputs.len());
+        Ok(vec![
+            Figure::none_of("streams: skipped inputs", "", &judge::missing(&inputs, &judge::inputs(&output))),
+            Figure::none_of("streams: threads that died", "", &errors),
+            Figure::without_goal("streams: inputs that a commit in flight has repeated", "", &repeated),
+            Figure::without_goal(
+                "streams: keys that it has miscounted",
+                "",
+                &judge::miscounted_keys(&output).len().to_string(),
+            ),
+        ])
+    }
+}
