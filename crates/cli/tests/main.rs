@@ -28,6 +28,7 @@ mod one_log;
 mod open_files;
 mod outage;
 mod package;
+mod partitions;
 mod positions;
 mod probes;
 mod prometheus;

@@ -38,6 +38,8 @@ pub mod matrix;
 pub mod metrics;
 #[cfg(feature = "shipped")]
 pub mod overlay;
+#[cfg(feature = "partitions")]
+pub mod partitions;
 #[cfg(feature = "launch")]
 pub mod pointsman;
 #[cfg(feature = "launch")]

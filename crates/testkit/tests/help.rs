@@ -14,6 +14,7 @@ fn every_help_is_printed_and_exits_with_0() {
         (drill, &["evacuate"]),
         (drill, &["reset"]),
         (drill, &["fleet"]),
+        (drill, &["peers"]),
         (drill, &["calm"]),
         (drill, &["mesh"]),
         (drill, &["transactions"]),

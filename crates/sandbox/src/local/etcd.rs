@@ -8,7 +8,7 @@ use serde_json::{Value, json};
 use std::{
     fs,
     io::{Read, Write},
-    net::TcpStream,
+    net::{Ipv4Addr, TcpStream},
     path::{Path, PathBuf},
     process::{Command, Stdio},
     time::Duration,
@@ -21,6 +21,7 @@ const STARTS_WITHIN: Duration = Duration::from_secs(60);
 #[derive(Debug)]
 pub struct Etcd {
     program: PathBuf,
+    host: Ipv4Addr,
     ports: [u16; 2],
     /// All members, as `--initial-cluster` lists them.
     peers: String,
@@ -33,13 +34,23 @@ pub struct Etcd {
 impl Etcd {
     /// Starts a cluster of so many members.
     pub fn cluster(program: &Path, members: u16) -> Result<Vec<Self>, String> {
-        let ports = free_ports(2 * members)?;
-        let peers: Vec<String> =
-            ports.chunks(2).map(|own| format!("m{}=http://127.0.0.1:{}", own[0], own[1])).collect();
-        let member = |own: &[u16]| {
+        let mut all = Self::members(program, &vec![Ipv4Addr::LOCALHOST; members.into()])?;
+        Self::restart_all(&mut all).map(|()| all)
+    }
+
+    /// A member for each of these addresses. None runs yet.
+    pub fn members(program: &Path, hosts: &[Ipv4Addr]) -> Result<Vec<Self>, String> {
+        let ports = free_ports(u16::try_from(2 * hosts.len()).map_err(|e| e.to_string())?)?;
+        let peers: Vec<String> = ports
+            .chunks(2)
+            .zip(hosts)
+            .map(|(own, host)| format!("m{}=http://{host}:{}", own[0], own[1]))
+            .collect();
+        let member = |(own, &host): (&[u16], &Ipv4Addr)| {
             let data = run_dir().join(format!("etcd-{}", own[0]));
             Self {
                 program: program.to_owned(),
+                host,
                 ports: [own[0], own[1]],
                 peers: peers.join(","),
                 data,
@@ -47,8 +58,12 @@ impl Etcd {
                 process: None,
             }
         };
-        let mut all: Vec<Self> = ports.chunks(2).map(member).collect();
-        Self::restart_all(&mut all).map(|()| all)
+        Ok(ports.chunks(2).zip(hosts).map(member).collect())
+    }
+
+    /// Starts the member unless it runs, without waiting for it.
+    pub fn start(&mut self) -> Result<(), String> {
+        if self.process.is_some() { Ok(()) } else { self.spawn() }
     }
 
     /// Starts the member again, on the same ports and with its data.
@@ -78,7 +93,7 @@ impl Etcd {
 
     fn spawn(&mut self) -> Result<(), String> {
         self.kill();
-        let [client, peer] = self.ports.map(|port| format!("http://127.0.0.1:{port}"));
+        let [client, peer] = self.ports.map(|port| format!("http://{}:{port}", self.host));
         let mut command = Command::new(&self.program);
         command.arg("--data-dir").arg(&self.data);
         let mut listen = client.clone();
@@ -101,7 +116,8 @@ impl Etcd {
         Ok(())
     }
 
-    fn wait_ready(&self) -> Result<(), String> {
+    /// Waits until it has a leader.
+    pub fn wait_ready(&self) -> Result<(), String> {
         // A linearizable read needs a leader. Where users log in, it is refused after that.
         wait_for(STARTS_WITHIN, || match self.call("/v3/kv/range", &json!({ "key": "YQ==" })) {
             Err(refused) if refused.contains("user name is empty") => Ok(()),
@@ -126,7 +142,7 @@ impl Etcd {
 
     /// Its address, as `host:port`.
     pub fn address(&self) -> String {
-        format!("127.0.0.1:{}", self.ports[0])
+        format!("{}:{}", self.host, self.ports[0])
     }
 
     /// Calls a method of the JSON gateway without a login.

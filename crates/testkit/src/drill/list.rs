@@ -1,7 +1,7 @@
 //! The list of all drills. The command and the test of the documentation both read it.
 
 use super::{
-    calm, day, evacuate, fleet, guesses, logins, mesh, mirrormaker, one_log, pingpong, readiness,
+    calm, day, evacuate, fleet, guesses, logins, mesh, mirrormaker, one_log, peers, pingpong, readiness,
     replication, reset, traffic, transactions, upgrade,
 };
 
@@ -14,7 +14,7 @@ struct Drill {
     prepare: fn(&[String]) -> Result<Prepared, String>,
 }
 
-const DRILLS: [Drill; 19] = [
+const DRILLS: [Drill; 20] = [
     Drill { name: "day", usage: day::USAGE, prepare: |args| with(day::Options::parse(args)?, day::run) },
     Drill {
         name: "failover",
@@ -37,6 +37,11 @@ const DRILLS: [Drill; 19] = [
         name: "fleet",
         usage: fleet::USAGE,
         prepare: |args| with(fleet::Drill::parse(args)?, fleet::Drill::run),
+    },
+    Drill {
+        name: "peers",
+        usage: peers::USAGE,
+        prepare: |args| with(peers::Options::parse(args)?, peers::run),
     },
     Drill {
         name: "traffic",

@@ -29,3 +29,11 @@ pub fn switch(binary: &Path, admins: &[SocketAddr], to: &str) -> Result<(), Stri
         }
     })
 }
+
+/// Ends an instance. Returns a line if its log fails a drill.
+pub fn kill_and_check(instance: &mut Instance) -> Option<String> {
+    instance.process.kill();
+    let mut lines = instance.bad_responses.take();
+    lines.extend(instance.log().lines().filter(|line| line.contains("panicked")).map(str::to_owned));
+    lines.first().map(|first| format!("bad responses and panics in the log: {}; {first}", lines.len()))
+}

@@ -56,6 +56,9 @@ impl Journal {
 }
 
 /// Like [`wait_for`], for checks that cost much CPU time.
-pub(super) fn poll<T>(limit: Duration, mut check: impl FnMut() -> Result<T, String>) -> Result<T, String> {
+pub(in crate::drill) fn poll<T>(
+    limit: Duration,
+    mut check: impl FnMut() -> Result<T, String>,
+) -> Result<T, String> {
     wait_for(limit, || check().inspect_err(|_| std::thread::sleep(Duration::from_millis(400))))
 }

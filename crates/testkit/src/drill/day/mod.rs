@@ -14,14 +14,17 @@ mod report;
 mod setup;
 mod stage;
 
+pub(super) use journal::poll;
+pub(super) use options::list;
 pub use options::{Options, USAGE};
+pub(super) use setup::Setup;
+pub(super) use stage::chain_status;
 
 use super::traffic::print;
 use crate::process::load_average;
 use journal::Journal;
 use play::Play;
 use report::Report;
-use setup::Setup;
 
 /// Runs a day for each set-up and seed, and prints their reports. An error lists the days that have failed.
 pub fn run(options: &Options) -> Result<(), String> {

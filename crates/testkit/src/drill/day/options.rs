@@ -122,7 +122,10 @@ impl Options {
     }
 }
 
-fn list<T: std::str::FromStr<Err: std::fmt::Display>>(name: &str, text: &str) -> Result<Vec<T>, String> {
+pub(in crate::drill) fn list<T: std::str::FromStr<Err: std::fmt::Display>>(
+    name: &str,
+    text: &str,
+) -> Result<Vec<T>, String> {
     text.split(',').map(|item| item.parse().map_err(|e| format!("{name}: {item:?}: {e}"))).collect()
 }
 

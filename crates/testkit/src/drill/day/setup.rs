@@ -4,21 +4,21 @@ use std::str::FromStr;
 
 /// What stands between the clients and the clusters.
 #[derive(Clone, Debug, Default)]
-pub(super) struct Setup {
-    pub(super) name: String,
+pub(in crate::drill) struct Setup {
+    pub(in crate::drill) name: String,
     /// One cluster without Pointsman. It excludes the other features.
-    pub(super) is_control: bool,
-    pub(super) is_secure: bool,
-    pub(super) is_mesh: bool,
-    pub(super) is_fleet: bool,
+    pub(in crate::drill) is_control: bool,
+    pub(in crate::drill) is_secure: bool,
+    pub(in crate::drill) is_mesh: bool,
+    pub(in crate::drill) is_fleet: bool,
     /// The fleet has `peer_listen`, HAProxy and an etcd of three members.
-    pub(super) has_peers: bool,
-    pub(super) is_replicated: bool,
+    pub(in crate::drill) has_peers: bool,
+    pub(in crate::drill) is_replicated: bool,
 }
 
 impl Setup {
     /// The clusters of each chain. A chain has the name of its first cluster.
-    pub(super) fn chains(&self) -> &'static [&'static [&'static str]] {
+    pub(in crate::drill) fn chains(&self) -> &'static [&'static [&'static str]] {
         match (self.is_control, self.is_mesh) {
             (true, _) => &[&["a1"]],
             (false, false) => &[&["a1", "a2"]],

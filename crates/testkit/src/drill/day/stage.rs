@@ -214,13 +214,7 @@ impl<'a> Stage<'a> {
         for instance in &mut self.instances {
             let status = instance.get("/v1/status").unwrap_or_else(Value::from);
             self.journal.save(&format!("status-{}.json", instance.admin.ip()), &format!("{status:#}"));
-            instance.process.kill();
-            let mut own = instance.bad_responses.take();
-            own.extend(instance.log().lines().filter(|line| line.contains("panicked")).map(str::to_owned));
-            lines.extend(
-                own.first()
-                    .map(|first| format!("bad responses and panics in the log: {}; {first}", own.len())),
-            );
+            lines.extend(fleet::kill_and_check(instance));
         }
         lines
     }
@@ -309,7 +303,7 @@ fn method(cluster: &str) -> Method {
     if cluster.ends_with('1') { SCRAM } else { PLAIN }
 }
 
-fn chain_status(status: &Value, chain: usize) -> &Value {
+pub(in crate::drill) fn chain_status(status: &Value, chain: usize) -> &Value {
     let main = &status["virtual_clusters"][0];
     chain.checked_sub(1).map_or(main, |further| &main["further_chains"][further])
 }
