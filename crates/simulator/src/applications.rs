@@ -1,5 +1,7 @@
 //! The producers and consumers of a day. They note what they write and read for the judge.
 
+mod transactions;
+
 use crate::{log, machine::Machine, setup::Setup, sys};
 use bytes::Bytes;
 use pointsman_sandbox::client::{

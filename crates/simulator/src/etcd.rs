@@ -1,4 +1,4 @@
-//! An etcd of one member in memory: the methods of the JSON gateway that a fleet uses.
+//! An etcd in memory: the methods of the JSON gateway that a fleet uses.
 
 use crate::{http::Connection, sys};
 use base64::{Engine as _, engine::general_purpose::STANDARD};
@@ -10,6 +10,13 @@ use tokio::{net::TcpListener, sync::watch, time::sleep};
 const LEASE_CHECK: Duration = Duration::from_millis(500);
 
 type Key = Vec<u8>;
+
+/// All members share one store. One that reaches no majority answers nothing.
+#[derive(Clone)]
+pub(crate) struct Etcd {
+    store: watch::Sender<Store>,
+    quorum: watch::Sender<Vec<u8>>,
+}
 
 #[derive(Default)]
 struct Store {
@@ -31,33 +38,58 @@ struct Entry {
     modified: u64,
 }
 
-pub(crate) async fn serve(address: &str) -> io::Result<()> {
-    let listener = TcpListener::bind(address).await?;
-    let store = watch::Sender::new(Store { revision: 1, ..Store::default() });
-    tokio::spawn(expire_leases(store.clone()));
-    loop {
-        tokio::spawn(answer(Connection::new(listener.accept().await?.0), store.clone()));
+impl Etcd {
+    pub(crate) fn new(members: u8) -> Self {
+        let store = watch::Sender::new(Store { revision: 1, ..Store::default() });
+        Self { store, quorum: watch::Sender::new((0..members).collect()) }
+    }
+
+    pub(crate) async fn serve(self, member: u8, address: String) -> io::Result<()> {
+        let listener = TcpListener::bind(address).await?;
+        loop {
+            tokio::spawn(answer(Connection::new(listener.accept().await?.0), self.clone(), member));
+        }
+    }
+
+    pub(crate) async fn expire_leases(self) {
+        loop {
+            sleep(LEASE_CHECK).await;
+            if !self.quorum.borrow().is_empty() {
+                self.store.send_if_modified(|store| {
+                    let ended =
+                        store.leases.iter().filter(|(_, (_, end))| *end <= sys::now()).map(|(id, _)| *id);
+                    let ended: Vec<u64> = ended.collect();
+                    ended.iter().for_each(|id| store.revoke(*id));
+                    !ended.is_empty()
+                });
+            }
+        }
+    }
+
+    /// Names the members that reach a majority. After a time without any, all leases begin again, as under a new leader of etcd.
+    pub(crate) fn set_quorum(&self, members: Vec<u8>) {
+        if self.quorum.send_replace(members).is_empty() {
+            self.store.send_modify(|store| {
+                store.leases.values_mut().for_each(|(length, end)| *end = sys::now() + *length)
+            });
+        }
     }
 }
 
-async fn expire_leases(store: watch::Sender<Store>) {
-    loop {
-        sleep(LEASE_CHECK).await;
-        store.send_modify(|store| {
-            let ended = store.leases.iter().filter(|(_, (_, end))| *end <= sys::now()).map(|(id, _)| *id);
-            ended.collect::<Vec<_>>().into_iter().for_each(|id| store.revoke(id));
-        });
-    }
-}
-
-async fn answer(mut connection: Connection, store: watch::Sender<Store>) -> io::Result<()> {
+async fn answer(mut connection: Connection, Etcd { store, quorum }: Etcd, member: u8) -> io::Result<()> {
     loop {
         let (path, request) = connection.read().await?;
+        // The request may take effect long after its client has given up.
+        drop(quorum.subscribe().wait_for(|members| members.contains(&member)).await);
         if path == "/v3/watch" {
             return follow(connection, store.subscribe(), keys(&request["create_request"])).await;
         }
         let mut result = None;
-        store.send_modify(|store| result = store.call(&path, &request));
+        store.send_if_modified(|store| {
+            let before = store.changes.len();
+            result = store.call(&path, &request);
+            store.changes.len() > before
+        });
         let (head, body) = match result {
             Some(body) => ("HTTP/1.1 200 OK", body),
             None => ("HTTP/1.1 404 Not Found", json!({ "message": "etcdserver: requested lease not found" })),

@@ -27,7 +27,7 @@ const SIGNALS: usize = 1_024;
 pub(crate) type Exit = Result<(), Box<dyn Error + Send + Sync>>;
 
 /// Serves the first virtual cluster of a configuration until `terminate`.
-pub(crate) async fn run(config: String, terminate: CancellationToken) -> Exit {
+pub(crate) async fn run(config: String, ignores_permit: bool, terminate: CancellationToken) -> Exit {
     let mut config = Config::parse(&config, "pointsman.yaml", Path::new("."))?;
     // Its rounds decide nothing, and would only cost seeds.
     config.readiness.enabled = false;
@@ -50,7 +50,12 @@ pub(crate) async fn run(config: String, terminate: CancellationToken) -> Exit {
     let control = Box::pin(pointsman_control::start(startup)).await?;
     let data =
         DataPlane::new(control.snapshots(), generations, signals, clock.origin().into_std(), dialer.clone())
-            .with_permit(control.permit().map(|permit| (permit, Clock::boot_time as fn() -> _)))
+            .with_permit(
+                control
+                    .permit()
+                    .filter(|_| !ignores_permit)
+                    .map(|permit| (permit, Clock::boot_time as fn() -> _)),
+            )
             .on_current_runtime();
     data.serve(listener, Arc::clone(&metrics[0].1));
     let (tasks, stop) = (TaskTracker::new(), CancellationToken::new());

@@ -101,6 +101,7 @@ impl Machine {
             return false;
         };
         sys::advance_to(start(process));
+        sys::network::set_host(name);
         log::as_process(name, || process.take_turn());
         true
     }

@@ -10,6 +10,7 @@ mod instance;
 mod log;
 mod machine;
 mod operator;
+mod peers;
 mod plan;
 mod play;
 mod seed;
@@ -39,6 +40,9 @@ struct Options {
     /// Print the log of all its processes: info, or debug with each record.
     #[arg(long, value_name = "LEVEL", requires = "seed")]
     log: Option<tracing::Level>,
+    /// Let the instances of a fleet serve without a permit. Seeds with partitions must then fail.
+    #[arg(long)]
+    without_permit: bool,
 }
 
 fn main() -> io::Result<ExitCode> {
@@ -46,23 +50,27 @@ fn main() -> io::Result<ExitCode> {
     let passed = match options.seed {
         Some(seed) => {
             sys::process::pin(0);
-            let outcome = seed::run(seed, options.log)?;
+            let outcome = seed::run(seed, options.log, options.without_permit)?;
             print!("{}", outcome.report);
             outcome.has_passed
         }
-        None => run_all(&options.seeds, options.jobs.map_or_else(thread::available_parallelism, Ok)?)?,
+        None => run_all(
+            &options.seeds,
+            options.jobs.map_or_else(thread::available_parallelism, Ok)?,
+            options.without_permit,
+        )?,
     };
     Ok(if passed { ExitCode::SUCCESS } else { ExitCode::FAILURE })
 }
 
 /// Each seed gets a new process, so that no global state of an earlier one can change it.
-fn run_all(seeds: &Range<u64>, jobs: NonZero<usize>) -> io::Result<bool> {
+fn run_all(seeds: &Range<u64>, jobs: NonZero<usize>, ignores_permit: bool) -> io::Result<bool> {
     sys::process::move_code_to_huge_pages();
     let (started, count, mut failed) = (Instant::now(), seeds.end - seeds.start, 0);
     let (mut seeds, mut idle, mut running) = (seeds.clone(), Vec::from_iter(0..jobs.get()), BTreeMap::new());
     while !seeds.is_empty() || !running.is_empty() {
         for (job, seed) in idle.drain(..).zip(&mut seeds) {
-            running.insert(sys::process::fork(|| run_child(job, seed))?, (job, seed));
+            running.insert(sys::process::fork(|| run_child(job, seed, ignores_permit))?, (job, seed));
         }
         let (child, status) = sys::process::wait()?;
         let Some((job, seed)) = running.remove(&child) else { continue };
@@ -80,9 +88,9 @@ fn run_all(seeds: &Range<u64>, jobs: NonZero<usize>) -> io::Result<bool> {
 }
 
 /// Returns the exit code.
-fn run_child(job: usize, seed: u64) -> i32 {
+fn run_child(job: usize, seed: u64, ignores_permit: bool) -> i32 {
     sys::process::pin(job);
-    match seed::run(seed, None) {
+    match seed::run(seed, None, ignores_permit) {
         Ok(outcome) if outcome.has_passed => return 0,
         Ok(outcome) => print!("{}", outcome.report),
         Err(error) => println!("seed {seed} fails without a result: {error}"),

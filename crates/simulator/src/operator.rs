@@ -104,11 +104,20 @@ impl Stage {
     }
 
     pub(crate) fn begin_switch(&mut self, chain: usize, to: &str) -> Command {
+        self.begin(SWITCH, self.switch_body(chain, to))
+    }
+
+    /// Sends the command once, and ignores the answer.
+    pub(crate) fn try_switch(&mut self, instance: usize, chain: usize, to: &str) {
+        self.send(instance, SWITCH, Some(self.switch_body(chain, to)));
+    }
+
+    fn switch_body(&self, chain: usize, to: &str) -> Value {
         let mut body = json!({ "to": self.setup.shown(to) });
         if self.setup.shares_clusters() {
             body["chain"] = self.setup.shown(self.setup.chains[chain][0]).into();
         }
-        self.begin(SWITCH, body)
+        body
     }
 
     pub(crate) fn begin_migration(&mut self, topic: &str, chain: usize) -> Command {
@@ -186,7 +195,7 @@ impl Stage {
         }
     }
 
-    fn get(&mut self, instance: usize, path: &str) -> Result<Value, String> {
+    pub(crate) fn get(&mut self, instance: usize, path: &str) -> Result<Value, String> {
         let mut answer = self.send(instance, path, None);
         self.answer(&mut answer)
     }

@@ -40,6 +40,10 @@ pub(crate) enum Event {
     Grow,
     /// All instances restart with `replication: asynchronous`.
     Replicate,
+    /// An episode of a fleet with peers.
+    Partition {
+        chain: usize,
+    },
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -71,7 +75,16 @@ pub(crate) enum Fault {
 }
 
 pub(crate) fn draw(setup: &Setup, rng: &mut Rng) -> Vec<Step> {
+    if setup.is_lean() {
+        return Vec::new();
+    }
     let mut steps = draw_steps(setup, rng);
+    if setup.peers.is_some() {
+        for at in [steps.len(), 0] {
+            let event = Event::Partition { chain: rng.below(setup.chains.len()) };
+            steps.insert(at, Step { event, fault: None, pause: rng.ms(0, 1_000) });
+        }
+    }
     if setup.turns_replication_on {
         for event in [Event::Switch { chain: 0 }, Event::Replicate] {
             steps.push(Step { event, fault: None, pause: rng.ms(0, 2_000) });

@@ -3,6 +3,7 @@
 use crate::{
     applications::{Applications, READERS, Topic},
     log,
+    peers::Trial,
     plan::{Event, Fault, STALL_MS, Step},
     setup::Setup,
     stage::{PATIENCE, Stage},
@@ -35,6 +36,8 @@ pub(crate) struct Play {
     lost: Option<(&'static str, Duration)>,
     /// Until when clients may be waiting to reconnect.
     reconnected_at: Duration,
+    /// Only with peers: the witnesses, and the topic of the transactions.
+    peers: Option<(Trial, Topic)>,
 }
 
 impl Play {
@@ -49,7 +52,15 @@ impl Play {
         // Pointsman keeps a table in order over a switch only with one log.
         let (orders, prices) = (create(0, "orders", false)?, create(0, "prices", !setup.strands_records())?);
         let seasonal = create(setup.chains.len() - 1, "b-0", false)?;
+        let peers = match setup.peers {
+            Some(_) => {
+                let payments = create(setup.chains.len() - 1, "b-payments", false)?;
+                Some((Trial::new(&mut stage)?, payments))
+            }
+            None => None,
+        };
         Ok(Self {
+            peers,
             stage,
             applications,
             orders,
@@ -68,6 +79,13 @@ impl Play {
         self.stage.machine.run_for(CHECK_INTERVAL + self.stage.setup.latency * 10);
         self.stage.await_complete()?;
         self.open_topics(steps);
+        if let Some((_, payments)) = &self.peers {
+            self.applications.start_transactions(
+                &mut self.stage.machine,
+                payments,
+                Rng::new(self.stage.rng.bits()),
+            );
+        }
         self.start_further_readers();
         self.stage.machine.run_for(self.stage.setup.scaled(Duration::from_secs(2)));
         for (step, number) in steps.iter().zip(1..) {
@@ -90,6 +108,14 @@ impl Play {
         lines
     }
 
+    /// See [`Trial::judge`].
+    pub(crate) fn judge_witnesses(&mut self, faults: Vec<String>) -> (String, Vec<String>) {
+        match &self.peers {
+            Some((trial, _)) => trial.judge(&mut self.stage, faults),
+            None => (String::new(), faults),
+        }
+    }
+
     /// The numbers of records that were written and read.
     pub(crate) fn records(&self) -> (usize, usize) {
         let day = self.applications.day();
@@ -106,6 +132,7 @@ impl Play {
             }
             Event::Switch { chain } => self.switch(chain, step),
             Event::Lose { chain, hangs } => self.lose(chain, hangs, step),
+            Event::Partition { chain } => self.partition(chain),
             Event::Return => self.bring_back(step),
             Event::Replicate => {
                 self.stage.setup.is_replicated = true;
@@ -141,6 +168,37 @@ impl Play {
                 self.open(&self.seasonal.clone());
                 self.strike(step)
             }
+        }
+    }
+
+    fn partition(&mut self, chain: usize) -> Result<(), String> {
+        let (trial, _) = self.peers.as_mut().ok_or("the fleet has no peers")?;
+        trial.await_settled(&mut self.stage)?;
+        let (active, mut since) = (self.stage.active(chain)?, sys::now());
+        self.applications.burst();
+        let episode = trial.episode(&mut self.stage, chain, active)?;
+        trial.retire_newcomer(&mut self.stage)?;
+        self.stage.await_complete()?;
+        // The fleet may count a cluster as lost at any moment while an instance lacks it. The copy may stall from the beginning.
+        let begun = since;
+        let cut = self.stage.setup.clusters().zip(0..).filter(|(_, number)| episode.cuts(*number));
+        let cut: Vec<&str> = cut.map(|(name, _)| name).collect();
+        while since < sys::now() {
+            cut.iter().for_each(|name| self.add_outage(name, since, Some(since.saturating_sub(begun))));
+            since += Duration::from_millis(STALL_MS as u64);
+        }
+        Ok(())
+    }
+
+    /// Notes an outage that ends now. `lag`: that of the copy at its start.
+    fn add_outage(&self, lost: &str, since: Duration, lag: Option<Duration>) {
+        let (last, has_migrated) = (self.stage.setup.chains.len() - 1, self.migrations > 0);
+        let has = |chain: usize| self.stage.setup.chains[chain].contains(&lost);
+        // The day has `orders`, `prices`, and then the seasonal topics.
+        let is_on_chain = [has(0) || has_migrated, has(0)].into_iter().chain(iter::repeat(has(last)));
+        for (topic, is_on_chain) in self.applications.day().topics.iter_mut().zip(is_on_chain) {
+            topic.outages.extend(is_on_chain.then_some(since..sys::now()));
+            topic.lags.extend(lag.map(|lag| (since, lag)));
         }
     }
 
@@ -223,14 +281,7 @@ impl Play {
     fn bring_back(&mut self, step: &Step) -> Result<(), String> {
         // Without a standby an outage excuses nothing.
         if let Some((lost, since)) = self.lost.take().filter(|_| self.stage.setup.has_standbys()) {
-            let (last, has_migrated) = (self.stage.setup.chains.len() - 1, self.migrations > 0);
-            let has = |chain: usize| self.stage.setup.chains[chain].contains(&lost);
-            // The day has `orders`, `prices`, and then the seasonal topics.
-            let is_on_chain = [has(0) || has_migrated, has(0)].into_iter().chain(iter::repeat(has(last)));
-            for (topic, is_on_chain) in self.applications.day().topics.iter_mut().zip(is_on_chain) {
-                topic.outages.extend(is_on_chain.then_some(since..sys::now()));
-                topic.lags.extend(self.stage.setup.turns_replication_on.then_some((since, Duration::MAX)));
-            }
+            self.add_outage(lost, since, self.stage.setup.turns_replication_on.then_some(Duration::MAX));
         }
         self.stage.bring_back()?;
         self.start_further_readers();
@@ -249,7 +300,13 @@ impl Play {
         self.followed.clone().iter().for_each(|topic| self.open(topic));
         if has_all
             || has(|event| {
-                matches!(event, Event::Grow | Event::Switch { chain: 1 } | Event::Lose { chain: 1, .. })
+                matches!(
+                    event,
+                    Event::Grow
+                        | Event::Switch { chain: 1 }
+                        | Event::Partition { chain: 1 }
+                        | Event::Lose { chain: 1, .. }
+                )
             })
         {
             self.open(&self.seasonal.clone());
@@ -275,6 +332,13 @@ impl Play {
         log::note("last readers");
         self.stage.await_complete()?;
         self.start_further_readers();
+        if let Some((_, payments)) = &self.peers {
+            self.applications.read_transactions(
+                &mut self.stage.machine,
+                payments,
+                Rng::new(self.stage.rng.bits()),
+            );
+        }
         self.applications.expect_progress();
         self.wait(|play| play.findings(|kind| kind == Kind::Dead).is_empty());
         self.catch_up();

@@ -1,6 +1,6 @@
 //! One seed in this process: draws the day, plays it and reports the result.
 
-use crate::{log, plan, play::Play, setup::Setup, sys};
+use crate::{log, peers, plan, play::Play, setup::Setup, sys};
 use pointsman_control::clock::Clock;
 use pointsman_testkit::{judge::Class, rng::Rng};
 use std::{env, fs, io, mem::ManuallyDrop, panic, path::PathBuf, process, thread};
@@ -17,7 +17,7 @@ pub(crate) struct Outcome {
     pub(crate) report: String,
 }
 
-pub(crate) fn run(seed: u64, shown: Option<Level>) -> io::Result<Outcome> {
+pub(crate) fn run(seed: u64, shown: Option<Level>, ignores_permit: bool) -> io::Result<Outcome> {
     pointsman_socket::raise_limit()?;
     let memory = Some(PathBuf::from(IN_MEMORY)).filter(|path| path.is_dir());
     let directory =
@@ -26,17 +26,18 @@ pub(crate) fn run(seed: u64, shown: Option<Level>) -> io::Result<Outcome> {
     drop(fs::remove_dir_all(&directory));
     fs::create_dir(&directory)?;
     env::set_current_dir(&directory)?;
-    let outcome = thread::Builder::new().stack_size(STACK).spawn(move || simulate(seed, shown))?.join();
+    let outcome =
+        thread::Builder::new().stack_size(STACK).spawn(move || simulate(seed, shown, ignores_permit))?.join();
     fs::remove_dir_all(&directory)?;
     outcome.map_err(|_| io::Error::other("the simulator has panicked"))
 }
 
-fn simulate(seed: u64, shown: Option<Level>) -> Outcome {
+fn simulate(seed: u64, shown: Option<Level>, ignores_permit: bool) -> Outcome {
     sys::enter(seed);
     Clock::simulate_boot_time(sys::now);
     log::start(shown);
     let mut rng = Rng::new(seed);
-    let setup = Setup::draw(seed, &mut rng);
+    let setup = Setup { ignores_permit, ..Setup::draw(seed, &mut rng) };
     let steps = plan::draw(&setup, &mut rng);
     let played = panic::catch_unwind(|| play(&setup, &steps, rng)).unwrap_or_else(|_| Err("a panic".into()));
     let (summary, mut faults) = played.unwrap_or_else(|why| (String::new(), vec![why]));
@@ -47,19 +48,27 @@ fn simulate(seed: u64, shown: Option<Level>) -> Outcome {
     if !has_passed || shown.is_some() {
         lines.push(format!("{setup:?}\n{}", setup.config(0).trim_end()));
         lines.extend(steps.iter().zip(1..).map(|(step, number)| format!("{number}. {step:?}")));
-        lines.push(format!("replay: cargo xtask simulate --seed {seed} --log info\n"));
+        let flag = if ignores_permit { " --without-permit" } else { "" };
+        lines.push(format!("replay: cargo xtask simulate --seed {seed}{flag} --log info\n"));
     }
     Outcome { has_passed, report: lines.join("\n") + "\n" }
 }
 
 /// A summary, and the faults.
 fn play(setup: &Setup, steps: &[plan::Step], rng: Rng) -> Result<(String, Vec<String>), String> {
+    if setup.is_lean() {
+        return peers::play(setup, rng);
+    }
     // The process ends next, which frees everything faster.
     let mut play = ManuallyDrop::new(Play::new(setup, rng)?);
     // After a failed step the judge would count records that are only in flight.
     let faults =
         play.run(steps).map_or_else(|why| vec![why], |()| play.findings(|kind| kind.class() == Class::Fault));
     play.findings(|kind| kind.class() != Class::Fault).iter().for_each(|line| log::note(line));
+    let (witnessed, faults) = play.judge_witnesses(faults);
     let ((written, read), time, digest) = (play.records(), sys::now(), sys::digest());
-    Ok((format!("{time:.0?}, {written} records written, {read} read, digest {digest:016x}"), faults))
+    Ok((
+        format!("{time:.0?}, {written} records written, {read} read, {witnessed}digest {digest:016x}"),
+        faults,
+    ))
 }

@@ -1,11 +1,13 @@
 //! What a seed draws first: the clusters, the configuration of Pointsman, and the traffic.
 
-use pointsman_testkit::rng::Rng;
+use pointsman_testkit::{
+    partitions::{INSTANCES, MEMBERS},
+    rng::Rng,
+};
 use std::time::Duration;
 
 /// The ports of each instance.
 const SLOTS: [u16; 3] = [9092, 9093, 9094];
-pub(crate) const ETCD: &str = "127.0.0.1:2379";
 pub(crate) const STATE_FILE: &str = "state.json";
 /// Idle time costs CPU time, so a short day divides its pauses and the clients' intervals by this.
 const SPEED_UP: u32 = 4;
@@ -15,6 +17,11 @@ const REPLICATED: u64 = 1_000_000;
 const TURNED_ON: std::ops::Range<u64> = 900_000..REPLICATED;
 /// Seeds from this one on have chains that share clusters, and the odd ones a replication.
 const SHARED: u64 = 2_000_000;
+/// These seeds have a fleet with peers, and network partitions.
+const PEERS: std::ops::Range<u64> = 3_000_000..4_000_000;
+/// Of those, the multiples of this number have applications and events. So have all from [`ALL_RICH`] on.
+const RICH_EVERY: u64 = 500;
+const ALL_RICH: u64 = 3_900_000;
 /// The clusters of each chain. The second chain has the topics `b-*`.
 static CHAINS: [[&str; 2]; 2] = [["a1", "a2"], ["b1", "b2"]];
 static SHARING: [[[&str; 2]; 2]; 2] = [[["a1", "dr"], ["b1", "dr"]], [["a1", "b1"], ["b1", "a1"]]];
@@ -40,10 +47,47 @@ pub(crate) struct Setup {
     /// Some records are large enough to be streamed.
     pub(crate) has_large_records: bool,
     pub(crate) latency: Duration,
+    pub(crate) peers: Option<Peers>,
+    /// The data planes serve without a permit, which the judges must notice.
+    pub(crate) ignores_permit: bool,
+}
+
+/// A fleet with `peer_listen`, on an etcd of three members.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Peers {
+    is_lean: bool,
+    failsafe_timeout: Duration,
 }
 
 impl Setup {
     pub(crate) fn draw(seed: u64, rng: &mut Rng) -> Self {
+        if PEERS.contains(&seed) { Self::draw_peers(seed, rng) } else { Self::draw_without_peers(seed, rng) }
+    }
+
+    fn draw_peers(seed: u64, rng: &mut Rng) -> Self {
+        let is_lean = seed < ALL_RICH && !seed.is_multiple_of(RICH_EVERY);
+        let (usual, costly_percent) = (Self::draw_without_peers(0, rng), if is_lean { 3 } else { 50 });
+        Self {
+            peers: Some(Peers {
+                is_lean,
+                failsafe_timeout: Duration::from_secs(if rng.chance(30) { 5 } else { 3_600 }),
+            }),
+            instances: INSTANCES.into(),
+            chains: CHAINS
+                .iter()
+                .take(1 + usize::from(rng.chance(costly_percent)))
+                .map(|chain| &chain[..])
+                .collect(),
+            is_replicated: rng.chance(costly_percent),
+            is_one_log: true,
+            brokers: if is_lean { 1 } else { usual.brokers },
+            prefix: if is_lean { "" } else { usual.prefix },
+            has_large_records: false,
+            ..usual
+        }
+    }
+
+    fn draw_without_peers(seed: u64, rng: &mut Rng) -> Self {
         let (shares, turns_replication_on) = (seed >= SHARED, TURNED_ON.contains(&seed));
         let is_replicated = if shares { seed % 2 == 1 } else { seed >= TURNED_ON.start };
         let (is_long, is_one_log) = (seed % 100 == 99, rng.chance(75) || is_replicated || shares);
@@ -74,6 +118,8 @@ impl Setup {
             strict_first_sequence: rng.chance(50),
             has_large_records: rng.chance(costly_percent),
             latency: Duration::from_micros([200, 2_000, 10_000][rng.below(3)]),
+            peers: None,
+            ignores_permit: false,
         }
     }
 
@@ -84,6 +130,20 @@ impl Setup {
 
     pub(crate) fn is_fleet(&self) -> bool {
         self.instances > 1
+    }
+
+    /// Whether the day is one episode of partitions, and nothing else.
+    pub(crate) fn is_lean(&self) -> bool {
+        self.peers.is_some_and(|peers| peers.is_lean)
+    }
+
+    /// How long the fleet may serve without etcd.
+    pub(crate) fn failsafe_timeout(&self) -> Duration {
+        self.peers.map_or(Duration::ZERO, |peers| peers.failsafe_timeout)
+    }
+
+    pub(crate) fn etcd_members(&self) -> u8 {
+        if self.peers.is_some() { MEMBERS } else { self.is_fleet().into() }
     }
 
     pub(crate) fn has_standbys(&self) -> bool {
@@ -122,15 +182,21 @@ impl Setup {
 
     /// The addresses that applications start with.
     pub(crate) fn bootstrap(&self) -> Vec<String> {
-        (0..self.instances).map(|instance| format!("{}:{}", host(instance), SLOTS[0])).collect()
+        (0..self.instances).map(first_slot).collect()
     }
 
     /// The configuration file of an instance.
     pub(crate) fn config(&self, instance: usize) -> String {
         let (host, admin, [first, .., last]) = (host(instance), admin(instance), SLOTS);
         let state = if self.is_fleet() {
-            let fleet = format!("{{ instance: i{instance}, advertise: {host}, on_state_loss: fence }}");
-            format!("{{ etcd: {{ endpoints: ['http://{ETCD}'] }}, fleet: {fleet} }}")
+            let peers = self
+                .peers
+                .map(|of| format!(", peer_listen: {host}:9902, failsafe_timeout: {:?}", of.failsafe_timeout));
+            let (peers, endpoints) =
+                (peers.unwrap_or_default(), Vec::from_iter((0..self.etcd_members()).map(etcd)));
+            let fleet =
+                format!("{{ instance: i{instance}, advertise: {host}, on_state_loss: fence{peers} }}");
+            format!("{{ etcd: {{ endpoints: {endpoints:?} }}, fleet: {fleet} }}")
         } else {
             format!("{{ file: {STATE_FILE} }}")
         };
@@ -149,10 +215,16 @@ impl Setup {
         )
     }
 
+    pub(crate) fn servers(&self, cluster: &str) -> Vec<String> {
+        self.ports(cluster).iter().map(|port| format!("127.0.0.1:{port}")).collect()
+    }
+
     fn cluster_line(&self, name: &str) -> String {
-        let servers: Vec<String> = self.ports(name).iter().map(|port| format!("127.0.0.1:{port}")).collect();
+        let servers = self.servers(name);
         let health = if self.is_long {
             ""
+        } else if self.is_lean() {
+            ", health: { interval: 1500ms, timeout: 600ms, unhealthy_after: 1, healthy_after: 1 }"
         } else {
             ", health: { interval: 1s, unhealthy_after: 2, healthy_after: 1 }"
         };
@@ -177,6 +249,15 @@ impl Setup {
 
 fn host(instance: usize) -> String {
     format!("127.0.1.{}", instance + 1)
+}
+
+pub(crate) fn first_slot(instance: usize) -> String {
+    format!("{}:{}", host(instance), SLOTS[0])
+}
+
+/// The address of a member of etcd.
+pub(crate) fn etcd(member: u8) -> String {
+    format!("127.0.2.{}:2379", member + 1)
 }
 
 /// The address of an instance's admin API.

@@ -1,16 +1,18 @@
 //! The servers of a day, and what can happen to them: clusters, etcd and the instances of Pointsman.
 
+mod faults;
+
 use crate::{
     applications::{READERS, WRITERS},
-    etcd,
+    etcd::Etcd,
     instance::{self, Exit},
     machine::{Machine, Task},
     plan::Fault,
-    setup::{ETCD, STATE_FILE, Setup},
+    setup::{STATE_FILE, Setup},
     sys::network,
 };
 use pointsman_sandbox::{BrokerState, Cluster, ClusterSpec};
-use pointsman_testkit::rng::Rng;
+use pointsman_testkit::{partitions::Node, rng::Rng};
 use std::{collections::BTreeMap, fs, io, sync::Arc, time::Duration};
 use tokio::time::sleep;
 use tokio_util::sync::CancellationToken;
@@ -30,6 +32,8 @@ pub(crate) struct Stage {
     instances: BTreeMap<usize, (CancellationToken, Task<Exit>)>,
     /// The cluster that is lost.
     lost: Option<&'static str>,
+    etcd: Etcd,
+    faults: faults::Faults,
 }
 
 impl Stage {
@@ -40,20 +44,25 @@ impl Stage {
         }
         let mut machine = Machine::new(Rng::new(rng.bits()), setup.latency);
         let mut clusters = BTreeMap::new();
+        let etcd = Etcd::new(setup.etcd_members());
         if setup.is_fleet() {
-            machine.spawn("etcd", etcd::serve(ETCD));
+            machine.spawn("etcd", etcd.clone().expire_leases());
         }
         for name in setup.clusters() {
             let (ports, strict_first_sequence) = (setup.ports(name), setup.strict_first_sequence);
             let spec = ClusterSpec {
                 ports,
                 strict_first_sequence,
-                tick: TICK,
+                tick: if setup.is_lean() { TICK * 4 } else { TICK },
                 ..ClusterSpec::new(name, setup.brokers.into())
             };
             clusters.insert(name, Arc::new(complete(&mut machine, name, Cluster::start(spec))?));
         }
-        Ok(Self { setup: setup.clone(), machine, rng, clusters, instances: BTreeMap::new(), lost: None })
+        let (instances, faults) = Default::default();
+        let mut stage =
+            Self { setup: setup.clone(), machine, rng, clusters, instances, lost: None, etcd, faults };
+        (0..setup.etcd_members()).for_each(|member| stage.start_member(member));
+        Ok(stage)
     }
 
     /// Creates a topic on all clusters of a chain. They compact a table every few seconds.
@@ -80,7 +89,7 @@ impl Stage {
 
     pub(crate) fn start_instance(&mut self, instance: usize) {
         let terminate = CancellationToken::new();
-        let run = instance::run(self.setup.config(instance), terminate.clone());
+        let run = instance::run(self.setup.config(instance), self.setup.ignores_permit, terminate.clone());
         self.instances.insert(instance, (terminate, self.machine.spawn(&process(instance), run)));
     }
 
@@ -127,7 +136,11 @@ impl Stage {
                 self.pause(chosen, time);
             }
             Fault::Pause { instance, time } => self.pause(&process(instance), time),
-            Fault::LoseEtcd(time) => self.pause("etcd", time),
+            Fault::LoseEtcd(time) => {
+                (0..self.setup.etcd_members())
+                    .for_each(|member| self.machine.freeze(&Node::Etcd(member).to_string(), time));
+                self.pause("etcd", time);
+            }
             Fault::KillBroker(time) => {
                 let name = live[self.rng.below(live.len())];
                 self.clusters[name].kill(self.rng.below(self.setup.brokers.into()));

@@ -27,9 +27,28 @@ fn the_first_seeds_with_shared_clusters_have_no_violation() {
 }
 
 #[test]
+fn the_first_seeds_with_peers_have_no_violation() {
+    assert!(simulate(&["--seeds", "3000000..3000016"]).starts_with("0 of "));
+}
+
+#[test]
+fn two_clusters_that_acknowledge_one_partition_are_found() {
+    let is_found = |seed: u64| {
+        let mut command = Command::new(env!("CARGO_BIN_EXE_simulate"));
+        let output =
+            command.args(["--without-permit", "--seed", &seed.to_string()]).output().expect("it starts");
+        !output.status.success()
+            && String::from_utf8_lossy(&output.stdout).contains("two clusters acknowledge")
+    };
+    assert!((3_000_001..3_000_100).any(is_found));
+}
+
+#[test]
 fn a_seed_gives_the_same_history_again() {
-    let run = || simulate(&["--seed", "0", "--log", "debug"]);
-    assert_eq!(run(), run());
+    for seed in ["0", "3000001"] {
+        let run = || simulate(&["--seed", seed, "--log", "debug"]);
+        assert_eq!(run(), run());
+    }
 }
 
 #[test]

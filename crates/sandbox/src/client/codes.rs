@@ -87,7 +87,7 @@ pub(crate) const fn stale_metadata(code: i16) -> bool {
 }
 
 /// Does the code go away when the same is asked again?
-pub(crate) const fn retriable(code: i16) -> bool {
+pub const fn retriable(code: i16) -> bool {
     stale_metadata(code)
         || matches!(
             code,

@@ -1,6 +1,11 @@
 //! Sockets, epoll instances and eventfds in memory. They behave like non-blocking Unix sockets with edge-triggered epoll.
 
+mod links;
+
+pub(crate) use links::Failure;
+
 use libc::{EAGAIN, EBADF, ECONNREFUSED, ECONNRESET, ENOTCONN, EPIPE, c_int, epoll_event};
+use links::{Host, Links};
 use std::{
     collections::{BTreeMap, VecDeque},
     mem,
@@ -22,6 +27,7 @@ pub(super) struct Descriptors {
     free: Vec<RawFd>,
     listeners: BTreeMap<SocketAddrV4, RawFd>,
     ports: u16,
+    links: Links,
 }
 
 #[derive(Default)]
@@ -30,6 +36,9 @@ struct Entry {
     duplicates: usize,
     address: Option<SocketAddrV4>,
     stream: Option<Stream>,
+    host: Host,
+    /// The address to which it connects when a partition ends.
+    dialing: Option<SocketAddrV4>,
     /// The backlog of a listener, or the ready list of an epoll instance.
     queue: VecDeque<RawFd>,
     /// It is an eventfd that has been written to.
@@ -47,6 +56,9 @@ struct Stream {
     input: Vec<u8>,
     /// The other end was closed with unread input.
     is_reset: bool,
+    peer_host: Host,
+    /// A partition hides all that the other end does.
+    is_held: bool,
 }
 
 impl Descriptors {
@@ -55,7 +67,7 @@ impl Descriptors {
             self.entries.push(None);
             FIRST + RawFd::try_from(self.entries.len() - 1).expect("few descriptors")
         });
-        self.entries[index(descriptor)] = Some(Entry::default());
+        self.entries[index(descriptor)] = Some(Entry { host: self.links.current, ..Entry::default() });
         descriptor
     }
 
@@ -100,16 +112,24 @@ impl Descriptors {
     pub(super) fn listen(&mut self, socket: RawFd) -> Result<()> {
         let address = self.address(socket)?;
         self.listeners.insert(address, socket);
+        self.links.owners.insert(address, self.links.current);
         Ok(())
     }
 
     pub(super) fn connect(&mut self, socket: RawFd, to: SocketAddrV4) -> Result<()> {
+        let (own, peer) = (self.entry(socket)?.host, *self.links.owners.get(&to).ok_or(ECONNREFUSED)?);
+        match self.links.at_connect(own, peer) {
+            Some(Failure::Drops) => return self.entry(socket).map(|entry| entry.dialing = Some(to)),
+            Some(Failure::Rejects) => return Err(ECONNREFUSED),
+            None => {}
+        }
         let listener = *self.listeners.get(&to).ok_or(ECONNREFUSED)?;
         let from = self.bind(socket, SocketAddrV4::new(Ipv4Addr::LOCALHOST, 0))?;
         let accepted = self.open();
         self.bind(accepted, to)?;
-        self.entry(accepted)?.stream = Some(Stream::to(socket, from));
-        self.entry(socket)?.stream = Some(Stream::to(accepted, to));
+        self.entry(accepted)?.host = peer;
+        self.entry(accepted)?.stream = Some(Stream::to(socket, from, own));
+        self.entry(socket)?.stream = Some(Stream::to(accepted, to, peer));
         self.entry(listener)?.queue.push_back(accepted);
         self.wake(listener)
     }
@@ -136,7 +156,9 @@ impl Descriptors {
     pub(super) fn write(&mut self, descriptor: RawFd, bytes: &[u8]) -> Result<usize> {
         let entry = self.entry(descriptor)?;
         if let Some(stream) = &entry.stream {
-            let receiver = stream.receiver.ok_or(EPIPE)?;
+            let Some(receiver) = stream.receiver else {
+                return stream.is_held.then_some(bytes.len()).ok_or(EPIPE);
+            };
             self.stream(receiver)?.input.extend_from_slice(bytes);
             self.wake(receiver)?;
         } else {
@@ -150,6 +172,7 @@ impl Descriptors {
     pub(super) fn input(&mut self, socket: RawFd) -> Result<&mut Vec<u8>> {
         let stream = self.stream(socket)?;
         match stream.input.is_empty() {
+            _ if stream.is_held => Err(EAGAIN),
             true if mem::take(&mut stream.is_reset) => Err(ECONNRESET),
             true if stream.sender.is_some() => Err(EAGAIN),
             _ => Ok(&mut stream.input),
@@ -220,12 +243,21 @@ impl Entry {
 }
 
 impl Stream {
-    fn to(peer: RawFd, peer_address: SocketAddrV4) -> Self {
-        Self { receiver: Some(peer), sender: Some(peer), peer_address, input: Vec::new(), is_reset: false }
+    fn to(peer: RawFd, peer_address: SocketAddrV4, peer_host: Host) -> Self {
+        Self {
+            receiver: Some(peer),
+            sender: Some(peer),
+            peer_address,
+            input: Vec::new(),
+            is_reset: false,
+            peer_host,
+            is_held: false,
+        }
     }
 
     fn readiness(&self) -> c_int {
         match (self.sender, self.receiver) {
+            _ if self.is_held => 0,
             (None, None) => libc::EPOLLIN | libc::EPOLLRDHUP | libc::EPOLLHUP,
             (None, Some(_)) => libc::EPOLLIN | libc::EPOLLRDHUP,
             _ if self.input.is_empty() => 0,

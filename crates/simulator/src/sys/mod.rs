@@ -7,10 +7,13 @@
 
 pub(crate) mod blocking;
 mod descriptors;
+mod entropy;
 mod memory;
 pub(crate) mod network;
 pub(crate) mod process;
 mod unix;
+
+pub(crate) use descriptors::Failure;
 
 use libc::{c_int, c_long, c_uint, c_void, clockid_t, epoll_event, size_t, ssize_t, timespec};
 use pointsman_testkit::rng::Rng;
@@ -65,6 +68,7 @@ pub(crate) struct Idle {
 /// Begins the one simulation of this process. Call it on a new thread: hash maps take their keys once for each thread.
 pub(crate) fn enter(seed: u64) {
     memory::reserve_arena();
+    entropy::follow_seed();
     unix::draw_id();
     // SAFETY: it takes a number.
     unsafe { libc::alarm(REAL_LIMIT) };

@@ -4,7 +4,7 @@
 
 use super::{
     add_to_digest,
-    descriptors::{Descriptors, FIRST, Result},
+    descriptors::{Descriptors, FIRST, Failure, Result},
     is_simulated, narrow, unix,
 };
 use libc::{
@@ -32,6 +32,16 @@ pub(crate) fn keep_in_memory() {
 /// The connecting end of each open connection.
 pub(crate) fn connections() -> Vec<RawFd> {
     memory().map_or_else(unix::connections, |mut memory| memory.connections())
+}
+
+/// Names the host to which new sockets belong.
+pub(crate) fn set_host(name: &str) {
+    memory().into_iter().for_each(|mut memory| memory.set_host(name));
+}
+
+/// Replaces the list of failed directions, each with its sending and its receiving host.
+pub(crate) fn set_failures(failures: impl Iterator<Item = (String, String, Failure)>) {
+    memory().expect("only the network in memory has partitions").set_failures(failures);
 }
 
 /// Ends a connection in both directions.
@@ -185,7 +195,7 @@ extern "C" fn setsockopt(_: c_int, _: c_int, _: c_int, _: *const c_void, _: sock
     0
 }
 
-/// Every option is zero. That includes `SO_ERROR`, because `connect` fails at once or never.
+/// Every option is zero. That includes `SO_ERROR`, so a delayed refusal shows as a reset.
 #[unsafe(no_mangle)]
 unsafe extern "C" fn getsockopt(
     _: c_int,

@@ -1,0 +1,205 @@
+//! A transactional producer and a `read_committed` reader of one partition. Each request goes to a random instance, as behind a load balancer.
+
+use super::{Applications, Notes, Pace, READERS, Topic, WRITERS, client, error};
+use crate::{machine::Machine, sys};
+use bytes::Bytes;
+use pointsman_core::log::copy::Fetched;
+use pointsman_sandbox::client::{
+    batch::{Record, Stamp, decode, encode},
+    codes,
+    connection::Connection,
+};
+use pointsman_testkit::{
+    judge::{Outcome, Read, Reader, Write, Writer},
+    rng::Rng,
+};
+use pointsman_wire::{Struct, Value, batch::TRANSACTIONAL, builder::restamp};
+use std::{collections::BTreeMap, time::Duration};
+use tokio::time::sleep;
+
+/// A key and a version.
+type Api = (i16, i16);
+
+const PRODUCE: Api = (0, 9);
+const FETCH: Api = (1, 11);
+const FIND_COORDINATOR: Api = (10, 2);
+const INIT_PRODUCER_ID: Api = (22, 1);
+const ADD_PARTITIONS: Api = (24, 3);
+const END_TXN: Api = (26, 3);
+const CONCURRENT_TRANSACTIONS: i16 = 51;
+const ID: &str = "payer";
+const RECORDS: usize = 2;
+const ATTEMPTS: usize = 5;
+const BACKOFF: Duration = Duration::from_millis(200);
+
+struct Client {
+    topic: String,
+    notes: Notes,
+    addresses: Vec<String>,
+    connections: BTreeMap<usize, Connection>,
+    rng: Rng,
+}
+
+impl Applications {
+    /// Starts the producer. After an error it fences its transaction with a new epoch, as a restarted application does.
+    pub(crate) fn start_transactions(&self, machine: &mut Machine, topic: &Topic, rng: Rng) {
+        self.day().topics[topic.index].writers.push(Writer { name: ID.into(), ..Writer::default() });
+        let (mut client, mut pace, deliveries) =
+            (self.raw_client(topic, rng), self.pace.subscribe(), self.deliveries.clone());
+        machine.spawn(WRITERS, async move {
+            let mut producer = None;
+            for number in 0.. {
+                drop(pace.wait_for(|pace| *pace != Pace::Stopped).await);
+                let result = deliveries.track_future(client.transact(producer, number)).await;
+                producer = result
+                    .inspect_err(|why| client.notes.writer(|writer| writer.errors.push(error(why, false))))
+                    .ok();
+                sleep(client.rng.ms(0, 1_000)).await;
+            }
+        });
+    }
+
+    pub(crate) fn read_transactions(&self, machine: &mut Machine, topic: &Topic, rng: Rng) {
+        let reader =
+            Reader { name: topic.name.clone(), started: sys::now(), partitions: 1, ..Reader::default() };
+        self.day().topics[topic.index].readers.push(reader);
+        let mut client = self.raw_client(topic, rng);
+        machine.spawn::<()>(READERS, async move {
+            let mut next = 0;
+            loop {
+                next = client.fetch(next).await.inspect_err(|why| crate::log::note(why)).unwrap_or(next);
+                sleep(BACKOFF).await;
+            }
+        });
+    }
+
+    fn raw_client(&self, topic: &Topic, rng: Rng) -> Client {
+        let notes = Notes { day: self.day.clone(), topic: topic.index, client: 0 };
+        Client {
+            topic: topic.name.clone(),
+            notes,
+            addresses: self.setup.bootstrap(),
+            connections: BTreeMap::new(),
+            rng,
+        }
+    }
+}
+
+impl Client {
+    /// Returns the producer for the next transaction.
+    async fn transact(&mut self, producer: Option<Stamp>, number: u64) -> Result<Stamp, String> {
+        let mut producer = match producer {
+            Some(producer) => producer,
+            None => self.init().await?,
+        };
+        let topic = Struct::new().with("Name", &*self.topic).with("Partitions", vec![Value::from(0)]);
+        let add = Struct::new()
+            .with("V3AndBelowTransactionalId", ID)
+            .with("V3AndBelowProducerId", producer.id)
+            .with("V3AndBelowProducerEpoch", producer.epoch)
+            .with("V3AndBelowTopics", vec![topic]);
+        self.call(ADD_PARTITIONS, &add).await?;
+        for _ in 0..RECORDS {
+            self.produce(producer, number).await?;
+            producer.sequence += 1;
+            sleep(self.rng.ms(0, 200)).await;
+        }
+        let end = Struct::new()
+            .with("TransactionalId", ID)
+            .with("ProducerId", producer.id)
+            .with("ProducerEpoch", producer.epoch);
+        if self.rng.chance(25) {
+            return self.call(END_TXN, &end.with("Committed", false)).await.map(|_| producer);
+        }
+        self.set_outcome(Outcome::Unknown);
+        self.call(END_TXN, &end.with("Committed", true)).await?;
+        self.set_outcome(Outcome::Acknowledged(sys::now()));
+        Ok(producer)
+    }
+
+    async fn init(&mut self) -> Result<Stamp, String> {
+        self.call(FIND_COORDINATOR, &Struct::new().with("Key", ID).with("KeyType", 1)).await?;
+        let request = Struct::new().with("TransactionalId", ID).with("TransactionTimeoutMs", 10_000);
+        let answer = self.call(INIT_PRODUCER_ID, &request).await?;
+        Ok(Stamp { id: answer.int("ProducerId"), epoch: answer.i16("ProducerEpoch"), sequence: 0 })
+    }
+
+    /// The record counts as aborted until a commit is sent.
+    async fn produce(&mut self, producer: Stamp, number: u64) -> Result<Struct, String> {
+        let id = format!("{ID}#{number}.{}", producer.sequence);
+        let mut batch = encode(&[Record::now(None, Some(id.clone().into()))], producer).to_vec();
+        restamp(&mut batch, 0, TRANSACTIONAL);
+        let write = Write {
+            key: id.clone(),
+            id,
+            transaction: Some(number),
+            outcome: Outcome::Aborted,
+            ..Write::default()
+        };
+        self.notes.writer(|writer| writer.writes.push(write));
+        let partition = Struct::new().with("Index", 0).with("Records", Bytes::from(batch));
+        let topic = Struct::new().with("Name", &*self.topic).with("PartitionData", vec![partition]);
+        let request = Struct::new().with("TransactionalId", ID).with("Acks", -1).with("TimeoutMs", 30_000);
+        self.call(PRODUCE, &request.with("TopicData", vec![topic])).await
+    }
+
+    fn set_outcome(&self, outcome: Outcome) {
+        self.notes.writer(|writer| {
+            writer.writes.iter_mut().rev().take(RECORDS).for_each(|write| write.outcome = outcome)
+        });
+    }
+
+    /// Returns the next offset.
+    async fn fetch(&mut self, offset: i64) -> Result<i64, String> {
+        let partition =
+            Struct::new().with("Partition", 0).with("FetchOffset", offset).with("PartitionMaxBytes", 1 << 20);
+        let topic = Struct::new().with("Topic", &*self.topic).with("Partitions", vec![partition]);
+        let request =
+            Struct::new().with("ReplicaId", -1).with("IsolationLevel", 1).with("Topics", vec![topic]);
+        let answer = self.call(FETCH, &request).await?;
+        let partition = answer.structs("Responses").flat_map(|topic| topic.structs("Partitions")).next();
+        let fetched = Fetched::from(partition.ok_or("a Fetch has returned no partition")?.clone());
+        let batches = fetched.batches().expect("sound batches");
+        let reads = &mut self.notes.day.lock().topics[self.notes.topic].readers[0].reads;
+        for batch in batches.iter().filter(|batch| batch.is_committed) {
+            for stored in decode(&Bytes::copy_from_slice(batch.bytes), offset).expect("sound records").records
+            {
+                let id = String::from_utf8_lossy(&stored.record.value.unwrap_or_default()).into_owned();
+                reads.push(Read { at: sys::now(), id, partition: 0, offset: stored.offset.cast_unsigned() });
+            }
+        }
+        Ok(batches.last().map_or(offset, |last| last.end().max(offset)))
+    }
+
+    /// Retries the errors that libraries retry.
+    async fn call(&mut self, api: Api, request: &Struct) -> Result<Struct, String> {
+        for _ in 0..ATTEMPTS {
+            match self.send(api, request).await.map(|answer| (error_code(&answer), answer)) {
+                Some((None, answer)) => return Ok(answer),
+                Some((Some(code), _)) if !codes::retriable(code) && code != CONCURRENT_TRANSACTIONS => {
+                    return Err(format!("API {}: error {code}", api.0));
+                }
+                _ => sleep(BACKOFF).await,
+            }
+        }
+        Err(format!("API {}: {ATTEMPTS} attempts have failed", api.0))
+    }
+
+    async fn send(&mut self, (key, version): Api, request: &Struct) -> Option<Struct> {
+        let at = self.rng.below(self.addresses.len());
+        if !self.connections.get(&at).is_some_and(Connection::is_open) {
+            let connection =
+                Connection::open(&self.addresses[at], &client(self.addresses.clone(), ID)).await.ok()?;
+            self.connections.insert(at, connection);
+        }
+        self.connections[&at].call(key, version, request).await.ok()
+    }
+}
+
+/// The first one at any depth.
+fn error_code(answer: &Struct) -> Option<i16> {
+    answer.fields().find_map(|(name, _)| match name.ends_with("ErrorCode") {
+        true => Some(answer.i16(name)).filter(|code| *code != 0),
+        false => answer.structs(name).find_map(error_code),
+    })
+}
