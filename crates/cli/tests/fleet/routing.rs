@@ -214,6 +214,8 @@ async fn an_instance_without_a_used_cluster_refuses_clients_until_all_have_its_f
 
     world.until(1, |_| world.ask(1, &["status", "--ready"]).contains("needs the cluster secondary"));
     assert_eq!(world.shows(1, TOPIC), None);
+    world.instances[0].process.kill();
+    world.until_pending(1, "127.0.0.2 has failed with another file");
     world.restart_with(0, "secondary", "other");
     (0..2).for_each(|number| world.until_shown(number, "new", true));
 }
@@ -251,10 +253,28 @@ async fn an_instance_with_an_old_file_moves_no_topic_when_the_others_fail() {
         return;
     };
     world.spawn(FENCE, |text| text.replace(BOTH, ALONE));
+    world.until_pending(0, "Warning: virtual cluster main: routes: new would move");
     world.until_shown(1, "new", true);
 
     world.instances[0].process.kill();
 
     world.until_pending(1, "127.0.0.2 has failed with another file");
     world.until_shown(1, "new", true);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs etcd"]
+async fn one_rolling_restart_replaces_an_unused_standby() {
+    let Some(mut world) = World::routed("one_rolling_restart_replaces_an_unused_standby", 2, BOTH).await
+    else {
+        return;
+    };
+
+    world.restart_with(1, "secondary", "other");
+    world.until_shown(1, TOPIC, true);
+    world.restart_with(0, "secondary", "other");
+
+    (0..2).for_each(|number| drop(world.until_agreed(number)));
+    world.switch(1, "other");
+    world.until_shown(0, "new", true);
 }

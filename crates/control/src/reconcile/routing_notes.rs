@@ -22,6 +22,8 @@ pub(super) struct RoutingNotes {
     pub(super) conflict: Option<String>,
     /// Until then an instance that starts may hold its clients.
     pub(super) start_until: Now,
+    /// When it next looks for topics that its file would move.
+    pub(super) moves_at: Now,
     /// The generation of a step that this instance has proposed, and until when it waits for that.
     pub(super) proposed: (u64, Now),
     /// Instances that have left lately: their last reports, and until when those count.
@@ -71,11 +73,20 @@ impl RoutingNotes {
                 is_starting: true,
                 is_leaving: false,
                 obstacle: None,
+                moves: None,
             };
             (config.name.clone(), Routed { digest: wanted.digest(), wanted, report, ..Routed::default() })
         });
         let (of, start_until) = (of.collect(), now + ROUTING_START_WAIT);
-        Self { file, of, conflict: None, start_until, proposed: (0, Now::ZERO), absent: BTreeMap::new() }
+        Self {
+            file,
+            of,
+            conflict: None,
+            start_until,
+            moves_at: now,
+            proposed: (0, Now::ZERO),
+            absent: BTreeMap::new(),
+        }
     }
 
     pub(super) fn set_file(&mut self, file: &Config) {
@@ -163,7 +174,7 @@ impl RoutingNotes {
         let pending = self.of.iter().filter_map(|(name, of)| {
             let mut differing = self.all(name, member).filter(|report| report.wanted != of.digest).peekable();
             differing.peek()?;
-            let (waits_for, message) = match differing.find(|report| report.is_fresh) {
+            let (waits_for, mut message) = match differing.find(|report| report.is_fresh) {
                 Some(new) => {
                     self.describe_wait(name, &self.lacking(name, &new.wanted, member, digests), member)
                 }
@@ -177,6 +188,9 @@ impl RoutingNotes {
                     (names, message)
                 }
             };
+            if let Some(moves) = self.all(name, member).find_map(|report| report.moves.as_ref()) {
+                message += &format!(". Warning: {moves}");
+            }
             Some(PendingRouting { virtual_cluster: name.clone(), waits_for, message })
         });
         pending.collect()

@@ -110,7 +110,7 @@ impl Config {
             return Err("`mode: kafka`".into());
         }
         let is_copied =
-            routing.routes.iter().any(|route| route.replication == Some(Replication::Asynchronous));
+            routing.routes.iter().any(|route| route.replication.is_some_and(|of| of != Replication::None));
         if is_copied && (own.positions != Positions::OneLog || own.replication.is_external()) {
             return Err("`positions: one_log`, and no replication by another program".into());
         }

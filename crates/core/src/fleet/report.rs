@@ -83,6 +83,9 @@ pub struct RoutingReport {
     /// On the leader: why a routing that all instances have cannot be applied.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub obstacle: Option<String>,
+    /// The topics or clients that the routing of its file would give to another chain.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub moves: Option<String>,
 }
 
 impl Report {

@@ -14,7 +14,7 @@ use crate::state::{
     routing::{Place, Rerouting, StoredRouting},
 };
 use pointsman_core::{
-    config::Routing,
+    config::{Config, Routing},
     limits::{ROUTING_PLACES, ROUTING_RETRY, ROUTING_STEP_WAIT},
 };
 use std::{
@@ -52,6 +52,7 @@ impl Reconciler {
 
     /// Makes the next step of a change. An ordinary proposal has to follow in the same round.
     pub(super) fn advance_routing(&mut self) {
+        self.report_moves();
         let (Some(fleet), now) = (self.fleet.as_deref_mut(), self.around.clock.now()) else { return };
         let (election, mut names) = (fleet.member.leads(), Vec::new());
         for (name, of) in &mut fleet.routing.of {
@@ -77,6 +78,33 @@ impl Reconciler {
                 return;
             }
         }
+    }
+
+    /// A restart allows topics to move without their records. The status says so while the rollout can still be stopped.
+    fn report_moves(&mut self) {
+        let now = self.around.clock.now();
+        let Some(fleet) = self.fleet.as_ref().filter(|fleet| now >= fleet.routing.moves_at) else { return };
+        let moves = fleet.routing.of.iter().map(|(name, of)| {
+            let config = (of.is_pending() && of.report.by_restart).then(|| self.wanted_config(name))??;
+            Some(self.reroutes(&config).first()?.trim_end_matches(": needs a restart").to_owned())
+        });
+        let moves: Vec<_> = moves.collect();
+        let Some(fleet) = &mut self.fleet else { return };
+        fleet.routing.moves_at = now + ROUTING_RETRY;
+        for (of, moves) in fleet.routing.of.values_mut().zip(moves) {
+            if let Some(line) = moves.as_ref().filter(|_| of.report.moves.is_none()) {
+                tracing::warn!("when all instances are restarted with this file: {line}");
+            }
+            of.report.moves = moves;
+        }
+    }
+
+    /// The file with only this virtual cluster.
+    fn wanted_config(&self, name: &str) -> Option<Config> {
+        let fleet = self.fleet.as_ref()?;
+        let mut config = fleet.routing.file.with_unrouted(fleet.state.unrouted());
+        config.virtual_clusters.retain(|of| *of.name == *name);
+        Some(config)
     }
 
     /// `None`: there is nothing to store now.
@@ -128,12 +156,15 @@ impl Reconciler {
         if needs_fence && !self.follows() && (is_migrating || self.chains.iter().any(is_switching)) {
             return Some(Err("a switch or a migration is in progress".into()));
         }
-        let mut config = fleet.routing.file.with_unrouted(fleet.state.unrouted());
-        config.virtual_clusters.retain(|of| *of.name == *name);
+        let config = self.wanted_config(name)?;
         let (moved, all) = (self.reroutes(&config), || fleet.routing.all(name, &fleet.member));
         // An instance that was restarted with an old file must not move topics because the others have failed.
-        if let Some((line, instance)) = moved.first().zip(fleet.routing.of.get(name)?.lost.as_ref()) {
-            return Some(Err(format!("instance {instance} has failed with another file; {line}")));
+        // One that cannot serve with the stored routing does not know which topics would move.
+        let may_move = !moved.is_empty() || self.follows();
+        if let Some(instance) = fleet.routing.of.get(name)?.lost.as_ref().filter(|_| may_move) {
+            return Some(Err(format!(
+                "instance {instance} has failed with another file: start it, or restart the others to go on without it"
+            )));
         }
         let refused = moved.first().filter(|_| !all().all(|report| report.by_restart)).cloned();
         if let Some(why) = refused
