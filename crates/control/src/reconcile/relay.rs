@@ -114,10 +114,7 @@ impl Relay {
                     answer.cloned().or_else(|| relayed.wait(leader, now).err().map(Err))
                 }
                 Question::Usage(answers, _) => {
-                    let has_ended = relayed.is_overdue(now)
-                        || answers
-                            .iter()
-                            .all(|(name, parts)| parts.is_complete() || !view.instances.contains_key(name));
+                    let has_ended = relayed.is_overdue(now) || answers.values().all(Parts::is_complete);
                     has_ended.then_some(Err(Refusal::NoAnswer))
                 }
                 Question::RollCall { number, caller, silent, .. } => {
