@@ -11,7 +11,7 @@ use std::{
 /// How the driver is called.
 pub const USAGE: &str = "usage: cargo xtask fuzz [--target NAME] [--runs N] [--seed S] [--replay FILE] [--save DIRECTORY] [--keep N]
   --target   one of frame, cursor, request, response, fetch, produce, session, sasl, scram, jwt, proxy_header, one_log,
-             users_file, acl_listing, x509, peer, checkpoints; all of them, one after the other, without it
+             users_file, acl_listing, assignment, x509, peer, checkpoints; all of them, one after the other, without it
   --runs     inputs for each target, 100000 without it
   --seed     of the first input; input K of a run has the seed S + K
   --replay   runs the bytes of one file instead

@@ -7,6 +7,7 @@
 //! so does the driver here, on any compiler and by seed: it makes inputs that are valid, with odd values, and then damages them.
 
 mod acl_listing;
+mod assignment;
 mod checkpoints;
 mod copy;
 mod driver;
@@ -51,7 +52,7 @@ impl Target {
 }
 
 /// All targets.
-pub static TARGETS: [Target; 18] = [
+pub static TARGETS: [Target; 19] = [
     Target { name: "frame", run: wire::frame, make: wire::make_frame },
     Target { name: "cursor", run: wire::cursor, make: wire::make_body },
     Target { name: "request", run: messages::request, make: messages::make_request },
@@ -67,6 +68,7 @@ pub static TARGETS: [Target; 18] = [
     Target { name: "one_log", run: one_log::run, make: one_log::make },
     Target { name: "users_file", run: users_file::run, make: users_file::make },
     Target { name: "acl_listing", run: acl_listing::run, make: acl_listing::make },
+    Target { name: "assignment", run: assignment::run, make: assignment::make },
     Target { name: "x509", run: x509::run, make: x509::make },
     Target { name: "checkpoints", run: checkpoints::run, make: checkpoints::make },
     Target { name: "copy", run: copy::run, make: copy::make },
