@@ -64,7 +64,7 @@ async fn after_a_failover_the_api_and_the_console_answer_operators_act_and_the_s
     });
     drop(stage);
     if let (Ok(bench), Ok(chromium)) = (&bench, &chromium) {
-        actions::act(bench, chromium, 1, "", Some(&screenshots.0)).await;
+        actions::act(bench, chromium, None, Some(&screenshots.0)).await;
     }
     match (bench, tools::mdbook()) {
         (Ok(bench), Ok(mdbook)) => {

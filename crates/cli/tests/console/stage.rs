@@ -276,7 +276,7 @@ pub(crate) fn old_consumer(port: u16, client_id: &str, topic: &str) -> TcpStream
 }
 
 /// Gives the advice something to find.
-fn produce_with_weak_acks(stream: &mut TcpStream, client_id: &str) {
+pub(crate) fn produce_with_weak_acks(stream: &mut TcpStream, client_id: &str) {
     let partition = Struct::new().with("Index", 0).with("Records", batch::encode(&[record()], Stamp::NONE));
     let topic = Struct::new().with("Name", "payments").with("PartitionData", vec![partition]);
     let body = Struct::new().with("Acks", 1).with("TimeoutMs", 30_000).with("TopicData", vec![topic]);

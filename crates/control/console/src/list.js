@@ -2,7 +2,7 @@
 
 import { withQuery } from "./api.js";
 import { number } from "./format.js";
-import { html, table, withControl } from "./ui.js";
+import { html, notice, table, withControl } from "./ui.js";
 import { useEffect, useState } from "./vendor/hooks.js";
 
 export const PAGE = 50;
@@ -77,6 +77,17 @@ export const pagedTable = (rows, columns, otherwise, size = PAGE) => html`<${Pag
 /** The column of the virtual cluster, if there are several. @param {Api.Status} status
  * @returns {import("./ui.js").Column<{ virtual_cluster: string }> | false} */
 export const ownerColumn = (status) => status.virtual_clusters.length > 1 && ["Virtual cluster", (row) => row.virtual_cluster];
+
+/** Which instances the lists cover, as the end of a sentence. @param {Api.Status} status */
+export function scope({ fleet }) {
+  if (!fleet) return "";
+  return fleet.instances.some((i) => i.name === fleet.instance && i.peer)
+    ? ", in the whole fleet"
+    : `, on instance ${fleet.instance} only`;
+}
+
+/** The instances that a list lacks. @param {{ warnings?: string[] }} [list] */
+export const missing = (list) => list?.warnings?.map((warning) => notice("warn", warning));
 
 /** Why a list is empty. @param {import("./ui.js").Page} page @param {string} otherwise */
 export function whyEmpty({ status, params }, otherwise) {

@@ -8,21 +8,32 @@ import { href } from "./ui.js";
 /** @typedef {[tone: "bad" | "warn", text: string, link?: string]} Problem */
 
 /** What each state of an instance's lease means for clients. */
-export const LEASES = {
+const LEASES = {
   held: null,
   expired: "The lease of this instance has expired: its clients wait",
   serving_without: "etcd is lost: traffic goes on, but no switch is possible",
+  failsafe: "etcd is lost: the instances go on serving, but failover is suspended",
   fenced: "etcd is lost: this instance refuses clients",
 };
 
 /** @param {NonNullable<Api.Status["fleet"]>} fleet @returns {Generator<Problem>} */
-function* ofFleet({ lease, leader, instances }) {
+export function* ofFleet({ lease, leader, instances, failsafe, routing = [] }) {
   const trouble = LEASES[lease] ?? (!leader && "The fleet has no leader");
   if (trouble) yield ["bad", trouble, href("fleet")];
+  if (failsafe) yield* ofPeers(failsafe, lease === "held");
+  for (const { message } of routing) yield ["warn", message, href("fleet")];
   for (const { name, behind } of instances) if (behind) yield ["warn", `Instance ${name} is behind`, href("fleet")];
   for (const { name, differs } of instances)
     for (const { part, virtual_cluster: owner } of differs)
       yield ["warn", `Instance ${name} differs from the leader in ${part} of ${owner}`, href("fleet")];
+}
+
+/** @param {NonNullable<NonNullable<Api.Status["fleet"]>["failsafe"]>} failsafe @param {boolean} hasEtcd @returns {Generator<Problem>} */
+function* ofPeers({ armed, members, unreachable, awaited }, hasEtcd) {
+  const link = href("fleet");
+  if (awaited.length) yield ["bad", `Failover is suspended: ${awaited.join(", ")} may still serve without etcd`, link];
+  for (const peer of unreachable) yield ["warn", `No connection to instance ${peer}`, link];
+  if (hasEtcd && members.length && !armed) yield ["warn", "Traffic would stop if etcd failed now", link];
 }
 
 /** @param {Api.Status} status @returns {Generator<Problem>} */

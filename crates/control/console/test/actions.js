@@ -13,10 +13,9 @@ import {
   DESKTOP,
   fill,
   incidents,
+  logIn,
   ODD_NAMES,
-  open,
   PHONE,
-  settled,
   shows,
   tabTo,
   visit,
@@ -31,17 +30,7 @@ const [ADDRESS] = INSTANCES;
 const [MARKUP] = ODD_NAMES;
 const ORDERS = "topic?virtual_cluster=main&topic=orders";
 
-/** @param {string} token */
-async function logIn(token) {
-  const page = await open(ADDRESS);
-  await page.getByLabel("Password or token").fill(token);
-  await page.keyboard.press("Enter");
-  await page.getByRole("navigation").waitFor();
-  await settled(page);
-  return page;
-}
-
-const page = await logIn("operator-token");
+const page = await logIn(ADDRESS, "operator-token");
 const [main, dialog, rows] = [page.locator("main"), page.locator("dialog"), page.locator("tbody tr")];
 const job = page.getByRole("region", { name: "Last job of main" });
 
@@ -215,7 +204,7 @@ test("an evacuation shows its progress", async () => {
 });
 
 test("a viewer sees all of it, and cannot act", async () => {
-  const viewer = await logIn("viewer-token");
+  const viewer = await logIn(ADDRESS, "viewer-token");
   const offered = {
     traffic: ["Open breaker…", "Close…", "Set limit…", "Change…", "Remove…"],
     migrations: ["Migrate…", "Evacuate…", "Cancel job…", "Move back…", "Retire…"],
@@ -298,4 +287,21 @@ test("each action is in the audit log once, and on its page", async () => {
   await inspect("audit-log");
   await page.keyboard.type("/victor");
   await shows(rows.first(), "victor", "needs the role operator");
+});
+
+test("another instance shows these clients, their advice and these actions", { skip: INSTANCES.length < 2 }, async () => {
+  const [other, { fleet }] = [await logIn(INSTANCES[1], "operator-token"), await api(ADDRESS, "status")];
+  const lists = { clients: "checkout", connections: "127.0.0.1", audit: "limits/remove" };
+  for (const [path, text] of Object.entries(lists)) {
+    await visit(other, path);
+    await shows(other.locator("main"), "in the whole fleet");
+    await shows(other.locator("tr"), text, fleet.instance);
+    if (path === "clients") await shows(other.getByRole("region", { name: "Advice" }), "set acks=all", fleet.instance);
+    if (SCREENSHOTS) await other.screenshot({ path: `${SCREENSHOTS}/fleet-${path}.png`, caret: "initial" });
+  }
+  await visit(other, ORDERS);
+  await button(other.locator("main"), "Open breaker…").click();
+  await button(other.locator("dialog"), "Dry run").click();
+  await shows(other.locator("dialog"), "Clientscheckout");
+  await other.close();
 });

@@ -5,7 +5,7 @@ import { setTimeout as pause } from "node:timers/promises";
 import { browser, open, settled, visit } from "./harness.js";
 
 const [port, pid] = process.argv.slice(2);
-const SECONDS = 30;
+const SECONDS = Number(process.env.COST_SECONDS ?? 30);
 
 /** User and system time in hundredths of a second. */
 function ticks() {

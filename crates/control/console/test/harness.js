@@ -44,6 +44,16 @@ export async function open(address) {
   return page;
 }
 
+/** @param {string} address @param {string} token */
+export async function logIn(address, token) {
+  const page = await open(address);
+  await page.getByLabel("Password or token").fill(token);
+  await page.keyboard.press("Enter");
+  await page.getByRole("navigation").waitFor();
+  await settled(page);
+  return page;
+}
+
 /** Waits until the page has loaded all that it shows. @param {Page} page */
 export const settled = (page) => page.locator("main:has(h1):not(:has([aria-busy]))").waitFor();
 

@@ -51,7 +51,7 @@ pub(super) fn routes() -> Router<Api> {
         )
         .route("/v1/users", route(&SEARCHED, users))
         .route("/v1/acls", route(&SEARCHED, |_, sources, query| acls::list(sources, query)))
-        .route("/v1/audit", route(&SEARCHED, |api, _, query| audit::list(&api.access.audit().recent, query)))
+        .route("/v1/audit", get(list_audit))
         .route("/v1/session", get(session))
 }
 
@@ -65,6 +65,16 @@ async fn list_clients(State(api): State<Api>, uri: Uri) -> Response {
     let others = api.handle.list_of_others(crate::handle::lists::List::Clients, of_fleet).await;
     answer(api, uri, &clients::ACCEPTED, move |_, sources, query| clients::list(sources, query, &others))
         .await
+}
+
+async fn list_audit(State(api): State<Api>, uri: Uri) -> Response {
+    let of_fleet = Query::parse(uri.query().unwrap_or_default(), &audit::ACCEPTED)
+        .map_or(Some(false), |query| query.of_fleet);
+    let others = api.handle.list_of_others(crate::handle::lists::List::Audit, of_fleet).await;
+    answer(api, uri, &audit::ACCEPTED, move |api, _, query| {
+        audit::list(&api.access.audit().recent, query, &others)
+    })
+    .await
 }
 
 async fn answer<T: Serialize + 'static>(

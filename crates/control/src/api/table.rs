@@ -113,7 +113,7 @@ pub(super) const ROUTES: &[Operation] = &[
         .parameters(&[OF_VIRTUAL_CLUSTER, SEARCH, OFFSET, LIMIT])
         .answers(&[json::<acls::Page>(200, "One page"), BAD_PARAMETER, NO_VIRTUAL_CLUSTER]),
     get("/v1/audit", "audit", "the newest entries of the audit log")
-        .parameters(&[OF_VIRTUAL_CLUSTER, SEARCH, OFFSET, LIMIT])
+        .parameters(&[SCOPE, OF_VIRTUAL_CLUSTER, SEARCH, OFFSET, LIMIT])
         .answers(&[json::<audit::Page>(200, "One page"), BAD_PARAMETER, NO_VIRTUAL_CLUSTER]),
     get(
         "/v1/virtual-clusters/{name}/topics/{topic}",
@@ -424,7 +424,7 @@ const OF_VIRTUAL_CLUSTER: Parameter = parameter("virtual_cluster", "Only this vi
 const OF_TOPIC: Parameter = parameter("topic", "Only rows that concern this topic");
 const OF_GROUP: Parameter = parameter("group", "Only rows that concern this group");
 const SCOPE: Parameter =
-    parameter("scope", "Whose clients; default: fleet with `peer_listen`, otherwise instance")
+    parameter("scope", "Whose rows; default: fleet with `peer_listen`, otherwise instance")
         .of(Kind::Words(&["fleet", "instance"]));
 const SEARCH: Parameter = parameter("search", "Part of a name, in any case");
 const SORT: Parameter = parameter("sort", "By name, or the largest first");

@@ -9,9 +9,13 @@ use super::{Api, answer::failure};
 use crate::{
     access::audit::Change,
     clock::Clock,
+    console::clients::{Connected, own_clients},
     handle::{
         UsageAnswers,
-        lists::{List::Sources, Others},
+        lists::{
+            List::{Clients, Sources},
+            Others,
+        },
     },
     prometheus::AllMetrics,
     traffic::{
@@ -41,7 +45,6 @@ use pointsman_core::{
     },
     limits,
     observe::metrics::VirtualClusterMetrics,
-    snapshot::VirtualCluster,
     traffic::Traffic,
 };
 use preview::Preview;
@@ -161,23 +164,13 @@ async fn command<T: Serialize>(
     let done = match api.metrics.iter().find(|(known, _)| **known == *name) {
         None => Err((StatusCode::NOT_FOUND, format!("there is no virtual cluster {name:?}"))),
         Some(_) if is_passthrough => Err((StatusCode::CONFLICT, refusals::PASSTHROUGH.to_string())),
-        Some((_, metrics)) => {
-            let view = api.migrations.virtual_cluster(&name);
-            asked.clone().and_then(|asked| run(asked, apply, view.as_deref(), metrics))
-        }
+        Some((_, metrics)) => async { run(&api, (&name, metrics), asked.clone()?, apply).await }.await,
     };
     let (mut response, change) = match done {
-        Ok(mut remarks) => {
-            if remarks.preview.is_some() && status.is_some_and(|status| status.fleet.is_some()) {
-                remarks.warnings.push(
-                    "the command applies to the whole fleet; only this instance's clients are listed".into(),
-                );
-            }
-            (
-                Json(list(&api.metrics, remarks)).into_response(),
-                Change { asked: asked.unwrap_or_default(), ..Change::default() },
-            )
-        }
+        Ok(remarks) => (
+            Json(list(&api.metrics, remarks)).into_response(),
+            Change { asked: asked.unwrap_or_default(), ..Change::default() },
+        ),
         Err((status, why)) => (failure(status, &why), Change { error: Some(why), ..Change::default() }),
     };
     response.extensions_mut().insert(change);
@@ -199,11 +192,11 @@ fn covered(archive: &Archive, answers: &UsageAnswers, sources: &Others) -> Cover
 }
 
 /// A dry run applies the same command to a copy of the rules. Its key is in the body, so that a release without dry runs refuses it.
-fn run(
+async fn run(
+    api: &Api,
+    (name, metrics): (&str, &VirtualClusterMetrics),
     mut asked: Value,
     apply: fn(&Traffic, &Value) -> Done,
-    view: Option<&VirtualCluster>,
-    metrics: &VirtualClusterMetrics,
 ) -> Result<Remarks, Refusal> {
     let dry_run = asked.as_object_mut().and_then(|keys| keys.shift_remove("dry_run")).unwrap_or(false.into());
     let is_dry_run = dry_run.as_bool().ok_or_else(|| bad("dry_run: expected true or false".into()))?;
@@ -221,10 +214,16 @@ fn run(
         Subject::OpenedBreaker(rule) => Effects::of_opening(&before, rule),
         Subject::ClosedBreaker(name, side) => Effects::of_closing(&before, name, *side),
     });
-    Ok(Remarks {
-        warnings: view.zip(topic).and_then(|(view, topic)| unknown_topic(view, topic)).into_iter().collect(),
-        preview: effects.map(|effects| Preview::of(effects, view, metrics)),
-    })
+    let view = api.migrations.virtual_cluster(name);
+    let mut warnings =
+        Vec::from_iter(view.as_ref().zip(topic).and_then(|(view, topic)| unknown_topic(view, topic)));
+    let Some(effects) = effects else { return Ok(Remarks { warnings, preview: None }) };
+    // Commands reach all instances, also without `peer_listen`.
+    let (lists, missing) = api.handle.list_of_others(Clients, Some(true)).await.lists::<Connected>();
+    let others = lists.into_iter().filter_map(|(_, mut list)| list.remove(name)).flatten();
+    let clients: Vec<_> = others.chain(own_clients(metrics)).collect();
+    warnings.extend(missing);
+    Ok(Remarks { warnings, preview: Some(Preview::of(effects, view.as_deref(), &clients)) })
 }
 
 fn bad(why: String) -> Refusal {

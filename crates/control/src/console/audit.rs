@@ -1,25 +1,39 @@
-//! The list of this instance's newest audit entries.
+//! The list of the newest audit entries.
 
-use super::query::Query;
-use crate::access::audit::recent::{Listed, Recent};
+use super::query::{Accepted, Query};
+use crate::{
+    access::audit::recent::{Listed, Recent},
+    handle::lists::Others,
+};
 use schemars::JsonSchema;
 use serde::Serialize;
 
-/// One page of this instance's audit log, the newest first.
+pub(crate) const ACCEPTED: Accepted = Accepted { parameters: &["search", "scope"], orders: &[] };
+
+/// One page of the audit log, the newest first.
 #[derive(Serialize, JsonSchema)]
 #[schemars(rename = "Audit")]
 pub(crate) struct Page {
     /// Rows on all pages.
     total: usize,
     entries: Vec<Listed>,
+    /// The instances of the fleet that are missing.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    warnings: Vec<String>,
 }
 
-pub(crate) fn list(recent: &Recent, query: &Query) -> Page {
+pub(crate) fn list(recent: &Recent, query: &Query, others: &Others) -> Page {
+    let (lists, warnings) = others.lists::<Vec<Listed>>();
+    let lists = lists.into_iter().map(|(instance, list)| (Some(instance), list));
+    let all = lists.chain([(others.own.clone(), recent.all())]).flat_map(|(instance, list)| {
+        list.into_iter().map(move |entry| Listed { instance: instance.clone(), ..entry })
+    });
     // The place keeps entries of the same millisecond in order.
-    let rows: Vec<_> = recent.all().into_iter().filter(|entry| matches(entry, query)).enumerate().collect();
+    let rows: Vec<_> = all.filter(|entry| matches(entry, query)).enumerate().collect();
     Page {
         total: rows.len(),
         entries: query.page(rows, |a, b| (&b.1.at, a.0).cmp(&(&a.1.at, b.0)), |row| row.1.clone()),
+        warnings,
     }
 }
 

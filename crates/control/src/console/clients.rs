@@ -80,7 +80,7 @@ struct UsedApi {
 }
 
 /// Client id, principal and address.
-pub(super) type Identity = (Arc<str>, Option<Arc<str>>, IpAddr);
+pub(crate) type Identity = (Arc<str>, Option<Arc<str>>, IpAddr);
 
 /// The clients of one instance, by virtual cluster.
 pub(crate) type Connected = BTreeMap<Arc<str>, Vec<(Identity, Client)>>;
@@ -95,7 +95,7 @@ pub(crate) struct Client {
     /// The lowest version of each API.
     apis: BTreeMap<i16, i16>,
     old: bool,
-    topics: HashMap<Arc<str>, TopicUse>,
+    pub(crate) topics: HashMap<Arc<str>, TopicUse>,
     groups: BTreeSet<Arc<str>>,
 }
 
@@ -114,7 +114,7 @@ pub(crate) fn connected(all: &AllMetrics) -> Connected {
     all.iter().map(|(name, metrics)| (name.clone(), own_clients(metrics).into_iter().collect())).collect()
 }
 
-fn own_clients(metrics: &VirtualClusterMetrics) -> HashMap<Identity, Client> {
+pub(crate) fn own_clients(metrics: &VirtualClusterMetrics) -> HashMap<Identity, Client> {
     let mut clients: HashMap<Identity, Client> = HashMap::new();
     metrics.open.visit(&mut |activity| clients.entry(identity(activity)).or_default().add(activity));
     clients

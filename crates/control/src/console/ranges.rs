@@ -47,7 +47,8 @@ pub(super) fn of(chain: &Chain, active: &Cluster, topic: &str, partition: i32) -
     let standby = if chain.replication.keeps_offsets() { Role::Copy } else { Role::Separate };
     let range = |cluster: &Arc<Cluster>| {
         let (first, end) = (cluster.ends.start(topic, partition)?, cluster.ends.end(topic, partition));
-        let role = if cluster.name == active.name { Role::Served } else { standby };
+        let is_drained = chain.draining().is_some_and(|draining| draining.on.cluster.name == cluster.name);
+        let role = if cluster.name == active.name || is_drained { Role::Served } else { standby };
         Some(Range { cluster: Some(cluster.name.clone()), role, first, end, cluster_first: first })
     };
     chain.clusters.iter().filter_map(range).collect()
@@ -85,6 +86,22 @@ fn of_log(logs: &OneLog, topic: &str, partition: i32) -> Vec<Range> {
 mod tests {
     use super::*;
     use crate::example;
+    use pointsman_core::log::Places;
+
+    fn figures(logs: &OneLog) -> Vec<(Role, i64, Option<i64>, i64)> {
+        of_log(logs, "orders", 0).iter().map(|r| (r.role, r.first, r.end, r.cluster_first)).collect()
+    }
+
+    #[test]
+    fn a_copy_reaches_as_far_as_the_standby_has_it() {
+        let (mut logs, topic) = (example::one_log(), Arc::from("orders"));
+        let (standby, term) = logs.terms[0].clone();
+        term.cluster.ends.take_ends([(&topic, 0, 95)].into_iter());
+        let log = Log::new(logs.clusters.home).with_places(Places::none(standby).continued(0, 0, &(0..5)));
+        logs.logs.set(topic.clone(), [log.unwrap()].into());
+
+        assert_eq!(figures(&logs), [(Role::Served, 0, Some(100), 0), (Role::Copy, 0, Some(90), 5)]);
+    }
 
     #[test]
     fn ranges_have_the_offsets_of_clients_without_deleted_records() {
@@ -92,9 +109,6 @@ mod tests {
         let active = &logs.term(logs.clusters.home).unwrap().cluster;
         active.ends.take_starts([(&topic, 0, 80)].into_iter());
 
-        let found: Vec<_> =
-            of_log(&logs, &topic, 0).iter().map(|r| (r.role, r.first, r.end, r.cluster_first)).collect();
-
-        assert_eq!(found, [(Role::LeftOut, 0, Some(200), 0), (Role::Served, 211, Some(231), 80)]);
+        assert_eq!(figures(&logs), [(Role::LeftOut, 0, Some(200), 0), (Role::Served, 211, Some(231), 80)]);
     }
 }

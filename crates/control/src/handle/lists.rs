@@ -14,6 +14,7 @@ pub(crate) enum List {
     Advice,
     /// The sources of its usage.
     Sources,
+    Audit,
 }
 
 /// The last answers for each list, and until when they are used. A caller that polls must not fill etcd.
@@ -29,10 +30,11 @@ pub(crate) struct Others {
 }
 
 impl List {
-    pub(crate) const ALL: [Self; 4] = [Self::Clients, Self::Connections, Self::Advice, Self::Sources];
+    pub(crate) const ALL: [Self; 5] =
+        [Self::Clients, Self::Connections, Self::Advice, Self::Sources, Self::Audit];
 
     pub(crate) fn word(self) -> &'static str {
-        ["/clients", "/connections", "/advice", "/sources"][self as usize]
+        ["/clients", "/connections", "/advice", "/sources", "/audit"][self as usize]
     }
 }
 

@@ -1,7 +1,7 @@
 // The newest entries of the audit log.
 
 import { useApi, withQuery } from "../api.js";
-import { useList } from "../list.js";
+import { missing, scope, useList } from "../list.js";
 import { badge, card, heading, html, loaded, name, table, twoLines, when } from "../ui.js";
 
 /** @param {import("../ui.js").Page} page */
@@ -14,12 +14,12 @@ export function Audit({ status, params }) {
     ["When", (entry) => twoLines(when(Date.parse(entry.at) || 0), html`<time>${entry.at.slice(11, 19)} UTC</time>`)],
     ["Who", ({ user, from, agent }) => twoLines(name(user ?? ""), [from, agent].filter(Boolean).join(", "))],
     ["What", what, "wide"],
-    ["Result", result],
+    ["Result", (entry) => twoLines(result(entry), entry.instance)],
   ];
   const none = params.search ? "Nothing matches the search." : "No command or refusal yet.";
-  const body = loaded(answer, (data) => [table(data.entries, columns, none), list.pager(data.total)]);
-  const scope = status.fleet ? ` on instance ${status.fleet.instance}. Each instance has its own log` : "";
-  return html`${heading("Audit log", `Who changed what, and who was refused${scope}`)}${card("Newest entries", body, list.controls)}`;
+  const body = loaded(answer, (data) => [missing(data), table(data.entries, columns, none), list.pager(data.total)]);
+  return html`${heading("Audit log", `Who changed what, and who was refused${scope(status)}`)}
+    ${card("Newest entries", body, list.controls)}`;
 }
 
 /** @param {Api.AuditEntry} entry */

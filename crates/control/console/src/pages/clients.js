@@ -2,7 +2,7 @@
 
 import { useApi, withQuery } from "../api.js";
 import { count, number } from "../format.js";
-import { ownerColumn, PAGE, useList, whyEmpty } from "../list.js";
+import { missing, ownerColumn, PAGE, scope, useList, whyEmpty } from "../list.js";
 import { badge, card, heading, html, link, loaded, name, some, table, twoLines } from "../ui.js";
 
 /** @param {import("../ui.js").Page} page */
@@ -16,10 +16,10 @@ export function Clients(page) {
       ["Connections", (row) => number(row.connections), "figure"],
     ],
   );
-  return html`${heading("Clients", "Who is connected to this instance now")}
+  return html`${heading("Clients", `Who is connected now${scope(page.status)}`)}
     <${ClientList} ...${page} />
     <${Advice} ...${page} />
-    ${principals && card("Principals", principals)}`;
+    ${principals && card(page.status.fleet ? "Principals on this instance" : "Principals", principals)}`;
 }
 
 /** All clients, or those of the page's topic or group. @param {import("../ui.js").Page} page */
@@ -45,9 +45,18 @@ export function ClientList(page) {
             ),
         ],
     ["Groups", (c) => some(c.groups.map((id) => link("group", c.virtual_cluster, id)))],
-    ["Connections", (c) => number(c.connections), "figure"],
+    [
+      "Connections",
+      (c) =>
+        twoLines(
+          number(c.connections),
+          c.instances?.map((instance) => html`<div>${instance}</div>`),
+        ),
+      "figure",
+    ],
   ];
   const body = loaded(answer, (data) => [
+    missing(data),
     table(data.clients, columns, whyEmpty(page, "No client is connected.")),
     list.pager(data.total),
   ]);
@@ -80,7 +89,7 @@ function Advice({ status, params: { search = "" } }) {
   const columns = [
     ["Client id", (f) => twoLines(name(f.client_id), `${f.host} ${f.principal}`)],
     ownerColumn(status),
-    ["Finding", (f) => twoLines(badge("warn", f.kind), f.evidence)],
+    ["Finding", (f) => twoLines(badge("warn", f.kind), [f.evidence, f.instance && `, on ${f.instance}`])],
     ["What to change", (f) => twoLines(f.change, f.benefit), "prose"],
   ];
   const body = loaded(answer, ({ findings, observed }) => {
@@ -91,5 +100,5 @@ function Advice({ status, params: { search = "" } }) {
     const more = html`<footer class="muted">${PAGE} of ${number(rows.length)}. Search for a client to see its findings.</footer>`;
     return [table(rows.slice(0, PAGE), columns, none), rows.length > PAGE && more];
   });
-  return card("Advice", body);
+  return card("Advice", [missing(answer.data), body]);
 }

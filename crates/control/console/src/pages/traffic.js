@@ -63,7 +63,7 @@ export function Usage({ params: { virtual_cluster, topic } }) {
 }
 
 /** @param {Api.Usage} usage @param {string} [owner] */
-function usageTable({ rows, by, recorded, damaged_lines }, owner) {
+function usageTable({ rows, by, recorded, damaged_lines, stopped = [] }, owner) {
   const key = /** @type {Dimension} */ (by[0]);
   const isOn = recorded.some((known) => !owner || known === owner);
   return [
@@ -79,6 +79,7 @@ function usageTable({ rows, by, recorded, damaged_lines }, owner) {
       isOn ? "No traffic in this period." : html`Set <code>usage: true</code> in the virtual cluster to record it.`,
     ),
     rows.length > PAGE && html`<footer class="muted">The largest ${PAGE} of ${number(rows.length)}. The export has all.</footer>`,
+    stopped.length > 0 && notice("info", `With the stored usage of stopped instances: ${stopped.join(", ")}`),
     damaged_lines > 0 && notice("warn", `Left out: ${count(damaged_lines, "damaged line")} of the usage files`),
   ];
 }

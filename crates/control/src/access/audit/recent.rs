@@ -9,7 +9,7 @@ use std::{
     fs::File,
     io::{self, Read, Seek, SeekFrom},
     path::Path,
-    sync::{Mutex, MutexGuard, PoisonError},
+    sync::{Arc, Mutex, MutexGuard, PoisonError},
 };
 
 /// Changes and refusals, each with its own room: somebody without a login must not push the changes out.
@@ -22,13 +22,16 @@ pub(crate) struct Recent(Mutex<[VecDeque<Listed>; 2]>);
 pub(crate) struct Listed {
     /// The time in UTC.
     pub(crate) at: String,
+    /// With the scope `fleet`: the instance that has written it.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) instance: Option<Arc<str>>,
     pub(crate) user: Option<String>,
     pub(crate) from: Option<String>,
-    agent: Option<String>,
+    pub(crate) agent: Option<String>,
     pub(crate) request: String,
-    status: u64,
+    pub(crate) status: u64,
     /// It has only asked for the effect of a command.
-    dry_run: bool,
+    pub(crate) dry_run: bool,
     /// Those of `asked`, `before`, `after`, `count` and `suppressed` that it has, one line each.
     pub(crate) details: String,
     pub(crate) error: Option<String>,
@@ -76,6 +79,7 @@ impl Listed {
             details.filter_map(|key| Some(format!("{key}: {}", line.get(key)?))).collect();
         Some(Self {
             at: text("at")?,
+            instance: None,
             user: text("user"),
             from: text("from"),
             agent: text("agent"),

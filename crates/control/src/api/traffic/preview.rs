@@ -1,11 +1,13 @@
 //! The answer to a dry run of a command for limits or circuit breakers.
 
-use crate::traffic::effects::{Effects, Scope};
+use crate::{
+    console::clients::{Client, Identity},
+    traffic::effects::{Effects, Scope},
+};
 use pointsman_core::{
     access::acl::{ANONYMOUS, USER},
     config::{split_cluster_name, traffic::Flow},
     limits::LIST_NAMES,
-    observe::{clients::Activity, metrics::VirtualClusterMetrics},
     rules::Side,
     snapshot::{ChainIndex, VirtualCluster},
 };
@@ -24,7 +26,7 @@ pub(super) struct Preview {
     /// At most 20 of the known topics that the rule matches.
     topics: Vec<Arc<str>>,
     topics_total: usize,
-    /// At most 20 ids of this instance's connected clients that it matches. A more specific limit may take precedence for some.
+    /// At most 20 ids of the connected clients that it matches. A more specific limit may take precedence for some.
     client_ids: Vec<Arc<str>>,
     client_ids_total: usize,
 }
@@ -33,16 +35,13 @@ impl Preview {
     pub(super) fn of(
         effects: Effects,
         view: Option<&VirtualCluster>,
-        metrics: &VirtualClusterMetrics,
+        clients: &[(Identity, Client)],
     ) -> Self {
         let (mut topics, mut client_ids) = (Names::new(), Names::new());
         for scope in &effects.scopes {
             let matching = view.map(|view| matching_topics(scope, view)).unwrap_or_default();
-            metrics.open.visit(&mut |client| {
-                if matches(scope, &matching, client) {
-                    client_ids.insert(client.client_id.clone());
-                }
-            });
+            let concerned = clients.iter().filter(|client| matches(scope, &matching, client));
+            client_ids.extend(concerned.map(|((id, ..), _)| id.clone()));
             topics.extend(matching);
         }
         Self {
@@ -70,11 +69,11 @@ fn matching_topics(scope: &Scope, view: &VirtualCluster) -> Names {
     topics
 }
 
-fn matches(scope: &Scope, topics: &Names, client: &Activity) -> bool {
-    let principal = format!("{USER}{}", client.principal.as_deref().unwrap_or(ANONYMOUS));
+fn matches(scope: &Scope, topics: &Names, ((id, principal, _), client): &(Identity, Client)) -> bool {
+    let principal = format!("{USER}{}", principal.as_deref().unwrap_or(ANONYMOUS));
     let uses = |flow: Flow| {
         let mut used = client.topics.iter().filter(|(name, _)| topics.contains(*name));
         used.any(|(_, used)| if flow == Flow::Produce { used.produces } else { used.consumes })
     };
-    scope.selector.matches_client(&principal, &client.client_id) && scope.flow.is_none_or(uses)
+    scope.selector.matches_client(&principal, id) && scope.flow.is_none_or(uses)
 }

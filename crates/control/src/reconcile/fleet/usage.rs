@@ -7,6 +7,7 @@ use super::super::{
     relay::{Parts, Question},
 };
 use crate::{
+    access::audit::Audit,
     clock::Clock,
     console::{clients, rows},
     handle::{UsageAnswers, lists::List},
@@ -107,9 +108,10 @@ impl Reconciler {
             let Some(journal) = fleet.journals.values().next().cloned() else { return };
             let (metrics, name) = (self.around.metrics.clone(), fleet.member.name().clone());
             let archive = fleet.migrations.handle.archive.clone();
+            let audit = self.around.audit.clone();
             self.around.tasks.tracker.spawn_blocking(move || {
                 let text: Vec<char> =
-                    answer(&parameters, now_ms, &metrics, archive.as_deref()).chars().collect();
+                    answer(&parameters, now_ms, &metrics, &audit, archive.as_deref()).chars().collect();
                 for (index, part) in text.chunks(PART).enumerate() {
                     let place = (index, text.len().div_ceil(PART));
                     journal.note(Fact::UsageAnswered(id.clone(), name.clone(), place, part.iter().collect()));
@@ -140,12 +142,19 @@ fn new_commands(known: &Section, stored: &Section) -> impl Iterator<Item = Updat
 }
 
 /// Answers a usage query, or the word of a list. It blocks.
-fn answer(question: &str, now_ms: u64, metrics: &AllMetrics, archive: Option<&Archive>) -> String {
+fn answer(
+    question: &str,
+    now_ms: u64,
+    metrics: &AllMetrics,
+    audit: &Audit,
+    archive: Option<&Archive>,
+) -> String {
     let packed = match List::ALL.into_iter().find(|list| list.word() == question) {
         None => return query::answer(question, now_ms, metrics),
         Some(List::Clients) => pack(&clients::connected(metrics)),
         Some(List::Connections) => pack(&rows::closed(metrics)),
         Some(List::Advice) => pack(&rows::findings(metrics)),
+        Some(List::Audit) => pack(&audit.recent.all()),
         Some(List::Sources) => pack(&archive.map(Archive::sources)),
     };
     packed.ok().filter(|text| text.len() <= FLEET_USAGE).unwrap_or_else(|| "too long".into())
