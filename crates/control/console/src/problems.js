@@ -2,6 +2,7 @@
 
 import { chainsOf, serving } from "./chain.js";
 import { count } from "./format.js";
+import { readinessProblems } from "./readiness.js";
 import { copyProblems } from "./replication.js";
 import { href } from "./ui.js";
 
@@ -39,6 +40,7 @@ function* ofPeers({ armed, members, unreachable, awaited }, hasEtcd) {
 /** @param {Api.Status} status @returns {Generator<Problem>} */
 function* find(status) {
   if (status.fleet) yield* ofFleet(status.fleet);
+  yield* readinessProblems(status);
   for (const owner of status.virtual_clusters) {
     const link = href("virtual-cluster", { virtual_cluster: owner.name });
     for (const of of chainsOf(owner)) {

@@ -77,6 +77,8 @@ const QUESTIONS = [
     "all in sync",
     /primary0–\d+: separate.*secondary0–[\d,]+: consumers/,
   ],
+  ["would a failover work?", [], "[aria-label='Failover readiness of main']", /ready.*primary/],
+  ["what does a failover lack?", [], "[aria-label='Failover readiness of partners'] details[open]", "blocker", /Remedy\w/],
   ["how long are records kept?", ["Topics", "orders"], "tr", "retention.ms", "7 days", "default"],
   ["which member has a partition?", ["Groups", "billing"], "tr", "billing-1", "orders 0–2"],
   ["who can log in?", ["Access"], "tr", "root", "super user", "SCRAM-SHA-512"],

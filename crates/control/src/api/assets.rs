@@ -47,6 +47,7 @@ const FILES: &[(&str, &str)] = embed![
     "pages/virtual-cluster.js",
     "partitions.js",
     "problems.js",
+    "readiness.js",
     "replication.js",
     "reset.js",
     "routes.js",

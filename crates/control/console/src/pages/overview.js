@@ -1,10 +1,11 @@
-// The first page: problems, chains, traffic and brokers.
+// The first page: problems, chains, readiness, traffic and brokers.
 
 import { useApi } from "../api.js";
 import { brokerTone, chainCard, chainsOf, serving, slots } from "../chain.js";
 import { BYTES, Chart, REQUESTS } from "../chart.js";
 import { count, duration } from "../format.js";
 import { problems } from "../problems.js";
+import { readinessCard } from "../readiness.js";
 import { badge, card, heading, html, notice, table, twoLines, when } from "../ui.js";
 
 /** @param {import("../ui.js").Page} page */
@@ -20,7 +21,7 @@ export function Overview(page) {
   return html`
     ${heading("Overview", chains.length > 3 ? count(chains.length, "chain") : served.join(" · "))}
     <div class="problems" role="status">${found.length ? found : notice("good", "No problems found")}</div>
-    ${status.virtual_clusters.map((owner) => [chainsOf(owner).map((of) => chainCard(of, page)), traffic(owner, live)])}
+    ${status.virtual_clusters.map((owner) => [chainsOf(owner).map((of) => chainCard(of, page)), readinessCard(owner, status), traffic(owner, live)])}
     <div class="columns">${status.clusters.map(cluster)}</div>
     <div class="columns">${status.virtual_clusters.map((owner) => card(`Slots of ${owner.name}`, slots(owner)))}</div>`;
 }

@@ -2,6 +2,7 @@
 
 import { chainCard, chainsOf, history, slots, unread } from "../chain.js";
 import { count, number } from "../format.js";
+import { readinessCard } from "../readiness.js";
 import { copyCard } from "../replication.js";
 import { difference } from "../switch.js";
 import { card, facts, heading, href, html, link, table } from "../ui.js";
@@ -19,6 +20,7 @@ export function VirtualCluster(page) {
   return html`
     ${heading(owner.name, `Virtual cluster on ${owner.listen}`)}
     ${chains.map((of) => chainCard(of, page))}
+    ${readinessCard(owner, page.status)}
     ${chains.flatMap((of) => of.chain.one_log?.standbys ?? []).map((copy) => copyCard(owner.name, copy))}
     ${routes && card("Routes", routes)}
     ${card("Unread records", unreadRecords(owner))}
