@@ -218,3 +218,6 @@ impl Failsafe {
         self.binding().map(|(id, generation)| generation.max(confirmed(id))).min()
     }
 }
+
+#[cfg(test)]
+mod tests;

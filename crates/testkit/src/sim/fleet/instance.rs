@@ -1,15 +1,16 @@
 //! One instance: its rounds with etcd, its control plane, and one client connection that is acknowledged all the time.
 
 use super::{
-    CLUSTERS, Guard, STEP, World,
+    CLUSTERS, Guard, STEP, Scene, World,
     etcd::{State, Write},
+    peers,
 };
 use pointsman_core::{
     Now,
     cluster::health::Standing,
     config::{Decide, Failback, FailoverConfig},
     failover::{Command, Input, Machine, Moment, Saved},
-    fleet::{Lease, Member, Permission, Permit, Report, View, Vote},
+    fleet::{Lease, Member, Peer, PeerId, Permission, Permit, Report, View, Vote, channel::Message},
     limits::{ETCD_LEASE, ETCD_RENEWAL, ETCD_TIMEOUT, FLEET_PERMIT},
 };
 use std::{sync::Arc, time::Duration};
@@ -30,13 +31,19 @@ enum Round {
     /// The next one begins when etcd is past this revision, or a renewal is due.
     Idle(u64),
     Sent(Box<Report>),
-    Answered(u64, View, Saved),
+    Answered(u64, Box<View>, Saved),
     Failed,
 }
 
 pub(super) struct Instance {
     pub(super) suspended_until: Now,
     pub(super) cut_off_until: Now,
+    /// When it will next be cut off, and until when.
+    pub(super) next_cut: Option<(Now, Now)>,
+    /// Its name and its seat.
+    pub(super) place: (usize, usize),
+    /// As its report has it.
+    peer: Option<Peer>,
     /// When a request last did not reach etcd, and for how long the instance has run without reaching it.
     pub(super) failed_at: Option<Now>,
     pub(super) alone_for: Duration,
@@ -64,6 +71,10 @@ pub(super) struct Instance {
 
 impl Instance {
     pub(super) fn start(number: usize, world: &mut World) -> Self {
+        Self::start_at((number, number), world)
+    }
+
+    pub(super) fn start_at(place @ (number, seat): (usize, usize), world: &mut World) -> Self {
         let (now, clock) = (world.now, world.rng.ms(1, 10_000));
         let decide = if world.has(Guard::Majority) { Decide::Majority } else { Decide::Leader };
         let rules = FailoverConfig {
@@ -72,17 +83,22 @@ impl Instance {
             transaction_wait: Duration::ZERO,
             ..FailoverConfig::default()
         };
+        let process = world.rng.below(usize::MAX);
+        let own = (world.scene != Scene::WithoutPeers).then(|| peers::process(number, seat, process, world));
         Self {
             suspended_until: now,
             cut_off_until: now,
+            next_cut: None,
+            place,
+            peer: own.clone().map(|own| Peer { failsafe_timeout: Some(peers::TIMEOUT), ..own }),
             failed_at: None,
             alone_for: Duration::ZERO,
-            process: world.rng.below(usize::MAX),
+            process,
             is_blind: world.has_blind_instance && number == 0,
             serves_without: false,
             clock,
             rate: STEP * [95, 98, 100][world.rng.below(3)] / 100,
-            member: Member::new(number.to_string().into(), decide, world.on_state_loss, clock),
+            member: Member::new(number.to_string().into(), decide, world.on_state_loss, clock).with_peer(own),
             permit: Permit::default(),
             machine: Machine::new(CLUSTERS.map(Arc::from).into(), rules),
             stored: State::default(),
@@ -93,6 +109,24 @@ impl Instance {
             confirmed: 0,
             published: (0, None),
             connection: ((0, None), 0, now),
+        }
+    }
+
+    pub(super) fn id(&self) -> PeerId {
+        PeerId(self.process as u64)
+    }
+
+    pub(super) fn leads(&self) -> bool {
+        self.leading.is_some()
+    }
+
+    /// Ends in order.
+    pub(super) fn stop(self, others: &[Self], world: &mut World) {
+        for other in others {
+            peers::send(self.id(), other.id(), Message::Goodbye(self.member.failsafe.needed()), world);
+        }
+        if self.reaches_etcd(world) {
+            world.etcd.leave(self.process);
         }
     }
 
@@ -133,7 +167,13 @@ impl Instance {
         if is_suspended {
             return Ok(());
         }
+        if let Some((_, until)) = self.next_cut.take_if(|(from, _)| *from <= world.now) {
+            self.cut_off_until = until;
+        }
         (0..3).for_each(|_| self.advance_round(world));
+        if self.peer.is_some() {
+            peers::exchange(self.id(), &mut self.member.failsafe, self.clock, world);
+        }
         let has_failed = self.proposed.1.is_some_and(|deadline| deadline <= world.now);
         if self.leading.is_some() && (self.leading != self.member.leads() || has_failed) {
             self.follow(world);
@@ -186,7 +226,12 @@ impl Instance {
                 let vote = |number: usize| {
                     (CLUSTERS[number].into(), Vote { standing: self.vote(number, world), max_epoch: 0 })
                 };
-                let report = Report { confirmed, clusters: [0, 1].map(vote).into(), ..Report::default() };
+                let report = Report {
+                    confirmed,
+                    peer: self.peer.clone(),
+                    clusters: [0, 1].map(vote).into(),
+                    ..Report::default()
+                };
                 self.confirmed = confirmed;
                 (Round::Sent(report.into()), self.clock, world.arrival(300))
             }
@@ -199,14 +244,14 @@ impl Instance {
                 if world.etcd.report(name, self.process, *report, campaigns, world.now)
                     || !world.has(Guard::Register)
                 {
-                    let (view, saved) = world.etcd.read();
-                    (Round::Answered(world.etcd.revision, view, saved), begun, world.arrival(700))
+                    let (view, saved) = world.etcd.read(name);
+                    (Round::Answered(world.etcd.revision, view.into(), saved), begun, world.arrival(700))
                 } else {
                     (Round::Idle(world.etcd.revision), begun, next)
                 }
             }
             Round::Answered(revision, view, saved) => {
-                self.on_view(view, saved, begun, world);
+                self.on_view(*view, saved, begun, world);
                 (Round::Idle(revision), begun, next)
             }
             Round::Failed => {
@@ -220,6 +265,11 @@ impl Instance {
         let (generation, election) = (view.generation, view.leader.as_ref().map(|leader| leader.election));
         let renewed = if world.has(Guard::CountFromSending) { begun } else { self.clock };
         self.member.on_view(view, renewed, self.clock);
+        if let Some(change) = self.member.failsafe.change().filter(|_| self.reaches_etcd(world)) {
+            // These writes are rare, so more of them are late.
+            let arrives = (0..6).map(|_| world.arrival(6_000)).fold(Now::ZERO, Now::max);
+            world.etcd.changes.push((arrives, self.member.name().clone(), change.clone()));
+        }
         if generation <= self.stored.0 {
             return;
         }
@@ -268,7 +318,8 @@ impl Instance {
             .step(input, &mut Moment { now: self.clock, generation: &mut self.generation, max_epoch: 0 });
         self.machine.hold_fence();
         let saved = self.machine.saved_for_fleet();
-        if self.proposed.1.is_none() && saved != self.stored.1 {
+        let after = self.member.view().generation;
+        if self.proposed.1.is_none() && (saved != self.stored.1 || after < self.stored.0) {
             self.generation = self.generation.max(self.stored.0.max(self.proposed.0) + 1);
             self.proposed = (self.generation, Some(world.now + ETCD_TIMEOUT));
             let (state, arrives) = ((self.generation, saved), world.arrival(6_000));
@@ -276,7 +327,7 @@ impl Instance {
                 self.publish(state.clone(), world);
             }
             if self.reaches_etcd(world) {
-                world.etcd.writes.push(Write { arrives, election, after: self.stored.0, state });
+                world.etcd.writes.push(Write { arrives, election, after, state });
             }
         }
     }
