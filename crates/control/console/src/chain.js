@@ -1,6 +1,7 @@
 // A chain at a glance: who serves, why, and what is unread.
 
 import { count, date, duration, number, words } from "./format.js";
+import { protection } from "./replication.js";
 import { ChainCommands } from "./switch.js";
 import { badge, card, facts, href, html, table, twoLines, when } from "./ui.js";
 
@@ -91,6 +92,7 @@ export function chainCard(of, { status, session, params }) {
     "Last switch": last && html`${switchLink(of, last)}, ${when(last.at_ms)}`,
     Why: last && twoLines(last.reason, last.caller),
     Unread: left.length ? html`<a href=${details}>${left.join(", ")}</a>` : "No stranded records known",
+    Records: protection(of.chain),
     Next: outlook(of.chain),
   });
   const actions = html`${!params.virtual_cluster && html`<a class="button" href=${details}>Details</a>`}

@@ -3,7 +3,7 @@
 import { chainsOf, serving } from "./chain.js";
 import { count } from "./format.js";
 import { readinessProblems } from "./readiness.js";
-import { copyProblems } from "./replication.js";
+import { copyProblems, protectionProblems } from "./replication.js";
 import { href } from "./ui.js";
 
 /** @typedef {[tone: "bad" | "warn", text: string, link?: string]} Problem */
@@ -47,6 +47,7 @@ function* find(status) {
       const { absent_groups: absent, topic_differences: differences } = of.chain;
       if (!serving(of).length) yield ["bad", `No cluster serves ${of.label}`, link];
       for (const copy of of.chain.one_log?.standbys ?? []) yield* copyProblems(copy, link);
+      yield* protectionProblems(of, link);
       if (absent.total) yield ["warn", `${of.label}: ${count(absent.total, "group")} not seen since the switch`, link];
       for (const { cluster, total } of differences)
         if (total) yield ["warn", `${cluster} differs in ${count(total, "topic")}`, link];

@@ -1,7 +1,7 @@
 // The copy on a standby: what a failover to it would cost now.
 
 import { count, duration, number, words } from "./format.js";
-import { badge, card, facts, html, link, table } from "./ui.js";
+import { badge, card, facts, html, link, table, twoLines } from "./ui.js";
 
 /** @type {Record<Api.TopicCopy["state"], import("./ui.js").Tone>} */
 const TONES = { following: "good", rejoining: "info", first_copy: "warn", stopped: "bad" };
@@ -49,4 +49,23 @@ export function* copyProblems(copy, page) {
   if (stopped) yield ["bad", `The copy of ${count(stopped, "partition")} to ${cluster} has stopped`, page];
   else if (lag > BEHIND && percent !== null) yield ["warn", `The first copy to ${cluster} is at ${percent} %`, page];
   else if (lag > BEHIND) yield ["warn", `The copy on ${cluster} is ${seconds(lag)} behind`, page];
+}
+
+/** @param {Api.Chain} chain */
+export function protection({ one_log }) {
+  const synchronous = one_log?.synchronous;
+  if (!synchronous) return null;
+  const standbys = synchronous.standbys.map((s) => `${s.cluster}: ${s.in_sync ? "in sync" : (s.reason ?? "not in sync")}`);
+  return twoLines(synchronous.protected ? badge("good", "protected") : badge("bad", "unprotected"), standbys.join("; "));
+}
+
+/** @param {import("./chain.js").NamedChain} of @param {string} page @returns {Generator<import("./problems.js").Problem>} */
+export function* protectionProblems({ chain, label }, page) {
+  const synchronous = chain.one_log?.synchronous;
+  if (!synchronous || synchronous.protected) return;
+  const effects = [
+    synchronous.refusing ? "writes are refused" : "new records are unprotected",
+    synchronous.failover_blocked && "a failover needs force",
+  ];
+  yield ["bad", `No standby of ${label} is in sync: ${effects.filter(Boolean).join(", and ")}`, page];
 }

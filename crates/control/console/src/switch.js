@@ -74,6 +74,8 @@ function SwitchDialog({ of, status, onClose }) {
       accept_differences: accepted,
       reason: reason.trim() || undefined,
     });
+  const isBehind = dryRun.error?.details.code === "not_in_sync";
+  const risk = hasQuorum(to) && of.chain.one_log?.synchronous ? "is not in sync" : "has no quorum";
   const ready = Boolean(!outdated && preview && (accepted || !preview.refused));
   return html`<${Confirmation} title="Switch ${of.label}" confirm="Switch to ${to}" ready=${ready} act=${act} onClose=${onClose}>
     <label class="field">Move clients from ${from ?? "no cluster"} to
@@ -83,7 +85,7 @@ function SwitchDialog({ of, status, onClose }) {
     </label>
     <h3>Dry run: nothing has changed yet</h3>
     ${outdated ? notice("warn", OUTDATED) : loaded(dryRun, (decided) => decided.preview && consequences(decided.preview, to))}
-    ${(choice.force || !hasQuorum(to)) && consent(`Switch although ${to} has no quorum`, choice.force, (force) => setChoice({ to, force }))}
+    ${(choice.force || isBehind || !hasQuorum(to)) && consent(`Switch although ${to} ${risk}`, choice.force, (force) => setChoice({ to, force }))}
     ${preview?.refused && consent("Switch although topics in use differ", accepted, setAccepted)}
     <label class="field">Reason, for the history
       <input maxlength="200" value=${reason} onInput=${withControl(({ value }) => setReason(value))} />

@@ -77,7 +77,7 @@ const QUESTIONS = [
     "all in sync",
     /primary0–\d+: separate.*secondary0–[\d,]+: consumers/,
   ],
-  ["would a failover work?", [], "[aria-label='Failover readiness of main']", /ready.*primary/],
+  ["would a failover work?", [], "[aria-label='Failover readiness of main']", /ready.*clients move to primary/, ...ODD_NAMES],
   ["what does a failover lack?", [], "[aria-label='Failover readiness of partners'] details[open]", "blocker", /Remedy\w/],
   ["how long are records kept?", ["Topics", "orders"], "tr", "retention.ms", "7 days", "default"],
   ["which member has a partition?", ["Groups", "billing"], "tr", "billing-1", "orders 0–2"],
@@ -312,6 +312,23 @@ test("the configuration page prints YAML that Pointsman reads as the same", asyn
 
   assert.match(printed, /- principal: "\*"\n/);
   assert.deepEqual(await reload(printed), before);
+});
+
+test("a status without a synchronous standby is a problem", async () => {
+  const status = await api(ADDRESS, "status");
+  const standbys = [{ cluster: "far", in_sync: false, reason: "no answer" }];
+  status.virtual_clusters[1].one_log.synchronous = { protected: false, refusing: true, failover_blocked: false, standbys };
+  await visit(withoutUsers, "");
+  await withoutUsers.route("**/v1/events", (route) =>
+    route.fulfill({ body: `event: status\ndata: ${JSON.stringify(status)}\n\n` }),
+  );
+  await withoutUsers.reload();
+  await shows(
+    withoutUsers.locator("main"),
+    "No standby of telemetry is in sync: writes are refused",
+    "unprotectedfar: no answer",
+  );
+  await withoutUsers.unroute("**/v1/events");
 });
 
 test("it says when Pointsman does not answer, and recovers", async () => {
