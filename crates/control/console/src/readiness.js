@@ -19,9 +19,15 @@ export function readinessCard(owner, { readiness }) {
 /** @param {Api.ChainReadiness} readiness */
 const ofChain = ({ chain, verdict, outcome, findings, omitted }) => html`<div class="readiness">
   <p>${badge(TONES[verdict], words(verdict))} ${chain && html`<strong>${chain}: </strong>`}${outcome}</p>
-  ${findings.map(finding)}
+  ${findings.filter((f) => f.severity !== "warning").map(finding)}
+  ${warnings(findings.filter((f) => f.severity === "warning"))}
   ${omitted > 0 && html`<small>and ${count(omitted, "more finding")}</small>`}
 </div>`;
+
+/** @param {Api.ReadinessFinding[]} all */
+const warnings = (all) =>
+  all.length > 0 &&
+  html`<details><summary>${count(all.length, "warning")}</summary><div class="readiness">${all.map(finding)}</div></details>`;
 
 /** The worst blocker is open. @param {Api.ReadinessFinding} finding @param {number} place */
 const finding = (

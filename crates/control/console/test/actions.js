@@ -86,6 +86,19 @@ async function becomes(read, expected, instances = INSTANCES) {
   }
 }
 
+let hasFailed = false;
+
+/** A test that builds on those before it. A failure prints the page. @param {string} name @param {() => Promise<void>} run */
+const step = (name, run) =>
+  test(name, async (t) => {
+    if (hasFailed) return t.skip("an earlier step has failed");
+    await run().catch(async (error) => {
+      hasFailed = true;
+      t.diagnostic(await main.innerText());
+      throw error;
+    });
+  });
+
 afterEach(async () => {
   assert.equal(await page.locator("main img").count(), 0);
   await page.keyboard.press("Escape");
@@ -93,7 +106,7 @@ afterEach(async () => {
 });
 after(() => browser.close());
 
-test("a limit is set only after a dry run of the same values, and throttles", async () => {
+step("a limit is set only after a dry run of the same values, and throttles", async () => {
   await visit(page, "traffic");
   await press(main, "Set limit…");
   await fill(dialog, { Topic: "orders", Produce: "5\n" });
@@ -113,7 +126,7 @@ test("a limit is set only after a dry run of the same values, and throttles", as
   await becomes(async (address) => (await allLimits(address))[0].throttled > 0, true, [ADDRESS]);
 });
 
-test("a limit is changed with the mouse", async () => {
+step("a limit is changed with the mouse", async () => {
   await button(rows.filter({ hasText: "command" }), "Change…").click();
   await dialog.getByLabel("Produce").fill("2MB/s");
   await button(dialog, "Dry run").click();
@@ -122,7 +135,7 @@ test("a limit is changed with the mouse", async () => {
   await dialog.waitFor({ state: "detached" });
 });
 
-test("a topic migrates from its page, unless the dry run refuses", async () => {
+step("a topic migrates from its page, unless the dry run refuses", async () => {
   await visit(page, ORDERS);
   await press(main, "Migrate…");
   await press(dialog, "Dry run");
@@ -139,7 +152,7 @@ test("a topic migrates from its page, unless the dry run refuses", async () => {
   await becomes(moved, ["orders"]);
 });
 
-test("a breaker opens for a client whose name is markup", async () => {
+step("a breaker opens for a client whose name is markup", async () => {
   await visit(page, "traffic");
   await press(main, "Open breaker…");
   await fill(dialog, { "Client id": `${MARKUP}*`, Side: "C", Duration: "1h", Reason: `${MARKUP}\n` });
@@ -153,7 +166,7 @@ test("a breaker opens for a client whose name is markup", async () => {
   await inspect("rules");
 });
 
-test("Escape after a dry run changes nothing, and gives the focus back", async () => {
+step("Escape after a dry run changes nothing, and gives the focus back", async () => {
   await press(main, "Open breaker…");
   await fill(dialog, { Topic: "orders", Duration: "10m", Reason: "bad deployment\n" });
   await shows(dialog, "opens for producers", "checkout");
@@ -163,7 +176,7 @@ test("Escape after a dry run changes nothing, and gives the focus back", async (
   assert.equal((await breakers(ADDRESS)).length, 1);
 });
 
-test("the command line has the same dry runs", async () => {
+step("the command line has the same dry runs", async () => {
   writeFileSync(`${FILES}/token`, "operator-token");
   const common = ["--dry-run", "--admin", new URL(ADDRESS).host, "--token-file", `${FILES}/token`];
   for (const [expected, ...args] of [
@@ -178,14 +191,14 @@ test("the command line has the same dry runs", async () => {
   assert.deepEqual([await limits(ADDRESS), await breakers(ADDRESS)], [[2e6, 5e6], [`${MARKUP}* consume hold`]]);
 });
 
-test("the picture shows where the offsets of a migrated topic are", async () => {
+step("the picture shows where the offsets of a migrated topic are", async () => {
   await visit(page, ORDERS);
   await shows(rows, /old0–[\d,]+: consumers read here.*new[1-9][\d,]*–[\d,]+: consumers read here/);
   await shows(rows, "retention.ms", "24 h", "set on the topic");
   await inspect("offsets");
 });
 
-test("an evacuation shows its progress", async () => {
+step("an evacuation shows its progress", async () => {
   await visit(page, "migrations");
   await press(main, "Evacuate…");
   await fill(dialog, { "Seconds between": "3600s\n" });
@@ -203,7 +216,7 @@ test("an evacuation shows its progress", async () => {
   await inspect("migrations");
 });
 
-test("a viewer sees all of it, and cannot act", async () => {
+step("a viewer sees all of it, and cannot act", async () => {
   const viewer = await logIn(ADDRESS, "viewer-token");
   const offered = {
     traffic: ["Open breaker…", "Close…", "Set limit…", "Change…", "Remove…"],
@@ -222,7 +235,7 @@ test("a viewer sees all of it, and cannot act", async () => {
   }
 });
 
-test("a cancelled evacuation leaves the other topics, and has a way back", async () => {
+step("a cancelled evacuation leaves the other topics, and has a way back", async () => {
   await press(job, "Cancel job…");
   await shows(dialog, "Evacuate old to new", "ends before it changes another topic");
   await confirm("Cancel job");
@@ -237,7 +250,7 @@ test("a cancelled evacuation leaves the other topics, and has a way back", async
   await becomes(moved, ["orders"]);
 });
 
-test("a topic in use moves back", async () => {
+step("a topic in use moves back", async () => {
   await press(rows.filter({ hasText: "orders" }), "Move back…");
   await shows(dialog, "orderscan move from new to old");
   await confirm("Move back");
@@ -245,14 +258,14 @@ test("a topic in use moves back", async () => {
   await becomes(moved, []);
 });
 
-test("an empty former cluster is retired", async () => {
+step("an empty former cluster is retired", async () => {
   await press(rows.filter({ hasText: "invoices" }), "Retire…");
   await shows(dialog, "can be retired");
   await confirm("Retire");
   await shows(job, "done", "is retired");
 });
 
-test("the overview's warning leads to the breaker, which closes", async () => {
+step("the overview's warning leads to the breaker, which closes", async () => {
   await visit(page, "");
   await page.getByRole("link", { name: `Circuit breaker ${MARKUP}* is open` }).press("Enter");
   await press(main, "Close…");
@@ -263,7 +276,7 @@ test("the overview's warning leads to the breaker, which closes", async () => {
   await shows(main, "No circuit breakers");
 });
 
-test("a removed limit gives way to that of the file", async () => {
+step("a removed limit gives way to that of the file", async () => {
   await press(main, "Remove…");
   await shows(dialog, "to 5.0 MB/s");
   assert.deepEqual(await limits(ADDRESS), [2e6, 5e6]);
@@ -271,7 +284,7 @@ test("a removed limit gives way to that of the file", async () => {
   await becomes(limits, [5e6]);
 });
 
-test("each action is in the audit log once, and on its page", async () => {
+step("each action is in the audit log once, and on its page", async () => {
   const lines = readFileSync(`${FILES}/audit.log`, "utf8")
     .trim()
     .split("\n")

@@ -14,7 +14,7 @@ export function Audit({ status, params }) {
     ["When", (entry) => twoLines(when(Date.parse(entry.at) || 0), html`<time>${entry.at.slice(11, 19)} UTC</time>`)],
     ["Who", ({ user, from, agent }) => twoLines(name(user ?? ""), [from, agent].filter(Boolean).join(", "))],
     ["What", what, "wide"],
-    ["Result", (entry) => twoLines(result(entry), entry.instance)],
+    ["Result", (entry) => twoLines(result(entry), entry.instance), "figure"],
   ];
   const none = params.search ? "Nothing matches the search." : "No command or refusal yet.";
   const body = loaded(answer, (data) => [missing(data), table(data.entries, columns, none), list.pager(data.total)]);
