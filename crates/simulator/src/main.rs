@@ -16,9 +16,11 @@ mod play;
 mod seed;
 mod setup;
 mod stage;
+mod synchronous;
 mod sys;
 
 use clap::Parser;
+use pointsman_core::log::synchronous::Rule;
 use std::{collections::BTreeMap, io, num::NonZero, ops::Range, process::ExitCode, thread, time::Instant};
 
 /// The exit code of a seed's process that has printed its faults.
@@ -43,10 +45,22 @@ struct Options {
     /// Let the instances of a fleet serve without a permit. Seeds with partitions must then fail.
     #[arg(long)]
     without_permit: bool,
+    /// Switch off a rule of synchronous replication. Seeds from 4000000 on must then fail.
+    #[arg(long, value_name = "RULE", value_parser = Rule::ALL.map(|(name, _)| name))]
+    without: Option<String>,
 }
 
 fn main() -> io::Result<ExitCode> {
     let options = Options::parse();
+    if let Some((_, rule)) = Rule::ALL.into_iter().find(|(name, _)| Some(*name) == options.without.as_deref())
+    {
+        rule.switch_off();
+        if rule.holds() {
+            return Err(io::Error::other(
+                "a release build cannot switch off a rule; use the profile simulate",
+            ));
+        }
+    }
     let passed = match options.seed {
         Some(seed) => {
             sys::process::pin(0);

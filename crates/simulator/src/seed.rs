@@ -1,7 +1,13 @@
 //! One seed in this process: draws the day, plays it and reports the result.
 
-use crate::{log, peers, plan, play::Play, setup::Setup, sys};
+use crate::{
+    log, peers, plan,
+    play::Play,
+    setup::{Setup, Synchronous},
+    sys,
+};
 use pointsman_control::clock::Clock;
+use pointsman_core::log::synchronous::Rule;
 use pointsman_testkit::{judge::Class, rng::Rng};
 use std::{env, fs, io, mem::ManuallyDrop, panic, path::PathBuf, process, thread};
 use tracing::Level;
@@ -49,6 +55,8 @@ fn simulate(seed: u64, shown: Option<Level>, ignores_permit: bool) -> Outcome {
         lines.push(format!("{setup:?}\n{}", setup.config(0).trim_end()));
         lines.extend(steps.iter().zip(1..).map(|(step, number)| format!("{number}. {step:?}")));
         let flag = if ignores_permit { " --without-permit" } else { "" };
+        let off = Rule::ALL.into_iter().find(|(_, rule)| !rule.holds());
+        let flag = off.map_or(flag.to_owned(), |(name, _)| format!("{flag} --without {name}"));
         lines.push(format!("replay: cargo xtask simulate --seed {seed}{flag} --log info\n"));
     }
     Outcome { has_passed, report: lines.join("\n") + "\n" }
@@ -56,7 +64,9 @@ fn simulate(seed: u64, shown: Option<Level>, ignores_permit: bool) -> Outcome {
 
 /// A summary, and the faults.
 fn play(setup: &Setup, steps: &[plan::Step], rng: Rng) -> Result<(String, Vec<String>), String> {
-    if setup.is_lean() {
+    if setup.synchronous == Some(Synchronous::Lean) {
+        return crate::synchronous::play(setup, rng);
+    } else if setup.is_lean() {
         return peers::play(setup, rng);
     }
     // The process ends next, which frees everything faster.

@@ -22,6 +22,8 @@ const PEERS: std::ops::Range<u64> = 3_000_000..4_000_000;
 /// Of those, the multiples of this number have applications and events. So have all from [`ALL_RICH`] on.
 const RICH_EVERY: u64 = 500;
 const ALL_RICH: u64 = 3_900_000;
+/// Seeds from this one on have synchronous replication. The rich ones stand among them as among [`PEERS`].
+const SYNCHRONOUS: u64 = 4_000_000;
 /// The clusters of each chain. The second chain has the topics `b-*`.
 static CHAINS: [[&str; 2]; 2] = [["a1", "a2"], ["b1", "b2"]];
 static SHARING: [[[&str; 2]; 2]; 2] = [[["a1", "dr"], ["b1", "dr"]], [["a1", "b1"], ["b1", "a1"]]];
@@ -39,6 +41,7 @@ pub(crate) struct Setup {
     /// With `replication: asynchronous`.
     pub(crate) is_replicated: bool,
     pub(crate) turns_replication_on: bool,
+    pub(crate) synchronous: Option<Synchronous>,
     /// What `as` adds to names.
     pub(crate) prefix: &'static str,
     pub(crate) fails_back: bool,
@@ -59,9 +62,41 @@ pub(crate) struct Peers {
     failsafe_timeout: Duration,
 }
 
+/// A day with `replication: synchronous`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Synchronous {
+    /// Its own promises are judged.
+    Lean,
+    /// It meets all other features and faults, so a standby may take over although it has left.
+    Rich,
+}
+
 impl Setup {
     pub(crate) fn draw(seed: u64, rng: &mut Rng) -> Self {
-        if PEERS.contains(&seed) { Self::draw_peers(seed, rng) } else { Self::draw_without_peers(seed, rng) }
+        if seed >= SYNCHRONOUS {
+            Self::draw_synchronous(seed - SYNCHRONOUS, rng)
+        } else if PEERS.contains(&seed) {
+            Self::draw_peers(seed, rng)
+        } else {
+            Self::draw_without_peers(seed, rng)
+        }
+    }
+
+    fn draw_synchronous(number: u64, rng: &mut Rng) -> Self {
+        let usual = Self::draw_without_peers(if rng.chance(20) { SHARED + 1 } else { REPLICATED }, rng);
+        if number >= ALL_RICH - PEERS.start || number.is_multiple_of(RICH_EVERY) {
+            return Self { synchronous: Some(Synchronous::Rich), ..usual };
+        }
+        Self {
+            synchronous: Some(Synchronous::Lean),
+            instances: if number % 20 == 1 { 3 } else { 1 },
+            chains: vec![&CHAINS[0][..]],
+            prefix: "",
+            fails_back: false,
+            has_large_records: false,
+            latency: usual.latency.min(Duration::from_millis(4)),
+            ..usual
+        }
     }
 
     fn draw_peers(seed: u64, rng: &mut Rng) -> Self {
@@ -119,6 +154,7 @@ impl Setup {
             has_large_records: rng.chance(costly_percent),
             latency: Duration::from_micros([200, 2_000, 10_000][rng.below(3)]),
             peers: None,
+            synchronous: None,
             ignores_permit: false,
         }
     }
@@ -132,9 +168,9 @@ impl Setup {
         self.instances > 1
     }
 
-    /// Whether the day is one episode of partitions, and nothing else.
+    /// Whether the day is one episode of partitions or of a lost cluster, and nothing else.
     pub(crate) fn is_lean(&self) -> bool {
-        self.peers.is_some_and(|peers| peers.is_lean)
+        self.peers.is_some_and(|peers| peers.is_lean) || self.synchronous == Some(Synchronous::Lean)
     }
 
     /// How long the fleet may serve without etcd.
@@ -202,6 +238,12 @@ impl Setup {
         };
         let clusters: String = self.clusters().map(|name| self.cluster_line(name)).collect();
         let mode = match (self.is_replicated, self.is_one_log) {
+            _ if self.synchronous == Some(Synchronous::Lean) => {
+                "replication: synchronous\n    copy: { synchronous: { timeout: 500ms } }"
+            }
+            _ if self.synchronous.is_some() => {
+                "replication: synchronous\n    copy: { synchronous: { timeout: 1s, unclean_failover: true } }"
+            }
             (true, _) => "replication: asynchronous",
             (_, true) => "positions: one_log",
             _ => "positions: switch_point",

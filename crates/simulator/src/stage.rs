@@ -114,6 +114,24 @@ impl Stage {
         self.restart_brokers(name)
     }
 
+    /// Starts an empty cluster in the place of the lost one.
+    pub(crate) fn replace_lost(&mut self) -> Result<(), String> {
+        let Some(name) = self.lost.take() else { return Ok(()) };
+        self.clusters.remove(name);
+        self.machine.kill(name);
+        let spec = ClusterSpec {
+            ports: self.setup.ports(name),
+            tick: TICK,
+            ..ClusterSpec::new(name, self.setup.brokers.into())
+        };
+        self.clusters.insert(name, Arc::new(complete(&mut self.machine, name, Cluster::start(spec))?));
+        Ok(())
+    }
+
+    pub(crate) fn refuse_produces(&self, cluster: &str, topic: Option<&str>) {
+        self.clusters[cluster].refuse_produces(topic);
+    }
+
     /// Returns when the fault is over.
     pub(crate) fn strike(&mut self, fault: Fault) -> Result<(), String> {
         let live: Vec<&str> = self.setup.clusters().filter(|name| self.lost != Some(name)).collect();

@@ -52,6 +52,33 @@ fn a_seed_gives_the_same_history_again() {
 }
 
 #[test]
+fn the_first_seeds_with_synchronous_replication_have_no_violation() {
+    assert!(simulate(&["--seeds", "4000001..4000021"]).starts_with("0 of "));
+}
+
+#[test]
+fn each_rule_of_synchronous_replication_is_missed() {
+    for (rule, _) in pointsman_core::log::synchronous::Rule::ALL {
+        let fails = |seed: &String| {
+            let output = Command::new(env!("CARGO_BIN_EXE_simulate"))
+                .args(["--without", rule, "--seed", seed])
+                .output();
+            !output.expect("it starts").status.success()
+        };
+        // The search begins where the rare ones were last found.
+        let first = match rule {
+            "decision" => 4_000_060,
+            "catch-up" | "eligibility" => 4_000_003,
+            "commit" => 4_000_033,
+            "transaction" => 4_000_029,
+            _ => 4_000_023,
+        };
+        let seed = (first..4_000_500).map(|seed: u64| seed.to_string()).find(fails).expect(rule);
+        assert!(simulate(&["--seed", &seed]).contains(" passes: "), "{rule}");
+    }
+}
+
+#[test]
 fn the_help_names_the_command() {
     assert!(simulate(&["--help"]).contains("cargo xtask simulate"));
 }

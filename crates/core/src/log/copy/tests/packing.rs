@@ -155,3 +155,17 @@ fn a_batch_whose_fillers_the_cleaner_has_removed_becomes_a_marker() {
 
     assert_eq!((shown.is_control(), shown.base_offset, shown.records_count), (true, 3, 1));
 }
+
+#[test]
+fn a_synchronous_copy_merges_batches_but_divides_none() {
+    let mut source = Partition::default();
+    for _ in 0..200 {
+        source.write(&[Some(1); 7], Codec::None, None);
+    }
+
+    let packed =
+        Packing { batch_bytes: 8_000, ..PACKING }.pack_keeping(&source.all(), 0..OPEN, true).unwrap();
+
+    assert!((2..200).contains(&packed.batches.len()));
+    assert!(packed.batches.iter().all(|batch| batch.count % 7 == 0));
+}

@@ -1,0 +1,68 @@
+//! What clients were told, and its comparison with the logs at the end.
+
+use super::LOG;
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::{Arc, Mutex, MutexGuard, PoisonError},
+};
+
+/// A topic, a partition and an offset.
+pub(super) type Place = (String, i32, i64);
+
+#[derive(Clone, Default)]
+pub(super) struct History(Arc<Mutex<Told>>);
+
+/// Values are `writer#number`.
+#[derive(Default)]
+pub(super) struct Told {
+    /// Acknowledged and consumed records, each with a word for that.
+    pub(super) records: Vec<(&'static str, Place, String)>,
+    /// The values of transactions whose commit was not asked for.
+    pub(super) uncommitted: BTreeSet<String>,
+    /// Topics whose creation was acknowledged.
+    pub(super) topics: Vec<String>,
+    /// What clients have noticed themselves.
+    pub(super) faults: Vec<String>,
+}
+
+impl History {
+    pub(super) fn told(&self) -> MutexGuard<'_, Told> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    pub(super) fn judge(&self, found: &BTreeMap<Place, String>, has_crashed: bool) -> Vec<String> {
+        let told = self.told();
+        let lost = told.records.iter().filter(|(_, place, value)| found.get(place) != Some(value));
+        let mut faults = Vec::from_iter(
+            lost.map(|(how, place, value)| format!("the {how} record {value} is not at {place:?}")),
+        );
+        let (mut seen, mut last, mut next) = (BTreeSet::new(), BTreeMap::new(), BTreeMap::new());
+        for (place @ (topic, index, offset), value) in found {
+            let (writer, number) = value.split_once('#').unwrap_or_default();
+            let (is_first, number) = (seen.insert((topic, index, value)), number.parse::<i32>().ok());
+            let checks = [
+                ("is no client's record", number.is_none()),
+                ("was not committed", told.uncommitted.contains(value)),
+                (
+                    "is a duplicate",
+                    !is_first
+                        && !has_crashed
+                        && !writer.starts_with("Plain")
+                        && !writer.starts_with("Creator"),
+                ),
+                ("is out of order", is_first && last.insert((topic, index, writer), number) > Some(number)),
+                (
+                    "follows a jump",
+                    topic == LOG && next.insert(index, offset + 1).unwrap_or(0) != *offset && !has_crashed,
+                ),
+            ];
+            faults.extend(
+                checks
+                    .iter()
+                    .filter(|(_, is_so)| *is_so)
+                    .map(|(what, _)| format!("{value} at {place:?} {what}")),
+            );
+        }
+        [faults, told.faults.clone()].concat()
+    }
+}

@@ -1,0 +1,213 @@
+//! A lean day with `replication: synchronous`: a few requests around the loss of the active cluster, often with a standby in trouble.
+
+mod clients;
+mod history;
+
+use crate::{
+    log,
+    plan::Fault,
+    setup::Setup,
+    stage::{PATIENCE, Stage},
+    sys,
+};
+use clients::{Client, Role};
+use history::History;
+use pointsman_testkit::rng::Rng;
+use serde_json::Value;
+use std::{mem::ManuallyDrop, time::Duration};
+
+const LOG: &str = "log";
+/// The topic of transactions.
+const OUTPUT: &str = "output";
+const PROCESS: &str = "clients";
+/// How often each client acts before a loss.
+const STEPS: usize = 3;
+
+/// What happens before a loss.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Trouble {
+    None,
+    StandbyHangs,
+    /// It takes no copies, and answers everything else.
+    StandbyRefuses,
+    StandbyDies,
+    Cut,
+    Crash,
+    Switch,
+}
+
+struct Day {
+    stage: Stage,
+    history: History,
+    /// The active cluster and the standby.
+    clusters: [&'static str; 2],
+    /// Pointsman has lost its memory, so duplicates and a jump of the offsets are allowed.
+    has_crashed: bool,
+    failovers: usize,
+}
+
+/// A summary, and the faults.
+pub(crate) fn play(setup: &Setup, rng: Rng) -> Result<(String, Vec<String>), String> {
+    let (stage, clusters) = (Stage::new(setup, rng)?, [setup.chains[0][0], setup.chains[0][1]]);
+    // The process ends next, which frees everything faster.
+    let mut day = ManuallyDrop::new(Day {
+        stage,
+        history: History::default(),
+        clusters,
+        has_crashed: false,
+        failovers: 0,
+    });
+    [LOG, OUTPUT].iter().try_for_each(|topic| day.stage.create_topic(0, topic, 2, false))?;
+    (0..setup.instances).for_each(|instance| day.stage.start_instance(instance));
+    day.lose_cluster(0)?;
+    if day.stage.rng.chance(10) {
+        if day.failovers > 0 && day.stage.rng.chance(50) {
+            day.stage.replace_lost()?
+        } else {
+            day.stage.bring_back()?
+        }
+        day.lose_cluster(1)?;
+    }
+    let reading = day.client().read_all();
+    let mut reading = day.stage.machine.spawn(PROCESS, reading);
+    let found = day.stage.machine.finish(&mut reading, PATIENCE).ok_or("the logs cannot be read")?;
+    let summary = format!(
+        "{:.0?}, {} failovers, {} records, digest {:016x}",
+        sys::now(),
+        day.failovers,
+        found.len(),
+        sys::digest()
+    );
+    Ok((summary, day.history.judge(&found, day.has_crashed)))
+}
+
+impl Day {
+    fn lose_cluster(&mut self, round: usize) -> Result<(), String> {
+        use Trouble::{Crash, Cut, StandbyDies, StandbyHangs, StandbyRefuses, Switch};
+        self.wait("the standby is not in sync", |chain| {
+            chain["one_log"]["synchronous"]["protected"] == true
+        })?;
+        let (rng, latency) = (&mut self.stage.rng, self.stage.setup.latency);
+        let all = [
+            StandbyHangs,
+            StandbyHangs,
+            StandbyHangs,
+            StandbyRefuses,
+            StandbyRefuses,
+            StandbyDies,
+            Cut,
+            Crash,
+            Switch,
+        ];
+        let trouble = all.get(rng.below(2 * all.len())).copied().unwrap_or(Trouble::None);
+        // A long time lets the standby leave.
+        let time = latency * 40
+            + if trouble != Trouble::None && rng.chance(50) { rng.ms(0, 1_200) } else { Duration::ZERO };
+        let (ends_early, hangs, crashes) = (rng.chance(40), rng.chance(10), rng.chance(5));
+        log::note(&format!(
+            "{trouble:?} for {time:?}, ends early: {ends_early}; the cluster hangs: {hangs}, with a crash: {crashes}"
+        ));
+        let mut tasks = Vec::new();
+        for (role, percent) in Role::ALL {
+            if self.stage.rng.chance(percent) {
+                // The last step is in flight at the loss, or has just ended.
+                let mut times = [time, time, latency * 12].map(|span| sys::now() + time - self.part_of(span));
+                times.sort_unstable();
+                let client = self.client().play(role, round, times);
+                tasks.push((role, self.stage.machine.spawn(PROCESS, client)));
+            }
+        }
+        let (loss, calm) = (sys::now() + time, self.part_of(time / 2));
+        self.stage.machine.run_for(calm);
+        self.begin(trouble)?;
+        if ends_early || trouble == StandbyDies {
+            let lasts = self.part_of(time - calm);
+            self.stage.machine.run_for(lasts);
+            self.heal()?;
+        }
+        self.stage.machine.run_for(loss.saturating_sub(sys::now()));
+        self.heal()?;
+        log::note(&format!("{} is lost", self.clusters[0]));
+        self.stage.lose(self.clusters[0], hangs);
+        if crashes {
+            self.begin(Crash)?;
+        }
+        self.await_failover(trouble == Trouble::None && !crashes)?;
+        tasks.iter_mut().try_for_each(|(role, task)| {
+            self.stage.machine.finish(task, PATIENCE).ok_or_else(|| format!("the client {role:?} is stuck"))
+        })
+    }
+
+    fn begin(&mut self, trouble: Trouble) -> Result<(), String> {
+        let (stage, standby) = (&mut self.stage, self.clusters[1]);
+        match trouble {
+            Trouble::None => {}
+            Trouble::StandbyHangs => stage.lose(standby, true),
+            Trouble::StandbyDies => stage.lose(standby, false),
+            Trouble::StandbyRefuses => stage.refuse_produces(standby, Some(LOG)),
+            Trouble::Cut => stage.strike(Fault::Cut { percent: 50 })?,
+            Trouble::Crash => {
+                let (instance, down) = (stage.rng.below(stage.setup.instances), stage.rng.ms(0, 50));
+                self.has_crashed = true;
+                stage.strike(Fault::Crash { instance, down })?;
+            }
+            Trouble::Switch => {
+                self.stage.poll(|stage| {
+                    let command = stage.begin_switch(0, standby);
+                    stage.complete(command)?;
+                    (stage.active(0)? == standby)
+                        .then_some(())
+                        .ok_or_else(|| "the switch was cancelled".to_owned())
+                })?;
+                self.clusters.reverse();
+            }
+        }
+        Ok(())
+    }
+
+    fn heal(&mut self) -> Result<(), String> {
+        self.stage.refuse_produces(self.clusters[1], None);
+        self.stage.bring_back()
+    }
+
+    /// If the standby may not take over, the lost cluster has to return.
+    fn await_failover(&mut self, must: bool) -> Result<(), String> {
+        let standby = self.clusters[1];
+        let is_closed = |chain: &Value| {
+            chain["active"].is_null()
+                && chain["switches"][0]["to"].is_null()
+                && chain["one_log"]["synchronous"]["protected"] == false
+        };
+        if self.wait("nothing is decided", |chain| chain["active"] == standby || is_closed(chain))?["active"]
+            == standby
+        {
+            self.clusters.reverse();
+            self.failovers += 1;
+            return Ok(());
+        }
+        if must { Err("a healthy standby has not taken over".into()) } else { self.stage.bring_back() }
+    }
+
+    fn wait(&mut self, problem: &str, is_met: impl Fn(&Value) -> bool) -> Result<Value, String> {
+        let (deadline, mut pause) = (sys::now() + PATIENCE, Duration::from_millis(100));
+        loop {
+            self.stage.machine.run_for(pause);
+            self.stage.check_instances()?;
+            let chain = self.stage.get(0, "/v1/status").unwrap_or_default()["virtual_clusters"][0].clone();
+            if is_met(&chain) {
+                return Ok(chain);
+            } else if sys::now() > deadline {
+                return Err(format!("{problem}: {}", chain["one_log"]["synchronous"]["standbys"]));
+            }
+            pause += pause / 2;
+        }
+    }
+
+    fn client(&mut self) -> Client {
+        Client::new(self.stage.setup.bootstrap(), Rng::new(self.stage.rng.bits()), self.history.clone())
+    }
+
+    fn part_of(&mut self, time: Duration) -> Duration {
+        time / 1_000 * u32::try_from(self.stage.rng.below(1_000)).unwrap_or(0)
+    }
+}
