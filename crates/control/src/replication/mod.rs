@@ -144,6 +144,9 @@ impl Copier {
             let Self(link) = &self;
             let is_answered = self.await_writes().await;
             let mut ends = timeout(ENDS_WAIT, link.target.asker.present_ends()).await.unwrap_or_default();
+            if link.is_awaited() {
+                let _ = timeout(ENDS_WAIT, synchronous::complete_ends(link, &mut ends)).await;
+            }
             let settled = Some(if is_answered { ends.clone() } else { LogOffsets::default() });
             for ((topic, index), partition) in link.partitions().iter() {
                 if let (None, Some(cursor)) = (ends.get(topic, *index), partition.cursor) {

@@ -36,13 +36,14 @@ impl Barrier {
         standby: &Standby,
         source: &mut Coordinators,
         committers: &[i64],
+        is_joining: bool,
     ) -> Result<Self, Fault> {
         let is_complete = await_markers(&mut source.brokers, committers).await?;
         let groups = source.list().await?;
         let mut offsets = source.read(&groups, !is_complete).await?;
         offsets.values_mut().for_each(|commits| commits.retain(|(topic, _), _| standby.link.covers(topic)));
-        if standby.link.around.journal.is_some() {
-            // Only another instance may know a new topic.
+        if is_joining || standby.link.around.journal.is_some() {
+            // Only another instance may know a new topic, or none if its creation has not waited.
             let (side, mut admin) = source.brokers.controller().await?;
             let mut observed = side.ask(admin.observe(None)).await?.topics;
             let known = side.cluster.topology.load();

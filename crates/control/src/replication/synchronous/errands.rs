@@ -179,7 +179,8 @@ impl Runner {
             let committers = Vec::from_iter(
                 new.iter().filter_map(|of| if let Job::Transaction(id) = of.job { Some(id) } else { None }),
             );
-            let reading = Barrier::read(&self.standby, &mut self.source, &committers);
+            let is_joining = new.iter().any(|of| matches!(of.job, Job::Everything));
+            let reading = Barrier::read(&self.standby, &mut self.source, &committers, is_joining);
             barrier = Some(on(&self.standby, &self.standby.link.source, reading).await?);
         }
         self.pending.extend(new.iter().map(|errand| {

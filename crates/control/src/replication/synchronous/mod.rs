@@ -16,13 +16,19 @@ mod watch;
 
 use super::link::{Fault, Link, Request, Vote};
 use crate::kafka::Log;
-use pointsman_core::log::synchronous::{Marks, PartitionId, Synchronous};
+use pointsman_core::{
+    cluster::LogOffsets,
+    log::synchronous::{Marks, PartitionId, Synchronous},
+};
 use std::{
     future::poll_fn,
     sync::Arc,
     task::{Poll, Waker},
     time::Duration,
 };
+
+/// Time between two further polls of the ends at a switch.
+const ENDS_PAUSE: Duration = Duration::from_millis(20);
 
 /// What these tasks share.
 #[derive(Clone)]
@@ -41,6 +47,22 @@ pub(super) fn start(link: &Arc<Link>) {
     tasks.spawn(Box::pin(errands::run(standby.clone(), errands::Kind::Barriers)));
     tasks.spawn(Box::pin(membership::join(standby.clone())));
     tasks.spawn(Box::pin(membership::time_waits(standby)));
+}
+
+/// Polls the standby until it has reported the end of each covered copy. Offsets would jump where one is missing.
+pub(super) async fn complete_ends(link: &Link, ends: &mut LogOffsets) {
+    let mut missing = Vec::from_iter(link.partitions().keys().cloned());
+    missing.retain(|log| {
+        ends.get(&log.0, log.1).is_none() && link.covers(&log.0) && link.whole_place(log).is_some()
+    });
+    while !missing.is_empty() {
+        (link.target.look_up)(&[]);
+        tokio::time::sleep(ENDS_PAUSE).await;
+        let found = link.target.asker.present_ends().await;
+        missing.retain(|(topic, index)| {
+            found.get(topic, *index).inspect(|end| ends.set(topic, *index, *end)).is_none()
+        });
+    }
 }
 
 impl Standby {
